@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Readable } from 'node:stream';
 import { Acknowledgement, systemClock, type Clock } from '../core/index.js';
 import type { BodyBuffer, ReceivedBody } from './body-buffer.js';
 import { answer, answerUnread, type HttpAnswer, type Refusal, refusalAnswer } from './http-answer.js';
@@ -98,13 +99,14 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
   /**
    * Reads the body and keeps it for the controller, then goes on with `next`. A body parser further down finds the request read to its end
    * and leaves it alone. Nobody has to come for the body, a guard may answer: with the response everything is given back.
+   * @param source the bytes of the body, where the application has put another stream in the place of the request; it closes when the client is gone
    */
-  claim(request: IncomingMessage, response: ServerResponse, rule: BodyRule, next: () => void): void {
-    if (!isUnread(request)) {
+  claim(request: IncomingMessage, response: ServerResponse, rule: BodyRule, next: () => void, source: Readable = request): void {
+    if (!isUnread(source)) {
       next();
       return;
     }
-    this.read(request, response, rule, (body) => {
+    this.read(request, source, response, rule, (body) => {
       if (body === undefined) return;
       const giveBack = (): void => this.take(request, rule)?.giveBack();
       response.once('close', giveBack);
@@ -122,7 +124,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
   ): Promise<RequestBody<Received> | undefined> {
     const claimed = this.take(request, rule);
     if (claimed !== undefined) return Promise.resolve(claimed);
-    if (isUnread(request)) return new Promise((resolve) => this.read(request, response, rule, resolve));
+    if (isUnread(request)) return new Promise((resolve) => this.read(request, request, response, rule, resolve));
     if (Buffer.isBuffer(request.rawBody)) return Promise.resolve(this.keptBody(request, response, rule, request.rawBody));
     answer(response, this.bodyTaken());
     return Promise.resolve(undefined);
@@ -140,15 +142,16 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
   /** @param onEnd is called once: with the body, or without one when the request was answered or the client is gone */
   private read<Received extends ReceivedBody>(
     request: IncomingMessage,
+    source: Readable,
     response: ServerResponse,
     rule: BodyRule<Received>,
     onEnd: (body?: RequestBody<Received>) => void,
   ): void {
-    const announcedBytes = Number(request.headers['content-length'] ?? 0);
+    const announcedBytes = source === request ? Number(request.headers['content-length'] ?? 0) : 0;
     const refusedUnread = mediaTypeRefusalOf(request, rule.mediaTypes) ?? this.refusalOf(rule, announcedBytes, 0);
     if (refusedUnread !== undefined) {
       onEnd();
-      answerUnread(request, response, refusalAnswer(refusedUnread));
+      answerUnread(source, response, refusalAnswer(refusedUnread));
       return;
     }
     const expectedBytes = announcedBytes > 0 ? announcedBytes : rule.maxBytes;
@@ -157,14 +160,14 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     let nextStepAt = 0;
     let takenBytes = 0;
     const finish = (body?: RequestBody<Received>): void => {
-      request.off('data', onData).off('end', onComplete).off('close', onGone);
+      source.off('data', onData).off('end', onComplete).off('close', onGone);
       this.transfers.delete(upload);
       if (body === undefined) this.pending.giveBackBytes(takenBytes);
       onEnd(body);
     };
     const refuse = (refusal: Refusal): void => {
       finish();
-      answerUnread(request, response, refusalAnswer(refusal));
+      answerUnread(source, response, refusalAnswer(refusal));
     };
     const take = (): Refusal | undefined => {
       const moreBytes = received.heldBytes - takenBytes;
@@ -198,7 +201,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
       if (body === undefined) answer(response, refusalAnswer(refused ?? this.tooMany()));
     };
     const onGone = (): void => finish();
-    request.on('data', onData).on('end', onComplete).on('close', onGone);
+    source.on('data', onData).on('end', onComplete).on('close', onGone);
   }
 
   /** The bytes that another parser read and kept. */
@@ -312,6 +315,6 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
   }
 }
 
-function isUnread(request: IncomingMessage): boolean {
-  return request.readable && !request.readableDidRead;
+function isUnread(body: Readable): boolean {
+  return body.readable && !body.readableDidRead;
 }

@@ -1,10 +1,14 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { PassThrough, pipeline, type Readable } from 'node:stream';
 import type { BodyReader, BodyRule } from './body.reader.js';
-import type { FastifyReply, FastifyRequest } from './platform.js';
+import { answerUnread, refusalAnswer } from './http-answer.js';
+import { onClose } from './on-close.js';
+import { type FastifyReply, type FastifyRequest, withHeadersOf } from './platform.js';
 import type { RoutePaths } from './route-paths.js';
 
 type Done = (error?: Error | null) => void;
 type Hook = (request: FastifyRequest, reply: FastifyReply, done: Done) => void;
-type PreParsingHook = (request: FastifyRequest, reply: FastifyReply, payload: unknown, done: Done) => void;
+type PreParsingHook = (request: FastifyRequest, reply: FastifyReply, payload: Readable, done: Done) => void;
 
 /** What is used of the options of a route that is being registered. */
 interface RouteOptions {
@@ -22,6 +26,12 @@ export interface FastifyInstance {
 /** So a request looks that has no body, and that no body parser is asked about. */
 const WITHOUT_BODY = { 'content-type': undefined, 'content-length': '0', 'transfer-encoding': undefined };
 
+/** What the error says is the application's affair, and may tell what the right signature would have been. */
+const HOOK_FAILED = refusalAnswer({
+  status: 400,
+  reason: 'a preParsing hook of the application failed on the body; nothing of it is taken',
+});
+
 /**
  * Claims the bodies of a route and its batch route on Fastify. It looks for a parser by the headers and answers itself where it has none, or where the body is
  * larger than its own limit. So the body is read before that, and until it has passed its parsers Fastify is shown headers without one.
@@ -36,12 +46,14 @@ export function claimFastifyRoutes(fastify: FastifyInstance, paths: RoutePaths, 
 
 function claim(route: RouteOptions, bodies: BodyReader, rule: BodyRule): void {
   const shown = new WeakMap<FastifyRequest, FastifyRequest['headers']>();
-  const read: PreParsingHook = (request, reply, _payload, done) => {
-    bodies.claim(request.raw, reply.raw, rule, () => {
+  const read: PreParsingHook = (request, reply, payload, done) => {
+    const response = withHeadersOf(reply);
+    const next = (): void => {
       shown.set(request, request.headers);
       request.headers = { ...request.headers, ...WITHOUT_BODY };
       done();
-    });
+    };
+    bodies.claim(request.raw, response, rule, next, payload === request.raw ? payload : bytesOf(payload, request.raw, response));
   };
   const show: Hook = (request, _reply, done) => {
     request.headers = shown.get(request) ?? request.headers;
@@ -50,4 +62,20 @@ function claim(route: RouteOptions, bodies: BodyReader, rule: BodyRule): void {
   // In front of the application's own: they find the headers as they came.
   route.preParsing = [read, ...[route.preParsing ?? []].flat()];
   route.preValidation = [show, ...[route.preValidation ?? []].flat()];
+}
+
+/**
+ * The bytes of a stream that a `preParsing` hook has put in the place of the request. Unlike the request it may give text, it may fail while its client
+ * still waits for an answer, and nobody tells it when the client goes away.
+ */
+function bytesOf(payload: Readable, request: IncomingMessage, response: ServerResponse): Readable {
+  const bytes = new PassThrough();
+  const forgetSocket = onClose(request.socket, () => bytes.destroy());
+  bytes.once('close', forgetSocket);
+  pipeline(payload, bytes, (error) => {
+    if (error && !request.socket.destroyed) answerUnread(request.unpipe(), response, HOOK_FAILED);
+  });
+  // Behind the reader's first look at it: one that is closed already would be taken for read, and passed on.
+  if (request.socket.destroyed) process.nextTick(() => bytes.destroy());
+  return bytes;
 }

@@ -1,4 +1,5 @@
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { Readable } from 'node:stream';
 import { Acknowledgement } from '../core/index.js';
 
 /** What a client is told. The body is JSON, spelled out. */
@@ -39,7 +40,7 @@ export function answer(response: ServerResponse, { status, body, headers }: Http
  * begins. A connection that is closed while data arrives is reset, and a reset can destroy the answer before the client has read it. So the
  * answer goes out whole at once, and what still comes is thrown away for a while before the connection is closed.
  */
-export function answerUnread(request: IncomingMessage, response: ServerResponse, { status, body, headers }: HttpAnswer): void {
+export function answerUnread(unread: Readable, response: ServerResponse, { status, body, headers }: HttpAnswer): void {
   if (!canAnswer(response)) return;
   response.writeHead(status, { ...headersOf(body, headers), connection: 'close' });
   response.write(body);
@@ -51,11 +52,12 @@ export function answerUnread(request: IncomingMessage, response: ServerResponse,
   };
   const finish = (): void => {
     clearTimeout(timer);
-    request.off('data', discard).off('end', finish).off('close', finish);
+    unread.off('data', discard).off('end', finish).off('close', finish);
     response.end();
   };
   const timer = setTimeout(finish, DISCARD_MAX_MS);
-  request.on('data', discard).on('end', finish).on('close', finish).resume();
+  unread.on('data', discard).on('end', finish).on('close', finish).resume();
+  if (unread.readableEnded) finish();
 }
 
 function canAnswer(response: ServerResponse): boolean {

@@ -23,9 +23,14 @@ export function requestOf(request: PlatformRequest): IncomingMessage {
 /** Node's response, for whoever answers by himself: with the headers that plugins have set so far, and Fastify keeps out of it from here on. */
 export function responseOf(response: PlatformResponse): ServerResponse {
   if (!('raw' in response)) return response;
-  for (const [name, value] of Object.entries(response.getHeaders())) {
-    if (value !== undefined) response.raw.setHeader(name, value);
-  }
   response.hijack();
-  return response.raw;
+  return withHeadersOf(response);
+}
+
+/** Node's response with the headers that plugins have set so far, which Fastify keeps to itself until it answers. */
+export function withHeadersOf(reply: FastifyReply): ServerResponse {
+  for (const [name, value] of Object.entries(reply.getHeaders())) {
+    if (value !== undefined) reply.raw.setHeader(name, value);
+  }
+  return reply.raw;
 }

@@ -1,5 +1,9 @@
 import { once } from 'node:events';
+import { request as httpRequest } from 'node:http';
 import { connect } from 'node:http2';
+import { PassThrough, Readable, Transform } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { Body, Controller, type INestApplication, Post } from '@nestjs/common';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
@@ -26,6 +30,7 @@ interface Hooks {
     hook: (request: unknown, reply: { header(name: string, value: string): void }, done: () => void) => void,
   ): void;
   addHook(name: 'onResponse', hook: (request: { url: string }, reply: { statusCode: number }, done: () => void) => void): void;
+  addHook(name: 'preParsing', hook: (request: unknown, reply: unknown, payload: Readable) => Promise<Readable>): void;
   addHook(name: 'preHandler', hook: (request: { headers: Record<string, unknown> }, reply: unknown, done: () => void) => void): void;
 }
 
@@ -34,17 +39,20 @@ describe('a broker inside an application on Fastify', () => {
   let engine: MemoryEngine;
   let finished: string[];
   let contentTypes: unknown[];
+  let preParse: (payload: Readable) => Readable | Promise<Readable>;
 
   beforeEach(async () => {
     engine = new MemoryEngine();
     finished = [];
     contentTypes = [];
+    preParse = (payload) => payload;
     const adapter = new FastifyAdapter();
     const hooks = adapter.getInstance() as unknown as Hooks;
     hooks.addHook('onRequest', (_request, reply, done) => {
       reply.header('x-frame-options', 'SAMEORIGIN');
       done();
     });
+    hooks.addHook('preParsing', async (_request, _reply, payload) => await preParse(payload));
     hooks.addHook('preHandler', ({ headers }, _reply, done) => {
       contentTypes.push(headers['content-type']);
       done();
@@ -90,6 +98,67 @@ describe('a broker inside an application on Fastify', () => {
     expect([large.status, large.body]).toMatchObject([413, { acknowledgement: 'NACK' }]);
     expect((await post('/messages', '')).body).toMatchObject({ acknowledgement: 'NACK', reason: expect.stringContaining('empty') });
     expect(app.get(PublishBodyReader).pending).toMatchObject({ bytes: 0, count: 0 });
+  });
+
+  it('refuses a body with the headers that plugins have set, and its hooks hear of it', async () => {
+    const answer = await post('/messages', BODY, 'text/plain').set('origin', 'http://shop.example');
+    expect(answer.headers).toMatchObject({ 'x-frame-options': 'SAMEORIGIN', 'access-control-allow-origin': '*' });
+    await until(() => finished.length > 0);
+    expect(finished).toEqual(['/messages 415']);
+  });
+
+  describe('with a preParsing hook that puts another stream in the place of the body', () => {
+    const piped = (payload: Readable): Readable => payload.pipe(new PassThrough());
+    const pending = (): PublishBodyReader['pending'] => app.get(PublishBodyReader).pending;
+
+    it.each<[string, typeof preParse]>([
+      ['pipes it', piped],
+      ['pipes it and takes its time', (payload) => setImmediate(piped(payload))],
+      ['reads it whole and gives it on as text', async (payload) => Readable.from([await text(payload)])],
+    ])('takes messages and batches where the hook %s', async (_, hook) => {
+      preParse = hook;
+      const large = `{"topic":"order.created","content":"${'ä'.repeat(500_000)}"}`;
+      expect((await post('/messages', BODY)).status).toBe(200);
+      expect((await post('/messages/batch', `[${large},${BODY}]`)).body).toMatchObject([{ offset: 1 }, { offset: 2 }]);
+      expect(engine.logs.get('order.created')?.payloads[1]?.includes(large.slice(0, -1))).toBe(true);
+      expect(pending()).toMatchObject({ bytes: 0, count: 0 });
+    });
+
+    it('stores what the hook has made of it, whatever length was announced', async () => {
+      preParse = async (payload) => Readable.from(['{"topic":"t",', '"content":', await text(payload), '}']);
+      expect((await post('/messages', '1.0')).status).toBe(200);
+      expect(engine.logs.get('t')?.payloads[0]?.toString()).toContain('{"topic":"t","content":1.0,');
+    });
+
+    it('refuses a stream without end, and ends it', async () => {
+      const endless: Readable = new Readable({ read: () => void setImmediate().then(() => endless.push(Buffer.alloc(65_536, ' '))) });
+      preParse = () => endless;
+      expect((await post('/messages', BODY)).status).toBe(413);
+      await until(() => endless.destroyed);
+      expect(pending()).toMatchObject({ bytes: 0, count: 0 });
+    });
+
+    it('stores nothing where the stream fails behind its last byte, as one does that checks a signature', async () => {
+      const check = new Transform({
+        transform: (chunk, _encoding, done) => done(null, chunk),
+        flush: (done) => void setImmediate().then(() => done(new Error('wrong signature'))),
+      });
+      preParse = (payload) => payload.pipe(check);
+      const answer = await post('/messages', BODY);
+      expect([answer.status, answer.body]).toMatchObject([400, { acknowledgement: 'NACK', reason: expect.stringContaining('hook') }]);
+      expect(engine.logs.size).toBe(0);
+      expect(pending()).toMatchObject({ bytes: 0, count: 0 });
+    });
+
+    it('keeps nothing of a client that goes away in mid-body', async () => {
+      preParse = piped;
+      const upload = httpRequest(`${await app.getUrl()}/messages`, { method: 'POST', headers: { 'content-type': 'application/json' } });
+      upload.on('error', () => undefined).write(BODY);
+      await until(() => pending().bytes === BODY.length);
+      upload.destroy();
+      await until(() => pending().bytes === 0);
+      expect(engine.logs.size).toBe(0);
+    });
   });
 
   it('takes a body in chunks', async () => {
