@@ -169,7 +169,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
       finish();
       answerUnread(source, response, refusalAnswer(refusal));
     };
-    const take = (): Refusal | undefined => {
+    const takeRoom = (): Refusal | undefined => {
       const moreBytes = received.heldBytes - takenBytes;
       const refused = this.refusalOf(rule, received.length, moreBytes, takenBytes, upload);
       if (refused === undefined) takenBytes += moreBytes;
@@ -177,7 +177,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     };
     const onData = (chunk: Buffer): void => {
       received.append(chunk);
-      const refused = take();
+      const refused = takeRoom();
       if (refused !== undefined) {
         refuse(refused);
       } else if (received.length === announcedBytes) {
@@ -195,7 +195,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     };
     const onComplete = (): void => {
       received.end();
-      const refused = take();
+      const refused = takeRoom();
       const body = refused === undefined ? this.begin(request, response, received) : undefined;
       finish(body);
       if (body === undefined) answer(response, refusalAnswer(refused ?? this.tooMany()));

@@ -1,7 +1,6 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { PassThrough, pipeline, type Readable } from 'node:stream';
 import type { BodyReader, BodyRule } from './body.reader.js';
-import { answerUnread, refusalAnswer } from './http-answer.js';
 import { onClose } from './on-close.js';
 import { type FastifyReply, type FastifyRequest, withHeadersOf } from './platform.js';
 import type { RoutePaths } from './route-paths.js';
@@ -26,12 +25,6 @@ export interface FastifyInstance {
 /** So a request looks that has no body, and that no body parser is asked about. */
 const WITHOUT_BODY = { 'content-type': undefined, 'content-length': '0', 'transfer-encoding': undefined };
 
-/** What the error says is the application's affair, and may tell what the right signature would have been. */
-const HOOK_FAILED = refusalAnswer({
-  status: 400,
-  reason: 'a preParsing hook of the application failed on the body; nothing of it is taken',
-});
-
 /**
  * Claims the bodies of a route and its batch route on Fastify. It looks for a parser by the headers and answers itself where it has none, or where the body is
  * larger than its own limit. So the body is read before that, and until it has passed its parsers Fastify is shown headers without one.
@@ -39,8 +32,11 @@ const HOOK_FAILED = refusalAnswer({
 export function claimFastifyRoutes(fastify: FastifyInstance, paths: RoutePaths, bodies: BodyReader): void {
   fastify.addHook('onRoute', (route) => {
     if (![route.method].flat().includes('POST')) return;
-    if (route.url === paths.single) claim(route, bodies, bodies.single);
-    if (route.url === paths.batch) claim(route, bodies, bodies.batch);
+    // When the plugins that hear of the route later have added their hooks too. Fastify takes them from the options when it gets ready.
+    queueMicrotask(() => {
+      if (route.url === paths.single) claim(route, bodies, bodies.single);
+      if (route.url === paths.batch) claim(route, bodies, bodies.batch);
+    });
   });
 }
 
@@ -53,14 +49,20 @@ function claim(route: RouteOptions, bodies: BodyReader, rule: BodyRule): void {
       request.headers = { ...request.headers, ...WITHOUT_BODY };
       done();
     };
-    bodies.claim(request.raw, response, rule, next, payload === request.raw ? payload : bytesOf(payload, request.raw, response));
+    const fail = (error: Error): void => {
+      if (response.headersSent) return;
+      // The rest of the body may be unread.
+      response.setHeader('connection', 'close');
+      done(error);
+    };
+    bodies.claim(request.raw, response, rule, next, payload === request.raw ? payload : bytesOf(payload, request.raw.socket, fail));
   };
   const show: Hook = (request, _reply, done) => {
     request.headers = shown.get(request) ?? request.headers;
     done();
   };
-  // In front of the application's own: they find the headers as they came.
-  route.preParsing = [read, ...[route.preParsing ?? []].flat()];
+  // Next to the parsers on both sides: the route's other hooks find body and headers as they came.
+  route.preParsing = [...[route.preParsing ?? []].flat(), read];
   route.preValidation = [show, ...[route.preValidation ?? []].flat()];
 }
 
@@ -68,14 +70,14 @@ function claim(route: RouteOptions, bodies: BodyReader, rule: BodyRule): void {
  * The bytes of a stream that a `preParsing` hook has put in the place of the request. Unlike the request it may give text, it may fail while its client
  * still waits for an answer, and nobody tells it when the client goes away.
  */
-function bytesOf(payload: Readable, request: IncomingMessage, response: ServerResponse): Readable {
+function bytesOf(payload: Readable, socket: Socket, onFailure: (error: Error) => void): Readable {
   const bytes = new PassThrough();
-  const forgetSocket = onClose(request.socket, () => bytes.destroy());
+  const forgetSocket = onClose(socket, () => bytes.destroy());
   bytes.once('close', forgetSocket);
   pipeline(payload, bytes, (error) => {
-    if (error && !request.socket.destroyed) answerUnread(request.unpipe(), response, HOOK_FAILED);
+    if (error && !socket.destroyed) onFailure(error);
   });
   // Behind the reader's first look at it: one that is closed already would be taken for read, and passed on.
-  if (request.socket.destroyed) process.nextTick(() => bytes.destroy());
+  if (socket.destroyed) process.nextTick(() => bytes.destroy());
   return bytes;
 }

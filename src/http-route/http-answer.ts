@@ -57,7 +57,6 @@ export function answerUnread(unread: Readable, response: ServerResponse, { statu
   };
   const timer = setTimeout(finish, DISCARD_MAX_MS);
   unread.on('data', discard).on('end', finish).on('close', finish).resume();
-  if (unread.readableEnded) finish();
 }
 
 function canAnswer(response: ServerResponse): boolean {

@@ -5,7 +5,7 @@ import { PassThrough, Readable, Transform } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { Body, Controller, type INestApplication, Post } from '@nestjs/common';
+import { Body, Controller, type INestApplication, Post, UnauthorizedException } from '@nestjs/common';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import request from 'supertest';
 import { PublishBodyReader } from '../../src/broker/publish-body.reader.js';
@@ -23,6 +23,8 @@ class OrdersController {
   }
 }
 
+type PreParse = (payload: Readable) => Readable | Promise<Readable>;
+
 /** What @fastify/helmet and access logs do: hooks, and headers that are set on the reply. */
 interface Hooks {
   addHook(
@@ -31,6 +33,7 @@ interface Hooks {
   ): void;
   addHook(name: 'onResponse', hook: (request: { url: string }, reply: { statusCode: number }, done: () => void) => void): void;
   addHook(name: 'preParsing', hook: (request: unknown, reply: unknown, payload: Readable) => Promise<Readable>): void;
+  addHook(name: 'onRoute', hook: (route: { preParsing?: unknown[] }) => void): void;
   addHook(name: 'preHandler', hook: (request: { headers: Record<string, unknown> }, reply: unknown, done: () => void) => void): void;
 }
 
@@ -39,20 +42,22 @@ describe('a broker inside an application on Fastify', () => {
   let engine: MemoryEngine;
   let finished: string[];
   let contentTypes: unknown[];
-  let preParse: (payload: Readable) => Readable | Promise<Readable>;
+  let preParse: Partial<Record<'the application' | 'each route', PreParse>>;
 
   beforeEach(async () => {
     engine = new MemoryEngine();
     finished = [];
     contentTypes = [];
-    preParse = (payload) => payload;
+    preParse = {};
     const adapter = new FastifyAdapter();
     const hooks = adapter.getInstance() as unknown as Hooks;
     hooks.addHook('onRequest', (_request, reply, done) => {
       reply.header('x-frame-options', 'SAMEORIGIN');
       done();
     });
-    hooks.addHook('preParsing', async (_request, _reply, payload) => await preParse(payload));
+    const hookOf = (owner: keyof typeof preParse) => async (_request: unknown, _reply: unknown, payload: Readable) =>
+      (await preParse[owner]?.(payload)) ?? payload;
+    hooks.addHook('preParsing', hookOf('the application'));
     hooks.addHook('preHandler', ({ headers }, _reply, done) => {
       contentTypes.push(headers['content-type']);
       done();
@@ -62,7 +67,12 @@ describe('a broker inside an application on Fastify', () => {
       done();
     });
     const broker = { batch: { maxBytes: 8 * 1024 * 1024 }, message: { maxBytes: 4 * 1024 * 1024 } };
-    const configure = (each: { enableCors(): void }): void => each.enableCors();
+    const configure = (each: { enableCors(): void }): void => {
+      each.enableCors();
+      hooks.addHook('onRoute', (route) => {
+        route.preParsing = [...(route.preParsing ?? []), hookOf('each route')];
+      });
+    };
     ({ app } = await brokerApplication({ engine, adapter, broker, configure, metadata: { controllers: [OrdersController] } }));
   });
   afterEach(() => app.close());
@@ -107,16 +117,16 @@ describe('a broker inside an application on Fastify', () => {
     expect(finished).toEqual(['/messages 415']);
   });
 
-  describe('with a preParsing hook that puts another stream in the place of the body', () => {
+  describe.each(['the application', 'each route'] as const)('with a preParsing hook of %s that hands on another stream', (owner) => {
     const piped = (payload: Readable): Readable => payload.pipe(new PassThrough());
     const pending = (): PublishBodyReader['pending'] => app.get(PublishBodyReader).pending;
 
-    it.each<[string, typeof preParse]>([
+    it.each<[string, PreParse]>([
       ['pipes it', piped],
       ['pipes it and takes its time', (payload) => setImmediate(piped(payload))],
       ['reads it whole and gives it on as text', async (payload) => Readable.from([await text(payload)])],
     ])('takes messages and batches where the hook %s', async (_, hook) => {
-      preParse = hook;
+      preParse[owner] = hook;
       const large = `{"topic":"order.created","content":"${'ä'.repeat(500_000)}"}`;
       expect((await post('/messages', BODY)).status).toBe(200);
       expect((await post('/messages/batch', `[${large},${BODY}]`)).body).toMatchObject([{ offset: 1 }, { offset: 2 }]);
@@ -125,14 +135,14 @@ describe('a broker inside an application on Fastify', () => {
     });
 
     it('stores what the hook has made of it, whatever length was announced', async () => {
-      preParse = async (payload) => Readable.from(['{"topic":"t",', '"content":', await text(payload), '}']);
+      preParse[owner] = async (payload) => Readable.from(['{"topic":"t",', '"content":', await text(payload), '}']);
       expect((await post('/messages', '1.0')).status).toBe(200);
       expect(engine.logs.get('t')?.payloads[0]?.toString()).toContain('{"topic":"t","content":1.0,');
     });
 
     it('refuses a stream without end, and ends it', async () => {
       const endless: Readable = new Readable({ read: () => void setImmediate().then(() => endless.push(Buffer.alloc(65_536, ' '))) });
-      preParse = () => endless;
+      preParse[owner] = () => endless;
       expect((await post('/messages', BODY)).status).toBe(413);
       await until(() => endless.destroyed);
       expect(pending()).toMatchObject({ bytes: 0, count: 0 });
@@ -141,17 +151,17 @@ describe('a broker inside an application on Fastify', () => {
     it('stores nothing where the stream fails behind its last byte, as one does that checks a signature', async () => {
       const check = new Transform({
         transform: (chunk, _encoding, done) => done(null, chunk),
-        flush: (done) => void setImmediate().then(() => done(new Error('wrong signature'))),
+        flush: (done) => void setImmediate().then(() => done(new UnauthorizedException('wrong signature'))),
       });
-      preParse = (payload) => payload.pipe(check);
+      preParse[owner] = (payload) => payload.pipe(check);
       const answer = await post('/messages', BODY);
-      expect([answer.status, answer.body]).toMatchObject([400, { acknowledgement: 'NACK', reason: expect.stringContaining('hook') }]);
+      expect([answer.status, answer.body]).toMatchObject([401, { message: 'wrong signature' }]);
       expect(engine.logs.size).toBe(0);
       expect(pending()).toMatchObject({ bytes: 0, count: 0 });
     });
 
     it('keeps nothing of a client that goes away in mid-body', async () => {
-      preParse = piped;
+      preParse[owner] = piped;
       const upload = httpRequest(`${await app.getUrl()}/messages`, { method: 'POST', headers: { 'content-type': 'application/json' } });
       upload.on('error', () => undefined).write(BODY);
       await until(() => pending().bytes === BODY.length);
