@@ -51,6 +51,7 @@ describe('a batch of lines', () => {
 describe('a batch that is an array', () => {
   it.each([
     ['one element', '[{"a":1}]', ['{"a":1}']],
+    ['what looks whole, or broken, where it is cut', '[12345,-1.5e10,"ä€😀",true]', ['12345', '-1.5e10', '"ä€😀"', 'true']],
     ['white space', ' [ {"a":1} ,\r\n\t{"b": [1, 2]} ] \n', ['{"a":1}', '{"b": [1, 2]}']],
     [
       'what is no message, which is each element alone to answer for',

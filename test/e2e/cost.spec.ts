@@ -1,10 +1,15 @@
+import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
+import { createServer, type IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import type { INestApplication } from '@nestjs/common';
 import { PublishBodyReader } from '../../src/broker/publish-body.reader.js';
+import { DispatcherModule, DispatcherRegistry } from '../../src/dispatcher/index.js';
+import { BrokerExpressAdapter } from '../../src/express/index.js';
 import type { File, OpenMode } from '../../src/storage/file-system/index.js';
-import { brokerApplication } from '../support/broker-application.js';
+import { brokerApplication, type BrokerApplicationOptions } from '../support/broker-application.js';
 import { FaultyFileSystem } from '../support/faulty-file-system.js';
 import { Gate } from '../support/gate.js';
 import { heapAfterCollection } from '../support/heap.js';
@@ -44,15 +49,28 @@ const messageOfBytes = (bytes: number): string => {
 const publishOf = (body: string): string =>
   `POST /messages HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
 
+/** How often so many bytes or more are copied, or made a text, while something is done. */
+async function copiesOf(minBytes: number, action: () => Promise<void>): Promise<number> {
+  const buffers = Buffer.prototype as Buffer;
+  const spies = [jest.spyOn(buffers, 'copy'), jest.spyOn(buffers, 'toString'), jest.spyOn(Buffer, 'concat'), jest.spyOn(Buffer, 'from')];
+  try {
+    await action();
+    const results = spies.flatMap(({ mock }) => mock.results.map(({ value }) => value as number | string | Buffer));
+    return results.filter((result) => (typeof result === 'number' ? result : result.length) >= minBytes).length;
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+  }
+}
+
 describe('a publish costs', () => {
   let app: INestApplication;
   let port: number;
   let disk: SlowDisk;
   let http: RawHttp;
 
-  async function open(broker: object = {}): Promise<void> {
+  async function open(options: BrokerApplicationOptions = {}): Promise<void> {
     disk = new SlowDisk();
-    ({ app, port } = await brokerApplication({ fileSystem: disk, broker: { storage: { rootDir: await newDirectory() }, ...broker } }));
+    ({ app, port } = await brokerApplication({ fileSystem: disk, broker: { storage: { rootDir: await newDirectory() } }, ...options }));
     http = await RawHttp.to(port);
     await answersTo(1, messageOfBytes(256));
     disk.calls.length = 0;
@@ -102,24 +120,32 @@ describe('a publish costs', () => {
     expect(disk.calls).toEqual([...PASS, ...PASS]);
   });
 
-  it('one copy of its bytes: into the buffer of its pass', async () => {
-    await open();
-    const body = messageOfBytes(8_000);
-    const copied: number[] = [];
-    const { copy } = Buffer.prototype;
-    const concat = jest.spyOn(Buffer, 'concat');
-    const spy = jest.spyOn(Buffer.prototype, 'copy').mockImplementation(function (this: Buffer, ...args: unknown[]) {
-      const bytes = Reflect.apply(copy, this, args) as number;
-      copied.push(bytes);
-      return bytes;
-    } as never);
+  it.each([
+    ['Express', () => ({})],
+    ["the broker's adapter", () => ({ adapter: new BrokerExpressAdapter() })],
+  ])('one copy of its bytes, into the buffer of its pass, on %s', async (_, options) => {
+    await open(options());
+    expect(await copiesOf(4_000, () => answersTo(1, messageOfBytes(8_000)))).toBe(1);
+  });
+
+  it.each([
+    ['no copy more where it goes alone', {}, '{"acknowledgement":"ACK"}', 1],
+    ['one copy more where it goes in a batch', { batch: { maxMessages: 100 } }, '[{"acknowledgement":"ACK"}]', 2],
+  ])('with its delivery one write and one sync of the checkpoint, and %s', async (_, settings, verdict, copies) => {
+    // It keeps nothing, so all that is counted is the broker's.
+    const consumer = createServer((request, response) => request.resume().on('end', () => response.end(verdict)));
+    await once(consumer.listen(0, '127.0.0.1'), 'listening');
+    const host = `http://127.0.0.1:${(consumer.address() as AddressInfo).port}`;
+    const delivered = (count: number): Promise<void> =>
+      until(() => app.get(DispatcherRegistry).get('d')?.subscriptions[0]?.nextOffset === count);
     try {
-      await answersTo(1, body);
-      expect(copied.filter((bytes) => bytes > body.length / 2)).toHaveLength(1);
-      expect(concat).not.toHaveBeenCalled();
+      await open({ metadata: { imports: [DispatcherModule.forRoot([{ name: 'd', host, patterns: ['t'], ...settings }])] } });
+      await delivered(1);
+      disk.calls.length = 0;
+      expect(await copiesOf(4_000, () => answersTo(1, messageOfBytes(8_000)).then(() => delivered(2)))).toBe(copies);
+      expect(disk.calls.filter((call) => !call.startsWith('read'))).toEqual([...PASS, 'write d.checkpoint', 'sync d.checkpoint']);
     } finally {
-      spy.mockRestore();
-      concat.mockRestore();
+      consumer.close().closeAllConnections();
     }
   });
 });
@@ -147,15 +173,16 @@ describe('a batch that comes in pieces', () => {
 
   it('costs its own bytes while it arrives, and is stored when the last one is there', async () => {
     const body = Buffer.from(`${messageOfBytes(2_000)}\n`.repeat(8_000));
-    const { pending } = app.get(PublishBodyReader);
+    const requested = once(app.getHttpServer(), 'request');
     const http = await begin(body.length);
+    const [{ socket }] = (await requested) as [IncomingMessage];
     const before = heapAfterCollection();
     const pieceBytes = 500_000;
     let held = 0;
     for (let sent = 0; sent < body.length; sent += pieceBytes) {
       http.send(body.subarray(sent, sent + pieceBytes));
-      await until(() => pending.bytes > sent + pieceBytes || sent + pieceBytes > body.length);
-      if (sent > 4 * MIB) held = Math.max(held, (heapAfterCollection() - before) / (sent + pieceBytes));
+      await until(() => socket.bytesRead === http.socket.bytesWritten);
+      if (sent > 4 * MIB && sent + pieceBytes < body.length) held = Math.max(held, (heapAfterCollection() - before) / (sent + pieceBytes));
     }
     expect(held).toBeLessThan(1.3);
     const answer = await http.answer();
