@@ -33,7 +33,7 @@ export const stored: Claim = {
       return { ...started, lookupP50Ms };
     };
 
-    const subjects: Record<string, () => Promise<Round>> = { [EMPTY]: roundOn(await bench.directory()) };
+    const subjects: Record<string, () => Promise<Round>> = { [EMPTY]: async () => roundOn(await bench.directory())() };
     for (const count of scale.storedCounts) {
       const dataDir = await bench.directory();
       await storeMessages(dataDir, topic, count, WORKLOAD.messageBytes);

@@ -5,6 +5,9 @@ import { promisify } from 'node:util';
 /** None of them runs longer by itself; one that does hangs. */
 const PROGRAM_TIMEOUT_MS = 120_000;
 
+/** As the README advises. Yardsticks have as many threads as the broker. */
+export const UV_THREADPOOL_SIZE = '16';
+
 const run = promisify(execFile);
 
 /** The path of a program of the bench: `programPath('yardsticks', 'append-loop')`. */
@@ -17,7 +20,10 @@ export function programPath(folder: 'harness' | 'yardsticks', name: string): str
  * @throws {Error} with all that the program said, when it fails or takes too long
  */
 export async function runProgram<Result>(script: string, input: unknown): Promise<Result> {
-  const running = run(process.execPath, [script, JSON.stringify(input)], { timeout: PROGRAM_TIMEOUT_MS });
+  const running = run(process.execPath, [script, JSON.stringify(input)], {
+    timeout: PROGRAM_TIMEOUT_MS,
+    env: { ...process.env, UV_THREADPOOL_SIZE },
+  });
   // A bench that is stopped takes its programs with it.
   const stop = (): void => void running.child.kill('SIGKILL');
   process.once('exit', stop);

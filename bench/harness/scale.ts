@@ -51,7 +51,7 @@ export const FULL: Scale = {
     { ...MAIN_WORKLOAD, clients: 8 },
     MAIN_WORKLOAD,
     { ...MAIN_WORKLOAD, topics: 100 },
-    { clients: 256, messageBytes: 1_024, topics: 100 },
+    { clients: 256, messageBytes: 1_024, topics: 1 },
   ],
   storedCounts: [10_000, 10_000_000],
   topicCount: 10_000,

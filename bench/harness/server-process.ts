@@ -2,12 +2,10 @@ import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
 import { performance } from 'node:perf_hooks';
 import type { Readable } from 'node:stream';
+import { UV_THREADPOOL_SIZE } from './program.js';
 
 /** What every server prints when it can be used. */
 const READY = /ready on (http:\S+)/;
-
-/** As the README advises for Node 20. Yardsticks have as many threads as the broker. */
-const UV_THREADPOOL_SIZE = '16';
 
 export interface ServerOptions {
   /** What `programInput` gives it. */

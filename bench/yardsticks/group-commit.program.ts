@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { crc32c } from '@node-rs/crc32';
 import { serveBare } from '../harness/bare-http-server.js';
+import { PACKAGE_DIST } from '../harness/package-dist.js';
 import { programInput } from '../harness/program.js';
 import type { GroupCommit } from './group-commit.js';
 
@@ -11,7 +12,34 @@ const { directory, isInServingThread = false } = programInput<GroupCommit>();
 /* A disk that hangs stops a server that writes in its serving thread. But nothing over HTTP answers one client sooner. */
 type Write = (file: number, bytes: Buffer, from: number, length: number, position: number) => unknown;
 const write: Write = isInServingThread ? fs.writeSync : promisify(fs.write);
-const fdatasync = isInServingThread ? fs.fdatasyncSync : promisify(fs.fdatasync);
+
+type Preallocation = typeof import('../../dist/storage/segment/preallocation.js');
+const { missingZeros } = (await import(join(PACKAGE_DIST, 'storage/segment/preallocation.js'))) as Preallocation;
+
+/** A file that is written as the broker's are: by one call that syncs, over zeros that were written ahead. */
+class SyncedFile {
+  end = 0;
+  private size = 0;
+  private readonly file: number;
+
+  constructor(name: string) {
+    const { O_CREAT, O_DSYNC, O_EXCL, O_WRONLY } = fs.constants;
+    this.file = fs.openSync(join(directory, name), O_WRONLY | O_CREAT | O_EXCL | O_DSYNC);
+  }
+
+  async append(bytes: Buffer): Promise<void> {
+    await write(this.file, bytes, 0, bytes.length, this.end);
+    this.end += bytes.length;
+    this.size = Math.max(this.size, this.end);
+  }
+
+  async allocateAhead(appendBytes: number): Promise<void> {
+    const zeros = missingZeros(this.end, this.size, appendBytes);
+    if (zeros === 0) return;
+    await write(this.file, Buffer.alloc(zeros), 0, zeros, this.size);
+    this.size += zeros;
+  }
+}
 
 interface Waiting {
   readonly body: Buffer;
@@ -20,16 +48,15 @@ interface Waiting {
 
 /** One topic's two files. Whoever comes while a pass is under way is in the next one. */
 class TopicFiles {
-  private readonly segment: number;
-  private readonly index: number;
+  private readonly segment: SyncedFile;
+  private readonly index: SyncedFile;
   private waiting: Waiting[] = [];
   private isPassing = false;
   private count = 0;
-  private endPosition = 0;
 
   constructor(topic: string) {
-    this.segment = fs.openSync(join(directory, `${topic}.mmm`), 'wx');
-    this.index = fs.openSync(join(directory, `${topic}.idx`), 'wx');
+    this.segment = new SyncedFile(`${topic}.mmm`);
+    this.index = new SyncedFile(`${topic}.idx`);
   }
 
   append(body: Buffer, onStored: (offset: number) => void): void {
@@ -46,7 +73,7 @@ class TopicFiles {
   private async pass(taken: readonly Waiting[]): Promise<void> {
     const parts: Buffer[] = [];
     const positions = Buffer.allocUnsafe(taken.length * 8);
-    let position = this.endPosition;
+    let position = this.segment.end;
     for (const [index, { body }] of taken.entries()) {
       const header = Buffer.allocUnsafe(8);
       header.writeInt32BE(4 + body.length, 0);
@@ -56,15 +83,14 @@ class TopicFiles {
       position += header.length + body.length;
     }
     const entries = Buffer.concat(parts);
-    await write(this.segment, entries, 0, entries.length, this.endPosition);
-    await fdatasync(this.segment);
-    await write(this.index, positions, 0, positions.length, this.count * 8);
-    await fdatasync(this.index);
-    this.endPosition = position;
+    await this.segment.append(entries);
+    await this.index.append(positions);
     for (const { onStored } of taken) {
       onStored(this.count);
       this.count += 1;
     }
+    await this.segment.allocateAhead(entries.length);
+    await this.index.allocateAhead(positions.length);
   }
 }
 

@@ -5,11 +5,11 @@ import { MESSAGE_BYTES } from '../generator/numbered-message.js';
 import { perMessage } from '../../harness/per-message.js';
 import { startBroker, targetOf } from '../servers/broker.server.js';
 import type { Subject } from '../servers/subject.js';
-import { compare } from './comparison.js';
+import { compare, WARM_UPS } from './comparison.js';
 
 const BATCH_SIZE = 500;
 const BATCHES_IN_FLIGHT = 4;
-const WORK = { kind: 'batch', concurrency: BATCHES_IN_FLIGHT, batchSize: BATCH_SIZE, outstanding: 0 } as const;
+const WORK = { kind: 'batch', concurrency: BATCHES_IN_FLIGHT, batchSize: BATCH_SIZE, outstanding: 0, warmUps: WARM_UPS } as const;
 
 export function batch(subjects: readonly Subject[]): Claim {
   return {

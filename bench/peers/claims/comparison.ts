@@ -11,6 +11,9 @@ import { nameOf, type PeerName, type Subject } from '../servers/subject.js';
 
 const run = promisify(execFile);
 
+/** What a client does once for many messages is compiled late: some of them go on getting faster for eight seconds, and an application runs for longer. */
+export const WARM_UPS = 4;
+
 export interface Comparison {
   /** The load in a few words. */
   readonly title: string;

@@ -4,11 +4,9 @@ import { putUnderLoad } from '../generator/generator.js';
 import { MESSAGE_BYTES } from '../generator/numbered-message.js';
 import { startBroker, targetOf } from '../servers/broker.server.js';
 import type { Subject } from '../servers/subject.js';
-import { compare } from './comparison.js';
+import { compare, WARM_UPS } from './comparison.js';
 
 const IN_FLIGHT = 64;
-/** What a client does once for many messages is compiled late: some of them go on getting faster for eight seconds, and an application runs for longer. */
-const WARM_UPS = 4;
 const WORK = { kind: 'single', concurrency: IN_FLIGHT, batchSize: 1, outstanding: 0, warmUps: WARM_UPS } as const;
 
 export function single(subjects: readonly Subject[]): Claim {

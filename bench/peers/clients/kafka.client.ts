@@ -68,10 +68,9 @@ class KafkaClient implements Client {
 
 export const connectTo: ConnectTo = async ({ port, isSynced }) => {
   const options = { clientId: 'bench', bootstrapBrokers: [`127.0.0.1:${port}`] };
-  // A strict one refuses the configuration of a topic.
   const admin = new Admin(options);
   const configs = isSynced ? [{ name: 'flush.messages', value: '1' }] : [];
   await admin.createTopics({ topics: [TOPIC], partitions: 1, replicas: 1, configs });
   await leadersOf(admin, TOPIC, 1);
-  return new KafkaClient(new Producer({ ...options, strict: true, idempotent: false }), admin);
+  return new KafkaClient(new Producer({ ...options, idempotent: false }), admin);
 };

@@ -30,7 +30,7 @@ class RabbitMqClient implements Client {
   }
 
   async consume(committed: Committed): Promise<void> {
-    this.consumerConnection = await connect(this.url);
+    this.consumerConnection = await connect(this.url, { noDelay: true });
     const channel = await this.consumerConnection.createChannel();
     await channel.prefetch(PREFETCH);
     const line = new VerdictLine<ConsumeMessage>((last, numbers) => {
