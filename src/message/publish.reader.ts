@@ -165,7 +165,10 @@ class MembersReader {
     if (first !== OPEN_BRACE) {
       json.skipValue();
       json.expectEnd();
-      refuse(undefined, 'the message has to be one JSON object with "topic" and "content"; several go as a batch');
+      refuse(
+        undefined,
+        'the message has to be one JSON object with "topic" and "content"; an array of them goes to /messages/batch as application/json',
+      );
     }
     const start = json.position;
     if (this.beginsAsBefore(start)) this.readMember('id');

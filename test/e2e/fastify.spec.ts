@@ -151,7 +151,7 @@ describe('a broker inside an application on Fastify', () => {
     it('stores nothing where the stream fails behind its last byte, as one does that checks a signature', async () => {
       const check = new Transform({
         transform: (chunk, _encoding, done) => done(null, chunk),
-        flush: (done) => void setImmediate().then(() => done(new UnauthorizedException('wrong signature'))),
+        flush: (done) => void globalThis.setImmediate(done, new UnauthorizedException('wrong signature')),
       });
       preParse[owner] = (payload) => payload.pipe(check);
       const answer = await post('/messages', BODY);
