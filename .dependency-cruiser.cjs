@@ -2,7 +2,7 @@ const { readdirSync } = require('node:fs');
 const { join } = require('node:path');
 
 /*
- * The house has floors, and imports go down only: core <- express, http-route, message <- contracts <- consumer, settings, storage <- disk-queue <- producer,
+ * The house has floors, and imports go down only: core <- http-route <- express, message <- contracts <- consumer, settings, storage <- disk-queue <- producer,
  * topic-queue <- dispatcher <- broker <- operations <- the testing kit, outbox, the offline tools, the application. A part that knows only what stands
  * below it can be understood, tested and replaced alone: the
  * engine port in core is what lets another log take the place of the files, and that holds only as long as nothing above storage knows
@@ -10,8 +10,8 @@ const { join } = require('node:path');
  */
 const FLOORS = [
   'core',
-  'express',
   'http-route',
+  'express',
   'message',
   'contracts',
   'publication',

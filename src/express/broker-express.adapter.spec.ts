@@ -1,7 +1,7 @@
 import { request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect, type AddressInfo } from 'node:net';
-import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import {
   type CanActivate,
   Controller,
@@ -23,7 +23,10 @@ import {
 import { NestFactory } from '@nestjs/core';
 import type { NestExpressApplication } from '@nestjs/platform-express';
 import request from 'supertest';
+import { RawHttp } from '../../test/support/raw-http.js';
+import { until } from '../../test/support/until.js';
 import { BrokerExpressAdapter } from './broker-express.adapter.js';
+import { MAX_PIPELINED_REQUESTS } from './pipelined-requests.js';
 
 type Seen = Record<string, unknown>;
 let seen: Seen | undefined;
@@ -116,6 +119,45 @@ const tookExpressWay = (): boolean => expressWay.mock.calls.length > 0;
 afterEach(async () => {
   seen = undefined;
   await (app as INestApplication | undefined)?.close();
+});
+
+describe('pipelined requests', () => {
+  const HELD = 'GET /held HTTP/1.1\r\nhost: x\r\n\r\n';
+  let held: ServerResponse[];
+
+  beforeEach(async () => {
+    held = [];
+    const hold = (_request: IncomingMessage, response: ServerResponse): void => void held.push(response);
+    await start({ configure: () => app.use('/held', hold), options: { forceCloseConnections: true } });
+  });
+
+  async function fill(http: RawHttp): Promise<void> {
+    held = [];
+    http.send(HELD.repeat(1 + MAX_PIPELINED_REQUESTS));
+    await until(() => held.length === 1 + MAX_PIPELINED_REQUESTS);
+  }
+
+  it('end the connection that brings one too many, of which nothing more is kept; who does not pipeline is served', async () => {
+    await fill(await RawHttp.to(port()));
+    let made = 0;
+    app.getHttpServer().on('request', () => (made += 1));
+    const flood = await RawHttp.to(port());
+    flood.send(HELD.repeat(1_000));
+    await until(() => flood.socket.closed);
+    expect(made).toBe(2);
+    await publish().expect(201);
+  });
+
+  it('count until it is their turn, or their client is gone', async () => {
+    const http = await RawHttp.to(port());
+    await fill(http);
+    for (const response of held) response.end('done');
+    for (const _ of held) expect(await http.answer()).toMatchObject({ body: 'done' });
+    await fill(http);
+    http.socket.destroy();
+    await until(() => held[0]?.destroyed === true);
+    await fill(await RawHttp.to(port()));
+  });
 });
 
 describe('a direct route', () => {

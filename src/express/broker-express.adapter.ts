@@ -2,6 +2,7 @@ import { createServer, IncomingMessage, ServerResponse, type Server } from 'node
 import type { NestApplicationOptions } from '@nestjs/common';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { DirectRoute, type RequestHandler, type RoutingApp } from './direct-route.js';
+import { PipelinedRequests } from './pipelined-requests.js';
 
 /** What this adapter uses of an Express application; `request` and `response` are the prototypes that it gives to each of them. */
 interface ExpressApp extends RoutingApp {
@@ -27,6 +28,7 @@ const HIGH_WATER_MARK = 64 * 1024;
  * - A publish goes straight to its controller, past Express's walk through all that is registered, where the application has nothing
  *   standing in front of it: no middleware for its path (CORS, an access log), no request hook, no `x-powered-by`. Otherwise it takes
  *   Express's way, through all of them in their order. Guards apply both ways.
+ * - At most 2,048 pipelined requests wait for their turn, on all routes together; a connection that brings one more is cut.
  *
  * Everything else is as with Nest's own adapter, `https`, `return503OnClosing` and `forceCloseConnections` included.
  */
@@ -34,6 +36,7 @@ export class BrokerExpressAdapter extends ExpressAdapter {
   private readonly app: ExpressApp = this.getInstance();
   private readonly directRoutes = new Map<string, DirectRoute>();
   private readonly passable = new Set<RequestHandler>();
+  private readonly pipelined = new PipelinedRequests();
   private isHooked = false;
   private isClosedByForce = false;
 
@@ -96,6 +99,7 @@ export class BrokerExpressAdapter extends ExpressAdapter {
   }
 
   private serve(request: ExpressRequest, response: ExpressResponse): void {
+    if (!this.pipelined.admit(request, response)) return;
     const target = this.isHooked ? undefined : this.directRoutes.get(`${request.method} ${request.url}`)?.target();
     if (target === undefined) {
       this.app(request, response);

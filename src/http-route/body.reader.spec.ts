@@ -11,6 +11,8 @@ const PENDING_MAX_BYTES = 100;
 /** More than the sockets between server and client hold. */
 const LARGE_ANSWER = '/large-answer';
 const NO_ANSWER = '/no-answer';
+/** Its body is claimed, and nobody comes for it. */
+const GUARDED = '/guarded';
 
 describe('a request that has stalled', () => {
   let clock: ManualClock;
@@ -24,6 +26,8 @@ describe('a request that has stalled', () => {
     const words = { one: 'publish', many: 'publishes', place: 'the broker', module: 'BrokerModule' };
     reader = new BodyReader({ single: rule, batch: rule, pendingMaxBytes: PENDING_MAX_BYTES, words, clock });
     server = createServer(async (incoming, response) => {
+      if (incoming.method === 'GET') return void response.end(Buffer.alloc(20_000_000));
+      if (incoming.url === GUARDED) return reader.claim(incoming, response, rule, () => response.writeHead(403).end());
       const body = await reader.bodyOf(incoming, response, rule);
       if (body === undefined || incoming.url === NO_ANSWER) return;
       response.end(incoming.url === LARGE_ANSWER ? Buffer.alloc(20_000_000) : 'taken');
@@ -136,6 +140,24 @@ describe('a request that has stalled', () => {
     expect(reader.pending.bytes).toBe(60);
     client.destroy();
   });
+
+  it.each(['/', GUARDED])(
+    'is given up where its answer waits behind one of another route that the client does not read: %s',
+    async (path) => {
+      const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
+      client.on('error', () => undefined).pause();
+      client.write(
+        `GET / HTTP/1.1\r\nhost: x\r\n\r\nPOST ${path} HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\ncontent-length: 60\r\n\r\n${' '.repeat(60)}`,
+      );
+      await until(() => reader.pending.count === 1);
+      expect(await (await send(60)).answer).toMatch(/^429 /);
+      clock.advance(11_000);
+      expect(await (await send(60)).answer).toBe('200 taken');
+      expect(reader.pending).toMatchObject({ bytes: 0, count: 0 });
+      client.resume();
+      await until(() => client.destroyed);
+    },
+  );
 
   it('has no room any more when the client has read its answer, or is gone', async () => {
     const reading = await send(60, 60, LARGE_ANSWER);

@@ -61,7 +61,7 @@ const STEP = { bytes: 64 * 1024, share: 1 / 10 };
 interface ClaimedBody {
   readonly body: RequestBody<ReceivedBody>;
   readonly rule: BodyRule;
-  readonly forgetSocket: () => void;
+  readonly stopWatching: () => void;
 }
 
 /** A body that has come in part, or an answer that has not left yet. */
@@ -108,10 +108,8 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     }
     this.read(request, source, response, rule, (body) => {
       if (body === undefined) return;
-      const giveBack = (): void => this.take(request, rule)?.giveBack();
-      response.once('close', giveBack);
-      // A response that waits for its turn on the connection is not told when the client goes away, so the connection is asked too.
-      this.claimed.set(request, { body, rule, forgetSocket: onClose(request.socket, giveBack) });
+      const stopWatching = this.watchAnswer(response, request.socket, () => this.take(request, rule)?.giveBack());
+      this.claimed.set(request, { body, rule, stopWatching });
       next();
     });
   }
@@ -135,7 +133,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     const claimed = this.claimed.get(request);
     if (claimed?.rule !== rule) return undefined;
     this.claimed.delete(request);
-    claimed.forgetSocket();
+    claimed.stopWatching();
     return claimed.body as RequestBody<Received>;
   }
 
@@ -266,31 +264,41 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
 
   /** Nearly every answer leaves as it is written. One whose client does not read it stays in memory. */
   private whenLeft(response: ServerResponse, socket: Socket, onLeft: () => void): void {
-    if (response.writableLength === 0 || response.destroyed || socket.destroyed) {
-      onLeft();
-      return;
-    }
-    const finish = (): void => {
-      response.off('finish', finish);
+    if (response.writableLength === 0 || response.destroyed || socket.destroyed) onLeft();
+    else this.watchAnswer(response, socket, onLeft);
+  }
+
+  /**
+   * Tells once when the answer has left or its client is gone. A client that does not read is cut off when others need its room.
+   * @returns what takes it back
+   */
+  private watchAnswer(response: ServerResponse, socket: Socket, onLeft: () => void): () => void {
+    const stopWatching = (): void => {
+      response.off('close', finish);
       forgetSocket();
       this.transfers.delete(leaving);
+    };
+    const finish = (): void => {
+      stopWatching();
       onLeft();
     };
     const leaving: Transfer = {
       lastMs: 0,
       giveUp: () => {
-        if (response.socket === null) {
-          // It waits for its turn behind another answer on the connection, which is not the client's doing.
+        // It is not written yet, or waits on the connection behind one that is not: neither is the client's doing.
+        if (!response.writableEnded || (response.socket === null && socket.writableLength === 0)) {
           this.makesStep(leaving);
           return;
         }
-        finish();
         socket.destroy();
+        finish();
       },
     };
-    response.once('finish', finish);
+    response.once('close', finish);
+    // A response that waits for its turn on the connection is not told when the client goes away, so the connection is asked too.
     const forgetSocket = onClose(socket, finish);
     this.makesStep(leaving);
+    return stopWatching;
   }
 
   private tooManyBytes(): Refusal {

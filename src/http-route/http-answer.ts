@@ -53,7 +53,8 @@ export function answerUnread(unread: Readable, response: ServerResponse, { statu
   const finish = (): void => {
     clearTimeout(timer);
     unread.off('data', discard).off('end', finish).off('close', finish);
-    response.end();
+    // On a connection that is gone Node 20 finishes pipelined responses out of turn, and ends the process with an assertion.
+    if (!response.req.socket.destroyed) response.end();
   };
   const timer = setTimeout(finish, DISCARD_MAX_MS);
   unread.on('data', discard).on('end', finish).on('close', finish).resume();

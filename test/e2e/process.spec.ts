@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { brokerProcesses, type BrokerProcess, type BrokerProcessOptions } from '../support/broker-process.js';
 import { fileEngine, readTexts } from '../support/file-engine.js';
+import { RawHttp } from '../support/raw-http.js';
 import { silence, status, TestConsumer } from '../support/test-consumer.js';
 import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
@@ -261,6 +262,21 @@ describe('the broker as a process', () => {
     const broker = await start({ cwd: await newDirectory(), nodeArguments: ['--import', module] });
     expect(await broker.end('SIGUSR2')).toEqual({ code: 1, signal: null });
     expect(broker.errors).toMatch(/^mmmq: Error: nobody caught this\n( {4}at .*\n)+$/);
+  });
+
+  it.each([
+    ['of another type', 'text/plain', 'x'],
+    ['too large', 'application/json', ' '.repeat(2_000)],
+    ['no JSON', 'application/json', 'x'],
+  ])('lives on when a client pipelines publishes that are %s, and resets its connection', async (_what, type, body) => {
+    const broker = await start({ cwd: await newDirectory(), config: 'mmmq: { broker: { message: { max-bytes: 1024 } } }' });
+    for (let round = 0; round < 20; round += 1) {
+      const http = await RawHttp.to(Number(new URL(broker.url).port));
+      http.send(`POST /messages HTTP/1.1\r\nhost: x\r\ncontent-type: ${type}\r\ncontent-length: ${body.length}\r\n\r\n${body}`.repeat(3));
+      http.socket.resetAndDestroy();
+      expect((await broker.publish({ topic: 'order.created', content: round })).status).toBe(200);
+    }
+    expect(await broker.end('SIGTERM')).toEqual({ code: 0, signal: null });
   });
 
   it('lives on when nobody reads its log any more: publishes are acknowledged, deliveries tried again, and it ends with 0', async () => {
