@@ -1,4 +1,5 @@
-import { request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { request as httpRequest, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect, type AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
@@ -173,6 +174,25 @@ describe('a direct route', () => {
     await publish().expect(201);
     expect(tookExpressWay()).toBe(true);
     expect(seenDirectly).toEqual(seen);
+  });
+
+  it('takes requests that came together in their order, small or large, each in the context that a tracer gave it', async () => {
+    await start();
+    const traces = new AsyncLocalStorage<unknown>();
+    const server = app.getHttpServer();
+    const [serve] = server.listeners('request') as [RequestListener];
+    server
+      .removeAllListeners('request')
+      .on('request', (asked, response) => traces.run(asked.headers['content-length'], serve, asked, response));
+    const traced: unknown[] = [];
+    const guard = jest.spyOn(Door.prototype, 'canActivate').mockImplementation(() => traced.push(traces.getStore()) > 0);
+    const sizes = [1, 20_000, 2];
+    const http = await RawHttp.to(port());
+    http.send(sizes.map((size) => `POST /messages HTTP/1.1\r\nhost: x\r\ncontent-length: ${size}\r\n\r\n${' '.repeat(size)}`).join(''));
+    for (const size of sizes) expect(await http.answer()).toMatchObject({ body: `published ${size}` });
+    guard.mockRestore();
+    http.socket.destroy();
+    expect(traced).toEqual(sizes.map(String));
   });
 
   it('is refused by a guard', async () => {

@@ -17,6 +17,9 @@ type ExpressResponse = ServerResponse & { locals?: object };
 /** What Node.js reads at once, and from 22 on its own default. With less, a body that comes in one piece still stops its connection and starts it again. */
 const HIGH_WATER_MARK = 64 * 1024;
 
+/** A body that nobody has begun to read counts against no bound. One of this size is no more than its headers may be. */
+const SMALL_BODY_BYTES = 16 * 1024;
+
 /**
  * Nest's Express adapter without what Express costs per request.
  *
@@ -37,6 +40,7 @@ export class BrokerExpressAdapter extends ExpressAdapter {
   private readonly directRoutes = new Map<string, DirectRoute>();
   private readonly passable = new Set<RequestHandler>();
   private readonly pipelined = new PipelinedRequests();
+  private turn: Promise<void> | undefined;
   private isHooked = false;
   private isClosedByForce = false;
 
@@ -111,7 +115,24 @@ export class BrokerExpressAdapter extends ExpressAdapter {
     request.params = {};
     request.route = target.route;
     response.locals = {};
-    target.handle(request, response, () => this.app(request, response));
+    const handle = (): unknown => target.handle(request, response, () => this.app(request, response));
+    // One that is pipelined waits whatever its size, or it would overtake the one in front of it.
+    const mayWait = Number(request.headers['content-length']) <= SMALL_BODY_BYTES || response.socket === null;
+    if (mayWait) void this.allRead().then(handle);
+    else handle();
+  }
+
+  /**
+   * Resolves when Node.js has read all connections that have something in this turn of its loop. Their requests then go through each step together, with
+   * no system call between them, which costs less than one after the other from end to end. By a promise, so that each keeps its asynchronous context.
+   */
+  private allRead(): Promise<void> {
+    return (this.turn ??= new Promise((resolve) => {
+      setImmediate(() => {
+        this.turn = undefined;
+        resolve();
+      });
+    }));
   }
 }
 

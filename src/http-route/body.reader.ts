@@ -122,6 +122,9 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
   ): Promise<RequestBody<Received> | undefined> {
     const claimed = this.take(request, rule);
     if (claimed !== undefined) return Promise.resolve(claimed);
+    if (isUnread(request) && request.complete && request.readableLength > 0) {
+      return Promise.resolve(this.keptBody(request, response, rule, request.read() as Buffer));
+    }
     if (isUnread(request)) return new Promise((resolve) => this.read(request, request, response, rule, resolve));
     if (Buffer.isBuffer(request.rawBody)) return Promise.resolve(this.keptBody(request, response, rule, request.rawBody));
     answer(response, this.bodyTaken());
@@ -202,7 +205,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     source.on('data', onData).on('end', onComplete).on('close', onGone);
   }
 
-  /** The bytes that another parser read and kept. */
+  /** A body that is there whole: it has arrived already, or another parser has read and kept it. */
   private keptBody<Received extends ReceivedBody>(
     request: IncomingMessage,
     response: ServerResponse,

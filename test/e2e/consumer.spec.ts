@@ -22,7 +22,6 @@ import { defer, EMPTY, from, map, type Observable, throwError } from 'rxjs';
 import request from 'supertest';
 import { ConsumerModule, type MessageContext, MessageListener } from '../../src/consumer/index.js';
 import { DeliveryBodyReader } from '../../src/consumer/delivery-body.reader.js';
-import { BrokerExpressAdapter } from '../../src/express/index.js';
 import { BrokerModule } from '../../src/index.js';
 import {
   consumerApplication,
@@ -35,6 +34,7 @@ import { brokerApplication } from '../support/broker-application.js';
 import { Gate } from '../support/gate.js';
 import { MemoryEngine } from '../support/memory-engine.js';
 import { RawHttp } from '../support/raw-http.js';
+import { shortWayAdapter } from '../support/short-way-adapter.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 
@@ -105,7 +105,7 @@ afterEach(async () => {
 
 describe.each<[string, () => ExpressAdapter | FastifyAdapter]>([
   ["Nest's Express adapter", () => new ExpressAdapter()],
-  ["the broker's Express adapter", () => new BrokerExpressAdapter()],
+  ["the broker's Express adapter", shortWayAdapter],
   ['Fastify', () => new FastifyAdapter()],
 ])('A consumer inside an application on %s', (_platform, adapter) => {
   beforeEach(() => {

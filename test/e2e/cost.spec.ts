@@ -7,7 +7,6 @@ import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals
 import type { INestApplication } from '@nestjs/common';
 import { PublishBodyReader } from '../../src/broker/publish-body.reader.js';
 import { DispatcherModule, DispatcherRegistry } from '../../src/dispatcher/index.js';
-import { BrokerExpressAdapter } from '../../src/express/index.js';
 import type { File, OpenMode } from '../../src/storage/file-system/index.js';
 import { brokerApplication, type BrokerApplicationOptions } from '../support/broker-application.js';
 import { FaultyFileSystem } from '../support/faulty-file-system.js';
@@ -15,6 +14,7 @@ import { Gate } from '../support/gate.js';
 import { heapAfterCollection } from '../support/heap.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { RawHttp } from '../support/raw-http.js';
+import { shortWayAdapter } from '../support/short-way-adapter.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 
@@ -122,7 +122,7 @@ describe('a publish costs', () => {
 
   it.each([
     ['Express', () => ({})],
-    ["the broker's adapter", () => ({ adapter: new BrokerExpressAdapter() })],
+    ["the broker's adapter", () => ({ adapter: shortWayAdapter() })],
   ])('one copy of its bytes, into the buffer of its pass, on %s', async (_, options) => {
     await open(options());
     expect(await copiesOf(4_000, () => answersTo(1, messageOfBytes(8_000)))).toBe(1);

@@ -20,7 +20,6 @@ import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import request from 'supertest';
 import { BrokerModule } from '../../src/broker/index.js';
-import { BrokerExpressAdapter } from '../../src/express/index.js';
 import { PublishBodyReader } from '../../src/broker/publish-body.reader.js';
 import { messageOf } from '../../src/message/index.js';
 import { TopicQueueService } from '../../src/topic-queue/index.js';
@@ -28,6 +27,7 @@ import { brokerApplication, type BrokerApplicationOptions } from '../support/bro
 import { Gate } from '../support/gate.js';
 import { MemoryEngine } from '../support/memory-engine.js';
 import { RawHttp } from '../support/raw-http.js';
+import { shortWayAdapter } from '../support/short-way-adapter.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 
@@ -67,7 +67,7 @@ const FASTIFY_OPTIONS = { routerOptions: { ignoreTrailingSlash: true, caseSensit
 
 const EXPRESS: readonly [string, () => ExpressAdapter][] = [
   ["Nest's Express adapter", () => new ExpressAdapter()],
-  ["the broker's Express adapter", () => new BrokerExpressAdapter()],
+  ["the broker's Express adapter", shortWayAdapter],
 ];
 
 describe.each<[string, () => ExpressAdapter | FastifyAdapter]>([...EXPRESS, ['Fastify', () => new FastifyAdapter(FASTIFY_OPTIONS)]])(

@@ -271,8 +271,10 @@ describe('the broker as a process', () => {
   ])('lives on when a client pipelines publishes that are %s, and resets its connection', async (_what, type, body) => {
     const broker = await start({ cwd: await newDirectory(), config: 'mmmq: { broker: { message: { max-bytes: 1024 } } }' });
     for (let round = 0; round < 20; round += 1) {
+      // The short way, and that through Express.
+      const path = round % 2 === 0 ? '/messages' : '/messages/';
       const http = await RawHttp.to(Number(new URL(broker.url).port));
-      http.send(`POST /messages HTTP/1.1\r\nhost: x\r\ncontent-type: ${type}\r\ncontent-length: ${body.length}\r\n\r\n${body}`.repeat(3));
+      http.send(`POST ${path} HTTP/1.1\r\nhost: x\r\ncontent-type: ${type}\r\ncontent-length: ${body.length}\r\n\r\n${body}`.repeat(3));
       http.socket.resetAndDestroy();
       expect((await broker.publish({ topic: 'order.created', content: round })).status).toBe(200);
     }
