@@ -20,6 +20,7 @@ import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import request from 'supertest';
 import { BrokerModule } from '../../src/broker/index.js';
+import { BrokerExpressAdapter } from '../../src/express/index.js';
 import { PublishBodyReader } from '../../src/broker/publish-body.reader.js';
 import { messageOf } from '../../src/message/index.js';
 import { TopicQueueService } from '../../src/topic-queue/index.js';
@@ -67,7 +68,8 @@ const FASTIFY_OPTIONS = { routerOptions: { ignoreTrailingSlash: true, caseSensit
 
 const EXPRESS: readonly [string, () => ExpressAdapter][] = [
   ["Nest's Express adapter", () => new ExpressAdapter()],
-  ["the broker's Express adapter", shortWayAdapter],
+  ["the broker's Express adapter", () => new BrokerExpressAdapter()],
+  ["the short way of the broker's Express adapter", shortWayAdapter],
 ];
 
 describe.each<[string, () => ExpressAdapter | FastifyAdapter]>([...EXPRESS, ['Fastify', () => new FastifyAdapter(FASTIFY_OPTIONS)]])(
@@ -182,7 +184,9 @@ describe.each<[string, () => ExpressAdapter | FastifyAdapter]>([...EXPRESS, ['Fa
       const publish = `POST /messages HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\ncontent-length: ${BODY.length}\r\n\r\n${BODY}`;
       http.send(publish.repeat(3));
       await until(() => asked === 3);
-      expect(pending).toMatchObject({ bytes: 3 * BODY.length, count: 3 });
+      // On the short way guards are asked before a body is read.
+      const count = newAdapter === shortWayAdapter ? 0 : 3;
+      expect(pending).toMatchObject({ bytes: count * BODY.length, count });
       http.socket.destroy();
 
       await until(() => pending.count === 0);
