@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { once } from 'node:events';
 import { request as httpRequest, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect, type AddressInfo } from 'node:net';
@@ -147,6 +148,20 @@ describe('pipelined requests', () => {
     await until(() => flood.socket.closed);
     expect(made).toBe(2);
     await publish().expect(201);
+  });
+
+  it.each([
+    [400, 'GET / HTTP/1.1\r\n\r\n'],
+    [417, 'GET / HTTP/1.1\r\nhost: x\r\nexpect: more\r\n\r\n'],
+  ])('count also where they reach no route, and are answered %i', async (status, refused) => {
+    const alone = await RawHttp.to(port());
+    const answered = once(alone.socket, 'data');
+    alone.send(refused);
+    expect((await answered)[0]).toMatch(`HTTP/1.1 ${status} `);
+    await fill(await RawHttp.to(port()));
+    const flood = await RawHttp.to(port());
+    flood.send(HELD + refused);
+    await until(() => flood.socket.closed);
   });
 
   it('count until it is their turn, or their client is gone', async () => {

@@ -61,17 +61,21 @@ export class BrokerExpressAdapter extends ExpressAdapter {
   }
 
   override initHttpServer(options: NestApplicationOptions): void {
-    const classes = classesOf(this.app);
+    // Node.js would put its own answers in line unseen, to a request without a host or with an unknown expectation. They are given here, and so counted.
+    const own = { ...classesOf(this.app), requireHostHeader: false };
     if (options.httpsOptions !== undefined) {
-      super.initHttpServer({ ...options, httpsOptions: { ...options.httpsOptions, ...classes } });
+      super.initHttpServer({ ...options, httpsOptions: { ...options.httpsOptions, ...own } });
     } else {
       super.initHttpServer(options);
       // The one that Nest has made was given to nobody yet; its own list of connections, though, is about that one.
-      this.httpServer = createServer({ ...classes, highWaterMark: HIGH_WATER_MARK });
+      this.httpServer = createServer({ ...own, highWaterMark: HIGH_WATER_MARK });
       this.isClosedByForce = options.forceCloseConnections ?? false;
     }
     const server: Server = this.httpServer;
     server.removeAllListeners('request').on('request', (request, response) => this.serve(request, response));
+    server.on('checkExpectation', (request, response) => {
+      if (this.pipelined.admit(request, response) && server.listenerCount('checkExpectation') === 1) response.writeHead(417).end();
+    });
   }
 
   /** A publish is not parsed: its controller reads the bytes. */
@@ -104,6 +108,10 @@ export class BrokerExpressAdapter extends ExpressAdapter {
 
   private serve(request: ExpressRequest, response: ExpressResponse): void {
     if (!this.pipelined.admit(request, response)) return;
+    if (request.headers.host === undefined && request.httpVersion === '1.1') {
+      response.writeHead(400, { connection: 'close' }).end();
+      return;
+    }
     const target = this.isHooked ? undefined : this.directRoutes.get(`${request.method} ${request.url}`)?.target();
     if (target === undefined) {
       this.app(request, response);

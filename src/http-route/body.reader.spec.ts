@@ -1,4 +1,5 @@
-import { createServer, request, type ClientRequest, type Server } from 'node:http';
+import { once } from 'node:events';
+import { createServer, request, type ClientRequest, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
@@ -158,6 +159,17 @@ describe('a request that has stalled', () => {
       await until(() => client.destroyed);
     },
   );
+
+  it('has no room where its body is claimed when the connection is gone, as Node.js leaves it in front of a CONNECT', async () => {
+    const requested = once(server.removeAllListeners('request'), 'request');
+    const client = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
+    client.write('POST / HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n{}CONNECT a:1 HTTP/1.1\r\n\r\n');
+    const [incoming, response] = (await requested) as [IncomingMessage, ServerResponse];
+    await once(incoming.socket, 'close');
+    reader.claim(incoming, response, reader.single, () => undefined);
+    await until(() => incoming.destroyed);
+    expect(reader.pending).toMatchObject({ bytes: 0, count: 0 });
+  });
 
   it('has no room any more when the client has read its answer, or is gone', async () => {
     const reading = await send(60, 60, LARGE_ANSWER);

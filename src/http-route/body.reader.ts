@@ -108,6 +108,11 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     }
     this.read(request, source, response, rule, (body) => {
       if (body === undefined) return;
+      if (request.socket.destroyed) {
+        // Its close may be over, and then nothing would tell of it.
+        body.giveBack();
+        return;
+      }
       const stopWatching = this.watchAnswer(response, request.socket, () => this.take(request, rule)?.giveBack());
       this.claimed.set(request, { body, rule, stopWatching });
       next();

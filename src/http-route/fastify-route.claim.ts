@@ -13,6 +13,7 @@ type PreParsingHook = (request: FastifyRequest, reply: FastifyReply, payload: Re
 interface RouteOptions {
   readonly method: string | readonly string[];
   readonly url: string;
+  bodyLimit?: number;
   preParsing?: PreParsingHook | PreParsingHook[];
   preValidation?: Hook | Hook[];
 }
@@ -32,11 +33,12 @@ const WITHOUT_BODY = { 'content-type': undefined, 'content-length': '0', 'transf
 export function claimFastifyRoutes(fastify: FastifyInstance, paths: RoutePaths, bodies: BodyReader): void {
   fastify.addHook('onRoute', (route) => {
     if (![route.method].flat().includes('POST')) return;
+    if (route.url !== paths.single && route.url !== paths.batch) return;
+    const rule = route.url === paths.single ? bodies.single : bodies.batch;
+    // For plugins that read along, as fastify-raw-body does: they stop the body at this limit.
+    route.bodyLimit = rule.maxBytes;
     // When the plugins that hear of the route later have added their hooks too. Fastify takes them from the options when it gets ready.
-    queueMicrotask(() => {
-      if (route.url === paths.single) claim(route, bodies, bodies.single);
-      if (route.url === paths.batch) claim(route, bodies, bodies.batch);
-    });
+    queueMicrotask(() => claim(route, bodies, rule));
   });
 }
 
@@ -51,8 +53,8 @@ function claim(route: RouteOptions, bodies: BodyReader, rule: BodyRule): void {
     };
     const fail = (error: Error): void => {
       if (response.headersSent) return;
-      // The rest of the body may be unread.
-      response.setHeader('connection', 'close');
+      // The rest of the body may be unread, and would hold up its connection.
+      request.raw.unpipe().resume();
       done(error);
     };
     bodies.claim(request.raw, response, rule, next, payload === request.raw ? payload : bytesOf(payload, request.raw.socket, fail));

@@ -33,19 +33,21 @@ interface Hooks {
   ): void;
   addHook(name: 'onResponse', hook: (request: { url: string }, reply: { statusCode: number }, done: () => void) => void): void;
   addHook(name: 'preParsing', hook: (request: unknown, reply: unknown, payload: Readable) => Promise<Readable>): void;
-  addHook(name: 'onRoute', hook: (route: { preParsing?: unknown[] }) => void): void;
+  addHook(name: 'onRoute', hook: (route: { url: string; bodyLimit?: number; preParsing?: unknown[] }) => void): void;
   addHook(name: 'preHandler', hook: (request: { headers: Record<string, unknown> }, reply: unknown, done: () => void) => void): void;
 }
 
 describe('a broker inside an application on Fastify', () => {
   let app: INestApplication;
   let engine: MemoryEngine;
+  let bodyLimits: Record<string, number | undefined>;
   let finished: string[];
   let contentTypes: unknown[];
   let preParse: Partial<Record<'the application' | 'each route', PreParse>>;
 
   beforeEach(async () => {
     engine = new MemoryEngine();
+    bodyLimits = {};
     finished = [];
     contentTypes = [];
     preParse = {};
@@ -70,6 +72,7 @@ describe('a broker inside an application on Fastify', () => {
     const configure = (each: { enableCors(): void }): void => {
       each.enableCors();
       hooks.addHook('onRoute', (route) => {
+        bodyLimits[route.url] = route.bodyLimit;
         route.preParsing = [...(route.preParsing ?? []), hookOf('each route')];
       });
     };
@@ -169,6 +172,10 @@ describe('a broker inside an application on Fastify', () => {
       await until(() => pending().bytes === 0);
       expect(engine.logs.size).toBe(0);
     });
+  });
+
+  it("tells plugins that read along the broker's limits, not Fastify's", () => {
+    expect(bodyLimits).toEqual({ '/messages': 4 * 1024 * 1024, '/messages/batch': 8 * 1024 * 1024 });
   });
 
   it('takes a body in chunks', async () => {
