@@ -381,8 +381,13 @@ function withRemedy(error: unknown): unknown {
 
 /** Does the work for each topic, a few at a time, all of them. @returns what came of it, in their order @throws the first error, when nothing is under way any more */
 async function forEachTopic<T, R>(topics: readonly T[], work: (topic: T) => Promise<R>): Promise<R[]> {
-  const turns = new Turns(TOPICS_AT_A_TIME);
-  const outcomes = await Promise.allSettled(topics.map((topic) => turns.take(() => work(topic))));
+  const outcomes: PromiseSettledResult<R>[] = [];
+  // One for all who work: a topic that waits costs nothing.
+  const waiting = topics.entries();
+  const workOn = async (): Promise<void> => {
+    for (const [place, topic] of waiting) [outcomes[place]] = await Promise.allSettled([work(topic)]);
+  };
+  await Promise.all(Array.from({ length: TOPICS_AT_A_TIME }, workOn));
   return outcomes.map((outcome) => {
     if (outcome.status === 'rejected') throw outcome.reason;
     return outcome.value;

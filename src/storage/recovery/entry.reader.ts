@@ -38,8 +38,7 @@ export class EntryReader {
 
   /** The same where the header was read with others: a promise for each of a million entries takes longer than reading them. */
   joinsInMemory(position: number, next: number): boolean | undefined {
-    const header = this.headers.held(position);
-    return header === undefined ? undefined : position + (entryBytesAt(header, 0) ?? Number.NaN) === next;
+    return this.headers.holds(position) ? this.headers.endOfHeld(position) === next : undefined;
   }
 
   /** Whether the lengths of damaged messages lead from one to the other. */

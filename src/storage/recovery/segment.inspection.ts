@@ -241,7 +241,8 @@ export class SegmentInspection {
     for (let end = count; end > 1 && count - end <= 2 * MAX_RECORDS_PER_PASS; end -= RECORDS_PER_READ) {
       const start = Math.max(1, end - RECORDS_PER_READ);
       const positions = await this.positions(start, end - start);
-      for (const [index, position] of [...positions.entries()].toReversed()) {
+      for (let index = positions.length - 1; index >= 0; index -= 1) {
+        const position = positions[index] as number;
         if (position === 0 || (start + index === count - 1 && position % 256 === 0)) first = start + index;
         // The last pass, and one more whose bytes may follow it.
         else if (segmentSize - position > 2 * PASS_MAX_BYTES) return first;
@@ -297,7 +298,8 @@ export class SegmentInspection {
       const positions = await this.positions(start, Math.min(RECORDS_PER_READ + 2, count - start));
       const judged = Math.min(RECORDS_PER_READ, count - 1 - start);
       for (let index = 0; index < judged; index += 1) {
-        const [position = Number.NaN, next = Number.NaN] = [positions[index], positions[index + 1]];
+        const position = positions[index] ?? Number.NaN;
+        const next = positions[index + 1] ?? Number.NaN;
         if (this.entries.joinsInMemory(position, next) ?? (await this.entries.joins(position, next))) continue;
         const record = start + index;
         const isNextLast = record + 1 === count - 1;

@@ -1,6 +1,6 @@
 import { ENTRY_HEADER_BYTES, PASS_MAX_BYTES } from '../../core/index.js';
 import { readFully, type FileStore } from '../file-system/index.js';
-import { INDEX_RECORD_BYTES } from '../segment/index.js';
+import { entryBytesAt, INDEX_RECORD_BYTES } from '../segment/index.js';
 
 /** So many records of an index are read at a time: 64 KiB. */
 export const RECORDS_PER_READ = 8192;
@@ -36,18 +36,23 @@ export class HeaderReader {
   /** @returns undefined where the file ends before a whole header, and for NaN */
   async at(position: number): Promise<Buffer | undefined> {
     if (!(position + ENTRY_HEADER_BYTES <= this.fileSize)) return undefined;
-    if (this.held(position) === undefined) {
+    if (!this.holds(position)) {
       // A small file is read once.
       this.chunkPosition = this.fileSize <= HEADER_CHUNK_BYTES ? 0 : position;
       this.chunk = await this.read(this.chunkPosition, Math.min(HEADER_CHUNK_BYTES, this.fileSize - this.chunkPosition));
     }
-    return this.held(position);
+    const at = position - this.chunkPosition;
+    return this.holds(position) ? this.chunk.subarray(at, at + ENTRY_HEADER_BYTES) : undefined;
   }
 
-  /** @returns undefined where it has to be read */
-  held(position: number): Buffer | undefined {
-    const at = position - this.chunkPosition;
-    return at >= 0 && at + ENTRY_HEADER_BYTES <= this.chunk.length ? this.chunk.subarray(at, at + ENTRY_HEADER_BYTES) : undefined;
+  /** Whether the header there was read with the last one. */
+  holds(position: number): boolean {
+    return position >= this.chunkPosition && position + ENTRY_HEADER_BYTES <= this.chunkPosition + this.chunk.length;
+  }
+
+  /** Where an entry ends whose header it {@link holds}; NaN where its length cannot be right. */
+  endOfHeld(position: number): number {
+    return position + (entryBytesAt(this.chunk, position - this.chunkPosition) ?? Number.NaN);
   }
 }
 

@@ -23,8 +23,9 @@ export class OffsetIndexStore extends FileStore {
 export async function readPositions(file: File, relativeOffset: number, count: number): Promise<number[]> {
   const records = Buffer.allocUnsafe(count * INDEX_RECORD_BYTES);
   const length = await readFully(file, records, relativeOffset * INDEX_RECORD_BYTES);
+  const view = viewOf(records);
   const positions: number[] = [];
-  for (let at = 0; at + INDEX_RECORD_BYTES <= length; at += INDEX_RECORD_BYTES) positions.push(positionAt(records, at));
+  for (let at = 0; at + INDEX_RECORD_BYTES <= length; at += INDEX_RECORD_BYTES) positions.push(positionAt(view, at));
   return positions;
 }
 
@@ -35,19 +36,23 @@ export function writePositions(file: File, positions: readonly number[], relativ
 
 function encodePositions(positions: readonly number[]): Buffer {
   const records = Buffer.allocUnsafe(positions.length * INDEX_RECORD_BYTES);
-  positions.forEach((position, index) => writePosition(records, position, index * INDEX_RECORD_BYTES));
+  const view = viewOf(records);
+  positions.forEach((position, index) => writePosition(view, position, index * INDEX_RECORD_BYTES));
   return records;
 }
 
+function viewOf({ buffer, byteOffset, length }: Buffer): DataView {
+  return new DataView(buffer, byteOffset, length);
+}
+
 /** By halves, as it is read. */
-function writePosition(records: Buffer, position: number, at: number): void {
-  const low = position % HALF;
-  records.writeUInt32BE((position - low) / HALF, at);
-  records.writeUInt32BE(low, at + 4);
+function writePosition(records: DataView, position: number, at: number): void {
+  records.setUint32(at, Math.floor(position / HALF));
+  records.setUint32(at + 4, position >>> 0);
 }
 
 /** By halves: a big integer for each of millions of records would cost more than reading them. */
-function positionAt(records: Buffer, at: number): number {
-  const high = records.readInt32BE(at);
-  return high >= 0 && high <= MAX_HIGH_HALF ? high * HALF + records.readUInt32BE(at + 4) : Number.NaN;
+function positionAt(records: DataView, at: number): number {
+  const high = records.getInt32(at);
+  return high >= 0 && high <= MAX_HIGH_HALF ? high * HALF + records.getUint32(at + 4) : Number.NaN;
 }
