@@ -2,8 +2,8 @@ import { describe, expect, it } from '@jest/globals';
 import { JsonScanError } from './json-scan.error.js';
 import { JsonScanner } from './json-scanner.js';
 
-function scan(text: string, maxDepth = 512): void {
-  const json = new JsonScanner(Buffer.from(text), maxDepth);
+function scan(text: string | Buffer, maxDepth = 512): void {
+  const json = new JsonScanner(typeof text === 'string' ? Buffer.from(text) : text, maxDepth);
   json.skipValue();
   json.expectEnd();
 }
@@ -39,7 +39,31 @@ function steps(text: string): string[] {
   return names;
 }
 
+function takes(read: () => unknown): boolean {
+  try {
+    read();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 describe('the JSON scanner', () => {
+  it.each([0x20, 0x21, 0x23, 0x5d, 0x6e, 0x7f, 0x80, 0xa2, 0xdc, 0xff])(
+    'judges each byte at each place of a string of %d as JSON.parse does',
+    (filling) => {
+      const misjudged: string[] = [];
+      for (let byte = 0; byte < 256; byte += 1) {
+        for (let place = 1; place <= 9; place += 1) {
+          const bytes = Buffer.from(` "${String.fromCodePoint(filling).repeat(9)}"`, 'latin1').subarray(1);
+          bytes[place] = byte;
+          if (takes(() => scan(bytes)) !== takes(() => JSON.parse(bytes.toString('latin1')))) misjudged.push(bytes.toString('hex'));
+        }
+      }
+      expect(misjudged).toEqual([]);
+    },
+  );
+
   it.each([
     ['', 0, 'expected a value'],
     ['  ', 2, 'expected a value'],

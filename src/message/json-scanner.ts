@@ -38,6 +38,15 @@ const PLAIN = new Uint8Array(256).fill(1, SPACE);
 PLAIN[QUOTE] = 0;
 PLAIN[BACKSLASH] = 0;
 
+/**
+ * {@link PLAIN} for the four bytes of a word. A byte that is less than what is taken from it gets its highest bit by that: a control character (below 0x20),
+ * and a quote (0x22) or back-slash (0x5c), which are made 0 first. Bytes that had the bit before do not count.
+ */
+function areAllPlain(word: number): boolean {
+  const borrowed = (word - 0x20_20_20_20) | ((word ^ 0x22_22_22_22) - 0x01_01_01_01) | ((word ^ 0x5c_5c_5c_5c) - 0x01_01_01_01);
+  return (borrowed & ~word & 0x80_80_80_80) === 0;
+}
+
 /** By byte: 1 where it may follow a back-slash alone. */
 const SINGLE_ESCAPE = new Uint8Array(256);
 for (const byte of Buffer.from('"\\/bfnrt')) SINGLE_ESCAPE[byte] = 1;
@@ -75,6 +84,8 @@ export class JsonScanner {
   /** The last thing was a member or an element: a comma comes before the next. */
   private afterItem = false;
 
+  /** The bytes, to be read by fours. */
+  private readonly words: DataView;
   private start = 0;
   private end = 0;
 
@@ -86,6 +97,7 @@ export class JsonScanner {
     private readonly maxDepth: number,
   ) {
     if (maxDepth > MAX_SCAN_DEPTH) throw new RangeError(`maxDepth is at most ${MAX_SCAN_DEPTH}`);
+    this.words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.begin(spanOf(bytes));
   }
 
@@ -253,17 +265,9 @@ export class JsonScanner {
 
   /** Most bytes of a message stand in strings, so four of them are looked at in one go. */
   private afterPlain(start: number): number {
-    const { bytes, end } = this;
+    const { bytes, words, end } = this;
     let position = start;
-    while (position + 3 < end) {
-      const four =
-        (PLAIN[bytes[position] as number] as number) &
-        (PLAIN[bytes[position + 1] as number] as number) &
-        (PLAIN[bytes[position + 2] as number] as number) &
-        (PLAIN[bytes[position + 3] as number] as number);
-      if (four === 0) break;
-      position += 4;
-    }
+    while (position + 3 < end && areAllPlain(words.getInt32(position, true))) position += 4;
     while (position < end && PLAIN[bytes[position] as number] === 1) position++;
     return position;
   }
@@ -311,7 +315,7 @@ export class JsonScanner {
     let position = start;
     for (;;) {
       const byte = this.byteAt(position);
-      if (byte !== SPACE && byte !== LINE_FEED && byte !== CARRIAGE_RETURN && byte !== TAB) return position;
+      if (byte > SPACE || (byte !== SPACE && byte !== LINE_FEED && byte !== CARRIAGE_RETURN && byte !== TAB)) return position;
       position++;
     }
   }

@@ -4,7 +4,8 @@ import type { TraceContext } from './trace-context.js';
 
 export interface MessageParts {
   readonly topic: string;
-  readonly id: string | undefined;
+  /** Or where its letters stand in the bytes. */
+  readonly id: string | Span | undefined;
   /** Of the id. */
   readonly idFingerprint: number | undefined;
   /** What the producer has sent, perhaps with other messages around it. */
@@ -28,10 +29,9 @@ export interface MessageParts {
  */
 export class Message {
   readonly topic: string;
-  /** The idempotency key, where the producer gave one. */
-  readonly id: string | undefined;
   /** The number that stands for the id in this process. @internal */
   readonly idFingerprint: number | undefined;
+  private idOrSpan: string | Span | undefined;
   private readonly bytes: Buffer;
   private readonly contentSpan: Span;
   private readonly object: Span;
@@ -41,12 +41,19 @@ export class Message {
   /** @internal */
   constructor({ topic, id, idFingerprint, bytes, content, object, addedId, trace }: MessageParts) {
     this.topic = topic;
-    this.id = id;
+    this.idOrSpan = id;
     this.idFingerprint = idFingerprint;
     this.bytes = bytes;
     this.contentSpan = content;
     this.object = object;
     this.addedMembers = member('id', addedId) + member('traceparent', trace?.traceparent) + member('tracestate', trace?.tracestate);
+  }
+
+  /** The idempotency key, where the producer gave one. */
+  get id(): string | undefined {
+    // Not before it is asked for: to store a new message of a batch its fingerprint will do.
+    if (typeof this.idOrSpan === 'object') this.idOrSpan = this.bytes.toString('latin1', this.idOrSpan.start, this.idOrSpan.end);
+    return this.idOrSpan;
   }
 
   /** The content's bytes as they came, a view. Two contents are the same when their bytes are. */
@@ -82,7 +89,7 @@ class StoredBytes implements Payload {
     this.bytes.copy(target, targetStart, start, end - 1);
     const addedStart = targetStart + end - 1 - start;
     if (this.addedMembers !== '') target.write(this.addedMembers, addedStart, 'latin1');
-    this.tail.copy(target, addedStart + this.addedMembers.length);
+    target.set(this.tail, addedStart + this.addedMembers.length);
   }
 }
 

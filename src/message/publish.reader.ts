@@ -64,12 +64,9 @@ export class PublishReader {
     this.checkEncoding(span);
     const members = this.members.read(span);
     const headerId = this.headers.idempotencyKey;
-    if (headerId !== undefined) {
-      const rule = idProblem(headerId);
-      if (rule !== undefined) refuse('id', `${rule} (it came as Idempotency-Key)`);
-      if (members.id !== undefined && members.id !== headerId) refuse('id', 'the member "id" and the header Idempotency-Key differ');
-    }
-    return new Message({
+    const rule = headerId === undefined ? undefined : idProblem(headerId);
+    if (rule !== undefined) refuse('id', `${rule} (it came as Idempotency-Key)`);
+    const message = new Message({
       topic: members.topic,
       id: members.id ?? headerId,
       idFingerprint: members.idFingerprint ?? (headerId === undefined ? undefined : fingerprintOf(Buffer.from(headerId))),
@@ -79,6 +76,8 @@ export class PublishReader {
       addedId: members.id === undefined ? headerId : undefined,
       trace,
     });
+    if (headerId !== undefined && message.id !== headerId) refuse('id', 'the member "id" and the header Idempotency-Key differ');
+    return message;
   }
 
   /** Before anything is read: a decoder would repair wrong bytes in silence, and what is stored has to be what was meant. */
@@ -117,7 +116,7 @@ class TopicReader {
 
 interface PublishMembers {
   readonly topic: string;
-  readonly id: string | undefined;
+  readonly id: string | Span | undefined;
   readonly idFingerprint: number | undefined;
   readonly content: Span;
   readonly object: Span;
@@ -134,7 +133,7 @@ class MembersReader {
   private readonly topics: TopicReader;
   private topic: string | undefined;
   private content: Span | undefined;
-  private id: string | undefined;
+  private id: string | Span | undefined;
   private idFingerprint: number | undefined;
   private key: string | undefined;
   private headers: ReadonlySet<string> | undefined;
@@ -268,7 +267,7 @@ class MembersReader {
     const token = this.readToken('id', 'an id is a string');
     const letters = { start: token.start + 1, end: token.end - 1 };
     if (isIdIn(body, letters)) {
-      this.id = body.toString('latin1', letters.start, letters.end);
+      this.id = letters;
       this.idFingerprint = fingerprintOf(body, letters.start, letters.end);
       return;
     }

@@ -1,35 +1,38 @@
-import { randomFillSync } from 'node:crypto';
-import { V7Generator } from 'uuidv7';
+import { randomBytes } from 'node:crypto';
+import { uuidv7 } from 'uuidv7';
 
-/** So many at a time: to fetch them costs more than all the rest of an id, and the library by itself does so for every eighth one. */
-const random = new Uint32Array(4_096);
-let nextRandom = random.length;
+/** The letters of one of the library's ids that are its time and its counter of 42 bits, which begins at random in each millisecond. They rise with each id. */
+const HEAD_LENGTH = 28;
+/** The two digits that come behind them here. */
+const SEQUENCE = Array.from({ length: 256 }, (_, number) => number.toString(16).padStart(2, '0'));
+/** The rest. */
+const RANDOM_DIGITS = 6;
+/** For a thousand ids at a time: to fetch them costs more than all the rest of one. */
+const RANDOM_BYTES = 3_000;
 
-const generator = new V7Generator({
-  nextUint32: () => {
-    if (nextRandom === random.length) {
-      randomFillSync(random);
-      nextRandom = 0;
-    }
-    const number = random[nextRandom] as number;
-    nextRandom += 1;
-    return number;
-  },
-});
+let head = '';
+let headAtMs = Number.NaN;
+let nextInSequence = 0;
+let random = '';
+let nextRandom = 0;
 
-const DIGITS = Buffer.from('0123456789abcdef');
-/** The last id, letter by letter. Put together from pieces it would be a string of thirty-two others, and four times as much for the garbage collector. */
-const letters = Buffer.from('00000000-0000-0000-0000-000000000000');
-/** Where the digits of each byte stand. */
-const PLACES = [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
-
-/** A UUIDv7. Those of one process rise in the order in which they are made. */
+/**
+ * A UUIDv7 (RFC 9562, with a counter of 50 bits). Those of one process rise in the order in which they are made. Up to 256 of one millisecond share their
+ * head, which is spelled once.
+ */
 export function messageId(): string {
-  const { bytes } = generator.generate();
-  for (let index = 0; index < PLACES.length; index += 1) {
-    const [byte, place] = [bytes[index] as number, PLACES[index] as number];
-    letters[place] = DIGITS[byte >>> 4] as number;
-    letters[place + 1] = DIGITS[byte & 0xf] as number;
+  const nowMs = Date.now();
+  if (nowMs !== headAtMs || nextInSequence === SEQUENCE.length) {
+    head = uuidv7().slice(0, HEAD_LENGTH);
+    headAtMs = nowMs;
+    nextInSequence = 0;
   }
-  return letters.toString('latin1');
+  if (nextRandom === random.length) {
+    random = randomBytes(RANDOM_BYTES).toString('hex');
+    nextRandom = 0;
+  }
+  const tail = `${SEQUENCE[nextInSequence]}${random.slice(nextRandom, nextRandom + RANDOM_DIGITS)}`;
+  nextInSequence += 1;
+  nextRandom += RANDOM_DIGITS;
+  return head + tail;
 }

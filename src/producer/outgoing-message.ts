@@ -1,4 +1,4 @@
-import { isUtf8 } from 'node:buffer';
+import { Buffer, isUtf8 } from 'node:buffer';
 import { isReservedName, MESSAGE_MAX_BYTES, topicProblem } from '../core/index.js';
 import {
   idProblem,
@@ -52,16 +52,11 @@ export interface TraceHeaders {
 export function outgoingMessage(topic: string, content: unknown, details: MessageDetails, traced: TraceHeaders): OutgoingMessage {
   const { id = messageId(), key, headers } = details;
   try {
-    const isPlain =
-      key === undefined &&
-      headers === undefined &&
-      isPlainTopic(topic) &&
-      (details.id === undefined || isPlainId(id)) &&
-      isPlainContent(content);
+    const isPlain = key === undefined && headers === undefined && (details.id === undefined || isPlainId(id)) && isPlainContent(content);
+    const opening = isPlain ? openingOf(topic) : undefined;
     // Most are so. JSON then takes a quarter less time for the content alone than for all of the message.
-    const contentJson = isPlain ? jsonOf(content) : undefined;
-    const json =
-      contentJson === undefined ? jsonOfAll(topic, id, details, content) : `{"topic":"${topic}","id":"${id}","content":${contentJson}}`;
+    const contentJson = opening === undefined ? undefined : jsonOf(content);
+    const json = contentJson === undefined ? jsonOfAll(topic, id, details, content) : `${opening}${id}","content":${contentJson}}`;
     const length = bytesOf(json, contentJson);
     // A broker cuts the connection of what is much too large, and nobody would know what has become of it.
     refuseTooLarge(length);
@@ -93,19 +88,20 @@ function bytesOf(json: string, contentJson: string | undefined): number {
   return contentJson === undefined ? Buffer.byteLength(json) : json.length - contentJson.length + Buffer.byteLength(contentJson);
 }
 
-/** The last one that was. Most messages have the topic of the one before. */
-let plainTopic: string | undefined;
+/** Most messages have the topic of the one before. */
+let last: { readonly topic: string; readonly opening: string } | undefined;
 
-/** Whether it keeps the broker's rules, and JSON so spells it as it is. */
-function isPlainTopic(topic: unknown): boolean {
-  if (typeof topic !== 'string') return false;
-  if (topic === plainTopic) return true;
-  if (topicProblem(topic) !== undefined || isReservedName(topic)) return false;
-  plainTopic = topic;
-  return true;
+/** What a message begins with, up to the letters of its id. @returns undefined where the topic breaks a rule, and JSON may not spell it as it is */
+function openingOf(topic: unknown): string | undefined {
+  if (typeof topic !== 'string') return undefined;
+  if (topic === last?.topic) return last.opening;
+  if (topicProblem(topic) !== undefined || isReservedName(topic)) return undefined;
+  // Joined it is one text, and not a chain of three that is gone through for each message.
+  last = { topic, opening: ['{"topic":"', topic, '","id":"'].join('') };
+  return last.opening;
 }
 
-/** As {@link isPlainTopic}. */
+/** Whether it keeps the broker's rules, and JSON so spells it as it is. */
 function isPlainId(id: unknown): boolean {
   return typeof id === 'string' && idProblem(id) === undefined;
 }

@@ -103,6 +103,12 @@ describe('a message that is produced', () => {
     );
   });
 
+  it.each(['e', 'é', '한', '😀'])('goes as UTF-8 with %s in it, beside one that is ASCII', async (text) => {
+    const { producer, transport } = await scripted([acknowledge()]);
+    await Promise.all([producer.produce('t', 1, { id: 'a' }), producer.produce('t', text, { id: 'b' })]);
+    expect(transport.requests[0]?.body.toString()).toBe(`{"topic":"t","id":"a","content":1}\n{"topic":"t","id":"b","content":"${text}"}`);
+  });
+
   it('keeps encoded content byte for byte', async () => {
     const { producer, transport } = await scripted([acknowledge()]);
     await producer.produce('order.created', rawJson('{ "amount": 12345678901234567890.10 }'), { id: 'a' });

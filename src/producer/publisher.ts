@@ -82,7 +82,9 @@ export class Publisher {
     const texts = messages.map((message) => message.json);
     const isLines = messages.every(({ isOneLine }) => isOneLine);
     const headers = this.headersOf(isLines ? 'application/x-ndjson' : 'application/json', trace);
-    return { path: '/messages/batch', headers, body: Buffer.from(isLines ? texts.join('\n') : `[${texts.join(',')}]`), signal };
+    // ASCII is the same in both, and as Latin-1 it is copied without a look at it.
+    const encoding = messages.every((message) => message.length === message.json.length) ? 'latin1' : 'utf8';
+    return { path: '/messages/batch', headers, body: Buffer.from(isLines ? texts.join('\n') : `[${texts.join(',')}]`, encoding), signal };
   }
 
   private headersOf(contentType: string, trace?: TraceContext): Record<string, string> {

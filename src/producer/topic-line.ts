@@ -183,12 +183,10 @@ export class TopicLine implements PendingListener {
     const batch = nextBatch(this.waiting, publisher.limits);
     // All have left while the turn was waited for.
     if (batch.length === 0) return { isUnsettled: false, retryAfterMs: 0 };
-    for (const pending of batch) {
-      this.waiting.delete(pending);
-      pending.send();
-    }
     // A set that lives long and changes much leaves its past to the garbage collector, with all that has been in it.
-    if (this.waiting.size === 0) this.waiting = new Set();
+    if (batch.length === this.waiting.size) this.waiting = new Set();
+    else for (const pending of batch) this.waiting.delete(pending);
+    for (const pending of batch) pending.send();
     this.sending = batch;
     this.attemptEnd = new WaitEnd();
     // All of them are under way by now: whoever hears it and aborts another one leaves open whether that is stored.

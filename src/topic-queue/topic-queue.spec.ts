@@ -157,6 +157,42 @@ describe('TopicQueue', () => {
     expect(engine.logs.get('order.created')?.passes).toHaveLength(2);
   });
 
+  it('stores an id once that comes with others while it is under way by itself', async () => {
+    const queue = queueOver(new MemoryEngine());
+    await queue.append(message('old'));
+    const alone = queue.append(message('a'));
+
+    await expect(queue.appendAll([message('a'), message('b')])).resolves.toMatchObject([{ value: 1 }, { value: 2 }]);
+    await expect(alone).resolves.toBe(1);
+  });
+
+  it('knows the ids of a batch that is under way when the one before it has been answered', async () => {
+    const engine = new MemoryEngine();
+    const queue = queueOver(engine);
+    await queue.append(message('old'));
+    const [firstPass, secondPass] = [new Gate(), new Gate()];
+    const gates = [firstPass, secondPass];
+    engine.faults.append = async () => gates.shift()?.opened;
+    const first = queue.appendAll([message('a')]);
+    await until(() => gates.length === 1);
+    const second = queue.appendAll([message('b')]);
+    firstPass.open();
+    await first;
+    const again = Promise.all([queue.append(message('a')), queue.append(message('b'))]);
+    secondPass.open();
+
+    await expect(second).resolves.toMatchObject([{ value: 2 }]);
+    await expect(again).resolves.toEqual([1, 2]);
+  });
+
+  it('tells ids apart that are under way and have a part of their fingerprint in common', async () => {
+    const queue = queueOver(new MemoryEngine());
+    await queue.append(message('old'));
+    const alike = ['1', '2', '1', '2', '3'].map((id) => Object.assign(message(id), { idFingerprint: Number(id) * 2 ** 32 }));
+
+    await expect(queue.appendAll(alike)).resolves.toMatchObject([1, 2, 1, 2, 3].map((value) => ({ value })));
+  });
+
   it('fails messages that came together one by one, with those who came with their ids meanwhile, and stores the next one', async () => {
     const engine = new MemoryEngine();
     const failure = new MmmqError(ErrorCode.DISK_FULL, 'no room');

@@ -47,6 +47,8 @@ export class TopicQueue {
   readonly #window: IdempotencyWindow;
   /** The messages with an id that have no answer yet, by id; the first of each is the one that is judged or stored. */
   #unanswered = new Map<string, Unanswered>();
+  /** The new messages of batches that are in the line, by {@link shortFingerprintOf}. Their ids are among the unanswered only once another message waits for them. */
+  #inLine = new Map<number, Message>();
 
   /** @internal */
   constructor(
@@ -125,20 +127,26 @@ export class TopicQueue {
     let end = first;
     for (; end < messages.length; end += 1) {
       const message = messages[end] as Message;
-      const { id } = message;
-      if (id === undefined) continue;
+      if (message.idFingerprint === undefined) continue;
       if (repetitions.outcomeOf(message) !== undefined) break;
-      if (!this.#window.isReadBack || this.#unanswered.has(id) || this.#window.find(message.idFingerprint) !== undefined) break;
-      this.#unanswered.set(id, { all: [], answered: undefined });
+      if (!this.#window.isReadBack || this.#mayBeUnderWay(message) || this.#window.find(message.idFingerprint) !== undefined) break;
+      this.#inLine.set(shortFingerprintOf(message), message);
     }
     return first === 0 && end === messages.length ? messages : messages.slice(first, end);
+  }
+
+  #mayBeUnderWay(message: Message): boolean {
+    return this.#inLine.has(shortFingerprintOf(message)) || (this.#unanswered.size > 0 && this.#unanswered.has(message.id as string));
   }
 
   /** There is nothing to be looked up: they join the line together, with one promise for all. Never rejects. */
   async #appendNew(messages: readonly Message[]): Promise<readonly LineOutcome[]> {
     const outcomes = await this.#line.joinAll(messages);
+    const withId = messages.filter(({ idFingerprint }) => idFingerprint !== undefined);
+    if (withId.length === this.#inLine.size) this.#inLine = new Map();
+    else for (const message of withId) this.#inLine.delete(shortFingerprintOf(message));
     messages.forEach((message, place) => {
-      if (message.id !== undefined) this.#answerOthers(message.id, message, outcomes[place] as LineOutcome);
+      if (this.#unanswered.size > 0 && message.id !== undefined) this.#answerOthers(message.id, message, outcomes[place] as LineOutcome);
     });
     return outcomes;
   }
@@ -163,7 +171,7 @@ export class TopicQueue {
       const all = [waiting];
       const unanswered: Unanswered = { all, answered: undefined };
       this.#unanswered.set(id, unanswered);
-      unanswered.answered = this.#answer(id, message, all);
+      if (this.#inLine.get(shortFingerprintOf(message))?.id !== id) unanswered.answered = this.#answer(id, message, all);
     });
   }
 
@@ -226,6 +234,11 @@ export class TopicQueue {
     if (this.#state !== from) throw new Error(`topic queue ${this.topic} cannot become ${next}: it is ${this.#state}`);
     this.#state = next;
   }
+}
+
+/** As much of the fingerprint of its id as V8 takes for a small number, which is the quickest key. Now and then two ids have the same. */
+function shortFingerprintOf({ idFingerprint = 0 }: Message): number {
+  return idFingerprint & 0x3f_ff_ff_ff;
 }
 
 /** Whoever has sent the same content gets the offset of the first copy. */

@@ -64,7 +64,8 @@ export class CheckpointStore extends FileStore {
 
   /** Overwrites the offset and syncs it. When this throws, the old offset may still stand; the call can be repeated. */
   write(path: string, nextOffset: number): Promise<void> {
-    const bytes = Buffer.alloc(CHECKPOINT_BYTES);
+    // From the pool: a small one of its own lies in V8's heap, and has to be moved out of it for the write.
+    const bytes = Buffer.allocUnsafe(CHECKPOINT_BYTES);
     bytes.writeBigInt64BE(BigInt(nextOffset), 0);
     return this.orReopen(path, () =>
       this.use(path, async (file) => {

@@ -22,6 +22,7 @@ export function entryBytes(payload: Payload): number {
 /** All entries of a pass in one buffer, and the byte position in the segment at which each begins. */
 export function encodeEntries(payloads: readonly Payload[], firstPosition: number): { bytes: Buffer; positions: number[] } {
   const bytes = Buffer.allocUnsafe(payloads.reduce((sum, payload) => sum + entryBytes(payload), 0));
+  const { buffer, byteOffset } = bytes;
   const positions: number[] = [];
   let at = 0;
   for (const payload of payloads) {
@@ -30,7 +31,8 @@ export function encodeEntries(payloads: readonly Payload[], firstPosition: numbe
     const end = start + payload.length;
     payload.copy(bytes, start);
     bytes.writeInt32BE(CRC_BYTES + payload.length, at);
-    bytes.writeUInt32BE(crc32c(bytes.subarray(start, end)), at + CRC_BYTES);
+    // Not `subarray`, which leaves JavaScript to ask for the buffer each time.
+    bytes.writeUInt32BE(crc32c(new Uint8Array(buffer, byteOffset + start, payload.length)), at + CRC_BYTES);
     at = end;
   }
   return { bytes, positions };

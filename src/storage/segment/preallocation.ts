@@ -13,6 +13,14 @@ const MIN_APPENDS = 8;
 /** Where there is room for so many appends still, it is soon enough behind the next one. */
 const APPENDS_LEFT = 2;
 
+/** The most of one write. The next append waits for it, and this much is on the disk by the time that a producer has made its next batch. */
+const ZEROS = Buffer.alloc(128 * 1024);
+
+/** To be read only. @param bytes as {@link missingZeros} gives them */
+export function zeros(bytes: number): Buffer {
+  return ZEROS.subarray(0, bytes);
+}
+
 /**
  * How many zeros a file should have more. One of few appends, as most topics have, gets none, and neither do large appends. In an offset index they are whole records.
  * @param end of its messages
@@ -24,5 +32,5 @@ export function missingZeros(end: number, fileEnd: number, appendBytes: number):
   if (left >= APPENDS_LEFT * appendBytes) return 0;
   const records = Math.floor((end * SHARE) / INDEX_RECORD_BYTES);
   const bytes = Math.min(MAX_BYTES, records * INDEX_RECORD_BYTES);
-  return bytes < MIN_APPENDS * appendBytes ? 0 : bytes - left;
+  return bytes < MIN_APPENDS * appendBytes ? 0 : Math.min(bytes - left, ZEROS.length);
 }

@@ -4,7 +4,7 @@ import { FileError, writeFully, type File } from '../file-system/index.js';
 import { encodeEntries, entryBytesAt, payloadAt } from './entry.codec.js';
 import { LogUntrustedError } from './log-untrusted.error.js';
 import { INDEX_RECORD_BYTES, writePositions, type OffsetIndexStore } from './offset-index.store.js';
-import { missingZeros } from './preallocation.js';
+import { missingZeros, zeros } from './preallocation.js';
 import { offsetIndexFileName, segmentFileName } from './segment-name.js';
 import type { SegmentStore } from './segment.store.js';
 
@@ -128,8 +128,8 @@ export class Segment {
       const { segment, offsetIndex } = files;
       await this.requireWhole(files);
       await this.orCutBack(files, async () => {
-        await writeFully(segment, Buffer.alloc(missing.segment), this.segmentEnd);
-        await writeFully(offsetIndex, Buffer.alloc(missing.offsetIndex), this.offsetIndexEnd);
+        await writeFully(segment, zeros(missing.segment), this.segmentEnd);
+        await writeFully(offsetIndex, zeros(missing.offsetIndex), this.offsetIndexEnd);
       });
       for (const file of [segment, offsetIndex]) await orUntrusted(() => file.sync());
     });

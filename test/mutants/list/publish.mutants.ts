@@ -4,6 +4,7 @@ const LINE = 'src/topic-queue/append-line.ts';
 const QUEUE = 'src/topic-queue/topic-queue.ts';
 const WINDOW = 'src/topic-queue/idempotency-window.ts';
 const seenIn = 'idempotent resend';
+const IN_BATCHES = { spec: 'src/topic-queue/topic-queue.spec.ts', because: 'its producers send each message by itself' };
 
 const STORE = 'const { offsets, failure } = bytes > this.passMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads);';
 
@@ -83,11 +84,23 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an id whose first message is on its way in the same batch is stored again',
-    edits: [{ file: QUEUE, find: 'this.#unanswered.has(id) || ', replace: '' }],
-    insteadOfSweep: {
-      spec: 'src/topic-queue/topic-queue.spec.ts',
-      because: 'its producers send each message by itself',
-    },
+    edits: [{ file: QUEUE, find: 'this.#inLine.has(shortFingerprintOf(message)) || ', replace: '' }],
+    insteadOfSweep: IN_BATCHES,
+  },
+  {
+    name: 'an id whose first message is on its way by itself is stored again by a batch',
+    edits: [{ file: QUEUE, find: 'this.#unanswered.has(message.id as string)', replace: 'false' }],
+    insteadOfSweep: IN_BATCHES,
+  },
+  {
+    name: 'a batch that is answered makes the ids of the next one forgotten',
+    edits: [{ file: QUEUE, find: 'withId.length === this.#inLine.size', replace: 'true' }],
+    insteadOfSweep: IN_BATCHES,
+  },
+  {
+    name: 'an id waits for another one that has its fingerprint',
+    edits: [{ file: QUEUE, find: '?.id !== id)', replace: ' === undefined)' }],
+    insteadOfSweep: IN_BATCHES,
   },
   {
     name: 'an id is answered while its first message is on its way',
