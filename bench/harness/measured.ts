@@ -8,6 +8,7 @@ import type { Workbench } from './workbench.js';
 export interface Measured {
   readonly claim: Claim;
   readonly findings: Findings;
+  readonly tookSeconds: number;
   /** The milliseconds that one piece of work took, again and again, as `ProcessorSpeed` has them. */
   readonly processorMs: Series;
   /** What else was going on, as `StolenTime` says it. */
@@ -17,9 +18,10 @@ export interface Measured {
 export async function measure(claim: Claim, bench: Workbench): Promise<Measured> {
   const processor = new ProcessorSpeed();
   const stolen = new StolenTime();
+  const beganAtMs = performance.now();
   try {
     const findings = await claim.measure(bench);
-    return { claim, findings, processorMs: processor.end(), doubt: stolen.doubt };
+    return { claim, findings, tookSeconds: (performance.now() - beganAtMs) / 1_000, processorMs: processor.end(), doubt: stolen.doubt };
   } finally {
     processor.end();
   }

@@ -26,11 +26,11 @@ export function printHead(machine: Machine, scale: Scale, doubts: readonly strin
   for (const doubt of doubts) console.log(`DOUBT     ${doubt}`);
 }
 
-export function printMeasured({ claim: { name, about }, findings: { tables, bars }, processorMs, doubt }: Measured): void {
+export function printMeasured({ claim: { name, about }, findings: { tables, bars }, tookSeconds, processorMs, doubt }: Measured): void {
   console.log(`\n${name}: ${about}`);
   for (const table of tables) console.log(`\n${tableText(table)}`);
   if (bars.length > 0) console.log(`\n${tableText(barTable(bars))}`);
-  console.log(`\nprocessor ${cellText(processorMs)} ms for one piece of work, again and again`);
+  console.log(`\nprocessor ${cellText(processorMs)} ms for one piece of work, again and again for ${Math.round(tookSeconds)} s`);
   if (doubt !== undefined) console.log(`DOUBT     ${doubt}`);
 }
 

@@ -18,6 +18,8 @@ export interface Comparison {
   /** The load in a few words. */
   readonly title: string;
   readonly work: Work;
+  /** Those of the bench where it is left out. */
+  readonly rounds?: number;
   /** The broker, in several ways perhaps. The bars are about the first one. */
   readonly ours: Readonly<Record<string, () => Promise<Measurement>>>;
   /** The first way has at least so many times what each of these has. */
@@ -28,10 +30,15 @@ export interface Comparison {
 }
 
 /** Measures the broker and the peers in turn. A turn begins when the disk has nothing left to do from the one before. */
-export async function compare(bench: Workbench, { title, work, ours, timesOurs = {}, subjects, before }: Comparison): Promise<Findings> {
+export async function compare(bench: Workbench, comparison: Comparison): Promise<Findings> {
+  const { title, work, ours, timesOurs = {}, subjects, before } = comparison;
   const peers = subjects.map((subject) => [nameOf(subject), () => putUnderLoad(bench, subject.target, work)] as const);
   const turns = [...Object.entries(ours), ...peers].map(([name, measure]) => [name, () => turnOf(measure)] as const);
-  const results: Record<string, Measurement[]> = await interleaved(bench.scale.rounds, title, Object.fromEntries(turns));
+  const results: Record<string, Measurement[]> = await interleaved(
+    comparison.rounds ?? bench.scale.rounds,
+    title,
+    Object.fromEntries(turns),
+  );
 
   const brokers = Object.keys(ours);
   const rows = Object.entries(results).map(([name, rounds]) => [
