@@ -84,21 +84,13 @@ async function behind(scale: Scale, server: string): Promise<Part> {
     await fill(url);
     return url;
   };
-  const [empty, resolved, hot, blocked, waiting, withSnapshot] = await Promise.all([
-    made(),
-    made((url) => storeEvents(url, 'old', sizes.resolved, sizes.scopes, 'resolved')),
-    made((url) => storeEvents(url, 'hot', sizes.hot, 1, 'claimed')),
-    made((url) => storeEvents(url, 'blocked', sizes.blocked * 10, sizes.blocked, 'exhausted')),
-    made((url) => storeEvents(url, 'waiting', sizes.blocked * 10, sizes.blocked, 'waiting')),
-    made(),
-  ]);
   const subjects = {
-    'nothing else': empty,
-    'resolved events': resolved,
-    'a hot scope whose head is claimed': hot,
-    'scopes behind an exhausted head': blocked,
-    'the broker was down': waiting,
-    'an old snapshot': withSnapshot,
+    'nothing else': await made(),
+    'resolved events': await made((url) => storeEvents(url, 'old', sizes.resolved, sizes.scopes, 'resolved')),
+    'a hot scope whose head is claimed': await made((url) => storeEvents(url, 'hot', sizes.hot, 1, 'claimed')),
+    'scopes behind an exhausted head': await made((url) => storeEvents(url, 'blocked', sizes.blocked * 10, sizes.blocked, 'exhausted')),
+    'the broker was down': await made((url) => storeEvents(url, 'waiting', sizes.blocked * 10, sizes.blocked, 'waiting')),
+    'an old snapshot': await made(),
   };
   let number = 0;
   const measure = async (name: string, url: string): Promise<OutboxFigures> => {

@@ -1,4 +1,4 @@
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LoggerService } from '@nestjs/common';
 import {
@@ -17,7 +17,7 @@ import {
 } from '../core/index.js';
 import { CHECKPOINTS_DIRECTORY, checkpointFileName, type CheckpointStore } from './checkpoint/index.js';
 import type { DiskReserve } from './disk-reserve.js';
-import { FileError, type FileSystem } from './file-system/index.js';
+import { FileError, pathIn, type FileSystem } from './file-system/index.js';
 import { CorruptLogError, TopicInspection, type RecordedTopic, type TopicFindings } from './recovery/index.js';
 import { LogUntrustedError, SegmentChain, type SegmentStores } from './segment/index.js';
 
@@ -274,7 +274,7 @@ export class FileTopicLog implements TopicLog {
   }
 
   private checkpointPath(dispatcher: string): string {
-    return join(this.topicDir, CHECKPOINTS_DIRECTORY, checkpointFileName(dispatcher));
+    return pathIn(this.topicDir, CHECKPOINTS_DIRECTORY, checkpointFileName(dispatcher));
   }
 
   /** A closed log has given its directory away: a late commit could move a checkpoint that another broker has moved since. */

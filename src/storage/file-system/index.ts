@@ -8,3 +8,4 @@ export { MAX_IDLE_OPEN_FILES, OpenFiles } from './open-files.js';
 export { ReadOnlyFileSystem } from './read-only.file-system.js';
 export { readFully, writeFully } from './positional-io.js';
 export { withFile } from './with-file.js';
+export { pathIn } from './path-in.js';

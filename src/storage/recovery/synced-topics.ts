@@ -3,7 +3,17 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LoggerService } from '@nestjs/common';
 import { CHECKPOINTS_DIRECTORY } from '../checkpoint/index.js';
-import { FileError, OpenMode, readFully, withFile, writeFully, type File, type FileSystem, type Stamp } from '../file-system/index.js';
+import {
+  FileError,
+  OpenMode,
+  pathIn,
+  readFully,
+  withFile,
+  writeFully,
+  type File,
+  type FileSystem,
+  type Stamp,
+} from '../file-system/index.js';
 import { INDEX_RECORD_BYTES, offsetIndexFileName, segmentFileName, type SegmentExtent } from '../segment/index.js';
 
 /** The leading dot keeps the name out of the alphabet of topics. */
@@ -173,9 +183,9 @@ export class SyncedTopics {
 
   /** @returns undefined where nothing can be told */
   private async stampOf({ dir, lastBaseOffset }: StampedTopic): Promise<TopicStamp | undefined> {
-    const paths = [dir, join(dir, CHECKPOINTS_DIRECTORY)];
+    const paths = [dir, pathIn(dir, CHECKPOINTS_DIRECTORY)];
     if (lastBaseOffset !== undefined)
-      paths.push(join(dir, segmentFileName(lastBaseOffset)), join(dir, offsetIndexFileName(lastBaseOffset)));
+      paths.push(pathIn(dir, segmentFileName(lastBaseOffset)), pathIn(dir, offsetIndexFileName(lastBaseOffset)));
     const stamps: Stamp[] = [...(this.seen?.get(basename(dir)) ?? [])];
     try {
       for (const path of paths.slice(stamps.length)) {

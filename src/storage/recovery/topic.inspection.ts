@@ -1,7 +1,6 @@
-import { join } from 'node:path';
 import type { CheckpointStore } from '../checkpoint/index.js';
 import { CHECKPOINTS_DIRECTORY, furthestOffset, parseCheckpointFileName } from '../checkpoint/index.js';
-import type { DirectoryEntry, FileSystem } from '../file-system/index.js';
+import { pathIn, type DirectoryEntry, type FileSystem } from '../file-system/index.js';
 import { offsetIndexFileName, parseSegmentName, segmentFileName, type ChainedSegment, type SegmentStores } from '../segment/index.js';
 import { CorruptLogError } from './corrupt-log.error.js';
 import { SegmentInspection, type SegmentPaths } from './segment.inspection.js';
@@ -52,7 +51,7 @@ export class TopicInspection {
         if (entry.name !== CHECKPOINTS_DIRECTORY || entry.kind !== 'directory') warnings.push(this.leftAlone(this.topicDir, entry.name));
         continue;
       }
-      const path = join(this.topicDir, entry.name);
+      const path = pathIn(this.topicDir, entry.name);
       if (entry.kind !== 'file') throw CorruptLogError.notAFile(path);
       if (!Number.isSafeInteger(name.baseOffset)) throw CorruptLogError.offsetTooLarge(path);
       const segment = found.get(name.baseOffset) ?? {};
@@ -81,8 +80,8 @@ export class TopicInspection {
 
   private pathsOf(baseOffset: number): SegmentPaths {
     return {
-      segment: join(this.topicDir, segmentFileName(baseOffset)),
-      offsetIndex: join(this.topicDir, offsetIndexFileName(baseOffset)),
+      segment: pathIn(this.topicDir, segmentFileName(baseOffset)),
+      offsetIndex: pathIn(this.topicDir, offsetIndexFileName(baseOffset)),
     };
   }
 
@@ -129,11 +128,11 @@ export class TopicInspection {
   }
 
   private async readCheckpoints(warnings: string[]): Promise<readonly FoundCheckpoint[]> {
-    const directory = join(this.topicDir, CHECKPOINTS_DIRECTORY);
+    const directory = pathIn(this.topicDir, CHECKPOINTS_DIRECTORY);
     const found: FoundCheckpoint[] = [];
     for (const entry of await this.fileSystem.list(directory)) {
       const dispatcher = parseCheckpointFileName(entry.name);
-      const path = join(directory, entry.name);
+      const path = pathIn(directory, entry.name);
       if (dispatcher === undefined || entry.kind !== 'file') warnings.push(this.leftAlone(directory, entry.name));
       else found.push({ dispatcher, path, offset: await this.checkpoints.read(path) });
     }
@@ -141,7 +140,7 @@ export class TopicInspection {
   }
 
   private leftAlone(directory: string, name: string): string {
-    return `${join(directory, name)} is none of the broker's files and is left alone`;
+    return `${pathIn(directory, name)} is none of the broker's files and is left alone`;
   }
 }
 

@@ -1,6 +1,5 @@
-import { join } from 'node:path';
 import { CHECKPOINTS_DIRECTORY } from '../checkpoint/index.js';
-import { FileError, OpenMode, type File, type FileSystem } from '../file-system/index.js';
+import { FileError, OpenMode, pathIn, type File, type FileSystem } from '../file-system/index.js';
 import {
   offsetIndexFileName,
   readPositions,
@@ -47,9 +46,9 @@ export class TopicSync {
   async sync({ dir, last, lastPassStart, hasCheckpointsDirectory }: TopicToSync, synced: SyncedParts): Promise<boolean> {
     let isWrittenAgain = true;
     if (last !== undefined && !synced.lastSegment) {
-      if (!synced.directories) await this.segments.sync(join(dir, segmentFileName(last.baseOffset)));
+      if (!synced.directories) await this.segments.sync(pathIn(dir, segmentFileName(last.baseOffset)));
       // Written and synced in two calls: one that does both cannot tell a disk without room for the write from one that lost what was written.
-      const offsetIndex = await this.fileSystem.open(join(dir, offsetIndexFileName(last.baseOffset)), OpenMode.EXISTING);
+      const offsetIndex = await this.fileSystem.open(pathIn(dir, offsetIndexFileName(last.baseOffset)), OpenMode.EXISTING);
       try {
         isWrittenAgain = await this.writeAgain(offsetIndex, lastPassStart, last);
         await offsetIndex.sync();
@@ -58,7 +57,7 @@ export class TopicSync {
       }
     }
     if (synced.directories) return isWrittenAgain;
-    if (hasCheckpointsDirectory) await this.fileSystem.syncDirectory(join(dir, CHECKPOINTS_DIRECTORY));
+    if (hasCheckpointsDirectory) await this.fileSystem.syncDirectory(pathIn(dir, CHECKPOINTS_DIRECTORY));
     await this.fileSystem.syncDirectory(dir);
     return isWrittenAgain;
   }

@@ -1,6 +1,5 @@
-import { join } from 'node:path';
 import { ENTRY_HEADER_BYTES, ErrorCode, type LogEntry, MmmqError, type Payload, type ReadLimits } from '../../core/index.js';
-import { FileError, writeFully, type File } from '../file-system/index.js';
+import { FileError, pathIn, writeFully, type File } from '../file-system/index.js';
 import { encodeEntries, entryBytesAt, payloadAt } from './entry.codec.js';
 import { LogUntrustedError } from './log-untrusted.error.js';
 import { INDEX_RECORD_BYTES, writePositions, type OffsetIndexStore } from './offset-index.store.js';
@@ -57,8 +56,8 @@ export class Segment {
     readonly baseOffset: number,
     extent: SegmentExtent,
   ) {
-    this.segmentPath = join(topicDir, segmentFileName(baseOffset));
-    this.offsetIndexPath = join(topicDir, offsetIndexFileName(baseOffset));
+    this.segmentPath = pathIn(topicDir, segmentFileName(baseOffset));
+    this.offsetIndexPath = pathIn(topicDir, offsetIndexFileName(baseOffset));
     this.durable = extent;
     this.segmentEnd = this.endPosition;
     this.offsetIndexEnd = this.indexedBytes;

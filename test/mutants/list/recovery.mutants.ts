@@ -6,9 +6,9 @@ const TOPIC_INSPECTION = 'src/storage/recovery/topic.inspection.ts';
 const REPAIR = 'src/storage/recovery/topic.repair.ts';
 const SYNC = 'src/storage/recovery/topic.sync.ts';
 
-const SYNC_SEGMENT = 'await this.segments.sync(join(dir, segmentFileName(last.baseOffset)));';
+const SYNC_SEGMENT = 'await this.segments.sync(pathIn(dir, segmentFileName(last.baseOffset)));';
 const SYNC_INDEX = 'await offsetIndex.sync();';
-const SYNC_CHECKPOINTS = 'if (hasCheckpointsDirectory) await this.fileSystem.syncDirectory(join(dir, CHECKPOINTS_DIRECTORY));';
+const SYNC_CHECKPOINTS = 'if (hasCheckpointsDirectory) await this.fileSystem.syncDirectory(pathIn(dir, CHECKPOINTS_DIRECTORY));';
 const SYNC_TOPIC = 'await this.fileSystem.syncDirectory(dir);';
 const FOUND = 'return { extent: { count, endPosition: last.end }, lastPassStart };';
 const CUT = '          await file.truncate(repair.size);\n';
