@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { CLAIMS } from './claims/index.js';
+import { CLAIMS, USUAL_CLAIMS } from './claims/index.js';
 import { benchOptions, endingWith, stopOnSignals, writeResults } from './harness/command-line.js';
 import { doubtsAbout, machineWith } from './harness/machine.js';
 import { measure, type Measured } from './harness/measured.js';
@@ -8,7 +8,7 @@ import { FULL, TINY } from './harness/scale.js';
 import { Workbench } from './harness/workbench.js';
 
 /*
- * Measures the claims, all or those that are named, and prints one table for each. Ends with 0 when everything was measured, whether the bars
+ * Measures the claims, the usual ones or those that are named, and prints one table for each. Ends with 0 when everything was measured, whether the bars
  * are met or not: that depends on the machine, and is printed. Ends with 1 when something could not be measured.
  */
 
@@ -20,6 +20,7 @@ async function main(): Promise<void> {
     'npm run bench',
     CLAIMS.map(({ name }) => name),
     DEFAULT_DIR,
+    USUAL_CLAIMS.map(({ name }) => name),
   );
   const scale = isTiny ? TINY : FULL;
   const machine = machineWith(dir);

@@ -21,6 +21,8 @@ interface Round extends Measurement {
 
 /** What a consumer takes for a message whose dispatcher falls behind. */
 const SLOW_ANSWER_MS = 10;
+/** One message at a time, of a millisecond each, has the code of a new broker compiled late. Until then the compiler takes one of the cores. */
+const SERIAL_WARM_UPS = 3;
 
 export const backlog: Claim = {
   name: 'backlog',
@@ -82,9 +84,11 @@ async function besideLive(bench: Workbench): Promise<Findings> {
   const { dataDir, topic, count } = stored;
   const live = { name: 'live', host: liveConsumer.url, patterns: [topic] };
   await storeCheckpoint(dataDir, topic, live.name, count);
-  const roundTrips = (broker: ServerProcess): Promise<Measurement> => liveConsumer.measure({ ...scale, brokerUrl: broker.url, topic });
+  const serial = { ...scale, warmUpMs: SERIAL_WARM_UPS * scale.warmUpMs };
+  const roundTrips = (broker: ServerProcess): Promise<Measurement> => liveConsumer.measure({ ...serial, brokerUrl: broker.url, topic });
 
-  const results = await interleaved(scale.rounds, 'from publish to delivery', {
+  // Nine for three: two rounds of one subject differ by as much as the bar allows.
+  const results = await interleaved(scale.rounds ** 2, 'from publish to delivery', {
     alone: async () => {
       const broker = await startBroker(bench, dataDir, [live]);
       const measurement = await roundTrips(broker);

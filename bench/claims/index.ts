@@ -9,5 +9,8 @@ import { publish } from './publish.claim.js';
 import { stored } from './stored.claim.js';
 import { topics } from './topics.claim.js';
 
+/** Those that need nothing but a disk, and are measured where none is named. */
+export const USUAL_CLAIMS: readonly Claim[] = [latency, publish, batch, delivery, backlog, stored, topics, diskQueue];
+
 /** In the order in which they are measured. */
-export const CLAIMS: readonly Claim[] = [latency, publish, batch, delivery, backlog, stored, topics, diskQueue, outbox];
+export const CLAIMS: readonly Claim[] = [...USUAL_CLAIMS, outbox];

@@ -16,8 +16,8 @@ export interface BenchOptions {
 
 class Misuse extends Error {}
 
-/** @param script how it is called: `npm run …`. @param claims the names of all that there are */
-export function benchOptions(script: string, claims: readonly string[], defaultDir: string): BenchOptions {
+/** @param script how it is called: `npm run …`. @param claims the names of all that there are. @param usual those that are measured where none is named */
+export function benchOptions(script: string, claims: readonly string[], defaultDir: string, usual = claims): BenchOptions {
   try {
     const { values, positionals } = parseArgs({
       args: process.argv.slice(2),
@@ -26,17 +26,19 @@ export function benchOptions(script: string, claims: readonly string[], defaultD
     });
     const unknown = positionals.filter((name) => !claims.includes(name));
     if (unknown.length > 0) throw new Error(`there is no claim ${unknown.join(', ')}`);
-    const wanted = positionals.length === 0 ? claims : claims.filter((name) => positionals.includes(name));
+    const wanted = positionals.length === 0 ? usual : claims.filter((name) => positionals.includes(name));
     return { claims: wanted, dir: values.dir, json: values.json, isTiny: values.tiny };
   } catch (error) {
-    throw new Misuse(`${error instanceof Error ? error.message : String(error)}\n${usageOf(script, claims)}`);
+    throw new Misuse(`${error instanceof Error ? error.message : String(error)}\n${usageOf(script, claims, usual)}`);
   }
 }
 
-function usageOf(script: string, claims: readonly string[]): string {
+function usageOf(script: string, claims: readonly string[], usual: readonly string[]): string {
+  const others = claims.filter((name) => !usual.includes(name));
   return `usage: ${script} -- [claim …] [--dir <directory>] [--json <file>] [--tiny]
 
-  claims    all, or some of ${claims.join(', ')}
+  claims    some of ${claims.join(', ')}
+            (default: all${others.length === 0 ? '' : ` but ${others.join(', ')}`})
   --dir     where the data is written meanwhile; on the disk that is to be measured (default: bench/data)
   --json    writes every figure of every round to a file as well
   --tiny    a few messages and one round: shows that everything works, and nothing else`;

@@ -43,7 +43,7 @@ describe('the bench, in its tiny form', () => {
       // Root's PostgreSQL runs as another user, who has to get there.
       await chmod(dir, 0o755);
       const json = join(await newDirectory(), 'results.json');
-      const { stdout } = await run(process.execPath, [BENCH, '--tiny', '--dir', dir, '--json', json]);
+      const { stdout } = await run(process.execPath, [BENCH, ...CLAIMS, '--tiny', '--dir', dir, '--json', json]);
 
       const { claims, scale } = JSON.parse(await readFile(json, 'utf8')) as Results;
       expect(claims.map(({ name }) => name)).toEqual(CLAIMS);
@@ -76,7 +76,7 @@ describe('the bench, in its tiny form', () => {
     const refusal = run(process.execPath, [BENCH, 'speed', '--dir', await newDirectory()]);
     await expect(refusal).rejects.toMatchObject({
       code: 2,
-      stderr: expect.stringMatching(new RegExp(`^there is no claim speed\\n.*${CLAIMS.join(', ')}\\n`, 's')),
+      stderr: expect.stringMatching(new RegExp(`^there is no claim speed\\n.*${CLAIMS.join(', ')}\\n.*all but outbox`, 's')),
     });
   });
 });
