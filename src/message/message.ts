@@ -4,7 +4,7 @@ import type { TraceContext } from './trace-context.js';
 
 export interface MessageParts {
   readonly topic: string;
-  /** Or where its letters stand in the bytes. */
+  /** The id, or where its letters stand in the bytes. */
   readonly id: string | Span | undefined;
   /** Of the id. */
   readonly idFingerprint: number | undefined;
@@ -31,7 +31,7 @@ export class Message {
   readonly topic: string;
   /** The number that stands for the id in this process. @internal */
   readonly idFingerprint: number | undefined;
-  private idOrSpan: string | Span | undefined;
+  #id: string | Span | undefined;
   private readonly bytes: Buffer;
   private readonly contentSpan: Span;
   private readonly object: Span;
@@ -41,7 +41,7 @@ export class Message {
   /** @internal */
   constructor({ topic, id, idFingerprint, bytes, content, object, addedId, trace }: MessageParts) {
     this.topic = topic;
-    this.idOrSpan = id;
+    this.#id = id;
     this.idFingerprint = idFingerprint;
     this.bytes = bytes;
     this.contentSpan = content;
@@ -52,8 +52,8 @@ export class Message {
   /** The idempotency key, where the producer gave one. */
   get id(): string | undefined {
     // Not before it is asked for: to store a new message of a batch its fingerprint will do.
-    if (typeof this.idOrSpan === 'object') this.idOrSpan = this.bytes.toString('latin1', this.idOrSpan.start, this.idOrSpan.end);
-    return this.idOrSpan;
+    if (typeof this.#id === 'object') this.#id = this.bytes.toString('latin1', this.#id.start, this.#id.end);
+    return this.#id;
   }
 
   /** The content's bytes as they came, a view. Two contents are the same when their bytes are. */

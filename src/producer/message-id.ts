@@ -8,7 +8,7 @@ const SEQUENCE = Array.from({ length: 256 }, (_, number) => number.toString(16).
 /** The rest. */
 const RANDOM_DIGITS = 6;
 /** For a thousand ids at a time: to fetch them costs more than all the rest of one. */
-const RANDOM_BYTES = 3_000;
+const RANDOM_BYTES = (1_000 * RANDOM_DIGITS) / 2;
 
 let head = '';
 let headAtMs = Number.NaN;
@@ -17,7 +17,7 @@ let random = '';
 let nextRandom = 0;
 
 /**
- * A UUIDv7 (RFC 9562, with a counter of 50 bits). Those of one process rise in the order in which they are made. Up to 256 of one millisecond share their
+ * A UUIDv7 (RFC 9562, with a counter of 50 bits; 66 bits are left to chance). Those of one process rise in the order in which they are made. Up to 256 of one millisecond share their
  * head, which is spelled once.
  */
 export function messageId(): string {

@@ -382,7 +382,7 @@ function withRemedy(error: unknown): unknown {
 /** Does the work for each topic, a few at a time, all of them. @returns what came of it, in their order @throws the first error, when nothing is under way any more */
 async function forEachTopic<T, R>(topics: readonly T[], work: (topic: T) => Promise<R>): Promise<R[]> {
   const outcomes: PromiseSettledResult<R>[] = [];
-  // One for all who work: a topic that waits costs nothing.
+  // One iterator for all who work: a topic that waits costs nothing.
   const waiting = topics.entries();
   const workOn = async (): Promise<void> => {
     for (const [place, topic] of waiting) [outcomes[place]] = await Promise.allSettled([work(topic)]);

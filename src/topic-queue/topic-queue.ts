@@ -45,7 +45,7 @@ export class TopicQueue {
   #state: TopicQueueState = TopicQueueState.OPEN;
   readonly #line: AppendLine;
   readonly #window: IdempotencyWindow;
-  /** The messages with an id that have no answer yet, by id; the first of each is the one that is judged or stored. */
+  /** The messages with an id that wait for their answer by themselves, by id. The first of each is judged or stored, unless a batch has the id in the line. */
   #unanswered = new Map<string, Unanswered>();
   /** The new messages of batches that are in the line, by {@link shortFingerprintOf}. Their ids are among the unanswered only once another message waits for them. */
   #inLine = new Map<number, Message>();
@@ -135,6 +135,7 @@ export class TopicQueue {
     return first === 0 && end === messages.length ? messages : messages.slice(first, end);
   }
 
+  /** Mostly nobody waits by himself, and then the id need not be made a text. */
   #mayBeUnderWay(message: Message): boolean {
     return this.#inLine.has(shortFingerprintOf(message)) || (this.#unanswered.size > 0 && this.#unanswered.has(message.id as string));
   }
@@ -143,6 +144,7 @@ export class TopicQueue {
   async #appendNew(messages: readonly Message[]): Promise<readonly LineOutcome[]> {
     const outcomes = await this.#line.joinAll(messages);
     const withId = messages.filter(({ idFingerprint }) => idFingerprint !== undefined);
+    // Each has a key of its own there, so as many are all. A new map for the reason given at #forget.
     if (withId.length === this.#inLine.size) this.#inLine = new Map();
     else for (const message of withId) this.#inLine.delete(shortFingerprintOf(message));
     messages.forEach((message, place) => {
@@ -171,6 +173,7 @@ export class TopicQueue {
       const all = [waiting];
       const unanswered: Unanswered = { all, answered: undefined };
       this.#unanswered.set(id, unanswered);
+      // Where a batch has the id in the line, #appendNew answers.
       if (this.#inLine.get(shortFingerprintOf(message))?.id !== id) unanswered.answered = this.#answer(id, message, all);
     });
   }

@@ -7,16 +7,18 @@ import { INDEX_RECORD_BYTES } from './offset-index.store.js';
 
 /** Of what a file has already, so much is allocated ahead. */
 const SHARE = 1 / 8;
-const MAX_BYTES = 256 * 1024;
-/** Zeros that fewer appends will fill cost more than they save. */
+/** Of one write. The next append waits for it, so it should take no longer than a producer does for its next batch. */
+const MAX_BYTES = 128 * 1024;
+/** For larger appends to write each byte twice costs more than it saves. */
+const MAX_APPEND_BYTES = 32 * 1024;
+/** A file whose share has no room for so many appends does without. */
 const MIN_APPENDS = 8;
 /** Where there is room for so many appends still, it is soon enough behind the next one. */
 const APPENDS_LEFT = 2;
 
-/** The most of one write. The next append waits for it, and this much is on the disk by the time that a producer has made its next batch. */
-const ZEROS = Buffer.alloc(128 * 1024);
+const ZEROS = Buffer.alloc(MAX_BYTES);
 
-/** To be read only. @param bytes as {@link missingZeros} gives them */
+/** So many zeros, shared by all and not to be changed. @param bytes as {@link missingZeros} gives them */
 export function zeros(bytes: number): Buffer {
   return ZEROS.subarray(0, bytes);
 }
@@ -29,8 +31,8 @@ export function zeros(bytes: number): Buffer {
  */
 export function missingZeros(end: number, fileEnd: number, appendBytes: number): number {
   const left = fileEnd - end;
-  if (left >= APPENDS_LEFT * appendBytes) return 0;
+  if (left >= APPENDS_LEFT * appendBytes || appendBytes > MAX_APPEND_BYTES) return 0;
   const records = Math.floor((end * SHARE) / INDEX_RECORD_BYTES);
-  const bytes = Math.min(MAX_BYTES, records * INDEX_RECORD_BYTES);
-  return bytes < MIN_APPENDS * appendBytes ? 0 : Math.min(bytes - left, ZEROS.length);
+  const bytes = records * INDEX_RECORD_BYTES;
+  return bytes < MIN_APPENDS * appendBytes ? 0 : Math.min(bytes - left, MAX_BYTES);
 }
