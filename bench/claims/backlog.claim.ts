@@ -87,7 +87,7 @@ async function besideLive(bench: Workbench): Promise<Findings> {
   const serial = { ...scale, warmUpMs: SERIAL_WARM_UPS * scale.warmUpMs };
   const roundTrips = (broker: ServerProcess): Promise<Measurement> => liveConsumer.measure({ ...serial, brokerUrl: broker.url, topic });
 
-  // Nine for three: two rounds of one subject differ by as much as the bar allows.
+  // Nine rounds in a full run, as two rounds of one subject differ by as much as the bar allows.
   const results = await interleaved(scale.rounds ** 2, 'from publish to delivery', {
     alone: async () => {
       const broker = await startBroker(bench, dataDir, [live]);

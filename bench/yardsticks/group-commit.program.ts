@@ -1,45 +1,11 @@
-import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { crc32c } from '@node-rs/crc32';
 import { serveBare } from '../harness/bare-http-server.js';
-import { PACKAGE_DIST } from '../harness/package-dist.js';
 import { programInput } from '../harness/program.js';
 import type { GroupCommit } from './group-commit.js';
+import { SyncedFile } from './synced-file.js';
 
 const { directory, isInServingThread = false } = programInput<GroupCommit>();
-
-/* A disk that hangs stops a server that writes in its serving thread. But nothing over HTTP answers one client sooner. */
-type Write = (file: number, bytes: Buffer, from: number, length: number, position: number) => unknown;
-const write: Write = isInServingThread ? fs.writeSync : promisify(fs.write);
-
-type Preallocation = typeof import('../../dist/storage/segment/preallocation.js');
-const { missingZeros } = (await import(join(PACKAGE_DIST, 'storage/segment/preallocation.js'))) as Preallocation;
-
-/** A file that is written as the broker's are: by one call that syncs, over zeros that were written ahead. */
-class SyncedFile {
-  end = 0;
-  private size = 0;
-  private readonly file: number;
-
-  constructor(name: string) {
-    const { O_CREAT, O_DSYNC, O_EXCL, O_WRONLY } = fs.constants;
-    this.file = fs.openSync(join(directory, name), O_WRONLY | O_CREAT | O_EXCL | O_DSYNC);
-  }
-
-  async append(bytes: Buffer): Promise<void> {
-    await write(this.file, bytes, 0, bytes.length, this.end);
-    this.end += bytes.length;
-    this.size = Math.max(this.size, this.end);
-  }
-
-  async allocateAhead(appendBytes: number): Promise<void> {
-    const zeros = missingZeros(this.end, this.size, appendBytes);
-    if (zeros === 0) return;
-    await write(this.file, Buffer.alloc(zeros), 0, zeros, this.size);
-    this.size += zeros;
-  }
-}
 
 interface Waiting {
   readonly body: Buffer;
@@ -55,8 +21,8 @@ class TopicFiles {
   private count = 0;
 
   constructor(topic: string) {
-    this.segment = new SyncedFile(`${topic}.mmm`);
-    this.index = new SyncedFile(`${topic}.idx`);
+    this.segment = new SyncedFile(join(directory, `${topic}.mmm`), isInServingThread);
+    this.index = new SyncedFile(join(directory, `${topic}.idx`), isInServingThread);
   }
 
   append(body: Buffer, onStored: (offset: number) => void): void {

@@ -4,7 +4,15 @@ import { batch } from './batch.claim.js';
 import { delivery } from './delivery.claim.js';
 import { kafka } from './kafka.claim.js';
 import { relay } from './relay.claim.js';
+import { singleKafka } from './single-kafka.claim.js';
 import { single } from './single.claim.js';
 
 /** By the word on the command line, in the order in which they are measured. */
-export const CLAIMS: Readonly<Record<string, (subjects: readonly Subject[]) => Claim>> = { single, batch, delivery, relay, kafka };
+export const CLAIMS: Readonly<Record<string, (subjects: readonly Subject[]) => Claim>> = {
+  single,
+  'single-kafka': singleKafka,
+  batch,
+  delivery,
+  relay,
+  kafka,
+};
