@@ -272,11 +272,12 @@ describeOnLinux('a file that is written through the cache', () => {
 
   it('is written at once by a process that may wait for its disk, where it would wait anyhow, and by no other one', async () => {
     const dir = await newDirectory();
+    let nowMs = 0;
     const diskOfIdleThread = (): NodeFileSystem =>
       new NodeFileSystem(
         new PromptWrites(
+          () => (nowMs += 0.1),
           () => 0,
-          () => ({ idle: 0, active: 0, utilization: 0 }),
         ),
       );
     const isWrittenAtOnce = async (disk: NodeFileSystem, name: string): Promise<boolean> => {

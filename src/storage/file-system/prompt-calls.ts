@@ -2,6 +2,8 @@ import { Promptness } from './promptness.js';
 
 /** An answer that takes longer did not come from the kernel's memory, or the processor had other work meanwhile. */
 const FROM_MEMORY_MS = 0.2;
+/** Two in a row are the disk. */
+const LATE_WEIGHT = 4;
 /** No other work takes the processor away for so long. */
 const FROM_DISK_MS = 20;
 /** So that signals are heard and timers come. */
@@ -19,7 +21,10 @@ export class PromptCalls {
 
   /** @param nowMs the clock that answers are measured by; another one's in tests */
   constructor(nowMs = (): number => performance.now()) {
-    this.promptness = new Promptness({ lateMs: FROM_MEMORY_MS, veryLateMs: FROM_DISK_MS, callsAtATime: CALLS_AT_A_TIME }, nowMs);
+    this.promptness = new Promptness(
+      { lateMs: FROM_MEMORY_MS, lateWeight: LATE_WEIGHT, veryLateMs: FROM_DISK_MS, callsAtATime: CALLS_AT_A_TIME },
+      nowMs,
+    );
   }
 
   async inStart<T>(work: () => Promise<T>): Promise<T> {

@@ -1,31 +1,40 @@
 import { describe, expect, it } from '@jest/globals';
 import { PromptWrites } from './prompt-writes.js';
 
-/** How busy the thread is while a write is under way elsewhere, and what the clock says. */
+/** How busy the thread is while a write is under way elsewhere, how long it takes to hand one over, and what the clocks say. */
 let utilization = 0;
+let handOverMs = 0;
 let nowMs = 0;
+let activeMs = 0;
 
 function promptWrites(): PromptWrites {
   const writes = new PromptWrites(
     () => nowMs,
-    () => ({ idle: 0, active: 0, utilization }),
+    () => activeMs,
   );
   writes.allow();
   utilization = 0;
+  handOverMs = 0;
   return writes;
 }
 
+async function writeElsewhere(): Promise<string> {
+  nowMs += handOverMs;
+  activeMs += handOverMs;
+  await Promise.resolve();
+  nowMs += 10;
+  activeMs += 10 * utilization;
+  return '|';
+}
+
 /** Makes so many writes, one after the other, and says where: `.` at once, `|` in another thread. */
-async function make(writes: PromptWrites, count: number, tookMs = 0.1): Promise<string> {
+async function make(writes: PromptWrites, count: number, tookMs = 0.125): Promise<string> {
   let made = '';
   for (let write = 0; write < count; write += 1) {
-    made += await writes.make(
-      () => {
-        nowMs += tookMs;
-        return '.';
-      },
-      () => Promise.resolve('|'),
-    );
+    made += await writes.make(() => {
+      nowMs += tookMs;
+      return '.';
+    }, writeElsewhere);
   }
   return made;
 }
@@ -68,13 +77,26 @@ describe('writes that wait for the disk', () => {
   });
 
   it('go to another thread where the disk is slow, but for one in a hundred that tries it', async () => {
-    expect(await make(promptWrites(), 232, 5)).toBe(`${ELSEWHERE}..${'|'.repeat(100)}.|`);
+    expect(await make(promptWrites(), 238, 5)).toBe(`${ELSEWHERE}........${'|'.repeat(100)}.|`);
+  });
+
+  it('stay at once on a busy host, where it takes long to wake another thread', async () => {
+    const writes = promptWrites();
+    handOverMs = 100;
+    expect(await make(writes, 258)).toBe(`${ELSEWHERE}${AT_ONCE}|${AT_ONCE}|`);
+  });
+
+  it('stay at once on a busy host, where some of them are late', async () => {
+    const writes = promptWrites();
+    let made = await make(writes, 128);
+    for (let round = 0; round < 8; round += 1) made += (await make(writes, 3, 20)) + (await make(writes, 5));
+    expect(made).toBe(`${ELSEWHERE}${AT_ONCE}`);
   });
 
   it('go to another thread behind a single one that has held up everything for long', async () => {
     const writes = promptWrites();
     expect(await make(writes, 132)).toBe(`${ELSEWHERE}....`);
-    expect(await make(writes, 1, 50)).toBe('.');
+    expect(await make(writes, 1, 51)).toBe('.');
     expect(await make(writes, 101)).toBe(`${'|'.repeat(100)}.`);
   });
 
@@ -83,7 +105,7 @@ describe('writes that wait for the disk', () => {
     const fail = (): never => {
       throw new Error('EIO');
     };
-    for (let write = 0; write < 129; write += 1) await expect(writes.make(fail, async () => fail())).rejects.toThrow('EIO');
+    for (let write = 0; write < 129; write += 1) await expect(writes.make(fail, () => writeElsewhere().then(fail))).rejects.toThrow('EIO');
     expect(await make(writes, 1)).toBe('.');
   });
 });

@@ -1,11 +1,11 @@
-import { performance, type EventLoopUtilization } from 'node:perf_hooks';
-import { Promptness } from './promptness.js';
+import { performance } from 'node:perf_hooks';
+import { Promptness, type PromptnessLimits } from './promptness.js';
 
-/** A disk whose writes take longer is not quick enough. */
-const LATE_MS = 1;
-const VERY_LATE_MS = 10;
-/** The next one is made in another thread, to see whether there is something else to do by now. */
-const WRITES_AT_A_TIME = 64;
+/**
+ * A disk is slow where most of its writes are late. On a busy host some always are, and there the way to another thread costs most.
+ * The one write between those at a time shows whether there is something else to do by now.
+ */
+const LIMITS: PromptnessLimits = { lateMs: 2, lateWeight: 1, veryLateMs: 50, callsAtATime: 64 };
 /** The thread has little else to do where so many more writes say so than do not, and each that does not counts for several: with four clients it is one of five. */
 const IDLE_WRITES = 128;
 const BUSY_WEIGHT = 16;
@@ -25,12 +25,12 @@ export class PromptWrites {
   private underWay = 0;
   private readonly promptness: Promptness;
 
-  /** @param nowMs and @param utilization the clock that writes are measured by, and how busy the thread is; others in tests */
+  /** @param nowMs and @param activeMs the clock that writes are measured by, and one that stands while the thread waits; others in tests */
   constructor(
-    nowMs = (): number => performance.now(),
-    private readonly utilization = (since?: EventLoopUtilization): EventLoopUtilization => performance.eventLoopUtilization(since),
+    private readonly nowMs = (): number => performance.now(),
+    private readonly activeMs = (): number => performance.eventLoopUtilization().active,
   ) {
-    this.promptness = new Promptness({ lateMs: LATE_MS, veryLateMs: VERY_LATE_MS, callsAtATime: WRITES_AT_A_TIME }, nowMs);
+    this.promptness = new Promptness(LIMITS, nowMs);
   }
 
   allow(): void {
@@ -44,12 +44,16 @@ export class PromptWrites {
   }
 
   private async watch<T>(inAnotherThread: () => Promise<T>): Promise<T> {
+    const beganAtMs = this.nowMs();
+    const written = inAnotherThread();
     this.underWay += 1;
-    const before = this.utilization();
+    // To wake the other thread is no other work, and takes long where that one gets the processor, or the host does.
+    const activeBeforeMs = this.activeMs();
     try {
-      return await inAnotherThread();
+      return await written;
     } finally {
-      const isIdle = this.underWay === 1 && this.utilization(before).utilization < IDLE_UTILIZATION;
+      const utilization = (this.activeMs() - activeBeforeMs) / (this.nowMs() - beganAtMs);
+      const isIdle = this.underWay === 1 && utilization < IDLE_UTILIZATION;
       this.idleWrites = isIdle ? Math.min(this.idleWrites + 1, IDLE_WRITES) : Math.max(this.idleWrites - BUSY_WEIGHT, 0);
       this.underWay -= 1;
     }

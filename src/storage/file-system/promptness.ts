@@ -1,6 +1,4 @@
-/** It is the disk when late answers come close together: each adds this to a sum from which every quick answer takes one. */
-const LATE_WEIGHT = 4;
-/** Once the sum is this high, calls are left to other threads for a while, as the disk can work on several of them. */
+/** Once the sum of late answers is this high, calls are left to other threads for a while, as the disk can work on several of them. */
 const LATE_LIMIT = 8;
 /** How many calls that are. */
 const PATIENT_CALLS = 100;
@@ -8,7 +6,9 @@ const PATIENT_CALLS = 100;
 export interface PromptnessLimits {
   /** An answer that takes longer is late. */
   readonly lateMs: number;
-  /** And behind one that takes longer than this no other call is made at once for a while. */
+  /** It is the disk when late answers come close together: each adds this to a sum from which every quick answer takes one. */
+  readonly lateWeight: number;
+  /** Behind one that takes longer than this no other call is made at once for a while. */
   readonly veryLateMs: number;
   /** The next one behind so many is left to another thread. */
   readonly callsAtATime: number;
@@ -49,7 +49,7 @@ export class Promptness {
       if (this.lateness > 0) this.lateness -= 1;
       return;
     }
-    this.lateness = tookMs > this.limits.veryLateMs ? LATE_LIMIT : Math.min(this.lateness + LATE_WEIGHT, LATE_LIMIT);
+    this.lateness = tookMs > this.limits.veryLateMs ? LATE_LIMIT : Math.min(this.lateness + this.limits.lateWeight, LATE_LIMIT);
     if (this.lateness === LATE_LIMIT) this.patient = PATIENT_CALLS;
   }
 }
