@@ -2,7 +2,7 @@ import { Promptness } from './promptness.js';
 
 /** An answer that takes longer did not come from the kernel's memory, or the processor had other work meanwhile. */
 const FROM_MEMORY_MS = 0.2;
-/** Two in a row are the disk. */
+/** It is the disk where more than one answer of five is late. */
 const LATE_WEIGHT = 4;
 /** No other work takes the processor away for so long. */
 const FROM_DISK_MS = 20;

@@ -7,12 +7,14 @@ let handOverMs = 0;
 let nowMs = 0;
 let activeMs = 0;
 
-function promptWrites(): PromptWrites {
+function promptWrites({ isAllowed = true } = {}): PromptWrites {
   const writes = new PromptWrites(
     () => nowMs,
     () => activeMs,
   );
-  writes.allow();
+  if (isAllowed) writes.allow();
+  nowMs = 0;
+  activeMs = 0;
   utilization = 0;
   handOverMs = 0;
   return writes;
@@ -27,7 +29,7 @@ async function writeElsewhere(): Promise<string> {
   return '|';
 }
 
-/** Makes so many writes, one after the other, and says where: `.` at once, `|` in another thread. */
+/** Makes so many writes, one after the other, and says where: `.` at once, `|` in another thread. Eighths add up without rounding. */
 async function make(writes: PromptWrites, count: number, tookMs = 0.125): Promise<string> {
   let made = '';
   for (let write = 0; write < count; write += 1) {
@@ -44,7 +46,7 @@ const AT_ONCE = '.'.repeat(64);
 
 describe('writes that wait for the disk', () => {
   it('go to another thread in a process that has other things to do', async () => {
-    expect(await make(new PromptWrites(), 200)).toBe('|'.repeat(200));
+    expect(await make(promptWrites({ isAllowed: false }), 200)).toBe('|'.repeat(200));
   });
 
   it('are made at once where the thread waited for the last ones anyhow, and one of them elsewhere from time to time, to see whether it still would', async () => {
@@ -77,7 +79,7 @@ describe('writes that wait for the disk', () => {
   });
 
   it('go to another thread where the disk is slow, but for one in a hundred that tries it', async () => {
-    expect(await make(promptWrites(), 238, 5)).toBe(`${ELSEWHERE}........${'|'.repeat(100)}.|`);
+    expect(await make(promptWrites(), 238, 2.125)).toBe(`${ELSEWHERE}........${'|'.repeat(100)}.|`);
   });
 
   it('stay at once on a busy host, where it takes long to wake another thread', async () => {
@@ -89,8 +91,23 @@ describe('writes that wait for the disk', () => {
   it('stay at once on a busy host, where some of them are late', async () => {
     const writes = promptWrites();
     let made = await make(writes, 128);
-    for (let round = 0; round < 8; round += 1) made += (await make(writes, 3, 20)) + (await make(writes, 5));
+    for (let round = 0; round < 8; round += 1) made += (await make(writes, 3, 3)) + (await make(writes, 5));
     expect(made).toBe(`${ELSEWHERE}${AT_ONCE}`);
+  });
+
+  it('stay at once where the hand-over takes longer than all else that there is to do', async () => {
+    const writes = promptWrites();
+    utilization = 1;
+    handOverMs = 5;
+    expect(await make(writes, 200)).toBe('|'.repeat(200));
+    handOverMs = 10;
+    expect(await make(writes, 129)).toBe(`${ELSEWHERE}.`);
+  });
+
+  it('let the thread go on when they have held it up for a tenth of a second', async () => {
+    const fifty = '.'.repeat(50);
+    expect(await make(promptWrites(), 230, 2)).toBe(`${ELSEWHERE}${fifty}|${fifty}|`);
+    expect(await make(promptWrites(), 134, 50)).toBe(`${ELSEWHERE}..|..|`);
   });
 
   it('go to another thread behind a single one that has held up everything for long', async () => {

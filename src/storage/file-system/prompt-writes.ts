@@ -1,15 +1,20 @@
 import { performance } from 'node:perf_hooks';
 import { Promptness, type PromptnessLimits } from './promptness.js';
 
-/**
- * A disk is slow where most of its writes are late. On a busy host some always are, and there the way to another thread costs most.
- * The one write between those at a time shows whether there is something else to do by now.
- */
-const LIMITS: PromptnessLimits = { lateMs: 2, lateWeight: 1, veryLateMs: 50, callsAtATime: 64 };
-/** The thread has little else to do where so many more writes say so than do not, and each that does not counts for several: with four clients it is one of five. */
+const LIMITS: PromptnessLimits = {
+  // Beside a longer write the ways between the threads hardly count.
+  lateMs: 2,
+  // A disk is slow where most writes are late. On a busy host some always are, and there the way to another thread costs most.
+  lateWeight: 1,
+  // Longer than a busy host takes the processor away.
+  veryLateMs: 50,
+  // The next one is made in another thread, to see whether there is something else to do by now.
+  callsAtATime: 64,
+};
+/** The thread has little else to do where so many more writes say so than do not, and each that does not counts for several. */
 const IDLE_WRITES = 128;
 const BUSY_WEIGHT = 16;
-/** Which part of the time of a write. One client alone takes a third of it, and one dispatcher sometimes half. */
+/** Which part of the time of a write the thread may have worked. With one client alone it is mostly below a fifth. */
 const IDLE_UTILIZATION = 0.6;
 
 /**
@@ -25,7 +30,7 @@ export class PromptWrites {
   private underWay = 0;
   private readonly promptness: Promptness;
 
-  /** @param nowMs and @param activeMs the clock that writes are measured by, and one that stands while the thread waits; others in tests */
+  /** @param nowMs and @param activeMs the clock that writes are measured by, and one that stands still while the thread waits; others in tests */
   constructor(
     private readonly nowMs = (): number => performance.now(),
     private readonly activeMs = (): number => performance.eventLoopUtilization().active,
@@ -47,7 +52,7 @@ export class PromptWrites {
     const beganAtMs = this.nowMs();
     const written = inAnotherThread();
     this.underWay += 1;
-    // To wake the other thread is no other work, and takes long where that one gets the processor, or the host does.
+    // The hand-over counts as waiting: it is what a write at once saves. On a busy host this thread loses the processor in it, until the write is done.
     const activeBeforeMs = this.activeMs();
     try {
       return await written;

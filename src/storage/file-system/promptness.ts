@@ -1,12 +1,14 @@
-/** Once the sum of late answers is this high, calls are left to other threads for a while, as the disk can work on several of them. */
+/** Late answers add to a sum, and each quick one takes one from it. Once it is this high, calls are left to other threads for a while, as the disk can work on several of them. */
 const LATE_LIMIT = 8;
 /** How many calls that are. */
 const PATIENT_CALLS = 100;
+/** Behind calls in a row that have held up the thread for so long, the next one is left to another thread, however few they were. */
+const MS_AT_A_TIME = 100;
 
 export interface PromptnessLimits {
   /** An answer that takes longer is late. */
   readonly lateMs: number;
-  /** It is the disk when late answers come close together: each adds this to a sum from which every quick answer takes one. */
+  /** How many quick answers make up for a late one. */
   readonly lateWeight: number;
   /** Behind one that takes longer than this no other call is made at once for a while. */
   readonly veryLateMs: number;
@@ -19,6 +21,7 @@ export class Promptness {
   private lateness = 0;
   private patient = 0;
   private prompt = 0;
+  private heldUpMs = 0;
 
   /** @param nowMs the clock that answers are measured by */
   constructor(
@@ -28,7 +31,8 @@ export class Promptness {
 
   /** Asks for one call. */
   allowsCall(): boolean {
-    if (this.patient === 0 && this.prompt < this.limits.callsAtATime) return true;
+    if (this.patient === 0 && this.prompt < this.limits.callsAtATime && this.heldUpMs < MS_AT_A_TIME) return true;
+    this.heldUpMs = 0;
     if (this.patient > 0) this.patient -= 1;
     else this.prompt = 0;
     return false;
@@ -45,6 +49,7 @@ export class Promptness {
   }
 
   private judge(tookMs: number): void {
+    this.heldUpMs += tookMs;
     if (tookMs <= this.limits.lateMs) {
       if (this.lateness > 0) this.lateness -= 1;
       return;
