@@ -8,6 +8,9 @@ server:
   # Port to listen on; 0 takes any free one.
   # Must be a whole number from 0 to 65535. Set by SERVER_PORT, or else PORT.
   port: 8080
+  # Most connections of clients that are open at once; one more is closed unanswered.
+  # Must be a whole number from 1 to 1000000. Set by SERVER_MAX_CONNECTIONS.
+  max-connections: 10000
 mmmq:
   broker:
     storage:

@@ -6,6 +6,7 @@ import type { Server } from 'node:http';
 import { setFlagsFromString } from 'node:v8';
 import { AppModule } from './app.module.js';
 import { BrokerLogger } from './broker.logger.js';
+import { limitConnections } from './connection-limit.js';
 import { MmmqError } from './core/index.js';
 import { BrokerExpressAdapter } from './express/index.js';
 import { settingsConfiguration, type Settings } from './settings/index.js';
@@ -60,6 +61,7 @@ export async function runBroker(signals: StopSignals): Promise<void> {
     await app.init();
     signals.handTo(stopperOf(app));
     const settings: Settings = app.get(settingsConfiguration.KEY);
+    limitConnections(server, settings.server.maxConnections);
     await app.listen(settings.server.port, settings.server.host);
     console.log(`mmmq is ready on ${urlOf(server)} with the data directory ${settings.broker.storage.rootDir}`);
   } catch (error) {

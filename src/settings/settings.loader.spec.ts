@@ -59,7 +59,7 @@ function dispatcher(members: string): string {
 }
 
 const defaults = {
-  server: { host: '127.0.0.1', port: 8080 },
+  server: { host: '127.0.0.1', port: 8080, maxConnections: 10_000 },
   broker: {
     segment: { maxBytes: 67108864 },
     message: { maxBytes: 1048576 },
@@ -90,7 +90,7 @@ describe('loading the settings', () => {
 
   it('reads every setting of a file', () => {
     const settings = load(`
-server: { host: 0.0.0.0, port: 0 }
+server: { host: 0.0.0.0, port: 0, max-connections: 50 }
 mmmq:
   broker:
     storage: { root-dir: /srv/messages, reserve-bytes: 0 }
@@ -110,7 +110,7 @@ mmmq:
     - { name: archive, host: "http://localhost:9001", patterns: ["**"], batch: { max-messages: 1 } }
 `);
     expect(settings).toEqual({
-      server: { host: '0.0.0.0', port: 0 },
+      server: { host: '0.0.0.0', port: 0, maxConnections: 50 },
       broker: {
         storage: { rootDir: '/srv/messages', reserveBytes: 0 },
         segment: { maxBytes: 1 },
@@ -175,6 +175,7 @@ describe('the environment', () => {
     const settings = load(content, {
       SERVER_HOST: '::',
       SERVER_PORT: '9090',
+      SERVER_MAX_CONNECTIONS: '7',
       MMMQ_BROKER_STORAGE_ROOT_DIR: 'elsewhere',
       MMMQ_BROKER_SEGMENT_MAX_BYTES: '3',
       MMMQ_BROKER_MESSAGE_MAX_BYTES: '4',
@@ -183,7 +184,7 @@ describe('the environment', () => {
       MMMQ_BROKER_PENDING_MAX_BYTES: '5',
     });
     expect(settings).toMatchObject({
-      server: { host: '::', port: 9090 },
+      server: { host: '::', port: 9090, maxConnections: 7 },
       broker: {
         storage: { rootDir: join(cwd, 'elsewhere') },
         segment: { maxBytes: 3 },
@@ -214,7 +215,11 @@ describe('the environment', () => {
 
   it('wins over .env, which wins over the file', () => {
     write('.env', 'SERVER_HOST=from-env-file\nSERVER_PORT=2\nOTHER=x\n');
-    expect(load('server: { host: from-file, port: 3 }', { SERVER_PORT: '1' }).server).toEqual({ host: 'from-env-file', port: 1 });
+    expect(load('server: { host: from-file, port: 3 }', { SERVER_PORT: '1' }).server).toEqual({
+      host: 'from-env-file',
+      port: 1,
+      maxConnections: 10_000,
+    });
   });
 
   it.each(['0x10', '1e3', '8_0', ' 80', '80 ', '+80', '-1', '080', '80.0', '65536', '99999999999999999999999', 'true'])(
@@ -379,10 +384,14 @@ describe('an unknown key', () => {
       'mmmq.dispatchers[0].batch.wait-ms = 5: is not a setting; here are: max-messages, max-bytes',
     ],
     ['that every object has', 'constructor: 5', '"constructor" = 5: is not a setting; here are: server, mmmq'],
-    ['that becomes one', 'server: { to-string: 5 }', 'server."to-string" = 5: is not a setting; here are: host, port'],
-    ['with a number behind its hyphen', 'server: { port-1: 5 }', 'server."port-1" = 5: is not a setting; here are: host, port'],
+    ['that becomes one', 'server: { to-string: 5 }', 'server."to-string" = 5: is not a setting; here are: host, port, max-connections'],
+    [
+      'with a number behind its hyphen',
+      'server: { port-1: 5 }',
+      'server."port-1" = 5: is not a setting; here are: host, port, max-connections',
+    ],
     ['that is empty', '"": 5', '"" = 5: is not a setting; here are: server, mmmq'],
-    ['for merging', 'server: { <<: { port: 1 } }', 'server."<<" = {"port":1}: is not a setting; here are: host, port'],
+    ['for merging', 'server: { <<: { port: 1 } }', 'server."<<" = {"port":1}: is not a setting; here are: host, port, max-connections'],
   ])('is refused %s', (_where, content, line) => {
     const [found, ...others] = refusal(() => load(content));
     expect(others).toEqual([]);
@@ -394,7 +403,7 @@ describe('an unknown key', () => {
     const content = '__proto__: { polluted: true }\nserver:\n  __proto__: { port: 5 }\n';
     expect(refusal(() => load(content))).toEqual([
       '"__proto__" = {"polluted":true}: is not a setting; here are: server, mmmq (config/mmmq.yaml:1)',
-      'server."__proto__" = {"port":5}: is not a setting; here are: host, port (config/mmmq.yaml:3)',
+      'server."__proto__" = {"port":5}: is not a setting; here are: host, port, max-connections (config/mmmq.yaml:3)',
     ]);
     expect(Object.keys(Object.prototype)).toEqual([]);
     expect(({} as Record<string, unknown>)['polluted']).toBeUndefined();

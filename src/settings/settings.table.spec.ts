@@ -20,6 +20,7 @@ describe('the table of settings', () => {
     expect(Object.fromEntries([...SETTING_ROWS].map(([path, row]) => [path, row.default]))).toEqual({
       'server.host': '127.0.0.1',
       'server.port': 8080,
+      'server.max-connections': 10_000,
       'mmmq.broker.storage.root-dir': './data',
       'mmmq.broker.storage.reserve-bytes': 4 * 1024 * 1024,
       'mmmq.broker.segment.max-bytes': 64 * 1024 * 1024,

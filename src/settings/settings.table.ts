@@ -38,6 +38,12 @@ export const SETTINGS = {
     meaning: 'Port to listen on; 0 takes any free one',
     variables: ['SERVER_PORT', 'PORT'],
   },
+  'server.max-connections': {
+    default: 10_000,
+    rule: wholeNumber(1, 1_000_000),
+    meaning: 'Most connections of clients that are open at once; one more is closed unanswered',
+    variables: ['SERVER_MAX_CONNECTIONS'],
+  },
   'mmmq.broker.storage.root-dir': {
     default: './data',
     rule: text('a path, neither blank nor with control characters', pathProblem),

@@ -15,6 +15,10 @@ export class ServerSettings {
   /** 0 takes any free port. */
   @Checked('server.port')
   readonly port: number = SETTINGS['server.port'].default;
+
+  /** Connections of clients that are open at once; one more is closed unanswered. Default 10,000. */
+  @Checked('server.max-connections')
+  readonly maxConnections: number = SETTINGS['server.max-connections'].default;
 }
 
 export class StorageSettings {

@@ -1,7 +1,9 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { brokerProcesses } from '../support/broker-process.js';
+import { RawHttp } from '../support/raw-http.js';
 import { silence, TestConsumer } from '../support/test-consumer.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { until } from '../support/until.js';
 
 const TOPICS = 200;
 const PRODUCERS = 8;
@@ -57,5 +59,28 @@ describe('a broker that may have few files open', () => {
   it('says nothing where it may have enough', async () => {
     const broker = await start({ cwd: await newDirectory(), under: withOpenFiles(1024) });
     expect(broker.output).not.toContain('ulimit');
+  });
+});
+
+describe('a broker whose clients have all the connections that it takes', () => {
+  const body = '{"topic":"orders","content":1}';
+  const publish = `POST /messages HTTP/1.1\r\nhost: broker\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
+
+  it('stores nothing of one more, serves those that are open, and takes another when one has gone', async () => {
+    const broker = await start({ cwd: await newDirectory(), env: { SERVER_MAX_CONNECTIONS: '2' } });
+    const connect = (): Promise<RawHttp> => RawHttp.to(Number(new URL(broker.url).port));
+    const publishOn = async (http: RawHttp): Promise<string | undefined> => {
+      http.send(publish);
+      return (await http.answer())?.body;
+    };
+    const [silent, working] = [await connect(), await connect()];
+
+    expect(await publishOn(await connect())).toBeUndefined();
+    await broker.printed(/2 connections are open, and further ones are closed unanswered .* server\.max-connections/);
+    expect(await publishOn(working)).toContain('"offset":0');
+
+    silent.socket.destroy();
+    await until(async () => (await publishOn(await connect())) !== undefined);
+    expect(await publishOn(working)).toContain('"offset":2');
   });
 });
