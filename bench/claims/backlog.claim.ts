@@ -1,12 +1,13 @@
-import { startBroker } from '../harness/broker.js';
+import { startBroker, type DispatcherSettings } from '../harness/broker.js';
 import type { Claim, Findings } from '../harness/claim.js';
 import { arrivalsPerSecond, Consumer } from '../harness/consumer.js';
-import { whileDelivering } from '../harness/delivery.js';
+import { followedBy, withResult, type Contender } from '../harness/contender.js';
+import { besideDeliveries, onBacklog } from '../harness/delivery.js';
 import { LiveConsumer } from '../harness/live-consumer.js';
-import { publishTo } from '../harness/load-generator.js';
+import { publishesTo } from '../harness/load-generator.js';
 import type { Measurement } from '../harness/measurement.js';
 import { topicOf } from '../harness/messages.js';
-import { interleaved } from '../harness/rounds.js';
+import { sideBySide } from '../harness/rounds.js';
 import { MAIN_WORKLOAD } from '../harness/scale.js';
 import type { ServerProcess } from '../harness/server-process.js';
 import { ratioOf, seriesOf } from '../harness/statistics.js';
@@ -17,6 +18,18 @@ import { MEASUREMENT_COLUMNS, measurementCells } from './measurement.table.js';
 /** What the producers saw, and what the consumer got meanwhile. */
 interface Round extends Measurement {
   readonly deliveriesPerSecond?: number;
+}
+
+interface StoredBacklog {
+  readonly dataDir: string;
+  readonly topic: string;
+  readonly count: number;
+}
+
+/** A stored topic with a dispatcher at its end. */
+interface LiveTopic extends StoredBacklog {
+  readonly live: DispatcherSettings;
+  roundTripsThrough(broker: ServerProcess): Promise<Contender>;
 }
 
 /** What a consumer takes for a message whose dispatcher falls behind. */
@@ -41,18 +54,18 @@ async function beneathProducers(bench: Workbench): Promise<Findings> {
   const emptyDir = await bench.directory();
   const waiting = { ...(await storedBacklog(bench)), consumer, dispatchers: 1 };
 
-  const results = await interleaved<'no backlog' | 'a backlog drains', Round>(scale.rounds, '64 clients, 256 B', {
+  const results = await sideBySide<'no backlog' | 'a backlog drains', Round>(scale, '64 clients, 256 B', {
     'no backlog': async () => {
       const broker = await startBroker(bench, emptyDir);
-      const measurement = await publishTo(broker, scale, MAIN_WORKLOAD);
-      await broker.stop();
-      return measurement;
+      return followedBy(await publishesTo(bench, broker, MAIN_WORKLOAD), () => broker.stop());
     },
     'a backlog drains': () =>
-      whileDelivering(bench, waiting, async (broker) => {
+      onBacklog(bench, waiting, async (broker) => {
         const before = await consumer.arrivals();
-        const measurement = await publishTo(broker, scale, MAIN_WORKLOAD);
-        return { ...measurement, deliveriesPerSecond: arrivalsPerSecond(before, await consumer.arrivals()) };
+        return withResult(besideDeliveries(consumer, await publishesTo(bench, broker, MAIN_WORKLOAD)), async (measurement) => ({
+          ...measurement,
+          deliveriesPerSecond: arrivalsPerSecond(before, await consumer.arrivals()),
+        }));
       }),
   });
   const { 'no backlog': without, 'a backlog drains': during } = results;
@@ -79,23 +92,19 @@ async function beneathProducers(bench: Workbench): Promise<Findings> {
 async function besideLive(bench: Workbench): Promise<Findings> {
   const { scale } = bench;
   const consumer = await Consumer.start(bench, { answersAfterMs: SLOW_ANSWER_MS });
-  const liveConsumer = await LiveConsumer.start(bench);
-  const stored = await storedBacklog(bench);
-  const { dataDir, topic, count } = stored;
-  const live = { name: 'live', host: liveConsumer.url, patterns: [topic] };
-  await storeCheckpoint(dataDir, topic, live.name, count);
-  const serial = { ...scale, warmUpMs: SERIAL_WARM_UPS * scale.warmUpMs };
-  const roundTrips = (broker: ServerProcess): Promise<Measurement> => liveConsumer.measure({ ...serial, brokerUrl: broker.url, topic });
+  const undisturbed = await liveTopic(bench);
+  const disturbed = await liveTopic(bench);
+  const { count } = disturbed;
 
-  // Nine rounds in a full run, as two rounds of one subject differ by as much as the bar allows.
-  const results = await interleaved(scale.rounds ** 2, 'from publish to delivery', {
+  const results = await sideBySide(scale, 'from publish to delivery', {
     alone: async () => {
-      const broker = await startBroker(bench, dataDir, [live]);
-      const measurement = await roundTrips(broker);
-      await broker.stop();
-      return measurement;
+      const broker = await startBroker(bench, undisturbed.dataDir, [undisturbed.live]);
+      return followedBy(await undisturbed.roundTripsThrough(broker), () => broker.stop());
     },
-    'beside a slow one': () => whileDelivering(bench, { ...stored, consumer, dispatchers: 1, others: [live] }, roundTrips),
+    'beside a slow one': () =>
+      onBacklog(bench, { ...disturbed, consumer, dispatchers: 1, others: [disturbed.live] }, async (broker) =>
+        besideDeliveries(consumer, await disturbed.roundTripsThrough(broker)),
+      ),
   });
   const { alone, 'beside a slow one': beside } = results;
   return {
@@ -120,7 +129,20 @@ async function besideLive(bench: Workbench): Promise<Findings> {
   };
 }
 
-async function storedBacklog(bench: Workbench): Promise<{ readonly dataDir: string; readonly topic: string; readonly count: number }> {
+async function liveTopic(bench: Workbench): Promise<LiveTopic> {
+  const consumer = await LiveConsumer.start(bench);
+  const stored = await storedBacklog(bench);
+  const { dataDir, topic, count } = stored;
+  const live = { name: 'live', host: consumer.url, patterns: [topic] };
+  await storeCheckpoint(dataDir, topic, live.name, count);
+  return {
+    ...stored,
+    live,
+    roundTripsThrough: async (broker) => ({ ...(await consumer.roundTripsThrough(broker, topic)), warmUps: SERIAL_WARM_UPS }),
+  };
+}
+
+async function storedBacklog(bench: Workbench): Promise<StoredBacklog> {
   const stored = { dataDir: await bench.directory(), topic: topicOf(0), count: bench.scale.backlogCount };
   await storeMessages(stored.dataDir, stored.topic, stored.count, MAIN_WORKLOAD.messageBytes);
   return stored;

@@ -1,11 +1,11 @@
 import { startBroker } from '../harness/broker.js';
 import type { Claim } from '../harness/claim.js';
-import { publishTo } from '../harness/load-generator.js';
-import type { Measurement } from '../harness/measurement.js';
-import { perMessage } from '../harness/per-message.js';
-import { interleaved } from '../harness/rounds.js';
+import type { Contender } from '../harness/contender.js';
+import { publishesTo } from '../harness/load-generator.js';
+import { ofBatches } from '../harness/per-message.js';
+import { sideBySide } from '../harness/rounds.js';
 import { ratioOf } from '../harness/statistics.js';
-import { runAppendLoop } from '../yardsticks/append-loop.js';
+import { startAppendLoop } from '../yardsticks/append-loop.js';
 import { MEASUREMENT_COLUMNS, measurementCells } from './measurement.table.js';
 
 const MESSAGE_BYTES = 256;
@@ -19,17 +19,18 @@ export const batch: Claim = {
 
   async measure(bench) {
     const { scale } = bench;
-    const broker = await startBroker(bench, await bench.directory());
     const directory = await bench.directory();
-    const publish = (clients: number) => async (): Promise<Measurement> => {
+    // Each has a broker of its own, whose CPU time is its alone.
+    const publish = async (clients: number): Promise<() => Promise<Contender>> => {
+      const broker = await startBroker(bench, await bench.directory());
       const workload = { clients, messageBytes: MESSAGE_BYTES, topics: 1, messagesPerRequest: BATCH_SIZE };
-      return perMessage(await publishTo(broker, scale, workload, '/messages/batch'), BATCH_SIZE);
+      return async () => ofBatches(await publishesTo(bench, broker, workload, '/messages/batch'), BATCH_SIZE);
     };
-    const loop = { ...scale, directory, files: 2, messageBytes: MESSAGE_BYTES, messagesPerPass: BATCH_SIZE } as const;
-    const results = await interleaved(scale.rounds, 'batch', {
-      '1 batch at a time': publish(1),
-      '4 batches at a time': publish(4),
-      'the same passes, no HTTP': async () => perMessage(await runAppendLoop(loop), BATCH_SIZE),
+    const loop = { directory, files: 2, messageBytes: MESSAGE_BYTES, messagesPerPass: BATCH_SIZE } as const;
+    const results = await sideBySide(scale, 'batch', {
+      '1 batch at a time': await publish(1),
+      '4 batches at a time': await publish(4),
+      'the same passes, no HTTP': async () => ofBatches(await startAppendLoop(bench, loop), BATCH_SIZE),
     });
     const { '4 batches at a time': ours, 'the same passes, no HTTP': bare } = results;
     const demanded = bare.map(({ perSecond }) => ({ perSecond: Math.min(ENOUGH_PER_SECOND, 0.6 * perSecond) }));

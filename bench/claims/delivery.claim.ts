@@ -1,18 +1,21 @@
 import type { Claim } from '../harness/claim.js';
-import { Consumer } from '../harness/consumer.js';
-import { deliveryOf, whileDelivering, type Delivery } from '../harness/delivery.js';
+import { Consumer, type Delivery } from '../harness/consumer.js';
+import { withResult, type Contender } from '../harness/contender.js';
+import { onBacklog } from '../harness/delivery.js';
 import { topicOf } from '../harness/messages.js';
-import { interleaved } from '../harness/rounds.js';
+import { sideBySide } from '../harness/rounds.js';
 import { ratioOf, seriesOf, type Series } from '../harness/statistics.js';
 import { storeMessages } from '../harness/stored-messages.js';
-import { runDeliveryLoop } from '../yardsticks/delivery-loop.js';
+import { startDeliveryLoop } from '../yardsticks/delivery-loop.js';
 
 const MESSAGE_BYTES = 256;
 const IN_BATCHES = 100;
 /** So many times what a dispatcher has to catch up with elsewhere: here it does nothing else, round after round. */
-const BACKLOGS = 2;
+const BACKLOGS = 3;
 /** A dispatcher that sends one message at a time is too slow to have the broker's code compiled in the usual warm-up: in use it is. */
 const SERIAL_WARM_UPS = 4;
+
+type Subject = () => Promise<Contender<Delivery>>;
 
 export const delivery: Claim = {
   name: 'delivery',
@@ -21,26 +24,29 @@ export const delivery: Claim = {
 
   async measure(bench) {
     const { scale } = bench;
-    const consumer = await Consumer.start(bench);
     const directory = await bench.directory();
-    const serial = { ...scale, warmUpMs: SERIAL_WARM_UPS * scale.warmUpMs };
-    const deliverTo = async (dispatchers: number, count: number, times = serial, batch = {}): Promise<() => Promise<Delivery>> => {
+    // Each subject has a consumer of its own, as dispatchers pause only while theirs does not answer.
+    const deliverTo = async (dispatchers: number, count: number, warmUps = SERIAL_WARM_UPS, batch = {}): Promise<Subject> => {
+      const consumer = await Consumer.start(bench, { dispatchers });
       const backlog = { dataDir: await bench.directory(), topic: topicOf(0), count, consumer, dispatchers, ...batch };
       await storeMessages(backlog.dataDir, backlog.topic, backlog.count, MESSAGE_BYTES);
-      return () => whileDelivering(bench, backlog, (broker) => deliveryOf(times, broker, consumer));
+      return async () => ({ ...(await onBacklog(bench, backlog, (broker) => consumer.deliveriesOf(broker))), warmUps });
     };
-    const bareLoops = (loops: number) => async (): Promise<Delivery> => {
-      const loop = { ...serial, directory, consumerUrl: consumer.url, messageBytes: MESSAGE_BYTES, loops };
-      const { perSecond, cpuMicros } = await runDeliveryLoop(loop);
-      return { perSecond, cpuMicros, consumerCpuShare: undefined };
+    const bareLoops = async (loops: number): Promise<Subject> => {
+      const { url: consumerUrl } = await Consumer.start(bench);
+      return async () => {
+        const contender = await startDeliveryLoop(bench, { directory, consumerUrl, messageBytes: MESSAGE_BYTES, loops });
+        const deliveries = withResult(contender, ({ perSecond, cpuMicros }) => ({ perSecond, cpuMicros, consumerCpuShare: undefined }));
+        return { ...deliveries, warmUps: SERIAL_WARM_UPS };
+      };
     };
 
-    const results = await interleaved(scale.rounds, 'delivery', {
+    const results = await sideBySide(scale, 'delivery', {
       '1 dispatcher': await deliverTo(1, scale.deliveryCount),
       '10 dispatchers': await deliverTo(10, scale.deliveryCount),
-      '1 in batches of 100': await deliverTo(1, BACKLOGS * scale.backlogCount, scale, { batchMaxMessages: IN_BATCHES }),
-      'bare loop': bareLoops(1),
-      '10 bare loops': bareLoops(10),
+      '1 in batches of 100': await deliverTo(1, BACKLOGS * scale.backlogCount, 1, { batchMaxMessages: IN_BATCHES }),
+      'bare loop': await bareLoops(1),
+      '10 bare loops': await bareLoops(10),
     });
     const {
       '1 dispatcher': one,

@@ -1,10 +1,11 @@
 import { startBroker } from '../harness/broker.js';
 import type { Bar, Claim, Table } from '../harness/claim.js';
-import { publishTo } from '../harness/load-generator.js';
+import { inOneBlock } from '../harness/contender.js';
+import { publishesTo } from '../harness/load-generator.js';
 import { MAIN_WORKLOAD } from '../harness/scale.js';
-import { interleaved } from '../harness/rounds.js';
+import { sideBySide } from '../harness/rounds.js';
 import { ratioOf } from '../harness/statistics.js';
-import { runAppendLoop } from '../yardsticks/append-loop.js';
+import { startAppendLoop } from '../yardsticks/append-loop.js';
 import { serveGroupCommit } from '../yardsticks/group-commit.js';
 import { MEASUREMENT_COLUMNS, measurementCells } from './measurement.table.js';
 
@@ -19,19 +20,19 @@ export const latency: Claim = {
     const inServingThread = await serveGroupCommit(bench, { isInServingThread: true });
     const directory = await bench.directory();
     // One client alone is too slow to have a server's code compiled in its warm-up: in use it is.
-    for (const server of [broker, groupCommit, inServingThread]) await publishTo(server, scale, MAIN_WORKLOAD);
+    for (const server of [broker, groupCommit, inServingThread]) await inOneBlock(scale, publishesTo(bench, server, MAIN_WORKLOAD));
 
     const tables: Table[] = [];
     const bars: Bar[] = [];
     for (const messageBytes of [256, 1_024]) {
       const workload = { clients: 1, messageBytes, topics: 1 };
       const title = `1 client, ${messageBytes} B`;
-      const results = await interleaved(scale.rounds, title, {
-        broker: () => publishTo(broker, scale, workload),
-        'L, one file': () => runAppendLoop({ ...scale, directory, files: 1, messageBytes, messagesPerPass: 1 }),
-        'L, two files': () => runAppendLoop({ ...scale, directory, files: 2, messageBytes, messagesPerPass: 1 }),
-        'G, http + group commit': () => publishTo(groupCommit, scale, workload),
-        'S, G in its serving thread': () => publishTo(inServingThread, scale, workload),
+      const results = await sideBySide(scale, title, {
+        broker: () => publishesTo(bench, broker, workload),
+        'L, one file': () => startAppendLoop(bench, { directory, files: 1, messageBytes, messagesPerPass: 1 }),
+        'L, two files': () => startAppendLoop(bench, { directory, files: 2, messageBytes, messagesPerPass: 1 }),
+        'G, http + group commit': () => publishesTo(bench, groupCommit, workload),
+        'S, G in its serving thread': () => publishesTo(bench, inServingThread, workload),
       });
       const onTwoFiles = results['L, two files'];
       tables.push({

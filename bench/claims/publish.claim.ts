@@ -1,9 +1,10 @@
 import { startBroker } from '../harness/broker.js';
 import type { Bar, Claim, Table } from '../harness/claim.js';
-import { publishTo, type Workload } from '../harness/load-generator.js';
+import type { Contender } from '../harness/contender.js';
+import { publishesTo, type Workload } from '../harness/load-generator.js';
 import type { Measurement } from '../harness/measurement.js';
 import { programPath } from '../harness/program.js';
-import { interleaved } from '../harness/rounds.js';
+import { sideBySide } from '../harness/rounds.js';
 import { MAIN_WORKLOAD } from '../harness/scale.js';
 import { ratioOf } from '../harness/statistics.js';
 import { serveGroupCommit } from '../yardsticks/group-commit.js';
@@ -27,15 +28,15 @@ export const publish: Claim = {
       const isMain = workload === MAIN_WORKLOAD;
       // What a plain controller gets, and what the generator could do, is asked once.
       const further = {
-        'plain Nest controller': () => publishTo(nestController, scale, workload, '/plain-messages'),
-        'H, http alone': () => publishTo(bareHttp, scale, workload),
+        'plain Nest controller': () => publishesTo(bench, nestController, workload, '/plain-messages'),
+        'H, http alone': () => publishesTo(bench, bareHttp, workload),
       };
-      const subjects: Readonly<Record<string, () => Promise<Measurement>>> = {
-        broker: () => publishTo(broker, scale, workload),
-        'G, http + group commit': () => publishTo(groupCommit, scale, workload),
+      const subjects: Readonly<Record<string, () => Promise<Contender>>> = {
+        broker: () => publishesTo(bench, broker, workload),
+        'G, http + group commit': () => publishesTo(bench, groupCommit, workload),
         ...(isMain ? further : {}),
       };
-      const results = await interleaved(scale.rounds, title, subjects);
+      const results = await sideBySide(scale, title, subjects);
       const of = (subject: string): readonly Measurement[] => results[subject] ?? [];
       const [ours, bare, plain, http] = [of('broker'), of('G, http + group commit'), of('plain Nest controller'), of('H, http alone')];
       tables.push({

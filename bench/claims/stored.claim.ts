@@ -1,16 +1,19 @@
+import { startBroker } from '../harness/broker.js';
 import type { Bar, Claim } from '../harness/claim.js';
-import { publishTo } from '../harness/load-generator.js';
-import { lookUp } from '../harness/lookup.js';
+import { publishesTo, type Workload } from '../harness/load-generator.js';
+import { startLookups } from '../harness/lookup.js';
 import { topicOf } from '../harness/messages.js';
-import { interleaved } from '../harness/rounds.js';
+import { inRounds, inSlices, ofEach, oneByOne, type BySubject, type Round } from '../harness/rounds.js';
 import { startAnd, type Start } from '../harness/start.js';
 import { ratioOf, seriesOf } from '../harness/statistics.js';
 import { storeMessages } from '../harness/stored-messages.js';
+import type { Workbench } from '../harness/workbench.js';
 
 const WORKLOAD = { clients: 1, messageBytes: 256, topics: 1 };
+const TOPIC = topicOf(0);
 const EMPTY = 'no messages';
 
-interface Round extends Start {
+interface Figures extends Start {
   readonly publishP50Ms: number;
   readonly publishWithIdP50Ms: number;
   readonly lookupP50Ms: number;
@@ -22,24 +25,15 @@ export const stored: Claim = {
 
   async measure(bench) {
     const { scale } = bench;
-    const topic = topicOf(0);
-    const roundOn = (dataDir: string) => async (): Promise<Round> => {
-      const started = await startAnd(bench, dataDir, async (broker) => {
-        const { p50Ms } = await publishTo(broker, scale, WORKLOAD);
-        const { p50Ms: publishWithIdP50Ms } = await publishTo(broker, scale, { ...WORKLOAD, withIds: true });
-        return { publishP50Ms: p50Ms, publishWithIdP50Ms };
-      });
-      const { p50Ms: lookupP50Ms } = await lookUp({ ...scale, dataDir, topic });
-      return { ...started, lookupP50Ms };
-    };
-
-    const subjects: Record<string, () => Promise<Round>> = { [EMPTY]: async () => roundOn(await bench.directory())() };
+    const storedDirs: Record<string, string> = {};
     for (const count of scale.storedCounts) {
       const dataDir = await bench.directory();
-      await storeMessages(dataDir, topic, count, WORKLOAD.messageBytes);
-      subjects[nameOf(count)] = roundOn(dataDir);
+      await storeMessages(dataDir, TOPIC, count, WORKLOAD.messageBytes);
+      storedDirs[nameOf(count)] = dataDir;
     }
-    const results = await interleaved(scale.rounds, 'stored', subjects);
+    const results = await inRounds<string, Figures>(scale.rounds, 'stored', async (round) =>
+      figuresOf(bench, round, { [EMPTY]: await bench.directory(), ...storedDirs }),
+    );
 
     const empty = results[EMPTY] ?? [];
     const rows = Object.entries(results).map(([subject, rounds]) => [
@@ -95,6 +89,35 @@ export const stored: Claim = {
     };
   },
 };
+
+/** One round: the starts one at a time with nothing beside them, then the publishes of all side by side, then the lookups. */
+async function figuresOf<Subject extends string>(
+  bench: Workbench,
+  round: Round,
+  dataDirs: BySubject<Subject, string>,
+): Promise<BySubject<Subject, Figures>> {
+  const { scale } = bench;
+  const part = (what: string): Round => ({ ...round, title: `${round.title}, ${what}` });
+  const starts = await oneByOne(part('start'), await ofEach(dataDirs, (dataDir) => () => startAnd(bench, dataDir, async () => ({}))));
+
+  const brokers = await ofEach(dataDirs, (dataDir) => startBroker(bench, dataDir));
+  const publishing = (workload: Workload) => ofEach(brokers, (broker) => () => publishesTo(bench, broker, workload));
+  const publishes = await inSlices(scale, part('publish'), await publishing(WORKLOAD));
+  const withIds = await inSlices(scale, part('with an id'), await publishing({ ...WORKLOAD, withIds: true }));
+  await ofEach(brokers, (broker) => broker.stop());
+
+  const lookups = await inSlices(
+    scale,
+    part('lookup'),
+    await ofEach(dataDirs, (dataDir) => () => startLookups(bench, { dataDir, topic: TOPIC })),
+  );
+  return ofEach(starts, (start, subject) => ({
+    ...start,
+    publishP50Ms: publishes[subject].p50Ms,
+    publishWithIdP50Ms: withIds[subject].p50Ms,
+    lookupP50Ms: lookups[subject].p50Ms,
+  }));
+}
 
 function nameOf(count: number): string {
   return `${count.toLocaleString('en')} messages`;

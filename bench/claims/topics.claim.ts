@@ -1,3 +1,5 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { DispatcherSettings } from '../harness/broker.js';
 import type { Bar, Claim } from '../harness/claim.js';
 import { Consumer } from '../harness/consumer.js';
@@ -9,6 +11,8 @@ import { ratioOf, seriesOf } from '../harness/statistics.js';
 import { storeCheckpoint, storeMessages } from '../harness/stored-messages.js';
 
 const TOPICS_AT_A_TIME = 64;
+/** In which a broker notes what is synced. A start without it, or with one from before a copy or a restart of the machine, syncs every topic. */
+const SYNCED_FILE_NAME = '.mmmq.synced';
 
 export const topics: Claim = {
   name: 'topics',
@@ -30,6 +34,10 @@ export const topics: Claim = {
     await storeTopics(dispatchedDir, topicNames, dispatchers);
 
     const startOn = (dataDir: string) => (): Promise<Start> => startAnd(bench, dataDir, async () => ({}));
+    const startFirst = async (): Promise<Start> => {
+      await rm(join(fullDir, SYNCED_FILE_NAME));
+      return startOn(fullDir)();
+    };
     const startBehindKill = async (): Promise<Start> => {
       await startAnd(bench, fullDir, async (broker) => {
         await publishTo(broker, topicNames);
@@ -50,17 +58,21 @@ export const topics: Claim = {
       };
       return startAnd(bench, dispatchedDir, untilDelivered, dispatchers);
     };
+    // The first start on a directory is a subject of its own, and is not to be the first round of the others.
+    for (const start of [startOn(emptyDir), startOn(fullDir), startWithDispatchers]) await start();
     const results = await interleaved(rounds, 'topics', {
       none: startOn(emptyDir),
       many: startOn(fullDir),
+      first: startFirst,
       killed: startBehindKill,
       dispatched: startWithDispatchers,
     });
 
     const name = topicCount.toLocaleString('en');
+    const first = `${name}, the first start on the directory`;
     const killed = `${name}, killed behind a message to each`;
     const dispatched = `${name}, ${dispatcherCount} dispatchers, until the last one delivers`;
-    const names: Readonly<Record<string, string>> = { many: `${name}, stopped`, killed, dispatched };
+    const names: Readonly<Record<string, string>> = { many: `${name}, stopped`, first, killed, dispatched };
     const rows = Object.entries(results).map(([subject, starts]) => [
       names[subject] ?? subject,
       seriesOf(starts, ({ startSeconds }) => startSeconds),
@@ -72,6 +84,7 @@ export const topics: Claim = {
       tables: [{ columns: ['topics', 'start s', '/ none', 'start MB', '/ none'], rows }],
       bars: [
         ...startBars(`${name} topics`, results.many),
+        ...startBars(first, results.first),
         ...startBars(killed, results.killed),
         ...startBars(dispatched, results.dispatched),
       ],

@@ -1,26 +1,64 @@
 import { performance } from 'node:perf_hooks';
-import { serveBare } from './bare-http-server.js';
-import type { Arrivals, ConsumerOptions } from './consumer.js';
+import { listenBare } from './bare-http-server.js';
+import { answerCalls } from './called-program.js';
+import type { ConsumerCalls, ConsumerOptions } from './consumer.js';
+import { loadCalls } from './load.js';
+import { cpuMsOf } from './process-usage.js';
 import { programInput } from './program.js';
+import { Tally } from './tally.js';
 
-/* Answers ACK to every message, alone or in a batch, and says on `GET` how many there were. */
-const { answersAfterMs } = programInput<ConsumerOptions>();
+/* Answers ACK to every message, alone or in a batch, and counts them. While it holds its answers back, its dispatchers have nothing to do. */
+const { answersAfterMs = 0, dispatchers = 1 } = programInput<ConsumerOptions>();
 const ACK = '{"acknowledgement":"ACK"}';
+let brokerPid = 0;
+const tally = new Tally({ underWay: dispatchers, serverCpuMs: () => cpuMsOf(brokerPid) });
 let count = 0;
+let held: { readonly sinceMs: number; readonly answers: (() => void)[] } | undefined;
+/** For so long it has held answers back, until it last resumed. */
+let heldMs = 0;
+let endSlice: (() => void) | undefined;
 
-serveBare((_body, answer, request) => {
-  if (request.method === 'GET') {
-    const arrivals: Arrivals = { count, atMs: performance.now() };
-    answer(JSON.stringify(arrivals));
-    return;
-  }
-  if (request.url !== '/messages/batch') {
-    count += 1;
-    if (answersAfterMs === 0) answer(ACK);
-    else setTimeout(answer, answersAfterMs, ACK);
-    return;
-  }
-  const inBatch = Number(request.headers['mmmq-count']);
-  count += inBatch;
-  answer(`[${Array.from({ length: inBatch }, () => ACK).join()}]`);
+function hold(): void {
+  held ??= { sinceMs: performance.now(), answers: [] };
+}
+
+function resume(): void {
+  if (held === undefined) return;
+  const { sinceMs, answers } = held;
+  held = undefined;
+  heldMs += performance.now() - sinceMs;
+  for (const answer of answers) answer();
+}
+
+async function run(): Promise<void> {
+  resume();
+  await new Promise<void>((resolve) => (endSlice = resolve));
+  endSlice = undefined;
+  hold();
+}
+
+function arrived(messages: number): void {
+  count += messages;
+  // How long a delivery took cannot be seen from here.
+  tally.record(0, messages);
+  if (!tally.isRunning) endSlice?.();
+}
+
+const url = await listenBare((_body, answer, request) => {
+  const isBatch = request.url === '/messages/batch';
+  const messages = isBatch ? Number(request.headers['mmmq-count']) : 1;
+  const verdicts = isBatch ? `[${Array.from({ length: messages }, () => ACK).join()}]` : ACK;
+  const answerUnlessHeld = (): void => (held === undefined ? answer(verdicts) : void held.answers.push(answerUnlessHeld));
+  arrived(messages);
+  if (answersAfterMs === 0) answerUnlessHeld();
+  else setTimeout(answerUnlessHeld, answersAfterMs);
+});
+
+answerCalls<ConsumerCalls>({
+  ...loadCalls(tally, { run }),
+  url: () => url,
+  arrivals: () => ({ count, atMs: (held?.sinceMs ?? performance.now()) - heldMs }),
+  hold,
+  resume,
+  watch: (pid) => void (brokerPid = pid),
 });

@@ -1,34 +1,36 @@
 import { Client } from 'undici';
-import { serveBare } from './bare-http-server.js';
-import type { RoundTrips } from './live-consumer.js';
-import { timedLoop, type Measurement } from './measurement.js';
+import { listenBare } from './bare-http-server.js';
+import { answerCalls } from './called-program.js';
+import type { LiveConsumerCalls } from './live-consumer.js';
+import { closedLoops, loadCalls } from './load.js';
+import { Tally } from './tally.js';
 
 /* Publishes a message, waits until it is delivered, and publishes the next. What is delivered has the number of its publish as its content. */
+const headers = { 'content-type': 'application/json' };
+const tally = new Tally({ underWay: 1 });
+let target: { readonly client: Client; readonly topic: string } | undefined;
 let published = 0;
 let onDelivered: (() => void) | undefined;
 
-async function measure({ brokerUrl, topic, ...time }: RoundTrips): Promise<Measurement> {
-  const client = new Client(brokerUrl);
-  const headers = { 'content-type': 'application/json' };
-  const measurement = await timedLoop(time, async () => {
-    published += 1;
-    const delivered = new Promise<void>((resolve) => (onDelivered = resolve));
-    const body = JSON.stringify({ topic, content: published });
-    const answer = await client.request({ method: 'POST', path: '/messages', headers, body });
-    if (answer.statusCode !== 200) throw new Error(`a publish was answered ${answer.statusCode}: ${await answer.body.text()}`);
-    await answer.body.dump();
-    await delivered;
-  });
-  await client.close();
-  return measurement;
+async function roundTrip(): Promise<void> {
+  if (target === undefined) throw new Error('there is no broker to publish to');
+  published += 1;
+  const delivered = new Promise<void>((resolve) => (onDelivered = resolve));
+  const body = JSON.stringify({ topic: target.topic, content: published });
+  const answer = await target.client.request({ method: 'POST', path: '/messages', headers, body });
+  if (answer.statusCode !== 200) throw new Error(`a publish was answered ${answer.statusCode}: ${await answer.body.text()}`);
+  await answer.body.dump();
+  await delivered;
 }
 
-serveBare((body, answer, request) => {
-  if (request.url === '/round-trips') {
-    void measure(JSON.parse(body.toString()) as RoundTrips).then((measurement) => answer(JSON.stringify(measurement)));
-    return;
-  }
+const url = await listenBare((body, answer) => {
   answer('{"acknowledgement":"ACK"}');
   const { content } = JSON.parse(body.toString()) as { readonly content: number };
   if (content === published) onDelivered?.();
+});
+
+answerCalls<LiveConsumerCalls>({
+  ...loadCalls(tally, { run: closedLoops(tally, 1, roundTrip), end: () => target?.client.close() }),
+  url: () => url,
+  publishTo: (brokerUrl, topic) => void (target = { client: new Client(brokerUrl), topic }),
 });

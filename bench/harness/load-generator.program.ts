@@ -1,11 +1,12 @@
 import { connect, type Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
-import { setImmediate, setTimeout } from 'node:timers/promises';
-import type { Load } from './load-generator.js';
-import { Stopwatch } from './measurement.js';
+import { answerCalls } from './called-program.js';
+import type { Publishes } from './load-generator.js';
+import { loadCalls } from './load.js';
 import { messageOf, topicOf } from './messages.js';
-import { cpuMsBetween, cpuMsOf } from './process-usage.js';
-import { endWithResult, programInput } from './program.js';
+import { cpuMsOf } from './process-usage.js';
+import { programInput } from './program.js';
+import { Tally } from './tally.js';
 
 const ANSWER_BUFFER_BYTES = 16 * 1024;
 const NO_ID = '0'.repeat(20);
@@ -19,14 +20,21 @@ class Client {
   private socket: Socket | undefined;
   private sentAtMs = 0;
   private answer = '';
+  private onDrained: (() => void) | undefined;
 
   constructor(
     private readonly requests: readonly Buffer[],
     private next: number,
-    private readonly stopwatch: Stopwatch,
   ) {}
 
-  connectTo(url: URL): void {
+  /** Publishes for as long as the slice lasts. The connection is made in the first one, as a server closes one that says nothing, and stays. */
+  run(): Promise<void> {
+    if (this.socket === undefined) this.connect();
+    else this.send();
+    return new Promise((resolve) => (this.onDrained = resolve));
+  }
+
+  private connect(): void {
     const buffer = Buffer.allocUnsafe(ANSWER_BUFFER_BYTES);
     const callback = (bytes: number): boolean => this.receive(buffer.toString('latin1', 0, bytes));
     this.socket = connect({ host: url.hostname, port: Number(url.port), noDelay: true, onread: { buffer, callback } });
@@ -50,8 +58,9 @@ class Client {
     const bodyBytes = CONTENT_LENGTH.exec(this.answer)?.[1] ?? fail(`this has no content-length: ${this.answer}`);
     if (this.answer.length < headEnd + 4 + Number(bodyBytes)) return true;
     this.answer = '';
-    this.stopwatch.record(performance.now() - this.sentAtMs);
-    this.send();
+    tally.record(performance.now() - this.sentAtMs);
+    if (tally.isRunning) this.send();
+    else this.onDrained?.();
     return true;
   }
 }
@@ -67,7 +76,7 @@ function fail(reason: string): never {
   throw new Error(`a publish failed: ${reason}`);
 }
 
-function requestTo(url: URL, topic: string, { messageBytes, messagesPerRequest, withIds }: Load): Buffer {
+function requestTo(topic: string, { messageBytes, messagesPerRequest, withIds }: Publishes): Buffer {
   const message = messageOf(topic, messageBytes, withIds === true ? NO_ID : undefined);
   const body = messagesPerRequest === undefined ? message : `${message}\n`.repeat(messagesPerRequest);
   const contentType = messagesPerRequest === undefined ? 'application/json' : 'application/x-ndjson';
@@ -75,22 +84,9 @@ function requestTo(url: URL, topic: string, { messageBytes, messagesPerRequest, 
   return Buffer.from(`${head.join('\r\n')}\r\n\r\n${body}`);
 }
 
-const load = programInput<Load>();
+const load = programInput<Publishes>();
 const url = new URL(load.url);
-const requests = Array.from({ length: load.topics }, (_, index) => requestTo(url, topicOf(index), load));
-const stopwatch = new Stopwatch();
-const clients = Array.from({ length: load.clients }, (_, index) => new Client(requests, index, stopwatch));
-for (const client of clients) client.connectTo(url);
-
-// The first publish makes the topic, and everybody waits for that.
-while (stopwatch.count < load.clients) await setImmediate();
-await setTimeout(load.warmUpMs);
-const serverCpuBefore = cpuMsOf(load.serverPid);
-const ownCpuBefore = process.cpuUsage();
-stopwatch.begin();
-await setTimeout(load.measureMs);
-while (stopwatch.count === 0) await setImmediate();
-const { user, system } = process.cpuUsage(ownCpuBefore);
-const serverCpuMs = cpuMsBetween(serverCpuBefore, cpuMsOf(load.serverPid));
-const generatorCpuShare = (user + system) / 1_000 / stopwatch.elapsedMs;
-endWithResult({ ...stopwatch.measurement(serverCpuMs), generatorCpuShare });
+const requests = Array.from({ length: load.topics }, (_, index) => requestTo(topicOf(index), load));
+const tally = new Tally({ underWay: load.clients, serverCpuMs: () => cpuMsOf(load.serverPid) });
+const clients = Array.from({ length: load.clients }, (_, index) => new Client(requests, index));
+answerCalls(loadCalls(tally, { run: () => Promise.all(clients.map((client) => client.run())) }));

@@ -1,6 +1,7 @@
-import type { Measurement } from './measurement.js';
-import { programPath, runProgram } from './program.js';
+import { startContender, type Contender } from './contender.js';
+import { programPath } from './program.js';
 import type { ServerProcess } from './server-process.js';
+import type { Workbench } from './workbench.js';
 
 /** A closed loop: each client sends its next publish when the last one is answered. */
 export interface Workload {
@@ -16,22 +17,15 @@ export interface Workload {
 }
 
 /** What the generator is given. */
-export interface Load extends Workload {
-  readonly warmUpMs: number;
-  readonly measureMs: number;
+export interface Publishes extends Workload {
   readonly url: string;
   readonly serverPid: number;
 }
 
 const GENERATOR = programPath('harness', 'load-generator');
 
-/** Publishes to a server from a process of its own. @throws {Error} when an answer is not 200 */
-export function publishTo(
-  server: ServerProcess,
-  { warmUpMs, measureMs }: Pick<Load, 'warmUpMs' | 'measureMs'>,
-  workload: Workload,
-  path = '/messages',
-): Promise<Measurement> {
-  const load: Load = { ...workload, warmUpMs, measureMs, url: `${server.url}${path}`, serverPid: server.pid };
-  return runProgram(GENERATOR, load);
+/** Publishes to a server from a process of its own. A slice fails when an answer is not 200. */
+export function publishesTo(bench: Workbench, server: ServerProcess, workload: Workload, path = '/messages'): Promise<Contender> {
+  const publishes: Publishes = { ...workload, url: `${server.url}${path}`, serverPid: server.pid };
+  return startContender(bench, GENERATOR, publishes);
 }

@@ -3,9 +3,11 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { NestFactory } from '@nestjs/core';
 import { BrokerModule, TopicQueueService } from 'mmmq';
+import { answerCalls } from './called-program.js';
+import { closedLoops, loadCalls } from './load.js';
 import type { Lookup } from './lookup.js';
-import { timedLoop } from './measurement.js';
-import { endWithResult, programInput } from './program.js';
+import { programInput } from './program.js';
+import { Tally } from './tally.js';
 
 const lookup = programInput<Lookup>();
 // What the system has taken out of its page cache would come from the disk, which is not what is measured.
@@ -20,10 +22,10 @@ await app.init();
 const topicQueue = app.get(TopicQueueService).topicQueue(lookup.topic);
 if (topicQueue === undefined) throw new Error(`there is no topic ${lookup.topic}`);
 
-const result = await timedLoop(lookup, async () => {
+const tally = new Tally({ underWay: 1 });
+const run = closedLoops(tally, 1, async () => {
   const offset = Math.floor(Math.random() * topicQueue.count);
   const [entry] = await topicQueue.read(offset, { maxCount: 1, maxBytes: 1 });
   if (entry?.offset !== offset || entry.payload === undefined) throw new Error(`offset ${offset} could not be read`);
 });
-await app.close();
-endWithResult(result);
+answerCalls(loadCalls(tally, { run, end: () => app.close() }));

@@ -12,7 +12,7 @@ export interface Measurement {
 }
 
 /** Counts operations and how long they took, from the last {@link begin} on. */
-export class Stopwatch {
+class Stopwatch {
   private readonly histogram = createHistogram();
   private beganAtMs = performance.now();
 

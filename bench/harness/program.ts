@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 
-/** None of them runs longer by itself; one that does hangs. */
-const PROGRAM_TIMEOUT_MS = 120_000;
+/** None of them takes longer by itself, for its run or for a call; one that does hangs. */
+export const PROGRAM_TIMEOUT_MS = 120_000;
 
 /** As the README advises. Yardsticks have as many threads as the broker. */
 export const UV_THREADPOOL_SIZE = '16';

@@ -15,12 +15,12 @@ export function verdictOf({ measured, rule }: Bar): 'met' | 'NOT MET' | 'not mea
 
 export function printHead(machine: Machine, scale: Scale, doubts: readonly string[]): void {
   const { cpu, cores, memoryGb, system, node, fileSystem, load } = machine;
-  const { rounds, warmUpMs, measureMs } = scale;
+  const { rounds, warmUpMs, measureMs, slice } = scale;
   console.log(`machine   ${cpu}, ${cores} cores, ${memoryGb} GB, ${system}, load ${load}`);
   console.log(`node      ${node}`);
   console.log(`data on   ${fileSystem}`);
   console.log(
-    `settings  ${scale.name}: ${rounds} interleaved round${rounds === 1 ? '' : 's'}, each ${warmUpMs} ms to warm up and ${measureMs} ms measured; broker defaults`,
+    `settings  ${scale.name}: ${rounds} interleaved round${rounds === 1 ? '' : 's'}, each ${warmUpMs} ms to warm up and ${measureMs} ms measured (where side by side: in slices of ${slice.countedMs} ms behind a lead-in of ${slice.leadInMs} ms); broker defaults`,
   );
   console.log('figures   median (lowest–highest) of the rounds; ratios are made round by round');
   for (const doubt of doubts) console.log(`DOUBT     ${doubt}`);

@@ -1,4 +1,5 @@
 import type { Workload } from './load-generator.js';
+import type { Slice } from './tally.js';
 
 /** The workload that the bars about many clients are about. */
 export const MAIN_WORKLOAD: Workload = { clients: 64, messageBytes: 256, topics: 1 };
@@ -6,11 +7,13 @@ export const MAIN_WORKLOAD: Workload = { clients: 64, messageBytes: 256, topics:
 /** How much is measured. */
 export interface Scale {
   readonly name: 'full' | 'tiny';
-  /** Every subject is measured once per round, one after the other. */
+  /** Every subject is measured once per round. */
   readonly rounds: number;
   /** Each measurement begins with so much that is not counted. */
   readonly warmUpMs: number;
   readonly measureMs: number;
+  /** Subjects that stand side by side take turns in these, until each has been counted for `measureMs`. */
+  readonly slice: Slice;
   /** Of the publishes of many clients; the main one is among them. */
   readonly workloads: readonly Workload[];
   /** The sizes of the stored topics, ascending. */
@@ -47,6 +50,7 @@ export const FULL: Scale = {
   rounds: 3,
   warmUpMs: 1_000,
   measureMs: 2_000,
+  slice: { leadInMs: 20, countedMs: 100 },
   workloads: [
     { ...MAIN_WORKLOAD, clients: 8 },
     MAIN_WORKLOAD,
@@ -67,6 +71,7 @@ export const TINY: Scale = {
   rounds: 1,
   warmUpMs: 20,
   measureMs: 100,
+  slice: { leadInMs: 5, countedMs: 50 },
   workloads: [MAIN_WORKLOAD, { clients: 8, messageBytes: 1_024, topics: 10 }],
   storedCounts: [1_000],
   topicCount: 10,

@@ -33,9 +33,10 @@ export class Workbench {
   /** Starts a server and waits until it is ready. */
   async serve(script: string, options?: ServerOptions): Promise<ServerProcess> {
     this.refuseIfCleared();
-    const server = await ServerProcess.start(script, options);
-    this.servers.push(server);
-    if (this.isCleared) await this.clear();
+    const starting = ServerProcess.start(script, options);
+    // It is known before it is ready: a clearing meanwhile, as behind the failure of one that starts beside it, must not miss it.
+    this.servers.push({ stop: () => starting.then((server) => server.stop()).catch(() => undefined) });
+    const server = await starting;
     this.refuseIfCleared();
     return server;
   }

@@ -1,9 +1,11 @@
 import { fdatasyncSync, openSync, unlinkSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { timedLoop } from '../harness/measurement.js';
+import { answerCalls } from '../harness/called-program.js';
+import { closedLoops, loadCalls } from '../harness/load.js';
 import { topicOf } from '../harness/messages.js';
-import { endWithResult, programInput } from '../harness/program.js';
+import { programInput } from '../harness/program.js';
 import { storedEntry } from '../harness/stored-messages.js';
+import { Tally } from '../harness/tally.js';
 import type { AppendLoop } from './append-loop.js';
 
 const loop = programInput<AppendLoop>();
@@ -12,13 +14,13 @@ const positions = Buffer.alloc(8 * loop.messagesPerPass);
 const paths = [`${process.pid}.mmm`, `${process.pid}.idx`].map((name) => join(loop.directory, name));
 const [segment = 0, offsetIndex = 0] = paths.map((path) => openSync(path, 'wx'));
 
+const tally = new Tally({ underWay: 1 });
 // Synchronous calls: nothing else is to be done meanwhile, and the way through the thread pool costs more.
-const result = await timedLoop(loop, () => {
+const run = closedLoops(tally, 1, () => {
   writeSync(segment, entries);
   fdatasyncSync(segment);
   if (loop.files === 1) return;
   writeSync(offsetIndex, positions);
   fdatasyncSync(offsetIndex);
 });
-for (const path of paths) unlinkSync(path);
-endWithResult(result);
+answerCalls(loadCalls(tally, { run, end: () => paths.forEach((path) => unlinkSync(path)) }));

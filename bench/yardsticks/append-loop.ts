@@ -1,5 +1,6 @@
-import type { Measurement } from '../harness/measurement.js';
-import { programPath, runProgram } from '../harness/program.js';
+import { startContender, type Contender } from '../harness/contender.js';
+import { programPath } from '../harness/program.js';
+import type { Workbench } from '../harness/workbench.js';
 
 export interface AppendLoop {
   readonly directory: string;
@@ -8,11 +9,9 @@ export interface AppendLoop {
   readonly messageBytes: number;
   /** So many messages in one write and one sync of each file. */
   readonly messagesPerPass: number;
-  readonly warmUpMs: number;
-  readonly measureMs: number;
 }
 
 /** Yardstick L: append + fdatasync of what the broker writes, one pass after the other, and nothing else. What the disk allows one producer. */
-export function runAppendLoop(loop: AppendLoop): Promise<Measurement> {
-  return runProgram(programPath('yardsticks', 'append-loop'), loop);
+export function startAppendLoop(bench: Workbench, loop: AppendLoop): Promise<Contender> {
+  return startContender(bench, programPath('yardsticks', 'append-loop'), loop);
 }

@@ -2,9 +2,11 @@ import { constants, fdatasyncSync, openSync, write, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Client } from 'undici';
-import { timedLoops } from '../harness/measurement.js';
+import { answerCalls } from '../harness/called-program.js';
+import { closedLoops, loadCalls } from '../harness/load.js';
 import { messageOf, topicOf } from '../harness/messages.js';
-import { endWithResult, programInput } from '../harness/program.js';
+import { programInput } from '../harness/program.js';
+import { Tally } from '../harness/tally.js';
 import type { DeliveryLoop } from './delivery-loop.js';
 
 const { loops, ...options } = programInput<DeliveryLoop>();
@@ -46,9 +48,10 @@ class Line {
 }
 
 const free = Array.from({ length: loops }, (_, number) => new Line(number));
-const result = await timedLoops(loops, options, async () => {
+const tally = new Tally({ underWay: loops });
+const run = closedLoops(tally, loops, async () => {
   const line = free.pop() as Line;
   await line.deliver();
   free.push(line);
 });
-endWithResult(result);
+answerCalls(loadCalls(tally, { run }));

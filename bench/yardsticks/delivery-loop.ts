@@ -1,5 +1,6 @@
-import type { Measurement } from '../harness/measurement.js';
-import { programPath, runProgram } from '../harness/program.js';
+import { startContender, type Contender } from '../harness/contender.js';
+import { programPath } from '../harness/program.js';
+import type { Workbench } from '../harness/workbench.js';
 
 export interface DeliveryLoop {
   readonly directory: string;
@@ -7,11 +8,9 @@ export interface DeliveryLoop {
   readonly messageBytes: number;
   /** So many at once, each with a checkpoint of its own. */
   readonly loops: number;
-  readonly warmUpMs: number;
-  readonly measureMs: number;
 }
 
 /** POST to the consumer, checkpoint write, sync, one message after the other, and nothing else. What so many dispatchers could reach. */
-export function runDeliveryLoop(loop: DeliveryLoop): Promise<Measurement> {
-  return runProgram(programPath('yardsticks', 'delivery-loop'), loop);
+export function startDeliveryLoop(bench: Workbench, loop: DeliveryLoop): Promise<Contender> {
+  return startContender(bench, programPath('yardsticks', 'delivery-loop'), loop);
 }

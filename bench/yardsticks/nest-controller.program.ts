@@ -1,4 +1,5 @@
 import 'reflect-metadata';
+import type { Server } from 'node:http';
 import { Body, Controller, HttpCode, Inject, Module, Post, ValidationPipe } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { IsDefined, IsString, Matches } from 'class-validator';
@@ -35,5 +36,7 @@ class PlainModule {}
 const app = await NestFactory.create(PlainModule, { logger: ['error', 'warn'], abortOnError: false });
 app.useGlobalPipes(new ValidationPipe({ whitelist: true, transform: true }));
 app.enableShutdownHooks();
+// The connections of a load are idle while others have their turn, and must not be closed meanwhile.
+(app.getHttpServer() as Server).keepAliveTimeout = 0;
 await app.listen(0, '127.0.0.1');
 console.log(`ready on ${await app.getUrl()}`);

@@ -1,34 +1,41 @@
 import type { Claim } from '../../harness/claim.js';
-import { publishTo } from '../../harness/load-generator.js';
+import { inOneBlock } from '../../harness/contender.js';
+import { publishesTo } from '../../harness/load-generator.js';
 import { putUnderLoad } from '../generator/generator.js';
 import { MESSAGE_BYTES } from '../generator/numbered-message.js';
-import { perMessage } from '../../harness/per-message.js';
+import { ofBatches } from '../../harness/per-message.js';
 import { startBroker, targetOf } from '../servers/broker.server.js';
 import type { Subject } from '../servers/subject.js';
 import { compare, WARM_UPS } from './comparison.js';
 
 const BATCH_SIZE = 500;
 const BATCHES_IN_FLIGHT = 4;
-const WORK = { kind: 'batch', concurrency: BATCHES_IN_FLIGHT, batchSize: BATCH_SIZE, outstanding: 0, warmUps: WARM_UPS } as const;
+export const TITLE = `${BATCHES_IN_FLIGHT} batches of ${BATCH_SIZE} × ${MESSAGE_BYTES} B in flight`;
+export const WORK = { kind: 'batch', concurrency: BATCHES_IN_FLIGHT, batchSize: BATCH_SIZE, outstanding: 0, warmUps: WARM_UPS } as const;
 
 export function batch(subjects: readonly Subject[]): Claim {
   return {
     name: 'batch',
-    about: 'many messages in one call, all on the disk before its answer: none of those that also sync is faster',
+    about:
+      'many messages in one call, all on the disk before its answer: none of those that also sync is faster; for Kafka see beside-kafka',
 
     async measure(bench) {
       const broker = await startBroker(bench);
       const workload = { clients: BATCHES_IN_FLIGHT, messageBytes: MESSAGE_BYTES, topics: 1, messagesPerRequest: BATCH_SIZE };
       const findings = await compare(bench, {
-        title: `${BATCHES_IN_FLIGHT} batches of ${BATCH_SIZE} × ${MESSAGE_BYTES} B in flight`,
+        title: TITLE,
         work: WORK,
         ours: {
           'mmmq by undici': () => putUnderLoad(bench, targetOf(broker), WORK),
           'mmmq by its producer': () => putUnderLoad(bench, { ...targetOf(broker), client: 'producer' }, WORK),
-          mmmq: async () => perMessage(await publishTo(broker, bench.scale, workload, '/messages/batch'), BATCH_SIZE),
+          mmmq: () =>
+            inOneBlock(
+              bench.scale,
+              publishesTo(bench, broker, workload, '/messages/batch').then((batches) => ofBatches(batches, BATCH_SIZE)),
+            ),
         },
         subjects,
-        before: ['Redis Streams', 'NATS JetStream', 'RabbitMQ', 'PostgreSQL', 'pg-boss', 'BullMQ', 'Kafka'],
+        before: ['Redis Streams', 'NATS JetStream', 'RabbitMQ', 'PostgreSQL', 'pg-boss', 'BullMQ'],
       });
       await broker.stop();
       return findings;

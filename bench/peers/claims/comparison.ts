@@ -18,8 +18,6 @@ export interface Comparison {
   /** The load in a few words. */
   readonly title: string;
   readonly work: Work;
-  /** Those of the bench where it is left out. */
-  readonly rounds?: number;
   /** The broker, in several ways perhaps. The bars are about the first one. */
   readonly ours: Readonly<Record<string, () => Promise<Measurement>>>;
   /** The first way has at least so many times what each of these has. */
@@ -29,17 +27,22 @@ export interface Comparison {
   readonly before: readonly PeerName[];
 }
 
-/** Measures the broker and the peers in turn. A turn begins when the disk has nothing left to do from the one before. */
+/**
+ * Measures the broker and the peers in turn, each in one block: in the pauses between slices a peer would do its rewrites and checkpoints at the cost of
+ * the others. A turn begins when the disk has nothing left to do from the one before.
+ */
 export async function compare(bench: Workbench, comparison: Comparison): Promise<Findings> {
-  const { title, work, ours, timesOurs = {}, subjects, before } = comparison;
+  const { title, work, ours, subjects } = comparison;
   const peers = subjects.map((subject) => [nameOf(subject), () => putUnderLoad(bench, subject.target, work)] as const);
-  const turns = [...Object.entries(ours), ...peers].map(([name, measure]) => [name, () => turnOf(measure)] as const);
-  const results: Record<string, Measurement[]> = await interleaved(
-    comparison.rounds ?? bench.scale.rounds,
-    title,
-    Object.fromEntries(turns),
-  );
+  const turns = [...Object.entries(ours), ...peers].map(([name, measure]) => [name, () => syncDisks().then(measure)] as const);
+  return findingsOf(await interleaved(bench.scale.rounds, title, Object.fromEntries(turns)), comparison);
+}
 
+/** The table and the bars of a comparison. @param results by the names in the table, one per round */
+export function findingsOf(
+  results: Readonly<Record<string, readonly Measurement[]>>,
+  { title, ours, timesOurs = {}, before }: Pick<Comparison, 'title' | 'timesOurs' | 'before'> & { readonly ours: object },
+): Findings {
   const brokers = Object.keys(ours);
   const rows = Object.entries(results).map(([name, rounds]) => [
     name,
@@ -64,7 +67,7 @@ export async function compare(bench: Workbench, comparison: Comparison): Promise
   };
 }
 
-async function turnOf(measure: () => Promise<Measurement>): Promise<Measurement> {
+/** Waits until the disks have written all that they were given. */
+export async function syncDisks(): Promise<void> {
   await run('sync');
-  return measure();
 }

@@ -1,16 +1,16 @@
 import type { Claim } from '../../harness/claim.js';
 import type { Subject } from '../servers/subject.js';
 import { batch } from './batch.claim.js';
+import { besideKafka } from './beside-kafka.claim.js';
 import { delivery } from './delivery.claim.js';
 import { kafka } from './kafka.claim.js';
 import { relay } from './relay.claim.js';
-import { singleKafka } from './single-kafka.claim.js';
 import { single } from './single.claim.js';
 
 /** By the word on the command line, in the order in which they are measured. */
 export const CLAIMS: Readonly<Record<string, (subjects: readonly Subject[]) => Claim>> = {
   single,
-  'single-kafka': singleKafka,
+  'beside-kafka': besideKafka,
   batch,
   delivery,
   relay,

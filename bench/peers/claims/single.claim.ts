@@ -1,5 +1,6 @@
 import type { Claim } from '../../harness/claim.js';
-import { publishTo } from '../../harness/load-generator.js';
+import { inOneBlock } from '../../harness/contender.js';
+import { publishesTo } from '../../harness/load-generator.js';
 import { putUnderLoad } from '../generator/generator.js';
 import { MESSAGE_BYTES } from '../generator/numbered-message.js';
 import { startBroker, targetOf } from '../servers/broker.server.js';
@@ -7,22 +8,23 @@ import type { Subject } from '../servers/subject.js';
 import { compare, WARM_UPS } from './comparison.js';
 
 const IN_FLIGHT = 64;
+export const TITLE = `${IN_FLIGHT} in flight, ${MESSAGE_BYTES} B`;
 export const WORK = { kind: 'single', concurrency: IN_FLIGHT, batchSize: 1, outstanding: 0, warmUps: WARM_UPS } as const;
 
 export function single(subjects: readonly Subject[]): Claim {
   return {
     name: 'single',
     about:
-      'many publishes at once, each on the disk before its answer: none of those that also sync is faster, but Redis Streams perhaps; for Kafka see single-kafka',
+      'many publishes at once, each on the disk before its answer: none of those that also sync is faster, but Redis Streams perhaps; for Kafka see beside-kafka',
 
     async measure(bench) {
       const broker = await startBroker(bench);
       const findings = await compare(bench, {
-        title: `${IN_FLIGHT} in flight, ${MESSAGE_BYTES} B`,
+        title: TITLE,
         work: WORK,
         ours: {
           'mmmq by its producer': () => putUnderLoad(bench, { ...targetOf(broker), client: 'producer' }, WORK),
-          mmmq: () => publishTo(broker, bench.scale, { clients: IN_FLIGHT, messageBytes: MESSAGE_BYTES, topics: 1 }),
+          mmmq: () => inOneBlock(bench.scale, publishesTo(bench, broker, { clients: IN_FLIGHT, messageBytes: MESSAGE_BYTES, topics: 1 })),
           'mmmq by undici': () => putUnderLoad(bench, targetOf(broker), WORK),
         },
         subjects,

@@ -1,5 +1,5 @@
 import { performance } from 'node:perf_hooks';
-import type { Stopwatch } from '../../harness/measurement.js';
+import type { Tally } from '../../harness/tally.js';
 import type { Client } from './client.js';
 import type { Work } from './generator.js';
 
@@ -11,30 +11,23 @@ export class DeliveryLoop {
   /** When the publish of each message that is not yet committed began. */
   private readonly publishedAtMs = new Map<number, number>();
   private next = 0;
-  private isEnding = false;
   private drained: () => void = () => {};
 
   constructor(
-    private readonly client: Required<Pick<Client, 'consume' | 'publishMany'>>,
-    private readonly stopwatch: Stopwatch,
+    private readonly client: Pick<Client, 'publishMany'>,
+    private readonly tally: Tally,
     private readonly work: Work,
   ) {}
 
-  async begin(): Promise<void> {
-    await this.client.consume((numbers) => this.committed(numbers));
+  /** Publishes for as long as the slice lasts, and waits until everything was delivered: what is lost would be missed here. */
+  run(): Promise<void> {
     this.fill();
-  }
-
-  /** Publishes no more, and waits until everything was delivered: what is lost would be missed here. */
-  async end(): Promise<void> {
-    this.isEnding = true;
-    if (this.publishedAtMs.size === 0) return;
-    await new Promise<void>((resolve) => (this.drained = resolve));
+    return new Promise((resolve) => (this.drained = resolve));
   }
 
   private fill(): void {
     const { outstanding, batchSize } = this.work;
-    while (!this.isEnding && this.publishedAtMs.size + batchSize <= outstanding) {
+    while (this.tally.isRunning && this.publishedAtMs.size + batchSize <= outstanding) {
       const numbers = Array.from({ length: batchSize }, (_, index) => this.next + index);
       this.next += batchSize;
       const nowMs = performance.now();
@@ -43,16 +36,17 @@ export class DeliveryLoop {
     }
   }
 
-  private committed(numbers: readonly number[]): void {
+  /** The peer has the verdicts on these. */
+  committed(numbers: readonly number[]): void {
     const nowMs = performance.now();
     for (const number of numbers) {
       const publishedAtMs = this.publishedAtMs.get(number);
       // One that comes a second time was counted.
       if (publishedAtMs === undefined) continue;
       this.publishedAtMs.delete(number);
-      this.stopwatch.record(nowMs - publishedAtMs);
+      this.tally.record(nowMs - publishedAtMs);
     }
-    if (this.isEnding && this.publishedAtMs.size === 0) this.drained();
+    if (!this.tally.isRunning && this.publishedAtMs.size === 0) this.drained();
     this.fill();
   }
 }

@@ -1,7 +1,11 @@
+import { join } from 'node:path';
+import { inOneBlock, startContender, type Contender } from '../../harness/contender.js';
 import type { Measurement } from '../../harness/measurement.js';
+import { ofBatches } from '../../harness/per-message.js';
 import type { Workbench } from '../../harness/workbench.js';
 import type { Target } from './client.js';
-import { GeneratorProcess } from './generator-process.js';
+
+const GENERATOR = join(import.meta.dirname, 'generator.program.js');
 
 /** What the generator does with a peer. */
 export interface Work {
@@ -19,13 +23,16 @@ export interface Work {
 
 export interface Order extends Work {
   readonly target: Target;
-  readonly warmUpMs: number;
-  readonly measureMs: number;
 }
 
-/** Puts a peer under load from a process of its own. All figures are per message, but the times of `batch`, which are those of a batch. */
+/** The load on a peer, from a process of its own. All figures are per message, but the times of `batch`, which are those of a batch. */
+export async function loadOn(bench: Workbench, target: Target, work: Work): Promise<Contender> {
+  const order: Order = { ...work, target };
+  const contender = { ...(await startContender(bench, GENERATOR, order)), warmUps: work.warmUps ?? 1 };
+  return work.kind === 'batch' ? ofBatches(contender, work.batchSize) : contender;
+}
+
+/** Measures a peer alone, in one block. */
 export function putUnderLoad(bench: Workbench, target: Target, work: Work): Promise<Measurement> {
-  const { warmUpMs, measureMs } = bench.scale;
-  const order: Order = { ...work, target, warmUpMs: warmUpMs * (work.warmUps ?? 1), measureMs };
-  return bench.adopt(() => new GeneratorProcess(order)).result;
+  return inOneBlock(bench.scale, loadOn(bench, target, work));
 }
