@@ -54,6 +54,8 @@ const FILES_PER_NEW_TOPIC = 5;
 const OWNED_CHECK_MS = 1_000;
 /** So many appends, reads, and checkpoints each use the disk at a time; one has two files open at most. */
 const TURNS_AT_A_TIME = 64;
+/** Of the turns to append, topics that re-open themselves take so many at most: a disk that fails may make all of them refuse at once. */
+const REOPENINGS_AT_A_TIME = 8;
 /** What appends, reads and checkpoints can have open at once. */
 export const MAX_FILES_IN_USE = 3 * 2 * TURNS_AT_A_TIME;
 
@@ -96,6 +98,7 @@ export class FileEngine implements Engine {
       appendTurns: new Turns(TURNS_AT_A_TIME),
       readTurns: new Turns(TURNS_AT_A_TIME),
       checkpointTurns: new Turns(TURNS_AT_A_TIME),
+      reopenTurns: new Turns(REOPENINGS_AT_A_TIME),
       segmentMaxBytes: options.segmentMaxBytes,
     };
   }

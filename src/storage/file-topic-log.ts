@@ -55,6 +55,8 @@ export interface FileTopicLogParts {
   readonly appendTurns: Turns;
   readonly readTurns: Turns;
   readonly checkpointTurns: Turns;
+  /** Taken in front of a turn to append, so that topics which re-open themselves leave most of those to the others. */
+  readonly reopenTurns: Turns;
 }
 
 /** A topic's log in files: its segment chain, its checkpoints, and what becomes of it after an error of the disk. */
@@ -318,21 +320,17 @@ export class FileTopicLog implements TopicLog {
     return refusal;
   }
 
-  /** Cuts back to what is durable, looks at the files as a start would, and only then takes messages again. */
+  /** Tries until the files can be trusted, and only then takes messages again. */
   private async reopen(): Promise<void> {
-    const { clock, logger } = this.parts;
+    const { appendTurns, clock, logger, reopenTurns } = this.parts;
     const { signal } = (this.closing = new AbortController());
     for (let run = 1; ; run += 1) {
       await clock.sleep(backoffMs(run, REOPEN_BACKOFF), signal);
       if (signal.aborted) return;
       try {
-        // What stands behind the durable part is cut away: it must not be another broker's.
-        await this.parts.assertOwned();
-        await this.chain.cutBack();
-        // Files that were taken away and put back may have their names in the kernel's memory alone.
-        await this.parts.fileSystem.syncDirectory(this.topicDir);
-        await this.verify();
+        await reopenTurns.take(() => appendTurns.take(() => this.recover(), { signal }), { signal });
       } catch (error) {
+        if (error === signal.reason) return;
         logger.error(`topic ${this.topic} still refuses messages: ${error instanceof Error ? error.message : String(error)}`);
         continue;
       }
@@ -342,6 +340,16 @@ export class FileTopicLog implements TopicLog {
       logger.log(`topic ${this.topic} takes messages again, from offset ${this.count} on`);
       return;
     }
+  }
+
+  /** Cuts back to what is durable, and looks at the files as a start would. */
+  private async recover(): Promise<void> {
+    // What stands behind the durable part is cut away: it must not be another broker's.
+    await this.parts.assertOwned();
+    await this.chain.cutBack();
+    // Files that were taken away and put back may have their names in the kernel's memory alone.
+    await this.parts.fileSystem.syncDirectory(this.topicDir);
+    await this.verify();
   }
 
   /** What the files say must be what was visible all along. */

@@ -1,29 +1,20 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
-import { Module, type DynamicModule } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
+import { settingsModule } from '../../test/support/settings-module.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { ENGINE } from '../core/index.js';
-import { BROKER_SETTINGS, brokerSettings } from '../settings/index.js';
 import type { FileEngine } from './file-engine.js';
 import { StorageModule } from './storage.module.js';
 
 const newDirectory = temporaryDirectories();
 
-@Module({})
-class SettingsModule {}
-
 describe('the module of the storage', () => {
   it('gives whoever imports it an engine with the directory, the reserve and the segments that are set', async () => {
     const rootDir = await newDirectory();
     const maxBytes = 1024 * 1024;
-    const useValue = brokerSettings({ storage: { rootDir, reserveBytes: 5000 }, segment: { maxBytes } }, 'a test');
-    const settings: DynamicModule = {
-      module: SettingsModule,
-      providers: [{ provide: BROKER_SETTINGS, useValue }],
-      exports: [BROKER_SETTINGS],
-    };
+    const settings = settingsModule({ storage: { rootDir, reserveBytes: 5000 }, segment: { maxBytes } });
     const importer = { provide: 'importer', useFactory: (engine: FileEngine) => engine, inject: [ENGINE] };
     const module = await Test.createTestingModule({ imports: [StorageModule.register(settings)], providers: [importer] }).compile();
     const engine = module.get<FileEngine>('importer');

@@ -1,0 +1,11 @@
+import { Module, type DynamicModule } from '@nestjs/common';
+import { BROKER_SETTINGS, brokerSettings, type BrokerOptions } from '../../src/settings/index.js';
+
+@Module({})
+class SettingsModule {}
+
+/** The module that gives the parts of a broker their settings, as `BrokerModule` makes it. */
+export function settingsModule(options: BrokerOptions = {}): DynamicModule {
+  const useValue = brokerSettings(options, 'a test');
+  return { module: SettingsModule, providers: [{ provide: BROKER_SETTINGS, useValue }], exports: [BROKER_SETTINGS] };
+}
