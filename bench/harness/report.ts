@@ -1,6 +1,7 @@
 import type { Bar, Cell, Table } from './claim.js';
 import type { Machine } from './machine.js';
 import type { Measured } from './measured.js';
+import { UV_THREADPOOL_SIZE } from './program.js';
 import type { Scale } from './scale.js';
 import { median } from './statistics.js';
 
@@ -20,7 +21,7 @@ export function printHead(machine: Machine, scale: Scale, doubts: readonly strin
   console.log(`node      ${node}`);
   console.log(`data on   ${fileSystem}`);
   console.log(
-    `settings  ${scale.name}: ${rounds} interleaved round${rounds === 1 ? '' : 's'}, each ${warmUpMs} ms to warm up and ${measureMs} ms measured (where side by side: in slices of ${slice.countedMs} ms behind a lead-in of ${slice.leadInMs} ms); broker defaults`,
+    `settings  ${scale.name}: ${rounds} interleaved round${rounds === 1 ? '' : 's'}, each ${warmUpMs} ms to warm up and ${measureMs} ms measured (where side by side: in slices of ${slice.countedMs} ms behind a lead-in of ${slice.leadInMs} ms); broker defaults, UV_THREADPOOL_SIZE=${UV_THREADPOOL_SIZE} for all`,
   );
   console.log('figures   median (lowest–highest) of the rounds; ratios are made round by round');
   for (const doubt of doubts) console.log(`DOUBT     ${doubt}`);

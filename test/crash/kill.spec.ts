@@ -11,14 +11,21 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 const ROUNDS = Number(process.env['MMMQ_KILL_ROUNDS'] ?? 20);
 /** Each round looks at the whole log: after so many a new one is begun. */
 const ROUNDS_PER_LOG = 100;
-const SERIES = Array.from({ length: Math.ceil(ROUNDS / ROUNDS_PER_LOG) }, (_, index) => ({
-  series: index + 1,
-  rounds: Math.min(ROUNDS_PER_LOG, ROUNDS - index * ROUNDS_PER_LOG),
-}));
-const PRODUCERS = 8;
+/** Many producers, and a dispatcher that delivers meanwhile. */
+const BUSY = { producers: 8, minAcks: 0, deliversMeanwhile: true };
+/** With nothing else to do a broker soon makes its writes in its own thread. */
+const ALONE = { producers: 1, minAcks: 200, deliversMeanwhile: false };
+const SERIES = [
+  ...Array.from({ length: Math.ceil(ROUNDS / ROUNDS_PER_LOG) }, (_, index) => ({
+    ...BUSY,
+    series: `many producers, ${index + 1}`,
+    rounds: Math.min(ROUNDS_PER_LOG, ROUNDS - index * ROUNDS_PER_LOG),
+  })),
+  { ...ALONE, series: 'one producer', rounds: Math.min(ROUNDS_PER_LOG, Math.ceil(ROUNDS / 4)) },
+];
 const TOPICS = ['order.created', 'order.paid', 'payment.done'];
 const SEGMENT_MAX_BYTES = 20_000;
-/** A broker is killed after so many ACKs at most, and after so long at most behind the last of them, both drawn at random. */
+/** A broker is killed after so many ACKs at most beyond the least of its series, and after so long at most behind the last of them, both drawn at random. */
 const MAX_ACKS = 200;
 const MAX_DELAY_MS = 4;
 
@@ -158,7 +165,7 @@ const publishedOf = (stored: string | undefined): string | undefined => stored?.
 describe('a broker that is killed', () => {
   it.each(SERIES)(
     'has every acknowledged message in its place after each of $rounds kills under load, each id once, and delivers all of it in order ($series)',
-    async ({ rounds }) => {
+    async ({ rounds, producers: producerCount, minAcks, deliversMeanwhile }) => {
       const cwd = await newDirectory();
       const shown = new Shown();
       const consumer = await TestConsumer.start(({ topic, offset, body }, response) => {
@@ -166,14 +173,14 @@ describe('a broker that is killed', () => {
         answer(response, 200, '{"acknowledgement":"ACK"}');
       });
       stops.push(() => consumer.stop());
-      const config = [
-        'mmmq:',
-        `  broker: { segment: { max-bytes: ${SEGMENT_MAX_BYTES} } }`,
+      const storing = `mmmq:\n  broker: { segment: { max-bytes: ${SEGMENT_MAX_BYTES} } }`;
+      const delivering = [
+        storing,
         '  dispatchers:',
         `    - { name: all, host: '${consumer.url}', patterns: ['**'], backoff: { initial-ms: 10, max-ms: 50 } }`,
       ].join('\n');
       const acknowledged = new Acknowledged();
-      const producers = Array.from({ length: PRODUCERS }, (_, index) => new Producer(`producer-${index}`, acknowledged));
+      const producers = Array.from({ length: producerCount }, (_, index) => new Producer(`producer-${index}`, acknowledged));
       let log: ReadonlyMap<string, readonly string[]> = new Map();
       let torn = 0;
 
@@ -202,7 +209,7 @@ describe('a broker that is killed', () => {
       };
 
       /** A broker that has recovered what the one before it left, and a look at a copy of that. */
-      const startAndCheck = async (): Promise<BrokerProcess> => {
+      const startAndCheck = async (config: string): Promise<BrokerProcess> => {
         const broker = await brokers.start({ cwd, config });
         if (/recovery of /.test(broker.output + broker.errors)) torn += 1;
         const copy = join(cwd, 'copy');
@@ -213,8 +220,8 @@ describe('a broker that is killed', () => {
       };
 
       for (let round = 0; round < rounds; round += 1) {
-        const broker = await startAndCheck();
-        const enough = acknowledged.reaches(acknowledged.count + Math.ceil(Math.random() * MAX_ACKS));
+        const broker = await startAndCheck(deliversMeanwhile ? delivering : storing);
+        const enough = acknowledged.reaches(acknowledged.count + minAcks + Math.ceil(Math.random() * MAX_ACKS));
         const load = Promise.all(producers.map((producer) => producer.publishTo(broker)));
         await Promise.race([enough, load]);
         // Not a wait for a condition: the moment of the kill is what is drawn at random. Half of the kills come at once.
@@ -223,7 +230,7 @@ describe('a broker that is killed', () => {
         await load;
       }
 
-      const broker = await startAndCheck();
+      const broker = await startAndCheck(delivering);
       await Promise.all(producers.map((producer) => producer.resendTo(broker)));
       const isDrained = (topic: string): boolean =>
         shown.of(topic).length >= Math.max(log.get(topic)?.length ?? 0, acknowledged.nextOffset(topic));

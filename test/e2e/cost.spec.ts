@@ -7,40 +7,19 @@ import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals
 import type { INestApplication } from '@nestjs/common';
 import { PublishBodyReader } from '../../src/broker/publish-body.reader.js';
 import { DispatcherModule, DispatcherRegistry } from '../../src/dispatcher/index.js';
-import type { File, OpenMode } from '../../src/storage/file-system/index.js';
 import { brokerApplication, type BrokerApplicationOptions } from '../support/broker-application.js';
-import { FaultyFileSystem } from '../support/faulty-file-system.js';
 import { Gate } from '../support/gate.js';
 import { heapAfterCollection } from '../support/heap.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { RawHttp } from '../support/raw-http.js';
 import { shortWayAdapter } from '../support/short-way-adapter.js';
+import { SlowDisk } from '../support/slow-disk.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 
 const MIB = 1024 * 1024;
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
-
-/** A disk whose syncs of segments wait while they are held, and that says how many do. */
-class SlowDisk extends FaultyFileSystem {
-  held: Gate | undefined;
-  waiting = 0;
-
-  override async open(path: string, mode: OpenMode): Promise<File> {
-    const file = await super.open(path, mode);
-    if (!path.endsWith('.mmm')) return file;
-    const sync = file.sync.bind(file);
-    return Object.assign(file, {
-      sync: async () => {
-        this.waiting += 1;
-        await this.held?.opened;
-        this.waiting -= 1;
-        await sync();
-      },
-    });
-  }
-}
 
 const messageOfBytes = (bytes: number): string => {
   const empty = '{"topic":"t","content":""}';
@@ -153,13 +132,16 @@ describe('a publish costs', () => {
 describe('a batch that comes in pieces', () => {
   let app: INestApplication;
   let port: number;
+  let disk: SlowDisk;
   const clients: RawHttp[] = [];
 
   beforeEach(async () => {
-    ({ app, port } = await brokerApplication({ broker: { storage: { rootDir: await newDirectory() } } }));
+    disk = new SlowDisk();
+    ({ app, port } = await brokerApplication({ fileSystem: disk, broker: { storage: { rootDir: await newDirectory() } } }));
   });
 
   afterEach(async () => {
+    disk.held?.open();
     for (const { socket } of clients.splice(0)) socket.destroy();
     await app.close();
   });
@@ -171,7 +153,8 @@ describe('a batch that comes in pieces', () => {
     return http;
   }
 
-  it('costs its own bytes while it arrives, and is stored when the last one is there', async () => {
+  it('costs its own bytes while it arrives, and the copy of its pass more while that is written', async () => {
+    disk.held = new Gate();
     const body = Buffer.from(`${messageOfBytes(2_000)}\n`.repeat(8_000));
     const requested = once(app.getHttpServer(), 'request');
     const http = await begin(body.length);
@@ -185,6 +168,9 @@ describe('a batch that comes in pieces', () => {
       if (sent > 4 * MIB && sent + pieceBytes < body.length) held = Math.max(held, (heapAfterCollection() - before) / (sent + pieceBytes));
     }
     expect(held).toBeLessThan(1.3);
+    await until(() => disk.waiting === 1);
+    expect((heapAfterCollection() - before) / body.length).toBeLessThan(2.6);
+    disk.held.open();
     const answer = await http.answer();
     expect(answer?.status).toBe(200);
     expect(JSON.parse(answer?.body ?? '')).toHaveLength(8_000);
@@ -212,7 +198,7 @@ const FLOOD = `
 import { connect } from 'node:net';
 const [port, count, bytes] = [process.env.PORT, process.env.COUNT, process.env.BYTES].map(Number);
 const body = JSON.stringify({ topic: 't', content: 'x'.repeat(bytes) });
-const request = Buffer.from('POST /messages HTTP/1.1\\r\\nhost: x\\r\\ncontent-type: application/json\\r\\ncontent-length: ' + body.length + '\\r\\n\\r\\n' + body);
+const request = Buffer.from('POST ' + process.env.ROUTE + ' HTTP/1.1\\r\\nhost: x\\r\\ncontent-type: ' + process.env.TYPE + '\\r\\ncontent-length: ' + body.length + '\\r\\n\\r\\n' + body);
 for (let sent = 0; sent < count; sent += 1) {
   const socket = connect(port, '127.0.0.1', () => socket.write(request));
   socket.once('data', (data) => console.log('status ' + data.toString().slice(9, 12)));
@@ -220,7 +206,16 @@ for (let sent = 0; sent < count; sent += 1) {
 }
 `;
 
-describe('a flood on a disk that hangs', () => {
+describe.each([
+  { of: 'publishes on Express', route: '/messages', type: 'application/json', options: () => ({}) },
+  { of: 'publishes on the short way', route: '/messages', type: 'application/json', options: () => ({ adapter: shortWayAdapter() }) },
+  {
+    of: 'batches on the short way',
+    route: '/messages/batch',
+    type: 'application/x-ndjson',
+    options: () => ({ adapter: shortWayAdapter() }),
+  },
+])('a flood of $of, with a disk that hangs', ({ route, type, options }) => {
   let app: INestApplication;
   const held = new Gate();
 
@@ -237,11 +232,12 @@ describe('a flood on a disk that hangs', () => {
     const count = 160;
     const broker = { storage: { rootDir: join(dir, 'data') }, message: { maxBytes: MIB }, batch: { maxBytes: MIB }, pending: { maxBytes } };
     let port: number;
-    ({ app, port } = await brokerApplication({ fileSystem: disk, broker }));
+    ({ app, port } = await brokerApplication({ ...options(), fileSystem: disk, broker }));
     await writeFile(join(dir, 'flood.mjs'), FLOOD);
     const before = heapAfterCollection();
 
-    const flood = start(join(dir, 'flood.mjs'), { cwd: dir, env: { PORT: String(port), COUNT: String(count), BYTES: String(MIB - 100) } });
+    const env = { PORT: String(port), ROUTE: route, TYPE: type, COUNT: String(count), BYTES: String(MIB - 100) };
+    const flood = start(join(dir, 'flood.mjs'), { cwd: dir, env });
     const statuses = (): readonly string[] => flood.output.match(/(?<=status )\d+/g) ?? [];
     const { pending } = app.get(PublishBodyReader);
     await until(() => statuses().length + pending.count === count);
