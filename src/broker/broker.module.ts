@@ -60,7 +60,7 @@ const openFilesCheck: FactoryProvider<OpenFilesCheck> = {
 
 function brokerOf(settingsProvider: Provider, imports: NonNullable<ModuleMetadata['imports']> = []): DynamicModule {
   const settings: DynamicModule = { module: BrokerSettingsModule, imports, providers: [settingsProvider], exports: [BROKER_SETTINGS] };
-  const topicQueues = TopicQueueModule.register(StorageModule.register(settings));
+  const topicQueues = TopicQueueModule.register(StorageModule.register(settings), settings);
   const dispatchers = DispatcherCoreModule.register(topicQueues);
   return {
     module: BrokerModule,

@@ -3,6 +3,7 @@ import { Global, Inject, Injectable, Logger, Module, type DynamicModule, type Mo
 import { HttpModule } from '@nestjs/axios';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { MemoryEngine } from '../../test/support/memory-engine.js';
+import { settingsModule } from '../../test/support/settings-module.js';
 import { TestConsumer } from '../../test/support/test-consumer.js';
 import { until } from '../../test/support/until.js';
 import { Host, TopicPattern } from '../core/index.js';
@@ -55,7 +56,7 @@ describe('the dispatchers of an application', () => {
   /** What `BrokerModule` brings along, on an engine in memory. */
   function broker(): DynamicModule[] {
     const storage = { module: Storage, providers: [{ provide: ENGINE, useValue: engine }], exports: [ENGINE] };
-    const topicQueues = TopicQueueModule.register(storage);
+    const topicQueues = TopicQueueModule.register(storage, settingsModule());
     return [topicQueues, DispatcherCoreModule.register(topicQueues)];
   }
 

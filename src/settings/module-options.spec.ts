@@ -26,6 +26,7 @@ describe('the options of a broker', () => {
       message: { maxBytes: MiB },
       batch: { maxMessages: 10_000, maxBytes: 16 * MiB },
       pending: { maxBytes: 64 * MiB },
+      topics: { maxCount: 100_000, maxIds: 12_000_000 },
     };
     expect(broker({})).toEqual(expected);
     expect(broker({ storage: undefined, segment: { maxBytes: undefined } })).toEqual(expected);
@@ -45,7 +46,7 @@ describe('the options of a broker', () => {
       group: 5,
     };
     expect(problems(() => broker(options))).toEqual([
-      '- group = 5: is not a setting; here are: storage, segment, message, batch, pending (BrokerModule.forRoot)',
+      '- group = 5: is not a setting; here are: storage, segment, message, batch, pending, topics (BrokerModule.forRoot)',
       '- storage.rootDir = "": must be a path, neither blank nor with control characters (BrokerModule.forRoot)',
       '- segment."max-bytes" = 1: is not a setting; here are: maxBytes (BrokerModule.forRoot)',
       '- segment.maxBytes = 0: must be a whole number from 1 to 1099511627776 (BrokerModule.forRoot)',
@@ -62,11 +63,11 @@ describe('the options of a broker', () => {
     [{ segment: () => 5 }, '- segment = a function: must be a group of settings (BrokerModule.forRoot)'],
     [
       { toString: () => 'x' },
-      '- "toString" = a function: is not a setting; here are: storage, segment, message, batch, pending (BrokerModule.forRoot)',
+      '- "toString" = a function: is not a setting; here are: storage, segment, message, batch, pending, topics (BrokerModule.forRoot)',
     ],
     [
       JSON.parse('{"__proto__":{"segment":5}}'),
-      '- "__proto__" = {"segment":5}: is not a setting; here are: storage, segment, message, batch, pending (BrokerModule.forRoot)',
+      '- "__proto__" = {"segment":5}: is not a setting; here are: storage, segment, message, batch, pending, topics (BrokerModule.forRoot)',
     ],
   ])('are refused as what they are: %p', (options, problem) => {
     expect(problems(() => broker(options))).toEqual([problem]);

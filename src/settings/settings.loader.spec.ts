@@ -65,6 +65,7 @@ const defaults = {
     message: { maxBytes: 1048576 },
     batch: { maxMessages: 10000, maxBytes: 16777216 },
     pending: { maxBytes: 67108864 },
+    topics: { maxCount: 100_000, maxIds: 12_000_000 },
   },
   dispatchers: [],
 };
@@ -98,6 +99,7 @@ mmmq:
     message: { max-bytes: 8388608 }
     batch: { max-messages: 1, max-bytes: 8388608 }
     pending: { max-bytes: 8388608 }
+    topics: { max-count: 3, max-ids: 4 }
   dispatchers:
     - name: order-dispatcher
       host: https://orders.example/base
@@ -117,6 +119,7 @@ mmmq:
         message: { maxBytes: 8388608 },
         batch: { maxMessages: 1, maxBytes: 8388608 },
         pending: { maxBytes: 8388608 },
+        topics: { maxCount: 3, maxIds: 4 },
       },
       dispatchers: [
         {
@@ -176,6 +179,8 @@ describe('the environment', () => {
       SERVER_HOST: '::',
       SERVER_PORT: '9090',
       SERVER_MAX_CONNECTIONS: '7',
+      MMMQ_BROKER_TOPICS_MAX_COUNT: '8',
+      MMMQ_BROKER_TOPICS_MAX_IDS: '9',
       MMMQ_BROKER_STORAGE_ROOT_DIR: 'elsewhere',
       MMMQ_BROKER_SEGMENT_MAX_BYTES: '3',
       MMMQ_BROKER_MESSAGE_MAX_BYTES: '4',
@@ -191,6 +196,7 @@ describe('the environment', () => {
         message: { maxBytes: 4 },
         batch: { maxMessages: 6, maxBytes: 5 },
         pending: { maxBytes: 5 },
+        topics: { maxCount: 8, maxIds: 9 },
       },
     });
   });
@@ -371,7 +377,7 @@ describe('an unknown key', () => {
     [
       'that later versions may have',
       'mmmq: { broker: { cache: { max-bytes: 5 } } }',
-      'mmmq.broker.cache = {"max-bytes":5}: is not a setting; here are: storage, segment, message, batch, pending',
+      'mmmq.broker.cache = {"max-bytes":5}: is not a setting; here are: storage, segment, message, batch, pending, topics',
     ],
     [
       'of a dispatcher',

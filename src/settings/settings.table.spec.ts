@@ -28,6 +28,8 @@ describe('the table of settings', () => {
       'mmmq.broker.batch.max-messages': 10_000,
       'mmmq.broker.batch.max-bytes': 16 * 1024 * 1024,
       'mmmq.broker.pending.max-bytes': 64 * 1024 * 1024,
+      'mmmq.broker.topics.max-count': 100_000,
+      'mmmq.broker.topics.max-ids': 12_000_000,
       'mmmq.dispatchers[].name': undefined,
       'mmmq.dispatchers[].host': undefined,
       'mmmq.dispatchers[].patterns': undefined,

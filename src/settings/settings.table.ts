@@ -86,6 +86,18 @@ export const SETTINGS = {
     meaning: 'Bytes of publishes received and not yet answered, in the whole broker; what comes above is refused with 429',
     variables: ['MMMQ_BROKER_PENDING_MAX_BYTES'],
   },
+  'mmmq.broker.topics.max-count': {
+    default: 100_000,
+    rule: wholeNumber(1, 10_000_000),
+    meaning: 'Most topics; a publish that would make one more is refused with 409, and those that are there are served',
+    variables: ['MMMQ_BROKER_TOPICS_MAX_COUNT'],
+  },
+  'mmmq.broker.topics.max-ids': {
+    default: 12_000_000,
+    rule: wholeNumber(1, 1_000_000_000),
+    meaning: 'Most ids of all topics that are kept in memory, 24 to 48 bytes each; others are read back from the log when they are needed',
+    variables: ['MMMQ_BROKER_TOPICS_MAX_IDS'],
+  },
   'mmmq.dispatchers[].name': {
     default: undefined,
     rule: text('a name spelled as a topic is, of at most 100 characters, not beginning with "dlq."', dispatcherNameProblem),

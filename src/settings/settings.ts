@@ -59,6 +59,16 @@ export class PendingSettings {
   readonly maxBytes: number = SETTINGS['mmmq.broker.pending.max-bytes'].default;
 }
 
+export class TopicsSettings {
+  /** A publish that would make one more topic than this is refused with 409. Topics of dead letters are made all the same. Default 100,000. */
+  @Checked('mmmq.broker.topics.max-count')
+  readonly maxCount: number = SETTINGS['mmmq.broker.topics.max-count'].default;
+
+  /** Ids of all topics that are kept in memory; others are read back from the log when they are needed. Default 12,000,000. */
+  @Checked('mmmq.broker.topics.max-ids')
+  readonly maxIds: number = SETTINGS['mmmq.broker.topics.max-ids'].default;
+}
+
 export class BrokerSettings {
   @Group(() => StorageSettings)
   readonly storage: StorageSettings = new StorageSettings();
@@ -74,6 +84,9 @@ export class BrokerSettings {
 
   @Group(() => PendingSettings)
   readonly pending: PendingSettings = new PendingSettings();
+
+  @Group(() => TopicsSettings)
+  readonly topics: TopicsSettings = new TopicsSettings();
 }
 
 export class BackoffSettings {

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { EventEmitter2, type EventEmitterReadinessWatcher } from '@nestjs/event-emitter';
 import type { Clock } from '../core/index.js';
+import { brokerSettings } from '../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, type TopicQueueInitialized, TopicQueueService } from '../topic-queue/index.js';
 import { MemoryEngine } from './memory.engine.js';
 
@@ -11,7 +12,7 @@ export class TestingTopicQueueService extends TopicQueueService {
 
   constructor(private readonly testingClock: Clock) {
     const [engine, emitter] = [new MemoryEngine(), new EventEmitter2()];
-    super(engine, emitter, { waitUntilReady: async () => undefined } as EventEmitterReadinessWatcher);
+    super(engine, emitter, { waitUntilReady: async () => undefined } as EventEmitterReadinessWatcher, brokerSettings({}, 'TestingBroker'));
     this.memory = engine;
     this.emitter = emitter;
   }

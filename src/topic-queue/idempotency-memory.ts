@@ -1,12 +1,6 @@
 import type { IdempotencyWindow } from './idempotency-window.js';
 
 /**
- * The most ids that are remembered for all topics together. One takes 24 bytes, and up to twice as many in a topic that is not at its limit of 10,000:
- * 120 to 240 MB in all where there are so many, and about 1 KB for each topic that has any.
- */
-export const MAX_REMEMBERED_IDS = 5_000_000;
-
-/**
  * Keeps the memory of all topics' idempotency windows within its bound: when there are too many ids, windows are dropped whole, and read back from the
  * log when they are needed again. The window in use stays, so the bound may be passed by what one window holds. Windows are read back one at a time,
  * for the same reason and so that many topics do not crowd the disk.
@@ -20,7 +14,11 @@ export class IdempotencyMemory {
   #idCount = 0;
   #lastReading: Promise<void> = Promise.resolve();
 
-  constructor(private readonly maxIds = MAX_REMEMBERED_IDS) {}
+  /**
+   * @param maxIds for all topics together; no bound where it is left out. One takes 24 bytes, and up to twice as many in a topic that is not at its
+   * limit of 10,000; each topic that has any takes about 1 KB more
+   */
+  constructor(private readonly maxIds = Number.POSITIVE_INFINITY) {}
 
   /** How many ids are remembered, in all topics together. */
   get idCount(): number {

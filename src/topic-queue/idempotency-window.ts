@@ -55,11 +55,10 @@ export class IdempotencyWindow {
    * @throws {MmmqError} code IO; the next call tries again
    */
   readBack(): Promise<void> {
-    this.#readingBack ??= this.memory
-      .oneAtATime(() => this.#readTail())
-      .finally(() => {
-        this.#readingBack = undefined;
-      });
+    // A new topic has nothing to read, and does not wait for those that have.
+    this.#readingBack ??= (this.log.count === 0 ? this.#readTail() : this.memory.oneAtATime(() => this.#readTail())).finally(() => {
+      this.#readingBack = undefined;
+    });
     return this.#readingBack;
   }
 

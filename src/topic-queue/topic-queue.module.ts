@@ -5,11 +5,14 @@ import { TopicQueueService } from './topic-queue.service.js';
 /** The topic queues, over the engine of a storage module. */
 @Module({})
 export class TopicQueueModule {
-  /** @param storage the module that exports {@link ENGINE} */
-  static register(storage: DynamicModule): DynamicModule {
+  /**
+   * @param storage the module that exports {@link ENGINE}
+   * @param settings the one that exports {@link BROKER_SETTINGS}
+   */
+  static register(storage: DynamicModule, settings: DynamicModule): DynamicModule {
     return {
       module: TopicQueueModule,
-      imports: [EventEmitterModule.forRoot(), storage],
+      imports: [EventEmitterModule.forRoot(), storage, settings],
       providers: [TopicQueueService],
       exports: [TopicQueueService],
     };

@@ -15,9 +15,11 @@ import { EventEmitter2, EventEmitterModule, EventEmitterReadinessWatcher, OnEven
 import { Test } from '@nestjs/testing';
 import { Gate } from '../../test/support/gate.js';
 import { MemoryEngine } from '../../test/support/memory-engine.js';
+import { settingsModule } from '../../test/support/settings-module.js';
 import { until } from '../../test/support/until.js';
 import { ENGINE, ErrorCode, MmmqError } from '../core/index.js';
 import { deadLetterOf, type Message, messageOf } from '../message/index.js';
+import { type BrokerOptions, brokerSettings } from '../settings/index.js';
 import {
   TOPIC_QUEUE_INITIALIZED,
   type TopicQueueInitialized,
@@ -45,10 +47,10 @@ const SILENT: LoggerService = { log: () => undefined, error: () => undefined, wa
 
 let app: INestApplicationContext | undefined;
 
-async function applicationOver(engine: MemoryEngine, imports: DynamicModule[] = [], providers: Type[] = []) {
+async function applicationOver(engine: MemoryEngine, imports: DynamicModule[] = [], providers: Type[] = [], options: BrokerOptions = {}) {
   const storage: DynamicModule = { module: MemoryStorageModule, providers: [{ provide: ENGINE, useValue: engine }], exports: [ENGINE] };
   const module = await Test.createTestingModule({
-    imports: [TopicQueueModule.register(storage), ...imports],
+    imports: [TopicQueueModule.register(storage, settingsModule(options)), ...imports],
     providers: [Listener, ...providers],
   })
     .setLogger(SILENT)
@@ -122,7 +124,7 @@ describe('TopicQueueService', () => {
     engine.withTopic('order.created');
     const emitter = new EventEmitter2();
     const listeners = new EventEmitterReadinessWatcher();
-    const service = new TopicQueueService(engine, emitter, listeners);
+    const service = new TopicQueueService(engine, emitter, listeners, brokerSettings({}, 'a test'));
     await service.onModuleInit();
     await service.onApplicationBootstrap();
     await service.append(message('order.paid'));
@@ -137,7 +139,7 @@ describe('TopicQueueService', () => {
 
   it('refuses the start when the listeners cannot be attached, as nothing would be delivered', async () => {
     const listeners = new EventEmitterReadinessWatcher();
-    const service = new TopicQueueService(new MemoryEngine(), new EventEmitter2(), listeners);
+    const service = new TopicQueueService(new MemoryEngine(), new EventEmitter2(), listeners, brokerSettings({}, 'a test'));
     await service.onModuleInit();
     listeners.setErrored(new Error('no listeners'));
 
@@ -375,5 +377,55 @@ describe('TopicQueueService', () => {
     expect(outcomes.slice(8)).toMatchObject([1, 2].map(() => ({ status: 'rejected', reason: { code: ErrorCode.CLOSED } })));
     await closed;
     expect(service.isClosed).toBe(true);
+  });
+});
+
+describe('the bounds on topics', () => {
+  const statusesOf = (outcomes: readonly PromiseSettledResult<number>[]): unknown[] =>
+    outcomes.map((outcome) => (outcome.status === 'fulfilled' ? 200 : (outcome.reason as { status: number }).status));
+
+  it('let no publish make one too many, counting those that were found and those that are being made', async () => {
+    const engine = new MemoryEngine();
+    engine.withTopic('found');
+    const { module, service } = await applicationOver(engine, [], [], { topics: { maxCount: 3 } });
+    await module.init();
+
+    const outcomes = await service.appendAll(['a', 'b', 'c', 'found', 'a', 'd'].map((topic) => message(topic)));
+    expect(statusesOf(outcomes)).toEqual([200, 200, 409, 200, 200, 409]);
+    await expect(service.append(message('c'))).rejects.toMatchObject({
+      status: 409,
+      field: 'topic',
+      reason: expect.stringContaining('mmmq.broker.topics.max-count, which is 3'),
+    });
+    expect([...engine.logs.keys()]).toEqual(['found', 'a', 'b']);
+  });
+
+  it('keep neither a start from serving all that are there, nor a dead letter from its topic', async () => {
+    const engine = new MemoryEngine();
+    for (const topic of ['a', 'b']) engine.withTopic(topic);
+    const { module, service } = await applicationOver(engine, [], [], { topics: { maxCount: 1 } });
+    await module.init();
+
+    expect(statusesOf(await service.appendAll([message('a'), message('b'), message('c')]))).toEqual([200, 200, 409]);
+    const refused = { dispatcher: 'orders', topic: 'a', offset: 0, attempts: 1, reason: 'no', answer: undefined };
+    const deadLetter = deadLetterOf({ ...refused, message: Buffer.from('{"topic":"a","content":1}') });
+    await expect(service.append(deadLetter)).resolves.toEqual({ topic: 'dlq.orders', offset: 0 });
+  });
+
+  it.each([
+    { maxIds: 2, isReadBack: false },
+    { maxIds: 1, isReadBack: true },
+  ])('keep $maxIds ids in memory where that is set, and read others back from the log', async ({ maxIds, isReadBack }) => {
+    const engine = new MemoryEngine();
+    const { module, service } = await applicationOver(engine, [], [], { topics: { maxIds } });
+    await module.init();
+    const publish = (topic: string, id: string) => service.append(messageOf({ topic, id, content: 1 }));
+    await publish('a', 'first');
+    await publish('b', 'first');
+    let reads = 0;
+    engine.faults.read = async () => void (reads += 1);
+
+    await expect(publish('a', 'second')).resolves.toEqual({ topic: 'a', offset: 1 });
+    expect(reads > 0).toBe(isReadBack);
   });
 });

@@ -22,6 +22,7 @@ import {
   Turns,
 } from '../core/index.js';
 import { type Message, PublishRefusedError } from '../message/index.js';
+import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { IdempotencyMemory } from './idempotency-memory.js';
 import { TopicQueueServiceState } from './topic-queue-service.state.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from './topic-queue.events.js';
@@ -40,7 +41,8 @@ const MAX_LISTENERS = 1_000;
 @Injectable()
 export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown {
   private readonly logger = new SafeLogger(new Logger(TopicQueueService.name));
-  private readonly idempotencyMemory = new IdempotencyMemory();
+  private readonly idempotencyMemory: IdempotencyMemory;
+  private readonly maxTopics: number;
   private readonly byTopic = new Map<string, TopicQueue>();
   private readonly creations = new Map<string, Promise<TopicQueue>>();
   private readonly creationTurns = new Turns(MAX_CREATIONS_AT_ONCE);
@@ -57,7 +59,10 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(EventEmitter2) private readonly events: EventEmitter2,
     @Inject(EventEmitterReadinessWatcher) private readonly listeners: EventEmitterReadinessWatcher,
+    @Inject(BROKER_SETTINGS) { topics }: Pick<BrokerSettings, 'topics'>,
   ) {
+    this.idempotencyMemory = new IdempotencyMemory(topics.maxIds);
+    this.maxTopics = topics.maxCount;
     // 0 is no limit.
     const maxListeners = events.getMaxListeners();
     if (maxListeners > 0) events.setMaxListeners(Math.max(maxListeners, MAX_LISTENERS));
@@ -99,7 +104,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   /**
    * Stores a message in its topic queue, which is made if there is none.
    * @returns topic and offset, once the message is durable
-   * @throws {PublishRefusedError} 409 for a topic that differs from another only in case; what {@link TopicQueue.append} refuses
+   * @throws {PublishRefusedError} 409 for a new topic that differs from another only in case, or is one too many; what {@link TopicQueue.append} refuses
    * @throws {MmmqError} CLOSED before the start and after the end; what the engine throws when it cannot make the topic or store the message
    */
   async append(message: Message): Promise<{ topic: string; offset: number }> {
@@ -188,6 +193,13 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
         409,
         'topic',
         `there is a topic ${other} already; topics may not differ in case alone, publish to that one`,
+      );
+    }
+    if (this.byTopic.size + this.creations.size >= this.maxTopics && !isDeadLetterTopic(topic)) {
+      throw new PublishRefusedError(
+        409,
+        'topic',
+        `the broker makes no more topics than mmmq.broker.topics.max-count, which is ${this.maxTopics}; publish to one that is there, or raise it`,
       );
     }
     const beginCreation = (): Promise<TopicLog> => {

@@ -101,6 +101,20 @@ describe('TopicQueue', () => {
     await expect(queue.append(message('c'))).resolves.toBe(2);
   });
 
+  it('does not keep a new topic waiting while the ids of another one are read back', async () => {
+    const memory = new IdempotencyMemory();
+    const engine = new MemoryEngine();
+    await queueOver(engine).append(message('a'));
+    const restarted = engine.restarted();
+    const gate = new Gate();
+    restarted.faults.read = () => gate.opened;
+    const resend = queueOver(restarted, memory).append(message('a'));
+
+    await expect(appendAll(queueOver(new MemoryEngine(), memory), [message('a'), message('b'), message('a')])).resolves.toEqual([0, 1, 0]);
+    gate.open();
+    await expect(resend).resolves.toBe(0);
+  });
+
   it('answers resends that come while the first is under way as it answers the first', async () => {
     const engine = new MemoryEngine();
     const gate = new Gate();
