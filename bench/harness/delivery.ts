@@ -42,8 +42,7 @@ export async function onBacklog<Result>(
 
   const refuseIfThrough = async (): Promise<void> => {
     for (const { name } of draining) {
-      // One that has committed nothing may have no checkpoint.
-      const committed = await committedOffset(dataDir, topic, name).catch(() => 0);
+      const committed = await committedOffset(dataDir, topic, name);
       if (committed >= count) throw new Error(`${name} was through with all ${count} messages before the end: let there be more`);
     }
   };

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { mkdir, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
@@ -32,7 +33,9 @@ export async function storeMessages(dataDir: string, topic: string, count: numbe
 
 /** The next offset that the dispatcher is to read, as its checkpoint says. */
 export async function committedOffset(dataDir: string, topic: string, dispatcher: string): Promise<number> {
-  return Number((await readFile(checkpointPath(dataDir, topic, dispatcher))).readBigInt64BE());
+  const path = checkpointPath(dataDir, topic, dispatcher);
+  // One that has committed nothing may have no checkpoint.
+  return existsSync(path) ? Number((await readFile(path)).readBigInt64BE()) : 0;
 }
 
 /** Puts a dispatcher behind the first messages of a topic that is stored. */

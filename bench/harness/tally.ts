@@ -73,8 +73,13 @@ export class Tally {
   /** An operation that took so long has ended, or several at once. */
   record(tookMs: number, operations = 1): void {
     this.operations += operations;
-    if (this.phase === 'lead-in') this.leadIn(operations);
-    else if (this.phase === 'counting') this.count(tookMs, operations);
+    if (this.phase === 'lead-in') {
+      this.leadIn(operations);
+      return;
+    }
+    // Also in the drain: the first answer behind a stall may end the counted time, and all the others have waited as long.
+    this.histogram.record(Math.max(1, Math.round(tookMs * 1e6)));
+    if (this.phase === 'counting') this.count(operations);
   }
 
   /** Forgets the slices so far: they were a warm-up. */
@@ -106,13 +111,13 @@ export class Tally {
     this.leadInOperations += operations;
     if (nowMs - this.beganAtMs < this.slice.leadInMs || this.leadInOperations <= this.options.underWay) return;
     this.phase = 'counting';
-    this.countingSinceMs = nowMs;
     this.first ??= this.usageAt(nowMs);
+    // Behind that: to ask for the CPU time of a server of many processes takes a while.
+    this.countingSinceMs = this.nowMs();
   }
 
-  private count(tookMs: number, operations: number): void {
+  private count(operations: number): void {
     const nowMs = this.nowMs();
-    this.histogram.record(Math.max(1, Math.round(tookMs * 1e6)));
     this.counted.operations += operations;
     if (nowMs - this.countingSinceMs < this.slice.countedMs) return;
     this.phase = 'drain';

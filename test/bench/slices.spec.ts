@@ -51,6 +51,12 @@ describe('a tally', () => {
     expect(tally.measurement()).toMatchObject({ perSecond: expect.closeTo(2), p99Ms: expect.closeTo(990, -1) });
   });
 
+  it('has the time of every client that waited in such a stall', async () => {
+    const { tally, slice } = burstsTo(64);
+    await slice((burst) => (burst === 9 ? 990 : 10));
+    expect(tally.measurement().p99Ms).toBeCloseTo(990, -1);
+  });
+
   it('adds up all slices since the warm-up, and nothing of that', async () => {
     const { tally, slice } = burstsTo(1);
     await slice(() => 50);
