@@ -40,7 +40,7 @@ mmmq:
       # Must be a whole number from 1 to 1099511627776, not less than the largest message and the largest batch. Set by MMMQ_BROKER_PENDING_MAX_BYTES.
       max-bytes: 67108864
     topics:
-      # Most topics; a publish that would make one more is refused with 409, and those that are there are served.
+      # Most topics; a publish that would make one more is refused with 507, and those that are there are served.
       # Must be a whole number from 1 to 10000000. Set by MMMQ_BROKER_TOPICS_MAX_COUNT.
       max-count: 100000
       # Most ids of all topics that are kept in memory, 24 to 48 bytes each; others are read back from the log when they are needed.

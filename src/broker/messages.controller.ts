@@ -22,12 +22,16 @@ import { PUBLISH_PATH } from './publish-route.claim.js';
 /** What a producer is told of a failure on the broker's side. The log and `GET /health/ready` say more, with paths that are no producer's affair. */
 const REASONS: Partial<Record<ErrorCode, string>> = {
   [ErrorCode.DISK_FULL]: 'the disk of the broker is full; send it again later',
+  [ErrorCode.TOO_MANY_TOPICS]: 'the broker has as many topics as mmmq.broker.topics.max-count allows; send it again when that is raised',
   [ErrorCode.APPEND_FAILED]: 'the disk of the broker failed, and the message may or may not be stored; send it again, with an id',
   [ErrorCode.TOPIC_REFUSING]: 'the topic takes no messages until its files are re-opened after an append that failed; send it again later',
   [ErrorCode.IO]: 'the disk of the broker failed; send it again, with an id',
   [ErrorCode.LOCKED]: 'another process may have taken over the data directory of the broker; its log says what to do',
   [ErrorCode.CLOSED]: 'the broker is starting or stopping; send it again later',
 };
+
+/** Certainly not stored, for want of room: 507. */
+const NO_ROOM: ReadonlySet<ErrorCode> = new Set([ErrorCode.DISK_FULL, ErrorCode.TOO_MANY_TOPICS]);
 
 /** A refusal takes many times as long as a message that is taken. After so many of a batch it is the turn of others. */
 const REFUSALS_AT_ONCE = 250;
@@ -143,7 +147,7 @@ export class MessagesController {
   private failureAnswer(error: unknown): HttpAnswer {
     if (error instanceof PublishRefusedError) return refusalAnswer(error);
     const reason = error instanceof MmmqError ? REASONS[error.code] : undefined;
-    if (error instanceof MmmqError && reason !== undefined) return notStored(error.code === ErrorCode.DISK_FULL ? 507 : 503, reason);
+    if (error instanceof MmmqError && reason !== undefined) return notStored(NO_ROOM.has(error.code) ? 507 : 503, reason);
     this.logger.error('a publish failed unexpectedly', error instanceof Error ? error.stack : String(error));
     return notStored(503, 'the broker failed unexpectedly; its log says how');
   }

@@ -8,6 +8,8 @@ export const ErrorCode = {
   REFUSED: 'MMMQ_REFUSED',
   /** The disk has no room. Nothing of the message is left in the log; the same publish succeeds once there is room. */
   DISK_FULL: 'MMMQ_DISK_FULL',
+  /** The message would make one more topic than the broker may have. Nothing of it is stored; the same publish succeeds once the bound is raised. */
+  TOO_MANY_TOPICS: 'MMMQ_TOO_MANY_TOPICS',
   /** The append failed and its message may or may not be found after a restart. */
   APPEND_FAILED: 'MMMQ_APPEND_FAILED',
   /** The topic takes no appends at the moment; reading goes on. */

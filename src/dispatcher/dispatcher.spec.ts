@@ -20,7 +20,7 @@ const RUNTIME: DispatcherRuntime = {
 
 const logOf = (topic: string): MemoryTopicLog => new MemoryEngine().withTopic(topic);
 const initialized = (log: MemoryTopicLog): TopicQueueInitialized =>
-  new TopicQueueInitialized(new TopicQueue(log, { clock: systemClock, idempotencyMemory: new IdempotencyMemory() }));
+  new TopicQueueInitialized(new TopicQueue(log, { clock: systemClock, idempotencyMemory: new IdempotencyMemory(Infinity) }));
 
 describe('Dispatcher', () => {
   let consumer: TestConsumer | undefined;

@@ -29,7 +29,7 @@ export interface Unsettled {
 const ABOUT_THE_MESSAGE: ReadonlySet<number> = new Set([400, 409, 413, 415, 422]);
 /** Refused before anything was stored, and only for now. */
 const NOT_NOW: ReadonlySet<number> = new Set([408, 429]);
-const DISK_FULL = 507;
+const NO_ROOM = 507;
 const MAX_REASON_LENGTH = 512;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]+/gu;
 
@@ -92,7 +92,7 @@ function verdictOf(status: number, said: unknown, topic: string | undefined, ret
     return { ...unsettled(true), reason: `answered with ${status} and no acknowledgement of the message`, elsewhere: elsewhereOf(said) };
   if (NOT_NOW.has(status)) return unsettled(false);
   // What else a proxy says with such a status, it says of its own disk.
-  if (status === DISK_FULL) return unsettled(!words.isNack);
+  if (status === NO_ROOM) return unsettled(!words.isNack);
   if (status >= 300 && status < 500) return { kind: 'refused', status, field: words.field, reason: words.reason ?? reasonOf(status) };
   return unsettled(true);
 }

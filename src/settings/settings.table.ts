@@ -89,7 +89,7 @@ export const SETTINGS = {
   'mmmq.broker.topics.max-count': {
     default: 100_000,
     rule: wholeNumber(1, 10_000_000),
-    meaning: 'Most topics; a publish that would make one more is refused with 409, and those that are there are served',
+    meaning: 'Most topics; a publish that would make one more is refused with 507, and those that are there are served',
     variables: ['MMMQ_BROKER_TOPICS_MAX_COUNT'],
   },
   'mmmq.broker.topics.max-ids': {

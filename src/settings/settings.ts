@@ -60,7 +60,7 @@ export class PendingSettings {
 }
 
 export class TopicsSettings {
-  /** A publish that would make one more topic than this is refused with 409. Topics of dead letters are made all the same. Default 100,000. */
+  /** A publish that would make one more topic than this is refused with 507. Topics of dead letters count, and are made all the same. Default 100,000. */
   @Checked('mmmq.broker.topics.max-count')
   readonly maxCount: number = SETTINGS['mmmq.broker.topics.max-count'].default;
 

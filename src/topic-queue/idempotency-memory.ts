@@ -15,10 +15,10 @@ export class IdempotencyMemory {
   #lastReading: Promise<void> = Promise.resolve();
 
   /**
-   * @param maxIds for all topics together; no bound where it is left out. One takes 24 bytes, and up to twice as many in a topic that is not at its
+   * @param maxIds for all topics together. One takes 24 bytes, and up to twice as many in a topic that is not at its
    * limit of 10,000; each topic that has any takes about 1 KB more
    */
-  constructor(private readonly maxIds = Number.POSITIVE_INFINITY) {}
+  constructor(private readonly maxIds: number) {}
 
   /** How many ids are remembered, in all topics together. */
   get idCount(): number {

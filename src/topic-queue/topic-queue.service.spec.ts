@@ -381,8 +381,9 @@ describe('TopicQueueService', () => {
 });
 
 describe('the bounds on topics', () => {
-  const statusesOf = (outcomes: readonly PromiseSettledResult<number>[]): unknown[] =>
-    outcomes.map((outcome) => (outcome.status === 'fulfilled' ? 200 : (outcome.reason as { status: number }).status));
+  const { TOO_MANY_TOPICS } = ErrorCode;
+  const offsetsOf = (outcomes: readonly PromiseSettledResult<number>[]): unknown[] =>
+    outcomes.map((outcome) => (outcome.status === 'fulfilled' ? outcome.value : (outcome.reason as MmmqError).code));
 
   it('let no publish make one too many, counting those that were found and those that are being made', async () => {
     const engine = new MemoryEngine();
@@ -391,12 +392,8 @@ describe('the bounds on topics', () => {
     await module.init();
 
     const outcomes = await service.appendAll(['a', 'b', 'c', 'found', 'a', 'd'].map((topic) => message(topic)));
-    expect(statusesOf(outcomes)).toEqual([200, 200, 409, 200, 200, 409]);
-    await expect(service.append(message('c'))).rejects.toMatchObject({
-      status: 409,
-      field: 'topic',
-      reason: expect.stringContaining('mmmq.broker.topics.max-count, which is 3'),
-    });
+    expect(offsetsOf(outcomes)).toEqual([0, 0, TOO_MANY_TOPICS, 0, 1, TOO_MANY_TOPICS]);
+    await expect(service.append(message('c'))).rejects.toMatchObject({ code: TOO_MANY_TOPICS });
     expect([...engine.logs.keys()]).toEqual(['found', 'a', 'b']);
   });
 
@@ -406,7 +403,7 @@ describe('the bounds on topics', () => {
     const { module, service } = await applicationOver(engine, [], [], { topics: { maxCount: 1 } });
     await module.init();
 
-    expect(statusesOf(await service.appendAll([message('a'), message('b'), message('c')]))).toEqual([200, 200, 409]);
+    expect(offsetsOf(await service.appendAll([message('a'), message('b'), message('c')]))).toEqual([0, 0, TOO_MANY_TOPICS]);
     const refused = { dispatcher: 'orders', topic: 'a', offset: 0, attempts: 1, reason: 'no', answer: undefined };
     const deadLetter = deadLetterOf({ ...refused, message: Buffer.from('{"topic":"a","content":1}') });
     await expect(service.append(deadLetter)).resolves.toEqual({ topic: 'dlq.orders', offset: 0 });

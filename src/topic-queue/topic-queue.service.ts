@@ -50,6 +50,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   private readonly topicsIgnoringCase = new Map<string, string>();
   private currentState: TopicQueueServiceState = TopicQueueServiceState.STARTING;
   private isAnnouncing = false;
+  private hasToldOfTooMany = false;
   /** Those that do not have their topic queue yet, and batches. */
   private underWay = 0;
   private allAnswered: (() => void) | undefined;
@@ -104,8 +105,8 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   /**
    * Stores a message in its topic queue, which is made if there is none.
    * @returns topic and offset, once the message is durable
-   * @throws {PublishRefusedError} 409 for a new topic that differs from another only in case, or is one too many; what {@link TopicQueue.append} refuses
-   * @throws {MmmqError} CLOSED before the start and after the end; what the engine throws when it cannot make the topic or store the message
+   * @throws {PublishRefusedError} 409 for a topic that differs from another only in case; what {@link TopicQueue.append} refuses
+   * @throws {MmmqError} CLOSED before the start and after the end; TOO_MANY_TOPICS; what the engine throws when it cannot make the topic or store the message
    */
   async append(message: Message): Promise<{ topic: string; offset: number }> {
     this.refuseUnlessServing();
@@ -195,13 +196,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
         `there is a topic ${other} already; topics may not differ in case alone, publish to that one`,
       );
     }
-    if (this.byTopic.size + this.creations.size >= this.maxTopics && !isDeadLetterTopic(topic)) {
-      throw new PublishRefusedError(
-        409,
-        'topic',
-        `the broker makes no more topics than mmmq.broker.topics.max-count, which is ${this.maxTopics}; publish to one that is there, or raise it`,
-      );
-    }
+    if (!isDeadLetterTopic(topic)) this.refuseOneTooMany(topic);
     const beginCreation = (): Promise<TopicLog> => {
       this.refuseUnlessServing();
       return this.engine.create(topic);
@@ -222,6 +217,17 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     this.creations.set(topic, creation);
     this.topicsIgnoringCase.set(ignoringCase, topic);
     return creation;
+  }
+
+  /** Not as the message's own fault: a spool or an outbox would give it up for good, and it can be stored once the bound is raised. */
+  private refuseOneTooMany(topic: string): void {
+    if (this.byTopic.size + this.creations.size < this.maxTopics) return;
+    const reason =
+      `topic ${topic} is not made, as the broker has the ${this.maxTopics} topics that it may have: ` +
+      'raise mmmq.broker.topics.max-count (in an application of your own topics.maxCount of BrokerModule)';
+    if (!this.hasToldOfTooMany) this.logger.warn(`${reason}; other new topics are refused as well, without a word here`);
+    this.hasToldOfTooMany = true;
+    throw new MmmqError(ErrorCode.TOO_MANY_TOPICS, reason);
   }
 
   private register(log: TopicLog): TopicQueue {

@@ -14,7 +14,7 @@ const LIMITS = { maxCount: 4, maxBytes: 1024 };
 
 const message = (id: string | undefined, content: unknown = 'x'): Message => messageOf({ topic: 'order.created', id, content });
 
-function queueOver(engine: MemoryEngine, idempotencyMemory = new IdempotencyMemory()): TopicQueue {
+function queueOver(engine: MemoryEngine, idempotencyMemory = new IdempotencyMemory(Infinity)): TopicQueue {
   const log = engine.logs.get('order.created') ?? engine.withTopic('order.created');
   return new TopicQueue(log, { clock: systemClock, idempotencyMemory, idempotencyLimits: LIMITS });
 }
@@ -102,7 +102,7 @@ describe('TopicQueue', () => {
   });
 
   it('does not keep a new topic waiting while the ids of another one are read back', async () => {
-    const memory = new IdempotencyMemory();
+    const memory = new IdempotencyMemory(Infinity);
     const engine = new MemoryEngine();
     await queueOver(engine).append(message('a'));
     const restarted = engine.restarted();
@@ -302,8 +302,8 @@ describe('TopicQueue', () => {
 describe('IdempotencyWindow', () => {
   it('takes no message for the first copy that has another id, whatever led there', async () => {
     const log = new MemoryEngine().withTopic('order.created');
-    await new TopicQueue(log, { clock: systemClock, idempotencyMemory: new IdempotencyMemory() }).append(message('a'));
-    const window = new IdempotencyWindow(log, new IdempotencyMemory());
+    await new TopicQueue(log, { clock: systemClock, idempotencyMemory: new IdempotencyMemory(Infinity) }).append(message('a'));
+    const window = new IdempotencyWindow(log, new IdempotencyMemory(Infinity));
     expect(await window.firstCopy(0, 'a')).toMatchObject({ offset: 0 });
     expect(await window.firstCopy(0, 'b')).toBeUndefined();
   });
@@ -371,7 +371,7 @@ describe('IdempotencyMemory', () => {
   });
 
   it('counts down as ids leave their windows', async () => {
-    const memory = new IdempotencyMemory();
+    const memory = new IdempotencyMemory(Infinity);
     const queue = queueOver(new MemoryEngine(), memory);
     await appendAll(
       queue,

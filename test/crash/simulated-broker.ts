@@ -112,7 +112,7 @@ export class SimulatedBroker {
   private readonly logs = new Map<string, TopicLog>();
   private readonly creations = new Map<string, Promise<TopicQueue>>();
   private readonly workers: DispatcherWorker[] = [];
-  private readonly idempotencyMemory = new IdempotencyMemory();
+  private readonly idempotencyMemory = new IdempotencyMemory(Infinity);
   /** How often the consumer came to each message, by dispatcher, topic and offset. */
   private readonly judged = new Map<string, number>();
   private isDispatching = false;

@@ -257,6 +257,30 @@ describe('a spool', () => {
     expect(contentsOf(await storedIn(join(cwd, 'data'), 'order.created'))).toEqual(Array.from({ length: 510 }, (_, number) => number));
   });
 
+  it('keeps the messages of a topic that is one too many, and sends them when the broker may have it', async () => {
+    const cwd = await newDirectory();
+    const env = { SERVER_PORT: String(await freePort()) };
+    const full = await brokers.start({ cwd, env: { ...env, MMMQ_BROKER_TOPICS_MAX_COUNT: '1' } });
+    const producer = await open({ broker: full.url, spool: { dir: await newDirectory() }, backoff: { initialMs: 5, maxMs: 20 } });
+    await producer.produce('there', 0);
+
+    const refused = await full.publish({ topic: 'new', content: 0 });
+    expect([refused.status, await refused.json()]).toEqual([
+      507,
+      { acknowledgement: 'NACK', reason: expect.stringContaining('topics.max-count') },
+    ]);
+    for (const content of [1, 2]) expect(await producer.produce('new', content)).toMatchObject({ outcome: 'spooled' });
+    expect(await producer.produce('there', 1)).toMatchObject({ outcome: 'acknowledged', offset: 1 });
+    await full.printed(/topic new is not made/);
+    await full.end('SIGTERM');
+    expect(full.output.match(/topic new is not made, .* raise mmmq\.broker\.topics\.max-count/g)).toHaveLength(1);
+
+    const raised = await brokers.start({ cwd, env });
+    await until(() => producer.spoolDepth === 0);
+    await raised.end('SIGTERM');
+    expect(contentsOf(await storedIn(join(cwd, 'data'), 'new'))).toEqual([1, 2]);
+  });
+
   it('has a refused message in its middle, which goes to the dead file and holds nobody up', async () => {
     const port = await freePort();
     const [cwd, dir] = [await newDirectory(), await newDirectory()];
