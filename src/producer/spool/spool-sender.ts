@@ -30,7 +30,7 @@ export interface SpoolSenderParts {
  * the newer ones of its topic.
  */
 export class SpoolSender {
-  /** What was taken and is not dealt with, the oldest first. */
+  /** What was taken and is not dealt with; of each topic the oldest first. */
   private window: SpooledMessage[] = [];
   private unreadable: UnreadableRecord[] = [];
   private windowBytes = 0;
@@ -124,6 +124,7 @@ export class SpoolSender {
     );
     const acknowledged: SpooledMessage[] = [];
     const refused: { readonly spooled: SpooledMessage; readonly refusal: Refusal }[] = [];
+    const turnedAway = new Set<string>();
     let reason: string | undefined;
     let retryAfterMs = 0;
     for (const [place, spooled] of batch.entries()) {
@@ -140,9 +141,11 @@ export class SpoolSender {
         reason ??= verdict.kind === 'refused' ? `refused with ${verdict.status}: ${verdict.reason}` : verdict.reason;
         if (verdict.kind === 'unsettled') retryAfterMs = Math.max(retryAfterMs, verdict.retryAfterMs);
         this.stuck.add(topic);
+        if (verdict.status !== undefined) turnedAway.add(topic);
         observation.tell('repeated', { topic, id, source: 'spool', reason });
       }
     }
+    this.moveBack(turnedAway);
     // Durable in the dead file before it is removed from the spool: a crash in between makes a second line.
     const buried =
       refused.length === 0 ||
@@ -157,6 +160,13 @@ export class SpoolSender {
     // Where something moves, the others need not wait long.
     if (acknowledged.length > 0) this.failures = 0;
     return Math.max(this.failed(reason), Math.min(retryAfterMs, maxRetryAfterMs));
+  }
+
+  /** In front they would be all of the next request again, where it has room for few, or the others have another trace. */
+  private moveBack(topics: ReadonlySet<string>): void {
+    if (topics.size === 0) return;
+    const moves = ({ message }: SpooledMessage): boolean => topics.has(message.topic);
+    this.window = [...this.window.filter((spooled) => !moves(spooled)), ...this.window.filter(moves)];
   }
 
   private async remove(done: readonly SpooledMessage[]): Promise<void> {

@@ -175,6 +175,26 @@ describe('a producer with a spool', () => {
     expect(broker.stored).toEqual(['a']);
   });
 
+  it.each([
+    ['a request has room for one message', { batch: { maxMessages: 1 } }, undefined],
+    ['it has another trace', {}, '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'],
+  ])('lets others pass a topic that the broker turns away, also where %s', async (_where, options, traceparent) => {
+    const broker = storing();
+    const hasRoom = switched(broker.script, (messages, request) =>
+      (messages.some(({ topic }) => topic === 'new') ? status(507) : broker.script)(messages, request),
+    );
+    const network = switched(hasRoom.script);
+    const { producer } = await spooling(network.script, options);
+    for (const id of ['n1', 'n2']) await producer.produce('new', 1, { id, traceparent });
+    for (const id of ['o1', 'o2', 'o3']) await producer.produce('old', 1, { id });
+
+    network.back();
+    await until(() => producer.spoolDepth === 2);
+    hasRoom.back();
+    await until(() => producer.spoolDepth === 0);
+    expect(broker.stored).toEqual(['o1', 'o2', 'o3', 'n1', 'n2']);
+  });
+
   it('puts what is refused into the dead file with its reason, and sends the others', async () => {
     const taken = acknowledge();
     const refusing: Script = (messages, request) => {
