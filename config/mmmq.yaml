@@ -44,7 +44,7 @@ mmmq:
       # Must be a whole number from 1 to 10000000. Set by MMMQ_BROKER_TOPICS_MAX_COUNT.
       max-count: 100000
       # Most ids of all topics that are kept in memory, 24 to 48 bytes each; others are read back from the log when they are needed.
-      # Must be a whole number from 1 to 1000000000. Set by MMMQ_BROKER_TOPICS_MAX_IDS.
+      # Must be a whole number from 1000000 to 1000000000. Set by MMMQ_BROKER_TOPICS_MAX_IDS.
       max-ids: 12000000
 
   # The cluster of dispatchers with a target. docs/kafka.md has every setting of it; it is looked at only where there is such a dispatcher.

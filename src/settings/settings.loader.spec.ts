@@ -99,7 +99,7 @@ mmmq:
     message: { max-bytes: 8388608 }
     batch: { max-messages: 1, max-bytes: 8388608 }
     pending: { max-bytes: 8388608 }
-    topics: { max-count: 3, max-ids: 4 }
+    topics: { max-count: 3, max-ids: 4000000 }
   dispatchers:
     - name: order-dispatcher
       host: https://orders.example/base
@@ -119,7 +119,7 @@ mmmq:
         message: { maxBytes: 8388608 },
         batch: { maxMessages: 1, maxBytes: 8388608 },
         pending: { maxBytes: 8388608 },
-        topics: { maxCount: 3, maxIds: 4 },
+        topics: { maxCount: 3, maxIds: 4_000_000 },
       },
       dispatchers: [
         {
@@ -180,7 +180,7 @@ describe('the environment', () => {
       SERVER_PORT: '9090',
       SERVER_MAX_CONNECTIONS: '7',
       MMMQ_BROKER_TOPICS_MAX_COUNT: '8',
-      MMMQ_BROKER_TOPICS_MAX_IDS: '9',
+      MMMQ_BROKER_TOPICS_MAX_IDS: '9000000',
       MMMQ_BROKER_STORAGE_ROOT_DIR: 'elsewhere',
       MMMQ_BROKER_SEGMENT_MAX_BYTES: '3',
       MMMQ_BROKER_MESSAGE_MAX_BYTES: '4',
@@ -196,7 +196,7 @@ describe('the environment', () => {
         message: { maxBytes: 4 },
         batch: { maxMessages: 6, maxBytes: 5 },
         pending: { maxBytes: 5 },
-        topics: { maxCount: 8, maxIds: 9 },
+        topics: { maxCount: 8, maxIds: 9_000_000 },
       },
     });
   });
@@ -444,6 +444,7 @@ describe('a value that breaks its rule', () => {
     ['mmmq.broker.segment', 'max-bytes', '1099511627777', '1099511627777', upToTib],
     ['mmmq.broker.segment', 'max-bytes', '64 MiB', '"64 MiB"', upToTib],
     ['mmmq.broker.segment', 'max-bytes', '.inf', 'Infinity', upToTib],
+    ['mmmq.broker.topics', 'max-ids', '999999', '999999', 'must be a whole number from 1000000 to 1000000000'],
     ['mmmq.broker.message', 'max-bytes', '0', '0', 'must be a whole number from 1 to 8388608'],
     ['mmmq.broker.message', 'max-bytes', '8388609', '8388609', 'must be a whole number from 1 to 8388608'],
     [

@@ -94,7 +94,8 @@ export const SETTINGS = {
   },
   'mmmq.broker.topics.max-ids': {
     default: 12_000_000,
-    rule: wholeNumber(1, 1_000_000_000),
+    // With room for a few topics alone, those of one batch would push each other out for each of its messages.
+    rule: wholeNumber(1_000_000, 1_000_000_000),
     meaning: 'Most ids of all topics that are kept in memory, 24 to 48 bytes each; others are read back from the log when they are needed',
     variables: ['MMMQ_BROKER_TOPICS_MAX_IDS'],
   },

@@ -64,7 +64,7 @@ export class TopicsSettings {
   @Checked('mmmq.broker.topics.max-count')
   readonly maxCount: number = SETTINGS['mmmq.broker.topics.max-count'].default;
 
-  /** Ids of all topics that are kept in memory; others are read back from the log when they are needed. Default 12,000,000. */
+  /** Ids of all topics that are kept in memory; others are read back from the log when they are needed. Default 12,000,000, at least 1,000,000. */
   @Checked('mmmq.broker.topics.max-ids')
   readonly maxIds: number = SETTINGS['mmmq.broker.topics.max-ids'].default;
 }

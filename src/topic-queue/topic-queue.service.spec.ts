@@ -414,8 +414,11 @@ describe('the bounds on topics', () => {
     { maxIds: 1, isReadBack: true },
   ])('keep $maxIds ids in memory where that is set, and read others back from the log', async ({ maxIds, isReadBack }) => {
     const engine = new MemoryEngine();
-    const { module, service } = await applicationOver(engine, [], [], { topics: { maxIds } });
-    await module.init();
+    // Fewer than the settings allow.
+    const service = new TopicQueueService(engine, new EventEmitter2(), new EventEmitterReadinessWatcher(), {
+      topics: { maxCount: 2, maxIds },
+    });
+    await service.onModuleInit();
     const publish = (topic: string, id: string) => service.append(messageOf({ topic, id, content: 1 }));
     await publish('a', 'first');
     await publish('b', 'first');

@@ -223,7 +223,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   private refuseOneTooMany(topic: string): void {
     if (this.byTopic.size + this.creations.size < this.maxTopics) return;
     const reason =
-      `topic ${topic} is not made, as the broker has the ${this.maxTopics} topics that it may have: ` +
+      `topic ${topic} is not made, as the broker has as many as it may have (${this.maxTopics}): ` +
       'raise mmmq.broker.topics.max-count (in an application of your own topics.maxCount of BrokerModule)';
     if (!this.hasToldOfTooMany) this.logger.warn(`${reason}; other new topics are refused as well, without a word here`);
     this.hasToldOfTooMany = true;
