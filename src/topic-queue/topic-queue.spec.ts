@@ -197,6 +197,9 @@ describe('TopicQueue', () => {
 
     await expect(second).resolves.toMatchObject([{ value: 2 }]);
     await expect(again).resolves.toEqual([1, 2]);
+    // A second copy would be stored behind the answers.
+    await queue.close();
+    expect(queue.count).toBe(3);
   });
 
   it('tells ids apart that are under way and have a part of their fingerprint in common', async () => {
@@ -204,7 +207,9 @@ describe('TopicQueue', () => {
     await queue.append(message('old'));
     const alike = ['1', '2', '1', '2', '3'].map((id) => Object.assign(message(id), { idFingerprint: Number(id) * 2 ** 32 }));
 
-    await expect(queue.appendAll(alike)).resolves.toMatchObject([1, 2, 1, 2, 3].map((value) => ({ value })));
+    const outcomes = queue.appendAll(alike);
+    await until(() => queue.count === 4);
+    await expect(outcomes).resolves.toMatchObject([1, 2, 1, 2, 3].map((value) => ({ value })));
   });
 
   it('fails messages that came together one by one, with those who came with their ids meanwhile, and stores the next one', async () => {

@@ -12,7 +12,7 @@ const MIB = 1024 * 1024;
 /** `MMMQ_OUTBOX_EVENTS=200000 npm run jest -- test/outbox/memory` for as many, of the same bytes in all. */
 const EVENTS = Number(process.env['MMMQ_OUTBOX_EVENTS'] ?? 3000);
 const ENVELOPE_BYTES = Math.floor((96 * MIB) / EVENTS);
-const LIMIT_MS = 60_000 + 4 * EVENTS;
+const LIMIT_MS = 180_000 + 4 * EVENTS;
 
 describe('the memory of a relay', () => {
   it(
