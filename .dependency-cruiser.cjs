@@ -115,9 +115,8 @@ module.exports = {
       {
         path: '^src/',
         pathNot: [
-          '^src/common/file-system/',
+          '^src/common/(file-system|packaging)/',
           '^src/broker/settings/',
-          '^src/outbox/resource/',
           '^src/kafka/(security|cards)/',
           '^src/cli/terminal\\.ts$',
         ],

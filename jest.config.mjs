@@ -4,9 +4,9 @@ const shared = {
   testEnvironment: 'node',
   roots: ['<rootDir>/src', '<rootDir>/test'],
   extensionsToTreatAsEsm: ['.ts'],
-  moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1' },
+  moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1', '^(\\.{1,2}/.*)\\.cjs$': ['$1.cjs', '$1.cts'] },
   transform: {
-    '^.+\\.ts$': [
+    '^.+\\.c?ts$': [
       '@swc/jest',
       {
         jsc: {
@@ -15,7 +15,8 @@ const shared = {
           transform: { legacyDecorator: true, decoratorMetadata: true, useDefineForClassFields: false },
           experimental: { keepImportAttributes: true },
         },
-        module: { type: 'es6' },
+        // Jest compiles a .cts file to CommonJS. The annotation lets ES modules import its names.
+        module: { type: 'es6', exportInteropAnnotation: true },
       },
     ],
   },

@@ -1,5 +1,4 @@
 import { dirname, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import {
   ensureDirectory,
   FileError,
@@ -10,6 +9,7 @@ import {
   type File,
   type FileSystem,
 } from '../common/file-system/index.js';
+import { packageFile } from '../common/packaging/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
 import type { Terminal } from './terminal.js';
@@ -18,12 +18,12 @@ import type { Terminal } from './terminal.js';
 export const DEFAULT_SETTINGS_FILE = 'config/mmmq.yaml';
 
 /** The package's own settings file has every setting with its default and a comment. */
-const TEMPLATE = new URL('../../config/mmmq.yaml', import.meta.url);
+const TEMPLATE = 'config/mmmq.yaml';
 
 /** Writes a commented settings file. It never replaces a file. */
 export async function initCommand(fileSystem: FileSystem, terminal: Terminal, target: string): Promise<ExitCode> {
   const path = resolve(target);
-  const template = await withFile(fileSystem, fileURLToPath(TEMPLATE), OpenMode.READING, readAll);
+  const template = await withFile(fileSystem, packageFile(TEMPLATE), OpenMode.READING, readAll);
   await ensureDirectory(fileSystem, dirname(path));
   const file = await create(fileSystem, path);
   try {

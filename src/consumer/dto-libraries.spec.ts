@@ -3,7 +3,7 @@ import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
-import { transformFile } from '@swc/core';
+import { build } from 'esbuild';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 
 const INSTALLED = join(import.meta.dirname, '../../node_modules');
@@ -23,14 +23,16 @@ async function run(hasOwnCopies: boolean, source: string, transformer?: string):
     await mkdir(join(root, 'node_modules/class-transformer'));
     await writeFile(join(root, 'node_modules/class-transformer/index.js'), transformer);
   }
-  const { code } = await transformFile(join(import.meta.dirname, 'dto-libraries.ts'), {
-    swcrc: false,
-    jsc: { target: 'es2023', parser: { syntax: 'typescript' } },
+  await build({
+    entryPoints: [join(import.meta.dirname, 'dto-libraries.ts')],
+    outfile: join(mmmq, 'dto-libraries.cjs'),
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
   });
-  await writeFile(join(mmmq, 'dto-libraries.mjs'), code);
   await writeFile(
     join(root, 'main.mjs'),
-    `import { dtoLibraries } from 'mmmq/dto-libraries.mjs';
+    `import { dtoLibraries } from 'mmmq/dto-libraries.cjs';
     const { toInstance, validate } = await dtoLibraries();
     class Order {}
     ${source}`,

@@ -1,7 +1,7 @@
-import { createRequire } from 'node:module';
 import { ValidationPipe } from '@nestjs/common';
 import { plainToInstance } from 'class-transformer';
 import { validate } from 'class-validator';
+import { installedRequire } from '../common/packaging/index.js';
 
 export interface DtoLibraries {
   readonly toInstance: typeof plainToInstance;
@@ -45,13 +45,13 @@ async function load(): Promise<DtoLibraries> {
 function isMissing(name: string): boolean {
   let nestPath: string;
   try {
-    nestPath = createRequire(import.meta.url).resolve('@nestjs/common');
+    nestPath = installedRequire().resolve('@nestjs/common');
   } catch {
     // A bundle contains its packages.
     return false;
   }
   try {
-    createRequire(nestPath).resolve(name);
+    installedRequire(nestPath).resolve(name);
     return false;
   } catch {
     return true;

@@ -12,7 +12,7 @@ import {
   STARTUP_WAIT,
   whenAvailable,
 } from './database/index.js';
-import { MIGRATIONS_DIRECTORY, NON_MIGRATION_FILE } from './migrations-directory.js';
+import { migrationsDirectory, NON_MIGRATION_FILE } from './migrations-directory.js';
 
 /** Records the applied migrations, in the outbox schema. */
 const MIGRATIONS_TABLE = 'outbox_migration';
@@ -45,6 +45,7 @@ export async function migrateOutbox(
   const waitMs = new OptionRules('migrateOutbox').integer('waitMs', options.waitMs, STARTUP_WAIT);
   const PgClient = isolatedClientClass();
   const runner = await loadRunner();
+  const dir = migrationsDirectory();
   const client = await whenAvailable(() => begun(PgClient, connectionString, schema), {
     waitMs,
     onWait: options.onWait,
@@ -54,7 +55,7 @@ export async function migrateOutbox(
     await ensureSchema(client, schema);
     const done = await runner({
       dbClient: withinTransaction(client),
-      dir: MIGRATIONS_DIRECTORY,
+      dir,
       ignorePattern: `.*(?:${NON_MIGRATION_FILE.source})`,
       migrationsTable: MIGRATIONS_TABLE,
       // The option `schema` would set the search path of the session.

@@ -422,7 +422,7 @@ describe('the package, installed from its tarball', () => {
         ]),
       );
       const allowed = [
-        /^dist\/.+(\.js|\.d\.ts)$/,
+        /^dist\/.+(\.c?js|\.d\.c?ts)$/,
         /^dist\/contracts\/envelope\/[a-z0-9.]+\.json$/,
         /^dist\/kafka\/cards\/(registry|evidence)\.json$/,
         /^(docs\/.+|README|ARCHITECTURE|CHANGELOG)\.md$/,

@@ -1,4 +1,4 @@
-import { createRequire } from 'node:module';
+import { installedRequire } from '../packaging/index.js';
 
 export type NativeLock = typeof import('fs-native-extensions').tryLock;
 
@@ -8,7 +8,7 @@ export type NativeLock = typeof import('fs-native-extensions').tryLock;
  */
 export function loadNativeLock(): NativeLock | undefined {
   try {
-    return (createRequire(import.meta.url)('fs-native-extensions') as { tryLock: NativeLock }).tryLock;
+    return (installedRequire()('fs-native-extensions') as { tryLock: NativeLock }).tryLock;
   } catch {
     return undefined;
   }

@@ -1,5 +1,5 @@
-import { createRequire } from 'node:module';
 import { missingPackage } from '../options/index.js';
+import { requirePg } from '../packaging/index.js';
 
 type Pg = typeof import('pg');
 
@@ -8,10 +8,8 @@ type Pg = typeof import('pg');
  * @throws {MmmqError} if `pg` is not installed
  */
 export function loadPg(): Pg {
-  try {
-    // require() instead of import() keeps opening the database synchronous.
-    return createRequire(import.meta.url)('pg') as Pg;
-  } catch (error) {
+  // require() instead of import() keeps opening the database synchronous.
+  return requirePg((error) => {
     throw missingPackage('the outbox needs pg', 'npm install pg@8', error);
-  }
+  }) as Pg;
 }

@@ -1,6 +1,6 @@
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import type { PublicationKind, PublisherReadiness } from '../../publication/index.js';
-import registry from './registry.json' with { type: 'json' };
+import { registry } from './card-files.cjs';
 
 /** Release status of a card. A release-eligible card also needs evidence, or startup fails. */
 export const Maturity = {

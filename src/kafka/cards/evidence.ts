@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { ENVELOPE_SCHEMA_SHA256 } from '../../contracts/index.js';
 import { FIXED_PRODUCER_SETTINGS } from '../settings/index.js';
 import { cardsOf, type Card, type CardRegistry, type CardTuple, type Scenario } from './card.registry.js';
-import evidence from './evidence.json' with { type: 'json' };
+import { evidence } from './card-files.cjs';
 
 /** Versions used in a qualification run. */
 export interface QualifiedVersions {

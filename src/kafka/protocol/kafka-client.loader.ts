@@ -1,6 +1,6 @@
-import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import type * as kafka from '@platformatic/kafka';
+import { installedRequire } from '../../common/packaging/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 
 /** The low-level exports of the protocol library. Its producer is not used. */
@@ -23,10 +23,10 @@ export async function loadKafkaClient(): Promise<KafkaClient> {
  * @throws {MmmqError} PACKAGE_MISSING
  */
 export function installedClientVersion(): string {
-  const require = createRequire(import.meta.url);
+  const load = installedRequire();
   try {
     // package.json is not exported, so locate it relative to the entry point, dist/index.js.
-    const { version } = require(join(dirname(require.resolve('@platformatic/kafka')), '../package.json')) as {
+    const { version } = load(join(dirname(load.resolve('@platformatic/kafka')), '../package.json')) as {
       readonly version: string;
     };
     return version;

@@ -1,9 +1,8 @@
-import { readdir } from 'node:fs/promises';
 import { serverErrorOf, type OutboxTransaction } from '../../common/postgres/index.js';
 import { errorMessage, shellWord } from '../../core/index.js';
 import { OutboxDatabaseError } from '../append/index.js';
 import { quotedName, type OutboxDatabase, type Statement } from '../database/index.js';
-import { MIGRATIONS_DIRECTORY, NON_MIGRATION_FILE } from '../migrations-directory.js';
+import { MIGRATION_NAMES } from '../migrations-directory.js';
 
 /** Identifies the outbox's database and its current publication authority. */
 export interface OutboxResource {
@@ -70,13 +69,11 @@ export async function openResource(database: OutboxDatabase): Promise<OutboxReso
 }
 
 async function missingMigrations(database: OutboxDatabase): Promise<readonly string[]> {
-  const files = await readdir(MIGRATIONS_DIRECTORY);
-  const needed = files.filter((file) => !NON_MIGRATION_FILE.test(file)).map((file) => file.replace(/\.[jt]s$/, ''));
   try {
     const done = new Set((await database.run<{ name: string }>(migrationsStatement)).map(({ name }) => name));
-    return needed.filter((name) => !done.has(name));
+    return MIGRATION_NAMES.filter((name) => !done.has(name));
   } catch (error) {
-    if (serverErrorOf(error).sqlState === NO_TABLE) return needed;
+    if (serverErrorOf(error).sqlState === NO_TABLE) return MIGRATION_NAMES;
     throw new OutboxDatabaseError(
       `cannot use the outbox database: ${errorMessage(error)}; check the URL (database.connectionString or ` +
         '--database) and that the server is reachable; an application can wait for it with database.startupWaitMs',

@@ -1,0 +1,24 @@
+/*
+ * The only code that knows where it runs from. It is CommonJS in every build, because an ES module can import that,
+ * while `import.meta` is a syntax error in the CommonJS build and empty in a CommonJS bundle.
+ */
+import nodeModule = require('node:module');
+import path = require('node:path');
+
+/** In a bundle this is the bundle's folder. An ES module bundle has no `__dirname`, so it is the program's folder. */
+export const directory: string =
+  typeof __dirname === 'string' ? __dirname : path.dirname(path.resolve(process.argv[1] ?? '_'));
+
+/** Called from here, because webpack rewrites a `createRequire` that an ES module imports. */
+export function requireFrom(file: string): NodeJS.Require {
+  return nodeModule.createRequire(file);
+}
+
+/** Bundlers include a package that is required by name. Inside `try`, they accept that it is not installed. */
+export function requirePg(onMissing: (error: unknown) => never): unknown {
+  try {
+    return require('pg');
+  } catch (error) {
+    return onMissing(error);
+  }
+}

@@ -1,0 +1,3 @@
+export { requirePg } from './commonjs.cjs';
+export { installedRequire } from './installed-packages.js';
+export { codeFile, packageFile } from './package-files.js';
