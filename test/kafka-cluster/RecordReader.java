@@ -25,6 +25,9 @@ public final class RecordReader {
       properties.load(file);
     }
     properties.put("enable.auto.commit", "false");
+    // Closing waits for the last fetch, which finds no records.
+    properties.put("fetch.max.wait.ms", "10");
+    properties.put("enable.metrics.push", "false");
     PrintStream out = new PrintStream(new java.io.FileOutputStream(java.io.FileDescriptor.out), false, "UTF-8");
     StringBuilder lines = new StringBuilder();
     try (KafkaConsumer<byte[], byte[]> consumer =

@@ -44,7 +44,7 @@ export interface ClassOptions {
   readonly isLongRunning?: boolean;
   /** A logger to enable at info level. Others log only warnings and errors. */
   readonly logger?: string;
-  /** A class directory to put before the Kafka jars on the classpath. */
+  /** A class directory to put on the classpath. It follows the jars, which a class archive requires. */
   readonly classes?: string;
 }
 
@@ -64,7 +64,7 @@ export function javaArguments(
     ...(isLongRunning ? [`-Xms${memoryMb}m`] : SHORT_RUN),
     ...Object.entries(properties).map(([name, value]) => `-D${name}=${value}`),
     '-cp',
-    [...(classes === undefined ? [] : [classes]), `${libraries}/*`].join(':'),
+    [`${libraries}/*`, ...(classes === undefined ? [] : [classes])].join(':'),
     className,
   ];
 }

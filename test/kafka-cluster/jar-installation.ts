@@ -1,7 +1,7 @@
 import { execFile, type ChildProcess } from 'node:child_process';
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { javaArguments, NotInstalledError, type ClassOptions, type Installation } from './installation.js';
@@ -11,6 +11,9 @@ const run = promisify(execFile);
 
 const LOWEST_JAVA = 17;
 const MAVEN_LIMIT_MS = 300_000;
+const ARCHIVE_FILE = 'classes.jsa';
+/** The jars are trusted, and nothing reads the JVM's performance counters. */
+const QUICK_START = ['-XX:+UnlockDiagnosticVMOptions', '-XX:-BytecodeVerificationRemote', '-XX:-UsePerfData'];
 
 /** Local Java and the Kafka jars resolved by Maven. */
 export class JarInstallation implements Installation {
@@ -19,16 +22,23 @@ export class JarInstallation implements Installation {
     private readonly javac: string,
     /** The directory with the jars. */
     private readonly libraries: string,
+    /** Identifies the Java runtime and the jars, because a class archive is valid only for those. */
+    private readonly archiveName: string,
+    private readonly classListDirectory?: string,
   ) {}
 
   /**
    * Finds Java 17 or newer in JAVA_HOME or PATH, and downloads the jars (about 54 MB) once into
    * `node_modules/.cache/mmmq-kafka`. MMMQ_KAFKA_LIBS can name a directory that already has them.
+   * @param version another Kafka version than the one in pom.xml. It is always resolved by Maven.
    * @throws {NotInstalledError} if Java or Maven is missing, or Maven cannot reach a registry
    */
-  static async find(): Promise<JarInstallation> {
-    const java = await findJava();
-    return new JarInstallation(java, javaTool('javac'), process.env['MMMQ_KAFKA_LIBS'] ?? (await fetchLibraries()));
+  static async find(version?: string): Promise<JarInstallation> {
+    const { java, build } = await findJava();
+    const given = version === undefined ? process.env['MMMQ_KAFKA_LIBS'] : undefined;
+    const libraries = given ?? (await fetchLibraries(version ?? (await wantedKafkaVersion())));
+    const id = createHash('sha256').update(`${build}${libraries}`).digest('hex').slice(0, 12);
+    return new JarInstallation(java, javaTool('javac'), libraries, `archive-${id}`);
   }
 
   /** Reads the version from the jar names. */
@@ -46,7 +56,22 @@ export class JarInstallation implements Installation {
       'org.slf4j.simpleLogger.defaultLogLevel': 'warn',
       ...(logger === undefined ? {} : { [`org.slf4j.simpleLogger.log.${logger}`]: 'info' }),
     };
-    return javaArguments(className, this.libraries, logging, options);
+    return [...this.startupFlags(options), ...javaArguments(className, this.libraries, logging, options)];
+  }
+
+  /** Returns an installation whose JVMs each write the classes they load to a file in the directory. */
+  listingClassesIn(directory: string): JarInstallation {
+    return new JarInstallation(this.command, this.javac, this.libraries, this.archiveName, directory);
+  }
+
+  /** Creates the class archive that later JVMs start from, unless it exists. */
+  async archiveClasses(listClasses: () => Promise<readonly string[]>): Promise<void> {
+    await cached(this.archiveName, async (directory) => {
+      const list = join(directory, 'classes.txt');
+      await writeFile(list, `${(await listClasses()).join('\n')}\n`);
+      const files = [`-XX:SharedClassListFile=${list}`, `-XX:SharedArchiveFile=${join(directory, ARCHIVE_FILE)}`];
+      await run(this.command, ['-Xshare:dump', '-Xlog:disable', ...files, '-cp', join(this.libraries, '*')]);
+    });
   }
 
   async compile(sourceName: string): Promise<string> {
@@ -73,6 +98,15 @@ export class JarInstallation implements Installation {
   signal(_name: string, java: ChildProcess, signal: NodeJS.Signals): void {
     java.kill(signal);
   }
+
+  private startupFlags({ isLongRunning = false }: ClassOptions): string[] {
+    if (isLongRunning) return [];
+    if (this.classListDirectory !== undefined)
+      return [...QUICK_START, `-XX:DumpLoadedClassList=${join(this.classListDirectory, randomUUID())}`];
+    const archive = join(cacheDirectory(), this.archiveName, ARCHIVE_FILE);
+    // The JVM ignores an archive that does not fit, but would say so on standard output.
+    return existsSync(archive) ? [...QUICK_START, `-XX:SharedArchiveFile=${archive}`, '-Xlog:disable'] : QUICK_START;
+  }
 }
 
 function javaTool(name: string): string {
@@ -80,19 +114,18 @@ function javaTool(name: string): string {
   return home === undefined || home === '' ? name : join(home, 'bin', name);
 }
 
-async function findJava(): Promise<string> {
+async function findJava(): Promise<{ readonly java: string; readonly build: string }> {
   const java = javaTool('java');
   const { stderr } = await run(java, ['-version']).catch(() => ({ stderr: '' }));
   // Versions before 9 start with "1.".
   const major = Number.parseInt(/version "(\d+)/.exec(stderr)?.[1] ?? '0', 10);
-  if (major >= LOWEST_JAVA) return java;
+  if (major >= LOWEST_JAVA) return { java, build: stderr };
   const instead = major === 0 ? 'not found in JAVA_HOME or PATH' : `${java} is older`;
   throw new NotInstalledError(`install Java ${LOWEST_JAVA} or newer to run Kafka (${instead})`);
 }
 
-async function fetchLibraries(): Promise<string> {
+async function fetchLibraries(version: string): Promise<string> {
   const pom = join(kafkaClusterDirectory(), 'pom.xml');
-  const version = await wantedKafkaVersion();
   return await cached(version, async (directory) => {
     try {
       await run(
@@ -103,6 +136,7 @@ async function fetchLibraries(): Promise<string> {
           '-Dstyle.color=never',
           '-f',
           pom,
+          `-Dkafka.version=${version}`,
           'dependency:copy-dependencies',
           `-DoutputDirectory=${directory}`,
         ],
@@ -122,12 +156,16 @@ async function fetchLibraries(): Promise<string> {
   });
 }
 
+function cacheDirectory(): string {
+  return join(dirname(dirname(kafkaClusterDirectory())), 'node_modules/.cache/mmmq-kafka');
+}
+
 /**
  * Fills a cache directory once. Concurrent processes each fill a temporary directory, and the first to finish renames
  * it.
  */
 async function cached(name: string, fill: (directory: string) => Promise<void>): Promise<string> {
-  const cache = join(dirname(dirname(kafkaClusterDirectory())), 'node_modules/.cache/mmmq-kafka');
+  const cache = cacheDirectory();
   const directory = join(cache, name);
   if (existsSync(directory)) return directory;
   await mkdir(cache, { recursive: true });

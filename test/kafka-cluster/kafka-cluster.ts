@@ -32,6 +32,8 @@ export interface KafkaClusterOptions {
   readonly parentDirectory?: string;
   /** For benchmarks: gives the nodes more memory and a fully optimizing JVM, which slows startup. */
   readonly isMeasured?: boolean;
+  /** Default: the Kafka version in pom.xml. */
+  readonly installation?: Installation;
 }
 
 /** A real Apache Kafka cluster in KRaft mode on 127.0.0.1, one process per node. It does not outlive this process. */
@@ -62,10 +64,11 @@ export class KafkaCluster extends KafkaAdministration {
     overrides = {},
     parentDirectory = tmpdir(),
     isMeasured = false,
+    installation: given,
   }: KafkaClusterOptions = {}): Promise<KafkaCluster> {
     if (hasFaultProxies && security !== 'plaintext')
       throw new Error('fault proxies cannot read encrypted traffic; omit the security option');
-    const installation = await findInstallation();
+    const installation = given ?? (await findInstallation());
     const directory = await mkdtemp(join(await realpath(parentDirectory), 'mmmq-kafka-'));
     const watchdog = Watchdog.start(directory, installation.engine);
     let cluster: KafkaCluster | undefined;

@@ -49,8 +49,8 @@ export const NEEDS = {
 
   async kafka() {
     build('kafka');
-    const { findInstallation } = await import('../kafka-cluster/dist/find-installation.js');
-    await findInstallation();
+    const { prepareClassArchive } = await import('../kafka-cluster/dist/class-archive.js');
+    await prepareClassArchive();
     return {};
   },
 };
