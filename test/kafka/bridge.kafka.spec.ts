@@ -128,6 +128,7 @@ describe('a dispatcher with a Kafka target', () => {
     expect(first?.headers.map(([name, value]) => [name, String(value)])).toEqual([
       ['mmmq-topic', 'order.created'],
       ['mmmq-offset', '0'],
+      ['mmmq-timestamp', expect.stringMatching(/^\d{13}$/)],
       ['region', 'eu'],
     ]);
     expect(await broker.end()).toMatchObject({ code: 0 });

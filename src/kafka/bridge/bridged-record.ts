@@ -9,8 +9,11 @@ export interface MessagePosition {
 
 /**
  * Converts a stored message to a Kafka record. The value is the message content, byte for byte. The key is the message
- * key, or the topic name if there is none, which preserves order. Id, topic, offset, headers and trace context become
- * record headers. Bytes that are not a valid message (written by another program) are sent unchanged.
+ * key, or the topic name if there is none, which preserves order. Id, topic, offset, append time, headers and trace
+ * context become record headers. Bytes that are not a valid message (written by another program) are sent unchanged.
+ *
+ * The timestamp is the send time. Kafka measures retention and producer id expiry from it, and may reject an old one,
+ * so the append time of a backlog would get its records deleted, duplicated or refused.
  */
 export function bridgedRecordOf(payload: Buffer, { topic, offset }: MessagePosition): KafkaRecord {
   const message = readStored(payload);
@@ -19,6 +22,7 @@ export function bridgedRecordOf(payload: Buffer, { topic, offset }: MessagePosit
     ['mmmq-offset', String(offset)],
   ];
   if (message?.id !== undefined) headers.push(['mmmq-message-id', message.id]);
+  if (message?.timestamp !== undefined) headers.push(['mmmq-timestamp', String(message.timestamp)]);
   headers.push(...(message?.headers ?? []));
   if (message?.traceparent !== undefined) headers.push(['traceparent', message.traceparent]);
   if (message?.tracestate !== undefined) headers.push(['tracestate', message.tracestate]);
@@ -26,6 +30,6 @@ export function bridgedRecordOf(payload: Buffer, { topic, offset }: MessagePosit
     key: message?.key ?? topic,
     value: message?.content ?? payload,
     headers,
-    timestampMs: message?.timestamp ?? Date.now(),
+    timestampMs: Date.now(),
   };
 }

@@ -91,6 +91,7 @@ function textsOf({ key, value, headers, timestampMs }: KafkaRecord | undefined =
 describe('KafkaConsumerClient', () => {
   it('sends the stored content under the message key, with the other fields as headers', async () => {
     const publisher = new ScriptedPublisher([ACKNOWLEDGED]);
+    const beforeMs = Date.now();
     const stored =
       '{"topic":"order.created","content":{"total": 1.0, ' +
       '"é":"\\u00e9"},"id":"order-7","key":"customer-1",' +
@@ -105,11 +106,13 @@ describe('KafkaConsumerClient', () => {
         ['mmmq-topic', 'order.created'],
         ['mmmq-offset', '41'],
         ['mmmq-message-id', 'order-7'],
+        ['mmmq-timestamp', '1700000000123'],
         ['region', 'eu'],
         ['traceparent', '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'],
       ],
-      timestampMs: 1700000000123,
+      timestampMs: expect.any(Number),
     });
+    expect(publisher.sent[0]?.records[0]?.timestampMs).toBeGreaterThanOrEqual(beforeMs);
   });
 
   it.each(['not JSON', '[1]'])('sends the foreign payload %s unchanged, keyed by topic', async (stored) => {
