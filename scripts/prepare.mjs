@@ -28,6 +28,6 @@ if (needsBuild()) {
     process.exit(1);
   }
   // Standard output belongs to `npm pack --json`.
-  const { status } = spawnSync(process.execPath, [nest, 'build'], { cwd: root, stdio: ['ignore', 2, 2] });
+  const { status } = spawnSync(process.execPath, ['scripts/build.mjs'], { cwd: root, stdio: ['ignore', 2, 2] });
   process.exitCode = status ?? 1;
 }

@@ -1,7 +1,7 @@
 import { createServer, IncomingMessage, ServerResponse, type Server } from 'node:http';
 import type { NestApplicationOptions } from '@nestjs/common';
 import { ExpressAdapter } from '@nestjs/platform-express';
-import { DirectRoute, type RequestHandler, type RoutingApp } from './direct-route.js';
+import { DirectRoute, layersOf, type RequestHandler, type RoutingApp } from './direct-route.js';
 import { PipelinedRequests } from './pipelined-requests.js';
 
 /** The part of an Express application used here. `request` and `response` are the prototypes that Express assigns. */
@@ -35,6 +35,7 @@ const SMALL_BODY_BYTES = 16 * 1024;
  *   more than all the work Nest and a publish do on them. This adapter creates them with those prototypes instead.
  * - A publish bypasses the Express router if nothing else applies to it: no middleware on its path (CORS, access log),
  *   no request hook and no `x-powered-by`. Otherwise Express routes it as usual. Guards apply in both cases.
+ *   Express 4, which Nest 10 uses, routes every request.
  * - At most 2,048 pipelined requests are queued across all routes. A connection that exceeds the limit is closed.
  *
  * Everything else works as in Nest's adapter, including `https`, `return503OnClosing` and `forceCloseConnections`.
@@ -51,8 +52,9 @@ export class BrokerExpressAdapter extends ExpressAdapter {
   /** @param instance an existing Express application; a new one by default */
   constructor(instance?: unknown) {
     super(instance);
-    // The last layer so far is Nest's own. It only calls the hooks, if there are any.
-    this.markSkippable(this.app.router.stack.slice(-1));
+    // The last layer so far is Nest's own. It only calls the hooks, if there are any. Before Nest had hooks, it
+    // added no layer, and the last one may be the application's.
+    if ('setOnRequestHook' in ExpressAdapter.prototype) this.markSkippable(layersOf(this.app).slice(-1));
   }
 
   /**
@@ -86,9 +88,9 @@ export class BrokerExpressAdapter extends ExpressAdapter {
 
   /** Publishes skip the parsers, because the controller reads the raw bytes. */
   override registerParserMiddleware(prefix?: string, rawBody?: boolean): void {
-    const { length } = this.app.router.stack;
+    const { length } = layersOf(this.app);
     super.registerParserMiddleware(prefix, rawBody);
-    this.markSkippable(this.app.router.stack.slice(length));
+    this.markSkippable(layersOf(this.app).slice(length));
   }
 
   override setOnRequestHook(...args: Parameters<ExpressAdapter['setOnRequestHook']>): void {

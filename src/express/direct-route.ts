@@ -10,8 +10,14 @@ interface Route {
 /** The part of an Express application that routing reads. */
 export interface RoutingApp {
   (request: IncomingMessage, response: ServerResponse): unknown;
-  readonly router: { readonly stack: readonly Layer[] };
+  readonly router: Router;
+  /** Express 4 has these two instead, and its `router` throws. */
+  readonly _router?: Router;
+  readonly lazyrouter?: unknown;
   enabled(setting: string): boolean;
+}
+interface Router {
+  readonly stack: readonly Layer[];
 }
 interface Layer {
   readonly handle: RequestHandler;
@@ -21,6 +27,11 @@ interface Layer {
 
 /** Express treats a handler with four parameters as an error handler. */
 const ERROR_HANDLER_PARAMETERS = 4;
+
+/** The middleware and routes, in order. Express 4 starts with its own middleware, so no route can bypass it. */
+export function layersOf(app: RoutingApp): readonly Layer[] {
+  return app.lazyrouter === undefined ? app.router.stack : (app['_router']?.stack ?? []);
+}
 
 /** A route that can bypass the Express router as long as no earlier layer would handle the request. */
 export class DirectRoute {
@@ -40,7 +51,7 @@ export class DirectRoute {
 
   /** The route and its handler, or undefined if Express must route the request. Picks up layers added later. */
   target(): { readonly route: Route; readonly handle: RequestHandler } | undefined {
-    const { stack } = this.app.router;
+    const stack = layersOf(this.app);
     if (stack.length !== this.checkedLayers) {
       this.checkedLayers = stack.length;
       this.found = this.app.enabled('x-powered-by') ? undefined : this.find(stack);

@@ -34,3 +34,4 @@ export {
   type ProvisioningOptions,
 } from './settings/index.js';
 export { KafkaTopologyError } from './topology/index.js';
+export type { IndicatorResult } from '../common/health/index.js';

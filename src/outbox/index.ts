@@ -130,3 +130,4 @@ export {
   type OutboxModuleOptions,
   type RetentionOptions,
 } from './settings/index.js';
+export type { IndicatorResult } from '../common/health/index.js';

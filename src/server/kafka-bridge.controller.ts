@@ -1,12 +1,11 @@
-import { Controller, Get, Inject, NotFoundException, Optional, VERSION_NEUTRAL } from '@nestjs/common';
-import { HealthCheck, HealthCheckService, HealthIndicatorService, type HealthCheckResult } from '@nestjs/terminus';
+import { Controller, Get, Header, Inject, NotFoundException, Optional, VERSION_NEUTRAL } from '@nestjs/common';
+import { HealthReporter, indicatorResult, NOT_CACHED, type HealthReport } from '../common/health/index.js';
 import { KafkaBridge } from './kafka-bridge.js';
 
 @Controller({ version: VERSION_NEUTRAL })
 export class KafkaBridgeController {
   constructor(
-    @Inject(HealthCheckService) private readonly health: HealthCheckService,
-    @Inject(HealthIndicatorService) private readonly indicators: HealthIndicatorService,
+    @Inject(HealthReporter) private readonly health: HealthReporter,
     @Optional() @Inject(KafkaBridge) private readonly bridge: KafkaBridge | undefined,
   ) {}
 
@@ -15,14 +14,11 @@ export class KafkaBridgeController {
    * effective settings and the topic checks, without secrets.
    */
   @Get('health/kafka')
-  @HealthCheck()
-  kafka(): Promise<HealthCheckResult> {
+  @Header('Cache-Control', NOT_CACHED)
+  kafka(): HealthReport {
     if (this.bridge === undefined) throw new NotFoundException('no dispatcher has a Kafka target');
     const { publisher } = this.bridge;
-    const indicator = this.indicators.check('kafka');
     const isReady = publisher.readiness === 'ACTIVE_READY';
-    return this.health.check([
-      () => (isReady ? indicator.up(publisher.describe()) : indicator.down(publisher.describe())),
-    ]);
+    return this.health.report(indicatorResult('kafka', isReady, publisher.describe()));
   }
 }

@@ -1,16 +1,17 @@
 import { Inject, Module, Optional, type OnApplicationShutdown } from '@nestjs/common';
 import { ConfigModule } from '@nestjs/config';
-import { TerminusModule } from '@nestjs/terminus';
 import { BrokerMetrics, MetricsModule } from '../broker/operations/metrics/index.js';
 import { settingsConfiguration, type Settings } from '../broker/settings/index.js';
+import { HealthReporter } from '../common/health/index.js';
 import { KafkaBridgeController } from './kafka-bridge.controller.js';
 import { KafkaBridge } from './kafka-bridge.js';
 
 /** The standalone broker's Kafka bridge. {@link KafkaBridge} is undefined if no dispatcher has a Kafka target. */
 @Module({
-  imports: [ConfigModule.forFeature(settingsConfiguration), TerminusModule, MetricsModule],
+  imports: [ConfigModule.forFeature(settingsConfiguration), MetricsModule],
   controllers: [KafkaBridgeController],
   providers: [
+    HealthReporter,
     {
       provide: KafkaBridge,
       inject: [settingsConfiguration.KEY, BrokerMetrics],

@@ -7,7 +7,7 @@ const tsc = (project) => ['node_modules/typescript/bin/tsc', '-p', `${project}/t
 
 /** Arguments to Node for each build. */
 const BUILDS = {
-  package: ['node_modules/@nestjs/cli/bin/nest.js', 'build'],
+  package: ['scripts/build.mjs'],
   examples: tsc('examples'),
   bench: tsc('bench'),
   postgres: tsc('test/postgres'),

@@ -423,8 +423,9 @@ describe('the package, installed from its tarball', () => {
       );
       const allowed = [
         /^dist\/.+(\.c?js|\.d\.c?ts)$/,
-        /^dist\/contracts\/envelope\/[a-z0-9.]+\.json$/,
-        /^dist\/kafka\/cards\/(registry|evidence)\.json$/,
+        /^dist\/(cjs\/)?contracts\/envelope\/[a-z0-9.]+\.json$/,
+        /^dist\/(cjs\/)?kafka\/cards\/(registry|evidence)\.json$/,
+        /^dist\/cjs\/package\.json$/,
         /^(docs\/.+|README|ARCHITECTURE|CHANGELOG)\.md$/,
         /^(config\/mmmq\.yaml|scripts\/prepare\.mjs|package\.json|LICENSE)$/,
       ];

@@ -56,6 +56,7 @@ describe('the prepare step', () => {
     }
     for (const path of ['scripts', '.gitignore'])
       await cp(join(REPOSITORY, path), join(clone, path), { recursive: true });
+    await writeFile(join(clone, 'scripts/build.mjs'), `import '@nestjs/cli/bin/nest.js';`);
     succeed(clone, 'npm', 'install', '--ignore-scripts');
   }, 60_000);
 

@@ -5,6 +5,7 @@ import { ErrorCode, MmmqError } from '../../core/index.js';
 import type { BodyReader, BodyRule } from './body.reader.js';
 import { claimFastifyRoutes, type FastifyInstance } from './fastify-route.claim.js';
 import { BATCH_PATH, RoutePaths } from './route-paths.js';
+import { whenAdapterSet } from './when-adapter-set.js';
 
 /** Express sets `path` to the path it routes by, without the query. */
 type RoutedRequest = IncomingMessage & { readonly path: string };
@@ -36,8 +37,7 @@ export class RouteClaim implements OnModuleInit {
   ) {
     registerPaths(host, path, bodies.labels.module);
     this.paths = new RoutePaths(config, path);
-    // In a testing module the adapter is set after the providers are created. Without HTTP it is never set.
-    host.init$.subscribe(() => {
+    whenAdapterSet(host, () => {
       if (this.isOn('express')) host.httpAdapter.use(this.handle);
       if (this.isOn('fastify')) claimFastifyRoutes(host.httpAdapter.getInstance<FastifyInstance>(), this.paths, bodies);
     });

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { type HealthIndicatorResult, HealthIndicatorService } from '@nestjs/terminus';
+import { indicatorResult, type IndicatorResult } from '../../common/health/index.js';
 import { PublisherReadiness } from '../../publication/index.js';
 import { KafkaPublisher } from '../publisher/index.js';
 
@@ -9,16 +9,10 @@ import { KafkaPublisher } from '../publisher/index.js';
  */
 @Injectable()
 export class KafkaHealthIndicator {
-  constructor(
-    @Inject(HealthIndicatorService) private readonly indicators: HealthIndicatorService,
-    @Inject(KafkaPublisher) private readonly publisher: KafkaPublisher | undefined,
-  ) {}
+  constructor(@Inject(KafkaPublisher) private readonly publisher: KafkaPublisher | undefined) {}
 
-  async isReady(): Promise<HealthIndicatorResult<'kafka'>> {
+  async isReady(): Promise<IndicatorResult<'kafka'>> {
     const state = this.publisher?.readiness ?? 'DISABLED';
-    const indicator = this.indicators.check('kafka');
-    return state === PublisherReadiness.ACTIVE_READY || state === 'DISABLED'
-      ? indicator.up({ state })
-      : indicator.down({ state });
+    return indicatorResult('kafka', state === PublisherReadiness.ACTIVE_READY || state === 'DISABLED', { state });
   }
 }

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { type HealthIndicatorResult, HealthIndicatorService } from '@nestjs/terminus';
+import { indicatorResult, type IndicatorResult } from '../../common/health/index.js';
 import { OUTBOX_READINESS, type OutboxReadiness } from './outbox.readiness.js';
 
 /**
@@ -8,22 +8,17 @@ import { OUTBOX_READINESS, type OutboxReadiness } from './outbox.readiness.js';
  */
 @Injectable()
 export class OutboxHealthIndicator {
-  constructor(
-    @Inject(HealthIndicatorService) private readonly indicators: HealthIndicatorService,
-    @Inject(OUTBOX_READINESS) private readonly readiness: OutboxReadiness,
-  ) {}
+  constructor(@Inject(OUTBOX_READINESS) private readonly readiness: OutboxReadiness) {}
 
   /** Up if the database responds and appends are admitted. Independent of the broker. */
-  async write(): Promise<HealthIndicatorResult<'outbox-write'>> {
+  async write(): Promise<IndicatorResult<'outbox-write'>> {
     const { isUp, ...details } = await this.readiness.write();
-    const indicator = this.indicators.check('outbox-write');
-    return isUp ? indicator.up(details) : indicator.down(details);
+    return indicatorResult('outbox-write', isUp, details);
   }
 
   /** Up if claims work and the publisher is ready. Do not use it to decide whether to accept requests. */
-  async relay(): Promise<HealthIndicatorResult<'outbox-relay'>> {
+  async relay(): Promise<IndicatorResult<'outbox-relay'>> {
     const { isUp, ...details } = this.readiness.relay();
-    const indicator = this.indicators.check('outbox-relay');
-    return isUp ? indicator.up(details) : indicator.down(details);
+    return indicatorResult('outbox-relay', isUp, details);
   }
 }

@@ -13,18 +13,20 @@ const JEST_GLOBALS = new URL('jest-globals.mjs', import.meta.url).href;
 
 export async function resolve(specifier, context, next) {
   if (specifier === '@jest/globals') return { url: JEST_GLOBALS, shortCircuit: true };
-  const isSource = /^\.{1,2}\/.*\.js$/.test(specifier) && context.parentURL?.endsWith('.ts');
-  return next(isSource ? specifier.replace(/\.js$/, '.ts') : specifier, context);
+  const isSource = /^\.{1,2}\/.*\.c?js$/.test(specifier) && context.parentURL?.endsWith('.ts');
+  return next(isSource ? specifier.replace(/js$/, 'ts') : specifier, context);
 }
 
 export async function load(url, context, next) {
-  if (!url.endsWith('.ts')) return next(url, context);
+  if (!/\.c?ts$/.test(url)) return next(url, context);
+  const isCommonJs = url.endsWith('.cts');
   const filename = fileURLToPath(url);
   const { code } = await transform(await readFile(filename, 'utf8'), {
     ...options,
+    ...(isCommonJs && { module: { ...options.module, type: 'commonjs' } }),
     filename,
     swcrc: false,
     sourceMaps: 'inline',
   });
-  return { format: 'module', source: code, shortCircuit: true };
+  return { format: isCommonJs ? 'commonjs' : 'module', source: code, shortCircuit: true };
 }

@@ -1,0 +1,17 @@
+// Builds dist/: the ES modules, and then their CommonJS copy.
+import { spawnSync } from 'node:child_process';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { buildCommonJs } from './build-commonjs.mjs';
+
+const root = dirname(dirname(fileURLToPath(import.meta.url)));
+
+/** Runs a program from node_modules, and ends the build if it fails. */
+function run(program, ...words) {
+  const options = { cwd: root, stdio: 'inherit' };
+  const { status } = spawnSync(process.execPath, [join(root, 'node_modules', program), ...words], options);
+  if (status !== 0) process.exit(status ?? 1);
+}
+
+run('@nestjs/cli/bin/nest.js', 'build');
+buildCommonJs(root);
