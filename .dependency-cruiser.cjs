@@ -11,20 +11,22 @@ const PUBLISHER = [...CLIENT, 'contracts', 'publication'];
  */
 const ALLOWED = {
   core: [],
+  'admin-api': [],
+  console: ['admin-api'],
   common: ['core'],
   message: COMMON,
   express: COMMON,
   'disk-queue': COMMON,
   contracts: CLIENT,
   publication: [...CLIENT, 'contracts'],
-  broker: CLIENT,
+  broker: [...CLIENT, 'admin-api'],
   consumer: CLIENT,
   producer: [...CLIENT, 'disk-queue'],
   outbox: [...PUBLISHER, 'producer'],
   kafka: PUBLISHER,
   testing: [...CLIENT, 'broker', 'consumer', 'producer'],
   server: [...CLIENT, 'broker', 'express', 'kafka'],
-  cli: [...CLIENT, 'broker', 'contracts', 'outbox'],
+  cli: [...CLIENT, 'admin-api', 'broker', 'contracts', 'outbox'],
 };
 
 /** The standalone process starts the root module, and `mmmq start` starts that process. */
@@ -36,8 +38,10 @@ const ALLOWED_IN_BROKER = {
   storage: ['settings'],
   'topic-queue': ['settings'],
   dispatcher: ['settings', 'topic-queue'],
-  publish: ['settings', 'topic-queue', 'dispatcher'],
-  operations: ['settings', 'topic-queue', 'dispatcher'],
+  auth: ['settings'],
+  publish: ['settings', 'auth', 'topic-queue', 'dispatcher'],
+  management: ['settings', 'topic-queue', 'dispatcher'],
+  operations: ['settings', 'auth', 'topic-queue', 'dispatcher', 'publish', 'management'],
 };
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
@@ -106,7 +110,7 @@ module.exports = {
     rule('core-imports-no-package', { path: '^src/core/' }, { path: '(^|/)node_modules/' }),
     rule(
       'the-engine-port-hides-files',
-      { path: '^src/(broker/(topic-queue|dispatcher|publish|operations)|consumer|kafka)/' },
+      { path: '^src/(broker/(topic-queue|dispatcher|publish|management|operations)|consumer|kafka)/' },
       { path: '^src/common/file-system/' },
     ),
     // Crash tests can simulate only the I/O that goes through the FileSystem port.

@@ -11,6 +11,7 @@ import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/co
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { DispatcherCoreModule, DispatcherRegistry } from './dispatcher/index.js';
+import { ManagementModule } from './management/index.js';
 import {
   messagesControllerAt,
   OpenFilesCheck,
@@ -126,14 +127,16 @@ function brokerOf(
     providers: [settingsProvider],
     exports: [BROKER_SETTINGS],
   };
-  const topicQueues = TopicQueueModule.register(StorageModule.register(settings), settings);
+  const storage = StorageModule.register(settings);
+  const topicQueues = TopicQueueModule.register(storage, settings);
   const dispatchers = DispatcherCoreModule.register(topicQueues);
+  const management = ManagementModule.register([settings, storage, topicQueues, dispatchers]);
   return {
     module: BrokerModule,
     global: true,
-    imports: [settings, topicQueues, dispatchers],
+    imports: [settings, topicQueues, dispatchers, management],
     controllers: [messagesControllerAt(path)],
     providers: [PublishBodyReader, ...routeProviders(path), openFilesCheck],
-    exports: [topicQueues, dispatchers],
+    exports: [topicQueues, dispatchers, management],
   };
 }

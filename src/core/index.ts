@@ -15,6 +15,7 @@ export { errorMessage, errorStack } from './error-text.js';
 export { ENTRY_HEADER_BYTES, MESSAGE_MAX_BYTES, GROUP_COMMIT_MAX_BYTES } from './format-limits.js';
 export { Host, WebProtocol } from './host.js';
 export { ErrorCode, InvalidValueError, MmmqError } from './mmmq.error.js';
+export { OperationError, type OperationStatus } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
 export { shellWord } from './shell-word.js';
 export { TopicPattern } from './topic-pattern.js';

@@ -24,6 +24,12 @@ export const ErrorCode = {
   PRODUCER_FULL: 'MMMQ_PRODUCER_FULL',
   /** The files are damaged in a way that a crash cannot explain. */
   CORRUPT: 'MMMQ_CORRUPT',
+  /** Retention or a purge has deleted the requested offset. */
+  TRIMMED: 'MMMQ_TRIMMED',
+  /** Another node now delivers the topic, so the checkpoint was not committed. The claim has ended. */
+  FENCED: 'MMMQ_FENCED',
+  /** An operator's request was rejected and changed nothing. */
+  OPERATION_REJECTED: 'MMMQ_OPERATION_REJECTED',
   /** Another process holds the data directory. */
   LOCKED: 'MMMQ_LOCKED',
   /** The operating system reported a file error. */

@@ -1,0 +1,93 @@
+/** Where a new dispatcher starts in existing topics: `first`, `end`, or an RFC 3339 time with an offset. */
+export type StartPosition = string;
+
+/** The body of `PUT dispatchers/{name}`: the settings of a dispatcher, without its name. */
+export interface DispatcherRequest {
+  readonly host?: string | undefined;
+  /** Only in responses. A run-time dispatcher delivers to a `host`. */
+  readonly target?: string | undefined;
+  readonly patterns: readonly string[];
+  readonly start?: StartPosition | undefined;
+  readonly timeoutMs?: number | undefined;
+  readonly maxResends?: number | undefined;
+  readonly backoff?: { readonly initialMs?: number | undefined; readonly maxMs?: number | undefined } | undefined;
+  readonly batch?: { readonly maxMessages: number; readonly maxBytes?: number | undefined } | undefined;
+}
+
+/** Totals since the broker started. */
+export interface DeliveryCounters {
+  readonly delivered: number;
+  readonly deadLettered: number;
+  readonly passed: number;
+  readonly skippedCorrupt: number;
+  readonly nacked: number;
+  readonly improper: number;
+  readonly lostToRetention: number;
+}
+
+export interface DeliveryProblem {
+  readonly reason: string;
+  readonly atMs: number;
+  /** The start of the consumer's last response, if there was one. */
+  readonly answer?: { readonly status: number; readonly body: string } | undefined;
+}
+
+export interface DispatcherView {
+  readonly name: string;
+  readonly source: 'settings' | 'code' | 'api';
+  readonly settings: DispatcherRequest;
+  readonly paused: boolean;
+  /** Unfinished messages in all topics. */
+  readonly lag: number;
+  /** The age of the oldest unfinished message, or 0 if there is none. */
+  readonly oldestAgeMs: number;
+  readonly inFlight: number;
+  readonly counters: DeliveryCounters;
+  readonly topicCount: number;
+  /** The number of topics that are waiting to retry. */
+  readonly stuckTopics: number;
+  /** The latest problem of a topic that is waiting to retry. */
+  readonly lastProblem?: (DeliveryProblem & { readonly topic: string }) | undefined;
+}
+
+export interface DispatcherDetail extends DispatcherView {
+  /** Stuck topics first, then by lag. Paged with `limit` and `cursor`. */
+  readonly topics: { readonly items: readonly SubscriptionView[]; readonly next: string | null };
+}
+
+export interface SubscriptionView {
+  readonly topic: string;
+  readonly state: 'idle' | 'draining' | 'backingOff' | 'paused' | 'stopped';
+  readonly nextOffset: number;
+  readonly lag: number;
+  readonly oldestAgeMs: number;
+  readonly lastProblem?: DeliveryProblem | undefined;
+  readonly stuck: readonly StuckMessage[];
+}
+
+export interface StuckMessage {
+  readonly key?: string | undefined;
+  readonly offset: number;
+  readonly attempts: number;
+  /** Absent while an attempt is in flight or the dispatcher is paused. */
+  readonly nextTryAt?: number | undefined;
+}
+
+export interface RetryRequest {
+  /** Default: all topics. */
+  readonly topic?: string | undefined;
+}
+
+export interface SkipRequest {
+  readonly topic: string;
+  /** Must be the next offset to deliver, so that a repeated request skips nothing more. */
+  readonly offset: number;
+}
+
+export type SeekTarget = 'first' | 'end' | { readonly offset: number } | { readonly time: number };
+
+export interface SeekRequest {
+  /** Default: all topics. Required with an offset. */
+  readonly topic?: string | undefined;
+  readonly to: SeekTarget;
+}

@@ -1,0 +1,7 @@
+/** The requests and responses of `/admin/v1`, shared by the broker, the CLI and the console. */
+export type * from './dispatchers.js';
+export type * from './jobs.js';
+export type * from './overview.js';
+export * from './page.js';
+export type * from './problem.js';
+export type * from './topics.js';

@@ -1,0 +1,86 @@
+import type { PageQuery } from './page.js';
+
+export type DeadLetterState = 'open' | 'redriven' | 'discarded';
+
+export interface DeadLetterFilter {
+  /** The original topic. */
+  readonly topic?: string | undefined;
+  /** The exact reason. */
+  readonly reason?: string | undefined;
+  /** Dead letters written at or after this time, in epoch milliseconds. */
+  readonly since?: number | undefined;
+}
+
+export interface DeadLetterQuery extends DeadLetterFilter, PageQuery {
+  readonly state?: DeadLetterState | undefined;
+}
+
+export interface DeadLetterView {
+  /** The offset in `dlq.<dispatcher>`. */
+  readonly offset: number;
+  readonly state: DeadLetterState;
+  readonly timestamp?: number | undefined;
+  /** Null if the entry is corrupt or is not a dead letter. */
+  readonly letter: {
+    readonly topic: string;
+    readonly offset: number;
+    readonly attempts: number;
+    readonly reason: string;
+    readonly answer?: { readonly status: number; readonly body: string } | undefined;
+    /** The offset of the dead letter whose redrive failed. */
+    readonly redriveOf?: number | undefined;
+    /** The original message's stored bytes, as a string. */
+    readonly message: string;
+  } | null;
+}
+
+/** A dispatcher's open dead letters, grouped by reason. */
+export interface DeadLetterSummary {
+  readonly dispatcher: string;
+  readonly open: number;
+  /** The most frequent first, at most 100. */
+  readonly reasons: readonly { readonly reason: string; readonly count: number }[];
+  /** False if the counts in `reasons` do not cover all open dead letters yet. */
+  readonly isComplete: boolean;
+}
+
+/** Exactly one of the fields. Only open dead letters are selected. */
+export interface DeadLetterSelection {
+  readonly offsets?: readonly number[] | undefined;
+  readonly filter?: DeadLetterFilter | undefined;
+  readonly all?: true | undefined;
+}
+
+export interface RedriveRequest extends DeadLetterSelection {
+  readonly perSecond?: number | undefined;
+}
+
+export interface DiscardRequest extends DeadLetterSelection {
+  readonly reason: string;
+}
+
+export interface ReplayRequest {
+  readonly topic: string;
+  /** The first offset. Default: the oldest stored one. */
+  readonly from?: number | { readonly time: number } | undefined;
+  /** The offset after the last one. Default: the end of the topic when the job is created. */
+  readonly to?: number | { readonly time: number } | undefined;
+  readonly perSecond?: number | undefined;
+}
+
+export interface JobView {
+  readonly id: string;
+  readonly kind: 'redrive' | 'discard' | 'replay';
+  readonly dispatcher: string;
+  /** The topic that the job reads. */
+  readonly topic: string;
+  readonly state: 'running' | 'done' | 'cancelled';
+  readonly total: number;
+  /** Acknowledged messages, or discarded dead letters. */
+  readonly delivered: number;
+  readonly failed: number;
+  readonly createdAt: number;
+  readonly endedAt?: number | undefined;
+  /** Why a running job is waiting. */
+  readonly problem?: string | undefined;
+}

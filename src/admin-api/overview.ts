@@ -1,0 +1,52 @@
+import type { DispatcherView } from './dispatchers.js';
+
+/** Something that needs an operator. `topic` and `dispatcher` say where to look. */
+export interface OverviewProblem {
+  readonly kind: 'storage' | 'disk' | 'stuck' | 'dead-letters' | 'paused' | 'held';
+  readonly severity: 'error' | 'warning';
+  readonly message: string;
+  readonly topic?: string | undefined;
+  readonly dispatcher?: string | undefined;
+}
+
+export interface Overview {
+  /** The broker's time. A rate is the difference of two totals over the difference of their times. */
+  readonly at: number;
+  /** Errors first, at most 100. */
+  readonly problems: readonly OverviewProblem[];
+  readonly topics: number;
+  /** Stored messages. */
+  readonly messages: number;
+  readonly bytes: number;
+  /** Messages ever stored, without dead letters. */
+  readonly published: number;
+  /** Messages acknowledged by consumers since the broker started. */
+  readonly delivered: number;
+  readonly lag: number;
+  readonly deadLettersOpen: number;
+  /** Null if the engine has no disk of its own. `daysLeft` is absent unless the data is growing. */
+  readonly disk: { readonly freeBytes: number; readonly daysLeft?: number | undefined } | null;
+  /** Oldest lag first. */
+  readonly dispatchers: readonly (DispatcherView & { readonly deadLettersOpen: number })[];
+}
+
+export interface AuditEntry {
+  readonly at: number;
+  /** The token's name, the JWT's subject, or `anonymous`. */
+  readonly actor: string;
+  readonly address: string;
+  /** For example `dispatcher.pause`. */
+  readonly act: string;
+  readonly target: string;
+  readonly parameters: Readonly<Record<string, unknown>>;
+  /** `ok`, `failed: <reason>`, or `unknown` if the broker stopped during the action. */
+  readonly result: string;
+}
+
+/** The caller, from `GET session`. */
+export interface Session {
+  readonly actor: string;
+  readonly scopes: readonly string[];
+  /** False if the broker asks for no token. */
+  readonly isAuthenticated: boolean;
+}

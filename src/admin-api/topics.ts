@@ -1,0 +1,91 @@
+import type { PageQuery } from './page.js';
+
+export interface TopicQuery extends PageQuery {
+  /** Only topics whose name contains this text, ignoring case. */
+  readonly search?: string | undefined;
+}
+
+export interface RetentionView {
+  readonly patterns: readonly string[];
+  readonly maxAgeMs?: number | undefined;
+  readonly maxBytes?: number | undefined;
+  readonly delivered: boolean;
+  readonly undelivered: 'keep' | 'delete';
+}
+
+/** Something that still needs a topic's messages from `offset` on. */
+export interface Holder {
+  /** `checkpoint` is the checkpoint of a dispatcher that is no longer defined. */
+  readonly kind: 'dispatcher' | 'checkpoint' | 'job' | 'dead-letter';
+  /** The dispatcher's name, or the job's id. */
+  readonly name: string;
+  readonly offset: number;
+}
+
+export interface TopicView {
+  readonly topic: string;
+  /** The oldest stored offset. */
+  readonly first: number;
+  /** The offset of the next message. */
+  readonly next: number;
+  readonly bytes: number;
+  readonly segments: number;
+  readonly state: 'ok' | 'refusing';
+  /** Why the topic rejects publishes. */
+  readonly problem?: string | undefined;
+  /** The policy that applies, or null if everything is kept. */
+  readonly retention: RetentionView | null;
+  /** Holders below `next`, lowest offset first. */
+  readonly heldBy: readonly Holder[];
+}
+
+export interface TopicDetail extends TopicView {
+  /** The position of every dispatcher that matches the topic or has a checkpoint in it. */
+  readonly positions: readonly TopicPosition[];
+}
+
+export interface TopicPosition {
+  readonly dispatcher: string;
+  readonly nextOffset: number;
+  readonly isDefined: boolean;
+}
+
+export interface MessageQuery extends PageQuery {
+  /** The first offset to look at. Default: the oldest stored one. */
+  readonly from?: number | undefined;
+  /** Start at the first message stored at or after this time, in epoch milliseconds. */
+  readonly since?: number | undefined;
+  readonly id?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+export interface MessageView {
+  readonly offset: number;
+  /** The stored bytes as a string, so that no JSON parser rounds a number. Null if the entry is corrupt. */
+  readonly message: string | null;
+  /** Present if the stored bytes are not UTF-8, so that `message` is their Base64 form. */
+  readonly encoding?: 'base64' | undefined;
+  readonly corruption?: string | undefined;
+  readonly bytes: number;
+  readonly timestamp?: number | undefined;
+  readonly id?: string | undefined;
+  readonly key?: string | undefined;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+}
+
+export interface PurgeRequest {
+  /** The topic's name, repeated. */
+  readonly confirm: string;
+}
+
+/** What a purge or a retention run deleted. */
+export interface TrimResult {
+  /** The number of topics that lost messages. */
+  readonly topics: number;
+  readonly messages: number;
+  readonly bytes: number;
+  /** Deleted messages that a dispatcher had not finished. */
+  readonly undelivered: number;
+  /** Topics that could not be trimmed. The broker's log has the reasons. */
+  readonly failed: number;
+}

@@ -1,0 +1,15 @@
+import { type DynamicModule, Module, type Provider } from '@nestjs/common';
+
+const SERVICES: Provider[] = [];
+
+/**
+ * The services behind the admin API, the CLI and the console. They always run, because pauses, run-time dispatchers,
+ * jobs and retention must work while the admin API is off. Only `BrokerModule` imports this module.
+ */
+@Module({})
+export class ManagementModule {
+  /** @param imports the modules that export the settings, the engine, the topic queues and the dispatchers */
+  static register(imports: readonly DynamicModule[]): DynamicModule {
+    return { module: ManagementModule, imports: [...imports], providers: SERVICES, exports: SERVICES };
+  }
+}
