@@ -147,7 +147,7 @@ describe('dump', () => {
     expect((await mmmq(['dump', rootDir, TOPIC, '--live'])).notes).not.toContain('missing');
     await rm(join(rootDir, TOPIC, '0000000000000000005.mmm'));
     expect(await snapshot(rootDir)).toEqual(before);
-    expect(topic?.count).toBe(5);
+    expect(topic?.nextOffset).toBe(5);
     await engine.close();
   });
 

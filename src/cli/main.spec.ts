@@ -54,7 +54,7 @@ describe('the mmmq executable', () => {
     expect(await run(...command.split(' '), '--write')).toMatchObject({ code: 0, stderr: '' });
     expect(await run('verify', rootDir)).toMatchObject({ code: 0 });
     const { engine } = fileEngine(rootDir);
-    expect((await engine.open()).map(({ count }) => count)).toEqual([5]);
+    expect((await engine.open()).map(({ nextOffset: count }) => count)).toEqual([5]);
 
     const inUse = await run('dump', rootDir, TOPIC);
     expect(inUse).toMatchObject({ code: 2, stdout: '' });

@@ -325,7 +325,7 @@ describe('verify', () => {
     expect((await mmmq(['verify', rootDir, '--live'])).code).toBe(0);
     await overwrite(join(rootDir, mmm(LAST)), 10, Buffer.from('#'));
     expect((await mmmq(['verify', rootDir, '--live'])).code).toBe(1);
-    expect(topic?.count).toBe(5);
+    expect(topic?.nextOffset).toBe(5);
     await engine.close();
   });
 
@@ -338,14 +338,14 @@ describe('verify', () => {
     const appending = (async () => {
       while (!over.signal.aborted) {
         await topic.append(MESSAGES.map((message) => Buffer.from(message)));
-        await topic.commit('order-dispatcher', topic.count);
+        await topic.commit('order-dispatcher', topic.nextOffset);
       }
     })();
     for (let run = 0; run < 20; run += 1) expect(await mmmq(['verify', rootDir, '--live'])).toMatchObject({ code: 0 });
     over.abort();
     await appending;
     await engine.close();
-    expect(topic.count).toBeGreaterThan(5);
+    expect(topic.nextOffset).toBeGreaterThan(5);
   });
 
   it('rereads a corrupt message with --live, because an append may have been rolled back', async () => {

@@ -41,7 +41,7 @@ export interface TopicLog {
   /**
    * The number of readable messages, at offsets 0 to count-1. It never decreases, and a readable entry never changes.
    */
-  readonly count: number;
+  readonly nextOffset: number;
   /**
    * Appends in order. There is one writer and calls never overlap. Never throws: the outcome reports what was stored.
    * @param payloads non-empty, each at most slightly over 8 MiB; they must not change until the promise resolves

@@ -86,7 +86,7 @@ export class MemoryTopicLog implements TopicLog {
     private readonly engine: MemoryEngine,
   ) {}
 
-  get count(): number {
+  get nextOffset(): number {
     return this.payloads.length;
   }
 
@@ -111,7 +111,7 @@ export class MemoryTopicLog implements TopicLog {
   }
 
   async read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
-    const { count } = this;
+    const { nextOffset: count } = this;
     await this.engine.faults.read?.(this.topic, offset);
     const entries: LogEntry[] = [];
     let bytes = 0;
@@ -127,9 +127,9 @@ export class MemoryTopicLog implements TopicLog {
   }
 
   async tailOffset(maxCount: number, maxBytes: number): Promise<number> {
-    let offset = this.count;
+    let offset = this.nextOffset;
     let bytes = 0;
-    while (offset > 0 && this.count - offset < maxCount) {
+    while (offset > 0 && this.nextOffset - offset < maxCount) {
       bytes += ENTRY_HEADER_BYTES + (this.payloads[offset - 1] as Buffer).length;
       if (bytes > maxBytes) break;
       offset -= 1;

@@ -310,15 +310,15 @@ async function checkUse(
     const isTouched = [...damaged.touched].some((touched) => path === touched || path.startsWith(`${touched}/`));
     const isExpected =
       isTouched || !stored.has(log.topic) ? Number.isSafeInteger(committed) && committed >= 0 : committed === offset;
-    const atMost = Math.min(committed, log.count);
-    if (committed !== atMost || !(isExpected || committed === log.count))
-      throw new Error(`${path} is at ${committed}, but the log has ${log.count} messages`);
-    if (committed < log.count) {
+    const atMost = Math.min(committed, log.nextOffset);
+    if (committed !== atMost || !(isExpected || committed === log.nextOffset))
+      throw new Error(`${path} is at ${committed}, but the log has ${log.nextOffset} messages`);
+    if (committed < log.nextOffset) {
       await log.commit(dispatcher, committed + 1);
       checkpoints.set(`${log.topic} ${dispatcher}`, committed + 1);
     }
   }
-  const end = log.count;
+  const end = log.nextOffset;
   const payloads = ['{"appended":"behind the damage"}', '{"appended":"and one more"}'].map((text) => Buffer.from(text));
   const { offsets, failure } = await log.append(payloads);
   if (failure !== undefined) {

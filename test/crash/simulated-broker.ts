@@ -160,7 +160,7 @@ export class SimulatedBroker {
   get isIdle(): boolean {
     return this.workers.every(
       ({ subscription: { state, nextOffset, topic } }) =>
-        state === WorkerState.IDLE && nextOffset === this.logs.get(topic)?.count,
+        state === WorkerState.IDLE && nextOffset === this.logs.get(topic)?.nextOffset,
     );
   }
 
@@ -309,7 +309,8 @@ export class SimulatedBroker {
 
   /** Reports the current message counts to the oracle as observed. */
   reportCounts(): void {
-    for (const { topic, count } of this.logs.values()) this.notifyOracle(() => this.oracle.sawCount(topic, count));
+    for (const { topic, nextOffset: count } of this.logs.values())
+      this.notifyOracle(() => this.oracle.sawCount(topic, count));
   }
 
   /** Saves what the oracle throws, because the broker may treat it as its own failure and retry. */

@@ -99,9 +99,9 @@ describeThin(`a disk that runs out of space only on sync (${where})`, () => {
       const topic = await engine.create('t');
       const message = (offset: number): Buffer => Buffer.alloc(MESSAGE_BYTES, `message ${offset} `);
       let outcome = await topic.append([message(0)]);
-      while (outcome.failure === undefined) outcome = await topic.append([message(topic.count)]);
+      while (outcome.failure === undefined) outcome = await topic.append([message(topic.nextOffset)]);
       expect(`${outcome.failure.code}: ${outcome.failure.message}`).toMatch(error);
-      const refused = await topic.append([message(topic.count)]);
+      const refused = await topic.append([message(topic.nextOffset)]);
       expect(refused.failure).toMatchObject({
         code: 'MMMQ_DISK_FULL',
         message: expect.stringContaining('until it is reopened'),
@@ -111,9 +111,9 @@ describeThin(`a disk that runs out of space only on sync (${where})`, () => {
       await until(() => clock.waiting > 0);
       clock.advance(clock.asked.at(-1) ?? 0);
       await until(async () => (await engine.problems()).length === 0);
-      expect(log.join('\n')).toContain(`topic t accepts messages again from offset ${topic.count}`);
-      expect((await topic.append([message(topic.count)])).failure).toBeUndefined();
-      const { count } = topic;
+      expect(log.join('\n')).toContain(`topic t accepts messages again from offset ${topic.nextOffset}`);
+      expect((await topic.append([message(topic.nextOffset)])).failure).toBeUndefined();
+      const { nextOffset: count } = topic;
       await engine.close();
 
       volume.remount();

@@ -80,7 +80,7 @@ function publish(body: string | Buffer, headers: Record<string, string> = {}): r
 
 const stored = (topic = 'order.created'): readonly string[] =>
   (engine.logs.get(topic)?.payloads ?? []).map((payload) => payload.toString());
-const storedCount = (): number => [...engine.logs.values()].reduce((count, log) => count + log.count, 0);
+const storedCount = (): number => [...engine.logs.values()].reduce((count, log) => count + log.nextOffset, 0);
 const pendingBytes = (): number => app.get(PublishBodyReader).pending.bytes;
 const pendingCount = (): number => app.get(PublishBodyReader).pending.count;
 

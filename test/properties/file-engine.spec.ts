@@ -107,7 +107,7 @@ describe('the file engine', () => {
               ({ engine } = fileEngine(dir, { segmentMaxBytes }));
               topic = (await engine.open())[0] as TopicLog;
             }
-            expect(topic.count).toBe(model.length);
+            expect(topic.nextOffset).toBe(model.length);
             for (let from = 0; from < model.length; from += 3) {
               const entries = await topic.read(from, limits);
               expect(entries.length).toBeGreaterThan(0);

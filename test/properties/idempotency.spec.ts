@@ -87,7 +87,7 @@ describe('The idempotency window', () => {
               const payload = engine.logs.get(topic)?.payloads.at(-1) as Buffer;
               entries.push({ id, content, bytes: ENTRY_HEADER_BYTES + payload.length });
             }
-            expect(engine.logs.get(topic)?.count).toBe(entries.length);
+            expect(engine.logs.get(topic)?.nextOffset).toBe(entries.length);
           }
         },
       ),
@@ -137,7 +137,7 @@ describe('The idempotency window', () => {
           expect(outcomes.map((outcome) => (outcome.status === 'fulfilled' ? outcome.value : 'rejected'))).toEqual(
             expected,
           );
-          expect(engine.logs.get(topic)?.count).toBe(entries.length);
+          expect(engine.logs.get(topic)?.nextOffset).toBe(entries.length);
         }
       }),
       { numRuns: 300 },

@@ -48,7 +48,8 @@ export async function readAll(
   limits = { maxCount: 7, maxBytes: 1000 },
 ): Promise<LogEntry[]> {
   const entries: LogEntry[] = [];
-  while (offset + entries.length < topic.count) entries.push(...(await topic.read(offset + entries.length, limits)));
+  while (offset + entries.length < topic.nextOffset)
+    entries.push(...(await topic.read(offset + entries.length, limits)));
   return entries;
 }
 

@@ -196,7 +196,7 @@ describe('DispatcherWorker with batches', () => {
     it('messages that arrive during a commit in the next batch', async () => {
       const target = await startConsumer(ackAll);
       engine.faults.commit = async () => {
-        if (log.count < 6) await publish('a', 'b');
+        if (log.nextOffset < 6) await publish('a', 'b');
       };
       await publish('first');
       const worker = subscribe(target);

@@ -199,15 +199,15 @@ describe('DispatcherWorker', () => {
     it('messages that arrive during a commit or a read, without another wake-up', async () => {
       const target = await startConsumer();
       engine.faults.commit = async () => {
-        if (log.count < 20) await publish('in a commit');
+        if (log.nextOffset < 20) await publish('in a commit');
       };
       engine.faults.read = async () => {
-        if (log.count < 20) await publish('in a read');
+        if (log.nextOffset < 20) await publish('in a read');
       };
       await publish('first');
       const worker = subscribe(target);
       await idle(worker);
-      expect(log.count).toBe(20);
+      expect(log.nextOffset).toBe(20);
       expect(worker.subscription.nextOffset).toBe(20);
       expect(target.offsets).toEqual(Array.from({ length: 20 }, (_, index) => index));
     });

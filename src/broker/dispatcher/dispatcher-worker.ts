@@ -39,7 +39,7 @@ export interface WorkerLimits {
 
 type DispatchedTopicQueue = Pick<
   TopicQueue,
-  'topic' | 'count' | 'read' | 'checkedFrom' | 'onArrival' | 'committed' | 'commit'
+  'topic' | 'nextOffset' | 'read' | 'checkedFrom' | 'onArrival' | 'committed' | 'commit'
 >;
 
 /** Totals since the worker was created. */
@@ -195,11 +195,11 @@ export class DispatcherWorker {
       this.nextOffset ??= await this.retryForever('cannot read or create the checkpoint', () =>
         this.topicQueue.committed(name),
       );
-      while (this.nextOffset < this.topicQueue.count) {
+      while (this.nextOffset < this.topicQueue.nextOffset) {
         const wait = await this.process(this.nextOffset);
         if (wait !== undefined) await this.backOff(wait.run, 'warn', wait.problem, wait.retryAfterMs);
       }
-      // There is no await since the last check of `count`, so no message is missed. The next one finds IDLE.
+      // There is no await since the last check of `nextOffset`, so no message is missed. The next one finds IDLE.
       this.setState(this.stopping.aborted ? WorkerState.STOPPED : WorkerState.IDLE);
     } catch (error) {
       this.setState(WorkerState.STOPPED);

@@ -511,7 +511,7 @@ describe('data directory', () => {
     await engine.create('t');
     await engine.close();
     const again = fileEngine(rootDir);
-    expect((await again.engine.open()).map(({ topic, count }) => ({ topic, count }))).toEqual([
+    expect((await again.engine.open()).map(({ topic, nextOffset: count }) => ({ topic, count }))).toEqual([
       { topic: 't', count: 0 },
     ]);
     expect(again.log).toEqual([expect.stringMatching(/ has 1 topic$/)]);

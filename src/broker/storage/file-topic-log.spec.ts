@@ -32,7 +32,7 @@ describe('append', () => {
     let countAtIndexSync = -1;
     const originalPush = fileSystem.calls.push.bind(fileSystem.calls);
     fileSystem.calls.push = (...calls) => {
-      if (calls[0] === 'sync 0000000000000000000.idx') countAtIndexSync = topic.count;
+      if (calls[0] === 'sync 0000000000000000000.idx') countAtIndexSync = topic.nextOffset;
       return originalPush(...calls);
     };
     await topic.append(texts('second', 'third'));
@@ -43,7 +43,7 @@ describe('append', () => {
       'sync 0000000000000000000.idx',
     ]);
     expect(countAtIndexSync).toBe(1);
-    expect(topic.count).toBe(3);
+    expect(topic.nextOffset).toBe(3);
     await engine.close();
   });
 
@@ -71,7 +71,7 @@ describe('append', () => {
     await engine.open();
     const topic = await engine.create('t');
     const seen: number[] = [];
-    const end = topic.onArrival(() => seen.push(topic.count));
+    const end = topic.onArrival(() => seen.push(topic.nextOffset));
     topic.onArrival(() => {
       throw new Error('a listener that fails');
     });
@@ -123,7 +123,7 @@ describe('append', () => {
     await engine.open();
     const topic = await engine.create('t');
     const seen: number[] = [];
-    topic.onArrival(() => seen.push(topic.count));
+    topic.onArrival(() => seen.push(topic.nextOffset));
     fileSystem.fail({ operation: 'write', path: /0001\.mmm$/, errno: 'EIO', times: 1 });
     expect(await topic.append(texts('kept', 'lost'))).toMatchObject({
       offsets: [0],

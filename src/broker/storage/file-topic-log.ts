@@ -100,7 +100,7 @@ export class FileTopicLog implements TopicLog {
     if (!found.isSynced) this.changesStarted = 1;
   }
 
-  get count(): number {
+  get nextOffset(): number {
     return this.chain.count;
   }
 
@@ -143,21 +143,23 @@ export class FileTopicLog implements TopicLog {
 
   private async appendAll(payloads: readonly Payload[]): Promise<AppendOutcome> {
     const { assertOwned, reserve } = this.deps;
-    const first = this.count;
+    const first = this.nextOffset;
     let failure: MmmqError | undefined;
     try {
       await this.preallocating;
       this.assertAppending();
       if (isDeadLetterTopic(this.topic)) {
         await assertOwned();
-        await reserve.use(() => this.withAppendPermit(() => this.chain.append(payloads.slice(this.count - first))));
+        await reserve.use(() =>
+          this.withAppendPermit(() => this.chain.append(payloads.slice(this.nextOffset - first))),
+        );
       } else await this.withoutReserve(() => this.chain.append(payloads));
       this.diskFullMessage = undefined;
     } catch (error) {
       failure = this.handleFailure(error);
     }
     const offsets: number[] = [];
-    for (let offset = first; offset < this.count; offset += 1) offsets.push(offset);
+    for (let offset = first; offset < this.nextOffset; offset += 1) offsets.push(offset);
     if (offsets.length > 0) this.announceArrival();
     if (failure === undefined && this.chain.needsPreallocation) this.preallocating = this.preallocate();
     return failure === undefined ? { offsets } : { offsets, failure };
@@ -332,7 +334,9 @@ export class FileTopicLog implements TopicLog {
     this.untrustedError = untrustedError;
     if (this.state === TopicLogState.CLOSED) return untrustedError;
     this.transition(TopicLogState.REFUSING);
-    this.deps.logger.error(`topic ${this.topic} rejects messages from offset ${this.count}: ${untrustedError.message}`);
+    this.deps.logger.error(
+      `topic ${this.topic} rejects messages from offset ${this.nextOffset}: ${untrustedError.message}`,
+    );
     this.reopening = this.reopen();
     return untrustedError;
   }
@@ -354,7 +358,7 @@ export class FileTopicLog implements TopicLog {
       if (signal.aborted) return;
       this.untrustedError = undefined;
       this.transition(TopicLogState.APPENDING);
-      logger.log(`topic ${this.topic} accepts messages again from offset ${this.count}`);
+      logger.log(`topic ${this.topic} accepts messages again from offset ${this.nextOffset}`);
       return;
     }
   }

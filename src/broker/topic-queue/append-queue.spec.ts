@@ -119,7 +119,7 @@ describe('AppendQueue', () => {
 
     expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'rejected']);
     expect(outcomes[0]).toMatchObject({ reason: { status: 413 } });
-    expect(log.count).toBe(1);
+    expect(log.nextOffset).toBe(1);
   });
 
   it('rejects an oversized message in order and loses none before it', async () => {
@@ -137,7 +137,7 @@ describe('AppendQueue', () => {
       'refused',
       4,
     ]);
-    expect(log.count).toBe(5);
+    expect(log.nextOffset).toBe(5);
   });
 
   it('acknowledges the durable part of a group, fails the rest and continues', async () => {

@@ -56,7 +56,7 @@ export class IdempotencyWindow {
   load(): Promise<void> {
     // A new topic has nothing to read, so it does not wait for other loads.
     this.#loading ??= (
-      this.log.count === 0 ? this.#readTail() : this.memory.oneAtATime(() => this.#readTail())
+      this.log.nextOffset === 0 ? this.#readTail() : this.memory.oneAtATime(() => this.#readTail())
     ).finally(() => {
       this.#loading = undefined;
     });
@@ -67,7 +67,7 @@ export class IdempotencyWindow {
     let next = await this.log.tailOffset(this.limits.maxCount, this.limits.maxBytes);
     const ids = new RecentIds(this.limits.maxCount);
     // The topic may grow meanwhile. There is no await after the last check of `count`, so no message is missed.
-    while (next < this.log.count) {
+    while (next < this.log.nextOffset) {
       for (const { offset, payload } of await this.log.read(next, READ_LIMITS)) {
         const id = payload === undefined ? undefined : readStored(payload)?.id;
         if (id !== undefined) ids.add(fingerprintOf(Buffer.from(id)), offset);

@@ -56,7 +56,7 @@ export class TopicQueue {
     private readonly log: TopicLog,
     { clock, idempotencyMemory, idempotencyLimits = IDEMPOTENCY_LIMITS, groupMaxBytes }: TopicQueueOptions,
   ) {
-    this.checkedFrom = log.count;
+    this.checkedFrom = log.nextOffset;
     this.#window = new IdempotencyWindow(log, idempotencyMemory, idempotencyLimits);
     this.#appendQueue = new AppendQueue(
       log,
@@ -70,9 +70,14 @@ export class TopicQueue {
     return this.log.topic;
   }
 
-  /** The number of readable messages, at offsets 0 to count - 1. */
+  /** The offset of the next message. */
+  get nextOffset(): number {
+    return this.log.nextOffset;
+  }
+
+  /** The number of messages ever stored, which equals {@link nextOffset}. */
   get count(): number {
-    return this.log.count;
+    return this.log.nextOffset;
   }
 
   get state(): TopicQueueState {

@@ -95,7 +95,11 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
     seenIn: 'first messages of new topics',
     edits: [
       { file: LOG, find: 'if (offsets.length > 0) this.announceArrival();', replace: '' },
-      { file: LOG, find: 'const first = this.count;', replace: 'const first = this.count; this.announceArrival();' },
+      {
+        file: LOG,
+        find: 'const first = this.nextOffset;',
+        replace: 'const first = this.nextOffset; this.announceArrival();',
+      },
     ],
   },
   {
@@ -268,7 +272,7 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a partly failed group commit is reported as stored',
-    edits: [{ file: LOG, find: 'offset < this.count', replace: 'offset < first + payloads.length' }],
+    edits: [{ file: LOG, find: 'offset < this.nextOffset', replace: 'offset < first + payloads.length' }],
   },
   {
     name: 'a failed append also rejects the messages that it stored',

@@ -94,7 +94,7 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
       {
         file: LOG,
         find: 'await checkpoints.reset(path);\n    return 0;',
-        replace: 'await checkpoints.write(path, this.count);\n    return this.count;',
+        replace: 'await checkpoints.write(path, this.nextOffset);\n    return this.nextOffset;',
       },
     ],
   },

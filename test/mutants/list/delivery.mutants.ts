@@ -52,7 +52,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
       {
         file: WORKER,
         find: SEND,
-        replace: `if (offset + 1 < this.topicQueue.count) await this.sender.send(offset + 1).catch(() => undefined);
+        replace: `if (offset + 1 < this.topicQueue.nextOffset) await this.sender.send(offset + 1).catch(() => undefined);
     ${SEND}`,
       },
     ],
@@ -133,7 +133,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
       {
         file: WORKER,
         find: READ_CHECKPOINT,
-        replace: 'await this.topicQueue.committed(name).catch(() => this.topicQueue.count);',
+        replace: 'await this.topicQueue.committed(name).catch(() => this.topicQueue.nextOffset);',
       },
     ],
   },

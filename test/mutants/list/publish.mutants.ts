@@ -58,7 +58,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
       {
         file: APPEND_QUEUE,
         find: STORE,
-        replace: `let next = this.log.count;
+        replace: `let next = this.log.nextOffset;
       for (const run of this.#waiting)
         run.resolveRun(run.messages.map(() => ({ status: 'fulfilled', value: next++ })));
       ${STORE}`,
@@ -71,7 +71,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
       {
         file: APPEND_QUEUE,
         find: "outcomes.push({ status: 'rejected', reason });",
-        replace: "outcomes.push({ status: 'fulfilled', value: this.log.count }); void reason;",
+        replace: "outcomes.push({ status: 'fulfilled', value: this.log.nextOffset }); void reason;",
       },
     ],
   },
@@ -87,7 +87,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
       {
         file: WINDOW,
         find: 'let next = await this.log.tailOffset(this.limits.maxCount, this.limits.maxBytes);',
-        replace: 'let next = this.log.count;',
+        replace: 'let next = this.log.nextOffset;',
       },
     ],
   },
@@ -130,7 +130,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
   {
     name: 'a duplicate is acknowledged while the first message is in flight',
     seenIn,
-    edits: [{ file: TOPIC_QUEUE, find: 'others.all.push(waiting);', replace: 'resolve(this.log.count);' }],
+    edits: [{ file: TOPIC_QUEUE, find: 'others.all.push(waiting);', replace: 'resolve(this.log.nextOffset);' }],
   },
   {
     name: 'a duplicate gets the offset of the first message before that message is durable',
@@ -139,7 +139,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
       {
         file: APPEND_QUEUE,
         find: STORE,
-        replace: `messages.forEach((message, index) => this.onStored(this.log.count + index, message));
+        replace: `messages.forEach((message, index) => this.onStored(this.log.nextOffset + index, message));
       ${STORE}`,
       },
       {
@@ -166,7 +166,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
       {
         file: TOPIC_QUEUE,
         find: 'for (const { reject } of all) reject(failure);',
-        replace: 'void failure; for (const { resolve } of all) resolve(this.log.count);',
+        replace: 'void failure; for (const { resolve } of all) resolve(this.log.nextOffset);',
       },
     ],
   },

@@ -11,7 +11,11 @@ export const RESERVE_MUTANTS: readonly Mutant[] = [
     name: 'messages stored before the disk filled up are stored again using the reserve',
     insteadOfSweep,
     edits: [
-      { file: 'src/broker/storage/file-topic-log.ts', find: 'payloads.slice(this.count - first)', replace: 'payloads' },
+      {
+        file: 'src/broker/storage/file-topic-log.ts',
+        find: 'payloads.slice(this.nextOffset - first)',
+        replace: 'payloads',
+      },
     ],
   },
   {

@@ -212,7 +212,7 @@ describeStamped('syncing at startup', () => {
     const fileSystem = new FullFileSystem();
     const { engine } = fileEngine(rootDir, { fileSystem });
     fileSystem.fail({ operation: 'write', path: /\/a\/.*\.idx$/, errno: 'ENOSPC' });
-    expect((await engine.open()).map(({ count }) => count)).toEqual([1, 1]);
+    expect((await engine.open()).map(({ nextOffset: count }) => count)).toEqual([1, 1]);
     await engine.close();
     expect(await syncsOfStart(rootDir)).toEqual(all('a'));
     expect(await syncsOfStart(rootDir)).toEqual([]);
@@ -379,7 +379,7 @@ describeStamped('syncing at startup', () => {
 
     const fileSystem = new CountingFileSystem(rootDir);
     const next = fileEngine(rootDir, { fileSystem });
-    expect((await next.engine.open()).map(({ count }) => count)).toEqual([1, 2]);
+    expect((await next.engine.open()).map(({ nextOffset: count }) => count)).toEqual([1, 2]);
     expect(fileSystem.syncs).toEqual([]);
     await next.engine.close();
   });
@@ -394,7 +394,7 @@ describeStamped('syncing at startup', () => {
     for (const syncs of [['a', 'a/checkpoints'], []]) {
       const fileSystem = new CountingFileSystem(rootDir);
       const next = fileEngine(rootDir, { fileSystem });
-      expect((await next.engine.open()).map(({ count }) => count)).toEqual([0, 2]);
+      expect((await next.engine.open()).map(({ nextOffset: count }) => count)).toEqual([0, 2]);
       expect(fileSystem.syncs).toEqual(syncs);
       await next.engine.close();
     }

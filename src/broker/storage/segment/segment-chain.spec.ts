@@ -53,7 +53,7 @@ describe('a segment chain', () => {
       await topic.append([payloadOfEntryBytes(401 * 32 - 399 * 32)]);
     }
     await topic.append(Array.from({ length: 401 }, () => payloadOfEntryBytes(32)));
-    expect(topic.count).toBe(1601);
+    expect(topic.nextOffset).toBe(1601);
     await topic.append([Buffer.from('first of the next')]);
     expect(await readFile(join(rootDir, 'order.new/0000000000000001200.idx'))).toHaveLength(401 * 8);
     expect((await readFile(join(rootDir, 'order.new/0000000000000001601.mmm'))).toString()).toContain(
