@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { Logger, type OnApplicationBootstrap } from '@nestjs/common';
 import { OnEvent } from '@nestjs/event-emitter';
-import { Semaphore, type Backoff } from '../../common/async/index.js';
+import { Semaphore, type Backoff, type WaitSignal } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
   ErrorCode,
@@ -11,6 +11,8 @@ import {
   TopicPattern,
   type DeliveryTarget,
   type ConsumerClient,
+  type ConsumerReply,
+  type ConsumerRequest,
 } from '../../core/index.js';
 import {
   dispatcherSettings,
@@ -23,6 +25,7 @@ import { BatchBudget } from './batch-budget.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
 import { DispatcherWorker, type Subscription, type WorkerLimits } from './dispatcher-worker.js';
 import type { DispatcherRuntime } from './dispatcher.runtime.js';
+import { postSafely } from './sender.js';
 
 /**
  * Maximum attempts in flight per dispatcher, each on its own connection. Without a limit, a hanging consumer would hold
@@ -75,6 +78,11 @@ export class Dispatcher implements OnApplicationBootstrap {
   private ownClient: ConsumerClient | undefined;
   private runtime: DispatcherRuntime | undefined;
   private isStopping = false;
+  /**
+   * Whether an operator has paused it.
+   * @internal
+   */
+  isPaused = false;
 
   /**
    * @param name in topic syntax, at most 100 characters, unique in the application ignoring case
@@ -110,6 +118,33 @@ export class Dispatcher implements OnApplicationBootstrap {
     return [...this.workers.values()].map((worker) => worker.subscription);
   }
 
+  /** Whether one of its patterns matches the topic. */
+  matches(topic: string): boolean {
+    return this.patterns.some((pattern) => pattern.matches(topic));
+  }
+
+  /**
+   * Sends one request outside the live order, with the dispatcher's client, host, timeout and permits. While the
+   * dispatcher is paused or stopped, it sends nothing and returns a failure.
+   * @param signal cancels the wait for a permit, but not a request in flight
+   * @internal
+   */
+  async post(
+    request: Pick<ConsumerRequest, 'path' | 'headers' | 'body' | 'maxAnswerBytes'>,
+    signal: WaitSignal,
+  ): Promise<ConsumerReply> {
+    const { permits, aborting } = this.limits;
+    if ((await permits.acquireUpTo(1, { signal })) === 0) return { kind: 'failure', reason: 'cancelled' };
+    try {
+      if (this.isPaused || this.isStopping || this.runtime === undefined)
+        return { kind: 'failure', reason: `the dispatcher is ${this.isPaused ? 'paused' : 'stopped'}` };
+      const { host, timeoutMs } = this;
+      return await postSafely(this.client, { ...request, host, timeoutMs, signal: aborting.signal });
+    } finally {
+      permits.release();
+    }
+  }
+
   /**
    * Called by the registry, before the first topic queue is announced.
    * @internal
@@ -139,7 +174,7 @@ export class Dispatcher implements OnApplicationBootstrap {
   @OnEvent(TOPIC_QUEUE_INITIALIZED)
   onTopicQueueInitialized({ topicQueue }: TopicQueueInitialized): void {
     const { topic } = topicQueue;
-    if (!this.patterns.some((pattern) => pattern.matches(topic))) return;
+    if (!this.matches(topic)) return;
     if (this.runtime === undefined || this.isStopping || this.workers.has(topic)) return;
     const worker = new DispatcherWorker(this, topicQueue, this.client, this.runtime, this.limits);
     this.workers.set(topic, worker);

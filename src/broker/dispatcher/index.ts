@@ -1,5 +1,6 @@
 export { batchVerdictsOf } from './batch-verdicts.js';
 export { HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-client/index.js';
+export { deliveryHeaders, messageHeaders } from './delivery-headers.js';
 export { DispatcherCoreModule } from './dispatcher-core.module.js';
 export { WorkerState } from './dispatcher-worker.state.js';
 export type { Subscription, WorkerCounters } from './dispatcher-worker.js';
@@ -11,4 +12,5 @@ export {
 } from './dispatcher.module.js';
 export { DispatcherRegistry } from './dispatcher.registry.js';
 export { Dispatcher, MAX_CONCURRENT_ATTEMPTS, type DispatcherOptions } from './dispatcher.js';
+export { MAX_RESPONSE_BYTES } from './message.sender.js';
 export { verdictOf, type Verdict, type Verdicts } from './verdict.js';

@@ -1,5 +1,12 @@
 import type { Clock, WaitSignal } from '../../common/async/index.js';
-import type { DeliveryTarget, LogEntry, ReadLimits, ConsumerClient, ConsumerReply } from '../../core/index.js';
+import type {
+  DeliveryTarget,
+  LogEntry,
+  ReadLimits,
+  ConsumerClient,
+  ConsumerReply,
+  ConsumerRequest,
+} from '../../core/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import { deliveryHeaders } from './delivery-headers.js';
 import { SendCounts } from './send-counts.js';
@@ -81,7 +88,7 @@ export abstract class Sender {
     return [first, ...others];
   }
 
-  private async post(
+  private post(
     { path, headers: extraHeaders, body, maxAnswerBytes }: DeliveryRequest,
     offset: number,
     attempt: number,
@@ -93,14 +100,18 @@ export abstract class Sender {
       deliveryHeaders({ dispatcher: name, topic: topicQueue.topic, offset, attempt }),
       extraHeaders,
     );
-    try {
-      return await client.post({ host, path, headers, body, timeoutMs, maxAnswerBytes, signal });
-    } catch (error) {
-      // A custom client may throw despite the contract. Its error message could quote the request, so it is omitted.
-      return {
-        kind: 'failure',
-        reason: `the consumer client threw ${error instanceof Error ? error.name : typeof error}`,
-      };
-    }
+    return postSafely(client, { host, path, headers, body, timeoutMs, maxAnswerBytes, signal });
+  }
+}
+
+/** A custom client may throw despite the contract. Its error message could quote the request, so it is omitted. */
+export async function postSafely(client: ConsumerClient, request: ConsumerRequest): Promise<ConsumerReply> {
+  try {
+    return await client.post(request);
+  } catch (error) {
+    return {
+      kind: 'failure',
+      reason: `the consumer client threw ${error instanceof Error ? error.name : typeof error}`,
+    };
   }
 }
