@@ -1,0 +1,1 @@
+export { ConsoleController } from './console.controller.js';
