@@ -11,6 +11,13 @@ server:
   # Maximum open client connections; further ones are closed without a response.
   # Must be an integer from 1 to 1000000. Set by SERVER_MAX_CONNECTIONS.
   max-connections: 10000
+  # tls:
+  #   # PEM file with the certificate and its chain; with it, both ports serve HTTPS only.
+  #   # Must be a non-blank path without control characters. Set by SERVER_TLS_CERT_FILE.
+  #   cert-file: /etc/mmmq/tls/tls.crt
+  #   # PEM file with the private key, without a passphrase.
+  #   # Must be a non-blank path without control characters. Set by SERVER_TLS_KEY_FILE.
+  #   key-file: /etc/mmmq/tls/tls.key
 mmmq:
   broker:
     storage:
@@ -47,6 +54,89 @@ mmmq:
       # Maximum message ids cached for all topics, at 24 to 48 bytes each; others are reloaded from the log.
       # Must be an integer from 1000000 to 1000000000. Set by MMMQ_BROKER_TOPICS_MAX_IDS.
       max-ids: 12000000
+    retention:
+      # Time between two retention sweeps in milliseconds.
+      # Must be an integer from 1 to 2147483647. Set by MMMQ_BROKER_RETENTION_CHECK_INTERVAL_MS.
+      check-interval-ms: 60000
+      # Minimum age in milliseconds of a segment whose message ids still serve deduplication, before it is
+      # deleted.
+      # Must be an integer from 0 to 3162240000000. Set by MMMQ_BROKER_RETENTION_ID_GRACE_MS.
+      id-grace-ms: 3600000
+      # policies:
+      #   # Topics of the policy; the first policy that matches a topic applies.
+      #   # Must be a non-empty list of topic patterns.
+      #   - patterns: [order.**]
+      #     # Age in milliseconds after which a segment is deleted.
+      #     # Must be an integer from 1 to 3162240000000.
+      #     max-age-ms: 7d
+      #     # # Size of each topic in bytes above which its oldest segments are deleted.
+      #     # # Must be an integer from 1 to 9007199254740991.
+      #     # max-bytes: 10GB
+      #     # Whether a segment is deleted once every dispatcher has delivered it.
+      #     # Must be true or false.
+      #     delivered: false
+      #     # Whether the limits also delete messages that are not yet delivered.
+      #     # Must be keep or delete.
+      #     undelivered: keep
+  admin:
+    # # Port of the admin API, the console and the metrics; without it they are off, and 0 picks a free port.
+    # # Must be an integer from 0 to 65535. Set by MMMQ_ADMIN_PORT.
+    # port: 8090
+    # Address of the admin port; any but a loopback address needs authentication.
+    # Must be a host name or an IP address, without protocol and port. Set by MMMQ_ADMIN_HOST.
+    host: 127.0.0.1
+    # # Hosts that a dispatcher added at run time may deliver to.
+    # # Must be a list of host names, IP addresses and CIDR ranges. Set by MMMQ_ADMIN_ALLOWED_HOSTS.
+    # allowed-hosts: [billing.internal, 10.0.0.0/8]
+    # Time in milliseconds that audit entries are kept.
+    # Must be an integer from 1 to 3162240000000. Set by MMMQ_ADMIN_AUDIT_MAX_AGE_MS.
+    audit-max-age-ms: 31622400000
+  auth:
+    # tokens:
+    #   # Name of the client in logs and in the audit log; must be unique.
+    #   # Must be up to 100 letters, digits, ".", "_", "@" and "-".
+    #   - name: orders-service
+    #     # SHA-256 hash of the token, as printed by "mmmq token create".
+    #     # Must be 64 hexadecimal digits.
+    #     sha256: "${ORDERS_TOKEN_SHA256}"
+    #     # What the token may do.
+    #     # Must be a non-empty list of publish:<pattern>, read, operate and admin.
+    #     scopes: [publish:order.**]
+    #     # rate:
+    #     #   # Messages per second that the token may publish; further ones are rejected with 429.
+    #     #   # Must be an integer from 1 to 1000000000.
+    #     #   per-second: 1000
+    #     #   # Messages that the token may publish at once after a pause; by default one second of its rate.
+    #     #   # Must be an integer from 1 to 1000000000.
+    #     #   burst: 5000
+    # jwt:
+    #   # # File with the JSON Web Key Set of the issuer, instead of a URL.
+    #   # # Must be a non-blank path without control characters. Set by MMMQ_AUTH_JWT_JWKS_FILE.
+    #   # jwks-file: /etc/mmmq/jwks.json
+    #   # URL of the JSON Web Key Set of the issuer.
+    #   # Must be an https:// URL, or an http:// URL of a loopback address. Set by MMMQ_AUTH_JWT_JWKS_URL.
+    #   jwks-url: https://login.example.com/.well-known/jwks.json
+    #   # Required "iss" claim.
+    #   # Must be non-blank text. Set by MMMQ_AUTH_JWT_ISSUER.
+    #   issuer: https://login.example.com/
+    #   # Required "aud" claim.
+    #   # Must be non-blank text. Set by MMMQ_AUTH_JWT_AUDIENCE.
+    #   audience: mmmq
+    #   # rate:
+    #   #   # Messages per second that each subject may publish; further ones are rejected with 429.
+    #   #   # Must be an integer from 1 to 1000000000. Set by MMMQ_AUTH_JWT_RATE_PER_SECOND.
+    #   #   per-second: 1000
+    #   #   # Messages that each subject may publish at once after a pause; by default one second of its rate.
+    #   #   # Must be an integer from 1 to 1000000000. Set by MMMQ_AUTH_JWT_RATE_BURST.
+    #   #   burst: 5000
+  metrics:
+    # # Topics that get their own label in the metrics.
+    # # Must be a list of topic patterns. Set by MMMQ_METRICS_TOPICS.
+    # topics: [order.*]
+  log:
+    # Format of the log; json writes one object per line.
+    # Must be text or json. Set by MMMQ_LOG_FORMAT.
+    format: text
 
   # The Kafka cluster, used only if a dispatcher has a target. See docs/reference/kafka-options.md.
   # kafka:
@@ -81,6 +171,9 @@ mmmq:
   #     # with *.
   #     # Must be a non-empty list of topic patterns.
   #     patterns: [order.**, payment.*]
+  #     # Where a new dispatcher starts in the topics that already exist.
+  #     # Must be first, end, or an RFC 3339 time with an offset.
+  #     start: first
   #     # Timeout of one attempt in milliseconds, from connect to the last byte of the response.
   #     # Must be an integer from 1 to 2147483647.
   #     timeout-ms: 30000

@@ -45,6 +45,8 @@ export {
   type BrokerOptions,
   type DispatcherBatch,
   type DispatcherDefinition,
+  type OperationsOptions,
+  type RetentionPolicyDefinition,
   type SettingProblem,
 } from './broker/settings/index.js';
 export {

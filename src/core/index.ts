@@ -1,3 +1,11 @@
+export {
+  ADMIN_SCOPES,
+  PUBLISH_SCOPE_PREFIX,
+  scopeProblem,
+  TOKEN_PREFIX,
+  tokenNameProblem,
+  type AdminScope,
+} from './access-scope.js';
 export { Acknowledgement, acknowledgementOf, acknowledgementsOf } from './acknowledgement.js';
 export type { ConsumerClient, ConsumerReply, ConsumerRequest } from './consumer-client.port.js';
 export { KafkaTarget, type DeliveryTarget } from './delivery-target.js';

@@ -66,11 +66,12 @@ describe('the generated settings files', () => {
       name: 'order-dispatcher',
       host: 'http://localhost:8081',
       patterns: ['order.**', 'payment.*'],
+      start: 'first',
       timeoutMs: 30000,
       maxResends: 3,
       backoff: { initialMs: 1000, maxMs: 60000 },
     });
-    expect(Object.keys(parse(uncommented).mmmq.dispatchers[0])).toHaveLength(6);
+    expect(Object.keys(parse(uncommented).mmmq.dispatchers[0])).toHaveLength(7);
 
     writeFileSync(join(cwd, 'config/mmmq.yaml'), uncommented.replace(/^ {6}# (batch:| {2}max-)/gm, '      $1'));
     expect(loadSettings({ cwd, env: {} }).dispatchers).toEqual([

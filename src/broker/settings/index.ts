@@ -1,6 +1,34 @@
 export { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
-export { brokerSettings, dispatcherSettings, type BrokerOptions, type DispatcherDefinition } from './module-options.js';
+export {
+  brokerSettings,
+  dispatcherSettings,
+  operationsSettings,
+  type BrokerOptions,
+  type DispatcherDefinition,
+  type OperationsOptions,
+  type RetentionPolicyDefinition,
+} from './module-options.js';
+export {
+  OperationsSettings,
+  type AdminSettings,
+  type AuthSettings,
+  type JwtSettings,
+  type MetricsSettings,
+  type RateSettings,
+  type TokenSettings,
+} from './operations.settings.js';
 export { settingsConfiguration } from './settings.configuration.js';
 export { loadSettings } from './settings.loader.js';
-export { BROKER_SETTINGS } from './settings.token.js';
-export { BrokerSettings, DispatcherSettings, type DispatcherBatch, type Settings } from './settings.js';
+export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
+export {
+  BrokerSettings,
+  DispatcherSettings,
+  type DispatcherBatch,
+  type LogSettings,
+  type RetentionPolicy,
+  type RetentionSettings,
+  type Settings,
+  type TlsSettings,
+} from './settings.js';
+export { readText } from './text-file.js';
+export { isLoopback } from './value-problems.js';

@@ -1,4 +1,5 @@
 import { ErrorCode, MmmqError } from '../../core/index.js';
+import { withoutTokens } from './secret-values.js';
 
 /** One invalid setting and where to fix it. */
 export interface SettingProblem {
@@ -14,9 +15,19 @@ export interface SettingProblem {
 
 /** The settings are invalid. The message has one line per problem, with key, value, rule and origin. */
 export class InvalidSettingsError extends MmmqError {
-  constructor(readonly problems: readonly SettingProblem[]) {
-    super(ErrorCode.INVALID_SETTINGS, `Invalid settings; nothing was started.\n${problems.map(line).join('\n')}`);
+  readonly problems: readonly SettingProblem[];
+
+  constructor(problems: readonly SettingProblem[]) {
+    const safe = problems.map(redacted);
+    super(ErrorCode.INVALID_SETTINGS, `Invalid settings; nothing was started.\n${safe.map(line).join('\n')}`);
+    this.problems = safe;
   }
+}
+
+/** A token may have been pasted anywhere. */
+function redacted({ key, value, rule, origin }: SettingProblem): SettingProblem {
+  const problem = { key: withoutTokens(key), rule: withoutTokens(rule), origin };
+  return value === undefined ? problem : { ...problem, value: withoutTokens(value) };
 }
 
 function line({ key, value, rule, origin }: SettingProblem): string {

@@ -38,6 +38,7 @@ describe('broker options', () => {
       batch: { maxMessages: 10_000, maxBytes: 16 * MiB },
       pending: { maxBytes: 64 * MiB },
       topics: { maxCount: 100_000, maxIds: 12_000_000 },
+      retention: { checkIntervalMs: 60_000, idGraceMs: 3_600_000, policies: [] },
     };
     expect(broker({})).toEqual(expected);
     expect(broker({ storage: undefined, segment: { maxBytes: undefined } })).toEqual(expected);
@@ -65,7 +66,7 @@ describe('broker options', () => {
     };
     expect(problems(() => broker(options))).toEqual([
       '- group = 5: is unknown; expected one of storage, segment, message, batch, pending, ' +
-        'topics (BrokerModule.forRoot)',
+        'topics, retention (BrokerModule.forRoot)',
       '- storage.rootDir = "": must be a non-blank path without control characters (BrokerModule.forRoot)',
       '- segment."max-bytes" = 1: is unknown; expected one of maxBytes (BrokerModule.forRoot)',
       '- segment.maxBytes = 0: must be an integer from 1 to 1099511627776 (BrokerModule.forRoot)',
@@ -86,12 +87,12 @@ describe('broker options', () => {
     [
       { toString: () => 'x' },
       '- "toString" = a function: is unknown; expected one of storage, segment, message, batch, pending, ' +
-        'topics (BrokerModule.forRoot)',
+        'topics, retention (BrokerModule.forRoot)',
     ],
     [
       JSON.parse('{"__proto__":{"segment":5}}'),
       '- "__proto__" = {"segment":5}: is unknown; expected one of storage, segment, message, batch, pending, ' +
-        'topics (BrokerModule.forRoot)',
+        'topics, retention (BrokerModule.forRoot)',
     ],
   ])('are rejected with their actual value: %p', (options, problem) => {
     expect(problems(() => broker(options))).toEqual([problem]);
@@ -111,8 +112,15 @@ describe('dispatcher definitions', () => {
     expect(
       dispatcherSettings([orders, { ...orders, name: 'b', timeoutMs: undefined, backoff: { maxMs: 5000 } }], 'x'),
     ).toEqual([
-      { ...orders, timeoutMs: 30000, maxResends: 3, backoff: { initialMs: 1000, maxMs: 60000 } },
-      { ...orders, name: 'b', timeoutMs: 30000, maxResends: 3, backoff: { initialMs: 1000, maxMs: 5000 } },
+      { ...orders, start: 'first', timeoutMs: 30000, maxResends: 3, backoff: { initialMs: 1000, maxMs: 60000 } },
+      {
+        ...orders,
+        name: 'b',
+        start: 'first',
+        timeoutMs: 30000,
+        maxResends: 3,
+        backoff: { initialMs: 1000, maxMs: 5000 },
+      },
     ]);
   });
 

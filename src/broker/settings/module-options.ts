@@ -1,17 +1,43 @@
-import { dataDirectory } from './setting-paths.js';
+import type { AdminSettings, AuthSettings, OperationsSettings } from './operations.settings.js';
+import { dataDirectory, operationsIn } from './setting-paths.js';
 import { camelCase, treeOf } from './settings-tree.js';
-import type { BackoffSettings, BrokerSettings, DispatcherBatch, DispatcherSettings, MmmqSettings } from './settings.js';
+import type {
+  BackoffSettings,
+  BrokerSettings,
+  DispatcherBatch,
+  DispatcherSettings,
+  MmmqSettings,
+  RetentionPolicy,
+  RetentionSettings,
+} from './settings.js';
 import { assertValid, SettingsValidation } from './settings.validation.js';
 
 /** A deep `Partial`. Omitted settings take their defaults. */
 export type DeepPartial<T> = { readonly [K in keyof T]?: (T[K] extends object ? DeepPartial<T[K]> : T[K]) | undefined };
 
+/** One retention policy: patterns, and at least one of `maxAgeMs`, `maxBytes` and `delivered: true`. */
+export type RetentionPolicyDefinition = Pick<RetentionPolicy, 'patterns'> &
+  DeepPartial<Omit<RetentionPolicy, 'patterns'>>;
+
 /** Options of `BrokerModule.forRoot`: `{ storage: { rootDir: './data' }, segment: { maxBytes: 64 * MiB } }`. */
-export type BrokerOptions = DeepPartial<BrokerSettings>;
+export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention'>> & {
+  readonly retention?:
+    | (DeepPartial<Omit<RetentionSettings, 'policies'>> & {
+        readonly policies?: readonly RetentionPolicyDefinition[] | undefined;
+      })
+    | undefined;
+};
+
+/** The settings among the options of `OperationsModule.forRoot`. */
+export interface OperationsOptions {
+  readonly admin?: { readonly [K in keyof AdminSettings]?: AdminSettings[K] | undefined } | undefined;
+  readonly auth?: { readonly [K in keyof AuthSettings]?: AuthSettings[K] | undefined } | undefined;
+  readonly metrics?: { readonly topics?: readonly string[] | undefined } | undefined;
+}
 
 /** One dispatcher of `DispatcherModule.forRoot`: name, host or target, patterns and optional settings. */
 export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'target' | 'patterns'> &
-  DeepPartial<Pick<DispatcherSettings, 'timeoutMs' | 'maxResends'>> & {
+  DeepPartial<Pick<DispatcherSettings, 'start' | 'timeoutMs' | 'maxResends'>> & {
     readonly backoff?: DeepPartial<BackoffSettings> | undefined;
     readonly batch?: (Pick<DispatcherBatch, 'maxMessages'> & DeepPartial<DispatcherBatch>) | undefined;
   };
@@ -38,11 +64,21 @@ export function dispatcherSettings(
   return validated({ dispatchers: definitions }, origin, 1).dispatchers;
 }
 
-function validated(mmmq: object, origin: string, hiddenDepth: number): MmmqSettings {
+/**
+ * Validates the options of the admin API, authentication and metrics, and applies the defaults.
+ * @param origin the caller, for error messages: `OperationsModule.forRoot`
+ * @throws {InvalidSettingsError} with keys such as `auth.tokens[0].sha256`
+ */
+export function operationsSettings(options: OperationsOptions, origin: string): OperationsSettings {
+  return operationsIn(process.cwd(), validated(options, origin, 1, ['admin', 'auth', 'metrics']));
+}
+
+function validated(mmmq: object, origin: string, hiddenDepth: number, groups?: readonly string[]): MmmqSettings {
   const tree = treeOf({ mmmq }, camelCase) as object;
   const { document, problems } = new SettingsValidation(tree, {
     keyStyle: camelCase,
     hiddenDepth,
+    groups,
     origin: () => origin,
   });
   assertValid(problems);

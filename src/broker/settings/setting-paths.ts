@@ -3,6 +3,8 @@ import { homedir } from 'node:os';
 import { join, resolve, sep } from 'node:path';
 import { Logger } from '@nestjs/common';
 import { SafeLogger } from '../../common/telemetry/index.js';
+import type { OperationsSettings } from './operations.settings.js';
+import type { ServerSettings } from './settings.js';
 
 const logger = new SafeLogger(new Logger('Broker'));
 
@@ -10,6 +12,19 @@ const logger = new SafeLogger(new Logger('Broker'));
 export function absolutePath(cwd: string, path: string): string {
   const isInHome = path === '~' || path.startsWith('~/') || path.startsWith(`~${sep}`);
   return resolve(cwd, isInHome ? join(homedir(), path.slice(1)) : path);
+}
+
+/** The server settings with absolute paths. */
+export function serverIn(cwd: string, server: ServerSettings): ServerSettings {
+  if (server.tls === undefined) return server;
+  const { certFile, keyFile } = server.tls;
+  return { ...server, tls: { certFile: absolutePath(cwd, certFile), keyFile: absolutePath(cwd, keyFile) } };
+}
+
+/** The operations settings alone, with absolute paths. */
+export function operationsIn(cwd: string, { admin, auth, metrics }: OperationsSettings): OperationsSettings {
+  if (auth.jwt?.jwksFile === undefined) return { admin, auth, metrics };
+  return { admin, auth: { ...auth, jwt: { ...auth.jwt, jwksFile: absolutePath(cwd, auth.jwt.jwksFile) } }, metrics };
 }
 
 /**

@@ -12,6 +12,8 @@ const MILLISECONDS: ReadonlyMap<string, number> = new Map(
   Object.entries({ ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }),
 );
 
+const BOOLEANS: ReadonlyMap<string, boolean> = new Map(Object.entries({ true: true, false: false }));
+
 const INTEGER = /^(0|[1-9]\d*)$/;
 const WITH_UNIT = /^(\d+)(?:\.(\d{1,6}))? ?([A-Za-z]+)$/;
 
@@ -21,7 +23,8 @@ const KAFKA_INTEGER = /(?:Ms|Bytes|Threshold|Factor|Replicas|Requests|Admitted|C
 /** Converts text to the type of the setting at `path`. Text that does not fit is left for validation to report. */
 export function settingIn(text: string, path: TreePath): unknown {
   const kind = kindAt(path);
-  if (kind === 'list') return [text];
+  if (kind === 'list') return text === '' ? [] : text.split(',').map((item) => item.trim());
+  if (kind === 'boolean') return BOOLEANS.get(text) ?? text;
   if (kind !== 'integer') return text;
   return INTEGER.test(text) ? Number(text) : (quantityIn(text, String(path.at(-1))) ?? text);
 }

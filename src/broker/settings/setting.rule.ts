@@ -1,8 +1,8 @@
-import { IsArray, IsInt, IsString, Max, Min, ValidateBy } from 'class-validator';
+import { IsArray, IsBoolean, IsInt, IsString, Max, Min, ValidateBy } from 'class-validator';
 
 /** A validation rule: its description and the class-validator decorators that enforce it. */
 export interface SettingRule {
-  readonly kind: 'integer' | 'text' | 'list';
+  readonly kind: 'integer' | 'boolean' | 'text' | 'list';
   /** Completes "must be …". */
   readonly description: string;
   readonly decorators: readonly PropertyDecorator[];
@@ -27,14 +27,31 @@ export function text(description: string, problem: (value: string) => string | u
   return { kind: 'text', description, decorators: [IsString({ message: `must be ${description}` }), Has(check)] };
 }
 
-/** A non-empty list of strings. */
-export function textList(description: string, problem: (value: string) => string | undefined): SettingRule {
+export function boolean(): SettingRule {
+  return {
+    kind: 'boolean',
+    description: 'true or false',
+    decorators: [IsBoolean({ message: 'must be true or false' })],
+  };
+}
+
+export function oneOf(...values: readonly string[]): SettingRule {
+  const description = values.join(' or ');
+  return text(description, (value) => (values.includes(value) ? undefined : `must be ${description}`));
+}
+
+/** A list of strings. */
+export function textList(
+  description: string,
+  problem: (value: string) => string | undefined,
+  minLength: number = 1,
+): SettingRule {
   const message = `must be ${description}`;
   const itemProblem = (item: unknown): string | undefined =>
     typeof item === 'string' ? problem(item) : 'must be a string';
   const check = (value: unknown): string | undefined => {
     if (!Array.isArray(value)) return undefined;
-    return value.length === 0 ? message : value.map(itemProblem).find((found) => found !== undefined);
+    return value.length < minLength ? message : value.map(itemProblem).find((found) => found !== undefined);
   };
   return { kind: 'list', description, decorators: [IsArray({ message }), Has(check)], itemProblem };
 }

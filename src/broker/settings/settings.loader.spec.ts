@@ -66,8 +66,15 @@ const defaults = {
     batch: { maxMessages: 10000, maxBytes: 16777216 },
     pending: { maxBytes: 67108864 },
     topics: { maxCount: 100_000, maxIds: 12_000_000 },
+    retention: { checkIntervalMs: 60_000, idGraceMs: 3_600_000, policies: [] },
   },
   dispatchers: [],
+  operations: {
+    admin: { host: '127.0.0.1', allowedHosts: [], auditMaxAgeMs: 31_622_400_000 },
+    auth: { tokens: [] },
+    metrics: { topics: [] },
+  },
+  log: { format: 'text' },
 };
 
 describe('loadSettings', () => {
@@ -120,12 +127,16 @@ mmmq:
         batch: { maxMessages: 1, maxBytes: 8388608 },
         pending: { maxBytes: 8388608 },
         topics: { maxCount: 3, maxIds: 4_000_000 },
+        retention: defaults.broker.retention,
       },
+      operations: defaults.operations,
+      log: defaults.log,
       dispatchers: [
         {
           name: 'order-dispatcher',
           host: 'https://orders.example/base',
           patterns: ['order.**', 'payment.*'],
+          start: 'first',
           timeoutMs: 1,
           maxResends: 0,
           backoff: { initialMs: 5, maxMs: 5 },
@@ -135,6 +146,7 @@ mmmq:
           name: 'audit',
           host: 'http://[::1]:9000',
           patterns: ['**'],
+          start: 'first',
           timeoutMs: 30000,
           maxResends: 3,
           backoff: { initialMs: 1000, maxMs: 60000 },
@@ -143,6 +155,7 @@ mmmq:
           name: 'archive',
           host: 'http://localhost:9001',
           patterns: ['**'],
+          start: 'first',
           timeoutMs: 30000,
           maxResends: 3,
           backoff: { initialMs: 1000, maxMs: 60000 },
@@ -402,7 +415,11 @@ describe('a malformed settings file', () => {
 describe('an unknown key', () => {
   it.each([
     ['at the top level', 'srever: { port: 1 }', 'srever = {"port":1}: is unknown; expected one of server, mmmq'],
-    ['in a group', 'mmmq: { borker: {} }', 'mmmq.borker = {}: is unknown; expected one of broker, dispatchers, kafka'],
+    [
+      'in a group',
+      'mmmq: { borker: {} }',
+      'mmmq.borker = {}: is unknown; expected one of broker, admin, auth, metrics, log, dispatchers, kafka',
+    ],
     [
       'with missing indentation',
       'dispatchers: []',
@@ -422,12 +439,12 @@ describe('an unknown key', () => {
       'that later versions may have',
       'mmmq: { broker: { cache: { max-bytes: 5 } } }',
       'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of storage, segment, message, batch, ' +
-        'pending, topics',
+        'pending, topics, retention',
     ],
     [
       'in a dispatcher',
       dispatchers(dispatcher('retry: { max: 1 }')),
-      'mmmq.dispatchers[0].retry = {"max":1}: is unknown; expected one of name, host, target, patterns, ' +
+      'mmmq.dispatchers[0].retry = {"max":1}: is unknown; expected one of name, host, target, patterns, start, ' +
         'timeout-ms, max-resends, backoff, batch',
     ],
     [
@@ -439,18 +456,18 @@ describe('an unknown key', () => {
     [
       'that converts to an inherited property',
       'server: { to-string: 5 }',
-      'server."to-string" = 5: is unknown; expected one of host, port, max-connections',
+      'server."to-string" = 5: is unknown; expected one of host, port, max-connections, tls',
     ],
     [
       'with a digit after a hyphen',
       'server: { port-1: 5 }',
-      'server."port-1" = 5: is unknown; expected one of host, port, max-connections',
+      'server."port-1" = 5: is unknown; expected one of host, port, max-connections, tls',
     ],
     ['that is empty', '"": 5', '"" = 5: is unknown; expected one of server, mmmq'],
     [
       'that is a YAML merge key',
       'server: { <<: { port: 1 } }',
-      'server."<<" = {"port":1}: is unknown; expected one of host, port, max-connections',
+      'server."<<" = {"port":1}: is unknown; expected one of host, port, max-connections, tls',
     ],
   ])('is rejected %s', (_where, content, line) => {
     const [found, ...others] = errorLines(() => load(content));
@@ -463,7 +480,7 @@ describe('an unknown key', () => {
     const content = '__proto__: { polluted: true }\nserver:\n  __proto__: { port: 5 }\n';
     expect(errorLines(() => load(content))).toEqual([
       '"__proto__" = {"polluted":true}: is unknown; expected one of server, mmmq (config/mmmq.yaml:1)',
-      'server."__proto__" = {"port":5}: is unknown; expected one of host, port, max-connections (config/mmmq.yaml:3)',
+      'server."__proto__" = {"port":5}: is unknown; expected one of host, port, max-connections, tls (config/mmmq.yaml:3)',
     ]);
     expect(Object.keys(Object.prototype)).toEqual([]);
     expect(({} as Record<string, unknown>)['polluted']).toBeUndefined();

@@ -2,20 +2,24 @@ import { resolve } from 'node:path';
 import { parse as parseEnv } from 'dotenv';
 import type { SettingProblem } from './invalid-settings.error.js';
 import { Placeholders } from './placeholders.js';
+import { HIDDEN, suggestsSecret } from './secret-values.js';
 import { isServiceVariable } from './service-variables.js';
-import { absolutePath, dataDirectory, holdsTopics, warnIfLeftBehind } from './setting-paths.js';
+import { absolutePath, dataDirectory, holdsTopics, operationsIn, serverIn, warnIfLeftBehind } from './setting-paths.js';
 import { settingIn } from './setting-text.js';
 import { SettingsFile } from './settings-file.js';
 import { kebabCase, keyOf, propertyPath, put, formatValue, valueAt, type TreePath } from './settings-tree.js';
 import type { MmmqSettings, Settings } from './settings.js';
 import {
+  CLIENT_VARIABLES,
   CONFIG_FILE_VARIABLE,
   DEFAULT_CONFIG_FILE,
   SETTING_ROWS,
   SETTINGS,
+  TOKENS_VARIABLE,
   VARIABLE_PREFIX,
 } from './settings.table.js';
 import { assertValid, SettingsValidation } from './settings.validation.js';
+import { addTokens } from './tokens-variable.js';
 import { readText } from './text-file.js';
 
 export interface SettingsSources {
@@ -46,9 +50,12 @@ export function loadSettings({ cwd, env }: SettingsSources): Settings {
   const file = readFile(cwd, variables, sourceProblems);
   const written = file?.tree ?? {};
   const fileRootDir = String(valueAt(written, ROOT_DIR) ?? ROOT_DIR_ROW.default);
-  const overridden = override(written, variables, sourceProblems);
+  const overridden = new Map([
+    ...override(written, variables, sourceProblems),
+    ...addTokens(written, variables.get(TOKENS_VARIABLE), sourceProblems),
+  ]);
 
-  const origin = (path: TreePath): string => overridden.get(path.join('.')) ?? file?.origin(path) ?? 'default';
+  const origin = (path: TreePath): string => variableAt(path, overridden) ?? file?.origin(path) ?? 'default';
   // A placeholder may name a Service variable, such as the address of a consumer.
   const placeholders = new Placeholders((name) => env[name] ?? variables.get(name)?.value);
   const { tree, unresolved } = interpret(written, cwd, placeholders, origin);
@@ -62,13 +69,25 @@ export function loadSettings({ cwd, env }: SettingsSources): Settings {
   ]);
 
   const { server, mmmq } = validation.document;
-  const { broker, dispatchers, kafka } = mmmq;
+  const { broker, dispatchers, log, kafka } = mmmq;
   assertValid(clusterProblems(mmmq, origin));
   const expanded = broker.storage.rootDir;
   const rootDir = dataDirectory(cwd, String(valueAt(written, ROOT_DIR) ?? expanded), expanded);
   const [variable] = ROOT_DIR_ROW.variables;
   if (variables.has(variable) && env[variable] === undefined) warnIfLeftBehind(resolve(cwd, fileRootDir), rootDir);
-  return { server, broker: { ...broker, storage: { ...broker.storage, rootDir } }, dispatchers, kafka };
+  return {
+    server: serverIn(cwd, server),
+    broker: { ...broker, storage: { ...broker.storage, rootDir } },
+    dispatchers,
+    operations: operationsIn(cwd, mmmq),
+    log,
+    kafka,
+  };
+}
+
+/** The origin of the variable that set the value at a path, or a list or group around it. */
+function variableAt(path: TreePath, origins: ReadonlyMap<string, string>): string | undefined {
+  return path.length === 0 ? undefined : (origins.get(path.join('.')) ?? variableAt(path.slice(0, -1), origins));
 }
 
 /** Copies the tree, with placeholders replaced and text converted to the type of its setting. */
@@ -129,12 +148,12 @@ function unknownVariables(variables: Variables): SettingProblem[] {
   const ours = [...SETTING_ROWS.values()]
     .flatMap((row) => row.variables)
     .filter((name) => name.startsWith(VARIABLE_PREFIX));
-  const known = [CONFIG_FILE_VARIABLE, ...ours];
+  const known = [CONFIG_FILE_VARIABLE, ...ours, TOKENS_VARIABLE];
   return [...variables]
-    .filter(([name]) => name.startsWith(VARIABLE_PREFIX) && !known.includes(name))
+    .filter(([name]) => name.startsWith(VARIABLE_PREFIX) && !known.includes(name) && !CLIENT_VARIABLES.includes(name))
     .map(([key, { value, origin }]) => ({
       key,
-      value: formatValue(value, kebabCase),
+      value: suggestsSecret(key) ? HIDDEN : formatValue(value, kebabCase),
       rule: `is unknown; expected one of ${known.join(', ')}`,
       origin,
     }));

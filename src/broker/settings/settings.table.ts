@@ -1,13 +1,23 @@
-import { isIP } from 'node:net';
 import {
   dispatcherNameProblem,
   Host,
-  InvalidValueError,
   KafkaTarget,
   MESSAGE_MAX_BYTES,
-  TopicPattern,
+  scopeProblem,
+  tokenNameProblem,
 } from '../../core/index.js';
-import { text, textList, integer, type SettingRule } from './setting.rule.js';
+import { boolean, integer, oneOf, text, textList, type SettingRule } from './setting.rule.js';
+import {
+  addressProblem,
+  allowedHostProblem,
+  blankProblem,
+  jwksUrlProblem,
+  pathProblem,
+  patternProblem,
+  ruleBroken,
+  sha256Problem,
+  startProblem,
+} from './value-problems.js';
 
 /** One row of the settings table. `Default` is undefined if the setting has no default. */
 export interface Setting<Default> {
@@ -19,7 +29,7 @@ export interface Setting<Default> {
   readonly variables: readonly string[];
   /** Shown if there is no default. */
   readonly example?: string | number | readonly string[];
-  /** Commented out in the example, because the presence of the setting or its group changes behaviour. */
+  /** Commented out in the example, because the presence of the setting changes behaviour. */
   readonly isOptIn?: boolean;
 }
 
@@ -27,6 +37,13 @@ const MAX_TIMER_MS = 2_147_483_647;
 /** One day. Even with jitter, this is far below the timer limit. */
 const MAX_BACKOFF_MS = 86_400_000;
 const TIB = 2 ** 40;
+const DAY_MS = 86_400_000;
+const MAX_AGE_MS = 36_600 * DAY_MS;
+
+const ADDRESS = text('a host name or an IP address, without protocol and port', addressProblem);
+const PATH = text('a non-blank path without control characters', pathProblem);
+const PATTERNS = textList('a non-empty list of topic patterns', patternProblem);
+const RATE = integer(1, 1_000_000_000);
 
 /**
  * The single source for defaults, validation, environment variables, config/mmmq.yaml, .env.example and
@@ -35,7 +52,7 @@ const TIB = 2 ** 40;
 export const SETTINGS = {
   'server.host': {
     default: '127.0.0.1',
-    rule: text('a host name or an IP address, without protocol and port', addressProblem),
+    rule: ADDRESS,
     meaning: 'Address to listen on; the default is local only, and 0.0.0.0 is every IPv4 address',
     variables: ['SERVER_HOST'],
   },
@@ -51,9 +68,23 @@ export const SETTINGS = {
     meaning: 'Maximum open client connections; further ones are closed without a response',
     variables: ['SERVER_MAX_CONNECTIONS'],
   },
+  'server.tls.cert-file': {
+    default: undefined,
+    rule: PATH,
+    meaning: 'PEM file with the certificate and its chain; with it, both ports serve HTTPS only',
+    variables: ['SERVER_TLS_CERT_FILE'],
+    example: '/etc/mmmq/tls/tls.crt',
+  },
+  'server.tls.key-file': {
+    default: undefined,
+    rule: PATH,
+    meaning: 'PEM file with the private key, without a passphrase',
+    variables: ['SERVER_TLS_KEY_FILE'],
+    example: '/etc/mmmq/tls/tls.key',
+  },
   'mmmq.broker.storage.root-dir': {
     default: './data',
-    rule: text('a non-blank path without control characters', pathProblem),
+    rule: PATH,
     meaning: 'Data directory, with one subdirectory per topic; a relative path starts at the working directory',
     variables: ['MMMQ_BROKER_STORAGE_ROOT_DIR'],
   },
@@ -106,6 +137,173 @@ export const SETTINGS = {
     meaning: 'Maximum message ids cached for all topics, at 24 to 48 bytes each; others are reloaded from the log',
     variables: ['MMMQ_BROKER_TOPICS_MAX_IDS'],
   },
+  'mmmq.broker.retention.check-interval-ms': {
+    default: 60_000,
+    rule: integer(1, MAX_TIMER_MS),
+    meaning: 'Time between two retention sweeps in milliseconds',
+    variables: ['MMMQ_BROKER_RETENTION_CHECK_INTERVAL_MS'],
+  },
+  'mmmq.broker.retention.id-grace-ms': {
+    default: 3_600_000,
+    rule: integer(0, MAX_AGE_MS),
+    meaning:
+      'Minimum age in milliseconds of a segment whose message ids still serve deduplication, before it is deleted',
+    variables: ['MMMQ_BROKER_RETENTION_ID_GRACE_MS'],
+  },
+  'mmmq.broker.retention.policies[].patterns': {
+    default: undefined,
+    rule: PATTERNS,
+    meaning: 'Topics of the policy; the first policy that matches a topic applies',
+    variables: [],
+    example: ['order.**'],
+  },
+  'mmmq.broker.retention.policies[].max-age-ms': {
+    default: undefined,
+    rule: integer(1, MAX_AGE_MS),
+    meaning: 'Age in milliseconds after which a segment is deleted',
+    variables: [],
+    example: '7d',
+  },
+  'mmmq.broker.retention.policies[].max-bytes': {
+    default: undefined,
+    rule: integer(1, Number.MAX_SAFE_INTEGER),
+    meaning: 'Size of each topic in bytes above which its oldest segments are deleted',
+    variables: [],
+    example: '10GB',
+    isOptIn: true,
+  },
+  'mmmq.broker.retention.policies[].delivered': {
+    default: false,
+    rule: boolean(),
+    meaning: 'Whether a segment is deleted once every dispatcher has delivered it',
+    variables: [],
+  },
+  'mmmq.broker.retention.policies[].undelivered': {
+    default: 'keep',
+    rule: oneOf('keep', 'delete'),
+    meaning: 'Whether the limits also delete messages that are not yet delivered',
+    variables: [],
+  },
+  'mmmq.admin.port': {
+    default: undefined,
+    rule: integer(0, 65_535),
+    meaning: 'Port of the admin API, the console and the metrics; without it they are off, and 0 picks a free port',
+    variables: ['MMMQ_ADMIN_PORT'],
+    example: 8090,
+    isOptIn: true,
+  },
+  'mmmq.admin.host': {
+    default: '127.0.0.1',
+    rule: ADDRESS,
+    meaning: 'Address of the admin port; any but a loopback address needs authentication',
+    variables: ['MMMQ_ADMIN_HOST'],
+  },
+  'mmmq.admin.allowed-hosts': {
+    default: undefined,
+    rule: textList('a list of host names, IP addresses and CIDR ranges', allowedHostProblem, 0),
+    meaning: 'Hosts that a dispatcher added at run time may deliver to',
+    variables: ['MMMQ_ADMIN_ALLOWED_HOSTS'],
+    example: ['billing.internal', '10.0.0.0/8'],
+    isOptIn: true,
+  },
+  'mmmq.admin.audit-max-age-ms': {
+    default: 366 * DAY_MS,
+    rule: integer(1, MAX_AGE_MS),
+    meaning: 'Time in milliseconds that audit entries are kept',
+    variables: ['MMMQ_ADMIN_AUDIT_MAX_AGE_MS'],
+  },
+  'mmmq.auth.tokens[].name': {
+    default: undefined,
+    rule: text('up to 100 letters, digits, ".", "_", "@" and "-"', tokenNameProblem),
+    meaning: 'Name of the client in logs and in the audit log; must be unique',
+    variables: [],
+    example: 'orders-service',
+  },
+  'mmmq.auth.tokens[].sha256': {
+    default: undefined,
+    rule: text('64 hexadecimal digits', sha256Problem),
+    meaning: 'SHA-256 hash of the token, as printed by "mmmq token create"',
+    variables: [],
+    example: '${ORDERS_TOKEN_SHA256}',
+  },
+  'mmmq.auth.tokens[].scopes': {
+    default: undefined,
+    rule: textList('a non-empty list of publish:<pattern>, read, operate and admin', scopeProblem),
+    meaning: 'What the token may do',
+    variables: [],
+    example: ['publish:order.**'],
+  },
+  'mmmq.auth.tokens[].rate.per-second': {
+    default: undefined,
+    rule: RATE,
+    meaning: 'Messages per second that the token may publish; further ones are rejected with 429',
+    variables: [],
+    example: 1000,
+  },
+  'mmmq.auth.tokens[].rate.burst': {
+    default: undefined,
+    rule: RATE,
+    meaning: 'Messages that the token may publish at once after a pause; by default one second of its rate',
+    variables: [],
+    example: 5000,
+  },
+  'mmmq.auth.jwt.jwks-file': {
+    default: undefined,
+    rule: PATH,
+    meaning: 'File with the JSON Web Key Set of the issuer, instead of a URL',
+    variables: ['MMMQ_AUTH_JWT_JWKS_FILE'],
+    example: '/etc/mmmq/jwks.json',
+    isOptIn: true,
+  },
+  'mmmq.auth.jwt.jwks-url': {
+    default: undefined,
+    rule: text('an https:// URL, or an http:// URL of a loopback address', jwksUrlProblem),
+    meaning: 'URL of the JSON Web Key Set of the issuer',
+    variables: ['MMMQ_AUTH_JWT_JWKS_URL'],
+    example: 'https://login.example.com/.well-known/jwks.json',
+  },
+  'mmmq.auth.jwt.issuer': {
+    default: undefined,
+    rule: text('non-blank text', blankProblem),
+    meaning: 'Required "iss" claim',
+    variables: ['MMMQ_AUTH_JWT_ISSUER'],
+    example: 'https://login.example.com/',
+  },
+  'mmmq.auth.jwt.audience': {
+    default: undefined,
+    rule: text('non-blank text', blankProblem),
+    meaning: 'Required "aud" claim',
+    variables: ['MMMQ_AUTH_JWT_AUDIENCE'],
+    example: 'mmmq',
+  },
+  'mmmq.auth.jwt.rate.per-second': {
+    default: undefined,
+    rule: RATE,
+    meaning: 'Messages per second that each subject may publish; further ones are rejected with 429',
+    variables: ['MMMQ_AUTH_JWT_RATE_PER_SECOND'],
+    example: 1000,
+  },
+  'mmmq.auth.jwt.rate.burst': {
+    default: undefined,
+    rule: RATE,
+    meaning: 'Messages that each subject may publish at once after a pause; by default one second of its rate',
+    variables: ['MMMQ_AUTH_JWT_RATE_BURST'],
+    example: 5000,
+  },
+  'mmmq.metrics.topics': {
+    default: undefined,
+    rule: textList('a list of topic patterns', patternProblem, 0),
+    meaning: 'Topics that get their own label in the metrics',
+    variables: ['MMMQ_METRICS_TOPICS'],
+    example: ['order.*'],
+    isOptIn: true,
+  },
+  'mmmq.log.format': {
+    default: 'text',
+    rule: oneOf('text', 'json'),
+    meaning: 'Format of the log; json writes one object per line',
+    variables: ['MMMQ_LOG_FORMAT'],
+  },
   'mmmq.dispatchers[].name': {
     default: undefined,
     rule: text('a name in topic syntax, at most 100 characters, not starting with "dlq."', dispatcherNameProblem),
@@ -132,11 +330,17 @@ export const SETTINGS = {
   },
   'mmmq.dispatchers[].patterns': {
     default: undefined,
-    rule: textList('a non-empty list of topic patterns', (pattern) => ruleBroken(() => TopicPattern.of(pattern))),
+    rule: PATTERNS,
     meaning:
       'Topics to deliver: * is one word, ** any number of words, ? one character; quote a pattern that starts with *',
     variables: [],
     example: ['order.**', 'payment.*'],
+  },
+  'mmmq.dispatchers[].start': {
+    default: 'first',
+    rule: text('first, end, or an RFC 3339 time with an offset', startProblem),
+    meaning: 'Where a new dispatcher starts in the topics that already exist',
+    variables: [],
   },
   'mmmq.dispatchers[].timeout-ms': {
     default: 30_000,
@@ -168,21 +372,19 @@ export const SETTINGS = {
     meaning: 'Maximum messages per POST /messages/batch; without "batch", each message is sent alone',
     variables: [],
     example: 100,
-    isOptIn: true,
   },
   'mmmq.dispatchers[].batch.max-bytes': {
     default: 1_048_576,
     rule: integer(1, 16_777_216),
     meaning: 'Maximum request body of a batch in bytes; a larger message is sent as a batch of one',
     variables: [],
-    isOptIn: true,
   },
-} as const satisfies Record<string, Setting<string | number | undefined>>;
+} as const satisfies Record<string, Setting<string | number | boolean | undefined>>;
 
 export type SettingPath = keyof typeof SETTINGS;
 
 /** The table in file order. */
-export const SETTING_ROWS: ReadonlyMap<string, Setting<string | number | undefined>> = new Map(
+export const SETTING_ROWS: ReadonlyMap<string, Setting<string | number | boolean | undefined>> = new Map(
   Object.entries(SETTINGS),
 );
 
@@ -192,24 +394,11 @@ export const VARIABLE_PREFIX = 'MMMQ_';
 /** Names the settings file. It is not in the table because it cannot be set in that file. */
 export const CONFIG_FILE_VARIABLE = 'MMMQ_CONFIG_FILE';
 
+/** Holds `mmmq.auth.tokens` as JSON or YAML. Its tokens are added to those of the file. */
+export const TOKENS_VARIABLE = 'MMMQ_AUTH_TOKENS';
+
+/** Read by the commands that call a running broker. They may share a shell or a `.env` file with the broker. */
+export const CLIENT_VARIABLES: readonly string[] = ['MMMQ_TOKEN', 'MMMQ_TOKEN_FILE', 'MMMQ_URL', 'MMMQ_ADMIN_URL'];
+
 /** Relative to the working directory. */
 export const DEFAULT_CONFIG_FILE = 'config/mmmq.yaml';
-
-function addressProblem(address: string): string | undefined {
-  if (isIP(address) !== 0 || /^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(address)) return undefined;
-  return 'must be a host name or an IP address, without protocol and port';
-}
-
-function pathProblem(path: string): string | undefined {
-  return path.trim() === '' || /\p{Cc}/u.test(path) ? 'must be a non-blank path without control characters' : undefined;
-}
-
-function ruleBroken(create: () => unknown): string | undefined {
-  try {
-    create();
-    return undefined;
-  } catch (error) {
-    if (error instanceof InvalidValueError) return error.rule;
-    throw error;
-  }
-}

@@ -1,11 +1,21 @@
-import 'reflect-metadata';
-import { Transform, Type } from 'class-transformer';
-import { IsArray, IsObject, IsOptional, ValidateNested } from 'class-validator';
-import { SETTINGS, type SettingPath } from './settings.table.js';
+import { IsObject } from 'class-validator';
+import { OperationsSettings } from './operations.settings.js';
+import { Checked, Group, Groups, Optional, OptionalGroup } from './setting.decorators.js';
+import { SETTINGS } from './settings.table.js';
 
 /*
  * The settings as classes, with camel-case properties and the rules and defaults of the table. Other keys are rejected.
  */
+
+export class TlsSettings {
+  /** A PEM file with the certificate and its chain. */
+  @Checked('server.tls.cert-file')
+  readonly certFile!: string;
+
+  /** A PEM file with the private key. */
+  @Checked('server.tls.key-file')
+  readonly keyFile!: string;
+}
 
 export class ServerSettings {
   @Checked('server.host')
@@ -18,6 +28,10 @@ export class ServerSettings {
   /** Maximum open client connections. Further ones are closed without a response. Default 10,000. */
   @Checked('server.max-connections')
   readonly maxConnections: number = SETTINGS['server.max-connections'].default;
+
+  /** If set, the publish port and the admin port serve HTTPS only. */
+  @OptionalGroup(() => TlsSettings)
+  readonly tls?: TlsSettings | undefined;
 }
 
 export class StorageSettings {
@@ -71,6 +85,45 @@ export class TopicsSettings {
   readonly maxIds: number = SETTINGS['mmmq.broker.topics.max-ids'].default;
 }
 
+/** Needs at least one of `maxAgeMs`, `maxBytes` and `delivered: true`. Each is enough to delete a segment. */
+export class RetentionPolicy {
+  /** Topic patterns, at least one. */
+  @Checked('mmmq.broker.retention.policies[].patterns')
+  readonly patterns!: readonly string[];
+
+  /** The age in milliseconds after which a segment is deleted. */
+  @Optional()
+  @Checked('mmmq.broker.retention.policies[].max-age-ms')
+  readonly maxAgeMs?: number | undefined;
+
+  /** The size of each topic above which its oldest segments are deleted. */
+  @Optional()
+  @Checked('mmmq.broker.retention.policies[].max-bytes')
+  readonly maxBytes?: number | undefined;
+
+  /** Whether a segment is deleted once every dispatcher has delivered it. Default false. */
+  @Checked('mmmq.broker.retention.policies[].delivered')
+  readonly delivered: boolean = SETTINGS['mmmq.broker.retention.policies[].delivered'].default;
+
+  /** Whether the limits also delete messages that are not yet delivered. Default `keep`. */
+  @Checked('mmmq.broker.retention.policies[].undelivered')
+  readonly undelivered: 'keep' | 'delete' = SETTINGS['mmmq.broker.retention.policies[].undelivered'].default;
+}
+
+export class RetentionSettings {
+  /** The time between two sweeps in milliseconds. Default 60000. */
+  @Checked('mmmq.broker.retention.check-interval-ms')
+  readonly checkIntervalMs: number = SETTINGS['mmmq.broker.retention.check-interval-ms'].default;
+
+  /** A segment whose ids still serve deduplication is kept until it is this old. Default one hour. */
+  @Checked('mmmq.broker.retention.id-grace-ms')
+  readonly idGraceMs: number = SETTINGS['mmmq.broker.retention.id-grace-ms'].default;
+
+  /** The first policy that matches a topic applies. A topic without a policy keeps everything. */
+  @Groups(() => RetentionPolicy)
+  readonly policies: readonly RetentionPolicy[] = [];
+}
+
 export class BrokerSettings {
   @Group(() => StorageSettings)
   readonly storage: StorageSettings = new StorageSettings();
@@ -89,6 +142,9 @@ export class BrokerSettings {
 
   @Group(() => TopicsSettings)
   readonly topics: TopicsSettings = new TopicsSettings();
+
+  @Group(() => RetentionSettings)
+  readonly retention: RetentionSettings = new RetentionSettings();
 }
 
 export class BackoffSettings {
@@ -136,6 +192,10 @@ export class DispatcherSettings {
   @Checked('mmmq.dispatchers[].patterns')
   readonly patterns!: readonly string[];
 
+  /** Where a new dispatcher starts in existing topics: `first` (the default), `end` or an RFC 3339 time. */
+  @Checked('mmmq.dispatchers[].start')
+  readonly start: string = SETTINGS['mmmq.dispatchers[].start'].default;
+
   /** Timeout of one attempt in milliseconds, from connect to the last byte of the response. Default 30000. */
   @Checked('mmmq.dispatchers[].timeout-ms')
   readonly timeoutMs: number = SETTINGS['mmmq.dispatchers[].timeout-ms'].default;
@@ -152,7 +212,15 @@ export class DispatcherSettings {
   readonly batch?: DispatcherBatch | undefined;
 }
 
-export class MmmqSettings {
+export class LogSettings {
+  @Checked('mmmq.log.format')
+  readonly format: 'text' | 'json' = SETTINGS['mmmq.log.format'].default;
+}
+
+export class MmmqSettings extends OperationsSettings {
+  @Group(() => LogSettings)
+  readonly log: LogSettings = new LogSettings();
+
   @Group(() => BrokerSettings)
   readonly broker: BrokerSettings = new BrokerSettings();
 
@@ -179,52 +247,8 @@ export interface Settings {
   readonly server: ServerSettings;
   readonly broker: BrokerSettings;
   readonly dispatchers: readonly DispatcherSettings[];
+  readonly operations: OperationsSettings;
+  readonly log: LogSettings;
   /** `KafkaOptions`, not yet validated. */
   readonly kafka: object | undefined;
-}
-
-/** Applies the rule from the settings table. */
-function Checked(path: SettingPath): PropertyDecorator {
-  return (target, property) => {
-    for (const decorate of SETTINGS[path].rule.decorators) decorate(target, property);
-  };
-}
-
-/** An optional setting. Null counts as absent. */
-function Optional(): PropertyDecorator {
-  return (target, property) => {
-    Transform(({ value }: { value: unknown }) => value ?? undefined)(target, property);
-    IsOptional()(target, property);
-  };
-}
-
-/** A group of settings. Null (a bare `segment:` in YAML) means all defaults. */
-function Group(type: () => new () => object): PropertyDecorator {
-  return (target, property) => {
-    Type(type)(target, property);
-    Transform(({ value }: { value: unknown }) => (value === null ? new (type())() : value))(target, property);
-    IsObject({ message: 'must be a group of settings' })(target, property);
-    ValidateNested()(target, property);
-  };
-}
-
-/** An optional group. Null counts as absent. */
-function OptionalGroup(type: () => new () => object): PropertyDecorator {
-  return (target, property) => {
-    Type(type)(target, property);
-    Optional()(target, property);
-    IsObject({ message: 'must be a group of settings' })(target, property);
-    ValidateNested()(target, property);
-  };
-}
-
-/** A list of groups. Null means an empty list. */
-function Groups(type: () => new () => object): PropertyDecorator {
-  return (target, property) => {
-    Type(type)(target, property);
-    Transform(({ value }: { value: unknown }) => value ?? [])(target, property);
-    IsArray({ message: 'must be a list of groups of settings' })(target, property);
-    IsObject({ each: true, message: 'must be a group of settings' })(target, property);
-    ValidateNested()(target, property);
-  };
 }

@@ -1,7 +1,9 @@
 import { plainToInstance } from 'class-transformer';
 import { validateSync, type ValidationError } from 'class-validator';
 import { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
+import { HIDDEN, suggestsSecret } from './secret-values.js';
 import {
+  kebabCase,
   keyOf,
   propertyPath,
   settingPath,
@@ -10,14 +12,22 @@ import {
   type KeyStyle,
   type TreePath,
 } from './settings-tree.js';
-import { SettingsDocument, type BrokerSettings, type DispatcherSettings } from './settings.js';
+import { SettingsDocument, type BrokerSettings, type DispatcherSettings, type RetentionPolicy } from './settings.js';
 import { SETTING_ROWS } from './settings.table.js';
+import { isLoopback } from './value-problems.js';
+
+const POLICIES = propertyPath('mmmq.broker.retention.policies');
+const TOKENS = propertyPath('mmmq.auth.tokens');
+const JWT = propertyPath('mmmq.auth.jwt');
+const ADMIN_HOST = propertyPath('mmmq.admin.host');
 
 /** How to name a value in the terms of its source. */
 export interface Naming {
   readonly keyStyle: KeyStyle;
   /** The number of leading path segments that the source omits. */
   readonly hiddenDepth: number;
+  /** The groups below `mmmq` that the source may set. Undefined for all. */
+  readonly groups?: readonly string[] | undefined;
   /** Where the value at the path came from. */
   origin(path: TreePath): string;
 }
@@ -42,16 +52,32 @@ export class SettingsValidation {
       forbidNonWhitelisted: true,
       validationError: { target: false },
     });
-    this.problems = [...errors.flatMap((error) => this.problemsOf(error, [])), ...this.crossProblems(this.document)];
+    const problems = [...errors.flatMap((error) => this.problemsOf(error, [])), ...this.crossProblems(this.document)];
+    this.problems = [
+      ...problems,
+      ...this.foreignGroupProblems().filter(({ key }) => !problems.some((other) => other.key === key)),
+    ];
+  }
+
+  private foreignGroupProblems(): SettingProblem[] {
+    const { groups } = this.naming;
+    const given = valueAt(this.tree, ['mmmq']);
+    if (groups === undefined || groupProblem(given) !== undefined) return [];
+    return Object.keys(given as object)
+      .filter((key) => !groups.includes(key))
+      .map((key) => this.unknown(['mmmq'], key));
+  }
+
+  private unknown(group: TreePath, property: string): SettingProblem {
+    const known = this.knownKeys(group);
+    const isBelow = group.length === 0 && this.knownKeys(['mmmq']).includes(property);
+    const hint = isBelow ? '; it belongs under mmmq' : '';
+    return this.given([...group, property], `is unknown; expected one of ${known.join(', ')}${hint}`);
   }
 
   private problemsOf(error: ValidationError, group: TreePath): SettingProblem[] {
     const path = [...group, error.property];
-    if (error.constraints?.['whitelistValidation'] !== undefined) {
-      const isBelow = group.length === 0 && this.knownKeys(['mmmq']).includes(error.property);
-      const hint = isBelow ? '; it belongs under mmmq' : '';
-      return [this.given(path, `is unknown; expected one of ${this.knownKeys(group).join(', ')}${hint}`)];
-    }
+    if (error.constraints?.['whitelistValidation'] !== undefined) return [this.unknown(group, error.property)];
     const itemProblem = itemProblemAt(path);
     const items = valueAt(this.tree, path);
     if (itemProblem !== undefined && Array.isArray(items)) return this.listProblems(error, path, items, itemProblem);
@@ -90,7 +116,9 @@ export class SettingsValidation {
         ...this.targetProblems(dispatcher, index),
         ...this.backoffProblems(dispatcher, index),
       ]),
-      ...this.nameProblems(list),
+      ...this.duplicateProblems(['mmmq', 'dispatchers'], 'name'),
+      ...this.policyProblems(),
+      ...this.accessProblems(),
     ];
   }
 
@@ -139,20 +167,58 @@ export class SettingsValidation {
     ];
   }
 
-  /** On a case-insensitive file system, names that differ only in case would share a checkpoint file. */
-  private nameProblems(dispatchers: readonly (Loose<DispatcherSettings> | null)[]): SettingProblem[] {
-    const firstIndexes = new Map<string, number>();
-    return dispatchers.flatMap((dispatcher, index) => {
-      const name: unknown = dispatcher?.name;
-      if (typeof name !== 'string') return [];
-      const first = firstIndexes.get(name.toLowerCase());
+  private policyProblems(): SettingProblem[] {
+    return this.groupsAt(POLICIES).flatMap(({ path, group }) => {
+      const { maxAgeMs, maxBytes, delivered } = group as Loose<RetentionPolicy>;
+      if (maxAgeMs !== undefined || maxBytes !== undefined || delivered !== false) return [];
+      const [age, size] = ['maxAgeMs', 'maxBytes'].map(this.naming.keyStyle.key);
+      return [this.given(path, `must have a limit: ${age}, ${size} or delivered: true`)];
+    });
+  }
+
+  private accessProblems(): SettingProblem[] {
+    const problems = [...this.duplicateProblems(TOKENS, 'name'), ...this.duplicateProblems(TOKENS, 'sha256')];
+    const jwt = valueAt(this.document, JWT);
+    const [file, url] = [
+      [...JWT, 'jwksFile'],
+      [...JWT, 'jwksUrl'],
+    ];
+    const sources = [file, url].filter((path) => valueAt(this.document, path) !== undefined);
+    if (groupProblem(jwt) === undefined && sources.length === 0)
+      problems.push(this.given(url, `must be the URL of the issuer's keys, unless there is ${this.nameOf(file)}`));
+    if (sources.length === 2)
+      problems.push(this.given(url, `must not be set together with ${this.nameOf(file)}; remove one of them`));
+
+    const host = valueAt(this.document, ADMIN_HOST);
+    if (typeof host === 'string' && !isLoopback(host) && jwt === undefined && this.groupsAt(TOKENS).length === 0) {
+      const rule = `must be a loopback address, unless ${this.nameOf(TOKENS)} or ${this.nameOf(JWT)} protects the admin API; run "mmmq token create"`;
+      problems.push(this.given(ADMIN_HOST, rule));
+    }
+    return problems;
+  }
+
+  /** Ignores case. On a case-insensitive file system, such dispatchers would share a checkpoint file. */
+  private duplicateProblems(list: TreePath, property: string): SettingProblem[] {
+    const firstPaths = new Map<string, TreePath>();
+    return this.groupsAt(list).flatMap(({ path, group }) => {
+      const value = valueAt(group, [property]);
+      if (typeof value !== 'string') return [];
+      const first = firstPaths.get(value.toLowerCase());
       if (first === undefined) {
-        firstIndexes.set(name.toLowerCase(), index);
+        firstPaths.set(value.toLowerCase(), [...path, property]);
         return [];
       }
-      const other = this.nameOf(['mmmq', 'dispatchers', first, 'name']);
-      return [this.given(['mmmq', 'dispatchers', index, 'name'], `must differ from ${other}, ignoring case`)];
+      return [this.given([...path, property], `must differ from ${this.nameOf(first)}, ignoring case`)];
     });
+  }
+
+  /** The items of a list that are groups. */
+  private groupsAt(list: TreePath): { path: TreePath; group: object }[] {
+    const items = valueAt(this.document, list);
+    if (!Array.isArray(items)) return [];
+    return items.flatMap((group, index) =>
+      groupProblem(group) === undefined ? [{ path: [...list, index], group }] : [],
+    );
   }
 
   /** Reports the value as it was supplied, without defaults. */
@@ -164,7 +230,8 @@ export class SettingsValidation {
     const key = this.nameOf(path);
     const origin = this.naming.origin(path);
     if (value === undefined) return { key, rule: `is missing; it ${rule}`, origin };
-    return { key, value: formatValue(value, this.naming.keyStyle), rule, origin };
+    const formatted = formatValue(value, this.naming.keyStyle);
+    return { key, value: maySpillSecret(path, value, formatted) ? HIDDEN : formatted, rule, origin };
   }
 
   private nameOf(path: TreePath): string {
@@ -173,6 +240,7 @@ export class SettingsValidation {
 
   private knownKeys(group: TreePath): string[] {
     const prefix = group.length === 0 ? '' : `${settingPath(group)}.`;
+    if (prefix === 'mmmq.' && this.naming.groups !== undefined) return [...this.naming.groups];
     const below = [...SETTING_ROWS.keys()]
       .filter((path) => path.startsWith(prefix))
       .map((path) => path.slice(prefix.length));
@@ -184,6 +252,12 @@ export class SettingsValidation {
 
 export function assertValid(problems: readonly SettingProblem[]): void {
   if (problems.length > 0) throw new InvalidSettingsError(problems);
+}
+
+/** Names, scopes and rates are public. Anything else near authentication may be a pasted secret. */
+function maySpillSecret(path: TreePath, value: unknown, formatted: string): boolean {
+  if (/^mmmq\.auth\.(tokens\[\]\.(name|scopes)|.*\.rate\.(per-second|burst)$)/.test(settingPath(path))) return false;
+  return suggestsSecret(keyOf(path, kebabCase)) || (typeof value === 'object' && suggestsSecret(formatted));
 }
 
 type ItemProblem = (item: unknown) => string | undefined;

@@ -1,0 +1,100 @@
+import { Checked, Group, Groups, Optional, OptionalGroup } from './setting.decorators.js';
+import { SETTINGS } from './settings.table.js';
+
+export class AdminSettings {
+  /** The standalone broker's admin port. Undefined if it is off. An embedded broker uses its application's port. */
+  @Optional()
+  @Checked('mmmq.admin.port')
+  readonly port?: number | undefined;
+
+  /** The address of the admin port. Default 127.0.0.1. */
+  @Checked('mmmq.admin.host')
+  readonly host: string = SETTINGS['mmmq.admin.host'].default;
+
+  /** Host names, IP addresses and CIDR ranges that a dispatcher added at run time may deliver to. Default none. */
+  @Checked('mmmq.admin.allowed-hosts')
+  readonly allowedHosts: readonly string[] = [];
+
+  /** How long audit entries are kept, in milliseconds. Default 366 days. */
+  @Checked('mmmq.admin.audit-max-age-ms')
+  readonly auditMaxAgeMs: number = SETTINGS['mmmq.admin.audit-max-age-ms'].default;
+}
+
+/** A limit on published messages. */
+export class RateSettings {
+  @Checked('mmmq.auth.tokens[].rate.per-second')
+  readonly perSecond!: number;
+
+  /** Messages that may be published at once after a pause. Default `perSecond`. */
+  @Optional()
+  @Checked('mmmq.auth.tokens[].rate.burst')
+  readonly burst?: number | undefined;
+}
+
+export class TokenSettings {
+  /** Identifies the client in logs and in the audit log. */
+  @Checked('mmmq.auth.tokens[].name')
+  readonly name!: string;
+
+  /** The SHA-256 hash of the token, in hexadecimal. */
+  @Checked('mmmq.auth.tokens[].sha256')
+  readonly sha256!: string;
+
+  /** `publish:<pattern>`, `read`, `operate` or `admin`. */
+  @Checked('mmmq.auth.tokens[].scopes')
+  readonly scopes!: readonly string[];
+
+  @OptionalGroup(() => RateSettings)
+  readonly rate?: RateSettings | undefined;
+}
+
+export class JwtSettings {
+  /** A file with the issuer's JSON Web Key Set. Undefined if `jwksUrl` is set. */
+  @Optional()
+  @Checked('mmmq.auth.jwt.jwks-file')
+  readonly jwksFile?: string | undefined;
+
+  /** The URL of the issuer's JSON Web Key Set. Undefined if `jwksFile` is set. */
+  @Optional()
+  @Checked('mmmq.auth.jwt.jwks-url')
+  readonly jwksUrl?: string | undefined;
+
+  /** The required `iss` claim. */
+  @Checked('mmmq.auth.jwt.issuer')
+  readonly issuer!: string;
+
+  /** The required `aud` claim. */
+  @Checked('mmmq.auth.jwt.audience')
+  readonly audience!: string;
+
+  /** Applies to each subject separately. */
+  @OptionalGroup(() => RateSettings)
+  readonly rate?: RateSettings | undefined;
+}
+
+/** Authentication is on if there is a token or `jwt`. */
+export class AuthSettings {
+  @Groups(() => TokenSettings)
+  readonly tokens: readonly TokenSettings[] = [];
+
+  @OptionalGroup(() => JwtSettings)
+  readonly jwt?: JwtSettings | undefined;
+}
+
+export class MetricsSettings {
+  /** Patterns of the topics that get their own `topic` label. Default none. */
+  @Checked('mmmq.metrics.topics')
+  readonly topics: readonly string[] = [];
+}
+
+/** The settings of the admin API, authentication and metrics. */
+export class OperationsSettings {
+  @Group(() => AdminSettings)
+  readonly admin: AdminSettings = new AdminSettings();
+
+  @Group(() => AuthSettings)
+  readonly auth: AuthSettings = new AuthSettings();
+
+  @Group(() => MetricsSettings)
+  readonly metrics: MetricsSettings = new MetricsSettings();
+}
