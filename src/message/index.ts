@@ -2,6 +2,8 @@ export { BatchParser, batchParserOf, type BatchFormat } from './batch.parser.js'
 export { deadLetterOf, type DeadLetter } from './dead-letter.js';
 export { fingerprintOf } from './id-fingerprint.js';
 export { idProblem } from './field-rules.js';
+export { describeLoss } from './lossy-content.js';
+export { LossyContentWarnings } from './lossy-content.warnings.js';
 export { messageOf, type MessageDraft } from './message.factory.js';
 export { Message } from './message.js';
 export { PublishRefusedError, type RefusalStatus } from './publish-refused.error.js';

@@ -1,4 +1,4 @@
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { bytesOf } from '../core/index.js';
 import { messageOf } from './index.js';
 
@@ -50,5 +50,23 @@ describe('a message created in-process', () => {
         reason: expect.stringContaining(reason),
       }),
     );
+  });
+});
+
+describe('content that JSON cannot represent', () => {
+  const content = { tags: new Set(['x']) };
+
+  it('gets one warning per topic, with the path', () => {
+    const warn = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+    for (const topic of ['lossy.a', 'lossy.a', 'lossy.b']) messageOf({ topic, content });
+    expect(warn.mock.calls.map(([text]) => text)).toEqual([
+      expect.stringMatching(/topic lossy\.a .* content\.tags \(Set\)/),
+      expect.stringMatching(/topic lossy\.b .* content\.tags \(Set\)/),
+    ]);
+    warn.mockRestore();
+  });
+
+  it('is rejected on request', () => {
+    expect(() => messageOf({ topic: 'lossy.a', content, lossyContent: 'refuse' })).toThrow('content.tags (Set)');
   });
 });

@@ -1,3 +1,5 @@
+import { describeLoss } from './lossy-content.js';
+import { LossyContentWarnings } from './lossy-content.warnings.js';
 import { Message } from './message.js';
 import { PublishRefusedError } from './publish-refused.error.js';
 import { readPublish } from './publish.reader.js';
@@ -10,13 +12,21 @@ export interface MessageDraft {
   readonly id?: string | undefined;
   readonly key?: string | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** What to do with content that JSON cannot represent, such as a `Set`. Default: warn once per topic. */
+  readonly lossyContent?: 'warn' | 'refuse' | undefined;
 }
+
+/** A process warning, because this folder must not load Nest: the CLI imports it. */
+const warnings = new LossyContentWarnings(
+  { warn: (text: string) => process.emitWarning(text, 'MmmqWarning') },
+  "To reject such messages, pass lossyContent: 'refuse' to messageOf",
+);
 
 /**
  * Serializes a draft with `JSON.stringify` and validates it exactly like an HTTP publish.
  * @throws {PublishRefusedError} status 400, with the offending field and the violated rule
  */
-export function messageOf({ topic, content, id, key, headers }: MessageDraft): Message {
+export function messageOf({ topic, content, id, key, headers, lossyContent }: MessageDraft): Message {
   let json: string;
   try {
     json = JSON.stringify({ topic, id, key, headers, content });
@@ -25,5 +35,10 @@ export function messageOf({ topic, content, id, key, headers }: MessageDraft): M
       cause: error,
     });
   }
-  return readPublish(Buffer.from(json), {});
+  const message = readPublish(Buffer.from(json), {});
+  if (lossyContent === 'refuse') {
+    const reason = describeLoss(content);
+    if (reason !== undefined) throw new PublishRefusedError(400, 'content', reason);
+  } else warnings.check(topic, content);
+  return message;
 }

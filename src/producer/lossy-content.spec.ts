@@ -3,7 +3,7 @@ import { recordingLogger } from '../../test/support/disk-queue.js';
 import { producers } from '../../test/support/producers.js';
 import { acknowledge, ScriptedTransport } from '../../test/support/scripted-transport.js';
 import { ProduceRefusedError, rawJson, type LossyContent } from './index.js';
-import { findLossyValue } from './lossy-content.js';
+import { findLossyValue } from '../message/lossy-content.js';
 
 const open = producers();
 

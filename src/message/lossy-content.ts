@@ -25,6 +25,16 @@ export function findLossyValue(content: unknown): LossyValue | undefined {
   }
 }
 
+/** Names the first lossy value and the remedy. Undefined if JSON represents all of the content. */
+export function describeLoss(content: unknown): string | undefined {
+  const loss = findLossyValue(content);
+  if (loss === undefined) return undefined;
+  return (
+    `JSON cannot represent content${loss.path} (${loss.kind}); ` +
+    'convert it to an array, a plain object, a string or a finite number'
+  );
+}
+
 function lossIn(value: unknown): LossyValue | undefined {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return undefined;
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : lossy(String(value));
