@@ -238,7 +238,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   {
     name: 'startup fails on an unpaired segment file',
     seenIn,
-    edits: [{ file: TOPIC_INSPECTION, find: 'if (size > 0 || !isLast)', replace: 'if (size >= 0)' }],
+    edits: [{ file: TOPIC_INSPECTION, find: 'if (size > 0 || !mayBeNew)', replace: 'if (size >= 0)' }],
   },
   {
     name: 'an unpaired segment file is not repaired',

@@ -61,8 +61,8 @@ export const ROTATION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: CHAIN,
-        find: 'private async rotate(): Promise<Segment> {',
-        replace: 'private async rotate(baseOffset = this.count): Promise<Segment> {',
+        find: 'async rotate(): Promise<Segment> {',
+        replace: 'async rotate(baseOffset = this.count): Promise<Segment> {',
       },
       { file: CHAIN, find: '    const baseOffset = this.count;\n', replace: '' },
       {

@@ -19,12 +19,20 @@ export class CorruptLogError extends MmmqError {
     return new CorruptLogError(path, 0, `the base offset in the file name exceeds ${Number.MAX_SAFE_INTEGER}`);
   }
 
-  /** @param expectedOffset the offset at which the previous segment ends, or 0 */
+  /** @param expectedOffset the offset at which the previous segment ends, or the topic's first offset */
   static gapBefore(segment: string, baseOffset: number, expectedOffset: number): CorruptLogError {
     const reason =
       `offsets are not contiguous: the preceding messages end at offset ${expectedOffset}, ` +
       `but this segment begins at ${baseOffset}`;
     return new CorruptLogError(segment, 0, reason);
+  }
+
+  static firstSegmentMissing(marker: string, firstOffset: number): CorruptLogError {
+    return new CorruptLogError(
+      marker,
+      0,
+      `the topic was trimmed to offset ${firstOffset}, but no segment begins there`,
+    );
   }
 
   static companionMissing(present: string, missing: string): CorruptLogError {

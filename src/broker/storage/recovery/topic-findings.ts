@@ -33,5 +33,7 @@ export type Repair =
   | { readonly kind: 'trim'; readonly path: string; readonly size: number }
   /** Creates the empty companion of an empty segment or index file. */
   | { readonly kind: 'create'; readonly path: string; readonly companion: string; readonly reason: string }
+  /** Removes the files below the marker, which an interrupted trim left. `path` is the topic directory. */
+  | { readonly kind: 'remove-trimmed'; readonly path: string; readonly firstOffset: number; readonly reason: string }
   /** Moves a checkpoint that is past the end of the topic back to the end. */
   | { readonly kind: 'set-checkpoint'; readonly path: string; readonly offset: number; readonly reason: string };

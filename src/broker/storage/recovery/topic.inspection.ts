@@ -6,7 +6,11 @@ import {
   parseCheckpointFileName,
 } from '../checkpoint/index.js';
 import {
+  firstOffsetIn,
+  isTrimmedAway,
+  markerFileName,
   offsetIndexFileName,
+  parseMarkerName,
   parseSegmentName,
   segmentFileName,
   type ChainedSegment,
@@ -53,24 +57,8 @@ export class TopicInspection {
   async inspect(): Promise<TopicFindings> {
     const entries = await this.fileSystem.list(this.topicDir);
     const warnings: string[] = [];
-    // Sorted by base offset: the listing is sorted by name, and all names have the same number of digits.
-    const found = new Map<number, FoundSegment>();
-    for (const entry of entries) {
-      const name = parseSegmentName(entry.name);
-      if (name === undefined) {
-        if (entry.name !== CHECKPOINTS_DIRECTORY || entry.kind !== 'directory')
-          warnings.push(this.ignoredWarning(this.topicDir, entry.name));
-        continue;
-      }
-      const path = pathIn(this.topicDir, entry.name);
-      if (entry.kind !== 'file') throw CorruptLogError.notAFile(path);
-      if (!Number.isSafeInteger(name.baseOffset)) throw CorruptLogError.offsetTooLarge(path);
-      const segment = found.get(name.baseOffset) ?? {};
-      if (name.kind === 'segment') segment.segment = entry;
-      else segment.offsetIndex = entry;
-      found.set(name.baseOffset, segment);
-    }
-
+    const firstOffset = firstOffsetIn(entries);
+    const found = this.findSegments(entries, firstOffset, warnings);
     const synced = await this.syncStateOf(found);
     const hasCheckpointsDirectory = entries.some(
       (entry) => entry.name === CHECKPOINTS_DIRECTORY && entry.kind === 'directory',
@@ -78,14 +66,19 @@ export class TopicInspection {
     const checkpoints = hasCheckpointsDirectory ? await this.readCheckpoints(warnings) : [];
     const { segments, lastCommitStart, repairs } = await this.inspectSegments(
       found,
+      firstOffset,
       synced,
       furthestOffset(checkpoints),
     );
-    const end = segments.reduce((sum, segment) => sum + segment.count, 0);
+    const end = segments.reduce((sum, segment) => sum + segment.count, firstOffset);
     return {
       segments,
       lastCommitStart,
-      repairs: [...repairs, ...checkpoints.flatMap((checkpoint) => clampCheckpoint(checkpoint, end))],
+      repairs: [
+        ...this.planRemoval(entries, firstOffset),
+        ...repairs,
+        ...checkpoints.flatMap((checkpoint) => clampCheckpoint(checkpoint, end)),
+      ],
       warnings,
       checkpoints: new Map(
         checkpoints.map(({ dispatcher, offset }) => [
@@ -96,6 +89,44 @@ export class TopicInspection {
       hasCheckpointsDirectory,
       synced,
     };
+  }
+
+  /**
+   * Returns the segments from the first offset on. They are sorted by base offset, because the listing is sorted by
+   * name and all names have the same number of digits.
+   */
+  private findSegments(
+    entries: readonly DirectoryEntry[],
+    firstOffset: number,
+    warnings: string[],
+  ): ReadonlyMap<number, FoundSegment> {
+    const found = new Map<number, FoundSegment>();
+    for (const entry of entries) {
+      const name = parseSegmentName(entry.name);
+      const offset = name?.baseOffset ?? parseMarkerName(entry.name);
+      if (offset === undefined) {
+        if (entry.name !== CHECKPOINTS_DIRECTORY || entry.kind !== 'directory')
+          warnings.push(this.ignoredWarning(this.topicDir, entry.name));
+        continue;
+      }
+      const path = pathIn(this.topicDir, entry.name);
+      if (entry.kind !== 'file') throw CorruptLogError.notAFile(path);
+      if (!Number.isSafeInteger(offset)) throw CorruptLogError.offsetTooLarge(path);
+      if (name === undefined || offset < firstOffset) continue;
+      const segment = found.get(offset) ?? {};
+      if (name.kind === 'segment') segment.segment = entry;
+      else segment.offsetIndex = entry;
+      found.set(offset, segment);
+    }
+    if (firstOffset > 0 && !found.has(firstOffset))
+      throw CorruptLogError.firstSegmentMissing(pathIn(this.topicDir, markerFileName(firstOffset)), firstOffset);
+    return found;
+  }
+
+  private planRemoval(entries: readonly DirectoryEntry[], firstOffset: number): Repair[] {
+    if (!entries.some(({ name }) => isTrimmedAway(name, firstOffset))) return [];
+    const reason = `a trim to offset ${firstOffset} was interrupted; the files below that offset are removed`;
+    return [{ kind: 'remove-trimmed', path: this.topicDir, firstOffset, reason }];
   }
 
   private pathsOf(baseOffset: number): SegmentPaths {
@@ -113,12 +144,13 @@ export class TopicInspection {
   /** @param furthestCheckpoint the highest checkpoint offset of the topic */
   private async inspectSegments(
     found: ReadonlyMap<number, FoundSegment>,
+    firstOffset: number,
     synced: SyncState,
     furthestCheckpoint: number,
   ): Promise<FoundLog> {
     const segments: ChainedSegment[] = [];
     const repairs: Repair[] = [];
-    let expectedOffset = 0;
+    let expectedOffset = firstOffset;
     let lastCommitStart = 0;
     for (const [index, [baseOffset, files]] of [...found].entries()) {
       const isLast = index === found.size - 1;
@@ -126,7 +158,9 @@ export class TopicInspection {
       if (baseOffset !== expectedOffset) throw CorruptLogError.gapBefore(paths.segment, baseOffset, expectedOffset);
       const inspection = new SegmentInspection(this.stores, paths);
       if (files.segment === undefined || files.offsetIndex === undefined) {
-        repairs.push(await this.planCompanion(paths, files, isLast));
+        // A marker is written only after its segment is durable.
+        const isMarked = baseOffset > 0 && baseOffset === firstOffset;
+        repairs.push(await this.planCompanion(paths, files, isLast && !isMarked));
         segments.push({ baseOffset, count: 0, endPosition: 0 });
         lastCommitStart = 0;
         continue;
@@ -148,12 +182,12 @@ export class TopicInspection {
   private async planCompanion(
     paths: { segment: string; offsetIndex: string },
     files: FoundSegment,
-    isLast: boolean,
+    mayBeNew: boolean,
   ): Promise<Repair> {
     const present = files.segment === undefined ? paths.offsetIndex : paths.segment;
     const missing = files.segment === undefined ? paths.segment : paths.offsetIndex;
     const size = await this.stores.segments.size(present);
-    if (size > 0 || !isLast) throw CorruptLogError.companionMissing(present, missing);
+    if (size > 0 || !mayBeNew) throw CorruptLogError.companionMissing(present, missing);
     return { kind: 'create', path: missing, companion: present, reason: 'segment creation was interrupted' };
   }
 

@@ -1,6 +1,6 @@
 import { OpenMode, type FileSystem } from '../../../common/file-system/index.js';
 import type { CheckpointStore } from '../checkpoint/index.js';
-import { writePositions, type SegmentStores } from '../segment/index.js';
+import { removeTrimmed, writePositions, type SegmentStores } from '../segment/index.js';
 import type { Repair } from './topic-findings.js';
 
 /**
@@ -32,6 +32,11 @@ export class TopicRepair {
         return;
       case 'create':
         await (await this.fileSystem.open(repair.path, OpenMode.EXISTING_OR_NEW)).close();
+        return;
+      case 'remove-trimmed':
+        // A killed process may have left the marker unsynced.
+        await this.fileSystem.syncDirectory(repair.path);
+        await removeTrimmed(this.fileSystem, repair.path, repair.firstOffset);
         return;
       case 'set-checkpoint':
         await this.checkpoints.write(repair.path, repair.offset);

@@ -1,8 +1,16 @@
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { FileError, OpenMode, type FileSystem } from '../../../common/file-system/index.js';
-import { GROUP_COMMIT_MAX_BYTES, type LogEntry, type Payload, type ReadLimits } from '../../../core/index.js';
+import {
+  ErrorCode,
+  GROUP_COMMIT_MAX_BYTES,
+  MmmqError,
+  type LogEntry,
+  type Payload,
+  type ReadLimits,
+} from '../../../core/index.js';
 import { entryBytes } from './entry.codec.js';
 import { LogUntrustedError } from './log-untrusted.error.js';
+import { removeTrimmed, writeMarker } from './marker.js';
 import { offsetIndexFileName, segmentFileName } from './segment-name.js';
 import { Segment, type ChainedSegment, type SegmentStores } from './segment.js';
 
@@ -14,9 +22,21 @@ export interface SegmentChainOptions {
 
 /**
  * A topic's segments, sorted by base offset and contiguous. Only the last segment receives appends, so all others are
- * complete and immutable.
+ * complete and immutable. A trim removes segments from the front, but never the last one, which carries the next offset.
  */
 export class SegmentChain {
+  /**
+   * Set from the start of a rotation until it succeeds. A failed one may leave a file named after the next offset, and
+   * startup would reject that file if the previous segment grew past it.
+   */
+  private isRotating = false;
+  /** Reads in flight. A trim waits for them before it removes files. */
+  private reads: Set<Promise<unknown>> | undefined;
+  /** Settles when the trim in progress has raised the first offset, or has failed to. Never rejects. */
+  private marking: Promise<unknown> | undefined;
+  /** Whether files below the first offset may remain from a trim that failed. */
+  private hasLeftovers = false;
+
   private constructor(
     private readonly fileSystem: FileSystem,
     private readonly stores: SegmentStores,
@@ -35,7 +55,17 @@ export class SegmentChain {
     return new SegmentChain(fileSystem, stores, options, segments);
   }
 
-  /** The number of durable, visible messages, which is also the next offset. */
+  get firstOffset(): number {
+    return this.segments[0]?.baseOffset ?? 0;
+  }
+
+  /** The bytes of the messages in the segment files, and the number of segments. */
+  get usage(): { readonly bytes: number; readonly segments: number } {
+    const bytes = this.segments.reduce((sum, { endPosition }) => sum + endPosition, 0);
+    return { bytes, segments: this.segments.length };
+  }
+
+  /** The number of durable messages ever appended, which is also the next offset. */
   get count(): number {
     return this.last?.nextOffset ?? 0;
   }
@@ -52,10 +82,7 @@ export class SegmentChain {
   async append(payloads: readonly Payload[]): Promise<void> {
     let next = 0;
     while (next < payloads.length) {
-      const segment =
-        this.last !== undefined && this.last.endPosition < this.options.segmentMaxBytes
-          ? this.last
-          : await this.rotate();
+      const segment = this.writable ?? (await this.rotate());
       const end = this.endOfRun(payloads, next, segment.endPosition);
       await segment.append(payloads.slice(next, end));
       next = end;
@@ -65,15 +92,23 @@ export class SegmentChain {
   /**
    * Reads from the segment with the largest base offset not above `offset`. The segment looks up the relative offset in
    * its index and reads the entry at that position.
+   * @throws {MmmqError} TRIMMED if `offset` is below the first offset
    */
   async read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
     if (offset < 0 || offset >= this.count) return [];
-    return this.segments[this.indexOfSegment(offset)]?.read(offset, limits) ?? [];
+    return this.reading(async () => {
+      if (offset < this.firstOffset) throw this.trimmedError(offset);
+      return this.segments[this.indexOfSegment(offset)]?.read(offset, limits) ?? [];
+    });
   }
 
   /** The first offset of the longest tail with at most `maxCount` messages and `maxBytes` bytes of segment files. */
   async tailOffset(maxCount: number, maxBytes: number): Promise<number> {
-    const lowest = Math.max(0, this.count - maxCount);
+    return Math.max(await this.reading(() => this.findTail(maxCount, maxBytes)), this.firstOffset);
+  }
+
+  private async findTail(maxCount: number, maxBytes: number): Promise<number> {
+    const lowest = Math.max(this.firstOffset, this.count - maxCount);
     let bytesLeft = maxBytes;
     for (const segment of this.segments.toReversed()) {
       if (segment.nextOffset <= lowest) return lowest;
@@ -84,6 +119,78 @@ export class SegmentChain {
       bytesLeft -= segment.endPosition;
     }
     return lowest;
+  }
+
+  /** Whether the last segment holds a message below `offset`. Only {@link rotate} lets a trim remove that message. */
+  isInLastSegment(offset: number): boolean {
+    return this.last !== undefined && this.last.count > 0 && this.last.baseOffset < offset;
+  }
+
+  /** Whether {@link trim} has anything to do. */
+  canTrim(offset: number): boolean {
+    return this.hasLeftovers || this.indexOfSegment(offset) > 0;
+  }
+
+  /**
+   * Removes the segments that end at or below `offset`, except the last segment. May run concurrently with appends and
+   * reads, but not with another trim.
+   * @throws {FileError} the first offset may have risen; the next trim or startup removes the remaining files
+   */
+  async trim(offset: number): Promise<void> {
+    const { fileSystem, options } = this;
+    const trimmed = this.segments.slice(0, this.indexOfSegment(offset));
+    const marked = this.mark(trimmed);
+    this.marking = marked.catch(() => undefined);
+    try {
+      await marked;
+    } finally {
+      await Promise.allSettled(this.reads ?? []);
+      // A removed file keeps its disk space while it is open.
+      for (const segment of trimmed) segment.reopen();
+    }
+    await removeTrimmed(fileSystem, options.topicDir, this.firstOffset);
+    await fileSystem.syncDirectory(options.topicDir);
+    this.hasLeftovers = false;
+  }
+
+  /** Durably moves the marker past `trimmed` and raises the first offset. */
+  private async mark(trimmed: readonly Segment[]): Promise<void> {
+    const { fileSystem, options } = this;
+    const firstOffset = trimmed.at(-1)?.nextOffset;
+    if (firstOffset !== undefined) await writeMarker(fileSystem, options.topicDir, this.firstOffset, firstOffset);
+    this.hasLeftovers = true;
+    try {
+      await fileSystem.syncDirectory(options.topicDir);
+    } finally {
+      // Even after a failed sync, the marker is what a reopening or the next process finds.
+      this.segments.splice(0, trimmed.length);
+    }
+  }
+
+  private async reading<T>(read: () => Promise<T>): Promise<T> {
+    const { firstOffset } = this;
+    const reads = (this.reads ??= new Set());
+    const result = read();
+    reads.add(result);
+    try {
+      return await result;
+    } catch (error) {
+      // On a full disk, the index of the first segment becomes the marker while reads may still need it.
+      if (!(error instanceof FileError) || !error.isMissing) throw error;
+      await this.marking;
+      if (this.firstOffset === firstOffset) throw error;
+      return this.reading(read);
+    } finally {
+      reads.delete(result);
+    }
+  }
+
+  private trimmedError(offset: number): MmmqError {
+    const topic = basename(this.options.topicDir);
+    return new MmmqError(
+      ErrorCode.TRIMMED,
+      `offset ${offset} of topic ${topic} was trimmed: the topic begins at offset ${this.firstOffset}`,
+    );
   }
 
   /**
@@ -102,9 +209,7 @@ export class SegmentChain {
 
   /** {@link Segment.needsPreallocation} of the last segment, unless it is full. */
   get needsPreallocation(): boolean {
-    return (
-      this.last !== undefined && this.last.endPosition < this.options.segmentMaxBytes && this.last.needsPreallocation
-    );
+    return this.writable?.needsPreallocation ?? false;
   }
 
   /** @throws see {@link Segment.preallocate} */
@@ -124,7 +229,19 @@ export class SegmentChain {
     return this.segments.at(-1);
   }
 
-  private async rotate(): Promise<Segment> {
+  /** The last segment, if it accepts more messages. */
+  private get writable(): Segment | undefined {
+    const { last } = this;
+    return last !== undefined && last.endPosition < this.options.segmentMaxBytes && !this.isRotating ? last : undefined;
+  }
+
+  /**
+   * Starts an empty segment. The last segment must hold a message. Must not run concurrently with an append or a
+   * preallocation.
+   * @throws see {@link Segment.finish}; the next append completes the rotation
+   */
+  async rotate(): Promise<Segment> {
+    this.isRotating = true;
     // Startup requires every segment but the last to end with its last message. This is also the last chance to notice
     // that one of its files is gone.
     await this.finish();
@@ -140,6 +257,7 @@ export class SegmentChain {
       throw new LogUntrustedError(error);
     }
     this.segments.push(segment);
+    this.isRotating = false;
     return segment;
   }
 
