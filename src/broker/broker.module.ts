@@ -9,6 +9,7 @@ import {
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
+import { distinctModule } from '../common/options/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { DispatcherCoreModule, DispatcherRegistry } from './dispatcher/index.js';
 import { ManagementModule } from './management/index.js';
@@ -121,12 +122,12 @@ function brokerOf(
   settingsProvider: Provider,
   imports: NonNullable<ModuleMetadata['imports']> = [],
 ): DynamicModule {
-  const settings: DynamicModule = {
+  const settings: DynamicModule = distinctModule({
     module: BrokerSettingsModule,
     imports,
     providers: [settingsProvider],
     exports: [BROKER_SETTINGS],
-  };
+  });
   const storage = StorageModule.register(settings);
   const topicQueues = TopicQueueModule.register(storage, settings);
   const dispatchers = DispatcherCoreModule.register(topicQueues);

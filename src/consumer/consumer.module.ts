@@ -1,6 +1,7 @@
 import { type DynamicModule, type FactoryProvider, Inject, Module, Optional, type Provider } from '@nestjs/common';
 import { ApplicationConfig, DiscoveryModule, HttpAdapterHost } from '@nestjs/core';
 import { RouteClaim } from '../common/http/index.js';
+import { distinctModule } from '../common/options/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 import {
@@ -78,11 +79,11 @@ function consumerOf({ path, guards, imports }: RouteSettings, settings: Provider
     inject: [CONSUMER_SETTINGS, ListenerExplorer],
     useFactory: (given: ConsumerSettings, explorer: ListenerExplorer) => new ConsumerEndpoint(given, explorer),
   };
-  return {
+  return distinctModule({
     module: ConsumerModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
     controllers: [deliveriesControllerOf(path, guards)],
     providers: [settings, DeliveryBodyReader, routeClaim, ListenerPipeline, ListenerExplorer, endpoint],
     exports: [ConsumerEndpoint],
-  };
+  });
 }

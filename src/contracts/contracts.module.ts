@@ -9,7 +9,7 @@ import {
   type OnModuleInit,
 } from '@nestjs/common';
 import { DiscoveryModule, DiscoveryService } from '@nestjs/core';
-import { ASYNC_OPTION_NAMES, OptionRules } from '../common/options/index.js';
+import { distinctModule, ASYNC_OPTION_NAMES, OptionRules } from '../common/options/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { ContractCatalogue, type CatalogueOptions } from './contract.catalogue.js';
 import { ContractContribution, type FeatureContracts } from './contract.contribution.js';
@@ -24,7 +24,9 @@ export type ContractsModuleOptions = CatalogueOptions;
 export interface ContractsModuleAsyncOptions extends ConfigurableModuleAsyncOptions<ContractsModuleOptions> {}
 
 const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN: OPTIONS } =
-  new ConfigurableModuleBuilder<ContractsModuleOptions>().setClassMethodName('forRoot').build();
+  new ConfigurableModuleBuilder<ContractsModuleOptions>({ alwaysTransient: true })
+    .setClassMethodName('forRoot')
+    .build();
 
 /**
  * Compiles the application's contracts at startup and provides `ContractCatalogue`, `EventEncoder` and `EventReader`
@@ -62,10 +64,10 @@ export class ContractsModule extends ConfigurableModuleClass implements OnModule
 
   /** Contributes a feature's contracts: an array of those it emits, or an object with `produces` and `reads`. */
   static forFeature(contracts: readonly AnyContract[] | FeatureContracts): DynamicModule {
-    return {
+    return distinctModule({
       module: FeatureContractsModule,
       providers: [{ provide: Symbol('mmmq contracts'), useValue: new ContractContribution(contracts) }],
-    };
+    });
   }
 
   /** Detects contributions created after the catalogue was compiled, which would otherwise be silently missing. */

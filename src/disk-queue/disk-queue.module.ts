@@ -8,7 +8,7 @@ import {
   type OnApplicationShutdown,
   type Provider,
 } from '@nestjs/common';
-import { OptionRules } from '../common/options/index.js';
+import { distinctModule, OptionRules } from '../common/options/index.js';
 import { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 import { getDiskQueueToken } from './disk-queue.decorators.js';
 import { DiskQueueGroup } from './disk-queue.group.js';
@@ -88,11 +88,11 @@ function moduleOf(
     inject: [DiskQueueGroup],
     useFactory: (opened: DiskQueueGroup) => opened.get(name),
   }));
-  return {
+  return distinctModule({
     module: DiskQueueModule,
     global: true,
     imports: [...imports],
     providers: [group, ...queues],
     exports: queues.map(({ provide }) => provide),
-  };
+  });
 }

@@ -36,7 +36,9 @@ export interface KafkaActiveOptions extends KafkaOptions {
 /** Options of `KafkaModule.forRootAsync`. */
 export interface KafkaModuleAsyncOptions extends ConfigurableModuleAsyncOptions<KafkaModuleOptions> {}
 
-const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN: OPTIONS } = new ConfigurableModuleBuilder<KafkaModuleOptions>()
+const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN: OPTIONS } = new ConfigurableModuleBuilder<KafkaModuleOptions>({
+  alwaysTransient: true,
+})
   .setClassMethodName('forRoot')
   .build();
 

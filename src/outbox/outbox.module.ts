@@ -25,7 +25,9 @@ import { Activation, outboxSettings, type OutboxModuleOptions } from './settings
 /** Provides {@link OutboxModuleOptions} through `useFactory`, `useClass` or `useExisting`. */
 export interface OutboxModuleAsyncOptions extends ConfigurableModuleAsyncOptions<OutboxModuleOptions> {}
 
-const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN: OPTIONS } = new ConfigurableModuleBuilder<OutboxModuleOptions>()
+const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN: OPTIONS } = new ConfigurableModuleBuilder<OutboxModuleOptions>({
+  alwaysTransient: true,
+})
   .setClassMethodName('forRoot')
   .build();
 

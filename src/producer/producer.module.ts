@@ -7,7 +7,7 @@ import {
   type ModuleMetadata,
   type OnApplicationShutdown,
 } from '@nestjs/common';
-import { OptionRules } from '../common/options/index.js';
+import { distinctModule, OptionRules } from '../common/options/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { Producer } from './producer.js';
 import type { ProducerOptions } from './producer.options.js';
@@ -81,5 +81,11 @@ function moduleOf(
   global: boolean,
   imports: NonNullable<ModuleMetadata['imports']> = [],
 ): DynamicModule {
-  return { module: ProducerModule, global, imports: [...imports], providers: [provider], exports: [Producer] };
+  return distinctModule({
+    module: ProducerModule,
+    global,
+    imports: [...imports],
+    providers: [provider],
+    exports: [Producer],
+  });
 }

@@ -9,6 +9,7 @@ import {
   type Provider,
   type Type,
 } from '@nestjs/common';
+import { distinctModule } from '../../common/options/index.js';
 import { TopicPattern, type ConsumerClient } from '../../core/index.js';
 import { dispatcherSettings, type DispatcherDefinition, type DispatcherSettings } from '../settings/index.js';
 import { DispatcherGroup } from './dispatcher-group.js';
@@ -61,12 +62,12 @@ export class DispatcherModule implements OnApplicationShutdown {
       inject: [{ token: CONSUMER_CLIENT, optional: true }],
       useFactory: (client?: ConsumerClient) => dispatcherOf(settings, client),
     }));
-    return {
+    return distinctModule({
       module: DispatcherModule,
       imports: [...(options.imports ?? [])],
       providers: [...consumerClientProviders(options), ...dispatchers],
       exports: dispatchers.map(({ provide }) => provide),
-    };
+    });
   }
 
   /**
@@ -93,12 +94,12 @@ export class DispatcherModule implements OnApplicationShutdown {
       inject: [DispatcherGroup],
       useFactory: (dispatchers: DispatcherGroup) => dispatchers.get(name),
     }));
-    return {
+    return distinctModule({
       module: DispatcherModule,
       imports: [...(options.imports ?? [])],
       providers: [...consumerClientProviders(options), ...group, ...named],
       exports: named.map(({ provide }) => provide),
-    };
+    });
   }
 
   /** Dispatchers stop earlier in the shutdown, so the client is no longer in use. */
