@@ -114,8 +114,8 @@ With many topics, also [enlarge the thread pool](../guides/standalone.md#tune-fo
   {
     heading: 'Retention',
     keys: /^mmmq\.broker\.retention\./,
-    notes: `\`policies\` is a list, empty by default, so every message is kept. A policy needs \`patterns\` and at least one of
-\`max-age-ms\`, \`max-bytes\` and \`delivered: true\`. Each is enough to delete a segment.`,
+    notes: `\`policies\` is a list, empty by default, so every message is kept. A policy needs \`patterns\` and at
+least one of \`max-age-ms\`, \`max-bytes\` and \`delivered: true\`. Each is enough to delete a segment.`,
   },
   {
     heading: 'Admin port',
@@ -125,8 +125,9 @@ With many topics, also [enlarge the thread pool](../guides/standalone.md#tune-fo
   {
     heading: 'Authentication',
     keys: /^mmmq\.auth\./,
-    notes: `Authentication is on if there is a token or a \`jwt\` group. \`${TOKENS_VARIABLE}\` holds further tokens as a JSON or
-YAML list. \`jwt\` needs \`issuer\`, \`audience\` and exactly one of \`jwks-file\` and \`jwks-url\`.`,
+    notes: `Authentication is on if there is a token or a \`jwt\` group. \`${TOKENS_VARIABLE}\` holds further tokens
+as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` and exactly one of \`jwks-file\` and
+\`jwks-url\`.`,
   },
   {
     heading: 'Metrics and logs',

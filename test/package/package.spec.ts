@@ -439,6 +439,10 @@ describe('the package, installed from its tarball', () => {
 
 /** Modules and their options are derived from these types. Users never need their names. */
 const NAMELESS: ReadonlySet<string> = new Set([
+  'AdminSettings',
+  'AuthSettings',
+  'RetentionPolicy',
+  'RetentionSettings',
   'BackoffSettings',
   'BrokerSettings',
   'DispatcherSettings',

@@ -15,7 +15,9 @@ import type { Span } from '../../common/json/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { Acknowledgement, acknowledgementOf, ErrorCode, errorStack, MmmqError } from '../../core/index.js';
 import { type BatchParser, Message, PublishReader, PublishRefusedError, readPublish } from '../../message/index.js';
+import { AuthError, type Principal } from '../auth/index.js';
 import { TopicQueueService, TopicQueueServiceState } from '../topic-queue/index.js';
+import { authResponse } from './auth-response.js';
 import { BatchResponse } from './batch-response.js';
 import { PublishBodyReader } from './publish-body.reader.js';
 import { publishHeadersOf } from './publish-headers.js';
@@ -72,12 +74,16 @@ export class MessagesController {
   @Post()
   async publish(@Req() platformRequest: PlatformRequest, @Res() platformResponse: PlatformResponse): Promise<void> {
     const [request, response] = [requestOf(platformRequest), responseOf(platformResponse)];
+    const found = this.bodies.principalOf(request, response);
+    const principal = found instanceof Promise ? await found : found;
+    if (principal === undefined) return;
     const body = await this.bodies.bodyOf(request, response, this.bodies.single);
     if (body === undefined) return;
     try {
-      const { topic, offset } = await this.topicQueues.append(
-        readPublish(body.received.bytes, publishHeadersOf(request)),
-      );
+      const message = readPublish(body.received.bytes, publishHeadersOf(request));
+      principal.assertMayPublish(message.topic);
+      principal.countMessages(1);
+      const { topic, offset } = await this.topicQueues.append(message);
       this.send(response, { status: 200, body: acknowledgementOf(topic, offset) });
     } catch (error) {
       this.send(response, this.failureResponse(error));
@@ -92,10 +98,13 @@ export class MessagesController {
     @Res() platformResponse: PlatformResponse,
   ): Promise<void> {
     const [request, response] = [requestOf(platformRequest), responseOf(platformResponse)];
+    const found = this.bodies.principalOf(request, response);
+    const principal = found instanceof Promise ? await found : found;
+    if (principal === undefined) return;
     const body = await this.bodies.bodyOf(request, response, this.bodies.batch);
     if (body === undefined) return;
     try {
-      this.send(response, await this.storeBatch(request, body.received));
+      this.send(response, await this.storeBatch(request, body.received, principal));
     } catch (error) {
       this.send(response, this.failureResponse(error));
     } finally {
@@ -103,8 +112,8 @@ export class MessagesController {
     }
   }
 
-  /** @throws {PublishRefusedError} if the whole batch is rejected */
-  private async storeBatch(request: IncomingMessage, batch: BatchParser): Promise<HttpAnswer> {
+  /** @throws {PublishRefusedError | AuthError} if the whole batch is rejected */
+  private async storeBatch(request: IncomingMessage, batch: BatchParser, principal: Principal): Promise<HttpAnswer> {
     const { idempotencyKey, ...headers } = publishHeadersOf(request);
     if (idempotencyKey !== undefined) {
       throw new PublishRefusedError(
@@ -118,13 +127,14 @@ export class MessagesController {
     for (const { bytes, messages } of batch.messages) {
       const reader = new PublishReader(bytes, headers);
       for (const span of messages) {
-        const message = this.readBatchMessage(reader, span);
+        const message = this.readBatchMessage(reader, span, principal);
         read.push(message);
         if (message instanceof Message) continue;
         rejected += 1;
         if (rejected % REJECTIONS_PER_YIELD === 0) await setImmediate();
       }
     }
+    principal.countMessages(read.length - rejected);
     const outcomes = await this.topicQueues.appendAll(read.filter((message) => message instanceof Message));
     const results = new BatchResponse();
     let next = 0;
@@ -141,14 +151,16 @@ export class MessagesController {
     return results.response;
   }
 
-  /** Returns the message, or the error response if it is invalid. */
-  private readBatchMessage(reader: PublishReader, span: Span): Message | HttpAnswer {
+  /** Returns the message, or the error response if it is invalid or not permitted. */
+  private readBatchMessage(reader: PublishReader, span: Span, principal: Principal): Message | HttpAnswer {
     const { maxBytes, setting } = this.bodies.single;
     try {
       if (span.end - span.start > maxBytes) {
         throw new PublishRefusedError(413, undefined, `the message is larger than ${setting}, which is ${maxBytes}`);
       }
-      return reader.read(span);
+      const message = reader.read(span);
+      principal.assertMayPublish(message.topic);
+      return message;
     } catch (error) {
       return this.failureResponse(error);
     }
@@ -162,6 +174,7 @@ export class MessagesController {
 
   private failureResponse(error: unknown): HttpAnswer {
     if (error instanceof PublishRefusedError) return rejectionResponse(error);
+    if (error instanceof AuthError) return authResponse(error);
     const reason = error instanceof MmmqError ? REASONS[error.code] : undefined;
     if (error instanceof MmmqError && reason !== undefined)
       return notStored(INSUFFICIENT_STORAGE.has(error.code) ? 507 : 503, reason);

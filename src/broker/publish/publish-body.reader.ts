@@ -1,12 +1,30 @@
-import { Inject, Injectable } from '@nestjs/common';
-import { BodyReader, intoBuffer, JSON_TYPE, mediaTypeOf, NDJSON_TYPE } from '../../common/http/index.js';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Readable } from 'node:stream';
+import { Inject, Injectable, Optional } from '@nestjs/common';
+import {
+  BodyReader,
+  intoBuffer,
+  JSON_TYPE,
+  mediaTypeOf,
+  NDJSON_TYPE,
+  respond,
+  respondWithoutReading,
+  type BodyRule,
+} from '../../common/http/index.js';
 import { type BatchParser, batchParserOf } from '../../message/index.js';
+import { AuthError, Authenticator, type Principal } from '../auth/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
+import { authResponse } from './auth-response.js';
 
-/** Reads the request bodies of `POST /messages` and `POST /messages/batch`. */
+/** Reads the request bodies of `POST /messages` and `POST /messages/batch`, for clients with a valid token only. */
 @Injectable()
 export class PublishBodyReader extends BodyReader<BatchParser> {
-  constructor(@Inject(BROKER_SETTINGS) { message, batch, pending }: BrokerSettings) {
+  constructor(
+    @Inject(BROKER_SETTINGS) { message, batch, pending }: BrokerSettings,
+    @Optional()
+    @Inject(Authenticator)
+    private readonly authenticator: Authenticator = new Authenticator({ tokens: [] }),
+  ) {
     super({
       single: {
         mediaTypes: [JSON_TYPE],
@@ -25,4 +43,44 @@ export class PublishBodyReader extends BodyReader<BatchParser> {
       labels: { one: 'publish', many: 'publishes', place: 'the broker', module: 'BrokerModule' },
     });
   }
+
+  override claim(
+    request: IncomingMessage,
+    response: ServerResponse,
+    rule: BodyRule,
+    next: () => void,
+    source: Readable = request,
+  ): void {
+    const claimFor = (principal: Principal | undefined): void => {
+      if (principal !== undefined) super.claim(request, response, rule, next, source);
+    };
+    const principal = this.principalOf(request, response, source);
+    if (principal instanceof Promise) void principal.then(claimFor);
+    else claimFor(principal);
+  }
+
+  /** Authenticates the request. If that fails, it responds without buffering the body and returns undefined. */
+  principalOf(
+    request: IncomingMessage,
+    response: ServerResponse,
+    source: Readable = request,
+  ): Principal | undefined | Promise<Principal | undefined> {
+    try {
+      const principal = this.authenticator.authenticate(request.headers.authorization);
+      return principal instanceof Promise
+        ? principal.catch((error: unknown) => deny(source, response, error))
+        : principal;
+    } catch (error) {
+      return deny(source, response, error);
+    }
+  }
+}
+
+function deny(source: Readable, response: ServerResponse, error: unknown): undefined {
+  const answer = authResponse(
+    error instanceof AuthError ? error : AuthError.later(503, 'the token cannot be checked', 0),
+  );
+  if (source.readable) respondWithoutReading(source, response, answer);
+  else respond(response, answer);
+  return undefined;
 }

@@ -480,7 +480,8 @@ describe('an unknown key', () => {
     const content = '__proto__: { polluted: true }\nserver:\n  __proto__: { port: 5 }\n';
     expect(errorLines(() => load(content))).toEqual([
       '"__proto__" = {"polluted":true}: is unknown; expected one of server, mmmq (config/mmmq.yaml:1)',
-      'server."__proto__" = {"port":5}: is unknown; expected one of host, port, max-connections, tls (config/mmmq.yaml:3)',
+      'server."__proto__" = {"port":5}: is unknown; expected one of host, port, max-connections, tls ' +
+        '(config/mmmq.yaml:3)',
     ]);
     expect(Object.keys(Object.prototype)).toEqual([]);
     expect(({} as Record<string, unknown>)['polluted']).toBeUndefined();

@@ -191,7 +191,9 @@ export class SettingsValidation {
 
     const host = valueAt(this.document, ADMIN_HOST);
     if (typeof host === 'string' && !isLoopback(host) && jwt === undefined && this.groupsAt(TOKENS).length === 0) {
-      const rule = `must be a loopback address, unless ${this.nameOf(TOKENS)} or ${this.nameOf(JWT)} protects the admin API; run "mmmq token create"`;
+      const rule =
+        `must be a loopback address, unless ${this.nameOf(TOKENS)} or ${this.nameOf(JWT)} ` +
+        `protects the admin API; run "mmmq token create"`;
       problems.push(this.given(ADMIN_HOST, rule));
     }
     return problems;
