@@ -1,3 +1,4 @@
+import type { ControlStore } from './control-store.port.js';
 import type { MmmqError } from './mmmq.error.js';
 import type { Payload } from './payload.js';
 
@@ -7,25 +8,53 @@ import type { Payload } from './payload.js';
  */
 export const ENGINE = Symbol('mmmq.engine');
 
+/** The size limit of {@link Checkpoint.state}. In base64 it fits the 4,096 characters of a Kafka commit. */
+export const CHECKPOINT_STATE_MAX_BYTES = 3_000;
+
+/** How many entries before its own offset can make an entry void. See {@link IdCheck}. */
+export const ID_CHECK_MAX_DISTANCE = 10_000;
+
 /**
  * The storage port. Publishing and dispatching use only this interface, so another log can replace the segment files.
- * It assumes neither a single process nor a single machine.
+ * Several brokers, called nodes, may share one engine's data. `test/conformance` checks every implementation.
  */
 export interface Engine {
+  /** Usable after {@link open}. */
+  readonly control: ControlStore;
   /**
    * Opens and recovers the log.
-   * @returns the existing topics, sorted by name
-   * @throws {MmmqError} LOCKED or CORRUPT, with nothing changed; IO, after which startup can be retried once the disk
-   *   works
+   * @returns the existing topics, sorted by name, without internal logs
+   * @throws {MmmqError} LOCKED or CORRUPT, with nothing lost; IO, after which startup can be retried once the disk works
    */
   open(): Promise<readonly TopicLog[]>;
   /**
-   * Durably creates a topic, or completes a creation that a crash interrupted. Never called concurrently for one topic.
+   * Calls the listener once for each topic: those known already, those that {@link open} finds, and those that any node
+   * creates. It hears of a topic before `create` resolves and before a claim on the topic is granted.
+   * @returns a function that unsubscribes
+   */
+  onTopic(listener: (log: TopicLog) => void): () => void;
+  /**
+   * Durably creates a topic or an internal log such as `@audit`, unless it exists. Calls may overlap.
+   * @returns the same object for the same name
    */
   create(topic: string): Promise<TopicLog>;
+  /** Finds an internal log without creating it. */
+  internalLog(name: string): Promise<TopicLog | undefined>;
+  /**
+   * Offers to deliver the matching topics for a dispatcher. `onClaim` is called for each topic that this node gets, now
+   * or later, possibly before the promise resolves. At most one node holds the claim of a dispatcher on a topic.
+   * @throws {InvalidValueError} if the name or a pattern is invalid, or this node has joined and not left
+   */
+  join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership>;
+  /** The durable checkpoints of all dispatchers, defined or not, in one topic or in all. Reads no disk. */
+  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]>;
+  /** Durably removes a dispatcher's checkpoints in one topic or in all. It must hold no claim there. Idempotent. */
+  forget(dispatcher: string, topic?: string): Promise<void>;
+  /** The space left for messages, or undefined if the engine cannot tell. */
+  freeBytes(): Promise<number | undefined>;
   /** The reasons why publishes are currently rejected, for operators. Empty if healthy. */
   problems(): Promise<readonly EngineProblem[]>;
-  /** Waits for work in progress, then releases all resources. Idempotent. */
+  /** Waits for work in progress, then releases all resources and claims. Idempotent. */
   close(): Promise<void>;
 }
 
@@ -35,35 +64,55 @@ export interface EngineProblem {
   readonly reason: string;
 }
 
-/** A topic's durable, append-only log and each dispatcher's offset in it. */
+/** A topic's durable, append-only log. */
 export interface TopicLog {
   readonly topic: string;
-  /**
-   * The number of readable messages, at offsets 0 to count-1. It never decreases, and a readable entry never changes.
-   */
+  /** The lowest readable offset, as last seen. It never decreases, and equals `nextOffset` in an empty log. */
+  readonly firstOffset: number;
+  /** The offset after the last readable entry, as last seen. It never decreases, and an entry never changes. */
   readonly nextOffset: number;
+  readonly usage: LogUsage;
+  /** Whether other nodes may append to this log. If not, the offsets are always current and no entry is void. */
+  readonly isShared: boolean;
+  /** Brings `firstOffset` and `nextOffset` up to date with what other nodes have done. */
+  refresh(): Promise<void>;
   /**
-   * Appends in order. There is one writer and calls never overlap. Never throws: the outcome reports what was stored.
+   * Appends in order. The calls of one node never overlap. Never throws: the outcome reports what was stored.
    * @param payloads non-empty, each at most slightly over 8 MiB; they must not change until the promise resolves
    */
-  append(payloads: readonly Payload[]): Promise<AppendOutcome>;
+  append(payloads: readonly Payload[], idCheck?: IdCheck): Promise<AppendOutcome>;
   /**
-   * Reads from an offset without locking, never past `count`.
-   * @returns consecutive entries from `offset`: at least one if `offset < count`, otherwise none
-   * @throws {MmmqError} IO: the entry could not be read, so retry
+   * Reads from an offset without locking, never past `nextOffset`.
+   * @returns consecutive entries from `offset`: at least one if `offset < nextOffset`, otherwise none
+   * @throws {MmmqError} TRIMMED if `offset < firstOffset`; IO if the entry could not be read, so retry
    */
   read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]>;
-  /** The first offset of the longest log tail within `maxCount` messages and `maxBytes` log bytes. */
+  /** The first offset of the longest log tail within `maxCount` entries and `maxBytes` log bytes. */
   tailOffset(maxCount: number, maxBytes: number): Promise<number>;
+  /** The first offset whose `timestamp` is at or after the time, or `nextOffset` if there is none. */
+  offsetAt(timeMs: number): Promise<number>;
   /**
-   * Calls the listener after each increase of `count`.
+   * Deletes entries below `offset`, possibly fewer: the file engine deletes whole segments. If `offset` lies inside the
+   * last segment, it starts a new one, so that a later call can delete it. `trim(nextOffset)` deletes everything, and
+   * offsets continue. Safe beside appends and reads.
+   * @returns the number of bytes deleted
+   */
+  trim(offset: number): Promise<number>;
+  /**
+   * Calls the listener after each increase of `nextOffset`.
    * @returns a function that unsubscribes
    */
   onArrival(listener: () => void): () => void;
-  /** The next offset for the dispatcher to read. A new dispatcher starts at 0, which is durable when this resolves. */
+  /** The offset of {@link Claim.load}, for callers without a claim. */
   committed(dispatcher: string): Promise<number>;
-  /** Durably sets the dispatcher's offset. If it throws, the caller must assume no progress and may retry. */
+  /** Like {@link Claim.commit} with no state, for callers without a claim. Nothing fences it. */
   commit(dispatcher: string, nextOffset: number): Promise<void>;
+}
+
+export interface LogUsage {
+  /** The stored size of the entries from `firstOffset` on. */
+  readonly bytes: number;
+  readonly segments: number;
 }
 
 export interface ReadLimits {
@@ -72,10 +121,23 @@ export interface ReadLimits {
   readonly maxBytes: number;
 }
 
-/** A log entry: its checksum-verified bytes, or a description of its corruption. */
+/**
+ * A log entry: its checksum-verified bytes, or the reason why it has none. A void entry (see {@link IdCheck}) has the
+ * second form, so every reader skips it. It is not damage, and must not be reported as such.
+ */
 export type LogEntry =
-  | { readonly offset: number; readonly payload: Buffer; readonly corruption?: undefined }
-  | { readonly offset: number; readonly payload?: undefined; readonly corruption: string };
+  | { readonly offset: number; readonly payload: Buffer; readonly corruption?: undefined; readonly isVoid?: undefined }
+  | { readonly offset: number; readonly payload?: undefined; readonly corruption: string; readonly isVoid?: true };
+
+/**
+ * Lets a shared log decide between two nodes that append the same id. A payload does not count if an entry with its id
+ * stands at or after `checkedTo`, at most {@link ID_CHECK_MAX_DISTANCE} entries before it.
+ */
+export interface IdCheck {
+  /** The writer has looked for the ids in the entries below this offset. */
+  readonly checkedTo: number;
+  idOf(index: number): string | undefined;
+}
 
 /**
  * The payloads at `offsets` are durable and visible, in call order. If `failure` is set, the rest are not acknowledged.
@@ -84,5 +146,60 @@ export type LogEntry =
  */
 export interface AppendOutcome {
   readonly offsets: readonly number[];
+  /** The indexes of payloads that failed the {@link IdCheck}. Their entries are void: look the id up again. */
+  readonly voided?: ReadonlySet<number>;
   readonly failure?: MmmqError;
+}
+
+export interface Membership {
+  /** Ends this node's claims and lets other nodes have them. Commit first. Idempotent. */
+  leave(): Promise<void>;
+}
+
+/** The right to deliver one topic for one dispatcher. */
+export interface Claim {
+  readonly log: TopicLog;
+  /** Aborts when the engine wants the claim back. The holder starts nothing new, commits and calls {@link release}. */
+  readonly revoked: Revocation;
+  /** False once the claim has ended. Ask before every attempt and dead letter. */
+  isHeld(): boolean;
+  /**
+   * Reads the checkpoint. A missing or invalid one is durably set to `firstOffset`. A stored one may lie below
+   * `firstOffset`. Safe to retry.
+   */
+  load(): Promise<Checkpoint>;
+  /**
+   * Durably replaces the checkpoint, forwards or backwards. Calls must not overlap.
+   * @throws {MmmqError} FENCED if the claim has ended, which is final. After any other error the old or the new
+   *   checkpoint is stored, and the caller may retry.
+   */
+  commit(checkpoint: Checkpoint): Promise<void>;
+  /** Ends the claim. Unless it was revoked, this node does not get it again before it joins again. Idempotent. */
+  release(): void;
+}
+
+/** The part of an `AbortSignal` that a wait needs. */
+export interface Revocation {
+  readonly aborted: boolean;
+  readonly reason: unknown;
+  addEventListener(type: 'abort', listener: () => void): void;
+  removeEventListener(type: 'abort', listener: () => void): void;
+}
+
+export interface Checkpoint {
+  /** The next offset for the dispatcher to read. */
+  readonly nextOffset: number;
+  /**
+   * Up to {@link CHECKPOINT_STATE_MAX_BYTES} that the engine stores with this offset. Damaged state is omitted, so it
+   * must only serve to avoid repeats.
+   */
+  readonly state?: Buffer | undefined;
+}
+
+export interface StoredCheckpoint {
+  readonly dispatcher: string;
+  readonly topic: string;
+  readonly nextOffset: number;
+  /** Set if the checkpoint is empty or unreadable. `nextOffset` is then the log's `firstOffset`. */
+  readonly isInvalid?: true;
 }

@@ -10,21 +10,39 @@ export { Acknowledgement, acknowledgementOf, acknowledgementsOf } from './acknow
 export type { ConsumerClient, ConsumerReply, ConsumerRequest } from './consumer-client.port.js';
 export { KafkaTarget, type DeliveryTarget } from './delivery-target.js';
 export { dispatcherNameProblem } from './dispatcher-name.js';
+export { assertCheckpoint, fencedError } from './checkpoint.js';
+export type { ControlEntry, ControlStore } from './control-store.port.js';
 export {
+  CHECKPOINT_STATE_MAX_BYTES,
   ENGINE,
+  ID_CHECK_MAX_DISTANCE,
   type AppendOutcome,
+  type Checkpoint,
+  type Claim,
   type Engine,
   type EngineProblem,
+  type IdCheck,
   type LogEntry,
+  type LogUsage,
+  type Membership,
   type ReadLimits,
+  type Revocation,
+  type StoredCheckpoint,
   type TopicLog,
 } from './engine.port.js';
 export { errorMessage, errorStack } from './error-text.js';
 export { ENTRY_HEADER_BYTES, MESSAGE_MAX_BYTES, GROUP_COMMIT_MAX_BYTES } from './format-limits.js';
 export { Host, WebProtocol } from './host.js';
-export { ErrorCode, InvalidValueError, MmmqError } from './mmmq.error.js';
+export { ErrorCode, InvalidValueError, isTrimmed, MmmqError } from './mmmq.error.js';
 export { OperationError, type OperationStatus } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
 export { shellWord } from './shell-word.js';
 export { TopicPattern } from './topic-pattern.js';
-export { DEAD_LETTER_PREFIX, deadLetterTopic, isDeadLetterTopic, isReservedName, topicProblem } from './topic.js';
+export {
+  DEAD_LETTER_PREFIX,
+  deadLetterTopic,
+  isDeadLetterTopic,
+  isInternalLog,
+  isReservedName,
+  topicProblem,
+} from './topic.js';

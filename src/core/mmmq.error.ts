@@ -105,3 +105,8 @@ function textOf(value: unknown): string {
     return typeof value;
   }
 }
+
+/** Whether a read failed because its offset has been deleted. */
+export function isTrimmed(error: unknown): boolean {
+  return error instanceof MmmqError && error.code === ErrorCode.TRIMMED;
+}

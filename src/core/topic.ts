@@ -5,6 +5,7 @@ export const MAX_TOPIC_LENGTH = 200;
 export const DEAD_LETTER_PREFIX = 'dlq.';
 
 const OUTSIDE_ALPHABET = /[^A-Za-z0-9._-]/;
+const INTERNAL_LOG = /^@[a-z]{1,32}$/;
 
 /**
  * Validates a topic: words of `A-Z a-z 0-9 _ -` separated by single dots, at most 200 characters.
@@ -12,6 +13,11 @@ const OUTSIDE_ALPHABET = /[^A-Za-z0-9._-]/;
  */
 export function topicProblem(name: string): string | undefined {
   return dottedNameProblem(name, 'a topic', MAX_TOPIC_LENGTH);
+}
+
+/** Whether the name is that of a log of the broker itself, such as `@audit`. No topic or pattern can contain `@`. */
+export function isInternalLog(name: string): boolean {
+  return INTERNAL_LOG.test(name);
 }
 
 export function isDeadLetterTopic(topic: string): boolean {

@@ -6,6 +6,7 @@ export { describeLoss } from './lossy-content.js';
 export { LossyContentWarnings } from './lossy-content.warnings.js';
 export { messageOf, type MessageDraft } from './message.factory.js';
 export { Message } from './message.js';
+export { offsetAt } from './offset-at.js';
 export { PublishRefusedError, type RefusalStatus } from './publish-refused.error.js';
 export { MAX_CONTENT_DEPTH, PublishReader, readPublish, type PublishHeaders } from './publish.reader.js';
 export { readStored, type StoredMessage } from './stored-message.reader.js';

@@ -1,66 +1,161 @@
+import { Logger } from '@nestjs/common';
+import { LogControlStore } from '../broker/storage/index.js';
+import { Listeners } from '../common/async/index.js';
 import {
-  bytesOf,
-  ENTRY_HEADER_BYTES,
-  ErrorCode,
-  MmmqError,
-  type AppendOutcome,
+  dispatcherNameProblem,
+  errorMessage,
+  InvalidValueError,
+  isInternalLog,
+  TopicPattern,
+  topicProblem,
+  type Claim,
+  type ControlStore,
   type Engine,
   type EngineProblem,
-  type LogEntry,
-  type Payload,
-  type ReadLimits,
+  type Membership,
+  type StoredCheckpoint,
   type TopicLog,
 } from '../core/index.js';
+import { MemoryGroup, type MemoryMember } from './memory.group.js';
+import { MemoryLogData, MemoryTopicLog, type MemoryLogFaults } from './memory.topic-log.js';
 
-/** Fault hooks. Each runs before its operation and injects a fault by throwing or waiting. */
-interface MemoryEngineFaults {
+export { MemoryTopicLog };
+
+interface MemoryEngineFaults extends MemoryLogFaults {
   open?: () => void | Promise<void>;
   create?: (topic: string) => void | Promise<void>;
-  /** Returns how many payloads are still stored, and the failure for the rest. */
-  append?: (topic: string, payloads: readonly Buffer[]) => AppendFault | undefined | Promise<AppendFault | undefined>;
-  read?: (topic: string, offset: number) => void | Promise<void>;
-  commit?: (topic: string, dispatcher: string, nextOffset: number) => void | Promise<void>;
+  forget?: (dispatcher: string) => void | Promise<void>;
   close?: () => void | Promise<void>;
 }
 
-interface AppendFault {
-  readonly stored: number;
-  readonly failure: MmmqError;
+/** What the nodes of one engine share. */
+interface Cluster {
+  readonly nodes: MemoryEngine[];
+  readonly data: Map<string, MemoryLogData>;
+  readonly groups: Map<string, MemoryGroup>;
+  readonly control: LogControlStore;
+  opening?: Promise<void>;
 }
+
+const logger = new Logger('MemoryEngine');
 
 /**
  * An in-memory engine for tests that do not involve files. It can delay or fail any operation, corrupt entries and
- * report problems. `restarted()` returns the logs as a new process would find them.
+ * report problems. `restarted()` returns the logs as a new process would find them, and `peer()` adds a second node.
  */
 export class MemoryEngine implements Engine {
   readonly faults: MemoryEngineFaults = {};
+  readonly logs = new Map<string, MemoryTopicLog>();
+  readonly internalLogs = new Map<string, MemoryTopicLog>();
   reported: EngineProblem[] = [];
   isClosed = false;
+  private isOpen = false;
+  private readonly cluster: Cluster;
+  private readonly members = new Map<string, MemoryMember>();
+  private readonly topicListeners = new Listeners<[TopicLog]>((error) => logger.error(errorMessage(error)));
 
-  constructor(readonly logs: Map<string, MemoryTopicLog> = new Map<string, MemoryTopicLog>()) {}
+  constructor(peer?: MemoryEngine) {
+    this.cluster = peer?.cluster ?? {
+      nodes: [],
+      data: new Map(),
+      groups: new Map(),
+      control: this.newControlStore(),
+    };
+    this.cluster.nodes.push(this);
+    for (const [name, data] of this.cluster.data) this.addView(name, data);
+  }
 
-  /** Adds a log that exists before startup. */
+  get control(): ControlStore {
+    return this.cluster.control;
+  }
+
+  get isShared(): boolean {
+    return this.cluster.nodes.length > 1;
+  }
+
+  /** Adds a log, as an earlier process or another program would. */
   withTopic(topic: string, payloads: readonly Buffer[] = []): MemoryTopicLog {
-    const log = new MemoryTopicLog(topic, this);
-    log.payloads.push(...payloads);
-    this.logs.set(topic, log);
-    return log;
+    const data = new MemoryLogData();
+    data.payloads = [...payloads];
+    return this.add(topic, data);
   }
 
   restarted(): MemoryEngine {
     const engine = new MemoryEngine();
-    for (const log of this.logs.values()) engine.logs.set(log.topic, log.movedTo(engine));
+    for (const [name, data] of this.cluster.data) engine.add(name, data.copy());
     return engine;
+  }
+
+  /** Another node on the same data. Add it before the first publish with an id. */
+  peer(): MemoryEngine {
+    return new MemoryEngine(this);
+  }
+
+  /** Asks the holder of a claim to release it. The next node that has joined then gets it, or the same one again. */
+  revoke(dispatcher: string, topic: string): void {
+    this.cluster.groups.get(dispatcher)?.revoke(topic);
+  }
+
+  /** Like {@link revoke}, but the claim ends at once, as for a node that was cut off. */
+  fence(dispatcher: string, topic: string): void {
+    this.cluster.groups.get(dispatcher)?.fence(topic);
   }
 
   async open(): Promise<readonly TopicLog[]> {
     await this.faults.open?.();
-    return [...this.logs.values()].sort((a, b) => (a.topic < b.topic ? -1 : 1));
+    await (this.cluster.opening ??= this.cluster.control.open());
+    const logs = this.sortedLogs();
+    if (!this.isOpen) for (const log of logs) this.topicListeners.emit(log);
+    this.isOpen = true;
+    return logs;
+  }
+
+  onTopic(listener: (log: TopicLog) => void): () => void {
+    if (this.isOpen) for (const log of this.sortedLogs()) this.topicListeners.call(listener, log);
+    return this.topicListeners.add(listener);
   }
 
   async create(topic: string): Promise<TopicLog> {
+    const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
+    if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
     await this.faults.create?.(topic);
-    return this.withTopic(topic);
+    return this.mapOf(topic).get(topic) ?? this.withTopic(topic);
+  }
+
+  async internalLog(name: string): Promise<TopicLog | undefined> {
+    return this.internalLogs.get(name);
+  }
+
+  async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
+    const problem = this.members.has(dispatcher) ? 'it has already joined' : dispatcherNameProblem(dispatcher);
+    if (problem !== undefined) throw new InvalidValueError('dispatcher name', dispatcher, problem);
+    const member = { logs: this.logs, patterns: patterns.map((pattern) => TopicPattern.of(pattern)), onClaim };
+    const group = this.cluster.groups.get(dispatcher) ?? new MemoryGroup(dispatcher);
+    this.cluster.groups.set(dispatcher, group);
+    this.members.set(dispatcher, member);
+    group.join(member);
+    return { leave: async () => this.leave(dispatcher, member) };
+  }
+
+  async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+    return this.sortedLogs()
+      .filter((log) => topic === undefined || log.topic === topic)
+      .flatMap((log) =>
+        Array.from(log.positions, ([dispatcher, nextOffset]) => ({ dispatcher, topic: log.topic, nextOffset })),
+      );
+  }
+
+  async forget(dispatcher: string, topic?: string): Promise<void> {
+    await this.faults.forget?.(dispatcher);
+    for (const [name, { positions, states }] of this.cluster.data) {
+      if (topic !== undefined && name !== topic) continue;
+      positions.delete(dispatcher);
+      states.delete(dispatcher);
+    }
+  }
+
+  async freeBytes(): Promise<number | undefined> {
+    return undefined;
   }
 
   async problems(): Promise<readonly EngineProblem[]> {
@@ -69,87 +164,49 @@ export class MemoryEngine implements Engine {
 
   async close(): Promise<void> {
     await this.faults.close?.();
+    if (this.cluster.nodes.every((node) => node === this || node.isClosed)) await this.cluster.control.close();
     this.isClosed = true;
-  }
-}
-
-export class MemoryTopicLog implements TopicLog {
-  readonly payloads: Buffer[] = [];
-  readonly corrupt = new Set<number>();
-  readonly positions = new Map<string, number>();
-  /** The payloads of each `append` call, which show what shared a group commit. */
-  readonly passes: (readonly Buffer[])[] = [];
-  readonly #listeners = new Set<() => void>();
-
-  constructor(
-    readonly topic: string,
-    private readonly engine: MemoryEngine,
-  ) {}
-
-  get nextOffset(): number {
-    return this.payloads.length;
+    for (const [dispatcher, member] of this.members) this.leave(dispatcher, member);
   }
 
-  movedTo(engine: MemoryEngine): MemoryTopicLog {
-    const log = new MemoryTopicLog(this.topic, engine);
-    log.payloads.push(...this.payloads);
-    for (const offset of this.corrupt) log.corrupt.add(offset);
-    for (const [dispatcher, offset] of this.positions) log.positions.set(dispatcher, offset);
-    return log;
+  private leave(dispatcher: string, member: MemoryMember): void {
+    if (this.members.get(dispatcher) !== member) return;
+    this.members.delete(dispatcher);
+    this.cluster.groups.get(dispatcher)?.leave(member);
   }
 
-  async append(given: readonly Payload[]): Promise<AppendOutcome> {
-    const payloads = given.map(bytesOf);
-    this.passes.push(payloads);
-    const fault = await this.engine.faults.append?.(this.topic, payloads);
-    if (this.engine.isClosed) return { offsets: [], failure: new MmmqError(ErrorCode.CLOSED, 'the engine is closed') };
-    const first = this.payloads.length;
-    this.payloads.push(...payloads.slice(0, fault?.stored));
-    const offsets = Array.from({ length: this.payloads.length - first }, (_, index) => first + index);
-    if (offsets.length > 0) for (const listener of this.#listeners) listener();
-    return fault === undefined ? { offsets } : { offsets, failure: fault.failure };
+  private add(name: string, data: MemoryLogData): MemoryTopicLog {
+    this.cluster.data.set(name, data);
+    for (const node of this.cluster.nodes) node.addView(name, data);
+    for (const group of this.cluster.groups.values()) group.assign(name);
+    return this.mapOf(name).get(name) as MemoryTopicLog;
   }
 
-  async read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
-    const { nextOffset: count } = this;
-    await this.engine.faults.read?.(this.topic, offset);
-    const entries: LogEntry[] = [];
-    let bytes = 0;
-    for (let next = offset; next < count && entries.length < limits.maxCount; next += 1) {
-      const payload = this.payloads[next] as Buffer;
-      bytes += payload.length;
-      if (entries.length > 0 && bytes > limits.maxBytes) break;
-      entries.push(
-        this.corrupt.has(next) ? { offset: next, corruption: 'checksum mismatch' } : { offset: next, payload },
-      );
-    }
-    return entries;
+  private addView(name: string, data: MemoryLogData): void {
+    const log = new MemoryTopicLog(name, this, data);
+    this.mapOf(name).set(name, log);
+    if (this.isOpen && !this.isClosed && !isInternalLog(name)) this.topicListeners.emit(log);
   }
 
-  async tailOffset(maxCount: number, maxBytes: number): Promise<number> {
-    let offset = this.nextOffset;
-    let bytes = 0;
-    while (offset > 0 && this.nextOffset - offset < maxCount) {
-      bytes += ENTRY_HEADER_BYTES + (this.payloads[offset - 1] as Buffer).length;
-      if (bytes > maxBytes) break;
-      offset -= 1;
-    }
-    return offset;
+  private mapOf(name: string): Map<string, MemoryTopicLog> {
+    return isInternalLog(name) ? this.internalLogs : this.logs;
   }
 
-  onArrival(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+  private sortedLogs(): MemoryTopicLog[] {
+    return [...this.logs.values()].sort((a, b) => (a.topic < b.topic ? -1 : 1));
   }
 
-  async committed(dispatcher: string): Promise<number> {
-    const offset = this.positions.get(dispatcher) ?? 0;
-    this.positions.set(dispatcher, offset);
-    return offset;
-  }
-
-  async commit(dispatcher: string, nextOffset: number): Promise<void> {
-    await this.engine.faults.commit?.(this.topic, dispatcher, nextOffset);
-    this.positions.set(dispatcher, nextOffset);
+  /** The store is shared, so it writes through a view that has this node's faults but outlives the node. */
+  private newControlStore(): LogControlStore {
+    const node = { faults: this.faults, isClosed: false, isShared: false };
+    const viewOf = (name: string): TopicLog | undefined => {
+      const data = this.cluster.data.get(name);
+      return data === undefined ? undefined : new MemoryTopicLog(name, node, data);
+    };
+    const logs = {
+      create: async (name: string) => viewOf((await this.create(name)).topic) as TopicLog,
+      internalLog: async (name: string) => viewOf(name),
+    };
+    return new LogControlStore({ logs, logger, location: 'in memory' });
   }
 }

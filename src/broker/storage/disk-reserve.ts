@@ -9,12 +9,17 @@ import {
   type File,
   type FileSystem,
 } from '../../common/file-system/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { ErrorCode, errorMessage, isDeadLetterTopic, isInternalLog, MmmqError } from '../../core/index.js';
 
 /** The leading dot prevents a collision with a topic name. */
 export const RESERVE_FILE_NAME = '.mmmq.reserve';
 
 const CHUNK_BYTES = 64 * 1024;
+
+/** Dead letters keep deliveries going on a full disk, and internal logs let an operator act on it. */
+export function mayUseReserve(topic: string): boolean {
+  return isDeadLetterTopic(topic) || isInternalLog(topic);
+}
 
 /**
  * A placeholder file in the data directory that reserves space for when the disk is full.

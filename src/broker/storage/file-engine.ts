@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import type { LoggerService } from '@nestjs/common';
-import { systemClock, Semaphore, type Clock } from '../../common/async/index.js';
+import { Listeners, systemClock, Semaphore, type Clock } from '../../common/async/index.js';
 import {
   DataDirectoryLock,
   ensureDirectory,
@@ -13,16 +13,22 @@ import {
   errorMessage,
   GROUP_COMMIT_MAX_BYTES,
   InvalidValueError,
-  isDeadLetterTopic,
+  isInternalLog,
   MmmqError,
   topicProblem,
+  type Claim,
   type Engine,
   type EngineProblem,
+  type Membership,
+  type StoredCheckpoint,
+  type TopicLog,
 } from '../../core/index.js';
 import { CHECKPOINTS_DIRECTORY, type CheckpointStore } from './checkpoint/index.js';
-import { DiskReserve } from './disk-reserve.js';
+import { CONTROL_LOG, LogControlStore } from './control/index.js';
+import { DiskReserve, mayUseReserve } from './disk-reserve.js';
 import { FileTopicLog, type FileTopicLogDependencies } from './file-topic-log.js';
 import { problemInPlaceOfTopic } from './in-place-of-topic.js';
+import { LocalClaims } from './local-claims.js';
 import {
   NOTHING_SYNCED,
   StartRefusedError,
@@ -72,11 +78,18 @@ interface FoundTopic {
 
 /** Stores each topic in a directory of segment files, offset indexes and checkpoints. */
 export class FileEngine implements Engine {
+  readonly control: LogControlStore;
   private readonly rootDir: string;
   private readonly reserve: DiskReserve;
   private readonly synced: SyncedTopics;
   private readonly logDeps: FileTopicLogDependencies;
-  private readonly logs: FileTopicLog[] = [];
+  /** Topics and internal logs. */
+  private readonly logs = new Map<string, FileTopicLog>();
+  /** The topics that listeners have been told of. */
+  private readonly topics = new Map<string, FileTopicLog>();
+  private readonly creations = new Map<string, Promise<FileTopicLog>>();
+  private readonly topicListeners: Listeners<[TopicLog]>;
+  private readonly claims: LocalClaims;
   private lock: DataDirectoryLock | undefined;
   /** The last failed topic creation. Cleared by a successful creation or when the disk is healthy again. */
   private creationProblem: EngineProblem | undefined;
@@ -92,6 +105,9 @@ export class FileEngine implements Engine {
     this.clock = deps.clock ?? systemClock;
     this.reserve = new DiskReserve(fileSystem, logger, this.rootDir, options.reserveBytes);
     this.synced = new SyncedTopics(fileSystem, logger, this.rootDir);
+    this.control = new LogControlStore({ logs: this, logger, location: join(this.rootDir, CONTROL_LOG) });
+    this.topicListeners = new Listeners((error) => logger.error(`a topic listener failed: ${errorMessage(error)}`));
+    this.claims = new LocalClaims(logger);
     this.logDeps = {
       fileSystem,
       stores: { segments, offsetIndexes },
@@ -128,38 +144,66 @@ export class FileEngine implements Engine {
     }
     this.lock = lock;
     await lock.sign();
+    const topics = this.allLogs.filter(({ topic }) => !isInternalLog(topic));
     this.deps.logger.log(
-      `the data directory ${this.rootDir} has ${this.logs.length} topic${this.logs.length === 1 ? '' : 's'}`,
+      `the data directory ${this.rootDir} has ${topics.length} topic${topics.length === 1 ? '' : 's'}`,
     );
-    return this.logs;
+    for (const log of topics) this.announce(log);
+    return topics;
+  }
+
+  private get allLogs(): FileTopicLog[] {
+    return [...this.logs.values()];
   }
 
   private async recover(): Promise<void> {
     await this.synced.read();
     const topics = await this.inspectTopics();
     await this.deps.fileSystem.syncDirectory(this.rootDir);
-    this.logs.push(...(await forEachTopic(topics, (topic) => this.recoverTopic(topic))));
+    for (const log of await forEachTopic(topics, (topic) => this.recoverTopic(topic))) this.logs.set(log.topic, log);
+    await this.control.open();
     await this.reserve.prepare();
-    await this.recordSynced(this.logs.filter(({ topic }) => !this.synced.isUnchanged(topic)));
+    await this.recordSynced(this.allLogs.filter(({ topic }) => !this.synced.isUnchanged(topic)));
     this.synced.endStartup();
+  }
+
+  onTopic(listener: (log: TopicLog) => void): () => void {
+    for (const log of this.topics.values()) this.topicListeners.call(listener, log);
+    return this.topicListeners.add(listener);
+  }
+
+  private announce(log: FileTopicLog): void {
+    if (isInternalLog(log.topic)) return;
+    this.topics.set(log.topic, log);
+    this.topicListeners.emit(log);
+    this.claims.add(log);
   }
 
   /** Durably creates the directories of a topic. The first append creates its first segment. */
   async create(topic: string): Promise<FileTopicLog> {
-    const problem = topicProblem(topic);
+    const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
     if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
     await this.assertOwned();
+    const known = this.logs.get(topic) ?? this.creations.get(topic);
+    if (known !== undefined) return known;
+    const creation = this.createOnce(topic).finally(() => this.creations.delete(topic));
+    this.creations.set(topic, creation);
+    return creation;
+  }
+
+  private async createOnce(topic: string): Promise<FileTopicLog> {
     try {
-      const log = await (isDeadLetterTopic(topic)
+      const log = await (mayUseReserve(topic)
         ? this.reserve.use(() => this.createTopic(topic))
         : this.createForPublish(topic));
       this.creationProblem = undefined;
-      this.logs.push(log);
+      this.logs.set(topic, log);
+      this.announce(log);
       return log;
     } catch (error) {
       const reason = `cannot be created: ${errorMessage(error)}`;
       this.deps.logger.error(`topic ${topic}: ${reason}`);
-      if (error instanceof FileError) this.creationProblem = { topic, reason };
+      if (error instanceof FileError && !isInternalLog(topic)) this.creationProblem = { topic, reason };
       throw error;
     }
   }
@@ -179,6 +223,29 @@ export class FileEngine implements Engine {
     return this.recoverTopic({ topic, dir, findings: await this.inspection(dir).inspect() });
   }
 
+  async internalLog(name: string): Promise<FileTopicLog | undefined> {
+    return isInternalLog(name) ? this.logs.get(name) : undefined;
+  }
+
+  async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
+    return this.claims.join(dispatcher, patterns, onClaim);
+  }
+
+  async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+    if (topic !== undefined) return this.topics.get(topic)?.checkpoints.stored ?? [];
+    return [...this.topics.values()].flatMap((log) => log.checkpoints.stored);
+  }
+
+  async forget(dispatcher: string, topic?: string): Promise<void> {
+    const logs = this.allLogs.filter((log) => (topic ?? log.topic) === log.topic && log.checkpoints.has(dispatcher));
+    await forEachTopic(logs, (log) => log.checkpoints.forget(dispatcher));
+  }
+
+  async freeBytes(): Promise<number | undefined> {
+    const room = await this.deps.fileSystem.room(this.rootDir).catch(() => undefined);
+    return room?.bytes;
+  }
+
   /**
    * Reports topics that reject appends, topics that hit a full disk, a failed topic creation and a released reserve.
    * All but the first clear once the disk has space and a sync succeeds. They must clear without a publish, or a client
@@ -191,12 +258,12 @@ export class FileEngine implements Engine {
     );
     if (ownershipProblem !== undefined) return [{ reason: ownershipProblem }];
     await this.reserve.refill();
-    const full = this.logs.filter((log) => log.diskFull !== undefined);
+    const full = this.allLogs.filter((log) => log.diskFull !== undefined);
     if ((full.length > 0 || this.creationProblem !== undefined) && (await this.isDiskHealthy())) {
       this.creationProblem = undefined;
       for (const log of full) log.clearDiskFull();
     }
-    const problems: EngineProblem[] = this.logs.flatMap(({ topic, problem }) =>
+    const problems: EngineProblem[] = [...this.topics.values()].flatMap(({ topic, problem }) =>
       problem === undefined ? [] : [{ topic, reason: problem }],
     );
     if (this.creationProblem !== undefined) problems.push(this.creationProblem);
@@ -238,15 +305,18 @@ export class FileEngine implements Engine {
   }
 
   async close(): Promise<void> {
+    this.claims.close();
+    await this.control.close();
+    await Promise.allSettled(this.creations.values());
     // Closing a log truncates its last segment, which must not belong to another broker by now.
     await this.assertOwned(0).catch(() => undefined);
-    await Promise.all(this.logs.map((log) => log.close()));
+    await Promise.all(this.allLogs.map((log) => log.close()));
     await this.deps.files.closeAll();
     const { lock } = this;
     this.lock = undefined;
     if (lock === undefined) return;
     if (!this.ownership.isLost && (await lock.isHeld())) {
-      await this.deps.fileSystem.inStart(() => this.recordSynced(this.logs.filter((log) => log.hasChanged)));
+      await this.deps.fileSystem.inStart(() => this.recordSynced(this.allLogs.filter((log) => log.hasChanged)));
     }
     await lock.release();
   }
@@ -255,10 +325,7 @@ export class FileEngine implements Engine {
   private async recordSynced(logs: readonly FileTopicLog[]): Promise<void> {
     if (!this.reserve.isIntact) return;
     const synced = logs.filter((log) => log.isSynced).map((log) => log.recordedTopic);
-    await this.synced.record(
-      synced,
-      this.logs.map(({ topic }) => topic),
-    );
+    await this.synced.record(synced, [...this.logs.keys()]);
   }
 
   private async ensureRootDirectory(): Promise<void> {
@@ -279,7 +346,8 @@ export class FileEngine implements Engine {
     const { fileSystem, logger } = this.deps;
     const dirs: string[] = [];
     for (const entry of await fileSystem.list(this.rootDir)) {
-      if (entry.kind === 'directory' && topicProblem(entry.name) === undefined) dirs.push(entry.name);
+      if (entry.kind === 'directory' && (topicProblem(entry.name) === undefined || isInternalLog(entry.name)))
+        dirs.push(entry.name);
       else if (!entry.name.startsWith('.')) {
         const path = join(this.rootDir, entry.name);
         const problem = problemInPlaceOfTopic(entry);

@@ -2,22 +2,24 @@ import { dirname } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import type { LoggerService } from '@nestjs/common';
 import { backoffMs, type Clock, type Semaphore } from '../../common/async/index.js';
-import { FileError, pathIn, type FileSystem } from '../../common/file-system/index.js';
+import { FileError, type FileSystem } from '../../common/file-system/index.js';
 import {
   ErrorCode,
   errorMessage,
   errorStack,
-  isDeadLetterTopic,
+  isInternalLog,
   MmmqError,
   shellWord,
   type AppendOutcome,
   type LogEntry,
+  type LogUsage,
   type Payload,
   type ReadLimits,
   type TopicLog,
 } from '../../core/index.js';
-import { CHECKPOINTS_DIRECTORY, checkpointFileName, type CheckpointStore } from './checkpoint/index.js';
-import type { DiskReserve } from './disk-reserve.js';
+import { offsetAt } from '../../message/index.js';
+import { TopicCheckpoints, type CheckpointedLog, type CheckpointStore } from './checkpoint/index.js';
+import { mayUseReserve, type DiskReserve } from './disk-reserve.js';
 import { CorruptLogError, TopicInspection, type RecordedTopic, type TopicFindings } from './recovery/index.js';
 import { LogUntrustedError, SegmentChain, type SegmentStores } from './segment/index.js';
 
@@ -66,17 +68,13 @@ export interface FileTopicLogDependencies {
 }
 
 /** A file-backed topic log: its segment chain, its checkpoints, and its handling of disk errors. */
-export class FileTopicLog implements TopicLog {
+export class FileTopicLog implements TopicLog, CheckpointedLog {
+  readonly checkpoints: TopicCheckpoints;
   private state: TopicLogState = TopicLogState.APPENDING;
   private untrustedError: LogUntrustedError | undefined;
   private diskFullMessage: string | undefined;
   private readonly chain: SegmentChain;
   private readonly arrivalListeners = new Set<() => void>();
-  /**
-   * Checkpoints whose file and name are known to be durable, by dispatcher. The value is the offset read at startup,
-   * until the first commit.
-   */
-  private readonly durableCheckpoints: Map<string, number | undefined>;
   /** Aborts the reopen backoff. Created only when the topic reopens, to save memory with many topics. */
   private closing: AbortController | undefined;
   private reopening: Promise<void> = Promise.resolve();
@@ -95,14 +93,29 @@ export class FileTopicLog implements TopicLog {
   ) {
     const { fileSystem, stores, segmentMaxBytes } = deps;
     this.chain = SegmentChain.of(fileSystem, stores, { topicDir, segmentMaxBytes }, found.segments);
-    this.durableCheckpoints = new Map(found.checkpoints);
+    this.checkpoints = new TopicCheckpoints(deps, this, topicDir, found.checkpoints);
     // Counts as an unfinished change.
     if (!found.isSynced) this.changesStarted = 1;
+  }
+
+  get firstOffset(): number {
+    return 0;
   }
 
   get nextOffset(): number {
     return this.chain.count;
   }
+
+  get usage(): LogUsage {
+    const { extents } = this.chain;
+    return { bytes: extents.reduce((sum, { endPosition }) => sum + endPosition, 0), segments: extents.length };
+  }
+
+  get isShared(): boolean {
+    return false;
+  }
+
+  async refresh(): Promise<void> {}
 
   /** Whether there was an append or a new checkpoint since startup, or startup itself left something unsynced. */
   get hasChanged(): boolean {
@@ -148,7 +161,7 @@ export class FileTopicLog implements TopicLog {
     try {
       await this.preallocating;
       this.assertAppending();
-      if (isDeadLetterTopic(this.topic)) {
+      if (mayUseReserve(this.topic)) {
         await assertOwned();
         await reserve.use(() =>
           this.withAppendPermit(() => this.chain.append(payloads.slice(this.nextOffset - first))),
@@ -161,7 +174,8 @@ export class FileTopicLog implements TopicLog {
     const offsets: number[] = [];
     for (let offset = first; offset < this.nextOffset; offset += 1) offsets.push(offset);
     if (offsets.length > 0) this.announceArrival();
-    if (failure === undefined && this.chain.needsPreallocation) this.preallocating = this.preallocate();
+    if (failure === undefined && this.chain.needsPreallocation && !isInternalLog(this.topic))
+      this.preallocating = this.preallocate();
     return failure === undefined ? { offsets } : { offsets, failure };
   }
 
@@ -198,30 +212,26 @@ export class FileTopicLog implements TopicLog {
     return this.withPermit(this.deps.readPermits, () => this.chain.tailOffset(maxCount, maxBytes));
   }
 
+  offsetAt(timeMs: number): Promise<number> {
+    return offsetAt(this, timeMs);
+  }
+
+  /** Deletes nothing, which the port allows. */
+  async trim(_offset: number): Promise<number> {
+    return 0;
+  }
+
   onArrival(listener: () => void): () => void {
     this.arrivalListeners.add(listener);
     return () => this.arrivalListeners.delete(listener);
   }
 
-  committed(dispatcher: string): Promise<number> {
-    return this.withCheckpointPermit(() => this.readCheckpoint(dispatcher));
+  async committed(dispatcher: string): Promise<number> {
+    return (await this.checkpoints.load(dispatcher)).nextOffset;
   }
 
   commit(dispatcher: string, nextOffset: number): Promise<void> {
-    const { checkpoints } = this.deps;
-    const write = (): Promise<void> => checkpoints.write(this.checkpointPath(dispatcher), nextOffset);
-    return this.withCheckpointPermit(async () => {
-      // Drop the cached offset. Whether or not the write succeeds, only the file is authoritative from now on.
-      if (this.durableCheckpoints.has(dispatcher)) this.durableCheckpoints.set(dispatcher, undefined);
-      try {
-        await write();
-      } catch (error) {
-        if (!(error instanceof FileError) || !error.isMissing) throw error;
-        // The file was removed externally.
-        await this.trackChange(() => checkpoints.ensure(this.topicDir, dispatcher));
-        await write();
-      }
-    });
+    return this.checkpoints.commit(dispatcher, { nextOffset });
   }
 
   /** Rejects further operations and stops reopening. */
@@ -251,30 +261,14 @@ export class FileTopicLog implements TopicLog {
     }
   }
 
-  private async readCheckpoint(dispatcher: string): Promise<number> {
-    const { checkpoints, logger } = this.deps;
-    const found = this.durableCheckpoints.get(dispatcher);
-    if (found !== undefined) return found;
-    if (!this.durableCheckpoints.has(dispatcher)) {
-      await this.trackChange(() => checkpoints.ensure(this.topicDir, dispatcher));
-      this.durableCheckpoints.set(dispatcher, undefined);
-    }
-    const path = this.checkpointPath(dispatcher);
-    const offset = await checkpoints.read(path);
-    if (offset !== undefined) return offset;
-    logger.warn(`${path} does not hold a valid 8-byte offset: ${dispatcher} restarts at offset 0 of ${this.topic}`);
-    await checkpoints.reset(path);
-    return 0;
-  }
-
-  private async trackChange<T>(change: () => Promise<T>): Promise<T> {
+  async trackChange<T>(change: () => Promise<T>): Promise<T> {
     this.changesStarted += 1;
     const result = await change();
     this.changesSynced += 1;
     return result;
   }
 
-  private withCheckpointPermit<T>(work: () => Promise<T>): Promise<T> {
+  withCheckpointPermit<T>(work: () => Promise<T>): Promise<T> {
     const { assertOwned, checkpointPermits, reserve } = this.deps;
     return this.withPermit(checkpointPermits, async () => {
       await assertOwned();
@@ -287,10 +281,6 @@ export class FileTopicLog implements TopicLog {
       this.assertOpen();
       return work();
     });
-  }
-
-  private checkpointPath(dispatcher: string): string {
-    return pathIn(this.topicDir, CHECKPOINTS_DIRECTORY, checkpointFileName(dispatcher));
   }
 
   /** A closed log no longer owns its directory. A late commit could overwrite another broker's checkpoint. */

@@ -1,4 +1,4 @@
-import type { TopicLog } from '../../core/index.js';
+import { isTrimmed, type LogEntry, type ReadLimits, type TopicLog } from '../../core/index.js';
 import { fingerprintOf, readStored } from '../../message/index.js';
 import type { IdempotencyMemory } from './idempotency-memory.js';
 import { RecentIds } from './recent-ids.js';
@@ -56,7 +56,7 @@ export class IdempotencyWindow {
   load(): Promise<void> {
     // A new topic has nothing to read, so it does not wait for other loads.
     this.#loading ??= (
-      this.log.nextOffset === 0 ? this.#readTail() : this.memory.oneAtATime(() => this.#readTail())
+      this.log.nextOffset === this.log.firstOffset ? this.#readTail() : this.memory.oneAtATime(() => this.#readTail())
     ).finally(() => {
       this.#loading = undefined;
     });
@@ -68,7 +68,9 @@ export class IdempotencyWindow {
     const ids = new RecentIds(this.limits.maxCount);
     // The topic may grow meanwhile. There is no await after the last check of `count`, so no message is missed.
     while (next < this.log.nextOffset) {
-      for (const { offset, payload } of await this.log.read(next, READ_LIMITS)) {
+      const entries = await this.#read(next, READ_LIMITS);
+      if (entries.length === 0) next = Math.max(next + 1, this.log.firstOffset);
+      for (const { offset, payload } of entries) {
         const id = payload === undefined ? undefined : readStored(payload)?.id;
         if (id !== undefined) ids.add(fingerprintOf(Buffer.from(id)), offset);
         next = offset + 1;
@@ -104,15 +106,25 @@ export class IdempotencyWindow {
 
   /**
    * Reads the message at a candidate offset.
-   * @returns undefined if it has another id, has left the window or is corrupt
+   * @returns undefined if it has another id, has left the window, was trimmed or is corrupt
    * @throws {MmmqError} code IO
    */
   async firstCopy(offset: number, id: string): Promise<FirstCopy | undefined> {
     if (offset < (await this.log.tailOffset(this.limits.maxCount, this.limits.maxBytes))) return undefined;
-    const [entry] = await this.log.read(offset, { maxCount: 1, maxBytes: 1 });
+    const [entry] = await this.#read(offset, { maxCount: 1, maxBytes: 1 });
     const message = entry?.payload === undefined ? undefined : readStored(entry.payload);
     const content = message?.id === id ? message.content : undefined;
     return content === undefined ? undefined : { offset, content };
+  }
+
+  /** Returns no entries if the offset was trimmed, which can happen at any time. */
+  async #read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
+    try {
+      return await this.log.read(offset, limits);
+    } catch (error) {
+      if (isTrimmed(error)) return [];
+      throw error;
+    }
   }
 
   /** Frees the memory for other topics. */

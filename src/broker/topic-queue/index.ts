@@ -1,5 +1,5 @@
 export { IdempotencyMemory } from './idempotency-memory.js';
-export type { IdempotencyLimits } from './idempotency-window.js';
+export { IDEMPOTENCY_LIMITS, type IdempotencyLimits } from './idempotency-window.js';
 export { TopicQueueServiceState } from './topic-queue-service.state.js';
 export { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from './topic-queue.events.js';
 export { TopicQueueModule } from './topic-queue.module.js';

@@ -14,7 +14,7 @@ export class TopicQueueModule {
       module: TopicQueueModule,
       imports: [EventEmitterModule.forRoot(), storage, settings],
       providers: [TopicQueueService],
-      exports: [TopicQueueService],
+      exports: [TopicQueueService, storage],
     };
   }
 }

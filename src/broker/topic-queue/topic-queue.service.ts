@@ -16,8 +16,11 @@ import {
   errorStack,
   isDeadLetterTopic,
   MmmqError,
+  type Claim,
   type Engine,
   type EngineProblem,
+  type Membership,
+  type StoredCheckpoint,
   type TopicLog,
 } from '../../core/index.js';
 import { type Message, PublishRefusedError } from '../../message/index.js';
@@ -33,7 +36,7 @@ const MAX_CONCURRENT_CREATIONS = 8;
 const MAX_LISTENERS = 1_000;
 
 /**
- * All topic queues of the broker: those found at startup and those created since by a first message.
+ * All topic queues of the broker: those found at startup and those that any node has created since.
  *
  * To publish in-process: `await topicQueueService.append(messageOf({ topic, content }))`.
  */
@@ -44,6 +47,8 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   private readonly maxTopics: number;
   private readonly byTopic = new Map<string, TopicQueue>();
   private readonly creations = new Map<string, Promise<TopicQueue>>();
+  /** The topics of `creations` that the engine has not reported yet. */
+  private readonly unregistered = new Set<string>();
   private readonly creationPermits = new Semaphore(MAX_CONCURRENT_CREATIONS);
   /** Existing and pending topics by lower-case name. Topics must not differ only in case. */
   private readonly topicsIgnoringCase = new Map<string, string>();
@@ -96,6 +101,22 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     return this.byTopic.get(topic);
   }
 
+  /** @internal see {@link Engine.join}; the callback also gets the claimed topic's queue */
+  join(
+    dispatcher: string,
+    patterns: readonly string[],
+    onClaim: (claim: Claim, topicQueue: TopicQueue) => void,
+  ): Promise<Membership> {
+    return this.engine.join(dispatcher, patterns, (claim) =>
+      onClaim(claim, this.byTopic.get(claim.log.topic) as TopicQueue),
+    );
+  }
+
+  /** @internal see {@link Engine.checkpoints} */
+  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+    return this.engine.checkpoints(topic);
+  }
+
   /** The current reasons for rejecting publishes, by topic. Empty if the broker is healthy. */
   problems(): Promise<readonly EngineProblem[]> {
     return this.engine.problems();
@@ -112,8 +133,13 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   async append(message: Message): Promise<{ topic: string; offset: number }> {
     this.assertServing();
     const { topic } = message;
-    const topicQueue = this.byTopic.get(topic);
+    const topicQueue = this.writable(topic);
     return { topic, offset: await (topicQueue === undefined ? this.appendFirst(message) : topicQueue.append(message)) };
+  }
+
+  /** The engine reports a topic before its creation resolves. A message must not overtake those that wait for that. */
+  private writable(topic: string): TopicQueue | undefined {
+    return this.creations.size > 0 && this.creations.has(topic) ? undefined : this.byTopic.get(topic);
   }
 
   private async appendFirst(message: Message): Promise<number> {
@@ -158,7 +184,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     this.inFlight += 1;
     try {
       this.assertServing();
-      const topicQueue = this.byTopic.get(topic) ?? (await this.create(topic));
+      const topicQueue = this.writable(topic) ?? (await this.create(topic));
       return await topicQueue.appendAll(messages);
     } catch (reason) {
       return messages.map(() => ({ status: 'rejected', reason }));
@@ -203,16 +229,16 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
       this.assertServing();
       return this.engine.create(topic);
     };
+    this.unregistered.add(topic);
     const creation = this.creationPermits.run(startCreation, { isUrgent: isDeadLetterTopic(topic) }).then(
-      (log) => {
+      () => {
         this.creations.delete(topic);
-        const topicQueue = this.register(log);
-        if (this.isAnnouncing) this.announce(topicQueue);
-        return topicQueue;
+        return this.byTopic.get(topic) as TopicQueue;
       },
       (failure: unknown) => {
         this.creations.delete(topic);
-        this.topicsIgnoringCase.delete(ignoringCase);
+        // Another node may have created the topic meanwhile.
+        if (this.unregistered.delete(topic)) this.topicsIgnoringCase.delete(ignoringCase);
         throw failure;
       },
     );
@@ -223,7 +249,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
 
   /** Not a PublishRefusedError: a spool or outbox would drop the message, although raising the limit fixes it. */
   private assertBelowTopicLimit(topic: string): void {
-    if (this.byTopic.size + this.creations.size < this.maxTopics) return;
+    if (this.byTopic.size + this.unregistered.size < this.maxTopics) return;
     const reason =
       `cannot create topic ${topic}: limit of ${this.maxTopics} reached; ` +
       'raise mmmq.broker.topics.max-count (embedded: topics.maxCount)';
@@ -232,16 +258,18 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     throw new MmmqError(ErrorCode.TOO_MANY_TOPICS, reason);
   }
 
-  private register(log: TopicLog): TopicQueue {
+  private register(log: TopicLog): void {
     const topicQueue = new TopicQueue(log, { clock: this.clock, idempotencyMemory: this.idempotencyMemory });
     this.byTopic.set(log.topic, topicQueue);
     this.topicsIgnoringCase.set(log.topic.toLowerCase(), log.topic);
-    return topicQueue;
+    this.unregistered.delete(log.topic);
+    if (this.isAnnouncing) this.announce(topicQueue);
   }
 
   /** Opens the log. An error fails startup. */
   async onModuleInit(): Promise<void> {
-    for (const log of await this.engine.open()) this.register(log);
+    this.engine.onTopic((log) => this.register(log));
+    await this.engine.open();
     this.transition(TopicQueueServiceState.SERVING, TopicQueueServiceState.STARTING);
   }
 

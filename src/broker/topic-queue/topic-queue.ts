@@ -1,5 +1,12 @@
 import type { Clock } from '../../common/async/index.js';
-import { ErrorCode, type LogEntry, MmmqError, type ReadLimits, type TopicLog } from '../../core/index.js';
+import {
+  ErrorCode,
+  type LogEntry,
+  type LogUsage,
+  MmmqError,
+  type ReadLimits,
+  type TopicLog,
+} from '../../core/index.js';
 import { type Message, PublishRefusedError } from '../../message/index.js';
 import { AppendQueue, type QueuedAppendOutcome } from './append-queue.js';
 import { IdempotencyMemory } from './idempotency-memory.js';
@@ -68,6 +75,16 @@ export class TopicQueue {
 
   get topic(): string {
     return this.log.topic;
+  }
+
+  /** The lowest offset that retention has not deleted. */
+  get firstOffset(): number {
+    return this.log.firstOffset;
+  }
+
+  /** @internal */
+  get usage(): LogUsage {
+    return this.log.usage;
   }
 
   /** The offset of the next message. */
@@ -228,10 +245,30 @@ export class TopicQueue {
 
   /**
    * Reads consecutive entries from `offset`, at least one if `offset < count`.
-   * @throws {MmmqError} code IO, which can be retried
+   * @throws {MmmqError} TRIMMED below {@link firstOffset}; IO, which can be retried
    */
   read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
     return this.log.read(offset, limits);
+  }
+
+  /** The first offset stored at or after the time, or {@link nextOffset} if there is none. */
+  offsetAt(timeMs: number): Promise<number> {
+    return this.log.offsetAt(timeMs);
+  }
+
+  /** @internal see {@link TopicLog.tailOffset} */
+  tailOffset(maxCount: number, maxBytes: number): Promise<number> {
+    return this.log.tailOffset(maxCount, maxBytes);
+  }
+
+  /** @internal see {@link TopicLog.trim} */
+  trim(offset: number): Promise<number> {
+    return this.log.trim(offset);
+  }
+
+  /** @internal see {@link TopicLog.refresh} */
+  refresh(): Promise<void> {
+    return this.log.refresh();
   }
 
   /** Calls the listener after each increase of `count`. Returns a function that unsubscribes. */
@@ -239,7 +276,7 @@ export class TopicQueue {
     return this.log.onArrival(listener);
   }
 
-  /** The dispatcher's next offset, or 0 for a new dispatcher. */
+  /** The dispatcher's next offset, or {@link firstOffset} for a new dispatcher. */
   committed(dispatcher: string): Promise<number> {
     return this.log.committed(dispatcher);
   }

@@ -3,6 +3,7 @@ export { ByteBudget } from './byte-budget.js';
 export { systemClock, type Clock, type WaitSignal } from './clock.js';
 export { Deadlines, type Cohort, type DeadlineWait } from './deadlines.js';
 export { DebouncedStatus } from './debounced-status.js';
+export { Listeners } from './listeners.js';
 export { onAbort } from './on-abort.js';
 export { Semaphore } from './semaphore.js';
 export { untilAborted } from './until-aborted.js';

@@ -1,7 +1,7 @@
 import type { Mutant } from '../mutant.js';
 
 const STORE = 'src/broker/storage/checkpoint/checkpoint.store.ts';
-const LOG = 'src/broker/storage/file-topic-log.ts';
+const LOG = 'src/broker/storage/checkpoint/topic-checkpoints.ts';
 const WRITE = 'checkpoints.write(this.checkpointPath(dispatcher), nextOffset)';
 const WRITE_BYTES = 'await writeFully(file, bytes, 0);';
 const WRITE_BYTES_AND_SYNC = `${WRITE_BYTES}
@@ -93,15 +93,19 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: LOG,
-        find: 'await checkpoints.reset(path);\n    return 0;',
-        replace: 'await checkpoints.write(path, this.nextOffset);\n    return this.nextOffset;',
+        find: 'await checkpoints.reset(path, firstOffset);\n    return (known.offset = firstOffset);',
+        replace: `const { nextOffset } = this.log as unknown as Checkpoint;
+    await checkpoints.write(path, nextOffset);
+    return nextOffset;`,
       },
     ],
   },
   {
     name: 'an invalid checkpoint stops the dispatcher',
     seenIn,
-    edits: [{ file: LOG, find: 'await checkpoints.reset(path);', replace: "throw new Error('no offset');" }],
+    edits: [
+      { file: LOG, find: 'await checkpoints.reset(path, firstOffset);', replace: "throw new Error('no offset');" },
+    ],
   },
   {
     name: 'a dispatcher skips the first message of a new topic',

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import {
+  FileError,
   FileStore,
   OpenMode,
   readFully,
@@ -16,7 +17,7 @@ const CHECKPOINT_BYTES = 8;
  * Stores each dispatcher's offset in `<topic>/checkpoints/<dispatcher>.checkpoint`: eight bytes, overwritten in place.
  *
  * Opening never truncates the file, so a crash leaves the old offset or the new one. A crash before the first write
- * leaves it empty. Anything but a valid eight-byte offset counts as 0, because redelivery is allowed and skipping
+ * leaves it empty. Anything but a valid eight-byte offset counts as the first offset, because redelivery is allowed and skipping
  * messages is not.
  */
 export class CheckpointStore extends FileStore {
@@ -39,35 +40,44 @@ export class CheckpointStore extends FileStore {
   }
 
   /**
-   * Makes the dispatcher's checkpoint durable, creating it at offset 0 if it is missing. Syncs the content, then the
+   * Makes the dispatcher's checkpoint durable, creating it at `offset` if it is missing. Syncs the content, then the
    * file name, then the directory name. Safe to retry.
    * @returns the path of the checkpoint
    */
-  async ensure(topicDir: string, dispatcher: string): Promise<string> {
+  async ensure(topicDir: string, dispatcher: string, offset = 0): Promise<string> {
     const directory = join(topicDir, CHECKPOINTS_DIRECTORY);
     const path = join(directory, checkpointFileName(dispatcher));
     await this.fileSystem.makeDirectory(directory);
     const file = await this.fileSystem.open(path, OpenMode.EXISTING_OR_NEW);
     const size = await file.size().finally(() => file.close());
-    if (size === 0) await this.write(path, 0);
+    if (size === 0) await this.write(path, offset);
     await this.fileSystem.syncDirectory(directory);
     await this.fileSystem.syncDirectory(topicDir);
     return path;
   }
 
   /**
-   * Resets an invalid checkpoint to 0. The file is truncated and synced first. Otherwise a crash could persist a
+   * Replaces an invalid checkpoint. The file is truncated and synced first. Otherwise a crash could persist a
    * partial overwrite, or the new size with the old bytes, and produce an offset that was never committed. An empty
-   * file also counts as 0.
+   * file is invalid too.
    */
-  reset(path: string): Promise<void> {
+  reset(path: string, offset = 0): Promise<void> {
     return this.use(path, async (file) => {
       await this.reopenOnError(path, async () => {
         await file.truncate(0);
         await file.sync();
       });
-      await this.write(path, 0);
+      await this.write(path, offset);
     });
+  }
+
+  /** Durably removes a file from the topic's checkpoints directory, if it is there. Safe to retry. */
+  async remove(topicDir: string, fileName: string): Promise<void> {
+    const directory = join(topicDir, CHECKPOINTS_DIRECTORY);
+    const path = join(directory, fileName);
+    this.reopen(path);
+    await this.fileSystem.remove(path).catch(ignoreMissing);
+    await this.fileSystem.syncDirectory(directory).catch(ignoreMissing);
   }
 
   /** Overwrites and syncs the offset. If this throws, the old offset may remain. Safe to retry. */
@@ -95,6 +105,10 @@ export class CheckpointStore extends FileStore {
       throw error;
     }
   }
+}
+
+function ignoreMissing(error: unknown): void {
+  if (!(error instanceof FileError) || !error.isMissing) throw error;
 }
 
 /** The highest checkpoint offset. Every message before it was acknowledged. */

@@ -1,0 +1,1 @@
+export { CONTROL_LOG, LogControlStore } from './log-control.store.js';

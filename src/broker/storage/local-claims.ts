@@ -1,0 +1,102 @@
+import type { LoggerService } from '@nestjs/common';
+import {
+  dispatcherNameProblem,
+  errorMessage,
+  fencedError,
+  InvalidValueError,
+  TopicPattern,
+  type Checkpoint,
+  type Claim,
+  type Membership,
+  type Revocation,
+} from '../../core/index.js';
+import type { FileTopicLog } from './file-topic-log.js';
+
+interface Member {
+  readonly dispatcher: string;
+  readonly patterns: readonly TopicPattern[];
+  readonly onClaim: (claim: Claim) => void;
+  hasLeft: boolean;
+}
+
+/** Keeps no listeners, so all claims can share it. */
+const NEVER: Revocation = {
+  aborted: false,
+  reason: undefined,
+  addEventListener: () => undefined,
+  removeEventListener: () => undefined,
+};
+
+/** The claims of a broker that has its data to itself: each is granted at once and never revoked. */
+export class LocalClaims {
+  private readonly members = new Map<string, Member>();
+  private readonly logs: FileTopicLog[] = [];
+
+  constructor(private readonly logger: LoggerService) {}
+
+  join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Membership {
+    const problem = this.members.has(dispatcher) ? 'it has already joined' : dispatcherNameProblem(dispatcher);
+    if (problem !== undefined) throw new InvalidValueError('dispatcher name', dispatcher, problem);
+    const member = { dispatcher, patterns: patterns.map((each) => TopicPattern.of(each)), onClaim, hasLeft: false };
+    this.members.set(dispatcher, member);
+    for (const log of this.logs) this.offer(log, member);
+    return { leave: async () => this.leave(member) };
+  }
+
+  add(log: FileTopicLog): void {
+    this.logs.push(log);
+    // A member that joins in a callback gets the topic from `join`.
+    for (const member of Array.from(this.members.values())) this.offer(log, member);
+  }
+
+  close(): void {
+    for (const member of this.members.values()) this.leave(member);
+  }
+
+  private leave(member: Member): void {
+    if (!member.hasLeft) this.members.delete(member.dispatcher);
+    member.hasLeft = true;
+  }
+
+  private offer(log: FileTopicLog, member: Member): void {
+    if (member.hasLeft || !member.patterns.some((pattern) => pattern.matches(log.topic))) return;
+    try {
+      member.onClaim(new LocalClaim(log, member));
+    } catch (error) {
+      this.logger.error(`dispatcher ${member.dispatcher} cannot take topic ${log.topic}: ${errorMessage(error)}`);
+    }
+  }
+}
+
+class LocalClaim implements Claim {
+  private isReleased = false;
+
+  constructor(
+    readonly log: FileTopicLog,
+    private readonly member: Member,
+  ) {}
+
+  get revoked(): Revocation {
+    return NEVER;
+  }
+
+  isHeld(): boolean {
+    return !this.isReleased && !this.member.hasLeft;
+  }
+
+  load(): Promise<Checkpoint> {
+    return this.isHeld() ? this.log.checkpoints.load(this.member.dispatcher) : this.fenced();
+  }
+
+  commit(checkpoint: Checkpoint): Promise<void> {
+    return this.isHeld() ? this.log.checkpoints.commit(this.member.dispatcher, checkpoint) : this.fenced();
+  }
+
+  release(): void {
+    this.isReleased = true;
+  }
+
+  private fenced(): Promise<never> {
+    return Promise.reject(fencedError(this.member.dispatcher, this.log.topic));
+  }
+}

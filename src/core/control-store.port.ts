@@ -1,0 +1,25 @@
+/** A small durable map that all nodes share. Keys have the form `<kind>/<name>`. Reads come from memory. */
+export interface ControlStore {
+  get(key: string): ControlEntry | undefined;
+  /** The entries whose key starts with the prefix, in the order of their versions. */
+  entries(prefix?: string): readonly ControlEntry[];
+  /**
+   * Atomically stores a JSON value, or deletes the key if the value is undefined. Puts apply in call order.
+   * @returns the version, once the change is durable and visible
+   * @throws {MmmqError} INVALID_VALUE, or the failure of an append. The entry is then unchanged, although after
+   *   APPEND_FAILED a restart may find the change.
+   */
+  put(key: string, value: unknown): Promise<number>;
+  /**
+   * Calls the listener after each change by any node.
+   * @returns a function that unsubscribes
+   */
+  onChange(listener: (key: string, entry: ControlEntry | undefined) => void): () => void;
+}
+
+export interface ControlEntry {
+  readonly key: string;
+  readonly value: unknown;
+  /** Higher than that of every earlier put of any key. A restart does not change it. */
+  readonly version: number;
+}
