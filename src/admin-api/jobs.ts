@@ -27,6 +27,8 @@ export interface DeadLetterView {
     readonly attempts: number;
     readonly reason: string;
     readonly answer?: { readonly status: number; readonly body: string } | undefined;
+    /** The redrive or replay that sent the message, if it was not live. */
+    readonly job?: string | undefined;
     /** The offset of the dead letter whose redrive failed. */
     readonly redriveOf?: number | undefined;
     /** The original message's stored bytes, as a string. */
@@ -46,6 +48,7 @@ export interface DeadLetterSummary {
 
 /** Exactly one of the fields. Only open dead letters are selected. */
 export interface DeadLetterSelection {
+  /** At most 1000. */
   readonly offsets?: readonly number[] | undefined;
   readonly filter?: DeadLetterFilter | undefined;
   readonly all?: true | undefined;
@@ -75,12 +78,15 @@ export interface JobView {
   /** The topic that the job reads. */
   readonly topic: string;
   readonly state: 'running' | 'done' | 'cancelled';
+  /** While a job runs, this falls if other jobs resolve its dead letters or its filter turns out to exclude some. */
   readonly total: number;
   /** Acknowledged messages, or discarded dead letters. */
   readonly delivered: number;
   readonly failed: number;
   readonly createdAt: number;
   readonly endedAt?: number | undefined;
+  /** The operator's reason for a discard. */
+  readonly reason?: string | undefined;
   /** Why a running job is waiting. */
   readonly problem?: string | undefined;
 }

@@ -496,6 +496,25 @@ describe('with deduplication', () => {
     expect(calls).toEqual([1, 2, 7]);
   });
 
+  it.each([{ id: 'x' }, {}])('a message with %j reaches the listener once live and once per job', async (fields) => {
+    const calls: unknown[] = [];
+    open((_content, { redrive, replay }) => void calls.push({ redrive, replay }), {
+      deduplication: new InMemoryDeduplication(),
+    });
+    const message = JSON.stringify({ content: 1, timestamp: 1, ...fields });
+    for (const mark of [{}, { 'mmmq-replay': 'a' }, { 'mmmq-replay': 'b' }, { 'mmmq-redrive': 'a' }]) {
+      await deliver(message, {}, undefined, mark);
+      await deliver(`[${message}]`, { count: 1 }, undefined, mark);
+    }
+    expect(calls).toEqual([{}, { replay: 'a' }, { replay: 'b' }, { redrive: 'a' }]);
+  });
+
+  it('a job id that could imitate another deduplication id is rejected', async () => {
+    open(broken, { deduplication: new InMemoryDeduplication() });
+    const response = await deliver(storedMessage(1), {}, undefined, { 'mmmq-replay': 'a/b' });
+    expect([response.status, verdictsOf(response)]).toMatchObject([400, { field: 'mmmq-replay' }]);
+  });
+
   it('a different message at a reused offset reaches the listener', async () => {
     const calls: unknown[] = [];
     open((content) => void calls.push(content), { deduplication: new InMemoryDeduplication() });

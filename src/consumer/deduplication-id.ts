@@ -7,9 +7,18 @@ const HASH_LENGTH = 24;
 /**
  * The id under which a `Deduplication` records a message. Applications store these ids, so the format must not change.
  * It is unambiguous, because dispatcher names, topics and ids contain no slashes.
+ *
+ * A redrive or replay adds its job's id. Its messages therefore reach the listener again, but only once per job.
  * @param offsetIdsBefore messages stored before this time are identified by their offset alone
  */
-export function deduplicationIdOf(
+export function deduplicationIdOf(context: MessageContext, content: Buffer, offsetIdsBefore: number): string {
+  const { redrive, replay } = context;
+  const id = liveIdOf(context, content, offsetIdsBefore);
+  if (redrive !== undefined) return `${id}/redrive=${redrive}`;
+  return replay === undefined ? id : `${id}/replay=${replay}`;
+}
+
+function liveIdOf(
   { dispatcher, topic, offset, id, timestamp }: MessageContext,
   content: Buffer,
   offsetIdsBefore: number,

@@ -13,6 +13,9 @@ export interface Delivery {
   /** Offset of the first message. */
   readonly offset: number;
   readonly attempt: number;
+  /** The id of the job that sends the messages, if they are not live. */
+  readonly redrive?: string | undefined;
+  readonly replay?: string | undefined;
   /** The unparsed messages. */
   readonly messages: readonly Buffer[];
 }
@@ -26,6 +29,8 @@ const DELIVERY_HEADERS = ['mmmq-dispatcher', 'mmmq-topic', 'mmmq-offset', 'mmmq-
 /** A dispatcher sends at most 1000. */
 const MAX_COUNT = 10_000;
 const INTEGER = /^\d{1,16}$/;
+/** A job's id becomes part of a deduplication id, so it is short and has no slash. */
+const JOB_ID = /^[\w-]{1,64}$/;
 
 /** The request is not a valid delivery (status 400). */
 export class InvalidDeliveryError extends Error implements Rejection {
@@ -88,8 +93,17 @@ function deliveryOf(headers: DeliveryHeaders, messages: readonly Buffer[]): Deli
     topic: stringHeader(headers, 'mmmq-topic', topicProblem),
     offset: integerHeader(headers, 'mmmq-offset', 0, Number.MAX_SAFE_INTEGER),
     attempt: integerHeader(headers, 'mmmq-attempt', 1, Number.MAX_SAFE_INTEGER),
+    redrive: jobHeader(headers, 'mmmq-redrive'),
+    replay: jobHeader(headers, 'mmmq-replay'),
     messages,
   };
+}
+
+function jobHeader(headers: DeliveryHeaders, name: string): string | undefined {
+  if (headers[name] === undefined) return undefined;
+  return stringHeader(headers, name, (text) =>
+    JOB_ID.test(text) ? undefined : 'must be 1 to 64 letters, digits, "_" or "-"',
+  );
 }
 
 function stringHeader(headers: DeliveryHeaders, name: string, problem: (text: string) => string | undefined): string {

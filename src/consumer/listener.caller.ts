@@ -108,7 +108,7 @@ export class ListenerCaller {
 }
 
 function contextOf(
-  { topic, offset, attempt, dispatcher }: Delivery,
+  { topic, offset, attempt, dispatcher, redrive, replay }: Delivery,
   index: number,
   message: ReadMessage,
   signal: AbortSignal,
@@ -127,6 +127,8 @@ function contextOf(
     timestamp,
     traceparent,
     tracestate,
+    redrive,
+    replay,
     signal,
   };
 }

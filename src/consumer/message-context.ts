@@ -21,6 +21,10 @@ export interface MessageContext {
   /** W3C Trace Context, as the producer sent it. */
   readonly traceparent: string | undefined;
   readonly tracestate: string | undefined;
+  /** The job's id if an operator is sending a dead letter again. The message is then outside the topic's order. */
+  readonly redrive?: string | undefined;
+  /** The job's id if an operator is replaying the topic. The listener may have handled the message before. */
+  readonly replay?: string | undefined;
   /**
    * Aborts when the dispatcher times out or stops, or 5 s after application shutdown begins. Pass it to slow
    * operations: `fetch(url, { signal })`.

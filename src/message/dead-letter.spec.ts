@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { bytesOf } from '../core/index.js';
-import { type DeadLetter, deadLetterOf, readStored } from './index.js';
+import { type DeadLetter, deadLetterOf, readDeadLetter, readStored } from './index.js';
 
 const STORED = '{"topic":"order.created","content":{"amount": 1.0,"a":1e400},"timestamp":1}';
 
@@ -103,5 +103,32 @@ describe('a dead letter', () => {
     expect(readStored(bytesOf(letter.stored(1)))?.topic).toBe('dlq.order-dispatcher');
     const deeper = Buffer.from('['.repeat(600) + ']'.repeat(600));
     expect(contentOf(deadLetter({ message: deeper })).message).toBe(deeper.toString());
+  });
+});
+
+describe('reading a dead letter', () => {
+  it("returns its fields and the message's exact bytes", () => {
+    const stored = bytesOf(deadLetterOf(deadLetter({ job: 'a1', redriveOf: 0 })).stored(2));
+    expect(readDeadLetter(stored)).toEqual({
+      topic: 'order.created',
+      offset: 41,
+      attempts: 4,
+      reason: 'NACK after 3 resends',
+      answer: { status: 200, body: '{"acknowledgement":"NACK"}' },
+      job: 'a1',
+      redriveOf: 0,
+      message: Buffer.from(STORED),
+      timestamp: 2,
+    });
+  });
+
+  it.each([
+    'not JSON',
+    '{"content":7}',
+    '{"content":{"topic":"a","offset":1}}',
+    '{"content":{"topic":"a\\nb","offset":1,"message":{}}}',
+    '{"content":{"topic":"a","offset":-1,"message":{}}}',
+  ])('finds none in %s', (stored) => {
+    expect(readDeadLetter(Buffer.from(stored))).toBeUndefined();
   });
 });

@@ -15,6 +15,10 @@ export interface DeadLetter {
   readonly reason: string;
   /** The consumer's last response, if any. */
   readonly answer: { readonly status: number; readonly body: Buffer } | undefined;
+  /** The id of the redrive or replay that sent the message. Undefined for live delivery. */
+  readonly job?: string | undefined;
+  /** The offset of the dead letter whose redrive failed. */
+  readonly redriveOf?: number | undefined;
   /** The stored bytes of the message. */
   readonly message: Buffer;
 }
@@ -36,10 +40,12 @@ const MAX_STORED_DEPTH = MAX_CONTENT_DEPTH + 1;
  *
  * `{"topic":…,"offset":…,"attempts":…,"reason":…,"answer":{"status":…,"body":…},"message":<the stored bytes>}`
  *
- * `answer` is omitted if there was no response. The stored bytes are embedded unchanged. If they are not JSON (another
- * program wrote them), they are embedded as a string so that a dead letter is always valid JSON.
+ * `answer` is omitted if there was no response. `job` and `redriveOf` follow it if they are set. The stored bytes are
+ * embedded unchanged. If they are not JSON (another program wrote them), they are embedded as a string so that a dead
+ * letter is always valid JSON.
  */
-export function deadLetterOf({ dispatcher, topic, offset, attempts, reason, answer, message }: DeadLetter): Message {
+export function deadLetterOf(letter: DeadLetter): Message {
+  const { dispatcher, topic, offset, attempts, reason, answer, job, redriveOf, message } = letter;
   const ownTopic = deadLetterTopic(dispatcher);
   const fields = {
     topic,
@@ -47,6 +53,8 @@ export function deadLetterOf({ dispatcher, topic, offset, attempts, reason, answ
     attempts,
     reason,
     answer: answer && { status: answer.status, body: leadingText(answer.body, MAX_RESPONSE_BODY_BYTES) },
+    job,
+    redriveOf,
   };
   const opening = Buffer.from(`{"topic":${JSON.stringify(ownTopic)},"content":`);
   const description = Buffer.from(`${JSON.stringify(fields).slice(0, -1)},"message":`);

@@ -1,5 +1,6 @@
 export { BatchParser, batchParserOf, type BatchFormat } from './batch.parser.js';
 export { deadLetterOf, type DeadLetter } from './dead-letter.js';
+export { readDeadLetter, type StoredDeadLetter } from './dead-letter.reader.js';
 export { fingerprintOf } from './id-fingerprint.js';
 export { idProblem } from './field-rules.js';
 export { describeLoss } from './lossy-content.js';

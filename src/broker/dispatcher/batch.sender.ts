@@ -61,7 +61,7 @@ export class BatchSender extends Sender {
     if (first.corruption !== undefined) return first;
     const { body, count } = arrayOf(entries, this.reservedBytes, this.deps.topicQueue.checkedFrom);
     this.shrinkReservation(body.length);
-    const maxAnswerBytes = MAX_RESPONSE_BYTES + (count - 1) * RESPONSE_BYTES_PER_EXTRA_MESSAGE;
+    const maxAnswerBytes = maxBatchResponseBytes(count);
     return { path: this.path, headers: batchHeaders(count), body, count, maxAnswerBytes };
   }
 
@@ -91,6 +91,10 @@ export class BatchSender extends Sender {
   }
 }
 
+export function maxBatchResponseBytes(count: number): number {
+  return MAX_RESPONSE_BYTES + (count - 1) * RESPONSE_BYTES_PER_EXTRA_MESSAGE;
+}
+
 /** Builds a JSON array of the first message and those after it, up to `maxBytes` or a corrupt entry. */
 function arrayOf(
   entries: readonly LogEntry[],
@@ -115,6 +119,6 @@ function arrayOf(
 }
 
 /** Quotes a payload that is not JSON (written by another program), so that it cannot break the array. */
-function jsonOf(payload: Buffer): Buffer {
+export function jsonOf(payload: Buffer): Buffer {
   return isJson(payload) ? payload : Buffer.from(JSON.stringify(payload.toString()));
 }

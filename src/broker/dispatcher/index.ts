@@ -1,6 +1,8 @@
+export { BatchSize } from './batch-size.js';
 export { batchVerdictsOf } from './batch-verdicts.js';
+export { jsonOf, maxBatchResponseBytes } from './batch.sender.js';
 export { HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-client/index.js';
-export { deliveryHeaders, messageHeaders } from './delivery-headers.js';
+export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
 export { DispatcherCoreModule } from './dispatcher-core.module.js';
 export { WorkerState } from './dispatcher-worker.state.js';
 export type { Subscription, WorkerCounters } from './dispatcher-worker.js';

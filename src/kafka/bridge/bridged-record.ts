@@ -5,6 +5,8 @@ import type { KafkaRecord } from '../protocol/index.js';
 export interface MessagePosition {
   readonly topic: string;
   readonly offset: number;
+  /** The `mmmq-redrive` or `mmmq-replay` header of the delivery, so that a reader can tell it from a duplicate. */
+  readonly marks?: readonly (readonly [string, string])[];
 }
 
 /**
@@ -15,12 +17,9 @@ export interface MessagePosition {
  * The timestamp is the send time. Kafka measures retention and producer id expiry from it, and may reject an old one,
  * so the append time of a backlog would get its records deleted, duplicated or refused.
  */
-export function bridgedRecordOf(payload: Buffer, { topic, offset }: MessagePosition): KafkaRecord {
+export function bridgedRecordOf(payload: Buffer, { topic, offset, marks = [] }: MessagePosition): KafkaRecord {
   const message = readStored(payload);
-  const headers: (readonly [string, string])[] = [
-    ['mmmq-topic', topic],
-    ['mmmq-offset', String(offset)],
-  ];
+  const headers: (readonly [string, string])[] = [['mmmq-topic', topic], ['mmmq-offset', String(offset)], ...marks];
   if (message?.id !== undefined) headers.push(['mmmq-message-id', message.id]);
   if (message?.timestamp !== undefined) headers.push(['mmmq-timestamp', String(message.timestamp)]);
   headers.push(...(message?.headers ?? []));

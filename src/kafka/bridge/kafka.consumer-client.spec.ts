@@ -73,9 +73,9 @@ class ScriptedPublisher implements Pick<KafkaPublisher, 'destinationNamed' | 'se
 function post(
   client: KafkaConsumerClient,
   body: string,
-  { path = '/messages', host = TARGET as DeliveryTarget, signal = new AbortController().signal } = {},
+  { path = '/messages', host = TARGET as DeliveryTarget, signal = new AbortController().signal, mark = {} } = {},
 ): Promise<ConsumerReply> {
-  const headers = { 'mmmq-topic': 'order.created', 'mmmq-offset': '41' };
+  const headers = { 'mmmq-topic': 'order.created', 'mmmq-offset': '41', ...mark };
   return client.post({ host, path, headers, body: Buffer.from(body), timeoutMs: 1, maxAnswerBytes: 1, signal });
 }
 
@@ -113,6 +113,12 @@ describe('KafkaConsumerClient', () => {
       timestampMs: expect.any(Number),
     });
     expect(publisher.sent[0]?.records[0]?.timestampMs).toBeGreaterThanOrEqual(beforeMs);
+  });
+
+  it.each(['mmmq-redrive', 'mmmq-replay'])('passes the header %s on', async (name) => {
+    const publisher = new ScriptedPublisher([ACKNOWLEDGED]);
+    await post(new KafkaConsumerClient(publisher), '{"content":1}', { mark: { [name]: 'job-1' } });
+    expect(publisher.sent[0]?.records[0]?.headers).toContainEqual([name, 'job-1']);
   });
 
   it.each(['not JSON', '[1]'])('sends the foreign payload %s unchanged, keyed by topic', async (stored) => {

@@ -51,7 +51,8 @@ function recordsOf({ body, headers }: ConsumerRequest, isBatch: boolean): readon
   const topic = headers['mmmq-topic'] ?? '';
   const first = Number(headers['mmmq-offset']);
   const payloads = isBatch ? (jsonElements(body) ?? []).map(storedBytes) : [body];
-  return payloads.map((payload, index) => bridgedRecordOf(payload, { topic, offset: first + index }));
+  const marks = Object.entries(headers).filter(([name]) => name === 'mmmq-redrive' || name === 'mmmq-replay');
+  return payloads.map((payload, index) => bridgedRecordOf(payload, { topic, offset: first + index, marks }));
 }
 
 /** In a batch, a payload that is not JSON is encoded as a string. */
