@@ -82,6 +82,10 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   private appending: Promise<unknown> = Promise.resolve();
   /** Runs after an append, while producers prepare more messages. The next append waits for it. Never rejects. */
   private preallocating: Promise<void> | undefined;
+  /** The last rotation that a trim asked for. Appends that are called after it wait for it. Never rejects. */
+  private rolling: Promise<unknown> | undefined;
+  /** The last trim or attempt to reopen. They run one at a time, as each relies on the list of files. Never rejects. */
+  private maintaining: Promise<unknown> | undefined;
   private changesStarted = 0;
   private changesSynced = 0;
 
@@ -99,7 +103,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   }
 
   get firstOffset(): number {
-    return 0;
+    return this.chain.firstOffset;
   }
 
   get nextOffset(): number {
@@ -107,8 +111,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   }
 
   get usage(): LogUsage {
-    const { extents } = this.chain;
-    return { bytes: extents.reduce((sum, { endPosition }) => sum + endPosition, 0), segments: extents.length };
+    return this.chain.usage;
   }
 
   get isShared(): boolean {
@@ -117,7 +120,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
 
   async refresh(): Promise<void> {}
 
-  /** Whether there was an append or a new checkpoint since startup, or startup itself left something unsynced. */
+  /** Whether there was an append, a trim or a new checkpoint since startup, or startup itself left something unsynced. */
   get hasChanged(): boolean {
     return this.changesStarted > 0;
   }
@@ -159,6 +162,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     const first = this.nextOffset;
     let failure: MmmqError | undefined;
     try {
+      if (this.rolling !== undefined) await this.rolling;
       await this.preallocating;
       this.assertAppending();
       if (mayUseReserve(this.topic)) {
@@ -216,9 +220,56 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     return offsetAt(this, timeMs);
   }
 
-  /** Deletes nothing, which the port allows. */
-  async trim(_offset: number): Promise<number> {
-    return 0;
+  trim(offset: number): Promise<number> {
+    const end = Math.min(offset, this.nextOffset);
+    return this.maintain(async () => {
+      this.assertOpen();
+      // Older segments go first. On a full disk, that frees the space for a new one.
+      const bytes = await this.removeSegments(end);
+      if (!this.chain.isInLastSegment(end)) return bytes;
+      await this.roll(end);
+      return bytes + (await this.removeSegments(end));
+    });
+  }
+
+  /** Needs no append permit and no healthy last segment, so it also works while the topic rejects appends. */
+  private async removeSegments(offset: number): Promise<number> {
+    if (!this.chain.canTrim(offset)) return 0;
+    return this.withCheckpointPermit(() => this.trackChange(() => this.chain.trim(offset)));
+  }
+
+  /** Starts a new segment between two appends, unless an append has done so. */
+  private roll(offset: number): Promise<void> {
+    const rolled = this.rollAfter(this.appending, offset);
+    this.rolling = rolled.catch(() => undefined);
+    return rolled;
+  }
+
+  private async rollAfter(appending: Promise<unknown>, offset: number): Promise<void> {
+    const { assertOwned, reserve } = this.deps;
+    await appending;
+    await this.preallocating;
+    this.assertOpen();
+    if (!this.chain.isInLastSegment(offset)) return;
+    await assertOwned();
+    try {
+      await reserve.use(() =>
+        this.withAppendPermit(async () => {
+          // Only a segment that ends with its last message may be followed by another.
+          if (this.state === TopicLogState.REFUSING) await this.recover();
+          await this.chain.rotate();
+        }),
+      );
+    } catch (error) {
+      if (error instanceof LogUntrustedError && this.state !== TopicLogState.REFUSING) this.markUntrusted(error);
+      throw error;
+    }
+  }
+
+  private maintain<T>(work: () => Promise<T>): Promise<T> {
+    const done = (this.maintaining ?? Promise.resolve()).then(work);
+    this.maintaining = done.catch(() => undefined);
+    return done;
   }
 
   onArrival(listener: () => void): () => void {
@@ -239,7 +290,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     if (this.state === TopicLogState.CLOSED) return;
     this.transition(TopicLogState.CLOSED);
     this.closing?.abort();
-    await Promise.all([this.reopening, this.appending]);
+    await Promise.all([this.reopening, this.appending, this.maintaining]);
     await this.preallocating;
     if (this.untrustedError === undefined && this.chain.hasPreallocation) await this.finish();
   }
@@ -339,17 +390,17 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
       await clock.sleep(backoffMs(attempt, REOPEN_BACKOFF), signal);
       if (signal.aborted) return;
       try {
-        await reopenPermits.run(() => appendPermits.run(() => this.recover(), { signal }), { signal });
+        return await this.maintain(async () => {
+          await reopenPermits.run(() => appendPermits.run(() => this.recover(), { signal }), { signal });
+          if (signal.aborted) return;
+          this.untrustedError = undefined;
+          this.transition(TopicLogState.APPENDING);
+          logger.log(`topic ${this.topic} accepts messages again from offset ${this.nextOffset}`);
+        });
       } catch (error) {
         if (error === signal.reason) return;
         logger.error(`topic ${this.topic} still rejects messages: ${errorMessage(error)}`);
-        continue;
       }
-      if (signal.aborted) return;
-      this.untrustedError = undefined;
-      this.transition(TopicLogState.APPENDING);
-      logger.log(`topic ${this.topic} accepts messages again from offset ${this.nextOffset}`);
-      return;
     }
   }
 

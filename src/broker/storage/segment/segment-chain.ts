@@ -5,6 +5,7 @@ import {
   GROUP_COMMIT_MAX_BYTES,
   MmmqError,
   type LogEntry,
+  type LogUsage,
   type Payload,
   type ReadLimits,
 } from '../../../core/index.js';
@@ -60,9 +61,8 @@ export class SegmentChain {
   }
 
   /** The bytes of the messages in the segment files, and the number of segments. */
-  get usage(): { readonly bytes: number; readonly segments: number } {
-    const bytes = this.segments.reduce((sum, { endPosition }) => sum + endPosition, 0);
-    return { bytes, segments: this.segments.length };
+  get usage(): LogUsage {
+    return { bytes: bytesOf(this.segments), segments: this.segments.length };
   }
 
   /** The number of durable messages ever appended, which is also the next offset. */
@@ -134,9 +134,10 @@ export class SegmentChain {
   /**
    * Removes the segments that end at or below `offset`, except the last segment. May run concurrently with appends and
    * reads, but not with another trim.
+   * @returns the bytes of their messages
    * @throws {FileError} the first offset may have risen; the next trim or startup removes the remaining files
    */
-  async trim(offset: number): Promise<void> {
+  async trim(offset: number): Promise<number> {
     const { fileSystem, options } = this;
     const trimmed = this.segments.slice(0, this.indexOfSegment(offset));
     const marked = this.mark(trimmed);
@@ -151,6 +152,7 @@ export class SegmentChain {
     await removeTrimmed(fileSystem, options.topicDir, this.firstOffset);
     await fileSystem.syncDirectory(options.topicDir);
     this.hasLeftovers = false;
+    return bytesOf(trimmed);
   }
 
   /** Durably moves the marker past `trimmed` and raises the first offset. */
@@ -304,6 +306,10 @@ export class SegmentChain {
     }
     return low;
   }
+}
+
+function bytesOf(segments: readonly Segment[]): number {
+  return segments.reduce((sum, { endPosition }) => sum + endPosition, 0);
 }
 
 /** The relative offset of the segment's first message at or after `minPosition`. */
