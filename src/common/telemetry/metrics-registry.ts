@@ -10,12 +10,13 @@ export interface MetricsRegistry {
 }
 
 /**
- * @param load imports the package; importing it here would make every application need its types
+ * The caller names the package's type, because naming it here would make every application need its declarations.
  * @throws {MmmqError} PACKAGE_MISSING if it is not installed
  */
-export async function loadPromClient<PromClient>(load: () => Promise<PromClient>): Promise<PromClient> {
+export async function loadPromClient<PromClient>(): Promise<PromClient> {
   try {
-    return await load();
+    // A bundler accepts a missing package only directly inside `try`.
+    return (await import('prom-client')) as PromClient;
   } catch (cause) {
     throw missingPackage('metrics need prom-client', 'npm install prom-client@15', cause);
   }

@@ -84,7 +84,7 @@ export class KafkaMetrics implements KafkaPublisherObserver, KafkaProducerObserv
 
   /** @throws {MmmqError} when `prom-client` is not installed */
   static async open(registry: MetricsRegistry): Promise<KafkaMetrics> {
-    return new KafkaMetrics(await loadPromClient(() => import('prom-client')), registry as Registry);
+    return new KafkaMetrics(await loadPromClient<PromClient>(), registry as Registry);
   }
 
   watch(publisher: PublisherState): void {

@@ -154,7 +154,7 @@ export class OutboxMetrics implements AppendObserver, BestEffortObserver, RelayO
 
   /** @throws {MmmqError} if `prom-client` is not installed */
   static async open(registry: MetricsRegistry, snapshot: () => BacklogSnapshot | undefined): Promise<OutboxMetrics> {
-    return new OutboxMetrics(await loadPromClient(() => import('prom-client')), registry as Registry, snapshot);
+    return new OutboxMetrics(await loadPromClient<PromClient>(), registry as Registry, snapshot);
   }
 
   appended(logicalDestinationId: string, contractId: string): void {

@@ -21,7 +21,7 @@ export class BrokerMetrics {
 
 async function newRegistry(): Promise<Registry | undefined> {
   try {
-    const { Registry } = await loadPromClient(() => import('prom-client'));
+    const { Registry } = await loadPromClient<typeof import('prom-client')>();
     return new Registry();
   } catch (error) {
     if (error instanceof MmmqError && error.code === ErrorCode.PACKAGE_MISSING) return undefined;
