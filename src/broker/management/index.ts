@@ -1,1 +1,3 @@
+export { DeadLettersService } from './dead-letters/index.js';
+export { JobsService } from './jobs/index.js';
 export { ManagementModule } from './management.module.js';

@@ -1,0 +1,1 @@
+export { JobsService } from './jobs.service.js';

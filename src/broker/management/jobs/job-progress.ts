@@ -1,0 +1,102 @@
+import type { Clock } from '../../../common/async/index.js';
+import type { ControlStore } from '../../../core/index.js';
+import type { DeadLetterLog } from '../dead-letters/index.js';
+import { JOBS_PREFIX, type JobRecord } from './job.record.js';
+
+/**
+ * A job's cursor and counts, and their durable record.
+ *
+ * The record is the write-ahead log of the letter states. One put moves the cursor and names the letters that it
+ * resolves, so a crash cannot separate the two. The states are saved before the next put replaces those names, and
+ * startup applies the names again.
+ */
+export class JobProgress {
+  /** The first unfinished offset, which may be ahead of the record. */
+  cursor: number;
+  private delivered = 0;
+  private failed = 0;
+  private resolved: [from: number, to: number][] = [];
+
+  constructor(
+    /** The last durable record. */
+    public record: JobRecord,
+    private readonly log: DeadLetterLog,
+    private readonly control: ControlStore,
+    private readonly clock: Clock,
+  ) {
+    this.cursor = record.cursor;
+    this.applyResolved();
+  }
+
+  get hasChanged(): boolean {
+    return this.cursor !== this.record.cursor;
+  }
+
+  /** The message was acknowledged, or the letter is discarded. */
+  succeed(offset: number): void {
+    this.delivered += 1;
+    this.resolve(offset);
+  }
+
+  /** The message was rejected, and its new dead letter is durable. */
+  replace(offset: number): void {
+    this.failed += 1;
+    this.resolve(offset);
+  }
+
+  /** The entries cannot be delivered. Dead letters among them stay open. */
+  fail(offset: number, count = 1): void {
+    this.failed += count;
+    this.cursor = offset + count;
+  }
+
+  /** It can be retried. If it resolves letters, the caller must hold the log's lock. */
+  async commit(state: JobRecord['state'] = 'running'): Promise<void> {
+    const { record, cursor, log } = this;
+    if (record.kind !== 'replay') await log.saveStates();
+    const delivered = record.delivered + this.delivered;
+    const failed = record.failed + this.failed;
+    const offsets = state === 'running' ? record.offsets?.filter((offset) => offset >= cursor) : undefined;
+    const left = state === 'done' ? 0 : this.countLeft();
+    const next: JobRecord = {
+      ...record,
+      state,
+      cursor,
+      offsets,
+      delivered,
+      failed,
+      total: left === undefined ? record.total : delivered + failed + left,
+      endedAt: state === 'running' ? undefined : this.clock.now(),
+      lettersFrom: log.nextOffset,
+      resolved: this.resolved,
+    };
+    await this.control.put(`${JOBS_PREFIX}${record.id}`, next);
+    this.record = next;
+    this.delivered = 0;
+    this.failed = 0;
+    this.resolved = [];
+    this.applyResolved();
+  }
+
+  /** Undefined if only reading the letters could tell. */
+  private countLeft(): number | undefined {
+    const { cursor, log } = this;
+    const { kind, end, offsets, countedTo = 0 } = this.record;
+    if (kind === 'replay') return end - cursor;
+    if (offsets !== undefined)
+      return offsets.filter((offset) => offset >= cursor && log.states.stateOf(offset) === 'open').length;
+    return cursor < countedTo ? undefined : log.countOpen(cursor, end);
+  }
+
+  private resolve(offset: number): void {
+    this.cursor = offset + 1;
+    if (this.record.kind === 'replay') return;
+    const last = this.resolved.at(-1);
+    if (last?.[1] === offset) last[1] = offset + 1;
+    else this.resolved.push([offset, offset + 1]);
+  }
+
+  private applyResolved(): void {
+    this.log.states.set(this.record.kind === 'discard' ? 'discarded' : 'redriven', this.record.resolved);
+  }
+}

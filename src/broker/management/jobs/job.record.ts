@@ -1,0 +1,39 @@
+import type { DeadLetterFilter, JobView } from '../../../admin-api/index.js';
+import type { OffsetRange } from '../dead-letters/index.js';
+
+export const JOBS_PREFIX = 'job/';
+
+/** What a request asks for, fixed when its job is made. */
+export interface JobPlan {
+  /** The topic that the job reads: the dead-letter topic, or the replayed one. */
+  readonly topic: string;
+  /** The first offset that is not finished. */
+  readonly cursor: number;
+  /** The offset after the last one. */
+  readonly end: number;
+  readonly total: number;
+  /** The selected dead letters, ascending. Default: all in the range. */
+  readonly offsets?: readonly number[] | undefined;
+  readonly filter?: DeadLetterFilter | undefined;
+  /** `total` has the exact number of letters that match the filter below this offset, and all open ones after it. */
+  readonly countedTo?: number | undefined;
+  readonly perSecond?: number | undefined;
+  readonly reason?: string | undefined;
+}
+
+/** The value of `job/<id>` in the control store. */
+export interface JobRecord extends JobPlan, Omit<JobView, 'problem'> {
+  /** Rises with each new job. */
+  readonly sequence: number;
+  /** Hashes of the `Idempotency-Key` and of the request. */
+  readonly idempotency?: { readonly key: string; readonly request: string } | undefined;
+  /** A dead letter that the job wrote after this record is at this offset or later. */
+  readonly lettersFrom: number;
+  /** The letters that this record's progress resolved. Their states may not have been saved yet. */
+  readonly resolved: readonly OffsetRange[];
+}
+
+export function viewOf(record: JobRecord, problem?: string): JobView {
+  const { id, kind, dispatcher, topic, state, total, delivered, failed, createdAt, endedAt, reason } = record;
+  return { id, kind, dispatcher, topic, state, total, delivered, failed, createdAt, endedAt, reason, problem };
+}

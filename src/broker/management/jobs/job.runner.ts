@@ -1,0 +1,362 @@
+import { setImmediate } from 'node:timers/promises';
+import { Logger } from '@nestjs/common';
+import type { JobView } from '../../../admin-api/index.js';
+import { backoffMs, Semaphore, untilAborted, WaitEnd, type Backoff, type Clock } from '../../../common/async/index.js';
+import { SafeLogger } from '../../../common/telemetry/index.js';
+import { errorMessage, isDeadLetterTopic, type ControlStore } from '../../../core/index.js';
+import { deadLetterOf, type DeadLetter } from '../../../message/index.js';
+import type { DispatcherRegistry, Verdicts } from '../../dispatcher/index.js';
+import type { TopicQueueService } from '../../topic-queue/index.js';
+import type { DeadLetterLog } from '../dead-letters/index.js';
+import { readLetters, readMessages, type JobItem, type JobItems, type JobMessage } from './job-items.js';
+import { JobProgress } from './job-progress.js';
+import { viewOf, type JobRecord } from './job.record.js';
+import { JobSender } from './job.sender.js';
+
+export interface JobRuntime {
+  readonly control: ControlStore;
+  readonly topicQueues: Pick<TopicQueueService, 'topicQueue' | 'append'>;
+  readonly registry: Pick<DispatcherRegistry, 'get'>;
+  readonly clock: Clock;
+}
+
+/** The most messages that a crash repeats, unless the dispatcher's batches are larger. */
+export const MAX_UNCOMMITTED = 32;
+const DISCARDS_PER_STEP = 2048;
+/** A step starts no send after this time, so that progress shows and other jobs get their turn. */
+const STEP_MS = 250;
+/** How often a waiting job looks whether its dispatcher was paused, resumed, changed or removed. */
+const POLL_MS = 100;
+/** A shorter wait for the rate does not end the step, and a job may catch up on this much lateness. */
+const RATE_SLACK_MS = 20;
+/** How long a cancellation or shutdown waits for a response. */
+const RESPONSE_GRACE_MS = 1_000;
+/** How long shutdown then waits for the commit. */
+const COMMIT_GRACE_MS = 4_000;
+const STORAGE_BACKOFF: Backoff = { initialMs: 100, maxMs: 10_000 };
+
+/** The failed attempts at the job's first unfinished item. */
+interface Head {
+  readonly offset: number;
+  attempts: number;
+  nacks: number;
+  invalid: number;
+}
+
+/**
+ * Runs one job in steps. A step takes the lock, reads a few items, sends them, and commits. All waits for a consumer
+ * are between steps, so a stuck redrive holds no message in memory and does not block a discard.
+ *
+ * A crash repeats the sends of the uncommitted step. It does not repeat a dead letter: the job commits before it writes
+ * one, and after a restart it first looks for a letter of its own that the record does not count.
+ */
+export class JobRunner {
+  private readonly logger = new SafeLogger(new Logger('Jobs'));
+  private readonly progress: JobProgress;
+  private readonly lock: Semaphore;
+  /** Ended by cancellation or shutdown. Nothing is sent after that. */
+  private readonly ending = new WaitEnd();
+  /** Ended when the job no longer waits for the response to its last request. */
+  private readonly abandoning = new WaitEnd();
+  private readonly stopping = new WaitEnd();
+  private readonly finished = new WaitEnd();
+  private readonly failureListeners: ((error: unknown) => void)[] = [];
+  private isCancelled = false;
+  private sender: JobSender | undefined;
+  private head: Head | undefined;
+  private problem: string | undefined;
+  /** On the monotonic clock. */
+  private retryAtMs = 0;
+  private rateAtMs: number;
+
+  constructor(
+    record: JobRecord,
+    private readonly log: DeadLetterLog,
+    private readonly runtime: JobRuntime,
+  ) {
+    this.progress = new JobProgress(record, log, runtime.control, runtime.clock);
+    // A replay resolves no letters, so it does not have to take turns.
+    this.lock = record.kind === 'replay' ? new Semaphore(1) : log.lock;
+    this.rateAtMs = runtime.clock.monotonicMs();
+  }
+
+  get record(): JobRecord {
+    return this.progress.record;
+  }
+
+  get view(): JobView {
+    return viewOf(this.record, this.record.state === 'running' ? this.problem : undefined);
+  }
+
+  /**
+   * Runs the job until it ends or the broker stops. Call once. Never rejects.
+   * @param isResumed whether an earlier process ran the job. It then queues for the lock synchronously, so all jobs
+   *   that are resumed together recover before any of them sends.
+   */
+  async run(isResumed: boolean): Promise<void> {
+    try {
+      if (isResumed) await this.lock.run(() => this.recover());
+      while (!this.ending.aborted && this.record.cursor < this.record.end) {
+        if (await this.waitUntilReady()) await this.step();
+      }
+      const isDone = this.record.cursor >= this.record.end;
+      if (isDone || this.isCancelled) await this.finish(isDone ? 'done' : 'cancelled');
+    } catch (error) {
+      this.logger.warn(`${this.logPrefix}: stopped (${errorMessage(error)}); it continues after the next startup`);
+    } finally {
+      this.finished.end();
+    }
+  }
+
+  /**
+   * Resolves when the job has durably ended.
+   * @throws if storage fails; the job sends nothing more, and keeps trying to record that
+   */
+  cancel(): Promise<void> {
+    this.isCancelled = true;
+    void this.end();
+    return new Promise((resolve, reject) => {
+      this.failureListeners.push(reject);
+      if (this.finished.aborted) resolve();
+      else this.finished.addEventListener('abort', resolve);
+    });
+  }
+
+  /** Leaves the job running for the next startup. Returns within 5 s even if the consumer or the disk hangs. */
+  async stop(): Promise<void> {
+    this.stopping.end();
+    await this.end();
+    await this.runtime.clock.sleep(COMMIT_GRACE_MS, this.finished);
+  }
+
+  private async end(): Promise<void> {
+    this.ending.end();
+    await this.runtime.clock.sleep(RESPONSE_GRACE_MS, this.finished);
+    this.abandoning.end();
+  }
+
+  private async recover(): Promise<void> {
+    if (this.record.kind !== 'discard') {
+      const refused = await this.retry('cannot read the dead letters', () => this.findOwnLetter());
+      if (refused !== undefined) this.progress.replace(refused);
+    }
+    await this.commit();
+  }
+
+  /** The offset of the item for which the job wrote a dead letter after its last commit. */
+  private async findOwnLetter(): Promise<number | undefined> {
+    const { id, lettersFrom, cursor } = this.record;
+    let found: number | undefined;
+    const scan = { from: lettersFrom, to: this.log.nextOffset, budget: { bytes: Number.POSITIVE_INFINITY } };
+    await this.log.scan(scan, (_offset, letter) => {
+      const item = letter?.job === id ? (letter.redriveOf ?? letter.offset) : -1;
+      if (item >= cursor) found = item;
+      return found === undefined;
+    });
+    return found;
+  }
+
+  /** Waits a little, and tells whether a step may start. */
+  private async waitUntilReady(): Promise<boolean> {
+    const { clock, registry } = this.runtime;
+    // Without this, a job on an engine without I/O would never let other work run.
+    await setImmediate();
+    if (this.record.kind === 'discard') return this.isDue();
+    const dispatcher = registry.get(this.record.dispatcher);
+    if (dispatcher === undefined) {
+      this.isCancelled = true;
+      this.ending.end();
+      return false;
+    }
+    if (dispatcher !== this.sender?.dispatcher) {
+      this.sender = new JobSender(dispatcher, this.record, clock);
+      this.retryAtMs = 0;
+    }
+    if (!dispatcher.isPaused) return this.isDue();
+    this.problem = 'the dispatcher is paused';
+    this.retryAtMs = 0;
+    await clock.sleep(POLL_MS, this.ending);
+    return false;
+  }
+
+  private async isDue(): Promise<boolean> {
+    const { clock } = this.runtime;
+    const nowMs = clock.monotonicMs();
+    if (this.retryAtMs === 0) this.problem = undefined;
+    const waitMs = Math.max(this.retryAtMs, this.rateAtMs) - nowMs;
+    if (waitMs > 0) await clock.sleep(Math.min(waitMs, POLL_MS), this.ending);
+    return waitMs <= 0;
+  }
+
+  private async step(): Promise<void> {
+    if ((await this.lock.acquireUpTo(1, { signal: this.ending })) === 0) return;
+    try {
+      const read = await this.read();
+      if (read === undefined) return;
+      if (this.record.kind === 'discard') this.discard(read.items);
+      else await this.deliver(read.items);
+      // Once the last item is finished, pass the entries after it that were read but not selected.
+      if (this.progress.cursor > (read.items.at(-1)?.offset ?? -1))
+        this.progress.cursor = Math.max(this.progress.cursor, read.next);
+      if (this.progress.hasChanged) await this.commit();
+    } finally {
+      this.lock.release();
+    }
+  }
+
+  /** Undefined if reading failed. The next step tries again, so that the lock is free meanwhile. */
+  private async read(): Promise<JobItems | undefined> {
+    const { record, progress } = this;
+    const { kind, topic, cursor, end } = record;
+    const maxCount = kind === 'discard' ? DISCARDS_PER_STEP : Math.max(MAX_UNCOMMITTED, this.sender?.maxMessages ?? 1);
+    try {
+      if (kind !== 'replay') return await readLetters(this.log, record, maxCount);
+      const queue = this.runtime.topicQueues.topicQueue(topic);
+      // A repair or restore may have removed the end of the topic, or all of it.
+      const storedFrom = queue === undefined || cursor >= queue.nextOffset ? end : Math.min(queue.firstOffset, end);
+      if (queue !== undefined && storedFrom <= cursor) return await readMessages(queue, record, maxCount);
+      this.logger.warn(`${this.logPrefix}: offsets ${cursor} to ${storedFrom - 1} were deleted before their replay`);
+      progress.fail(cursor, storedFrom - cursor);
+      return { items: [], next: storedFrom };
+    } catch (error) {
+      this.backOff((this.headAt(cursor).invalid += 1), STORAGE_BACKOFF, `reading failed (${errorMessage(error)})`);
+      return undefined;
+    }
+  }
+
+  private discard(items: readonly JobItem[]): void {
+    this.retryAtMs = 0;
+    for (const { offset } of items) this.progress.succeed(offset);
+  }
+
+  /** Sends items in order, until one has to wait. */
+  private async deliver(items: readonly JobItem[]): Promise<void> {
+    const { clock } = this.runtime;
+    const sender = this.sender as JobSender;
+    const deadlineMs = clock.monotonicMs() + STEP_MS;
+    for (let index = 0; index < items.length && clock.monotonicMs() < deadlineMs;) {
+      const { offset, message } = items[index] as JobItem;
+      if (message === undefined) {
+        this.logger.error(`${this.logPrefix}: the entry at offset ${offset} is unreadable and was not sent`);
+        this.progress.fail(offset);
+        index += 1;
+        continue;
+      }
+      if (!(await this.takeTurn())) return;
+      const attempt = (this.headAt(offset).attempts += 1);
+      const verdicts = await untilAborted(sender.send(items.slice(index), attempt, this.ending), this.abandoning);
+      if (verdicts === undefined) return;
+      this.problem = undefined;
+      this.retryAtMs = 0;
+      for (const acknowledged of items.slice(index, index + verdicts.acks)) this.progress.succeed(acknowledged.offset);
+      index += verdicts.acks;
+      if (verdicts.other === undefined) continue;
+      if (!(await this.handleRefusal(items[index] as JobItem, verdicts, sender))) return;
+      index += 1;
+    }
+  }
+
+  /** Tells whether the job may send now, and if so counts the send against its rate. */
+  private async takeTurn(): Promise<boolean> {
+    const { clock } = this.runtime;
+    const { perSecond } = this.record;
+    const waitMs = this.rateAtMs - clock.monotonicMs();
+    if (waitMs > RATE_SLACK_MS) return false;
+    if (waitMs > 0) await clock.sleep(waitMs, this.ending);
+    if (this.ending.aborted || this.sender?.dispatcher.isPaused === true) return false;
+    if (perSecond !== undefined)
+      this.rateAtMs = Math.max(this.rateAtMs, clock.monotonicMs() - RATE_SLACK_MS) + 1000 / perSecond;
+    return true;
+  }
+
+  /** @returns true if the item is finished, false if it is sent again after a wait */
+  private async handleRefusal(item: JobItem, { other, answer }: Verdicts, { dispatcher }: JobSender): Promise<boolean> {
+    const { backoff, maxResends } = dispatcher;
+    const head = this.headAt(item.offset);
+    // The item was not the first of its batch.
+    head.attempts ||= 1;
+    const attempt = `offset ${item.offset}, attempt ${head.attempts}`;
+    if (other?.kind !== 'nack') {
+      const problem = `${attempt}: no valid response from ${dispatcher.host} (${other?.reason})`;
+      if (!this.ending.aborted && !dispatcher.isPaused)
+        this.backOff((head.invalid += 1), backoff, problem, other?.retryAfterMs);
+      return false;
+    }
+    head.invalid = 0;
+    head.nacks += 1;
+    if (other.retry && head.nacks <= maxResends) {
+      this.backOff(head.nacks, backoff, `${attempt}: NACK, resend ${head.nacks} of ${maxResends} follows`);
+      return false;
+    }
+    const cause = other.retry ? `NACK after ${maxResends} resends` : 'NACK with retry: false';
+    await this.giveUp(item, { attempts: head.attempts, reason: other.reason || cause, answer });
+    this.logger.error(`${this.logPrefix}: ${attempt}: ${cause}`);
+    return true;
+  }
+
+  private async giveUp(item: JobItem, rejection: Pick<DeadLetter, 'attempts' | 'reason' | 'answer'>): Promise<void> {
+    const { topic, offset, payload: message } = item.message as JobMessage;
+    // As in live delivery, a rejected dead letter gets no dead letter of its own.
+    if (isDeadLetterTopic(topic)) return this.progress.fail(item.offset);
+    if (this.progress.hasChanged) await this.commit();
+    const { id: job, kind, dispatcher } = this.record;
+    const redriveOf = kind === 'redrive' ? item.offset : undefined;
+    const letter = deadLetterOf({ ...rejection, dispatcher, topic, offset, job, redriveOf, message });
+    await this.retry('cannot write the dead letter', async (isRetry) => {
+      // An append that reported a failure may have stored the letter.
+      if (!isRetry || (await this.findOwnLetter()) === undefined) await this.runtime.topicQueues.append(letter);
+    });
+    return this.progress.replace(item.offset);
+  }
+
+  private async finish(state: 'done' | 'cancelled'): Promise<void> {
+    // Without the lock: the letters are already resolved, and another job may hold it for a whole timeout.
+    await this.commit(state);
+    const { delivered, failed, total } = this.record;
+    this.logger.log(`${this.logPrefix}: ${state}, ${delivered} of ${total} succeeded and ${failed} failed`);
+  }
+
+  private commit(state?: JobRecord['state']): Promise<void> {
+    return this.retry('cannot save the progress', () => this.progress.commit(state));
+  }
+
+  /**
+   * Retries a storage operation until it succeeds. The lock stays taken, because the letters are not resolved yet.
+   * @throws the operation's error on shutdown
+   */
+  private async retry<T>(failure: string, action: (isRetry: boolean) => Promise<T>): Promise<T> {
+    for (let run = 1; ; run += 1) {
+      try {
+        const result = await action(run > 1);
+        if (run > 1) this.problem = undefined;
+        return result;
+      } catch (error) {
+        for (const reject of this.failureListeners.splice(0)) reject(error);
+        this.report(run, `${failure} (${errorMessage(error)})`);
+        await this.runtime.clock.sleep(backoffMs(run, STORAGE_BACKOFF), this.stopping);
+        if (this.stopping.aborted) throw error;
+      }
+    }
+  }
+
+  private backOff(run: number, backoff: Backoff, problem: string, retryAfterMs = 0): void {
+    this.report(run, problem);
+    this.retryAtMs = this.runtime.clock.monotonicMs() + backoffMs(run, backoff, { retryAfterMs });
+  }
+
+  /** Logs the first failure and every tenth, so that a lasting one stays visible without flooding the log. */
+  private report(run: number, problem: string): void {
+    this.problem = problem;
+    if (run === 1 || run % 10 === 0) this.logger.warn(`${this.logPrefix}: ${problem}`);
+  }
+
+  private headAt(offset: number): Head {
+    if (this.head?.offset !== offset) this.head = { offset, attempts: 0, nacks: 0, invalid: 0 };
+    return this.head;
+  }
+
+  private get logPrefix(): string {
+    const { kind, id, dispatcher, topic } = this.record;
+    return `${kind} ${id}, dispatcher ${dispatcher}, topic ${topic}`;
+  }
+}

@@ -1,0 +1,89 @@
+import type { Clock, WaitSignal } from '../../../common/async/index.js';
+import type { ConsumerReply } from '../../../core/index.js';
+import {
+  batchHeaders,
+  BatchSize,
+  batchVerdictsOf,
+  deliveryHeaders,
+  jsonOf,
+  MAX_RESPONSE_BYTES,
+  maxBatchResponseBytes,
+  messageHeaders,
+  verdictOf,
+  type Dispatcher,
+  type Verdicts,
+} from '../../dispatcher/index.js';
+import type { JobItem, JobMessage } from './job-items.js';
+import type { JobRecord } from './job.record.js';
+
+const CONTENT_TOO_LARGE = 413;
+
+/**
+ * Sends a job's messages in the form that the dispatcher's consumer expects, with the job's mark. A consumer of batches
+ * may have no route for single messages, so it gets even one message as a batch.
+ */
+export class JobSender {
+  private readonly size: BatchSize;
+
+  constructor(
+    readonly dispatcher: Dispatcher,
+    private readonly job: Pick<JobRecord, 'id' | 'kind' | 'perSecond'>,
+    private readonly clock: Clock,
+  ) {
+    this.size = new BatchSize(job.perSecond === undefined ? (dispatcher.batch?.maxMessages ?? 1) : 1);
+  }
+
+  get maxMessages(): number {
+    return this.size.messages;
+  }
+
+  /**
+   * Sends the first item, and as many of the next as fit in its batch.
+   * @param items the first must have a message
+   * @param signal cancels the wait for a permit
+   */
+  async send(items: readonly JobItem[], attempt: number, signal: WaitSignal): Promise<Verdicts> {
+    const { dispatcher, job, clock } = this;
+    const first = items[0]?.message as JobMessage;
+    const common = {
+      ...deliveryHeaders({ dispatcher: dispatcher.name, topic: first.topic, offset: first.offset, attempt }),
+      [`mmmq-${job.kind}`]: job.id,
+    };
+    if (dispatcher.batch === undefined) {
+      const { payload: body } = first;
+      const headers = { ...common, ...messageHeaders(body) };
+      const request = { path: '/messages', headers, body, maxAnswerBytes: MAX_RESPONSE_BYTES };
+      return singleVerdictsOf(await dispatcher.post(request, signal), clock.now());
+    }
+    const { body, count } = this.batchOf(items, first, dispatcher.batch.maxBytes);
+    const headers = { ...common, ...batchHeaders(count) };
+    const request = { path: '/messages/batch', headers, body, maxAnswerBytes: maxBatchResponseBytes(count) };
+    const reply = await dispatcher.post(request, signal);
+    const verdicts = batchVerdictsOf(reply, count, clock.now());
+    if (verdicts.acks > 0 || verdicts.other?.kind !== 'improper') this.size.succeeded(count);
+    else this.size.failed(count, reply.kind === 'answer' && reply.status === CONTENT_TOO_LARGE);
+    return verdicts;
+  }
+
+  /** The batch protocol needs consecutive offsets of one topic. */
+  private batchOf(items: readonly JobItem[], first: JobMessage, maxBytes: number): { body: Buffer; count: number } {
+    const parts: Buffer[] = [];
+    let bytes = 1;
+    let count = 0;
+    for (const { message } of items.slice(0, this.maxMessages)) {
+      if (message?.topic !== first.topic || message.offset !== first.offset + count) break;
+      const element = jsonOf(message.payload);
+      bytes += element.length + 1;
+      if (count > 0 && bytes > maxBytes) break;
+      parts.push(Buffer.from(count === 0 ? '[' : ','), element);
+      count += 1;
+    }
+    return { body: Buffer.concat([...parts, Buffer.from(']')]), count };
+  }
+}
+
+function singleVerdictsOf(reply: ConsumerReply, nowMs: number): Verdicts {
+  const verdict = verdictOf(reply, nowMs);
+  if (verdict.kind === 'ack') return { acks: 1 };
+  return { acks: 0, other: verdict, answer: reply.kind === 'answer' ? reply : undefined };
+}
