@@ -403,6 +403,7 @@ export class FileEngine implements Engine {
     return new FileTopicLog(this.logDeps, topic, dir, {
       segments: segmentsFound,
       checkpoints: findings.checkpoints,
+      dispatchersWithState: findings.dispatchersWithState,
       isSynced,
     });
   }

@@ -93,11 +93,11 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     private readonly deps: FileTopicLogDependencies,
     readonly topic: string,
     private readonly topicDir: string,
-    found: Pick<TopicFindings, 'segments' | 'checkpoints'> & { readonly isSynced: boolean },
+    found: Pick<TopicFindings, 'segments' | 'checkpoints' | 'dispatchersWithState'> & { readonly isSynced: boolean },
   ) {
     const { fileSystem, stores, segmentMaxBytes } = deps;
     this.chain = SegmentChain.of(fileSystem, stores, { topicDir, segmentMaxBytes }, found.segments);
-    this.checkpoints = new TopicCheckpoints(deps, this, topicDir, found.checkpoints);
+    this.checkpoints = new TopicCheckpoints(deps, this, topicDir, found);
     // Counts as an unfinished change.
     if (!found.isSynced) this.changesStarted = 1;
   }

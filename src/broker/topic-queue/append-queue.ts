@@ -4,6 +4,7 @@ import {
   type AppendOutcome,
   ENTRY_HEADER_BYTES,
   ErrorCode,
+  type IdCheck,
   MmmqError,
   GROUP_COMMIT_MAX_BYTES,
   type Payload,
@@ -14,9 +15,17 @@ import { type Message, PublishRefusedError } from '../../message/index.js';
 /** The offset of a durable message, or why it was not stored. */
 export type QueuedAppendOutcome = PromiseSettledResult<number>;
 
+/** The reason for a message whose id another node stored first. Its entry is void, and the id must be looked up again. */
+export const VOIDED = new Error('another node stored a message with this id first');
+
+/** The `checkedTo` of messages without an id. */
+const NO_IDS = Number.POSITIVE_INFINITY;
+
 /** Messages enqueued by one call. They resolve together, when the last one has its outcome. */
 interface Run {
   readonly messages: readonly Message[];
+  /** Their ids were looked for in the entries below this offset. */
+  readonly checkedTo: number;
   /** Outcomes of the leading messages, which have left the queue. */
   readonly outcomes: QueuedAppendOutcome[];
   readonly resolveRun: (outcomes: readonly QueuedAppendOutcome[]) => void;
@@ -28,6 +37,8 @@ interface Group {
   readonly payloads: readonly Payload[];
   /** Including entry headers. */
   readonly bytes: number;
+  /** The lowest of its runs. */
+  readonly checkedTo: number;
 }
 
 /**
@@ -42,7 +53,7 @@ export class AppendQueue {
   #isWorking = false;
   #working: Promise<void> = Promise.resolve();
 
-  /** @param onStored called for each durable message, in log order and before its caller is notified */
+  /** @param onStored called for each durable message that is not void, in log order and before its caller is notified */
   constructor(
     private readonly log: TopicLog,
     private readonly clock: Clock,
@@ -52,13 +63,15 @@ export class AppendQueue {
 
   /**
    * Enqueues a message synchronously.
+   * @param checkedTo see {@link IdCheck}
    * @returns the message's offset, once it is durable
+   * @throws {@link VOIDED}
    * @throws {MmmqError} DISK_FULL, APPEND_FAILED, TOPIC_REFUSING, LOCKED, CLOSED, or REFUSED if it exceeds the size of
    *   a group commit
    */
-  enqueue(message: Message): Promise<number> {
+  enqueue(message: Message, checkedTo = NO_IDS): Promise<number> {
     return new Promise((resolve, reject) => {
-      this.#enqueueRun([message], ([outcome]) => {
+      this.#enqueueRun([message], checkedTo, ([outcome]) => {
         if (outcome?.status === 'fulfilled') resolve(outcome.value);
         else reject(outcome?.reason);
       });
@@ -70,8 +83,8 @@ export class AppendQueue {
    * @param messages at least one
    * @returns for each message its offset, or what {@link enqueue} would throw
    */
-  enqueueAll(messages: readonly Message[]): Promise<readonly QueuedAppendOutcome[]> {
-    return new Promise((resolve) => this.#enqueueRun(messages, resolve));
+  enqueueAll(messages: readonly Message[], checkedTo = NO_IDS): Promise<readonly QueuedAppendOutcome[]> {
+    return new Promise((resolve) => this.#enqueueRun(messages, checkedTo, resolve));
   }
 
   /** Resolves when all messages enqueued so far have an outcome. */
@@ -79,8 +92,8 @@ export class AppendQueue {
     return this.#working;
   }
 
-  #enqueueRun(messages: readonly Message[], resolveRun: Run['resolveRun']): void {
-    this.#waiting.push({ messages, outcomes: [], resolveRun });
+  #enqueueRun(messages: readonly Message[], checkedTo: number, resolveRun: Run['resolveRun']): void {
+    this.#waiting.push({ messages, checkedTo, outcomes: [], resolveRun });
     if (!this.#isWorking) this.#working = this.#work();
   }
 
@@ -109,11 +122,17 @@ export class AppendQueue {
     let group: readonly Message[] | undefined;
     let rejection: MmmqError | undefined;
     try {
-      const { messages, payloads, bytes } = this.#nextGroup();
+      const { messages, payloads, bytes, checkedTo } = this.#nextGroup();
       group = messages;
-      const { offsets, failure } = bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads);
+      const idCheck = this.#idCheckOf(messages, checkedTo);
+      const outcome = bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads, idCheck);
+      const { offsets, voided, failure } = outcome;
       rejection = failure;
       offsets.forEach((offset, index) => {
+        if (voided?.has(index) === true) {
+          outcomes.push({ status: 'rejected', reason: VOIDED });
+          return;
+        }
         this.onStored(offset, messages[index] as Message);
         outcomes.push({ status: 'fulfilled', value: offset });
       });
@@ -136,18 +155,26 @@ export class AppendQueue {
     const messages: Message[] = [];
     const payloads: Payload[] = [];
     let bytes = 0;
+    let checkedTo = NO_IDS;
     for (const run of this.#waiting) {
+      checkedTo = Math.min(checkedTo, run.checkedTo);
       for (let index = run.outcomes.length; index < run.messages.length; index += 1) {
         const message = run.messages[index] as Message;
         const payload = message.stored(timestampMs);
         const entryBytes = ENTRY_HEADER_BYTES + payload.length;
-        if (messages.length > 0 && bytes + entryBytes > this.groupMaxBytes) return { messages, payloads, bytes };
+        if (messages.length > 0 && bytes + entryBytes > this.groupMaxBytes)
+          return { messages, payloads, bytes, checkedTo };
         messages.push(message);
         payloads.push(payload);
         bytes += entryBytes;
       }
     }
-    return { messages, payloads, bytes };
+    return { messages, payloads, bytes, checkedTo };
+  }
+
+  /** Only a shared log needs the ids, which are expensive to decode. */
+  #idCheckOf(messages: readonly Message[], checkedTo: number): IdCheck | undefined {
+    return this.log.isShared && checkedTo !== NO_IDS ? { checkedTo, idOf: (index) => messages[index]?.id } : undefined;
   }
 
   #settle(outcomes: readonly QueuedAppendOutcome[]): void {

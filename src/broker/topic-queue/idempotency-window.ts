@@ -1,3 +1,4 @@
+import { type Clock, systemClock } from '../../common/async/index.js';
 import { isTrimmed, type LogEntry, type ReadLimits, type TopicLog } from '../../core/index.js';
 import { fingerprintOf, readStored } from '../../message/index.js';
 import type { IdempotencyMemory } from './idempotency-memory.js';
@@ -20,6 +21,8 @@ export interface FirstCopy {
 }
 
 const READ_LIMITS = { maxCount: 1000, maxBytes: 1024 * 1024 };
+/** How long a window trusts what it has seen of a shared log. A stale window costs a void entry, never a duplicate. */
+const REFRESH_MS = 1_000;
 
 /**
  * Maps the ids of a topic's recent messages to their offsets.
@@ -34,15 +37,33 @@ export class IdempotencyWindow {
   /** The offset after the last indexed message. */
   #nextOffset = 0;
   #loading: Promise<void> | undefined;
+  #catchingUp: Promise<void> | undefined;
+  #refreshedAtMs = 0;
 
   constructor(
     private readonly log: TopicLog,
     private readonly memory: IdempotencyMemory,
     private readonly limits: IdempotencyLimits = IDEMPOTENCY_LIMITS,
+    private readonly clock: Clock = systemClock,
   ) {}
 
   get isLoaded(): boolean {
     return this.#ids !== undefined;
+  }
+
+  /** The window has seen the entries below this offset. */
+  get checkedTo(): number {
+    return this.#nextOffset;
+  }
+
+  /** Whether other nodes have, or may have, appended entries that the loaded window has not seen. */
+  get isBehind(): boolean {
+    if (!this.log.isShared || !this.isLoaded) return false;
+    return this.#catchingUp !== undefined || this.#nextOffset < this.log.nextOffset || this.#isRefreshDue;
+  }
+
+  get #isRefreshDue(): boolean {
+    return this.clock.monotonicMs() - this.#refreshedAtMs >= REFRESH_MS;
   }
 
   get idCount(): number {
@@ -64,15 +85,18 @@ export class IdempotencyWindow {
   }
 
   async #readTail(): Promise<void> {
+    if (this.log.isShared) await this.#refresh();
     let next = await this.log.tailOffset(this.limits.maxCount, this.limits.maxBytes);
     const ids = new RecentIds(this.limits.maxCount);
-    // The topic may grow meanwhile. There is no await after the last check of `count`, so no message is missed.
-    while (next < this.log.nextOffset) {
+    // Other nodes could keep this loop going forever, and `catchUp` reads what it leaves.
+    const end = this.log.isShared ? this.log.nextOffset : Number.POSITIVE_INFINITY;
+    // The topic may grow meanwhile. There is no await after the last check of its end, so no message is missed.
+    while (next < Math.min(end, this.log.nextOffset)) {
       const entries = await this.#read(next, READ_LIMITS);
       if (entries.length === 0) next = Math.max(next + 1, this.log.firstOffset);
       for (const { offset, payload } of entries) {
-        const id = payload === undefined ? undefined : readStored(payload)?.id;
-        if (id !== undefined) ids.add(fingerprintOf(Buffer.from(id)), offset);
+        const idFingerprint = idFingerprintIn(payload);
+        if (idFingerprint !== undefined) ids.add(idFingerprint, offset);
         next = offset + 1;
       }
     }
@@ -82,9 +106,43 @@ export class IdempotencyWindow {
     this.memory.changed(this, before);
   }
 
+  /**
+   * Reads what other nodes have appended, at least up to the end that is known now. Concurrent calls share one read.
+   * @throws {MmmqError} code IO
+   */
+  async catchUp(): Promise<void> {
+    const end = this.log.nextOffset;
+    do await (this.#catchingUp ??= this.#readOn().finally(() => (this.#catchingUp = undefined)));
+    while (this.isLoaded && this.#nextOffset < end);
+  }
+
+  async #readOn(): Promise<void> {
+    if (this.#isRefreshDue) await this.#refresh();
+    const end = this.log.nextOffset;
+    if (end - this.#nextOffset > READ_LIMITS.maxCount)
+      this.#skipTo(await this.log.tailOffset(this.limits.maxCount, this.limits.maxBytes));
+    while (this.isLoaded && this.#nextOffset < end) {
+      const from = this.#nextOffset;
+      const entries = await this.#read(from, READ_LIMITS);
+      if (entries.length === 0) this.#skipTo(Math.max(from + 1, this.log.firstOffset));
+      for (const { offset, payload } of entries) this.stored(offset, idFingerprintIn(payload));
+    }
+  }
+
+  #skipTo(offset: number): void {
+    this.#nextOffset = Math.max(this.#nextOffset, offset);
+  }
+
+  async #refresh(): Promise<void> {
+    await this.log.refresh();
+    this.#refreshedAtMs = this.clock.monotonicMs();
+  }
+
   /** Records a durable message. Call it in log order for every message, with or without an id. */
   stored(offset: number, idFingerprint: number | undefined): void {
     if (this.#ids === undefined || offset < this.#nextOffset) return;
+    // Another node's entries come first. `catchUp` reads them, and then this one.
+    if (offset > this.#nextOffset && this.log.isShared) return;
     this.#nextOffset = offset + 1;
     if (idFingerprint === undefined) return;
     const before = this.idCount;
@@ -131,4 +189,9 @@ export class IdempotencyWindow {
   drop(): void {
     this.#ids = undefined;
   }
+}
+
+function idFingerprintIn(payload: Buffer | undefined): number | undefined {
+  const id = payload === undefined ? undefined : readStored(payload)?.id;
+  return id === undefined ? undefined : fingerprintOf(Buffer.from(id));
 }

@@ -8,7 +8,7 @@ import {
   type TopicLog,
 } from '../../core/index.js';
 import { type Message, PublishRefusedError } from '../../message/index.js';
-import { AppendQueue, type QueuedAppendOutcome } from './append-queue.js';
+import { AppendQueue, type QueuedAppendOutcome, VOIDED } from './append-queue.js';
 import { IdempotencyMemory } from './idempotency-memory.js';
 import { type FirstCopy, IDEMPOTENCY_LIMITS, type IdempotencyLimits, IdempotencyWindow } from './idempotency-window.js';
 import { BatchDuplicates } from './batch-duplicates.js';
@@ -46,10 +46,12 @@ interface PendingAppends {
  * - If the id is in the log, equal content gets the first offset and different content is rejected.
  * - If the id is in flight, the message waits for that outcome and shares a failure.
  * - If the first copy is corrupt, the message is appended, because there is nothing to compare it with.
+ * - If another node stores the id between the lookup and the append, the entry is void and the lookup is repeated.
  */
 export class TopicQueue {
-  /** Messages from this offset on were validated by this process. Earlier ones may come from another program. */
-  readonly checkedFrom: number;
+  /** The latest unbroken run of entries that this queue appended. */
+  #ownFrom: number;
+  #ownTo: number;
   #state: TopicQueueState = TopicQueueState.OPEN;
   readonly #appendQueue: AppendQueue;
   readonly #window: IdempotencyWindow;
@@ -63,14 +65,24 @@ export class TopicQueue {
     private readonly log: TopicLog,
     { clock, idempotencyMemory, idempotencyLimits = IDEMPOTENCY_LIMITS, groupMaxBytes }: TopicQueueOptions,
   ) {
-    this.checkedFrom = log.nextOffset;
-    this.#window = new IdempotencyWindow(log, idempotencyMemory, idempotencyLimits);
-    this.#appendQueue = new AppendQueue(
-      log,
-      clock,
-      (offset, message) => this.#window.stored(offset, message.idFingerprint),
-      groupMaxBytes,
-    );
+    this.#ownFrom = this.#ownTo = log.nextOffset;
+    this.#window = new IdempotencyWindow(log, idempotencyMemory, idempotencyLimits, clock);
+    this.#appendQueue = new AppendQueue(log, clock, (offset, message) => this.#stored(offset, message), groupMaxBytes);
+  }
+
+  #stored(offset: number, message: Message): void {
+    if (offset !== this.#ownTo) this.#ownFrom = offset;
+    this.#ownTo = offset + 1;
+    this.#window.stored(offset, message.idFingerprint);
+  }
+
+  /**
+   * Messages from this offset on were validated by this process. Earlier ones may come from another node or program.
+   * It rises when they append, so get it after reading the messages.
+   */
+  get checkedFrom(): number {
+    const { nextOffset } = this.log;
+    return nextOffset > this.#ownTo ? nextOffset : this.#ownFrom;
   }
 
   get topic(): string {
@@ -121,8 +133,8 @@ export class TopicQueue {
    */
   async appendAll(messages: readonly Message[]): Promise<PromiseSettledResult<number>[]> {
     // Load first, or later messages would overtake a lookup. If loading fails, each message with an id fails alone.
-    if (!this.#window.isLoaded && messages.some(({ id }) => id !== undefined))
-      await this.#window.load().catch(() => undefined);
+    if ((!this.#window.isLoaded || this.#window.isBehind) && messages.some(({ id }) => id !== undefined))
+      await (this.#window.isLoaded ? this.#window.catchUp() : this.#window.load()).catch(() => undefined);
     const runs: Promise<readonly QueuedAppendOutcome[]>[] = [];
     const duplicates = new BatchDuplicates(messages);
     for (let next = 0; next < messages.length;) {
@@ -136,7 +148,8 @@ export class TopicQueue {
       const outcome = known ?? Promise.allSettled([this.append(message)]);
       runs.push(outcome);
       if (known !== undefined || message.id === undefined) continue;
-      if (this.#window.isLoaded && this.#window.find(message.idFingerprint) === undefined) continue;
+      if (this.#window.isLoaded && !this.#window.isBehind && this.#window.find(message.idFingerprint) === undefined)
+        continue;
       // Duplicates share one read of the first copy, which may be large. None of them is stored in addition.
       for (const duplicate of duplicates.after(message, message.id)) {
         duplicates.setOutcome(duplicate, Promise.allSettled([this.append(duplicate)]));
@@ -179,16 +192,35 @@ export class TopicQueue {
 
   /** Enqueues messages that need no lookup, with one promise for all. Never rejects. */
   async #appendNew(messages: readonly Message[]): Promise<readonly QueuedAppendOutcome[]> {
-    const outcomes = await this.#appendQueue.enqueueAll(messages);
+    const outcomes = await this.#appendQueue.enqueueAll(messages, this.#window.checkedTo);
     const withId = messages.filter(({ idFingerprint }) => idFingerprint !== undefined);
     // Keys are distinct, so equal sizes mean that these are all the entries. See #forget for why the map is replaced.
     if (withId.length === this.#enqueued.size) this.#enqueued = new Map();
     else for (const message of withId) this.#enqueued.delete(shortFingerprintOf(message));
+    if (this.log.isShared && outcomes.some(isVoided))
+      return Promise.all(
+        messages.map((message, index) => this.#settleRaced(message, outcomes[index] as QueuedAppendOutcome)),
+      );
     messages.forEach((message, index) => {
       if (this.#pending.size > 0 && message.id !== undefined)
         this.#settleDuplicates(message.id, message, outcomes[index] as QueuedAppendOutcome);
     });
     return outcomes;
+  }
+
+  /** Settles a message of a run that raced with another node. A void one starts again, ahead of its duplicates. */
+  async #settleRaced(message: Message, outcome: QueuedAppendOutcome): Promise<QueuedAppendOutcome> {
+    const { id } = message;
+    if (id === undefined) return outcome;
+    if (!isVoided(outcome)) {
+      this.#settleDuplicates(id, message, outcome);
+      return outcome;
+    }
+    const others = this.#pending.get(id)?.all ?? [];
+    this.#forget(id);
+    const again = this.#appendOnce(message, id);
+    this.#pending.get(id)?.all.push(...others);
+    return (await Promise.allSettled([again]))[0];
   }
 
   /** Settles the duplicates that arrived while the first message was enqueued. */
@@ -236,11 +268,19 @@ export class TopicQueue {
 
   /** Enqueues synchronously if no lookup is needed, so that one sender's messages keep their order. */
   async #findOrStore(id: string, message: Message): Promise<FirstCopy> {
-    // The window may be evicted again during the await.
-    while (!this.#window.isLoaded) await this.#window.load();
-    const offset = this.#window.find(message.idFingerprint);
-    const copy = offset === undefined ? undefined : await this.#window.firstCopy(offset, id);
-    return copy ?? { offset: await this.#appendQueue.enqueue(message), content: message.content };
+    for (;;) {
+      if (this.#window.isBehind) await this.#window.catchUp();
+      // The window may be evicted again during the await.
+      while (!this.#window.isLoaded) await this.#window.load();
+      const { checkedTo } = this.#window;
+      const offset = this.#window.find(message.idFingerprint);
+      const copy = offset === undefined ? undefined : await this.#window.firstCopy(offset, id);
+      try {
+        return copy ?? { offset: await this.#appendQueue.enqueue(message, checkedTo), content: message.content };
+      } catch (failure) {
+        if (failure !== VOIDED) throw failure;
+      }
+    }
   }
 
   /**
@@ -298,6 +338,10 @@ export class TopicQueue {
     if (this.#state !== from) throw new Error(`topic queue ${this.topic} cannot become ${next}: it is ${this.#state}`);
     this.#state = next;
   }
+}
+
+function isVoided(outcome: QueuedAppendOutcome): boolean {
+  return outcome.status === 'rejected' && outcome.reason === VOIDED;
 }
 
 /** The fingerprint truncated to a V8 small integer, the fastest map key. Collisions occur occasionally. */

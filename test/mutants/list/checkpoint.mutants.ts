@@ -3,7 +3,7 @@ import type { Mutant } from '../mutant.js';
 const STORE = 'src/broker/storage/checkpoint/checkpoint.store.ts';
 const LOG = 'src/broker/storage/checkpoint/topic-checkpoints.ts';
 const WRITE = 'checkpoints.write(this.checkpointPath(dispatcher), nextOffset)';
-const WRITE_BYTES = 'await writeFully(file, bytes, 0);';
+const WRITE_BYTES = 'await writeFully(file, bytes, position);';
 const WRITE_BYTES_AND_SYNC = `${WRITE_BYTES}
         await file.sync();`;
 const OVERWRITE = `() =>

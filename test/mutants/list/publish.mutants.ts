@@ -10,7 +10,7 @@ const IN_BATCHES = {
 };
 
 const STORE =
-  'const { offsets, failure } = bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads);';
+  'const outcome = bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads, idCheck);';
 
 /** Above the log, each topic has one append queue with one writer, and each id is stored once. */
 export const PUBLISH_MUTANTS: readonly Mutant[] = [
@@ -31,7 +31,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: APPEND_QUEUE,
-        find: '    this.#waiting.push({ messages, outcomes: [], resolveRun });',
+        find: '    this.#waiting.push({ messages, checkedTo, outcomes: [], resolveRun });',
         replace: `    if (this.#isWorking) {
       void this.log
         .append(messages.map((message) => message.stored(this.clock.now())))
@@ -47,7 +47,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
         );
       return;
     }
-    this.#waiting.push({ messages, outcomes: [], resolveRun });`,
+    this.#waiting.push({ messages, checkedTo, outcomes: [], resolveRun });`,
       },
     ],
   },

@@ -1,9 +1,10 @@
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import {
   FileError,
   FileStore,
   OpenMode,
   readFully,
+  withFile,
   writeFully,
   type FileSystem,
   type OpenFiles,
@@ -85,9 +86,31 @@ export class CheckpointStore extends FileStore {
     // Use the buffer pool: a small unpooled buffer lives on the V8 heap and must be moved out for the write.
     const bytes = Buffer.allocUnsafe(CHECKPOINT_BYTES);
     bytes.writeBigInt64BE(BigInt(nextOffset), 0);
+    return this.overwrite(path, bytes, 0);
+  }
+
+  /**
+   * Reads a file of fixed size. It is first created or extended with zeros, so that later writes need no space, and
+   * synced with its name.
+   */
+  async readAllocated(path: string, size: number): Promise<Buffer> {
+    const bytes = Buffer.alloc(size);
+    this.reopen(path);
+    await this.fileSystem.makeDirectory(dirname(path));
+    await withFile(this.fileSystem, path, OpenMode.EXISTING_OR_NEW, async (file) => {
+      const length = await readFully(file, bytes, 0);
+      if (length < size) await writeFully(file, bytes.subarray(length), length);
+      await file.sync();
+    });
+    await this.fileSystem.syncDirectory(dirname(path));
+    return bytes;
+  }
+
+  /** Writes and syncs bytes in place. Safe to retry. */
+  overwrite(path: string, bytes: Buffer, position: number): Promise<void> {
     return this.reopenOnError(path, () =>
       this.use(path, async (file) => {
-        await writeFully(file, bytes, 0);
+        await writeFully(file, bytes, position);
         await file.sync();
       }),
     );

@@ -1,3 +1,8 @@
-export { checkpointFileName, CHECKPOINTS_DIRECTORY, parseCheckpointFileName } from './checkpoint-name.js';
+export {
+  checkpointFileName,
+  CHECKPOINTS_DIRECTORY,
+  parseCheckpointFileName,
+  parseStateFileName,
+} from './checkpoint-name.js';
 export { CheckpointStore, furthestOffset } from './checkpoint.store.js';
 export { TopicCheckpoints, type CheckpointedLog } from './topic-checkpoints.js';

@@ -1,7 +1,8 @@
 import type { LoggerService } from '@nestjs/common';
 import { FileError, pathIn } from '../../../common/file-system/index.js';
 import { assertCheckpoint, type Checkpoint, type StoredCheckpoint } from '../../../core/index.js';
-import { CHECKPOINTS_DIRECTORY, checkpointFileName } from './checkpoint-name.js';
+import { CHECKPOINTS_DIRECTORY, checkpointFileName, stateFileName } from './checkpoint-name.js';
+import { CheckpointStateFile } from './checkpoint-state.file.js';
 import type { CheckpointStore } from './checkpoint.store.js';
 
 /** What the checkpoints need from their topic's log. */
@@ -23,18 +24,27 @@ interface KnownCheckpoint {
   isDurable: boolean;
 }
 
+/** What startup found in a topic's checkpoints directory. */
+interface FoundCheckpoints {
+  /** The offsets, by dispatcher. */
+  readonly checkpoints: ReadonlyMap<string, number | undefined>;
+  readonly dispatchersWithState: readonly string[];
+}
+
 /** The checkpoints of one topic. Calls for one dispatcher must not overlap. */
 export class TopicCheckpoints {
   private readonly known = new Map<string, KnownCheckpoint>();
+  /** The state files that may exist, with undefined for one that is not open. Most topics have none. */
+  private stateFiles: Map<string, CheckpointStateFile | undefined> | undefined;
 
-  /** @param found the offsets that startup read, by dispatcher */
   constructor(
     private readonly deps: { readonly checkpoints: CheckpointStore; readonly logger: LoggerService },
     private readonly log: CheckpointedLog,
     private readonly topicDir: string,
-    found: ReadonlyMap<string, number | undefined>,
+    found: FoundCheckpoints,
   ) {
-    for (const [dispatcher, offset] of found)
+    for (const dispatcher of found.dispatchersWithState) (this.stateFiles ??= new Map()).set(dispatcher, undefined);
+    for (const [dispatcher, offset] of found.checkpoints)
       this.known.set(dispatcher, { offset, isFromStartup: true, isDurable: true });
   }
 
@@ -48,16 +58,21 @@ export class TopicCheckpoints {
   }
 
   has(dispatcher: string): boolean {
-    return this.known.has(dispatcher);
+    return this.known.has(dispatcher) || this.hasState(dispatcher);
   }
 
   load(dispatcher: string): Promise<Checkpoint> {
-    return this.log.withCheckpointPermit(async () => ({ nextOffset: await this.readOffset(dispatcher) }));
+    return this.log.withCheckpointPermit(async () => {
+      const nextOffset = await this.readOffset(dispatcher);
+      const state = this.hasState(dispatcher) ? (await this.stateFileOf(dispatcher)).stateAt(nextOffset) : undefined;
+      return state === undefined ? { nextOffset } : { nextOffset, state };
+    });
   }
 
   commit(dispatcher: string, checkpoint: Checkpoint): Promise<void> {
     return this.log.withCheckpointPermit(async () => {
       assertCheckpoint(checkpoint);
+      if (checkpoint.state !== undefined || this.hasState(dispatcher)) await this.writeState(dispatcher, checkpoint);
       await this.writeOffset(dispatcher, checkpoint.nextOffset);
     });
   }
@@ -65,6 +80,7 @@ export class TopicCheckpoints {
   /** The checkpoint stays listed until its removal is durable, so a retry repeats the sync. */
   forget(dispatcher: string): Promise<void> {
     return this.log.withCheckpointPermit(async () => {
+      await this.removeState(dispatcher);
       const known = this.known.get(dispatcher);
       if (known === undefined) return;
       known.isDurable = false;
@@ -79,6 +95,8 @@ export class TopicCheckpoints {
     const known = this.knownOf(dispatcher);
     if (known.isFromStartup && known.offset !== undefined) return known.offset;
     const { firstOffset, topic } = this.log;
+    // An operator who deletes a checkpoint expects everything again.
+    if (known.offset === undefined && this.hasState(dispatcher)) await this.removeState(dispatcher);
     if (!known.isDurable) await this.ensure(dispatcher, known, firstOffset);
     const path = this.checkpointPath(dispatcher);
     const offset = await checkpoints.read(path);
@@ -109,6 +127,39 @@ export class TopicCheckpoints {
       await write();
     }
     known.offset = nextOffset;
+  }
+
+  private async writeState(dispatcher: string, checkpoint: Checkpoint): Promise<void> {
+    const file = await this.stateFileOf(dispatcher);
+    try {
+      await file.write(checkpoint, this.known.get(dispatcher)?.offset);
+    } catch (error) {
+      // If the file was removed externally, the retry creates it again.
+      if (error instanceof FileError && error.isMissing) this.stateFiles?.set(dispatcher, undefined);
+      throw error;
+    }
+  }
+
+  private hasState(dispatcher: string): boolean {
+    return this.stateFiles?.has(dispatcher) ?? false;
+  }
+
+  private async stateFileOf(dispatcher: string): Promise<CheckpointStateFile> {
+    const files = (this.stateFiles ??= new Map<string, CheckpointStateFile | undefined>());
+    let file = files.get(dispatcher);
+    if (file !== undefined) return file;
+    files.set(dispatcher, undefined);
+    const path = pathIn(this.topicDir, CHECKPOINTS_DIRECTORY, stateFileName(dispatcher));
+    file = await this.log.trackChange(() => CheckpointStateFile.open(this.deps.checkpoints, path));
+    files.set(dispatcher, file);
+    return file;
+  }
+
+  private async removeState(dispatcher: string): Promise<void> {
+    if (!this.hasState(dispatcher)) return;
+    this.stateFiles?.set(dispatcher, undefined);
+    await this.log.trackChange(() => this.deps.checkpoints.remove(this.topicDir, stateFileName(dispatcher)));
+    this.stateFiles?.delete(dispatcher);
   }
 
   private async ensure(dispatcher: string, known: KnownCheckpoint, offset: number): Promise<void> {

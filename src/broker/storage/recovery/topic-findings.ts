@@ -12,6 +12,8 @@ export interface TopicFindings {
   readonly warnings: readonly string[];
   /** Each dispatcher's checkpoint offset after the repairs. Undefined if its file holds no valid offset. */
   readonly checkpoints: ReadonlyMap<string, number | undefined>;
+  /** The dispatchers that have a state file beside their checkpoint. */
+  readonly dispatchersWithState: readonly string[];
   readonly hasCheckpointsDirectory: boolean;
   /** The parts known to be on disk. */
   readonly synced: SyncState;

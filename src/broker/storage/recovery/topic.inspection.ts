@@ -4,6 +4,7 @@ import {
   CHECKPOINTS_DIRECTORY,
   furthestOffset,
   parseCheckpointFileName,
+  parseStateFileName,
 } from '../checkpoint/index.js';
 import {
   firstOffsetIn,
@@ -63,7 +64,8 @@ export class TopicInspection {
     const hasCheckpointsDirectory = entries.some(
       (entry) => entry.name === CHECKPOINTS_DIRECTORY && entry.kind === 'directory',
     );
-    const checkpoints = hasCheckpointsDirectory ? await this.readCheckpoints(warnings) : [];
+    const dispatchersWithState: string[] = [];
+    const checkpoints = hasCheckpointsDirectory ? await this.readCheckpoints(warnings, dispatchersWithState) : [];
     const { segments, lastCommitStart, repairs } = await this.inspectSegments(
       found,
       firstOffset,
@@ -86,6 +88,7 @@ export class TopicInspection {
           offset === undefined ? undefined : Math.min(offset, end),
         ]),
       ),
+      dispatchersWithState,
       hasCheckpointsDirectory,
       synced,
     };
@@ -191,13 +194,19 @@ export class TopicInspection {
     return { kind: 'create', path: missing, companion: present, reason: 'segment creation was interrupted' };
   }
 
-  private async readCheckpoints(warnings: string[]): Promise<readonly FoundCheckpoint[]> {
+  private async readCheckpoints(
+    warnings: string[],
+    dispatchersWithState: string[],
+  ): Promise<readonly FoundCheckpoint[]> {
     const directory = pathIn(this.topicDir, CHECKPOINTS_DIRECTORY);
     const found: FoundCheckpoint[] = [];
     for (const entry of await this.fileSystem.list(directory)) {
       const dispatcher = parseCheckpointFileName(entry.name);
       const path = pathIn(directory, entry.name);
-      if (dispatcher === undefined || entry.kind !== 'file') warnings.push(this.ignoredWarning(directory, entry.name));
+      const withState = entry.kind === 'file' ? parseStateFileName(entry.name) : undefined;
+      if (withState !== undefined) dispatchersWithState.push(withState);
+      else if (dispatcher === undefined || entry.kind !== 'file')
+        warnings.push(this.ignoredWarning(directory, entry.name));
       else found.push({ dispatcher, path, offset: await this.checkpoints.read(path) });
     }
     return found;
