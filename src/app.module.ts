@@ -17,11 +17,13 @@ const settings = { imports: [ConfigModule.forFeature(settingsConfiguration)], in
     BrokerModule.forRootAsync({ ...settings, useFactory: ({ broker }: Settings) => broker }),
     DispatcherModule.forRootAsync({
       ...settings,
+      source: 'settings',
       useFactory: ({ dispatchers }: Settings) => dispatchers.filter(({ target }) => target === undefined),
     }),
     DispatcherModule.forRootAsync({
       ...settings,
       imports: [...settings.imports, KafkaBridgeModule],
+      source: 'settings',
       useFactory: ({ dispatchers }: Settings) => dispatchers.filter(({ target }) => target !== undefined),
       consumerClient: { inject: [KafkaBridge], useFactory: (bridge?: KafkaBridge) => bridge?.client },
     }),

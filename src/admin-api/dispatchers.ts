@@ -37,6 +37,8 @@ export interface DispatcherView {
   readonly source: 'settings' | 'code' | 'api';
   readonly settings: DispatcherRequest;
   readonly paused: boolean;
+  /** Why it can send nothing at all: its host is no longer allowed. */
+  readonly blocked?: string | undefined;
   /** Unfinished messages in all topics. */
   readonly lag: number;
   /** The age of the oldest unfinished message, or 0 if there is none. */

@@ -1,14 +1,15 @@
-import { BatchBudget } from '../../src/broker/dispatcher/batch-budget.js';
 import { DispatcherWorker } from '../../src/broker/dispatcher/dispatcher-worker.js';
 import { WorkerState } from '../../src/broker/dispatcher/dispatcher-worker.state.js';
+import { newWorkerGroup } from '../../src/broker/dispatcher/worker-group.js';
 import type { FileEngine } from '../../src/broker/storage/file-engine.js';
 import { IdempotencyMemory, TopicQueue } from '../../src/broker/topic-queue/index.js';
-import { Semaphore, type Clock, type WaitSignal } from '../../src/common/async/index.js';
+import { type Clock, type WaitSignal } from '../../src/common/async/index.js';
 import {
   ErrorCode,
   Host,
   isDeadLetterTopic,
   MmmqError,
+  type Claim,
   type LogEntry,
   type TopicLog,
   type ConsumerReply,
@@ -16,6 +17,7 @@ import {
 } from '../../src/core/index.js';
 import { messageOf, type Message, type MessageDraft } from '../../src/message/index.js';
 import { fileEngine, readAll } from '../support/file-engine.js';
+import { claimOn } from '../support/worker-assignment.js';
 import { Violation, type Oracle } from './oracle.js';
 import type { SimulatedDisk } from './simulated-disk.js';
 
@@ -229,7 +231,7 @@ export class SimulatedBroker {
     for (const name of dispatchers) {
       const worker = new DispatcherWorker(
         { name, host: HOST, timeoutMs: 1_000, maxResends: 1, backoff: { initialMs: 10, maxMs: 100 }, batch },
-        this.watched(queue),
+        { topicQueue: queue, claim: this.watchedClaim(queue.topic, name) },
         { post: (request) => this.post(name, request), close: () => Promise.resolve() },
         {
           clock: this.clock,
@@ -242,27 +244,21 @@ export class SimulatedBroker {
             },
           },
         },
-        { permits: new Semaphore(128), batchBudget: new BatchBudget(), aborting: new AbortController() },
+        newWorkerGroup(),
       );
       this.workers.push(worker);
       worker.start();
     }
   }
 
-  /** Wraps the queue so that a worker's commits are reported to the oracle. */
-  private watched(queue: TopicQueue): ConstructorParameters<typeof DispatcherWorker>[1] {
+  /** A claim whose commits are reported to the oracle. */
+  private watchedClaim(topic: string, dispatcher: string): Claim {
+    const claim = claimOn(this.logs.get(topic) as TopicLog, dispatcher);
     return {
-      topic: queue.topic,
-      checkedFrom: queue.checkedFrom,
-      get count() {
-        return queue.count;
-      },
-      read: (offset, limits) => queue.read(offset, limits),
-      onArrival: (listener) => queue.onArrival(listener),
-      committed: (dispatcher) => queue.committed(dispatcher),
-      commit: async (dispatcher, nextOffset) => {
-        await queue.commit(dispatcher, nextOffset);
-        this.oracle.committed(dispatcher, queue.topic, nextOffset);
+      ...claim,
+      commit: async (checkpoint) => {
+        await claim.commit(checkpoint);
+        this.oracle.committed(dispatcher, topic, checkpoint.nextOffset);
       },
     };
   }

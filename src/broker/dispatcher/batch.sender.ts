@@ -6,7 +6,13 @@ import { BatchSize } from './batch-size.js';
 import { batchVerdictsOf } from './batch-verdicts.js';
 import { batchHeaders } from './delivery-headers.js';
 import { MAX_RESPONSE_BYTES } from './message.sender.js';
-import { Sender, type CorruptEntry, type DeliveryRequest, type SendResult, type SenderDependencies } from './sender.js';
+import {
+  Sender,
+  type UnsendableEntry,
+  type DeliveryRequest,
+  type SendResult,
+  type SenderDependencies,
+} from './sender.js';
 import type { Verdicts } from './verdict.js';
 
 /** Response bytes allowed for each message after the first. */
@@ -20,8 +26,8 @@ const CLOSING = Buffer.from(']');
 
 /**
  * Sends consecutive messages in one `POST {host}/messages/batch`, as a JSON array of their stored bytes. It never waits
- * for more messages. A batch ends before a corrupt entry, at the end of a segment, or before the body would exceed
- * `maxBytes`; the first message is always sent. {@link BatchSize} shrinks batches that fail.
+ * for more messages. A batch ends before a corrupt or void entry, at the end of a segment, or before the body would
+ * exceed `maxBytes`; the first message is always sent. {@link BatchSize} shrinks batches that fail.
  *
  * Only the body in flight is held in memory, within the dispatcher's {@link BatchBudget}.
  */
@@ -54,11 +60,11 @@ export class BatchSender extends Sender {
 
   releaseMessages(): void {}
 
-  protected async buildRequest(offset: number): Promise<DeliveryRequest | CorruptEntry> {
+  protected async buildRequest(offset: number): Promise<DeliveryRequest | UnsendableEntry> {
     this.reservedBytes = this.budget.reserve(this.batch.maxBytes);
     const entries = await this.readBatch(offset);
     const [first] = entries;
-    if (first.corruption !== undefined) return first;
+    if (first.payload === undefined) return first;
     const { body, count } = arrayOf(entries, this.reservedBytes, this.deps.topicQueue.checkedFrom);
     this.shrinkReservation(body.length);
     const maxAnswerBytes = maxBatchResponseBytes(count);
@@ -66,7 +72,7 @@ export class BatchSender extends Sender {
   }
 
   protected verdictsOf(reply: ConsumerReply, count: number): Verdicts {
-    const verdicts = batchVerdictsOf(reply, count, this.deps.clock.now());
+    const verdicts = batchVerdictsOf(reply, count, this.deps.runtime.clock.now());
     if (verdicts.acks > 0 || verdicts.other?.kind !== 'improper') this.size.succeeded(count);
     else this.size.failed(count, reply.kind === 'answer' && reply.status === CONTENT_TOO_LARGE);
     return verdicts;
@@ -95,7 +101,7 @@ export function maxBatchResponseBytes(count: number): number {
   return MAX_RESPONSE_BYTES + (count - 1) * RESPONSE_BYTES_PER_EXTRA_MESSAGE;
 }
 
-/** Builds a JSON array of the first message and those after it, up to `maxBytes` or a corrupt entry. */
+/** Builds a JSON array of the first message and those after it, up to `maxBytes` or an entry without a payload. */
 function arrayOf(
   entries: readonly LogEntry[],
   maxBytes: number,

@@ -1,6 +1,14 @@
-import { Module, type DynamicModule } from '@nestjs/common';
+import { Module, type DynamicModule, type FactoryProvider } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
+import { OPERATIONS_SETTINGS, type OperationsSettings } from '../settings/index.js';
+import { AllowedHosts, DispatcherSupervisor } from './control/index.js';
 import { DispatcherRegistry } from './dispatcher.registry.js';
+
+const allowedHosts: FactoryProvider<AllowedHosts> = {
+  provide: AllowedHosts,
+  inject: [{ token: OPERATIONS_SETTINGS, optional: true }],
+  useFactory: (settings?: OperationsSettings) => new AllowedHosts(settings?.admin.allowedHosts ?? []),
+};
 
 /** Runs the application's dispatchers. Only `BrokerModule` imports it. */
 @Module({})
@@ -10,8 +18,8 @@ export class DispatcherCoreModule {
     return {
       module: DispatcherCoreModule,
       imports: [DiscoveryModule, topicQueueModule],
-      providers: [DispatcherRegistry],
-      exports: [DispatcherRegistry],
+      providers: [DispatcherRegistry, DispatcherSupervisor, allowedHosts],
+      exports: [DispatcherRegistry, DispatcherSupervisor, AllowedHosts],
     };
   }
 }

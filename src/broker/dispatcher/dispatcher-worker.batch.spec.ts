@@ -15,13 +15,16 @@ import {
   type TestAnswer,
 } from '../../../test/support/test-consumer.js';
 import { until } from '../../../test/support/until.js';
+import { assignmentOf } from '../../../test/support/worker-assignment.js';
 import { Semaphore } from '../../common/async/index.js';
 import type { ConsumerClient, ConsumerReply } from '../../core/index.js';
 import type { Message } from '../../message/index.js';
 import { MAX_BATCH_BYTES_IN_FLIGHT, BatchBudget } from './batch-budget.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
-import { DispatcherWorker, type WorkerOptions } from './dispatcher-worker.js';
+import { DispatcherWorker } from './dispatcher-worker.js';
 import { WorkerState } from './dispatcher-worker.state.js';
+import type { WorkerOptions } from './topic-delivery.js';
+import { newWorkerGroup } from './worker-group.js';
 
 const NAME = 'order-dispatcher';
 const KiB = 1024;
@@ -106,10 +109,10 @@ describe('DispatcherWorker with batches', () => {
     const backoff = { initialMs: 1_000, maxMs: 60_000 };
     const worker = new DispatcherWorker(
       { name: NAME, host: target.host, timeoutMs: 10_000, maxResends: 2, backoff, batch },
-      Object.assign(topicLog, { checkedFrom }),
+      assignmentOf(topicLog, NAME, checkedFrom),
       client,
       { clock, random: () => 0, topicQueues: { append: appendDeadLetter } },
-      { permits: new Semaphore(4), batchBudget, aborting: new AbortController() },
+      { ...newWorkerGroup(), permits: new Semaphore(4), batchBudget },
     );
     workers.push(worker);
     worker.start();
@@ -546,17 +549,10 @@ describe('DispatcherWorker with batches', () => {
         };
         const runtime = { clock, random: () => 0, topicQueues: { append: appendDeadLetter } };
         const batch = { maxMessages: 20, maxBytes: MiB };
-        const worker = new DispatcherWorker(
-          { ...options, batch },
-          Object.assign(other, { checkedFrom: 0 }),
-          client,
-          runtime,
-          {
-            permits: new Semaphore(128),
-            batchBudget,
-            aborting: new AbortController(),
-          },
-        );
+        const worker = new DispatcherWorker({ ...options, batch }, assignmentOf(other, NAME), client, runtime, {
+          ...newWorkerGroup(),
+          batchBudget,
+        });
         workers.push(worker);
         worker.start();
       }

@@ -17,13 +17,15 @@ import {
   type TestAnswer,
 } from '../../../test/support/test-consumer.js';
 import { until } from '../../../test/support/until.js';
+import { assignmentOf } from '../../../test/support/worker-assignment.js';
 import { Semaphore } from '../../common/async/index.js';
 import { ErrorCode, MmmqError, type TopicLog, type ConsumerClient, type ConsumerReply } from '../../core/index.js';
 import type { Message } from '../../message/index.js';
-import { BatchBudget } from './batch-budget.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
-import { DispatcherWorker, type WorkerOptions } from './dispatcher-worker.js';
+import { DispatcherWorker } from './dispatcher-worker.js';
 import { WorkerState } from './dispatcher-worker.state.js';
+import type { WorkerOptions } from './topic-delivery.js';
+import { newWorkerGroup } from './worker-group.js';
 
 const NAME = 'order-dispatcher';
 
@@ -99,7 +101,7 @@ describe('DispatcherWorker', () => {
     const backoff = { initialMs: 1_000, maxMs: 60_000 };
     const worker = new DispatcherWorker(
       { name: NAME, host: target.host, timeoutMs: 10_000, maxResends: 3, backoff, ...options },
-      Object.assign(topicLog, { checkedFrom: 0 }),
+      assignmentOf(topicLog, options.name ?? NAME),
       client,
       {
         clock,
@@ -108,7 +110,7 @@ describe('DispatcherWorker', () => {
           append: async (message) => appendDeadLetter(message),
         },
       },
-      { permits, batchBudget: new BatchBudget(), aborting: new AbortController() },
+      { ...newWorkerGroup(), permits },
     );
     workers.push(worker);
     worker.start();
@@ -270,6 +272,7 @@ describe('DispatcherWorker', () => {
         skippedCorrupt: 0,
         nacked: 4,
         improper: 0,
+        lostToRetention: 0,
       });
     });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { transition, WorkerState } from './dispatcher-worker.state.js';
 
-const { IDLE, DRAINING, BACKING_OFF, STOPPED } = WorkerState;
+const { IDLE, DRAINING, BACKING_OFF, PAUSED, STOPPED } = WorkerState;
 
 describe('worker states', () => {
   const allowed: [WorkerState, WorkerState][] = [
@@ -12,6 +12,9 @@ describe('worker states', () => {
     [DRAINING, STOPPED],
     [BACKING_OFF, DRAINING],
     [BACKING_OFF, STOPPED],
+    [DRAINING, PAUSED],
+    [PAUSED, DRAINING],
+    [PAUSED, STOPPED],
   ];
   const isAllowed = (from: WorkerState, to: WorkerState): boolean => allowed.some(([a, b]) => a === from && b === to);
   const all = Object.values(WorkerState).flatMap((from) => Object.values(WorkerState).map((to) => [from, to] as const));

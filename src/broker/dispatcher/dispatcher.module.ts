@@ -10,11 +10,11 @@ import {
   type Type,
 } from '@nestjs/common';
 import { distinctModule } from '../../common/options/index.js';
-import { TopicPattern, type ConsumerClient } from '../../core/index.js';
-import { dispatcherSettings, type DispatcherDefinition, type DispatcherSettings } from '../settings/index.js';
+import type { ConsumerClient } from '../../core/index.js';
+import { dispatcherSettings, type DispatcherDefinition } from '../settings/index.js';
 import { DispatcherGroup } from './dispatcher-group.js';
 import { getDispatcherToken } from './dispatcher.decorators.js';
-import { Dispatcher, targetOf } from './dispatcher.js';
+import { dispatcherOf, type DispatcherSource } from './dispatcher.js';
 
 /** Options of `DispatcherModule.forRoot`. */
 export interface DispatcherModuleOptions {
@@ -36,6 +36,8 @@ export interface DispatcherModuleAsyncOptions
   extends DispatcherModuleOptions, Pick<FactoryProvider<readonly DispatcherDefinition[]>, 'inject' | 'useFactory'> {
   /** Dispatchers to make injectable with `@InjectDispatcher(name)`. The factory must return each. Default: none. */
   readonly names?: readonly string[];
+  /** @internal */
+  readonly source?: DispatcherSource;
 }
 
 /** The client of this import, if any. */
@@ -84,7 +86,7 @@ export class DispatcherModule implements OnApplicationShutdown {
         useFactory: (given: readonly DispatcherDefinition[], client?: ConsumerClient) =>
           new DispatcherGroup(
             dispatcherSettings(given, 'DispatcherModule.forRootAsync').map((settings) =>
-              dispatcherOf(settings, client),
+              dispatcherOf(settings, client, options.source),
             ),
           ),
       },
@@ -115,16 +117,4 @@ function consumerClientProviders({ consumerClient }: DispatcherModuleOptions): P
       ? { provide: CONSUMER_CLIENT, useClass: consumerClient }
       : { provide: CONSUMER_CLIENT, inject: consumerClient.inject ?? [], useFactory: consumerClient.useFactory },
   ];
-}
-
-function dispatcherOf(
-  { name, host, target, patterns, ...options }: DispatcherSettings,
-  client: ConsumerClient | undefined,
-): Dispatcher {
-  return new Dispatcher(
-    name,
-    targetOf({ host, target }),
-    patterns.map((pattern) => TopicPattern.of(pattern)),
-    { ...options, client },
-  );
 }

@@ -1,36 +1,48 @@
-import { Inject, Injectable, Logger, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
+import { Inject, Injectable, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import { systemClock } from '../../common/async/index.js';
-import { SafeLogger } from '../../common/telemetry/index.js';
 import { DEAD_LETTER_PREFIX, deadLetterTopic, ErrorCode, isDeadLetterTopic, MmmqError } from '../../core/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
+import { DispatcherSupervisor } from './control/index.js';
 import { DispatcherGroup } from './dispatcher-group.js';
 import { Dispatcher } from './dispatcher.js';
+import { logger } from './dispatcher.logger.js';
 
 /** Maximum dispatchers, and patterns per dispatcher, in the startup log line. */
 const MAX_LISTED = 10;
 
 /**
- * All dispatchers of the application, from `DispatcherModule` or from providers in any module. It discovers them before
- * the topic queues are announced and stops them before their dependencies are closed.
+ * All dispatchers of the application, from `DispatcherModule`, from providers in any module, or added through the
+ * admin API. It starts them before the topic queues are announced and stops them before their dependencies are closed.
  */
 @Injectable()
 export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
-  private found: readonly Dispatcher[] = [];
+  private readonly attemptListeners: ((dispatcher: string, seconds: number) => void)[] = [];
 
+  /** @internal */
   constructor(
     @Inject(DiscoveryService) private readonly discovery: DiscoveryService,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
+    @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
   ) {}
 
   /** Empty until the modules are initialized. Keeps its content after shutdown. */
   get dispatchers(): readonly Dispatcher[] {
-    return this.found;
+    return this.supervisor.dispatchers;
   }
 
   /** Finds a dispatcher by its case-sensitive name. */
   get(name: string): Dispatcher | undefined {
-    return this.found.find((dispatcher) => dispatcher.name === name);
+    const dispatcher = this.supervisor.find(name);
+    return dispatcher?.name === name ? dispatcher : undefined;
+  }
+
+  /**
+   * Calls the listener after each request to a consumer, with its duration. The listener must not throw.
+   * @internal
+   */
+  onAttempt(listener: (dispatcher: string, seconds: number) => void): void {
+    this.attemptListeners.push(listener);
   }
 
   /**
@@ -38,22 +50,27 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
    * @throws {MmmqError} if two dispatcher names are equal ignoring case, or if a dispatcher's dead-letter topic differs
    *   only in case from an existing one
    */
-  onModuleInit(): void {
+  async onModuleInit(): Promise<void> {
     const found = this.discover();
     assertUniqueNames(found);
     const deadLetterTopics = this.topicQueues
       .topicQueues()
       .flatMap(({ topic }) => (isDeadLetterTopic(topic) ? [topic] : []));
     for (const { name } of found) assertNoDeadLetterCaseClash(name, deadLetterTopics);
-    for (const dispatcher of found) {
-      dispatcher.attach({ topicQueues: this.topicQueues, clock: systemClock, random: Math.random });
-    }
-    this.found = found;
-    new SafeLogger(new Logger(Dispatcher.name)).log(summaryOf(found));
+    await this.supervisor.start(found, {
+      topicQueues: this.topicQueues,
+      clock: systemClock,
+      random: Math.random,
+      onAttempt: (dispatcher, seconds) => {
+        for (const listener of this.attemptListeners) listener(dispatcher, seconds);
+      },
+    });
+    logger.log(summaryOf(this.dispatchers));
+    for (const dispatcher of this.dispatchers) warnAtStartup(dispatcher);
   }
 
   async onModuleDestroy(): Promise<void> {
-    await Promise.all(this.found.map((dispatcher) => dispatcher.stop()));
+    await this.supervisor.stop();
   }
 
   /** Returns each dispatcher once, even if it is provided under several tokens. */
@@ -77,6 +94,15 @@ function summaryOf(dispatchers: readonly Dispatcher[]): string {
     ({ name, host, patterns }) => `${name} delivers ${listed(patterns.map(String), ', ')} to ${host}`,
   );
   return `${each.length} dispatcher${each.length === 1 ? '' : 's'}: ${listed(each, '; ')}`;
+}
+
+function warnAtStartup({ name, host, isPaused }: Dispatcher): void {
+  if (isPaused) logger.warn(`dispatcher ${name} is paused and delivers nothing until an operator resumes it`);
+  if (!host.path.endsWith('/messages')) return;
+  logger.warn(
+    `dispatcher ${name} sends its requests to ${host.url('/messages')}, because the broker appends /messages to the ` +
+      'host: remove /messages from the host unless that is intended',
+  );
 }
 
 function listed(items: readonly string[], separator: string): string {

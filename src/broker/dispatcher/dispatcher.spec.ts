@@ -1,11 +1,18 @@
 import { setImmediate } from 'node:timers/promises';
-import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { MemoryEngine, type MemoryTopicLog } from '../../../test/support/memory-engine.js';
 import { silence, TestConsumer } from '../../../test/support/test-consumer.js';
 import { until } from '../../../test/support/until.js';
 import { systemClock } from '../../common/async/index.js';
-import { Host, KafkaTarget, TopicPattern, type DeliveryTarget, type ConsumerClient } from '../../core/index.js';
+import {
+  Host,
+  KafkaTarget,
+  TopicPattern,
+  type DeliveryTarget,
+  type ConsumerClient,
+  type TopicLog,
+} from '../../core/index.js';
 import { IdempotencyMemory, TopicQueue, TopicQueueInitialized } from '../topic-queue/index.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
 import { Dispatcher } from './dispatcher.js';
@@ -13,14 +20,19 @@ import type { DispatcherRuntime } from './dispatcher.runtime.js';
 
 const HOST = Host.of('http://127.0.0.1:9');
 const PATTERNS = [TopicPattern.of('order.**'), TopicPattern.of('payment.*')];
+let engine: MemoryEngine;
 const RUNTIME: DispatcherRuntime = {
   clock: systemClock,
   random: () => 0,
-  topicQueues: { append: async ({ topic }) => ({ topic, offset: 0 }) },
+  topicQueues: {
+    append: async ({ topic }) => ({ topic, offset: 0 }),
+    join: (name, patterns, onClaim) =>
+      engine.join(name, patterns, (claim) => onClaim(claim, initialized(claim.log).topicQueue)),
+  },
 };
 
-const logOf = (topic: string): MemoryTopicLog => new MemoryEngine().withTopic(topic);
-const initialized = (log: MemoryTopicLog): TopicQueueInitialized =>
+const logOf = (topic: string): MemoryTopicLog => engine.withTopic(topic);
+const initialized = (log: TopicLog): TopicQueueInitialized =>
   new TopicQueueInitialized(
     new TopicQueue(log, { clock: systemClock, idempotencyMemory: new IdempotencyMemory(Infinity) }),
   );
@@ -28,6 +40,10 @@ const initialized = (log: MemoryTopicLog): TopicQueueInitialized =>
 describe('Dispatcher', () => {
   let consumer: TestConsumer | undefined;
   let dispatcher: Dispatcher | undefined;
+
+  beforeEach(() => {
+    engine = new MemoryEngine();
+  });
 
   afterEach(async () => {
     jest.restoreAllMocks();
@@ -104,7 +120,7 @@ describe('Dispatcher', () => {
     it('delivers through the client that reaches it', async () => {
       dispatcher = new Dispatcher('a', target, PATTERNS, { client: clientFor(target) });
       dispatcher.attach(RUNTIME);
-      const log = new MemoryEngine().withTopic('order.a', [Buffer.from('{"content":1}')]);
+      const log = engine.withTopic('order.a', [Buffer.from('{"content":1}')]);
       dispatcher.onTopicQueueInitialized(initialized(log));
       await until(() => dispatcher?.subscriptions[0]?.nextOffset === 1);
       expect(dispatcher.subscriptions[0]?.counters.delivered).toBe(1);
@@ -145,9 +161,6 @@ describe('Dispatcher', () => {
     await until(() => dispatcher?.subscriptions.every(({ state }) => state === 'idle') === true);
     expect(topics()).toHaveLength(10);
     expect(constructed).not.toHaveBeenCalled();
-    await dispatcher.stop();
-    // The one in the limits for the next run.
-    expect(constructed).toHaveBeenCalledTimes(1);
   });
 
   it('delivers topics concurrently, so one that hangs blocks no other', async () => {

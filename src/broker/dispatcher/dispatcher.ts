@@ -1,8 +1,6 @@
-import { setMaxListeners } from 'node:events';
-import { Logger, type OnApplicationBootstrap } from '@nestjs/common';
+import type { OnApplicationBootstrap } from '@nestjs/common';
 import { OnEvent } from '@nestjs/event-emitter';
-import { Semaphore, type Backoff, type WaitSignal } from '../../common/async/index.js';
-import { SafeLogger } from '../../common/telemetry/index.js';
+import type { Backoff, WaitSignal } from '../../common/async/index.js';
 import {
   ErrorCode,
   Host,
@@ -12,7 +10,6 @@ import {
   type DeliveryTarget,
   type ConsumerClient,
   type ConsumerReply,
-  type ConsumerRequest,
 } from '../../core/index.js';
 import {
   dispatcherSettings,
@@ -21,17 +18,17 @@ import {
   type DispatcherSettings,
 } from '../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/index.js';
-import { BatchBudget } from './batch-budget.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
-import { DispatcherWorker, type Subscription, type WorkerLimits } from './dispatcher-worker.js';
+import { DispatcherRun, type SideRequest } from './dispatcher-run.js';
+import { logger } from './dispatcher.logger.js';
 import type { DispatcherRuntime } from './dispatcher.runtime.js';
-import { postSafely } from './sender.js';
+import type { Subscription } from './subscription.js';
 
 /**
- * Maximum attempts in flight per dispatcher, each on its own connection. Without a limit, a hanging consumer would hold
- * a connection for each of thousands of topics and leave no file descriptors for publishes.
+ * Where a dispatcher is defined: in the standalone broker's settings, in an application, or through the admin API.
+ * @internal
  */
-export const MAX_CONCURRENT_ATTEMPTS = 128;
+export type DispatcherSource = 'settings' | 'code' | 'api';
 
 /** Optional settings of a `Dispatcher`. */
 export interface DispatcherOptions {
@@ -46,8 +43,15 @@ export interface DispatcherOptions {
    * never waits for a batch to fill. Default: one message per request.
    */
   readonly batch?: DispatcherDefinition['batch'];
+  /**
+   * Where a new dispatcher starts in the topics that already exist: `first` (the default), `end`, or an RFC 3339 time
+   * with an offset. It applies only when the broker first sees the dispatcher's name.
+   */
+  readonly start?: string | undefined;
   /** The consumer client, which the caller must close. Default: the dispatcher's own connection pool. */
   readonly client?: ConsumerClient | undefined;
+  /** @internal */
+  readonly source?: DispatcherSource | undefined;
 }
 
 /**
@@ -59,8 +63,8 @@ export interface DispatcherOptions {
  * { provide: 'orders', useValue: new Dispatcher('orders', Host.of('http://localhost:8081'), [TopicPattern.of('**')]) }
  * ```
  *
- * Checkpoints are stored under its name, so a new or renamed dispatcher starts every topic at offset 0. It runs until
- * its application shuts down and can then be reused in another application.
+ * Checkpoints are stored under its name, so a new or renamed dispatcher starts every topic at its first message, unless
+ * `start` says otherwise. It runs until its application shuts down and can then be reused in another application.
  */
 export class Dispatcher implements OnApplicationBootstrap {
   readonly name: string;
@@ -72,17 +76,18 @@ export class Dispatcher implements OnApplicationBootstrap {
   /** Undefined if messages are delivered one at a time. */
   readonly batch: DispatcherBatch | undefined;
 
-  private limits = newLimits();
-  private readonly workers = new Map<string, DispatcherWorker>();
-  private readonly givenClient: ConsumerClient | undefined;
-  private ownClient: ConsumerClient | undefined;
-  private runtime: DispatcherRuntime | undefined;
-  private isStopping = false;
+  /** @internal */
+  readonly definedAs: DispatcherSettings;
+  /** @internal */
+  readonly definedIn: DispatcherSource;
   /**
-   * Whether an operator has paused it.
+   * Set from `attach` until `stop` has finished.
    * @internal
    */
-  isPaused = false;
+  currentRun: DispatcherRun | undefined;
+
+  private readonly givenClient: ConsumerClient | undefined;
+  private ownClient: ConsumerClient | undefined;
 
   /**
    * @param name in topic syntax, at most 100 characters, unique in the application ignoring case
@@ -92,9 +97,9 @@ export class Dispatcher implements OnApplicationBootstrap {
    * @throws {MmmqError} if a value is invalid
    */
   constructor(name: string, host: DeliveryTarget, patterns: readonly TopicPattern[], options: DispatcherOptions = {}) {
-    const { timeoutMs, maxResends, backoff, batch, client } = options;
+    const { timeoutMs, maxResends, backoff, batch, start, client, source = 'code' } = options;
     const place = host instanceof KafkaTarget ? { target: String(host) } : { host: String(host) };
-    const definition = { name, ...place, patterns: patterns.map(String), timeoutMs, maxResends, backoff, batch };
+    const definition = { name, ...place, patterns: patterns.map(String), timeoutMs, maxResends, backoff, batch, start };
     const [settings] = dispatcherSettings([definition], `new Dispatcher(${JSON.stringify(name)})`);
     if (settings === undefined) throw new Error('expected one dispatcher for one definition');
     this.name = settings.name;
@@ -104,6 +109,8 @@ export class Dispatcher implements OnApplicationBootstrap {
     this.maxResends = settings.maxResends;
     this.backoff = settings.backoff;
     this.batch = settings.batch;
+    this.definedAs = settings;
+    this.definedIn = source;
     this.givenClient = client;
     if (client?.reaches?.(this.host) ?? this.host instanceof Host) return;
     throw new MmmqError(
@@ -115,7 +122,15 @@ export class Dispatcher implements OnApplicationBootstrap {
 
   /** The subscribed topics and the progress in each. */
   get subscriptions(): readonly Subscription[] {
-    return [...this.workers.values()].map((worker) => worker.subscription);
+    return Array.from(this.currentRun?.workers.values() ?? [], (worker) => worker.subscription);
+  }
+
+  /**
+   * Whether an operator has paused it.
+   * @internal
+   */
+  get isPaused(): boolean {
+    return this.currentRun?.orders.isPaused ?? false;
   }
 
   /** Whether one of its patterns matches the topic. */
@@ -129,40 +144,31 @@ export class Dispatcher implements OnApplicationBootstrap {
    * @param signal cancels the wait for a permit, but not a request in flight
    * @internal
    */
-  async post(
-    request: Pick<ConsumerRequest, 'path' | 'headers' | 'body' | 'maxAnswerBytes'>,
-    signal: WaitSignal,
-  ): Promise<ConsumerReply> {
-    const { permits, aborting } = this.limits;
-    if ((await permits.acquireUpTo(1, { signal })) === 0) return { kind: 'failure', reason: 'cancelled' };
-    try {
-      if (this.isPaused || this.isStopping || this.runtime === undefined)
-        return { kind: 'failure', reason: `the dispatcher is ${this.isPaused ? 'paused' : 'stopped'}` };
-      const { host, timeoutMs } = this;
-      return await postSafely(this.client, { ...request, host, timeoutMs, signal: aborting.signal });
-    } finally {
-      permits.release();
-    }
+  async post(request: SideRequest, signal: WaitSignal): Promise<ConsumerReply> {
+    return (await this.currentRun?.post(request, signal)) ?? { kind: 'failure', reason: 'the dispatcher is stopped' };
   }
 
   /**
    * Called by the registry, before the first topic queue is announced.
    * @internal
    */
-  attach(runtime: DispatcherRuntime): void {
-    if (this.runtime !== undefined) {
+  attach(runtime: DispatcherRuntime): DispatcherRun {
+    if (this.currentRun !== undefined) {
       throw new MmmqError(
         ErrorCode.INVALID_SETTINGS,
         `dispatcher "${this.name}" is already run by a broker: import BrokerModule once, ` +
           'and give each application its own Dispatcher',
       );
     }
-    this.runtime = runtime;
+    // Each dispatcher has its own client, so a hanging consumer holds only its own connections.
+    const client = this.givenClient ?? (this.ownClient = new UndiciConsumerClient());
+    this.currentRun = new DispatcherRun(this, client, runtime);
+    return this.currentRun;
   }
 
   /** Fails startup if there is no broker, because the dispatcher would silently deliver nothing. */
   onApplicationBootstrap(): void {
-    if (this.runtime !== undefined) return;
+    if (this.currentRun !== undefined) return;
     throw new MmmqError(
       ErrorCode.INVALID_SETTINGS,
       `dispatcher "${this.name}" has no broker to take messages from: ` +
@@ -173,12 +179,7 @@ export class Dispatcher implements OnApplicationBootstrap {
   /** Subscribes to the topic if a pattern matches. Repeated announcements are ignored. */
   @OnEvent(TOPIC_QUEUE_INITIALIZED)
   onTopicQueueInitialized({ topicQueue }: TopicQueueInitialized): void {
-    const { topic } = topicQueue;
-    if (!this.matches(topic)) return;
-    if (this.runtime === undefined || this.isStopping || this.workers.has(topic)) return;
-    const worker = new DispatcherWorker(this, topicQueue, this.client, this.runtime, this.limits);
-    this.workers.set(topic, worker);
-    worker.start();
+    if (this.matches(topicQueue.topic)) this.currentRun?.subscribe(topicQueue);
   }
 
   /**
@@ -186,38 +187,29 @@ export class Dispatcher implements OnApplicationBootstrap {
    * @internal
    */
   async stop(): Promise<void> {
-    this.isStopping = true;
-    await Promise.all([...this.workers.values()].map((worker) => worker.stop()));
-    this.workers.clear();
-    // An abandoned worker may never release its permit and its share of the batch budget.
-    this.limits = newLimits();
+    await this.currentRun?.stop();
     const client = this.ownClient;
     this.ownClient = undefined;
     try {
       await client?.close();
     } catch (error) {
-      new SafeLogger(new Logger(Dispatcher.name)).warn(
-        `dispatcher ${this.name}: its connections did not close cleanly (${String(error)})`,
-      );
+      logger.warn(`dispatcher ${this.name}: its connections did not close cleanly (${String(error)})`);
     }
     // Only now can another application run it.
-    this.runtime = undefined;
-    this.isStopping = false;
-  }
-
-  /** Each dispatcher has its own client, so a hanging consumer holds only its own connections. */
-  private get client(): ConsumerClient {
-    return this.givenClient ?? (this.ownClient ??= new UndiciConsumerClient());
+    this.currentRun = undefined;
   }
 }
 
-function newLimits(): WorkerLimits {
-  const aborting = new AbortController();
-  // Every attempt in flight may add a listener, and Node.js warns of a leak above ten.
-  setMaxListeners(MAX_CONCURRENT_ATTEMPTS, aborting.signal);
-  return { permits: new Semaphore(MAX_CONCURRENT_ATTEMPTS), batchBudget: new BatchBudget(), aborting };
-}
-
-export function targetOf({ host, target }: Pick<DispatcherSettings, 'host' | 'target'>): DeliveryTarget {
+function targetOf({ host, target }: Pick<DispatcherSettings, 'host' | 'target'>): DeliveryTarget {
   return target === undefined ? Host.of(host ?? '') : KafkaTarget.of(target);
+}
+
+/** @internal */
+export function dispatcherOf(
+  { name, host, target, patterns, ...options }: DispatcherSettings,
+  client: ConsumerClient | undefined,
+  source?: DispatcherSource,
+): Dispatcher {
+  const compiled = patterns.map((pattern) => TopicPattern.of(pattern));
+  return new Dispatcher(name, targetOf({ host, target }), compiled, { ...options, client, source });
 }

@@ -3,9 +3,9 @@ export { batchVerdictsOf } from './batch-verdicts.js';
 export { jsonOf, maxBatchResponseBytes } from './batch.sender.js';
 export { HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-client/index.js';
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
+export { AllowedHosts, DispatcherSupervisor, NameLocks, offsetsAt, type DispatcherRecords } from './control/index.js';
 export { DispatcherCoreModule } from './dispatcher-core.module.js';
 export { WorkerState } from './dispatcher-worker.state.js';
-export type { Subscription, WorkerCounters } from './dispatcher-worker.js';
 export { getDispatcherToken, InjectDispatcher } from './dispatcher.decorators.js';
 export {
   DispatcherModule,
@@ -13,6 +13,15 @@ export {
   type DispatcherModuleOptions,
 } from './dispatcher.module.js';
 export { DispatcherRegistry } from './dispatcher.registry.js';
-export { Dispatcher, MAX_CONCURRENT_ATTEMPTS, type DispatcherOptions } from './dispatcher.js';
+export { Dispatcher, type DispatcherOptions } from './dispatcher.js';
 export { MAX_RESPONSE_BYTES } from './message.sender.js';
+export type { Orders } from './orders.js';
+export {
+  newCounters,
+  type Problem,
+  type Subscription,
+  type WorkerCounters,
+  type WorkerStatus,
+} from './subscription.js';
 export { verdictOf, type Verdict, type Verdicts } from './verdict.js';
+export { MAX_CONCURRENT_ATTEMPTS } from './worker-group.js';

@@ -1,6 +1,6 @@
 import type { LogEntry, ReadLimits, ConsumerReply } from '../../core/index.js';
 import { messageHeaders } from './delivery-headers.js';
-import { Sender, type CorruptEntry, type DeliveryRequest } from './sender.js';
+import { Sender, type UnsendableEntry, type DeliveryRequest } from './sender.js';
 import { verdictOf, type Verdicts } from './verdict.js';
 
 /** Maximum size of the response to one message. */
@@ -33,10 +33,10 @@ export class MessageSender extends Sender {
     this.last = undefined;
   }
 
-  protected async buildRequest(offset: number): Promise<DeliveryRequest | CorruptEntry> {
+  protected async buildRequest(offset: number): Promise<DeliveryRequest | UnsendableEntry> {
     const entry = await this.read(offset);
     this.last = offset;
-    if (entry.corruption !== undefined) return entry;
+    if (entry.payload === undefined) return entry;
     const { payload } = entry;
     return {
       path: this.path,
@@ -48,7 +48,7 @@ export class MessageSender extends Sender {
   }
 
   protected verdictsOf(reply: ConsumerReply): Verdicts {
-    const verdict = verdictOf(reply, this.deps.clock.now());
+    const verdict = verdictOf(reply, this.deps.runtime.clock.now());
     if (verdict.kind === 'ack') return { acks: 1 };
     if (verdict.kind === 'improper' || reply.kind === 'failure') return { acks: 0, other: verdict };
     return { acks: 0, other: verdict, answer: { status: reply.status, body: reply.body } };

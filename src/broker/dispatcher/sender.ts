@@ -1,5 +1,6 @@
 import type { Clock, WaitSignal } from '../../common/async/index.js';
 import type {
+  Claim,
   DeliveryTarget,
   LogEntry,
   ReadLimits,
@@ -9,23 +10,25 @@ import type {
 } from '../../core/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import { deliveryHeaders } from './delivery-headers.js';
+import { isHalted } from './orders.js';
 import { SendCounts } from './send-counts.js';
-import { Stopped } from './stopped.js';
-import type { Verdicts } from './verdict.js';
+import { ClaimEnded, Stopped, Superseded } from './stopped.js';
+import type { ConsumerResponse, Verdicts } from './verdict.js';
+import type { WorkerGroup } from './worker-group.js';
 
 export interface SenderDependencies {
   readonly dispatcher: { readonly name: string; readonly host: DeliveryTarget; readonly timeoutMs: number };
   readonly topicQueue: Pick<TopicQueue, 'topic' | 'read' | 'checkedFrom'>;
   readonly client: ConsumerClient;
-  readonly clock: Clock;
+  readonly claim: Pick<Claim, 'isHeld'>;
+  readonly runtime: { readonly clock: Clock };
   /** Aborted when shutdown starts. Nothing is sent after that. */
   readonly stopping: Pick<WaitSignal, 'aborted'>;
-  /** Aborted when the shutdown grace period ends. */
-  readonly aborting: AbortSignal;
+  readonly group: Pick<WorkerGroup, 'aborting' | 'orders'>;
 }
 
-/** An entry that cannot be sent. */
-export type CorruptEntry = LogEntry & { readonly payload?: undefined };
+/** A corrupt or void entry. */
+export type UnsendableEntry = LogEntry & { readonly payload?: undefined };
 
 /** One request with `count` messages. */
 export interface DeliveryRequest {
@@ -38,14 +41,19 @@ export interface DeliveryRequest {
   readonly maxAnswerBytes: number;
 }
 
-/** The result of a send: verdicts on `count` messages, or the corrupt entry that prevented it. */
+/** The result of a send: verdicts on `count` messages, or the entry that prevented it. */
 export type SendResult =
-  | { readonly corrupt: CorruptEntry }
-  | { readonly corrupt?: undefined; readonly count: number; readonly verdicts: Verdicts };
+  | { readonly unsendable: UnsendableEntry }
+  | {
+      readonly unsendable?: undefined;
+      readonly count: number;
+      readonly verdicts: Verdicts;
+      readonly response: ConsumerResponse | undefined;
+    };
 
 /** Reads messages of one topic, sends them to a consumer and parses the verdicts in the response. */
 export abstract class Sender {
-  private readonly sends = new SendCounts();
+  private sends = new SendCounts();
 
   constructor(protected readonly deps: SenderDependencies) {}
 
@@ -59,16 +67,26 @@ export abstract class Sender {
 
   /**
    * Sends one request, starting at the first uncommitted message.
-   * @throws {Stopped} on shutdown
+   * @throws {Stopped} on shutdown, or if the claim has ended
+   * @throws {Superseded} if the dispatcher is paused
    * @throws {Error} if the message cannot be read; the caller should retry
    */
   async send(offset: number): Promise<SendResult> {
+    // Also checked before the read, so that a seek can get past a message that cannot be read.
+    this.assertMaySend();
     const request = await this.buildRequest(offset);
-    if (this.deps.stopping.aborted) throw new Stopped();
-    if ('corruption' in request) return { corrupt: request };
+    this.assertMaySend();
+    if ('offset' in request) return { unsendable: request };
+    if (!this.deps.claim.isHeld()) throw new ClaimEnded();
     const { count } = request;
     const reply = await this.post(request, offset, this.sends.add(offset, count));
-    return { count, verdicts: this.verdictsOf(reply, count) };
+    return { count, verdicts: this.verdictsOf(reply, count), response: reply.kind === 'answer' ? reply : undefined };
+  }
+
+  /** Forgets the messages and their send counts, after the checkpoint was moved. */
+  reset(): void {
+    this.sends = new SendCounts();
+    this.releaseMessages();
   }
 
   /** Reads one message, for its dead letter. */
@@ -77,7 +95,7 @@ export abstract class Sender {
   /** Drops the messages held in memory. */
   abstract releaseMessages(): void;
 
-  protected abstract buildRequest(offset: number): Promise<DeliveryRequest | CorruptEntry>;
+  protected abstract buildRequest(offset: number): Promise<DeliveryRequest | UnsendableEntry>;
 
   protected abstract verdictsOf(reply: ConsumerReply, count: number): Verdicts;
 
@@ -88,12 +106,18 @@ export abstract class Sender {
     return [first, ...others];
   }
 
+  private assertMaySend(): void {
+    if (this.deps.stopping.aborted) throw new Stopped();
+    if (isHalted(this.deps.group.orders)) throw new Superseded();
+  }
+
   private post(
     { path, headers: extraHeaders, body, maxAnswerBytes }: DeliveryRequest,
     offset: number,
     attempt: number,
   ): Promise<ConsumerReply> {
-    const { dispatcher, topicQueue, client, aborting: signal } = this.deps;
+    const { dispatcher, topicQueue, client, group } = this.deps;
+    const { signal } = group.aborting;
     const { name, host, timeoutMs } = dispatcher;
     // Spreading two objects is twenty times slower.
     const headers = Object.assign(

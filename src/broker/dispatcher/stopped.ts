@@ -1,2 +1,8 @@
 /** Unwinds a worker on shutdown. Never escapes the worker. */
 export class Stopped extends Error {}
+
+/** Unwinds a worker whose claim has ended. */
+export class ClaimEnded extends Stopped {}
+
+/** Unwinds a worker's current step, because new orders or a trim have made it obsolete. Never escapes the worker. */
+export class Superseded extends Error {}

@@ -1,8 +1,9 @@
 import { type DynamicModule, Module, type Provider } from '@nestjs/common';
 import { DeadLetterLogs, DeadLettersService } from './dead-letters/index.js';
+import { DispatchersService } from './dispatchers/index.js';
 import { JobsService } from './jobs/index.js';
 
-const SERVICES: Provider[] = [DeadLetterLogs, DeadLettersService, JobsService];
+const SERVICES: Provider[] = [DispatchersService, DeadLetterLogs, DeadLettersService, JobsService];
 
 /**
  * The services behind the admin API, the CLI and the console. They always run, because pauses, run-time dispatchers,

@@ -24,8 +24,11 @@ export function addressProblem(address: string): string | undefined {
 export function allowedHostProblem(host: string): string | undefined {
   const [, address = '', bits] = /^(.+)\/(\d{1,3})$/.exec(host) ?? [];
   const isRange = isIP(address) !== 0 && Number(bits) <= (isIP(address) === 4 ? 32 : 128);
-  if (isRange || addressProblem(host) === undefined) return undefined;
-  return 'must be a host name, an IP address or a CIDR range such as 10.0.0.0/8, without protocol and port';
+  const [, ipv6, name, port] = /^(?:\[(.+)\]|([^:]+)):(\d{1,5})$/.exec(host) ?? [];
+  const isEndpoint =
+    Number(port) >= 1 && Number(port) <= 65_535 && (isIP(ipv6 ?? '') === 6 || HOST_NAME.test(name ?? ''));
+  if (isRange || isEndpoint || addressProblem(host) === undefined) return undefined;
+  return 'must be a host name or an IP address, with or without a port, or a CIDR range such as 10.0.0.0/8';
 }
 
 export function pathProblem(path: string): string | undefined {

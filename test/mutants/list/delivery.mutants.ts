@@ -1,16 +1,14 @@
 import type { Mutant } from '../mutant.js';
 
-const WORKER = 'src/broker/dispatcher/dispatcher-worker.ts';
+const DELIVERY = 'src/broker/dispatcher/topic-delivery.ts';
 const SENDER = 'src/broker/dispatcher/sender.ts';
 const SEND = 'const sent = await this.send(offset);';
-const COMMIT =
-  "await this.retryForever('the commit failed', () => this.topicQueue.commit(this.options.name, nextOffset));";
-const READ_CHECKPOINT = `await this.retryForever('cannot read or create the checkpoint', () =>
-        this.topicQueue.committed(name),
-      );`;
+const COMMIT = "await this.retrier.forever('the commit failed', () => this.deps.claim.commit({ nextOffset }));";
+const READ_CHECKPOINT =
+  "await this.retrier.forever('cannot read or create the checkpoint', () => this.deps.claim.load());";
 const COMMIT_ACKS = "if (acks > 0) await this.commit(next, 'delivered');";
 const AFTER_NACK = "if (other?.kind === 'nack') return await this.afterNack(next, other, answer);";
-const APPEND_DEAD_LETTER = 'const kept = await this.runtime.topicQueues.append(deadLetter);';
+const APPEND_DEAD_LETTER = 'const kept = await runtime.topicQueues.append(deadLetter);';
 const seenIn = 'dispatching';
 const seenInBatches = 'dispatching in batches';
 
@@ -20,39 +18,39 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     name: 'a message is committed before it is sent',
     seenIn,
     edits: [
-      { file: WORKER, find: SEND, replace: `${COMMIT.replace('nextOffset', 'offset + 1')} ${SEND}` },
-      { file: WORKER, find: `    ${COMMIT}\n    this.counters`, replace: '    this.counters' },
+      { file: DELIVERY, find: SEND, replace: `${COMMIT.replace('nextOffset', 'nextOffset: offset + 1')} ${SEND}` },
+      { file: DELIVERY, find: `    ${COMMIT}\n    if (outcome`, replace: '    if (outcome' },
     ],
   },
   {
     name: 'the next message is sent before the previous commit completes',
     seenIn,
-    edits: [{ file: WORKER, find: COMMIT, replace: COMMIT.replace('await', 'void') }],
+    edits: [{ file: DELIVERY, find: COMMIT, replace: COMMIT.replace('await', 'void') }],
   },
   {
     name: 'a failed commit is not retried',
     seenIn,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: COMMIT,
-        replace: 'await this.topicQueue.commit(this.options.name, nextOffset).catch(() => undefined);',
+        replace: 'await this.deps.claim.commit({ nextOffset }).catch(() => undefined);',
       },
     ],
   },
   {
     name: 'only every other message is committed',
     seenIn,
-    edits: [{ file: WORKER, find: COMMIT, replace: `if (nextOffset % 2 === 0) ${COMMIT}` }],
+    edits: [{ file: DELIVERY, find: COMMIT, replace: `if (nextOffset % 2 === 0) ${COMMIT}` }],
   },
   {
     name: 'the next message is sent together with the current one',
     seenIn,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: SEND,
-        replace: `if (offset + 1 < this.topicQueue.nextOffset) await this.sender.send(offset + 1).catch(() => undefined);
+        replace: `if (offset + 1 < this.deps.topicQueue.nextOffset) await this.sender.send(offset + 1).catch(() => undefined);
     ${SEND}`,
       },
     ],
@@ -62,8 +60,8 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: WORKER,
-        find: "if (other?.kind === 'improper') return this.afterInvalidResponse(next, count, other);",
+        file: DELIVERY,
+        find: "if (other?.kind === 'improper') return this.afterInvalidResponse(next, count, other, response);",
         replace: "if (other?.kind === 'improper') await this.commit(next + 1, 'delivered');",
       },
     ],
@@ -73,9 +71,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: WORKER,
-        find: 'const outcome = await this.giveUp(offset, { attempts, cause, reason: reason || cause, answer });',
-        replace: "const outcome = 'delivered';",
+        file: DELIVERY,
+        find: 'await this.giveUp(offset, { attempts, cause, reason: reason || cause, answer });',
+        replace: "await this.commit(offset + 1, 'delivered');",
       },
     ],
   },
@@ -84,9 +82,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: APPEND_DEAD_LETTER,
-        replace: `await this.topicQueue.commit(this.options.name, offset + 1); ${APPEND_DEAD_LETTER}`,
+        replace: `await claim.commit({ nextOffset: offset + 1 }); ${APPEND_DEAD_LETTER}`,
       },
     ],
   },
@@ -95,9 +93,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: APPEND_DEAD_LETTER,
-        replace: `void this.runtime.topicQueues.append(deadLetter).catch(() => undefined);
+        replace: `void runtime.topicQueues.append(deadLetter).catch(() => undefined);
     const kept = { topic: 'dlq', offset: 0 };`,
       },
     ],
@@ -107,10 +105,10 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: APPEND_DEAD_LETTER,
         replace:
-          "const kept = await this.runtime.topicQueues.append(deadLetter).catch(() => ({ topic: 'dlq', offset: 0 }));",
+          "const kept = await runtime.topicQueues.append(deadLetter).catch(() => ({ topic: 'dlq', offset: 0 }));",
       },
     ],
   },
@@ -131,9 +129,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: READ_CHECKPOINT,
-        replace: 'await this.topicQueue.committed(name).catch(() => this.topicQueue.nextOffset);',
+        replace: 'await this.deps.claim.load().catch(() => this.deps.topicQueue);',
       },
     ],
   },
@@ -142,9 +140,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: READ_CHECKPOINT,
-        replace: READ_CHECKPOINT.replace('committed(name)', 'committed(name).then(() => 0)'),
+        replace: READ_CHECKPOINT.replace('load()', 'load().then(() => ({ nextOffset: 0 }))'),
       },
     ],
   },
@@ -153,9 +151,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: WORKER,
-        find: 'this.topicQueue.onArrival(() => this.wake());',
-        replace: 'this.topicQueue.onArrival(() => undefined);',
+        file: 'src/broker/dispatcher/dispatcher-worker.ts',
+        find: 'topicQueue.onArrival(() => this.wake());',
+        replace: 'topicQueue.onArrival(() => undefined);',
       },
     ],
   },
@@ -164,7 +162,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn: seenInBatches,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: COMMIT_ACKS,
         replace: COMMIT_ACKS.replace('next,', 'other === undefined ? next : next + 1,'),
       },
@@ -178,7 +176,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
         file: SENDER,
         find: 'const { count } = request;',
         replace: `const { count } = request;
-    if (count > 1) await this.deps.topicQueue.commit(this.deps.dispatcher.name, offset + count);`,
+    if (count > 1) await this.deps.claim.commit({ nextOffset: offset + count });`,
       },
     ],
   },
@@ -187,7 +185,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn: seenInBatches,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: AFTER_NACK,
         replace: `if (other?.kind === 'nack') {
       const wait = await this.afterNack(next, other, answer);
@@ -202,7 +200,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn: seenInBatches,
     edits: [
       {
-        file: WORKER,
+        file: DELIVERY,
         find: 'const next = offset + acks;',
         replace: 'const next = offset + (other === undefined ? count : acks);',
       },

@@ -1,6 +1,10 @@
+/** The error code of a connection that was not made because no address of the host is allowed. */
+export const HOST_NOT_ALLOWED = 'HOST_NOT_ALLOWED';
+
 /** Failures that the clients detect themselves. */
 export const FailureReason = {
   stopping: 'broker is stopping',
+  hostNotAllowed: 'the host is not in mmmq.admin.allowed-hosts',
   truncated: 'connection closed before the response was complete',
   unexpectedUpgrade: 'unexpected protocol upgrade',
   responseLargerThan: (maxBytes: number): string => `response larger than ${maxBytes} bytes`,
@@ -9,6 +13,7 @@ export const FailureReason = {
 
 /** Descriptions by error code (Node.js, its HTTP parser, undici), or by error name if there is no code. */
 const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
+  [HOST_NOT_ALLOWED, 'no address of the host is in mmmq.admin.allowed-hosts'],
   ['ECONNREFUSED', 'connection refused'],
   ['ECONNRESET', 'connection reset'],
   ['EPIPE', 'connection reset'],

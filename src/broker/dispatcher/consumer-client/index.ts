@@ -1,2 +1,3 @@
+export { FailureReason, HOST_NOT_ALLOWED } from './failure-reason.js';
 export { HttpServiceConsumerClient } from './http-service.consumer-client.js';
 export { UndiciConsumerClient } from './undici.consumer-client.js';

@@ -6,6 +6,9 @@ import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../../../co
 import { Attempt, type ResponseHeaders } from './attempt.js';
 import { failureReason, FailureReason } from './failure-reason.js';
 
+/** No timeout, because the attempt has its own. Shared, so that any connection can resume a TLS session. */
+const SHARED_CONNECTOR = buildConnector({ timeout: 0 });
+
 /**
  * The default consumer client: undici, with one keep-alive connection per attempt in flight.
  *
@@ -20,12 +23,14 @@ export class UndiciConsumerClient implements ConsumerClient {
   /** Idle connections by origin. The most recently used is taken first, so that the others can time out and close. */
   private readonly free = new Map<string, Connection[]>();
   private closed = false;
+  /** @internal */
+  protected connector: buildConnector.connector = SHARED_CONNECTOR;
 
   post(request: ConsumerRequest): Promise<ConsumerReply> {
     if (this.closed || request.signal.aborted)
       return Promise.resolve({ kind: 'failure', reason: FailureReason.stopping });
     const { origin } = request.host;
-    const connection = this.free.get(origin)?.pop() ?? new Connection(origin);
+    const connection = this.free.get(origin)?.pop() ?? new Connection(origin, this.connector);
     const attempt = new Attempt(request, (isComplete) => {
       connection.detach();
       if (isComplete && !connection.isSending && !this.closed) this.keep(origin, connection);
@@ -49,9 +54,6 @@ export class UndiciConsumerClient implements ConsumerClient {
   }
 }
 
-/** No timeout, because the attempt has its own. Shared, so that any connection can resume a TLS session. */
-const connect = buildConnector({ timeout: 0 });
-
 /** Allowance for bytes outside the response body: headers, 1xx responses and chunk framing. */
 const MAX_RESPONSE_OVERHEAD_BYTES = 128 * 1024;
 
@@ -64,7 +66,7 @@ class Connection {
   /** The socket's `bytesRead` when the attempt started. */
   private bytesReadBefore = 0;
 
-  constructor(origin: string) {
+  constructor(origin: string, connect: buildConnector.connector) {
     this.client = new Client(origin, {
       pipelining: 1,
       headersTimeout: 0,

@@ -1,0 +1,41 @@
+import type { LookupFunction } from 'node:net';
+import { callbackify } from 'node:util';
+import { buildConnector } from 'undici';
+import type { ConsumerReply, ConsumerRequest, DeliveryTarget } from '../../../core/index.js';
+import { FailureReason, HOST_NOT_ALLOWED, UndiciConsumerClient } from '../consumer-client/index.js';
+import type { AllowedHosts } from './allowed-hosts.js';
+
+/**
+ * The client of one run-time dispatcher. A name can resolve differently after it was checked, so each new connection
+ * resolves it once and uses only the listed addresses of that answer.
+ */
+export class AllowedHostConsumerClient extends UndiciConsumerClient {
+  /** Whether the host is refused without a lookup. */
+  readonly isRefused: boolean;
+
+  constructor(host: DeliveryTarget, allowedHosts: AllowedHosts) {
+    super();
+    const verdict = allowedHosts.verdictOn(host);
+    this.isRefused = verdict === 'refused';
+    if (verdict === 'by-address') this.connector = buildConnector({ timeout: 0, lookup: lookupOf(host, allowedHosts) });
+  }
+
+  override post(request: ConsumerRequest): Promise<ConsumerReply> {
+    if (this.isRefused) return Promise.resolve({ kind: 'failure', reason: FailureReason.hostNotAllowed });
+    return super.post(request);
+  }
+}
+
+function lookupOf(host: DeliveryTarget, allowedHosts: AllowedHosts): LookupFunction {
+  const lookUp = callbackify(async () => {
+    const [first, ...others] = await allowedHosts.listedAddresses(host);
+    if (first === undefined) throw Object.assign(new Error('no address is allowed'), { code: HOST_NOT_ALLOWED });
+    return [first, ...others] as const;
+  });
+  return (_name, { all }, callback) =>
+    lookUp((error, addresses) => {
+      if (error !== null) callback(error, []);
+      else if (all === true) callback(null, [...addresses]);
+      else callback(null, addresses[0].address, addresses[0].family);
+    });
+}

@@ -1,0 +1,200 @@
+import { randomUUID } from 'node:crypto';
+import type { ControlEntry, ControlStore } from '../../../core/index.js';
+import type { DispatcherDefinition } from '../../settings/index.js';
+import type { Move, Orders } from '../orders.js';
+
+/** Keeps a record far below the size limit of a message, even with the longest topic names. */
+const MAX_TOPICS_PER_PART = 1000;
+
+const KINDS: ReadonlySet<string> = new Set(['dispatcher', 'pause', 'move', 'move-part', 'skip', 'retry', 'forget']);
+
+interface DefinitionRecord {
+  readonly definition: DispatcherDefinition;
+  /** The move to the start position. It is named here so that one put creates the dispatcher and its start. */
+  readonly moveId?: string | undefined;
+}
+
+type Offsets = ReadonlyMap<string, number>;
+
+/**
+ * The control store's records about dispatchers. Neither a name nor a topic contains a slash.
+ *
+ * | Key | Meaning |
+ * |---|---|
+ * | `dispatcher/<name>` | The definition of a run-time dispatcher. |
+ * | `pause/<name>` | It is paused. |
+ * | `move/<name>` | The id of its latest move. It stays, and so records that `start` has been applied. |
+ * | `move-part/<name>/<id>/<n>` | The move's offsets. They are written before the id, and deleted once committed. |
+ * | `skip/<name>/<topic>` | The offset to skip. Deleted once the checkpoint has passed it. |
+ * | `retry/<name>` | Each put ends the backoffs on every node. |
+ * | `forget/<name>` | Everything about the dispatcher must be deleted. This record goes last. |
+ */
+export class DispatcherRecords {
+  constructor(private readonly store: ControlStore) {}
+
+  /** Calls the listener with the dispatcher's name after any node has changed one of its records. */
+  onChange(listener: (name: string) => void): () => void {
+    return this.store.onChange((key) => {
+      const [kind = '', name] = key.split('/');
+      if (KINDS.has(kind) && name !== undefined) listener(name);
+    });
+  }
+
+  /** Calls the listener for each retry request of any node. */
+  onRetry(listener: (name: string, topic: string | undefined) => void): () => void {
+    return this.store.onChange((key, entry) => {
+      if (entry !== undefined && key.startsWith('retry/'))
+        listener(key.slice('retry/'.length), (entry.value as { topic?: string }).topic);
+    });
+  }
+
+  /** The names of the run-time dispatchers, oldest first. */
+  get definedNames(): readonly string[] {
+    return this.namesOf('dispatcher');
+  }
+
+  get namesToForget(): readonly string[] {
+    return this.namesOf('forget');
+  }
+
+  /** The definition is not validated. Its version changes with every put. */
+  definitionOf(name: string): { readonly definition: DispatcherDefinition; readonly version: number } | undefined {
+    const entry = this.store.get(`dispatcher/${name}`);
+    return entry && { definition: (entry.value as DefinitionRecord).definition, version: entry.version };
+  }
+
+  /** Whether a start position or a seek was ever recorded. */
+  hasMoved(name: string): boolean {
+    return this.moveIdOf(name) !== undefined;
+  }
+
+  hasAny(name: string): boolean {
+    return this.keysOf(name).length > 0;
+  }
+
+  mustForget(name: string): boolean {
+    return this.store.get(`forget/${name}`) !== undefined;
+  }
+
+  /** @param known the move of the previous orders, which is reused because it may have 100,000 topics */
+  ordersOf(name: string, known?: Move): Orders {
+    const prefix = `skip/${name}/`;
+    const skips = new Map(
+      this.store.entries(prefix).map(({ key, value }) => [key.slice(prefix.length), Number(value)]),
+    );
+    return { isPaused: this.store.get(`pause/${name}`) !== undefined, move: this.moveOf(name, known), skips };
+  }
+
+  /**
+   * Adds a run-time dispatcher.
+   * @param start its start offsets; given only if the name has no checkpoints
+   */
+  async create(definition: DispatcherDefinition, start: Offsets | undefined): Promise<void> {
+    const { name } = definition;
+    // Left by an earlier dispatcher of this name. A seek is kept with the checkpoints that it belongs to.
+    await this.delete(start === undefined ? [`pause/${name}`] : this.keysOf(name));
+    const moveId = start === undefined || start.size === 0 ? undefined : await this.putParts(name, start);
+    await this.store.put(`dispatcher/${name}`, { definition, moveId } satisfies DefinitionRecord);
+  }
+
+  async change(definition: DispatcherDefinition): Promise<void> {
+    const key = `dispatcher/${definition.name}`;
+    const previous = this.store.get(key)?.value as DefinitionRecord | undefined;
+    await this.store.put(key, { definition, moveId: previous?.moveId } satisfies DefinitionRecord);
+  }
+
+  /** The definition goes first, so that a crash cannot resume the dispatcher. */
+  async remove(name: string): Promise<void> {
+    await this.delete([`dispatcher/${name}`]);
+    await this.delete([`pause/${name}`, `retry/${name}`]);
+  }
+
+  async setPaused(name: string, isPaused: boolean): Promise<void> {
+    if (!isPaused) await this.delete([`pause/${name}`]);
+    else if (this.store.get(`pause/${name}`) === undefined) await this.store.put(`pause/${name}`, true);
+  }
+
+  async requestRetry(name: string, topic: string | undefined): Promise<void> {
+    await this.store.put(`retry/${name}`, { topic });
+  }
+
+  async requestSkip(name: string, topic: string, offset: number): Promise<void> {
+    await this.store.put(`skip/${name}/${topic}`, offset);
+  }
+
+  async finishSkip(name: string, topic: string, offset: number): Promise<void> {
+    const key = `skip/${name}/${topic}`;
+    if (this.store.get(key)?.value === offset) await this.store.put(key, undefined);
+  }
+
+  /** Records a move atomically. It takes over the other topics of an unfinished one. */
+  async requestMove(name: string, offsets: Offsets): Promise<void> {
+    // After a move backwards, an old skip would apply again.
+    await this.delete(Array.from(offsets.keys(), (topic) => `skip/${name}/${topic}`));
+    const obsolete = this.keysBelow(`move-part/${name}/`);
+    const id = await this.putParts(name, new Map([...(this.moveOf(name)?.offsets ?? []), ...offsets]));
+    await this.store.put(`move/${name}`, { id });
+    await this.delete(obsolete);
+  }
+
+  /** Deletes only keys with the move's id, so a slow node cannot finish a later move by mistake. */
+  finishMove(name: string, id: string): Promise<void> {
+    return this.delete(this.keysBelow(`move-part/${name}/${id}/`));
+  }
+
+  async requestForget(name: string): Promise<void> {
+    await this.store.put(`forget/${name}`, true);
+  }
+
+  async finishForget(name: string): Promise<void> {
+    await this.delete(this.keysOf(name));
+    await this.delete([`forget/${name}`]);
+  }
+
+  private moveIdOf(name: string): string | undefined {
+    const latest = this.store.get(`move/${name}`)?.value as { id: string } | undefined;
+    return latest?.id ?? (this.store.get(`dispatcher/${name}`)?.value as DefinitionRecord | undefined)?.moveId;
+  }
+
+  /** The unfinished move, if there is one. */
+  private moveOf(name: string, known?: Move): Move | undefined {
+    const id = this.moveIdOf(name);
+    const parts: readonly ControlEntry[] = id === undefined ? [] : this.store.entries(`move-part/${name}/${id}/`);
+    if (id === undefined || parts.length === 0) return undefined;
+    if (known?.id === id) return known;
+    return { id, offsets: new Map(parts.flatMap(({ value }) => value as [string, number][])) };
+  }
+
+  private async putParts(name: string, offsets: Offsets): Promise<string> {
+    const id = randomUUID();
+    const pairs = [...offsets];
+    for (let first = 0; first < pairs.length; first += MAX_TOPICS_PER_PART) {
+      const key = `move-part/${name}/${id}/${first / MAX_TOPICS_PER_PART}`;
+      await this.store.put(key, pairs.slice(first, first + MAX_TOPICS_PER_PART));
+    }
+    return id;
+  }
+
+  /** All existing keys of the dispatcher, except `forget`. */
+  private keysOf(name: string): readonly string[] {
+    const single = ['dispatcher', 'pause', 'move', 'retry'].map((kind) => `${kind}/${name}`);
+    return [
+      ...single.filter((key) => this.store.get(key) !== undefined),
+      ...this.keysBelow(`move-part/${name}/`),
+      ...this.keysBelow(`skip/${name}/`),
+    ];
+  }
+
+  private keysBelow(prefix: string): readonly string[] {
+    return this.store.entries(prefix).map(({ key }) => key);
+  }
+
+  private namesOf(kind: string): readonly string[] {
+    return this.keysBelow(`${kind}/`).map((key) => key.slice(kind.length + 1));
+  }
+
+  private async delete(keys: readonly string[]): Promise<void> {
+    const existing = keys.filter((key) => this.store.get(key) !== undefined);
+    await Promise.all(existing.map((key) => this.store.put(key, undefined)));
+  }
+}

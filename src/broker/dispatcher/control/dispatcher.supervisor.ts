@@ -1,0 +1,213 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { OnEvent } from '@nestjs/event-emitter';
+import { backoffMs, systemClock, WaitEnd } from '../../../common/async/index.js';
+import { ENGINE, errorMessage, Host, TopicPattern, type Engine } from '../../../core/index.js';
+import { dispatcherSettings, type DispatcherDefinition, type DispatcherSettings } from '../../settings/index.js';
+import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized, TopicQueueService } from '../../topic-queue/index.js';
+import { FailureReason } from '../consumer-client/index.js';
+import { dispatcherOf, type Dispatcher } from '../dispatcher.js';
+import { logger } from '../dispatcher.logger.js';
+import type { DispatcherRuntime } from '../dispatcher.runtime.js';
+import { AllowedHostConsumerClient } from './allowed-host.consumer-client.js';
+import { AllowedHosts } from './allowed-hosts.js';
+import { DispatcherRecords } from './dispatcher-records.js';
+import { NameLocks } from './name-locks.js';
+import { OrderFinisher } from './order-finisher.js';
+import { offsetsAt, startPosition } from './positions.js';
+
+/** Other nodes need up to 6 s to stop a dispatcher and release its claims. These tries span about 8 s. */
+const FORGET_RETRIES = { tries: 12, backoff: { initialMs: 20, maxMs: 1500 } };
+
+interface RunTimeDispatcher {
+  readonly dispatcher: Dispatcher;
+  readonly client: AllowedHostConsumerClient;
+  /** The version of its record. */
+  readonly version: number;
+}
+
+/**
+ * Runs the dispatchers as the control store says. An operator's action only writes a record. This class follows the
+ * records, whether this node wrote them, another node, or a process that has since crashed.
+ */
+@Injectable()
+export class DispatcherSupervisor {
+  readonly records: DispatcherRecords;
+  private readonly finisher: OrderFinisher;
+  private readonly locks = new NameLocks();
+  private readonly stopping = new WaitEnd();
+  /** From the settings or from code, by lower-case name. */
+  private declared: ReadonlyMap<string, Dispatcher> = new Map();
+  /** By lower-case name. */
+  private readonly runTime = new Map<string, RunTimeDispatcher>();
+  private all: readonly Dispatcher[] = [];
+  private runtime: DispatcherRuntime | undefined;
+  private isAnnouncing = false;
+
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
+    @Inject(AllowedHosts) private readonly allowedHosts: AllowedHosts,
+  ) {
+    this.records = new DispatcherRecords(engine.control);
+    this.finisher = new OrderFinisher(engine, topicQueues, this.records, systemClock);
+  }
+
+  /** The declared dispatchers, then the run-time ones. */
+  get dispatchers(): readonly Dispatcher[] {
+    return this.all;
+  }
+
+  /** Ignores case. */
+  find(name: string): Dispatcher | undefined {
+    return this.declared.get(name.toLowerCase()) ?? this.runTime.get(name.toLowerCase())?.dispatcher;
+  }
+
+  /** Why a dispatcher can send nothing at all, if that is so. */
+  blockOf(name: string): string | undefined {
+    return this.runTime.get(name.toLowerCase())?.client.isRefused === true ? FailureReason.hostNotAllowed : undefined;
+  }
+
+  /** Call it before the topic queues are announced, so that nothing is delivered before the records are read. */
+  async start(declared: readonly Dispatcher[], runtime: DispatcherRuntime): Promise<void> {
+    const { records } = this;
+    for (const dispatcher of declared) dispatcher.attach(runtime);
+    this.runtime = runtime;
+    this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
+    this.all = declared;
+    for (const name of records.namesToForget) await this.forget(name);
+    for (const { definedAs } of declared) await this.recordStart(definedAs);
+    const subscriptions = [
+      records.onChange((name) => void this.sync(name).catch((error: unknown) => this.logFailure(name, error))),
+      records.onRetry((name, topic) => this.find(name)?.currentRun?.nudge(topic)),
+    ];
+    for (const unsubscribe of subscriptions) this.stopping.addEventListener('abort', unsubscribe);
+    for (const name of [...declared.map((dispatcher) => dispatcher.name), ...records.definedNames])
+      await this.sync(name);
+    for (const name of records.definedNames) this.warnIfShadowed(name);
+  }
+
+  /** Makes this node follow the dispatcher's current records. Idempotent. */
+  sync(name: string): Promise<void> {
+    return this.locks.run(name, async () => {
+      if (this.stopping.aborted) return;
+      if (!this.declared.has(name.toLowerCase())) await this.syncRunTime(name);
+      const dispatcher = this.find(name);
+      if (dispatcher?.name === name) this.follow(dispatcher);
+    });
+  }
+
+  /**
+   * The offsets at which a dispatcher starts.
+   * @returns undefined if its name has checkpoints, which shows that it has run before and must lose nothing
+   */
+  async startOffsets({ name, patterns, start }: DispatcherSettings): Promise<Map<string, number> | undefined> {
+    const checkpoints = await this.engine.checkpoints();
+    if (checkpoints.some(({ dispatcher, isInvalid }) => dispatcher === name && isInvalid !== true)) return undefined;
+    if (start === 'first') return new Map();
+    const compiled = patterns.map((pattern) => TopicPattern.of(pattern));
+    const matching = this.topicQueues
+      .topicQueues()
+      .filter(({ topic }) => compiled.some((pattern) => pattern.matches(topic)));
+    return await offsetsAt(startPosition(start), matching);
+  }
+
+  /** Run-time dispatchers are not providers, so they get the event from here. */
+  @OnEvent(TOPIC_QUEUE_INITIALIZED)
+  onTopicQueueInitialized(event: TopicQueueInitialized): void {
+    this.isAnnouncing = true;
+    for (const { dispatcher } of this.runTime.values()) dispatcher.onTopicQueueInitialized(event);
+  }
+
+  async stop(): Promise<void> {
+    this.stopping.end();
+    this.finisher.stop();
+    await Promise.all([
+      ...Array.from(this.declared.values(), (dispatcher) => dispatcher.stop()),
+      ...Array.from(this.runTime.values(), stopRunTime),
+    ]);
+  }
+
+  private async recordStart(settings: DispatcherSettings): Promise<void> {
+    const { name, start } = settings;
+    if (start === 'first' || this.records.hasMoved(name)) return;
+    const offsets = await this.startOffsets(settings);
+    if (offsets === undefined) logger.log(`dispatcher ${name} has run before, so "start: ${start}" does not apply`);
+    await this.records.requestMove(name, offsets ?? new Map());
+  }
+
+  private follow(dispatcher: Dispatcher): void {
+    const run = dispatcher.currentRun;
+    run?.follow(this.records.ordersOf(dispatcher.name, run.orders.move));
+    this.finisher.watch(dispatcher);
+  }
+
+  private async syncRunTime(name: string): Promise<void> {
+    const key = name.toLowerCase();
+    const current = this.runTime.get(key);
+    if (current !== undefined && current.dispatcher.name !== name) return;
+    const isCurrent = current?.version === this.records.definitionOf(name)?.version;
+    const isForgotten = this.records.mustForget(name);
+    if (isCurrent && !isForgotten) return;
+
+    // The old one stays listed while it stops, so that retention never misses the dispatcher.
+    const previousRun = current?.dispatcher.currentRun;
+    if (current !== undefined) await stopRunTime(current);
+    if (this.stopping.aborted) return;
+    this.runTime.delete(key);
+    try {
+      const stored = this.records.mustForget(name) ? undefined : this.records.definitionOf(name);
+      if (stored !== undefined) this.startRunTime(stored.definition, stored.version);
+      if (previousRun !== undefined) this.find(name)?.currentRun?.inherit(previousRun.counters);
+    } finally {
+      this.all = [...this.declared.values(), ...Array.from(this.runTime.values(), ({ dispatcher }) => dispatcher)];
+    }
+    if (this.records.mustForget(name)) await this.forget(name);
+    // Another node has finished the forget, possibly before this node's last commit.
+    else if (isForgotten && !this.runTime.has(key)) await this.engine.forget(name);
+  }
+
+  private startRunTime(definition: DispatcherDefinition, version: number): void {
+    const [settings] = dispatcherSettings([definition], 'a dispatcher added through the admin API');
+    if (settings === undefined || this.runtime === undefined) throw new Error('the supervisor is not started');
+    const client = new AllowedHostConsumerClient(Host.of(settings.host ?? ''), this.allowedHosts);
+    const dispatcher = dispatcherOf(settings, client, 'api');
+    if (client.isRefused) logger.warn(`dispatcher ${settings.name} sends nothing: ${FailureReason.hostNotAllowed}`);
+    dispatcher.attach(this.runtime);
+    this.runTime.set(settings.name.toLowerCase(), { dispatcher, client, version });
+    this.follow(dispatcher);
+    if (!this.isAnnouncing) return;
+    for (const topicQueue of this.topicQueues.topicQueues()) dispatcher.onTopicQueueInitialized({ topicQueue });
+  }
+
+  /** Finishes a recorded `forget`, if there is one. The dispatcher must not run on this node. */
+  private async forget(name: string): Promise<void> {
+    for (let run = 1; this.records.mustForget(name); run += 1) {
+      try {
+        await this.engine.forget(name);
+        // If another node has finished meanwhile, the name may be in use again.
+        if (this.records.mustForget(name)) await this.records.finishForget(name);
+      } catch (error) {
+        if (run === FORGET_RETRIES.tries || this.stopping.aborted) throw error;
+        await systemClock.sleep(backoffMs(run, FORGET_RETRIES.backoff), this.stopping);
+      }
+    }
+  }
+
+  private warnIfShadowed(name: string): void {
+    const running = this.find(name);
+    if (running === undefined || (running.definedIn === 'api' && running.name === name)) return;
+    logger.warn(
+      `dispatcher ${name}, which was added through the admin API, does not run: dispatcher ${running.name} ` +
+        `(source: ${running.definedIn}) has its name`,
+    );
+  }
+
+  private logFailure(name: string, error: unknown): void {
+    logger.error(`dispatcher ${name}: cannot apply an operator's change (${errorMessage(error)})`);
+  }
+}
+
+async function stopRunTime({ dispatcher, client }: RunTimeDispatcher): Promise<void> {
+  await dispatcher.stop();
+  await client.close().catch(() => undefined);
+}

@@ -1,0 +1,177 @@
+import { backoffMs, WaitEnd, type WaitSignal } from '../../common/async/index.js';
+import {
+  errorMessage,
+  type Claim,
+  type ConsumerClient,
+  type ConsumerReply,
+  type ConsumerRequest,
+  type Membership,
+  type TopicPattern,
+} from '../../core/index.js';
+import { DispatcherWorker, STOP_GRACE_MS } from './dispatcher-worker.js';
+import { logger } from './dispatcher.logger.js';
+import type { DispatcherRuntime } from './dispatcher.runtime.js';
+import { MeteredClient } from './metered-client.js';
+import type { Orders } from './orders.js';
+import { postSafely } from './sender.js';
+import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
+import type { Assignment, WorkerOptions } from './topic-delivery.js';
+import { newWorkerGroup } from './worker-group.js';
+
+/** A request outside the live order. */
+export type SideRequest = Pick<ConsumerRequest, 'path' | 'headers' | 'body' | 'maxAnswerBytes'>;
+
+/**
+ * A dispatcher at work in one broker. It joins the engine, and runs a worker for each topic that is both announced and
+ * claimed. The two arrive in either order.
+ */
+export class DispatcherRun {
+  private readonly group = newWorkerGroup((topic) => this.retire(topic));
+  private readonly stopping = new WaitEnd();
+  private readonly client: ConsumerClient;
+  private readonly topicQueues = new Map<string, Assignment['topicQueue']>();
+  /** Claims that wait for their topic's announcement, or for the end of its previous worker. */
+  private readonly waitingClaims = new Map<string, Claim>();
+  private readonly running = new Map<string, DispatcherWorker>();
+  /** The totals of workers that have ended. */
+  private readonly retired = newCounters();
+  private readonly sideRequests = new Set<Promise<ConsumerReply>>();
+  private membership: Promise<Membership | undefined> | undefined;
+
+  constructor(
+    private readonly dispatcher: WorkerOptions & { readonly patterns: readonly TopicPattern[] },
+    client: ConsumerClient,
+    private readonly runtime: DispatcherRuntime,
+  ) {
+    this.client = new MeteredClient(client, dispatcher.name, this.group.activity, runtime);
+  }
+
+  /** By topic. Topics that another node delivers have no worker here. */
+  get workers(): ReadonlyMap<string, DispatcherWorker> {
+    return this.running;
+  }
+
+  get orders(): Orders {
+    return this.group.orders;
+  }
+
+  get inFlight(): number {
+    return this.group.activity.inFlight;
+  }
+
+  /** The totals of all topics. */
+  get counters(): WorkerCounters {
+    const total = { ...this.retired };
+    for (const worker of this.running.values()) addCounters(total, worker.counters);
+    return total;
+  }
+
+  /** Adds the totals of the run that this one replaces. */
+  inherit(counters: Readonly<WorkerCounters>): void {
+    addCounters(this.retired, counters);
+  }
+
+  /** Repeated calls for a topic are ignored. */
+  subscribe(topicQueue: Assignment['topicQueue']): void {
+    if (this.stopping.aborted || this.topicQueues.has(topicQueue.topic)) return;
+    this.topicQueues.set(topicQueue.topic, topicQueue);
+    this.membership ??= this.join();
+    this.startWorker(topicQueue.topic);
+  }
+
+  /** Replaces the orders, and nudges only the workers that they affect. The others keep their backoff. */
+  follow(orders: Orders): void {
+    const previous = this.group.orders;
+    this.group.orders = orders;
+    if (orders.isPaused !== previous.isPaused || orders.move?.id !== previous.move?.id) this.nudge();
+    for (const [topic, offset] of orders.skips) if (previous.skips.get(topic) !== offset) this.nudge(topic);
+    this.group.activity.wakeWaiters();
+  }
+
+  /** Ends the backoff of one topic, or of all. */
+  nudge(topic?: string): void {
+    if (topic !== undefined) this.running.get(topic)?.nudge();
+    else for (const worker of this.running.values()) worker.nudge();
+  }
+
+  /** Waits until no attempt is in flight and every verdict is committed or waiting for a retry, or until a resume. */
+  paused(): Promise<void> {
+    return this.group.activity.idle(() => this.orders.isPaused && !this.stopping.aborted);
+  }
+
+  async post(request: SideRequest, signal: WaitSignal): Promise<ConsumerReply> {
+    const { permits, aborting, activity } = this.group;
+    if ((await permits.acquireUpTo(1, { signal })) === 0) return { kind: 'failure', reason: 'cancelled' };
+    activity.enter();
+    try {
+      if (this.orders.isPaused || this.stopping.aborted)
+        return { kind: 'failure', reason: `the dispatcher is ${this.orders.isPaused ? 'paused' : 'stopped'}` };
+      const { host, timeoutMs } = this.dispatcher;
+      const reply = postSafely(this.client, { ...request, host, timeoutMs, signal: aborting.signal });
+      this.sideRequests.add(reply);
+      return await reply.finally(() => this.sideRequests.delete(reply));
+    } finally {
+      activity.leave();
+      permits.release();
+    }
+  }
+
+  /** Leaves the engine last, so that attempts in flight can still commit. Never throws. */
+  async stop(): Promise<void> {
+    this.stopping.end();
+    this.group.activity.wakeWaiters();
+    await Promise.all([...Array.from(this.running.values(), (worker) => worker.stop()), this.endSideRequests()]);
+    try {
+      await (await this.membership)?.leave();
+    } catch (error) {
+      logger.warn(`dispatcher ${this.dispatcher.name}: cannot release its topics (${errorMessage(error)})`);
+    }
+  }
+
+  /** They get the same grace period as the workers' attempts. */
+  private async endSideRequests(): Promise<void> {
+    if (this.sideRequests.size === 0) return;
+    const ended = new WaitEnd();
+    void Promise.all(this.sideRequests).then(() => ended.end());
+    await this.runtime.clock.sleep(STOP_GRACE_MS, ended);
+    if (!ended.aborted) this.group.aborting.abort();
+  }
+
+  private async join(): Promise<Membership | undefined> {
+    const { name, patterns, backoff } = this.dispatcher;
+    const { topicQueues, clock, random } = this.runtime;
+    for (let run = 1; !this.stopping.aborted; run += 1) {
+      try {
+        return await topicQueues.join(name, patterns.map(String), (claim) => this.onClaim(claim));
+      } catch (error) {
+        const waitMs = backoffMs(run, backoff, { random });
+        logger.error(`dispatcher ${name}: cannot claim its topics (${errorMessage(error)}); next try in ${waitMs} ms`);
+        await clock.sleep(waitMs, this.stopping);
+      }
+    }
+    return undefined;
+  }
+
+  private onClaim(claim: Claim): void {
+    const { topic } = claim.log;
+    this.waitingClaims.set(topic, claim);
+    this.running.get(topic)?.loseClaim();
+    this.startWorker(topic);
+  }
+
+  private startWorker(topic: string): void {
+    const claim = this.waitingClaims.get(topic);
+    const topicQueue = this.topicQueues.get(topic);
+    if (claim === undefined || topicQueue === undefined || this.running.has(topic) || this.stopping.aborted) return;
+    this.waitingClaims.delete(topic);
+    const worker = new DispatcherWorker(this.dispatcher, { topicQueue, claim }, this.client, this.runtime, this.group);
+    this.running.set(topic, worker);
+    worker.start();
+  }
+
+  private retire(topic: string): void {
+    addCounters(this.retired, this.running.get(topic)?.counters ?? newCounters());
+    this.running.delete(topic);
+    this.startWorker(topic);
+  }
+}

@@ -1,0 +1,29 @@
+import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../../core/index.js';
+import type { Activity } from './activity.js';
+import type { DispatcherRuntime } from './dispatcher.runtime.js';
+
+/** Counts and times the requests of one dispatcher. */
+export class MeteredClient implements ConsumerClient {
+  constructor(
+    private readonly client: ConsumerClient,
+    private readonly dispatcher: string,
+    private readonly activity: Activity,
+    private readonly runtime: Pick<DispatcherRuntime, 'clock' | 'onAttempt'>,
+  ) {}
+
+  async post(request: ConsumerRequest): Promise<ConsumerReply> {
+    const { clock, onAttempt } = this.runtime;
+    const startMs = clock.monotonicMs();
+    this.activity.inFlight += 1;
+    try {
+      return await this.client.post(request);
+    } finally {
+      this.activity.inFlight -= 1;
+      onAttempt?.(this.dispatcher, (clock.monotonicMs() - startMs) / 1000);
+    }
+  }
+
+  close(): Promise<void> {
+    return this.client.close();
+  }
+}

@@ -1,0 +1,121 @@
+import { backoffMs, WaitEnd, type Backoff } from '../../common/async/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { logger } from './dispatcher.logger.js';
+import type { WorkerRuntime } from './dispatcher.runtime.js';
+import type { ResponseExcerpt } from './response-excerpts.js';
+import { ClaimEnded, Stopped, Superseded } from './stopped.js';
+import type { Problem } from './subscription.js';
+
+/** At the maximum backoff, only every nth failure is logged: about every ten minutes with the defaults. */
+const LOG_EVERY_FAILURES = 10;
+
+/** A pending retry. It holds neither the message nor the whole response, so a waiting worker retains neither. */
+export interface Retry {
+  /** The number of consecutive failures, from 1. */
+  readonly run: number;
+  readonly problem: string;
+  /** The delay that the consumer requested. It can only lengthen the wait, up to `backoff.maxMs`. */
+  readonly retryAfterMs?: number | undefined;
+  readonly response?: ResponseExcerpt | undefined;
+}
+
+/** The worker that a {@link Retrier} waits for. */
+export interface RetryingWorker {
+  readonly isStopping: boolean;
+  /** Whether an order is waiting, so that the worker must not sleep after a failed attempt. */
+  readonly hasOrder: boolean;
+  readonly logPrefix: string;
+  setBackingOff(isBackingOff: boolean): void;
+}
+
+/** Waits between a worker's tries, and remembers why. */
+export class Retrier {
+  problem: Problem | undefined;
+  /** Whether `problem` still applies. */
+  isStuck = false;
+  /** In epoch milliseconds. Set only while it waits. */
+  nextTryAt: number | undefined;
+  private wait: WaitEnd | undefined;
+
+  constructor(
+    private readonly worker: RetryingWorker,
+    private readonly backoff: Backoff,
+    private readonly runtime: Pick<WorkerRuntime, 'clock' | 'random'>,
+  ) {}
+
+  /**
+   * Retries `action` with backoff until it succeeds.
+   * @throws {Stopped} on shutdown, if the log is closed, or if the claim is fenced
+   * @throws {Superseded} if `action` throws it
+   */
+  async forever<T>(failure: string, action: () => Promise<T>): Promise<T> {
+    for (let run = 1; ; run += 1) {
+      try {
+        return await action();
+      } catch (error) {
+        if (error instanceof Stopped || error instanceof Superseded) throw error;
+        const code = error instanceof MmmqError ? error.code : undefined;
+        if (code === ErrorCode.FENCED) throw new ClaimEnded();
+        if (code === ErrorCode.CLOSED) throw new Stopped();
+        await this.backOff({ run, problem: `${failure} (${errorMessage(error)})` }, 'error');
+      }
+    }
+  }
+
+  /**
+   * Waits after a failed attempt, unless an order arrived during it.
+   * @throws {Stopped} immediately on shutdown
+   */
+  async afterAttempt(retry: Retry): Promise<void> {
+    if (this.worker.hasOrder) this.note(retry);
+    else await this.backOff(retry, 'warn');
+  }
+
+  /** Ends the current wait, if there is one. */
+  endWait(): void {
+    this.wait?.end();
+  }
+
+  /** The worker has moved on. */
+  succeeded(): void {
+    if (!this.isStuck) return;
+    this.isStuck = false;
+    if (this.problem !== undefined) this.problem = { reason: this.problem.reason, atMs: this.problem.atMs };
+  }
+
+  private note({ problem, response }: Retry): void {
+    this.problem = { reason: problem, atMs: this.runtime.clock.now(), response };
+    this.isStuck = true;
+  }
+
+  /**
+   * Waits longer after each consecutive failure. Logs while the delay grows and then every tenth time, so that a
+   * lasting failure stays visible without flooding the log.
+   */
+  private async backOff(retry: Retry, level: 'warn' | 'error'): Promise<void> {
+    const { run, problem, retryAfterMs = 0 } = retry;
+    const { backoff, worker } = this;
+    const { clock, random } = this.runtime;
+    this.note(retry);
+    if (worker.isStopping) throw new Stopped();
+
+    const waitMs = Math.max(
+      backoffMs(run, backoff, { random }),
+      backoffMs(1, { initialMs: retryAfterMs, maxMs: backoff.maxMs }, { random }),
+    );
+    const shouldLog =
+      run === 1 ||
+      run % LOG_EVERY_FAILURES === 0 ||
+      backoffMs(run, backoff, { jitter: 0 }) > backoffMs(run - 1, backoff, { jitter: 0 });
+    if (shouldLog) logger[level](`${worker.logPrefix}: ${problem}; next try in ${Math.round(waitMs)} ms`);
+
+    this.wait = new WaitEnd();
+    this.nextTryAt = clock.now() + waitMs;
+    worker.setBackingOff(true);
+    await clock.sleep(waitMs, this.wait);
+    this.wait = undefined;
+    this.nextTryAt = undefined;
+    if (worker.isStopping) throw new Stopped();
+    worker.setBackingOff(false);
+  }
+}

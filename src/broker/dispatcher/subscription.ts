@@ -1,0 +1,62 @@
+import type { WorkerState } from './dispatcher-worker.state.js';
+import type { ResponseExcerpt } from './response-excerpts.js';
+
+/** Totals since the worker was created. */
+export interface WorkerCounters {
+  /** Messages that the consumer acknowledged. */
+  delivered: number;
+  /** Messages that became dead letters. */
+  deadLettered: number;
+  /** Messages of a `dlq.` topic that were skipped after their final NACK. They stay in that topic. */
+  passed: number;
+  /** Entries skipped because of a checksum mismatch. */
+  skippedCorrupt: number;
+  /** NACK responses. */
+  nacked: number;
+  /** Attempts with an invalid or missing response. */
+  improper: number;
+  /** Messages that retention or a purge deleted before they were delivered. */
+  lostToRetention: number;
+}
+
+/** A snapshot of a dispatcher's subscription to one topic. */
+export interface Subscription {
+  readonly topic: string;
+  readonly state: WorkerState;
+  /** The next offset to deliver. Undefined until the checkpoint has been read or created. */
+  readonly nextOffset: number | undefined;
+  readonly counters: Readonly<WorkerCounters>;
+  /** The last cause of a backoff, at epoch milliseconds `atMs`. Check `state` to see whether it still applies. */
+  readonly lastProblem: { readonly reason: string; readonly atMs: number } | undefined;
+}
+
+/** The last cause of a backoff. */
+export interface Problem {
+  /** Written by the broker, and safe to log. */
+  readonly reason: string;
+  readonly atMs: number;
+  /** Dropped when the worker moves on. */
+  readonly response?: ResponseExcerpt | undefined;
+}
+
+/** A worker's state, for operators. */
+export interface WorkerStatus {
+  readonly state: WorkerState;
+  readonly problem: Problem | undefined;
+  /** Set from a failure until the worker moves on. `nextTryAt` is set while it waits. */
+  readonly stuck: { readonly attempts: number; readonly nextTryAt: number | undefined } | undefined;
+}
+
+export function newCounters(): WorkerCounters {
+  return { delivered: 0, deadLettered: 0, passed: 0, skippedCorrupt: 0, nacked: 0, improper: 0, lostToRetention: 0 };
+}
+
+export function addCounters(total: WorkerCounters, counters: Readonly<WorkerCounters>): void {
+  total.delivered += counters.delivered;
+  total.deadLettered += counters.deadLettered;
+  total.passed += counters.passed;
+  total.skippedCorrupt += counters.skippedCorrupt;
+  total.nacked += counters.nacked;
+  total.improper += counters.improper;
+  total.lostToRetention += counters.lostToRetention;
+}

@@ -1,0 +1,166 @@
+import { setImmediate } from 'node:timers/promises';
+import {
+  DEFAULT_PAGE_LIMIT,
+  type DeliveryProblem,
+  type DispatcherDetail,
+  type DispatcherView,
+  type PageQuery,
+  type SubscriptionView,
+} from '../../../admin-api/index.js';
+import type { Clock } from '../../../common/async/index.js';
+import { OperationError, type Engine } from '../../../core/index.js';
+import {
+  newCounters,
+  type Dispatcher,
+  type DispatcherSupervisor,
+  type Problem,
+  type WorkerStatus,
+} from '../../dispatcher/index.js';
+import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
+import { HeadReader, type Head, type HeadCache, type WantedHead } from './head-reader.js';
+
+/** Topics examined between two turns of the event loop. */
+const TOPICS_PER_TURN = 2000;
+
+/** A dispatcher's position in one topic. */
+interface Row extends WantedHead {
+  readonly topicQueue: TopicQueue;
+  readonly lag: number;
+  /** Undefined if another node delivers the topic. */
+  readonly status: WorkerStatus | undefined;
+}
+
+/** Describes dispatchers. Lag comes from the engine's checkpoints, so it covers the topics of other nodes too. */
+export class DispatcherViews {
+  private readonly heads: HeadReader;
+  private readonly caches = new WeakMap<Dispatcher, HeadCache>();
+
+  constructor(
+    private readonly engine: Pick<Engine, 'checkpoints'>,
+    private readonly topicQueues: Pick<TopicQueueService, 'topicQueues'>,
+    private readonly supervisor: Pick<DispatcherSupervisor, 'blockOf'>,
+    private readonly clock: Clock,
+  ) {
+    this.heads = new HeadReader(clock);
+  }
+
+  async of(dispatchers: readonly Dispatcher[]): Promise<DispatcherView[]> {
+    const tables = await this.tablesOf(dispatchers);
+    await this.heads.read(unreadOf([...tables.values()].flat()));
+    return Array.from(tables, ([dispatcher, rows]) => this.viewOf(dispatcher, rows));
+  }
+
+  /** The order changes as lag does, so the cursor is a position in it. */
+  async detailOf(dispatcher: Dispatcher, { limit = DEFAULT_PAGE_LIMIT, cursor }: PageQuery): Promise<DispatcherDetail> {
+    if (cursor !== undefined && !/^\d{1,9}$/.test(cursor))
+      throw new OperationError(400, 'cursor must be the "next" of the previous page', 'cursor');
+    const rows = ((await this.tablesOf([dispatcher])).get(dispatcher) ?? []).sort(byUrgency);
+    const end = Number(cursor ?? 0) + limit;
+    const page = rows.slice(end - limit, end);
+    await this.heads.read([...unreadOf(page), ...unreadOf(rows)]);
+    const items = page.map((row) => subscriptionOf(row, dispatcher.isPaused, this.clock.now()));
+    return { ...this.viewOf(dispatcher, rows), topics: { items, next: end < rows.length ? String(end) : null } };
+  }
+
+  private async tablesOf(dispatchers: readonly Dispatcher[]): Promise<Map<Dispatcher, Row[]>> {
+    const checkpoints = new Map(dispatchers.map(({ name }) => [name, new Map<string, number>()]));
+    for (const { dispatcher, topic, nextOffset } of await this.engine.checkpoints())
+      checkpoints.get(dispatcher)?.set(topic, nextOffset);
+    const topicQueues = this.topicQueues.topicQueues();
+    const tables = new Map<Dispatcher, Row[]>();
+    let examined = 0;
+    for (const dispatcher of dispatchers) {
+      const rows: Row[] = [];
+      const cache: HeadCache = this.caches.get(dispatcher) ?? new Map();
+      this.caches.set(dispatcher, cache);
+      for (const topicQueue of topicQueues) {
+        examined += 1;
+        if (examined % TOPICS_PER_TURN === 0) await setImmediate();
+        const { topic, firstOffset, nextOffset } = topicQueue;
+        if (!dispatcher.matches(topic)) continue;
+        const offset = Math.max(checkpoints.get(dispatcher.name)?.get(topic) ?? 0, firstOffset);
+        const lag = Math.max(0, nextOffset - offset);
+        if (lag === 0) cache.delete(topic);
+        rows.push({ topicQueue, offset, cache, lag, status: dispatcher.currentRun?.workers.get(topic)?.status });
+      }
+      tables.set(dispatcher, rows);
+    }
+    return tables;
+  }
+
+  private viewOf(dispatcher: Dispatcher, rows: readonly Row[]): DispatcherView {
+    const { name, ...settings } = dispatcher.definedAs;
+    const nowMs = this.clock.now();
+    const stuck = rows.filter(isStuck);
+    const latest = stuck.reduce((a, b) => (problemTime(b) > problemTime(a as Row) ? b : a), stuck[0]);
+    const problem = latest?.status?.problem;
+    return {
+      name,
+      source: dispatcher.definedIn,
+      settings,
+      paused: dispatcher.isPaused,
+      blocked: this.supervisor.blockOf(name),
+      lag: rows.reduce((sum, { lag }) => sum + lag, 0),
+      oldestAgeMs: rows.reduce((oldest, row) => Math.max(oldest, ageOf(row, nowMs)), 0),
+      inFlight: dispatcher.currentRun?.inFlight ?? 0,
+      counters: dispatcher.currentRun?.counters ?? newCounters(),
+      topicCount: rows.length,
+      stuckTopics: stuck.length,
+      lastProblem: latest && problem && { ...problemOf(problem), topic: latest.topicQueue.topic },
+    };
+  }
+}
+
+function subscriptionOf(row: Row, isPaused: boolean, nowMs: number): SubscriptionView {
+  const { topicQueue, offset, lag, status } = row;
+  const elsewhere = lag > 0 ? 'draining' : 'idle';
+  return {
+    topic: topicQueue.topic,
+    state: status?.state ?? (isPaused ? 'paused' : elsewhere),
+    nextOffset: offset,
+    lag,
+    oldestAgeMs: ageOf(row, nowMs),
+    lastProblem: status?.problem && problemOf(status.problem),
+    stuck: status?.stuck === undefined || lag === 0 ? [] : [{ key: headOf(row)?.key, offset, ...status.stuck }],
+  };
+}
+
+function problemOf({ reason, atMs, response }: Problem): DeliveryProblem {
+  return {
+    reason: response?.reason === undefined ? reason : `${reason}: ${response.reason}`,
+    atMs,
+    answer: response && { status: response.status, body: response.body },
+  };
+}
+
+/** Stuck topics go first, then those never read. Heads that keep moving go last, or they could use up every budget. */
+function unreadOf(rows: readonly Row[]): readonly Row[] {
+  const byPriority: [Row[], Row[], Row[]] = [[], [], []];
+  for (const row of rows) {
+    if (row.lag === 0 || headOf(row) !== undefined) continue;
+    if (isStuck(row)) byPriority[0].push(row);
+    else byPriority[row.cache.has(row.topicQueue.topic) ? 2 : 1].push(row);
+  }
+  return byPriority.flat();
+}
+
+function headOf({ topicQueue, offset, cache }: Row): Head | undefined {
+  const head = cache.get(topicQueue.topic);
+  return head?.offset === offset ? head : undefined;
+}
+
+function ageOf(row: Row, nowMs: number): number {
+  return row.lag === 0 ? 0 : Math.max(0, nowMs - (headOf(row)?.timestamp ?? nowMs));
+}
+
+function isStuck({ status }: Row): boolean {
+  return status?.stuck !== undefined;
+}
+
+function problemTime({ status }: Row): number {
+  return status?.problem?.atMs ?? 0;
+}
+
+function byUrgency(a: Row, b: Row): number {
+  return Number(isStuck(b)) - Number(isStuck(a)) || b.lag - a.lag || (a.topicQueue.topic < b.topicQueue.topic ? -1 : 1);
+}

@@ -1,0 +1,269 @@
+import { Inject, Injectable, type OnModuleDestroy } from '@nestjs/common';
+import {
+  byName,
+  type DispatcherDetail,
+  type DispatcherView,
+  type PageQuery,
+  type RetryRequest,
+  type SeekRequest,
+  type SkipRequest,
+} from '../../../admin-api/index.js';
+import { systemClock, WaitEnd } from '../../../common/async/index.js';
+import {
+  deadLetterTopic,
+  ENGINE,
+  ErrorCode,
+  Host,
+  MmmqError,
+  OperationError,
+  type Engine,
+} from '../../../core/index.js';
+import {
+  AllowedHosts,
+  DispatcherSupervisor,
+  NameLocks,
+  offsetsAt,
+  type Dispatcher,
+  type DispatcherRecords,
+  type Orders,
+} from '../../dispatcher/index.js';
+import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
+import { assertValidName, settingsOf } from './dispatcher-request.js';
+import { DispatcherViews } from './dispatcher-views.js';
+
+/** How long a seek or a skip waits for the workers. It is longer than an attempt's default timeout. */
+const FINISH_WITHIN_MS = 40_000;
+
+/**
+ * What operators can see of dispatchers and do to them. An action checks the request, writes a durable record, and waits
+ * until the {@link DispatcherSupervisor} has followed it. The actions on one dispatcher run one at a time.
+ *
+ * Every method throws {@link OperationError} 404 for an unknown dispatcher or topic.
+ */
+@Injectable()
+export class DispatchersService implements OnModuleDestroy {
+  private readonly locks = new NameLocks();
+  private readonly stopping = new WaitEnd();
+  private readonly records: DispatcherRecords;
+  private readonly views: DispatcherViews;
+
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
+    @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
+    @Inject(AllowedHosts) private readonly allowedHosts: AllowedHosts,
+  ) {
+    this.records = supervisor.records;
+    this.views = new DispatcherViews(engine, topicQueues, supervisor, systemClock);
+  }
+
+  /** Sorted by name. */
+  all(): Promise<readonly DispatcherView[]> {
+    return this.views.of(this.supervisor.dispatchers.toSorted(byName(({ name }) => name)));
+  }
+
+  async get(name: string, query: PageQuery = {}): Promise<DispatcherDetail> {
+    return await this.views.detailOf(this.dispatcherOf(name), query);
+  }
+
+  /**
+   * Adds or changes a run-time dispatcher. A change keeps its checkpoints and its pause, and ignores `start`.
+   * @throws {OperationError} 400 for an invalid field, 403 if the host is not allowed, 409 if the name is taken
+   */
+  async put(name: string, request: unknown): Promise<{ isCreated: boolean }> {
+    const settings = settingsOf(name, request);
+    const isCreated = await this.act(name, async () => {
+      this.assertChangeable(name);
+      const stored = this.records.definitionOf(name);
+      if (stored === undefined) await this.assertNoCaseClash(name);
+      const host = Host.of(settings.host ?? '');
+      if (!(await this.allowedHosts.allows(host))) {
+        const advice = 'add its name or address to mmmq.admin.allowed-hosts (embedded: admin.allowedHosts)';
+        throw new OperationError(403, `the host ${host.origin} is not allowed: ${advice}`, 'host');
+      }
+      if (stored === undefined) await this.records.create(settings, await this.supervisor.startOffsets(settings));
+      // A change restarts the dispatcher, which a repeated request should not do.
+      else if (JSON.stringify(stored.definition) !== JSON.stringify(settings)) await this.records.change(settings);
+      return stored === undefined;
+    });
+    // The caller reads the start positions next. If they take too long, the dispatcher exists all the same.
+    if (isCreated) await this.carriedOut(name, ({ move }) => move === undefined);
+    return { isCreated };
+  }
+
+  /**
+   * Removes a run-time dispatcher. Its checkpoints stay and hold back retention, unless `forget` is set. `forget` also
+   * accepts a name that is no longer defined.
+   * @throws {OperationError} 409 for a dispatcher from the settings or from code
+   */
+  async remove(name: string, { forget = false }: { readonly forget?: boolean | undefined } = {}): Promise<void> {
+    assertValidName(name);
+    await this.act(name, async () => {
+      this.assertChangeable(name);
+      if (!forget) return await this.records.remove(this.dispatcherOf(name).name);
+      const checkpoints = await this.engine.checkpoints();
+      if (!this.records.hasAny(name) && !checkpoints.some(({ dispatcher }) => dispatcher === name))
+        throw new OperationError(404, `there is no dispatcher ${name}, and no checkpoint with that name`);
+      return await this.records.requestForget(name);
+    });
+  }
+
+  /** Returns when no attempt is in flight on this node. */
+  async pause(name: string): Promise<void> {
+    await this.act(name, () => this.records.setPaused(this.dispatcherOf(name).name, true));
+    await this.supervisor.find(name)?.currentRun?.paused();
+  }
+
+  resume(name: string): Promise<void> {
+    return this.act(name, () => this.records.setPaused(this.dispatcherOf(name).name, false));
+  }
+
+  /**
+   * Ends the current backoffs.
+   * @throws {OperationError} 409 if the dispatcher is paused
+   */
+  retry(name: string, { topic }: RetryRequest = {}): Promise<void> {
+    return this.act(name, async () => {
+      const dispatcher = this.dispatcherOf(name);
+      if (topic !== undefined) this.topicQueueOf(dispatcher, topic);
+      if (dispatcher.isPaused) throw new OperationError(409, `dispatcher ${name} is paused: resume it to retry`);
+      await this.records.requestRetry(name, topic);
+    });
+  }
+
+  /**
+   * Makes a dead letter of a topic's next message. An attempt in flight ends first, and may still deliver it.
+   * @throws {OperationError} 409 unless the offset is the next one to deliver
+   * @throws {MmmqError} IO if the skip is recorded but not finished in time
+   */
+  async skip(name: string, { topic, offset }: SkipRequest): Promise<void> {
+    await this.act(name, async () => {
+      const { firstOffset, nextOffset } = await this.refreshedQueueOf(this.dispatcherOf(name), topic);
+      if (this.records.ordersOf(name).move !== undefined)
+        throw new OperationError(409, `dispatcher ${name} has not finished moving its checkpoints; try again later`);
+      const checkpoint = (await this.engine.checkpoints(topic)).find(({ dispatcher }) => dispatcher === name);
+      const head = Math.max(checkpoint?.nextOffset ?? 0, firstOffset);
+      if (head >= nextOffset) throw new OperationError(409, `no message of ${topic} waits for ${name}`, 'offset');
+      if (head !== offset)
+        throw new OperationError(409, `only the next message can be skipped, which is at offset ${head}`, 'offset');
+      await this.records.requestSkip(name, topic, offset);
+    });
+    await this.assertCarriedOut(name, 'skip', ({ skips }) => skips.get(topic) !== offset);
+  }
+
+  /**
+   * Moves the checkpoints of a paused dispatcher. `end` and a time are turned into offsets before they are recorded.
+   * @throws {OperationError} 400 for an offset outside the topic, 409 unless the dispatcher is paused
+   * @throws {MmmqError} IO if the seek is recorded but not finished in time
+   */
+  async seek(name: string, request: SeekRequest): Promise<void> {
+    await this.act(name, async () => {
+      const dispatcher = this.dispatcherOf(name);
+      if (!dispatcher.isPaused) throw new OperationError(409, `dispatcher ${name} is running: pause it before a seek`);
+      await this.records.requestMove(name, await this.offsetsOf(dispatcher, request));
+    });
+    await this.assertCarriedOut(name, 'seek', ({ move }) => move === undefined);
+  }
+
+  /** Ends the waits, so that open requests do not delay the shutdown. */
+  onModuleDestroy(): void {
+    this.stopping.end();
+  }
+
+  /** Follows the records before the action too, because an earlier one may have failed halfway. */
+  private act<T>(name: string, action: () => Promise<T>): Promise<T> {
+    return this.locks.run(name, async () => {
+      if (this.stopping.aborted) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later');
+      await this.supervisor.sync(name);
+      const result = await action();
+      await this.supervisor.sync(name);
+      return result;
+    });
+  }
+
+  private async assertCarriedOut(name: string, action: string, isDone: (orders: Orders) => boolean): Promise<void> {
+    if (await this.carriedOut(name, isDone)) return;
+    throw new MmmqError(
+      ErrorCode.IO,
+      `the ${action} is recorded but not finished yet; it continues, also after a restart. ` +
+        `See the last problem of dispatcher ${name}`,
+    );
+  }
+
+  /** Waits outside the lock, so that an order that cannot finish blocks no other action. */
+  private async carriedOut(name: string, isDone: (orders: Orders) => boolean): Promise<boolean> {
+    const ended = new WaitEnd();
+    const end = (): void => ended.end();
+    const check = (): boolean =>
+      isDone(this.records.ordersOf(name, this.supervisor.find(name)?.currentRun?.orders.move));
+    const unsubscribe = this.records.onChange((changed) => {
+      if (changed === name && check()) end();
+    });
+    this.stopping.addEventListener('abort', end);
+    if (!check() && !this.stopping.aborted) await systemClock.sleep(FINISH_WITHIN_MS, ended);
+    this.stopping.removeEventListener('abort', end);
+    unsubscribe();
+    await this.supervisor.sync(name);
+    return check();
+  }
+
+  private async offsetsOf(dispatcher: Dispatcher, { topic, to }: SeekRequest): Promise<ReadonlyMap<string, number>> {
+    if (typeof to === 'object' && 'offset' in to) {
+      if (topic === undefined) throw new OperationError(400, 'a seek to an offset needs a topic', 'topic');
+      const { firstOffset, nextOffset } = await this.refreshedQueueOf(dispatcher, topic);
+      if (!Number.isSafeInteger(to.offset) || to.offset < firstOffset || to.offset > nextOffset)
+        throw new OperationError(400, `the offset must be from ${firstOffset} to ${nextOffset}`, 'to.offset');
+      return new Map([[topic, to.offset]]);
+    }
+    if (to !== 'first' && to !== 'end' && !Number.isFinite(to?.time))
+      throw new OperationError(400, 'to must be "first", "end", {"offset":…} or {"time":…}', 'to');
+    const topicQueues =
+      topic === undefined
+        ? this.topicQueues.topicQueues().filter((topicQueue) => dispatcher.matches(topicQueue.topic))
+        : [this.topicQueueOf(dispatcher, topic)];
+    return await offsetsAt(to, topicQueues);
+  }
+
+  private dispatcherOf(name: string): Dispatcher {
+    const dispatcher = this.supervisor.find(name);
+    if (dispatcher?.name !== name) throw new OperationError(404, `there is no dispatcher ${name}`);
+    return dispatcher;
+  }
+
+  private topicQueueOf(dispatcher: Dispatcher, topic: string): TopicQueue {
+    const topicQueue = this.topicQueues.topicQueue(topic);
+    if (topicQueue === undefined || !dispatcher.matches(topic))
+      throw new OperationError(404, `dispatcher ${dispatcher.name} delivers no topic ${topic}`, 'topic');
+    return topicQueue;
+  }
+
+  private async refreshedQueueOf(dispatcher: Dispatcher, topic: string): Promise<TopicQueue> {
+    const topicQueue = this.topicQueueOf(dispatcher, topic);
+    await topicQueue.refresh();
+    return topicQueue;
+  }
+
+  private assertChangeable(name: string): void {
+    const other = this.supervisor.find(name);
+    if (other === undefined) return;
+    if (other.name !== name) throw caseClash(name, other.name);
+    if (other.definedIn === 'api') return;
+    const place = other.definedIn === 'settings' ? 'the settings' : "the application's code";
+    throw new OperationError(409, `dispatcher ${name} is defined in ${place}: change or remove it there`, 'name');
+  }
+
+  /** Such names would share checkpoints on some file systems, and only one could have a dead-letter topic. */
+  private async assertNoCaseClash(name: string): Promise<void> {
+    const owners = new Set((await this.engine.checkpoints()).map(({ dispatcher }) => dispatcher));
+    const own = deadLetterTopic(name).toLowerCase();
+    for (const { topic } of this.topicQueues.topicQueues())
+      if (topic.toLowerCase() === own) owners.add(topic.slice(-name.length));
+    const other = [...owners].find((owner) => owner !== name && owner.toLowerCase() === name.toLowerCase());
+    if (other !== undefined) throw caseClash(name, other);
+  }
+}
+
+function caseClash(name: string, other: string): OperationError {
+  const message = `the name ${name} differs only in case from ${other}: use that name, or a different one`;
+  return new OperationError(409, message, 'name');
+}

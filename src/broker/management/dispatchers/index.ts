@@ -1,0 +1,1 @@
+export { DispatchersService } from './dispatchers.service.js';
