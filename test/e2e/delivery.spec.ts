@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import type { INestApplication } from '@nestjs/common';
 import request from 'supertest';
+import { JobsService } from '../../src/broker/management/index.js';
 import { Dispatcher, Host, TopicPattern, type DispatcherOptions } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { fileEngine, readTexts } from '../support/file-engine.js';
@@ -239,7 +240,7 @@ describe('delivery from publish to consumer', () => {
     await request(app.getHttpServer()).post('/messages').send({ topic: 'dlq.orders', content: 1 }).expect(400);
   });
 
-  it('lets dead letters be dumped while it runs and republished as the guide describes', async () => {
+  it('lets dead letters be dumped while it runs, and redriven', async () => {
     const rootDir = await newDirectory();
     const reject = '{"acknowledgement":"NACK","retry":false,"reason":"no such customer"}';
     const consumer = await startConsumer((_message, response) => answer(response, 200, reject), ack);
@@ -253,14 +254,7 @@ describe('delivery from publish to consumer', () => {
       JSON.parse(output) as { message: { content: { reason: string; message: Record<string, unknown> } } }
     ).message;
     expect(content.reason).toBe('no such customer');
-    const guide = await readFile(join(import.meta.dirname, '../../docs/guides/dead-letters.md'), 'utf8');
-    const [, removed = ''] = /jq -c '\.message\.content\.message \| del\((.+)\)'/.exec(guide) ?? [];
-    for (const field of removed.split(', ')) delete content.message[field.slice(1)];
-    const again = await request(app.getHttpServer())
-      .post('/messages/batch')
-      .set('content-type', 'application/x-ndjson')
-      .send(`${JSON.stringify(content.message)}\n`);
-    expect([again.status, again.body]).toEqual([200, [{ acknowledgement: 'ACK', topic: 'order.created', offset: 1 }]]);
+    await app.get(JobsService).redrive('orders', { all: true });
     await consumer.until((all) => all.length === 2);
     const [first, second] = consumer.received.map(({ body }) => JSON.parse(body) as object);
     expect(second).toMatchObject({ content: { n: 1 }, key: 'customer-3', headers: { tenant: 'acme' } });
