@@ -253,6 +253,18 @@ describe('a redrive', () => {
     expect(await broker.jobs.cancel(job.id)).toMatchObject({ state: 'cancelled', delivered: 1 });
     expect(await broker.states()).toEqual(['redriven', 'open']);
   });
+
+  it('does not delay a shutdown while the consumer hangs, and keeps its progress', async () => {
+    await start([dispatcherOf('orders', { timeoutMs: 600_000 })]);
+    await broker.addLetters(2);
+    respond = at(1, silence);
+    const job = await broker.jobs.redrive('orders', ALL);
+    await until(() => sent().length === 2);
+    respond = ack;
+    await start();
+    expect(await broker.ended(job)).toMatchObject({ state: 'done', delivered: 2 });
+    expect(sentOffsets()).toEqual([0, 1, 1]);
+  });
 });
 
 describe('a replay', () => {
