@@ -99,6 +99,30 @@ describe('TopicQueueService', () => {
     expect(service.topicQueue('order.paid')).toBeUndefined();
   });
 
+  it('serves and announces once a topic that another node creates', async () => {
+    const engine = new MemoryEngine();
+    const peer = engine.peer();
+    const { module, service, listener } = await applicationOver(engine);
+    await module.init();
+    await (await peer.create('order.created')).append([Buffer.from('{}')]);
+    await peer.create('@audit');
+    // The other node wins a race for this one.
+    engine.faults.create = async (topic) => void (await peer.create(topic));
+
+    await expect(service.append(message('order.created'))).resolves.toMatchObject({ offset: 1 });
+    await expect(service.append(message('order.paid'))).resolves.toMatchObject({ offset: 0 });
+    await expect(service.append(message('Order.created'))).rejects.toMatchObject({ status: 409 });
+    expect(listener.topics).toEqual(['order.created', 'order.paid']);
+  });
+
+  it('keeps the first message of a topic ahead of one that a listener publishes', async () => {
+    const { module, service } = await applicationOver(new MemoryEngine());
+    await module.init();
+    module.get(EventEmitter2).on(TOPIC_QUEUE_INITIALIZED, () => void service.append(message('order.created')));
+
+    await expect(service.append(message('order.created'))).resolves.toMatchObject({ offset: 0 });
+  });
+
   it('announces once the topics created before the listeners are attached', async () => {
     @Injectable()
     class EarlyPublisher implements OnModuleInit, OnApplicationBootstrap {

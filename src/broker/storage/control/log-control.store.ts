@@ -131,7 +131,7 @@ export class LogControlStore implements ControlStore {
       try {
         const log = (this.log ??= await this.options.logs.create(CONTROL_LOG));
         await this.append(log, puts);
-        if (this.isSnapshotDue && !this.isClosed) await this.compact(log);
+        if (this.isSnapshotDue) await this.compact(log);
       } catch (error) {
         // This has no effect on the puts that were stored.
         for (const { reject } of puts) reject(error);

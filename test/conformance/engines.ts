@@ -1,0 +1,45 @@
+import type { Engine } from '../../src/core/index.js';
+import { fileEngine } from '../support/file-engine.js';
+import { MemoryEngine } from '../support/memory-engine.js';
+
+/** One empty store of an engine. The suite opens and closes the engines that it returns. */
+export interface EngineStore {
+  /** The engine of a new process. The previous one has been closed. */
+  start(): Engine;
+  /** Another node beside the running one. */
+  peer?(): Engine;
+  /** Makes the engine ask for a claim back. */
+  revoke?(dispatcher: string, topic: string): void;
+  /** Ends a claim without waiting for its holder. */
+  fence?(dispatcher: string, topic: string): void;
+}
+
+export interface EngineUnderTest {
+  readonly name: string;
+  /** Whether several nodes can share a store. Its `peer`, `revoke` and `fence` are then required. */
+  readonly isShared: boolean;
+  newStore(temporaryDirectory: () => Promise<string>): Promise<EngineStore>;
+}
+
+export const FILE_ENGINE: EngineUnderTest = {
+  name: 'file',
+  isShared: false,
+  async newStore(temporaryDirectory) {
+    const dir = await temporaryDirectory();
+    return { start: () => fileEngine(dir, { segmentMaxBytes: 200 }).engine };
+  },
+};
+
+export const MEMORY_ENGINE: EngineUnderTest = {
+  name: 'memory',
+  isShared: true,
+  async newStore() {
+    let engine = new MemoryEngine();
+    return {
+      start: () => (engine = engine.restarted()),
+      peer: () => engine.peer(),
+      revoke: (dispatcher, topic) => engine.revoke(dispatcher, topic),
+      fence: (dispatcher, topic) => engine.fence(dispatcher, topic),
+    };
+  },
+};
