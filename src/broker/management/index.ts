@@ -1,4 +1,8 @@
+export { AuditService } from './audit/audit.service.js';
 export { DeadLettersService } from './dead-letters/index.js';
-export { DispatchersService } from './dispatchers/index.js';
+export { dispatcherSettingsOf, DispatchersService } from './dispatchers/index.js';
 export { JobsService } from './jobs/index.js';
 export { ManagementModule } from './management.module.js';
+export { OverviewService } from './overview/overview.service.js';
+export { RetentionService } from './retention/retention.service.js';
+export { TopicsService } from './topics/topics.service.js';

@@ -1,9 +1,24 @@
 import { type DynamicModule, Module, type Provider } from '@nestjs/common';
+import { AuditService } from './audit/audit.service.js';
 import { DeadLetterLogs, DeadLettersService } from './dead-letters/index.js';
 import { DispatchersService } from './dispatchers/index.js';
 import { JobsService } from './jobs/index.js';
+import { OverviewService } from './overview/overview.service.js';
+import { HoldersService } from './retention/holders.service.js';
+import { RetentionService } from './retention/retention.service.js';
+import { TopicsService } from './topics/topics.service.js';
 
-const SERVICES: Provider[] = [DispatchersService, DeadLetterLogs, DeadLettersService, JobsService];
+const SERVICES: Provider[] = [
+  DispatchersService,
+  DeadLetterLogs,
+  DeadLettersService,
+  JobsService,
+  HoldersService,
+  RetentionService,
+  TopicsService,
+  OverviewService,
+  AuditService,
+];
 
 /**
  * The services behind the admin API, the CLI and the console. They always run, because pauses, run-time dispatchers,

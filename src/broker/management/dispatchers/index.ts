@@ -1,1 +1,2 @@
 export { DispatchersService } from './dispatchers.service.js';
+export { settingsOf as dispatcherSettingsOf } from './dispatcher-request.js';

@@ -1,0 +1,117 @@
+import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import type { Overview, OverviewProblem } from '../../../admin-api/index.js';
+import { systemClock } from '../../../common/async/index.js';
+import { ENGINE, type Engine, isDeadLetterTopic } from '../../../core/index.js';
+import { TopicQueueService } from '../../topic-queue/index.js';
+import { DeadLettersService } from '../dead-letters/index.js';
+import { DispatchersService } from '../dispatchers/index.js';
+import { RetentionService } from '../retention/retention.service.js';
+import { Growth } from './growth.js';
+
+const MAX_PROBLEMS = 100;
+const WARN_BELOW_DAYS = 7;
+
+/** Summarizes the broker, with the things that need an operator first. */
+@Injectable()
+export class OverviewService implements OnApplicationBootstrap {
+  private readonly growth = new Growth();
+
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
+    @Inject(DispatchersService) private readonly dispatchers: DispatchersService,
+    @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
+    @Inject(RetentionService) private readonly retention: RetentionService,
+  ) {}
+
+  onApplicationBootstrap(): void {
+    this.growth.bytesPerDay(systemClock.monotonicMs(), this.totals().bytes);
+  }
+
+  async get(): Promise<Overview> {
+    const [views, storageProblems, freeBytes] = await Promise.all([
+      this.dispatchers.all(),
+      this.topicQueues.problems(),
+      this.engine.freeBytes(),
+    ]);
+    const totals = this.totals();
+    const open = this.deadLetters.openCounts();
+    const disk = freeBytes === undefined ? null : this.diskOf(freeBytes, totals.bytes);
+    const dispatchers = views
+      .map((view) => ({ ...view, deadLettersOpen: open.get(view.name) ?? 0 }))
+      .sort((a, b) => b.oldestAgeMs - a.oldestAgeMs);
+    const problems: OverviewProblem[] = [
+      ...storageProblems.map(({ topic, reason }): OverviewProblem => {
+        const subject = topic === undefined ? 'The broker' : `Topic ${topic}`;
+        return { kind: 'storage', severity: 'error', message: `${subject} rejects publishes: ${reason}`, topic };
+      }),
+      ...diskProblems(disk),
+      ...dispatchers.flatMap(dispatcherProblems),
+      ...[...open].flatMap(([dispatcher, count]) => (count > 0 ? [deadLetterProblem(dispatcher, count)] : [])),
+      ...[...this.retention.heldByUnused].map(([topic, { name }]) => heldProblem(topic, name)),
+    ];
+    const isError = ({ severity }: OverviewProblem): number => Number(severity === 'error');
+    return {
+      at: systemClock.now(),
+      problems: problems.sort((a, b) => isError(b) - isError(a)).slice(0, MAX_PROBLEMS),
+      ...totals,
+      delivered: sumOf(views.map(({ counters }) => counters.delivered)),
+      lag: sumOf(views.map(({ lag }) => lag)),
+      deadLettersOpen: sumOf([...open.values()]),
+      disk,
+      dispatchers,
+    };
+  }
+
+  private totals(): Pick<Overview, 'topics' | 'messages' | 'bytes' | 'published'> {
+    const totals = { topics: 0, messages: 0, bytes: 0, published: 0 };
+    for (const { topic, firstOffset, nextOffset, usage } of this.topicQueues.topicQueues()) {
+      totals.topics += 1;
+      totals.messages += nextOffset - firstOffset;
+      totals.bytes += usage.bytes;
+      if (!isDeadLetterTopic(topic)) totals.published += nextOffset;
+    }
+    return totals;
+  }
+
+  private diskOf(freeBytes: number, bytes: number): Overview['disk'] {
+    const perDay = this.growth.bytesPerDay(systemClock.monotonicMs(), bytes);
+    return { freeBytes, daysLeft: perDay === undefined ? undefined : Math.round((10 * freeBytes) / perDay) / 10 };
+  }
+}
+
+function diskProblems(disk: Overview['disk']): OverviewProblem[] {
+  const daysLeft = disk?.daysLeft ?? Infinity;
+  if (daysLeft >= WARN_BELOW_DAYS) return [];
+  const message = `At the current growth, the disk is full in ${daysLeft < 1 ? 'less than a day' : `${daysLeft} days`}`;
+  return [{ kind: 'disk', severity: daysLeft < 1 ? 'error' : 'warning', message }];
+}
+
+function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProblem[] {
+  const { name: dispatcher, paused, lag, stuckTopics, lastProblem } = view;
+  if (paused) {
+    const message = `${dispatcher} is paused with ${counted(lag, 'message')} waiting`;
+    return [{ kind: 'paused', severity: 'warning', message, dispatcher }];
+  }
+  if (lastProblem === undefined) return [];
+  const message = `${dispatcher} is stuck in ${counted(stuckTopics, 'topic')}: ${lastProblem.reason}`;
+  return [{ kind: 'stuck', severity: 'error', message, dispatcher, topic: lastProblem.topic }];
+}
+
+function deadLetterProblem(dispatcher: string, count: number): OverviewProblem {
+  const message = `${dispatcher} has ${counted(count, 'open dead letter')}`;
+  return { kind: 'dead-letters', severity: 'warning', message, dispatcher };
+}
+
+function heldProblem(topic: string, dispatcher: string): OverviewProblem {
+  const message = `The unused checkpoint of ${dispatcher} holds back retention in topic ${topic}`;
+  return { kind: 'held', severity: 'warning', message, topic, dispatcher };
+}
+
+function counted(count: number, noun: string): string {
+  return `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+function sumOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, each) => sum + each, 0);
+}

@@ -1,0 +1,49 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { Holder, TopicPosition } from '../../../admin-api/index.js';
+import { ENGINE, type Engine } from '../../../core/index.js';
+import { DispatcherRegistry } from '../../dispatcher/index.js';
+import type { TopicQueue } from '../../topic-queue/index.js';
+import { DeadLettersService } from '../dead-letters/index.js';
+import { JobsService } from '../jobs/index.js';
+
+/** Finds everything that still needs a topic's messages. */
+@Injectable()
+export class HoldersService {
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(DispatcherRegistry) private readonly registry: DispatcherRegistry,
+    @Inject(JobsService) private readonly jobs: JobsService,
+    @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
+  ) {}
+
+  /**
+   * Includes stored checkpoints that no dispatcher uses. They may belong to another node, or to a dispatcher with a
+   * typing error in its name or patterns, which must not cost any data.
+   */
+  async positions({ topic, firstOffset }: TopicQueue): Promise<readonly TopicPosition[]> {
+    const stored = new Map((await this.engine.checkpoints(topic)).map((each) => [each.dispatcher, each.nextOffset]));
+    const defined = new Set(
+      this.registry.dispatchers
+        .filter(({ patterns }) => patterns.some((pattern) => pattern.matches(topic)))
+        .map(({ name }) => name),
+    );
+    return [...new Set([...defined, ...stored.keys()])].sort().map((dispatcher) => ({
+      dispatcher,
+      nextOffset: Math.max(firstOffset, stored.get(dispatcher) ?? firstOffset),
+      isDefined: defined.has(dispatcher),
+    }));
+  }
+
+  /** Lowest offset first. Includes dispatchers that are at the end of the topic. */
+  async holders(topicQueue: TopicQueue): Promise<readonly Holder[]> {
+    const dispatchers = (await this.positions(topicQueue)).map(({ dispatcher, nextOffset, isDefined }): Holder => ({
+      kind: isDefined ? 'dispatcher' : 'checkpoint',
+      name: dispatcher,
+      offset: nextOffset,
+    }));
+    const { topic } = topicQueue;
+    return [...dispatchers, ...this.jobs.holders(topic), ...this.deadLetters.holders(topic)].sort(
+      (a, b) => a.offset - b.offset,
+    );
+  }
+}

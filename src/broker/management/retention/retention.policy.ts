@@ -1,0 +1,34 @@
+import type { Holder, RetentionView } from '../../../admin-api/index.js';
+import { IDEMPOTENCY_LIMITS, type TopicQueue } from '../../topic-queue/index.js';
+
+type RetainedLog = Pick<TopicQueue, 'firstOffset' | 'usage' | 'offsetAt' | 'tailOffset'>;
+
+/** The first offset that is within the policy's age and size limits. */
+export async function firstWithinLimits(log: RetainedLog, policy: RetentionView, nowMs: number): Promise<number> {
+  const { maxAgeMs, maxBytes } = policy;
+  const isTooLarge = maxBytes !== undefined && log.usage.bytes > maxBytes;
+  return Math.max(
+    log.firstOffset,
+    maxAgeMs === undefined ? 0 : await log.offsetAt(nowMs - maxAgeMs),
+    isTooLarge ? await log.tailOffset(Number.MAX_SAFE_INTEGER, maxBytes) : 0,
+  );
+}
+
+/**
+ * The first offset that the holders and the policy together keep.
+ * @param withinLimits the result of {@link firstWithinLimits}
+ * @param holders lowest offset first
+ */
+export function firstKept(withinLimits: number, policy: RetentionView, holders: readonly Holder[]): number {
+  const held = holders[0]?.offset ?? Infinity;
+  // Without a dispatcher, nothing has been delivered.
+  const hasDispatcher = holders.some(({ kind }) => kind === 'dispatcher' || kind === 'checkpoint');
+  const due = policy.delivered && hasDispatcher ? Math.max(withinLimits, held) : withinLimits;
+  return policy.undelivered === 'keep' ? Math.min(due, held) : due;
+}
+
+/** Ids are read from the log. Deleting a recent message would let a producer's retry store it again. */
+export async function firstNeededForIds(log: RetainedLog, graceStartMs: number): Promise<number> {
+  const { maxCount, maxBytes } = IDEMPOTENCY_LIMITS;
+  return Math.max(await log.tailOffset(maxCount, maxBytes), await log.offsetAt(graceStartMs));
+}

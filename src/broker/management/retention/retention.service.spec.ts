@@ -1,0 +1,217 @@
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import type { INestApplication } from '@nestjs/common';
+import { brokerApplication, SILENT } from '../../../../test/support/broker-application.js';
+import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
+import { ack, choose, nack, status, TestConsumer } from '../../../../test/support/test-consumer.js';
+import { until } from '../../../../test/support/until.js';
+import { systemClock } from '../../../common/async/index.js';
+import { messageOf } from '../../../message/index.js';
+import { DispatcherModule } from '../../dispatcher/index.js';
+import { TopicQueueService } from '../../topic-queue/index.js';
+import { DispatchersService, JobsService, OverviewService, RetentionService, TopicsService } from '../index.js';
+
+const HOUR = 3_600_000;
+const newDirectory = temporaryDirectories();
+let app: INestApplication | undefined;
+let consumer: TestConsumer | undefined;
+let warnings: string[];
+
+afterEach(async () => {
+  await app?.close();
+  await consumer?.stop();
+  app = consumer = undefined;
+  jest.restoreAllMocks();
+});
+
+/** Every message gets its own segment, so that a trim is exact. */
+async function start({ policies, rootDir, dispatchers = [], idGraceMs = 0, segmentBytes = 1, checkIntervalMs = HOUR }) {
+  await app?.close();
+  warnings = [];
+  rootDir ??= await newDirectory();
+  const definitions = dispatchers.map((each) => ({ host: consumer.url, patterns: ['**'], maxResends: 0, ...each }));
+  ({ app } = await brokerApplication({
+    broker: {
+      storage: { rootDir },
+      segment: { maxBytes: segmentBytes },
+      retention: { policies, idGraceMs, checkIntervalMs },
+    },
+    metadata: { imports: [DispatcherModule.forRoot(definitions)] },
+    logger: { ...SILENT, warn: (text) => warnings.push(text) },
+  }));
+  return rootDir;
+}
+
+async function publish(count: number, topic = 'a'): Promise<void> {
+  for (let n = 0; n < count; n += 1) await app.get(TopicQueueService).append(messageOf({ topic, content: n }));
+}
+
+function later(ms: number): void {
+  const nowMs = systemClock.now() + ms;
+  jest.spyOn(systemClock, 'now').mockReturnValue(nowMs);
+}
+
+const view = (topic = 'a') => app.get(TopicsService).get(topic);
+const positionIs = (offset: number) => until(async () => (await view()).positions[0]?.nextOffset === offset);
+
+async function firstAfterSweep(topic = 'a'): Promise<number> {
+  later(1);
+  expect((await app.get(RetentionService).run()).failed).toBe(0);
+  return (await view(topic)).first;
+}
+
+const stuckAt = (stuck: number) => TestConsumer.start(choose(({ offset }) => (offset < stuck ? ack : status(500))));
+const BY_AGE = { patterns: ['**'], maxAgeMs: HOUR };
+
+describe('retention', () => {
+  it('keeps everything by default', async () => {
+    await start({ policies: [] });
+    await publish(3);
+    later(10_000 * HOUR);
+    expect(await firstAfterSweep()).toBe(0);
+  });
+
+  it('deletes by age, with the first policy that matches', async () => {
+    await start({ policies: [{ patterns: ['audit'], maxAgeMs: 100 * HOUR }, BY_AGE] });
+    await publish(3);
+    await publish(3, 'audit');
+    later(2 * HOUR);
+    await publish(2);
+    expect(await firstAfterSweep()).toBe(3);
+    expect(await firstAfterSweep('audit')).toBe(0);
+  });
+
+  it('deletes by size, and counts the bytes', async () => {
+    await start({ policies: [{ patterns: ['**'], maxBytes: 200 }] });
+    await publish(10);
+    const before = await view();
+    await firstAfterSweep();
+    const after = await view();
+    expect(after.next - after.first).toBe(Math.floor(200 / (before.bytes / 10)));
+    expect(app.get(RetentionService).deletedBytes).toBe(before.bytes - after.bytes);
+  });
+
+  it('empties a quiet topic by itself, and continues its offsets after a restart', async () => {
+    const options = { policies: [BY_AGE], segmentBytes: 1_000_000, checkIntervalMs: 1000 };
+    const rootDir = await start(options);
+    await publish(3);
+    later(2 * HOUR);
+    await until(async () => (await view()).first === 3);
+    await start({ ...options, rootDir });
+    await publish(1);
+    expect(await view()).toMatchObject({ first: 3, next: 4 });
+  });
+
+  it('deletes what all dispatchers have delivered, and nothing of a topic without one', async () => {
+    consumer = await TestConsumer.start(
+      choose(({ offset, headers }) => (headers['mmmq-dispatcher'] === 'fast' || offset < 2 ? ack : status(500))),
+    );
+    const dispatchers = ['behind', 'fast'].map((name) => ({ name, patterns: ['a'] }));
+    await start({ policies: [{ patterns: ['**'], delivered: true }], dispatchers });
+    await publish(5);
+    await publish(5, 'unread');
+    await until(async () => String((await view()).positions.map(({ nextOffset }) => nextOffset)) === '2,5');
+    expect(await firstAfterSweep()).toBe(2);
+    expect(await firstAfterSweep('unread')).toBe(0);
+  });
+
+  it('keeps old messages that are undelivered, and names the holder', async () => {
+    consumer = await stuckAt(2);
+    await start({ policies: [BY_AGE], dispatchers: [{ name: 'd' }] });
+    await publish(5);
+    await positionIs(2);
+    later(2 * HOUR);
+    expect(await firstAfterSweep()).toBe(2);
+    expect((await view()).heldBy).toEqual([{ kind: 'dispatcher', name: 'd', offset: 2 }]);
+  });
+
+  it.each([
+    ['name', []],
+    ['pattern', [{ name: 'd', patterns: ['b'] }]],
+  ])('keeps the messages of a dispatcher with a wrong %s until its checkpoint is removed', async (_, dispatchers) => {
+    consumer = await stuckAt(2);
+    const rootDir = await start({ policies: [], dispatchers: [{ name: 'd' }] });
+    await publish(5);
+    await positionIs(2);
+    await expect(app.get(TopicsService).forgetCheckpoint('a', 'd')).rejects.toMatchObject({ status: 409 });
+    later(2 * HOUR);
+    await start({ policies: [BY_AGE], dispatchers, rootDir });
+    expect(await firstAfterSweep()).toBe(2);
+    expect((await app.get(OverviewService).get()).problems).toMatchObject([{ kind: 'held', topic: 'a' }]);
+    await app.get(TopicsService).forgetCheckpoint('a', 'd');
+    expect(await firstAfterSweep()).toBe(5);
+    expect((await app.get(OverviewService).get()).problems).toEqual([]);
+  });
+
+  it('keeps everything for a new dispatcher, also in the sweep at startup', async () => {
+    consumer = await stuckAt(0);
+    const rootDir = await start({ policies: [] });
+    await publish(3);
+    later(2 * HOUR);
+    await start({ policies: [BY_AGE], dispatchers: [{ name: 'd' }], rootDir });
+    expect(await firstAfterSweep()).toBe(0);
+  });
+
+  it('deletes undelivered messages on request, and counts and logs them', async () => {
+    consumer = await TestConsumer.start(choose(({ offset }) => (offset === 2 ? status(500) : ack)));
+    await start({ policies: [{ ...BY_AGE, undelivered: 'delete' }], dispatchers: [{ name: 'd' }] });
+    await publish(5);
+    await positionIs(2);
+    later(2 * HOUR);
+    await publish(1);
+    expect(await firstAfterSweep()).toBe(5);
+    expect(app.get(RetentionService).deletedUndelivered).toBe(3);
+    expect(warnings).toContain('topic a: deleted 3 messages that were still needed by dispatcher d');
+    await positionIs(6);
+    expect((await app.get(DispatchersService).get('d', {})).counters).toMatchObject({
+      delivered: 3,
+      lostToRetention: 3,
+    });
+  });
+
+  it('keeps open dead letters until they are resolved', async () => {
+    consumer = await TestConsumer.start(nack);
+    await start({ policies: [{ patterns: ['dlq.**'], maxAgeMs: HOUR }], dispatchers: [{ name: 'd' }] });
+    await publish(3);
+    await positionIs(3);
+    later(2 * HOUR);
+    expect(await firstAfterSweep('dlq.d')).toBe(0);
+    const { id } = await app.get(JobsService).discard('d', { offsets: [0, 2], reason: 'obsolete' });
+    await until(() => app.get(JobsService).get(id).state === 'done');
+    expect(await firstAfterSweep('dlq.d')).toBe(1);
+  });
+
+  it('keeps the messages of a running replay', async () => {
+    consumer = await TestConsumer.start(choose(({ headers }) => ('mmmq-replay' in headers ? status(500) : ack)));
+    await start({ policies: [BY_AGE], dispatchers: [{ name: 'd' }] });
+    await publish(4);
+    await positionIs(4);
+    await app.get(JobsService).replay('d', { topic: 'a', from: 1 });
+    later(2 * HOUR);
+    expect(await firstAfterSweep()).toBe(1);
+  });
+
+  it('keeps recent ids, so that a retried publish is still a duplicate', async () => {
+    await start({ policies: [{ patterns: ['**'], maxBytes: 1 }], idGraceMs: HOUR });
+    const append = () => app.get(TopicQueueService).append(messageOf({ topic: 'a', content: 1, id: 'once' }));
+    await append();
+    expect(await firstAfterSweep()).toBe(0);
+    expect((await append()).offset).toBe(0);
+    later(2 * HOUR);
+    expect(await firstAfterSweep()).toBe(1);
+    expect((await append()).offset).toBe(1);
+  });
+});
+
+describe('a purge', () => {
+  it('needs the topic name, and then deletes everything despite holders', async () => {
+    consumer = await stuckAt(1);
+    await start({ policies: [], dispatchers: [{ name: 'd' }], segmentBytes: 1_000_000 });
+    await publish(4);
+    await positionIs(1);
+    const purge = (confirm: string) => app.get(RetentionService).purge('a', { confirm });
+    await expect(purge('b')).rejects.toMatchObject({ status: 400, field: 'confirm' });
+    expect(await purge('a')).toMatchObject({ topics: 1, messages: 4, undelivered: 3 });
+    expect(await view()).toMatchObject({ first: 4, next: 4 });
+    await expect(app.get(TopicsService).message('a', 3)).rejects.toMatchObject({ status: 410 });
+  });
+});

@@ -1,0 +1,141 @@
+import { setImmediate } from 'node:timers/promises';
+import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
+import type { Holder, PurgeRequest, RetentionView, TrimResult } from '../../../admin-api/index.js';
+import { Semaphore, systemClock } from '../../../common/async/index.js';
+import { SafeLogger } from '../../../common/telemetry/index.js';
+import { errorMessage, OperationError, TopicPattern } from '../../../core/index.js';
+import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
+import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
+import { existingTopic } from '../topics/existing-topic.js';
+import { HoldersService } from './holders.service.js';
+import { firstKept, firstNeededForIds, firstWithinLimits } from './retention.policy.js';
+
+const NOTHING: TrimResult = { topics: 0, messages: 0, bytes: 0, undelivered: 0, failed: 0 };
+/** A sweep that reads nothing from disk must still let publishes through. */
+const TOPICS_PER_YIELD = 100;
+
+/** Deletes old messages by the retention policies, and purges topics. */
+@Injectable()
+export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy {
+  /** Totals since startup, including purges. */
+  deletedBytes = 0;
+  deletedUndelivered = 0;
+  /** By topic: the unused checkpoint that kept the last sweep from deleting messages. */
+  readonly heldByUnused = new Map<string, Holder>();
+
+  private readonly logger = new SafeLogger(new Logger('Retention'));
+  private readonly settings: BrokerSettings['retention'];
+  private readonly policies: readonly { patterns: readonly TopicPattern[]; policy: RetentionView }[];
+  /** One trim at a time, so that each is counted once. A purge waits for one topic, not for a whole sweep. */
+  private readonly trimming = new Semaphore(1);
+  private timer: NodeJS.Timeout | undefined;
+  private isStopped = false;
+
+  constructor(
+    @Inject(BROKER_SETTINGS) { retention }: BrokerSettings,
+    @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
+    @Inject(HoldersService) private readonly holders: HoldersService,
+  ) {
+    this.settings = retention;
+    this.policies = retention.policies.map((policy) => ({ patterns: policy.patterns.map(TopicPattern.of), policy }));
+  }
+
+  /** All dispatchers and jobs are known by now, so the first sweep sees every holder. */
+  onApplicationBootstrap(): void {
+    if (this.policies.length > 0) this.schedule(0);
+  }
+
+  async onModuleDestroy(): Promise<void> {
+    this.isStopped = true;
+    clearTimeout(this.timer);
+    await this.trimming.run(async () => undefined);
+  }
+
+  /** The first policy that matches the topic. */
+  policyOf(topic: string): RetentionView | undefined {
+    return this.policies.find(({ patterns }) => patterns.some((pattern) => pattern.matches(topic)))?.policy;
+  }
+
+  /** Applies the policies to all topics. A topic that fails is logged and counted, and does not stop the others. */
+  async run(): Promise<TrimResult> {
+    let total = NOTHING;
+    for (const [index, topicQueue] of this.topicQueues.topicQueues().entries()) {
+      if (index % TOPICS_PER_YIELD === 0) await setImmediate();
+      if (this.isStopped) break;
+      const policy = this.policyOf(topicQueue.topic);
+      if (policy === undefined) continue;
+      try {
+        total = sumOf(total, await this.trimming.run(() => this.apply(policy, topicQueue)));
+      } catch (error) {
+        if (total.failed === 0) this.logger.error(`cannot trim topic ${topicQueue.topic}: ${errorMessage(error)}`);
+        total = sumOf(total, { ...NOTHING, failed: 1 });
+      }
+    }
+    const { messages, bytes, topics, failed } = total;
+    if (failed > 1) this.logger.error(`${failed - 1} more topics could not be trimmed`);
+    if (messages > 0) this.logger.log(`deleted ${messages} messages (${bytes} bytes) of ${topics} topics`);
+    return total;
+  }
+
+  /** Deletes all messages of a topic, whatever holds them. Its offsets continue. */
+  async purge(topic: string, { confirm }: PurgeRequest): Promise<TrimResult> {
+    const topicQueue = existingTopic(this.topicQueues, topic);
+    if (confirm !== topic) throw new OperationError(400, `confirm must be the topic's name, ${topic}`, 'confirm');
+    const result = await this.trimming.run(async () => {
+      await topicQueue.refresh();
+      return this.trim(topicQueue, topicQueue.nextOffset, await this.holders.holders(topicQueue));
+    });
+    this.heldByUnused.delete(topic);
+    this.logger.log(`purged topic ${topic}: deleted ${result.messages} messages (${result.bytes} bytes)`);
+    return result;
+  }
+
+  private schedule(delayMs: number): void {
+    if (this.isStopped) return;
+    const sweep = (): void => void this.run().finally(() => this.schedule(this.settings.checkIntervalMs));
+    this.timer = setTimeout(sweep, delayMs).unref();
+  }
+
+  private async apply(policy: RetentionView, topicQueue: TopicQueue): Promise<TrimResult> {
+    const { topic, firstOffset, nextOffset } = topicQueue;
+    if (this.isStopped || firstOffset === nextOffset) return NOTHING;
+    const nowMs = systemClock.now();
+    const withinLimits = await firstWithinLimits(topicQueue, policy, nowMs);
+    if (withinLimits === firstOffset && !policy.delivered) return NOTHING;
+    const neededForIds = await firstNeededForIds(topicQueue, nowMs - this.settings.idGraceMs);
+    // Read last, so that a seek or a replay that began during the reads above still holds its messages.
+    const holders = await this.holders.holders(topicQueue);
+    const kept = firstKept(withinLimits, policy, holders);
+    const [lowest] = holders;
+    const isHeldByUnused = lowest?.kind === 'checkpoint' && kept === lowest.offset && kept < nextOffset;
+    if (isHeldByUnused) this.heldByUnused.set(topic, lowest);
+    else this.heldByUnused.delete(topic);
+    return this.trim(topicQueue, Math.min(kept, neededForIds), holders);
+  }
+
+  private async trim(topicQueue: TopicQueue, offset: number, holders: readonly Holder[]): Promise<TrimResult> {
+    const { topic, firstOffset } = topicQueue;
+    if (offset <= firstOffset) return NOTHING;
+    const bytes = await topicQueue.trim(offset);
+    const messages = topicQueue.firstOffset - firstOffset;
+    const overtaken = holders.filter((holder) => holder.offset < topicQueue.firstOffset);
+    const undelivered = topicQueue.firstOffset - Math.max(firstOffset, overtaken[0]?.offset ?? topicQueue.firstOffset);
+    if (undelivered > 0) {
+      const names = overtaken.map(({ kind, name }) => `${kind} ${name}`).join(', ');
+      this.logger.warn(`topic ${topic}: deleted ${undelivered} messages that were still needed by ${names}`);
+    }
+    this.deletedBytes += bytes;
+    this.deletedUndelivered += undelivered;
+    return { topics: messages > 0 ? 1 : 0, messages, bytes, undelivered, failed: 0 };
+  }
+}
+
+function sumOf(a: TrimResult, b: TrimResult): TrimResult {
+  return {
+    topics: a.topics + b.topics,
+    messages: a.messages + b.messages,
+    bytes: a.bytes + b.bytes,
+    undelivered: a.undelivered + b.undelivered,
+    failed: a.failed + b.failed,
+  };
+}

@@ -1,0 +1,98 @@
+import { isUtf8 } from 'node:buffer';
+import { DEFAULT_PAGE_LIMIT, type MessageQuery, type MessageView, type Page } from '../../../admin-api/index.js';
+import { isTrimmed, type LogEntry, OperationError } from '../../../core/index.js';
+import { readStored } from '../../../message/index.js';
+import type { TopicQueue } from '../../topic-queue/index.js';
+
+const MIB = 1024 * 1024;
+
+/** What one request may read and return. It then responds with a cursor. */
+export const SEARCH_LIMITS = { readBytes: 64 * MIB, readCount: 250_000, pageBytes: 4 * MIB };
+
+/** Small reads, so that publishes run in between. */
+const READ = { maxCount: 1000, maxBytes: MIB };
+
+/** @throws {OperationError} 410 if the search starts at a deleted offset */
+export async function searchMessages(
+  topicQueue: TopicQueue,
+  query: MessageQuery,
+  limits: typeof SEARCH_LIMITS = SEARCH_LIMITS,
+): Promise<Page<MessageView>> {
+  const { limit = DEFAULT_PAGE_LIMIT } = query;
+  const isSearch = query.id !== undefined || query.key !== undefined;
+  const items: MessageView[] = [];
+  const left = { ...limits };
+  const isFull = (): boolean => items.length >= limit || Math.min(left.readBytes, left.readCount, left.pageBytes) <= 0;
+  const end = topicQueue.nextOffset;
+  let next = await startOf(topicQueue, query);
+  while (next < end && !isFull()) {
+    for (const entry of await readOrSkip(topicQueue, next, isSearch ? READ.maxCount : limit - items.length)) {
+      if (isFull()) break;
+      next = entry.offset + 1;
+      left.readCount -= 1;
+      left.readBytes -= entry.payload?.length ?? 0;
+      if (!matches(entry, query)) continue;
+      items.push(messageViewOf(entry));
+      left.pageBytes -= entry.payload?.length ?? 0;
+    }
+    next = Math.max(next, topicQueue.firstOffset);
+  }
+  return { items, next: next < topicQueue.nextOffset ? String(next) : null };
+}
+
+/** @throws {OperationError} 404 past the end, 410 below the first offset */
+export async function messageAt(topicQueue: TopicQueue, offset: number): Promise<MessageView> {
+  const [entry] = await readOrSkip(topicQueue, offset, 1);
+  if (entry !== undefined && entry.isVoid !== true) return messageViewOf(entry);
+  assertNotDeleted(topicQueue, offset, 'offset');
+  throw new OperationError(404, `topic ${topicQueue.topic} has no message at offset ${offset}`, 'offset');
+}
+
+async function startOf(topicQueue: TopicQueue, { cursor, from, since }: MessageQuery): Promise<number> {
+  if (cursor !== undefined) return Math.max(offsetOfCursor(cursor), topicQueue.firstOffset);
+  if (from !== undefined) assertNotDeleted(topicQueue, from, 'from');
+  return Math.max(from ?? topicQueue.firstOffset, since === undefined ? 0 : await topicQueue.offsetAt(since));
+}
+
+/** @throws {OperationError} 400 */
+export function offsetOfCursor(cursor: string): number {
+  if (/^\d{1,15}$/.test(cursor)) return Number(cursor);
+  throw new OperationError(400, 'cursor must be the "next" of the previous page', 'cursor');
+}
+
+function assertNotDeleted({ topic, firstOffset }: TopicQueue, offset: number, field: string): void {
+  if (offset >= firstOffset) return;
+  throw new OperationError(410, `offset ${offset} was deleted; topic ${topic} now starts at ${firstOffset}`, field);
+}
+
+/** Returns nothing if retention has deleted the offset. */
+async function readOrSkip(topicQueue: TopicQueue, offset: number, maxCount: number): Promise<readonly LogEntry[]> {
+  try {
+    return await topicQueue.read(offset, { ...READ, maxCount });
+  } catch (error) {
+    if (isTrimmed(error) && offset < topicQueue.firstOffset) return [];
+    throw error;
+  }
+}
+
+function matches(entry: LogEntry, { id, key }: MessageQuery): boolean {
+  if (id === undefined && key === undefined) return entry.isVoid !== true;
+  const stored = entry.payload && readStored(entry.payload);
+  return stored !== undefined && (id === undefined || stored.id === id) && (key === undefined || stored.key === key);
+}
+
+function messageViewOf({ offset, payload, corruption }: LogEntry): MessageView {
+  if (payload === undefined) return { offset, message: null, corruption, bytes: 0 };
+  const bytes = payload.length;
+  if (!isUtf8(payload)) return { offset, message: payload.toString('base64'), encoding: 'base64', bytes };
+  const { timestamp, id, key, headers } = readStored(payload) ?? {};
+  return {
+    offset,
+    message: payload.toString(),
+    bytes,
+    timestamp,
+    id,
+    key,
+    headers: headers && Object.fromEntries(headers),
+  };
+}

@@ -1,0 +1,86 @@
+import { Inject, Injectable } from '@nestjs/common';
+import {
+  byName,
+  pageByName,
+  type MessageQuery,
+  type MessageView,
+  type Page,
+  type TopicDetail,
+  type TopicQuery,
+  type TopicView,
+} from '../../../admin-api/index.js';
+import { ENGINE, type Engine, type EngineProblem, OperationError } from '../../../core/index.js';
+import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
+import { HoldersService } from '../retention/holders.service.js';
+import { RetentionService } from '../retention/retention.service.js';
+import { existingTopic } from './existing-topic.js';
+import { messageAt, searchMessages } from './message-search.js';
+
+/** Describes topics and reads their messages. */
+@Injectable()
+export class TopicsService {
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
+    @Inject(HoldersService) private readonly holders: HoldersService,
+    @Inject(RetentionService) private readonly retention: RetentionService,
+  ) {}
+
+  async list({ search = '', ...page }: TopicQuery): Promise<Page<TopicView>> {
+    const text = search.toLowerCase();
+    const nameOf = ({ topic }: TopicQueue): string => topic;
+    const found = this.topicQueues.topicQueues().filter(({ topic }) => topic.toLowerCase().includes(text));
+    const { items, next } = pageByName(found.sort(byName(nameOf)), nameOf, page);
+    const problems = await this.topicQueues.problems();
+    return { items: await Promise.all(items.map((topicQueue) => this.viewOf(topicQueue, problems))), next };
+  }
+
+  async get(topic: string): Promise<TopicDetail> {
+    const topicQueue = await this.refreshed(topic);
+    const view = await this.viewOf(topicQueue, await this.topicQueues.problems());
+    return { ...view, positions: await this.holders.positions(topicQueue) };
+  }
+
+  async messages(topic: string, query: MessageQuery): Promise<Page<MessageView>> {
+    return searchMessages(await this.refreshed(topic), query);
+  }
+
+  async message(topic: string, offset: number): Promise<MessageView> {
+    return messageAt(await this.refreshed(topic), offset);
+  }
+
+  /** Removes a checkpoint that no dispatcher uses, so that it no longer holds retention back. */
+  async forgetCheckpoint(topic: string, dispatcher: string): Promise<void> {
+    const positions = await this.holders.positions(existingTopic(this.topicQueues, topic));
+    const position = positions.find((each) => each.dispatcher === dispatcher);
+    if (position === undefined)
+      throw new OperationError(404, `topic ${topic} has no checkpoint of ${JSON.stringify(dispatcher)}`, 'dispatcher');
+    if (position.isDefined)
+      throw new OperationError(409, `dispatcher ${dispatcher} still delivers topic ${topic}`, 'dispatcher');
+    await this.engine.forget(dispatcher, topic);
+    if (this.retention.heldByUnused.get(topic)?.name === dispatcher) this.retention.heldByUnused.delete(topic);
+  }
+
+  private async refreshed(topic: string): Promise<TopicQueue> {
+    const topicQueue = existingTopic(this.topicQueues, topic);
+    await topicQueue.refresh();
+    return topicQueue;
+  }
+
+  private async viewOf(topicQueue: TopicQueue, problems: readonly EngineProblem[]): Promise<TopicView> {
+    const holders = await this.holders.holders(topicQueue);
+    const { topic, firstOffset: first, nextOffset: next, usage } = topicQueue;
+    const problem = problems.find((each) => each.topic === topic || each.topic === undefined)?.reason;
+    return {
+      topic,
+      first,
+      next,
+      bytes: usage.bytes,
+      segments: usage.segments,
+      state: problem === undefined ? 'ok' : 'refusing',
+      problem,
+      retention: this.retention.policyOf(topic) ?? null,
+      heldBy: holders.filter(({ offset }) => offset < next),
+    };
+  }
+}
