@@ -4,7 +4,8 @@ import { BrokerModule } from './broker/broker.module.js';
 import { DispatcherModule } from './broker/dispatcher/index.js';
 import { HealthModule } from './broker/operations/health/index.js';
 import { MetricsModule } from './broker/operations/metrics/index.js';
-import { settingsConfiguration, type Settings } from './broker/settings/index.js';
+import { OperationsCoreModule } from './broker/operations/operations-core.module.js';
+import { OPERATIONS_SETTINGS, settingsConfiguration, type Settings } from './broker/settings/index.js';
 import { KafkaBridge } from './server/kafka-bridge.js';
 import { KafkaBridgeModule } from './server/kafka-bridge.module.js';
 
@@ -27,6 +28,11 @@ const settings = { imports: [ConfigModule.forFeature(settingsConfiguration)], in
       useFactory: ({ dispatchers }: Settings) => dispatchers.filter(({ target }) => target !== undefined),
       consumerClient: { inject: [KafkaBridge], useFactory: (bridge?: KafkaBridge) => bridge?.client },
     }),
+    OperationsCoreModule.register(
+      { provide: OPERATIONS_SETTINGS, inject: settings.inject, useFactory: ({ operations }: Settings) => operations },
+      settings.imports,
+      false,
+    ),
     HealthModule,
     MetricsModule,
   ],

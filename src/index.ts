@@ -41,6 +41,11 @@ export {
 } from './message/index.js';
 export { HealthModule } from './broker/operations/health/index.js';
 export {
+  OperationsModule,
+  type OperationsModuleAsyncOptions,
+  type OperationsRouteOptions,
+} from './broker/operations/operations.module.js';
+export {
   InvalidSettingsError,
   type BrokerOptions,
   type DispatcherBatch,

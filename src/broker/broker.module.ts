@@ -138,6 +138,6 @@ function brokerOf(
     imports: [settings, topicQueues, dispatchers, management],
     controllers: [messagesControllerAt(path)],
     providers: [PublishBodyReader, ...routeProviders(path), openFilesCheck],
-    exports: [topicQueues, dispatchers, management],
+    exports: [settings, topicQueues, dispatchers, management],
   };
 }

@@ -36,6 +36,7 @@ export { Host, WebProtocol } from './host.js';
 export { ErrorCode, InvalidValueError, isTrimmed, MmmqError } from './mmmq.error.js';
 export { OperationError, type OperationStatus } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
+export { epochMsOf } from './rfc-3339.js';
 export { shellWord } from './shell-word.js';
 export { TopicPattern } from './topic-pattern.js';
 export {

@@ -1,6 +1,7 @@
 export { MessagesController, messagesControllerAt } from './messages.controller.js';
 export { OpenFilesCheck } from './open-files.check.js';
 export { PublishBodyReader } from './publish-body.reader.js';
+export { publishHeadersOf } from './publish-headers.js';
 export { publishPathOf } from './publish-path.js';
 export { PublishRouteClaim } from './publish-route.claim.js';
 export { RouteCollisionCheck } from './route-collision.check.js';

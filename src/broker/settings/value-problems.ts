@@ -1,10 +1,9 @@
 import { BlockList, isIP } from 'node:net';
-import { InvalidValueError, TopicPattern } from '../../core/index.js';
+import { epochMsOf, InvalidValueError, TopicPattern } from '../../core/index.js';
 
 /* Checks of single values. Each returns the broken rule, if any. */
 
 const HOST_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
-const RFC_3339 = /^(\d{4}-\d\d-\d\d)T(?:[01]\d|2[0-3]):\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)$/i;
 
 const LOOPBACK = new BlockList();
 LOOPBACK.addSubnet('127.0.0.0', 8);
@@ -44,11 +43,8 @@ export function patternProblem(pattern: string): string | undefined {
 }
 
 export function startProblem(start: string): string | undefined {
-  if (start === 'first' || start === 'end') return undefined;
-  const day = RFC_3339.exec(start)?.[1];
-  // Date.parse turns 30 February into a day in March.
-  const isTime = day !== undefined && !Number.isNaN(Date.parse(start)) && new Date(day).toISOString().startsWith(day);
-  return isTime ? undefined : 'must be first, end, or an RFC 3339 time with an offset, such as 2026-01-31T09:00:00Z';
+  if (start === 'first' || start === 'end' || epochMsOf(start) !== undefined) return undefined;
+  return 'must be first, end, or an RFC 3339 time with an offset, such as 2026-01-31T09:00:00Z';
 }
 
 export function sha256Problem(hash: string): string | undefined {

@@ -1,0 +1,94 @@
+import type { IncomingMessage } from 'node:http';
+import { Logger } from '@nestjs/common';
+import { type HttpAnswer, type PlatformResponse, respond, responseOf } from '../../../common/http/index.js';
+import { SafeLogger } from '../../../common/telemetry/index.js';
+import { type AdminScope, errorStack } from '../../../core/index.js';
+import { type Authenticator, Principal } from '../../auth/index.js';
+import type { AuditService } from '../../management/index.js';
+import { AdminExchange } from './admin.exchange.js';
+import { assertLoopbackHost, assertSameOrigin } from './browser-checks.js';
+import { problemResponse, problemResponseOf } from './problem.js';
+
+/** `any` accepts every valid token. */
+export type RequiredScope = 'any' | AdminScope;
+
+const HEADERS = {
+  'cache-control': 'no-store',
+  'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
+  'cross-origin-resource-policy': 'same-origin',
+  'x-content-type-options': 'nosniff',
+};
+
+/**
+ * Authorizes a request to the admin API, runs it and writes the response. It writes the response itself, so that an
+ * application's interceptors and exception filters cannot change the format that the CLI and the console expect.
+ */
+export class AdminEndpoint {
+  private readonly logger = new SafeLogger(new Logger('Admin'));
+
+  /** @param isGuarded whether the application's guards have already admitted each request */
+  constructor(
+    private readonly authenticator: Authenticator,
+    private readonly audit: AuditService,
+    private readonly isGuarded: boolean,
+  ) {}
+
+  /** Whether requests need a token. */
+  get isAuthenticated(): boolean {
+    return this.authenticator.isEnabled;
+  }
+
+  /** @param work returns the JSON of the response, or nothing for 204 */
+  json(response: PlatformResponse, scope: RequiredScope, work: (exchange: AdminExchange) => unknown): Promise<void> {
+    return this.respond(response, scope, async (exchange) => {
+      const result = await work(exchange);
+      return result === undefined
+        ? { status: 204, body: '' }
+        : { status: exchange.status, body: JSON.stringify(result) };
+    });
+  }
+
+  async respond(
+    platformResponse: PlatformResponse,
+    scope: RequiredScope,
+    work: (exchange: AdminExchange) => Promise<HttpAnswer>,
+  ): Promise<void> {
+    const response = responseOf(platformResponse);
+    const { req: request } = response;
+    // Guards put the user on the platform's request, which on Fastify is not the Node.js one.
+    const { user } = ('request' in platformResponse ? platformResponse.request : request) as { user?: unknown };
+    let result: HttpAnswer;
+    try {
+      result = await work(new AdminExchange(request, await this.authorize(request, scope, user), this.audit));
+    } catch (error) {
+      result = problemResponseOf(error) ?? this.unexpected(error);
+    }
+    if (result.status === 204) response.writeHead(204, HEADERS).end();
+    else respond(response, { ...result, headers: { ...HEADERS, ...result.headers } });
+  }
+
+  private async authorize({ headers }: IncomingMessage, scope: RequiredScope, user: unknown): Promise<Principal> {
+    assertSameOrigin(headers);
+    if (!this.authenticator.isEnabled) {
+      if (!this.isGuarded) assertLoopbackHost(headers);
+      return new Principal(nameOf(user), ['admin', 'publish:**']);
+    }
+    const principal = await this.authenticator.authenticate(headers.authorization);
+    if (scope !== 'any') principal.assertHas(scope);
+    return principal;
+  }
+
+  private unexpected(error: unknown): HttpAnswer {
+    this.logger.error('a request to the admin API failed unexpectedly', errorStack(error));
+    return problemResponse(500, 'the broker failed unexpectedly; see its log');
+  }
+}
+
+/** The name of the user that a guard put on the request, as Passport does. */
+function nameOf(user: unknown): string {
+  const fields = (typeof user === 'object' && user !== null ? user : {}) as Record<string, unknown>;
+  const name = [user, ...['username', 'email', 'sub', 'id', 'name'].map((field) => fields[field])].find(
+    (each) => typeof each === 'string' || typeof each === 'number',
+  );
+  return String(name ?? 'anonymous').slice(0, 256);
+}

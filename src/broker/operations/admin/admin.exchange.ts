@@ -1,0 +1,78 @@
+import type { IncomingMessage } from 'node:http';
+import { isUtf8 } from 'node:buffer';
+import { JSON_TYPE, mediaTypeRejectionOf } from '../../../common/http/index.js';
+import { OperationError } from '../../../core/index.js';
+import type { Principal } from '../../auth/index.js';
+import type { AuditService } from '../../management/index.js';
+import { type Field, invalid } from './fields.js';
+import { bodyOf, MAX_BODY_BYTES } from './request-body.js';
+
+export interface Action {
+  readonly act: string;
+  readonly target: string;
+  readonly parameters?: object;
+  readonly freesDisk?: boolean;
+}
+
+/** One authorized request to the admin API, as a controller sees it. */
+export class AdminExchange {
+  /** The status of a successful response. */
+  status = 200;
+
+  constructor(
+    readonly request: IncomingMessage,
+    readonly caller: Principal,
+    private readonly audit: AuditService,
+  ) {}
+
+  /** @throws {OperationError} 400 */
+  query<T>(shape: Field<T>): T {
+    const url = this.request.url ?? '';
+    const parameters = [...new URLSearchParams(url.includes('?') ? url.slice(url.indexOf('?')) : '')];
+    const repeated = parameters.find(([name], index) => parameters.findIndex(([other]) => other === name) < index);
+    if (repeated !== undefined) throw invalid(repeated[0], 'appears more than once');
+    return shape(Object.fromEntries(parameters), '');
+  }
+
+  /**
+   * An empty body counts as `{}`.
+   * @throws {OperationError} 400, 413 or 415
+   */
+  async body<T>(shape: Field<T>): Promise<T> {
+    const bytes = await this.bytes();
+    return shape(bytes.length === 0 ? {} : parsed(bytes), '');
+  }
+
+  /** @throws {OperationError} 413 or 415 */
+  async bytes(): Promise<Buffer> {
+    // Required even without a body: no HTML form can send this type.
+    const rejection = mediaTypeRejectionOf(this.request, [JSON_TYPE]);
+    if (rejection !== undefined) throw new OperationError(415, rejection.reason, rejection.field);
+    const bytes = await bodyOf(this.request);
+    if (bytes === undefined) throw new OperationError(413, `the body is larger than ${MAX_BODY_BYTES} bytes`);
+    return bytes;
+  }
+
+  /** Runs an action between its two audit records. */
+  audited<T>({ act, target, parameters = {}, freesDisk }: Action, run: () => Promise<T>): Promise<T> {
+    const address = this.request.socket.remoteAddress ?? '';
+    const action = {
+      actor: this.caller.name,
+      address,
+      act,
+      target: target.slice(0, 256),
+      parameters: { ...parameters },
+    };
+    return this.audit.record(action, run, freesDisk);
+  }
+}
+
+function parsed(bytes: Buffer): unknown {
+  if (!isUtf8(bytes)) throw invalid('', 'must be UTF-8');
+  try {
+    return JSON.parse(new TextDecoder().decode(bytes));
+  } catch {
+    // The parser's message quotes the body.
+    throw invalid('', 'must be valid JSON');
+  }
+}

@@ -1,0 +1,34 @@
+import { Inject, Injectable } from '@nestjs/common';
+import {
+  DeadLettersService,
+  DispatchersService,
+  JobsService,
+  AuditService,
+  OverviewService,
+  RetentionService,
+  TopicsService,
+} from '../../management/index.js';
+import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
+import { TopicQueueService } from '../../topic-queue/index.js';
+
+/** The path of the admin API. */
+export const ADMIN_PATH = 'admin/v1';
+
+/**
+ * The services that the controllers call. The admin port is a second Nest application, and gets them through this one
+ * provider: given each service as a provider, it would run their lifecycle hooks again.
+ */
+@Injectable()
+export class AdminServices {
+  constructor(
+    @Inject(OverviewService) readonly overview: OverviewService,
+    @Inject(TopicsService) readonly topics: TopicsService,
+    @Inject(RetentionService) readonly retention: RetentionService,
+    @Inject(DispatchersService) readonly dispatchers: DispatchersService,
+    @Inject(DeadLettersService) readonly deadLetters: DeadLettersService,
+    @Inject(JobsService) readonly jobs: JobsService,
+    @Inject(AuditService) readonly audit: AuditService,
+    @Inject(TopicQueueService) readonly topicQueues: TopicQueueService,
+    @Inject(BROKER_SETTINGS) readonly settings: BrokerSettings,
+  ) {}
+}

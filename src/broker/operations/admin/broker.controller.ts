@@ -1,0 +1,44 @@
+import { Controller, Get, Inject, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import type { Session } from '../../../admin-api/index.js';
+import type { PlatformResponse } from '../../../common/http/index.js';
+import { AdminEndpoint } from './admin.endpoint.js';
+import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import { NOTHING, PAGE_QUERY } from './requests.js';
+
+/** The routes about the broker as a whole. */
+@Controller({ path: ADMIN_PATH, version: VERSION_NEUTRAL })
+export class BrokerController {
+  constructor(
+    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
+    @Inject(AdminServices) private readonly services: AdminServices,
+  ) {}
+
+  @Get('session')
+  session(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'any', ({ caller: { name, scopes } }): Session => ({
+      actor: name,
+      scopes,
+      isAuthenticated: this.endpoint.isAuthenticated,
+    }));
+  }
+
+  @Get('overview')
+  overview(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', () => this.services.overview.get());
+  }
+
+  @Get('audit')
+  audit(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'admin', (exchange) => this.services.audit.list(exchange.query(PAGE_QUERY)));
+  }
+
+  @Post('retention/run')
+  runRetention(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'admin', async (exchange) => {
+      await exchange.body(NOTHING);
+      return exchange.audited({ act: 'retention.run', target: '', freesDisk: true }, () =>
+        this.services.retention.run(),
+      );
+    });
+  }
+}

@@ -1,0 +1,96 @@
+import { Controller, Delete, Get, Inject, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { byName, type DispatcherView, pageByName } from '../../../admin-api/index.js';
+import type { PlatformResponse } from '../../../common/http/index.js';
+import { dispatcherSettingsOf } from '../../management/index.js';
+import { AdminEndpoint } from './admin.endpoint.js';
+import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import type { Field } from './fields.js';
+import { NOTHING, PAGE_QUERY, REMOVE_QUERY, RETRY, SEEK, SKIP } from './requests.js';
+
+/** Dispatchers and their control. */
+@Controller({ path: `${ADMIN_PATH}/dispatchers`, version: VERSION_NEUTRAL })
+export class DispatchersController {
+  constructor(
+    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
+    @Inject(AdminServices) private readonly services: AdminServices,
+  ) {}
+
+  @Get()
+  list(@Res() response: PlatformResponse): Promise<void> {
+    const nameOf = ({ name }: DispatcherView): string => name;
+    return this.endpoint.json(response, 'read', async (exchange) => {
+      const query = exchange.query(PAGE_QUERY);
+      return pageByName((await this.services.dispatchers.all()).toSorted(byName(nameOf)), nameOf, query);
+    });
+  }
+
+  @Get(':name')
+  get(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', (exchange) =>
+      this.services.dispatchers.get(name, exchange.query(PAGE_QUERY)),
+    );
+  }
+
+  @Put(':name')
+  put(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    const { dispatchers } = this.services;
+    return this.endpoint.json(response, 'admin', async (exchange) => {
+      // Validated before it is audited, because an invalid URL may contain a password.
+      const parameters = await exchange.body((body) => dispatcherSettingsOf(name, body));
+      const { isCreated } = await exchange.audited({ act: 'dispatcher.put', target: name, parameters }, () =>
+        dispatchers.put(name, parameters),
+      );
+      if (isCreated) exchange.status = 201;
+      return dispatchers.get(name, {});
+    });
+  }
+
+  @Delete(':name')
+  remove(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'admin', (exchange) => {
+      const parameters = { forget: exchange.query(REMOVE_QUERY).forget === 'true' };
+      return exchange.audited({ act: 'dispatcher.remove', target: name, parameters }, () =>
+        this.services.dispatchers.remove(name, parameters),
+      );
+    });
+  }
+
+  @Post(':name/pause')
+  pause(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.operate(response, 'pause', name, NOTHING, () => this.services.dispatchers.pause(name));
+  }
+
+  @Post(':name/resume')
+  resume(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.operate(response, 'resume', name, NOTHING, () => this.services.dispatchers.resume(name));
+  }
+
+  @Post(':name/retry')
+  retry(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.operate(response, 'retry', name, RETRY, (request) => this.services.dispatchers.retry(name, request));
+  }
+
+  @Post(':name/skip')
+  skip(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.operate(response, 'skip', name, SKIP, (request) => this.services.dispatchers.skip(name, request));
+  }
+
+  @Post(':name/seek')
+  seek(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.operate(response, 'seek', name, SEEK, (request) => this.services.dispatchers.seek(name, request));
+  }
+
+  private operate<Request extends object>(
+    response: PlatformResponse,
+    verb: string,
+    name: string,
+    shape: Field<Request>,
+    run: (request: Request) => Promise<void>,
+  ): Promise<void> {
+    return this.endpoint.json(response, 'operate', async (exchange) => {
+      const parameters = await exchange.body(shape);
+      await exchange.audited({ act: `dispatcher.${verb}`, target: name, parameters }, () => run(parameters));
+      return this.services.dispatchers.get(name, {});
+    });
+  }
+}

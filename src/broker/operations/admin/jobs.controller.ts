@@ -1,0 +1,81 @@
+import { Controller, Delete, Get, Inject, Param, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import type { PlatformResponse } from '../../../common/http/index.js';
+import { AdminEndpoint } from './admin.endpoint.js';
+import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import type { JobView } from '../../../admin-api/index.js';
+import type { Field } from './fields.js';
+import { DEAD_LETTER_QUERY, DISCARD, IDEMPOTENCY_KEY, PAGE_QUERY, REDRIVE, REPLAY } from './requests.js';
+
+/** Dead letters, and the jobs that redrive, discard and replay messages. */
+@Controller({ path: ADMIN_PATH, version: VERSION_NEUTRAL })
+export class JobsController {
+  constructor(
+    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
+    @Inject(AdminServices) private readonly services: AdminServices,
+  ) {}
+
+  @Get('dispatchers/:name/dead-letters')
+  deadLetters(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', (exchange) =>
+      this.services.deadLetters.list(name, exchange.query(DEAD_LETTER_QUERY)),
+    );
+  }
+
+  @Get('dispatchers/:name/dead-letters/summary')
+  summary(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', () => this.services.deadLetters.summary(name));
+  }
+
+  @Post('dispatchers/:name/redrives')
+  redrive(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.start(response, 'dead-letters.redrive', name, REDRIVE, (request, key) =>
+      this.services.jobs.redrive(name, request, key),
+    );
+  }
+
+  @Post('dispatchers/:name/discards')
+  discard(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.start(response, 'dead-letters.discard', name, DISCARD, (request, key) =>
+      this.services.jobs.discard(name, request, key),
+    );
+  }
+
+  @Post('dispatchers/:name/replays')
+  replay(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.start(response, 'dispatcher.replay', name, REPLAY, (request, key) =>
+      this.services.jobs.replay(name, request, key),
+    );
+  }
+
+  @Get('jobs')
+  list(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', (exchange) => this.services.jobs.list(exchange.query(PAGE_QUERY)));
+  }
+
+  @Get('jobs/:id')
+  get(@Param('id') id: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', () => this.services.jobs.get(id));
+  }
+
+  @Delete('jobs/:id')
+  cancel(@Param('id') id: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'operate', (exchange) =>
+      exchange.audited({ act: 'job.cancel', target: id }, () => this.services.jobs.cancel(id)),
+    );
+  }
+
+  private start<Request extends object>(
+    response: PlatformResponse,
+    act: string,
+    name: string,
+    shape: Field<Request>,
+    run: (request: Request, idempotencyKey: string | undefined) => Promise<JobView>,
+  ): Promise<void> {
+    return this.endpoint.json(response, 'operate', async (exchange) => {
+      const parameters = await exchange.body(shape);
+      const key = IDEMPOTENCY_KEY(exchange.request.headers['idempotency-key'], 'idempotency-key');
+      exchange.status = 202;
+      return exchange.audited({ act, target: name, parameters }, () => run(parameters, key));
+    });
+  }
+}

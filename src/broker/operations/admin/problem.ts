@@ -1,0 +1,27 @@
+import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
+import type { ProblemDetails } from '../../../admin-api/index.js';
+import type { HttpAnswer } from '../../../common/http/index.js';
+import { ErrorCode, MmmqError, OperationError } from '../../../core/index.js';
+import { PublishRefusedError } from '../../../message/index.js';
+import { AuthError } from '../../auth/index.js';
+
+export function problemResponse(
+  status: number,
+  detail: string,
+  field?: string,
+  headers?: OutgoingHttpHeaders,
+): HttpAnswer {
+  const title = STATUS_CODES[status] ?? 'Error';
+  const problem: ProblemDetails = { type: 'about:blank', title, status, detail, ...(field && { field }) };
+  return { status, body: JSON.stringify(problem), headers: { 'content-type': 'application/problem+json', ...headers } };
+}
+
+/** @returns undefined if the error is a bug */
+export function problemResponseOf(error: unknown): HttpAnswer | undefined {
+  if (error instanceof AuthError) return problemResponse(error.status, error.message, undefined, error.headers);
+  if (error instanceof OperationError || error instanceof PublishRefusedError)
+    return problemResponse(error.status, error.message, error.field);
+  if (!(error instanceof MmmqError)) return undefined;
+  const isFull = error.code === ErrorCode.DISK_FULL || error.code === ErrorCode.TOO_MANY_TOPICS;
+  return problemResponse(isFull ? 507 : 503, error.message);
+}

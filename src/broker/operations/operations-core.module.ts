@@ -1,0 +1,51 @@
+import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
+import { Authenticator, authProviders } from '../auth/index.js';
+import { AuditService } from '../management/index.js';
+import { OPERATIONS_SETTINGS } from '../settings/index.js';
+import {
+  AdminEndpoint,
+  AdminServices,
+  BrokerController,
+  DispatchersController,
+  JobsController,
+  TopicsController,
+} from './admin/index.js';
+import { ConsoleController } from './console/index.js';
+
+/** Controllers that serve the broker's data. */
+export const PROTECTED_CONTROLLERS: readonly Type[] = [
+  BrokerController,
+  TopicsController,
+  DispatchersController,
+  JobsController,
+];
+
+/** Controllers that serve only the package's files. A browser must load them before it has a token. */
+export const PUBLIC_CONTROLLERS: readonly Type[] = [ConsoleController];
+
+/** What the controllers inject. None may have a lifecycle hook, because the admin port's application shares them. */
+export const CONTROLLER_DEPENDENCIES: readonly Type[] = [AdminEndpoint, AdminServices];
+
+/** The providers of `OperationsModule`, without routes. Global, because the broker looks for its settings and tokens. */
+@Module({})
+export class OperationsCoreModule {
+  /**
+   * @param settings provides {@link OPERATIONS_SETTINGS}
+   * @param isGuarded whether the application's guards protect the routes
+   */
+  static register(settings: Provider, imports: ModuleMetadata['imports'], isGuarded: boolean): DynamicModule {
+    const endpoint: Provider = {
+      provide: AdminEndpoint,
+      inject: [Authenticator, AuditService],
+      useFactory: (authenticator: Authenticator, audit: AuditService) =>
+        new AdminEndpoint(authenticator, audit, isGuarded),
+    };
+    return {
+      module: OperationsCoreModule,
+      global: true,
+      imports: [...(imports ?? [])],
+      providers: [settings, ...authProviders, AdminServices, endpoint],
+      exports: [OPERATIONS_SETTINGS, Authenticator, ...CONTROLLER_DEPENDENCIES],
+    };
+  }
+}

@@ -1,0 +1,132 @@
+import {
+  type CanActivate,
+  Controller,
+  type DynamicModule,
+  type FactoryProvider,
+  Inject,
+  Module,
+  type ModuleMetadata,
+  Optional,
+  type Provider,
+  type Type,
+  UseGuards,
+  VERSION_NEUTRAL,
+} from '@nestjs/common';
+import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
+import { OptionRules } from '../../common/options/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
+import { publishPathOf } from '../publish/index.js';
+import {
+  OPERATIONS_SETTINGS,
+  type OperationsOptions,
+  type OperationsSettings,
+  operationsSettings,
+} from '../settings/index.js';
+import { ADMIN_PATH, AdminBodyClaim } from './admin/index.js';
+import { OperationsCoreModule, PROTECTED_CONTROLLERS, PUBLIC_CONTROLLERS } from './operations-core.module.js';
+
+/** Where the routes are, and who may call them. */
+export interface OperationsRouteOptions {
+  /** A prefix for `/admin/v1`, `/metrics`, `/console` and `/docs`, such as `/mmmq`. Default: none. */
+  readonly path?: string | undefined;
+  /** Guards for the admin API and the metrics. Without `auth`, a request that they admit has every scope. */
+  readonly guards?: readonly (Type<CanActivate> | CanActivate)[] | undefined;
+  /** Modules whose providers the guards or the factory need. */
+  readonly imports?: ModuleMetadata['imports'];
+}
+
+/** Options of `OperationsModule.forRootAsync`: a factory for {@link OperationsOptions} and its dependencies. */
+export interface OperationsModuleAsyncOptions
+  extends OperationsRouteOptions, Pick<FactoryProvider<OperationsOptions>, 'inject' | 'useFactory'> {}
+
+/**
+ * Serves the admin API, the metrics and the console in an application that imports `BrokerModule`. It needs `auth`,
+ * `guards` or both. With `auth`, publishing over HTTP needs a token too.
+ */
+@Module({})
+export class OperationsModule {
+  /**
+   * Fails startup if the class is imported without `forRoot`, because it would silently do nothing.
+   * @internal
+   */
+  constructor(@Optional() @Inject(AdminBodyClaim) claim: AdminBodyClaim | undefined) {
+    if (claim !== undefined) return;
+    throw new MmmqError(
+      ErrorCode.INVALID_SETTINGS,
+      'OperationsModule was imported without options: import OperationsModule.forRoot({ auth }) instead',
+    );
+  }
+
+  /** @throws {MmmqError} if an option is invalid, or if nothing protects the routes */
+  static forRoot({
+    path,
+    guards,
+    imports,
+    ...options
+  }: OperationsOptions & OperationsRouteOptions = {}): DynamicModule {
+    const origin = 'OperationsModule.forRoot';
+    const routes = { path, guards, imports };
+    return operationsOf(
+      routes,
+      { provide: OPERATIONS_SETTINGS, useValue: settingsOf(options, routes, origin) },
+      origin,
+    );
+  }
+
+  /** Like {@link forRoot}, with options from a factory. Pass `path` and `guards` here, not from the factory. */
+  static forRootAsync({ inject = [], useFactory, ...routes }: OperationsModuleAsyncOptions): DynamicModule {
+    const origin = 'OperationsModule.forRootAsync';
+    const settings: Provider = {
+      provide: OPERATIONS_SETTINGS,
+      inject,
+      useFactory: async (...dependencies) => settingsOf(await useFactory(...dependencies), routes, origin),
+    };
+    return operationsOf(routes, settings, origin);
+  }
+}
+
+function settingsOf(
+  options: OperationsOptions,
+  { guards = [] }: OperationsRouteOptions,
+  origin: string,
+): OperationsSettings {
+  const settings = operationsSettings(options, origin);
+  if (guards.length > 0 || settings.auth.tokens.length > 0 || settings.auth.jwt !== undefined) return settings;
+  throw new MmmqError(
+    ErrorCode.INVALID_SETTINGS,
+    `${origin}: anyone who reaches the application could read and delete messages; ` +
+      'set auth (create a token with "npx mmmq token create") or guards',
+  );
+}
+
+function operationsOf(
+  { path, guards = [], imports = [] }: OperationsRouteOptions,
+  settings: Provider,
+  origin: string,
+): DynamicModule {
+  if (!Array.isArray(guards)) throw new OptionRules(origin).invalid('guards', undefined, 'must be a list of guards');
+  const prefix = path === undefined ? '' : `${publishPathOf(path, origin)}/`;
+  const bodyClaim: Provider = {
+    provide: AdminBodyClaim,
+    inject: [HttpAdapterHost, ApplicationConfig],
+    useFactory: (host: HttpAdapterHost, config: ApplicationConfig) =>
+      new AdminBodyClaim(host, config, prefix + ADMIN_PATH),
+  };
+  return {
+    module: OperationsModule,
+    imports: [...imports, OperationsCoreModule.register(settings, imports, guards.length > 0)],
+    controllers: [
+      ...PROTECTED_CONTROLLERS.map((controller) => mounted(controller, prefix, guards)),
+      ...PUBLIC_CONTROLLERS.map((controller) => mounted(controller, prefix, [])),
+    ],
+    providers: [bodyClaim],
+  };
+}
+
+/** A subclass, because decorating the controller itself would affect other applications in the process. */
+function mounted(controller: Type, prefix: string, guards: readonly (Type<CanActivate> | CanActivate)[]): Type {
+  @Controller({ path: prefix + String(Reflect.getMetadata('path', controller)), version: VERSION_NEUTRAL })
+  @UseGuards(...guards)
+  class Mounted extends controller {}
+  return Object.defineProperty(Mounted, 'name', { value: `Mmmq${controller.name}` });
+}

@@ -1,0 +1,60 @@
+import type { Server } from 'node:http';
+import {
+  type ArgumentsHost,
+  Catch,
+  type ExceptionFilter,
+  HttpException,
+  type INestApplication,
+  type LoggerService,
+  Module,
+  type NestApplicationOptions,
+} from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { ExpressAdapter, type NestExpressApplication } from '@nestjs/platform-express';
+import { problemResponse } from '../broker/operations/admin/index.js';
+import {
+  CONTROLLER_DEPENDENCIES,
+  PROTECTED_CONTROLLERS,
+  PUBLIC_CONTROLLERS,
+} from '../broker/operations/operations-core.module.js';
+import { respond } from '../common/http/index.js';
+
+@Module({})
+class AdminPortModule {}
+
+/** Errors that no controller has seen: an unknown route, or a path that cannot be decoded. */
+@Catch()
+class ProblemFilter implements ExceptionFilter {
+  catch(error: unknown, host: ArgumentsHost): void {
+    const status = error instanceof HttpException ? error.getStatus() : 500;
+    const detail =
+      status === 404
+        ? 'there is no such route; see /docs for the API and /console for the console'
+        : 'the request cannot be processed';
+    respond(host.switchToHttp().getResponse(), problemResponse(status, detail));
+  }
+}
+
+/**
+ * Creates the application of the admin port, on the broker's services. It is a second application, so that no path on
+ * the publish port can reach an admin route.
+ */
+export async function adminApplication(
+  broker: INestApplication,
+  options: Pick<NestApplicationOptions, 'httpsOptions'> & { readonly logger: LoggerService },
+): Promise<INestApplication<Server>> {
+  const module = {
+    module: AdminPortModule,
+    controllers: [...PROTECTED_CONTROLLERS, ...PUBLIC_CONTROLLERS],
+    providers: CONTROLLER_DEPENDENCIES.map((provide) => ({ provide, useValue: broker.get(provide) })),
+  };
+  const adapter = new ExpressAdapter();
+  adapter.get('/', (_request: unknown, response: { redirect(url: string): void }) => response.redirect('console/'));
+  const app = await NestFactory.create<NestExpressApplication>(module, adapter, {
+    ...options,
+    bodyParser: false,
+    abortOnError: false,
+  });
+  app.disable('x-powered-by');
+  return app.useGlobalFilters(new ProblemFilter());
+}
