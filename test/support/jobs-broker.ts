@@ -6,6 +6,7 @@ import type { BrokerOptions } from '../../src/broker/settings/index.js';
 import { FILE_SYSTEM } from '../../src/broker/storage/storage.module.js';
 import { TopicQueueService } from '../../src/broker/topic-queue/index.js';
 import type { Dispatcher } from '../../src/broker/dispatcher/index.js';
+import { AllowedHosts } from '../../src/broker/dispatcher/control/index.js';
 import type { FileSystem } from '../../src/common/file-system/index.js';
 import { deadLetterOf, type DeadLetter } from '../../src/message/index.js';
 import { SILENT } from './broker-application.js';
@@ -32,6 +33,7 @@ export class JobsBroker {
       imports: [BrokerModule.forRoot(options)],
       providers: dispatchers.map((dispatcher) => ({ provide: dispatcher.name, useValue: dispatcher })),
     });
+    builder.overrideProvider(AllowedHosts).useValue(new AllowedHosts(['127.0.0.1']));
     if (fileSystem !== undefined) builder.overrideProvider(FILE_SYSTEM).useValue(fileSystem);
     return new JobsBroker(await (await builder.setLogger(SILENT).compile()).init());
   }

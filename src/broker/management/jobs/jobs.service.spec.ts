@@ -18,6 +18,7 @@ import { until } from '../../../../test/support/until.js';
 import { ENGINE, ErrorCode, MmmqError, TopicPattern, type Engine } from '../../../core/index.js';
 import { messageOf } from '../../../message/index.js';
 import { Dispatcher, type DispatcherOptions } from '../../dispatcher/index.js';
+import { DispatchersService } from '../dispatchers/index.js';
 import { MAX_FINISHED_JOBS, MAX_RUNNING_JOBS } from './jobs.service.js';
 
 const ALL = { all: true } as const;
@@ -49,6 +50,7 @@ beforeEach(async () => {
 const isMarked = ({ headers }: ReceivedMessage): boolean => 'mmmq-redrive' in headers || 'mmmq-replay' in headers;
 const sent = (): ReceivedMessage[] => consumer.received.filter(isMarked);
 const sentOffsets = (): number[] => sent().map(({ offset }) => offset);
+const dispatchers = (): DispatchersService => broker.module.get(DispatchersService);
 const engine = (): Engine => broker.module.get<Engine>(ENGINE);
 /** Uses `other` for one offset, and acknowledges the rest. */
 const at =
@@ -67,9 +69,9 @@ async function stop(): Promise<void> {
 }
 
 /** Starts the broker, or restarts it. */
-async function start(dispatchers = [dispatcherOf()]): Promise<void> {
+async function start(defined = [dispatcherOf()]): Promise<void> {
   await stop();
-  broker = await JobsBroker.start({ storage: { rootDir, reserveBytes: 0 } }, dispatchers);
+  broker = await JobsBroker.start({ storage: { rootDir, reserveBytes: 0 } }, defined);
   isRunning = true;
 }
 
@@ -232,6 +234,36 @@ describe('a redrive', () => {
     expect(await broker.states()).toEqual(['redriven', 'discarded']);
   });
 
+  it('waits while its dispatcher is paused, also after a restart, but a discard does not', async () => {
+    await start();
+    await broker.addLetters(3);
+    await dispatchers().pause('orders');
+    const job = await broker.jobs.redrive('orders', ALL);
+    await start();
+    await until(() => broker.jobs.get(job.id).problem === 'the dispatcher is paused');
+    await broker.ended(broker.jobs.discard('orders', { offsets: [1], reason: 'x' }));
+    expect(sent()).toEqual([]);
+    await dispatchers().resume('orders');
+    expect(await broker.ended(job)).toMatchObject({ state: 'done', delivered: 2 });
+  });
+
+  it('follows a run-time dispatcher through a restart and a change, and ends with its removal', async () => {
+    const put = (path: string) =>
+      dispatchers().put('orders', { host: consumer.url + path, patterns: ['a'], backoff: { initialMs: 60_000 } });
+    await start([]);
+    await put('/old');
+    await broker.addLetters(2);
+    respond = (message, response) =>
+      (message.url === '/new/messages' && message.offset === 0 ? ack : status(500))(message, response);
+    const job = await broker.jobs.redrive('orders', ALL);
+    await start([]);
+    await untilStuck(job, 0);
+    await put('/new');
+    await untilStuck(job, 1);
+    await dispatchers().remove('orders');
+    expect(await broker.ended(job)).toMatchObject({ state: 'cancelled', delivered: 1 });
+  });
+
   it('keeps to perSecond, and a cancellation ends the wait for good', async () => {
     await start();
     await broker.addLetters(3);
@@ -254,12 +286,17 @@ describe('a redrive', () => {
     expect(await broker.states()).toEqual(['redriven', 'open']);
   });
 
-  it('does not delay a shutdown while the consumer hangs, and keeps its progress', async () => {
+  it('stops while the consumer hangs, and keeps its progress', async () => {
     await start([dispatcherOf('orders', { timeoutMs: 600_000 })]);
     await broker.addLetters(2);
-    respond = at(1, silence);
+    let hangUp = (): unknown => undefined;
+    respond = at(1, (_message, response) => (hangUp = () => response.destroy()));
     const job = await broker.jobs.redrive('orders', ALL);
     await until(() => sent().length === 2);
+    await broker.jobs.onModuleDestroy();
+    expect(broker.jobs.get(job.id)).toMatchObject({ state: 'running', delivered: 1 });
+    // The dispatcher would wait five more seconds for the request.
+    hangUp();
     respond = ack;
     await start();
     expect(await broker.ended(job)).toMatchObject({ state: 'done', delivered: 2 });
