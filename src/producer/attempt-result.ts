@@ -44,6 +44,19 @@ export function isInvalidMessageStatus(status: number): boolean {
   return INVALID_MESSAGE_STATUSES.has(status);
 }
 
+/** Turns a 401 or 403 into a result that is retried, and leaves any other as it is. */
+export function deniedAsUnsettled(result: AttemptResult): AttemptResult {
+  if (result.kind !== 'refused' || (result.status !== 401 && result.status !== 403)) return result;
+  const { status, reason } = result;
+  return {
+    kind: 'unsettled',
+    mayBeStored: false,
+    reason: `rejected with ${status}: ${reason}`,
+    retryAfterMs: 0,
+    status,
+  };
+}
+
 /** Whether the response to a batch shows that the broker has no batch route, or reads a batch as one message. */
 export function lacksBatchRoute({ status, body }: TransportAnswer): boolean {
   return NO_ROUTE_STATUSES.has(status) || isBareAck(parsed(body.toString()));
@@ -154,7 +167,7 @@ function nackOf(body: unknown): {
 function reasonOf(status: number): string {
   if (status < 400)
     return 'the URL responded with a redirect, which is not followed; set the option broker to the redirect target';
-  if (status === 401 || status === 403) return 'access denied; check the options auth and headers';
+  if (status === 401 || status === 403) return 'access denied; check the options token, auth and headers';
   if (status === 404 || status === 405) return 'no broker accepts messages at this URL; check the option broker';
   return 'rejected with a response that is not from a broker';
 }

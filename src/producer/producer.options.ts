@@ -27,11 +27,18 @@ export interface ProducerOptions {
    * being written to the spool have a separate budget of the same size.
    */
   readonly pendingMaxBytes?: number | undefined;
-  /** Sent with every request, such as `authorization` with a bearer token. */
+  /**
+   * A bearer token, or a function that returns the current one. The function is called before every request, so it
+   * should cache. With a spool, messages wait there while the broker denies the token.
+   */
+  readonly token?: string | (() => string | Promise<string>) | undefined;
+  /** PEM certificates to trust for an `https` broker, instead of the public authorities. */
+  readonly ca?: string | Buffer | undefined;
+  /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** HTTP basic authentication. */
   readonly auth?: ProducerAuth | undefined;
-  /** An undici dispatcher, for TLS or a proxy. The caller must close it. By default the producer has its own pool. */
+  /** An undici dispatcher, for mutual TLS or a proxy. The caller must close it. By default a private pool. */
   readonly agent?: Dispatcher | undefined;
   /** Maximum concurrent requests, one per connection and one per topic. 1 to 1024, default 32. */
   readonly connections?: number | undefined;

@@ -23,6 +23,7 @@ describe('producer options', () => {
       connections: 32,
       lossyContent: 'warn',
       spool: undefined,
+      spoolsDenied: false,
     });
     expect(producerSettings({ broker, spool: { dir: 'spool' } }).spool).toMatchObject({
       name: 'producer',

@@ -4,6 +4,7 @@ import { Host, InvalidValueError } from '../core/index.js';
 import type { BatchLimits } from './next-batch.js';
 import type { LossyContent, ProducerOptions, SpoolOptions } from './producer.options.js';
 import type { SpoolSettings } from './spool/index.js';
+import { bearerHeaderOf } from './transport/index.js';
 
 const MIB = 1024 * 1024;
 
@@ -18,6 +19,8 @@ export interface ProducerSettings {
   readonly pendingMaxBytes: number;
   /** Names are lower case. Includes the `authorization` header. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Whether a 401 or 403 sends messages to the spool. Without the option `token`, the produce call fails. */
+  readonly spoolsDenied: boolean;
   readonly connections: number;
   readonly lossyContent: LossyContent;
   readonly spool: SpoolSettings | undefined;
@@ -48,6 +51,8 @@ const OTHERS = [
   'batch',
   'headers',
   'auth',
+  'token',
+  'ca',
   'agent',
   'spool',
   'observer',
@@ -76,13 +81,14 @@ const OWN_HEADERS: ReadonlySet<string> = new Set([
   'upgrade',
 ]);
 
-/** @throws {InvalidValueError} if an option is invalid; the error never contains a header value or a password */
+/** @throws {InvalidValueError} if an option is invalid; the error never contains a header value or a secret */
 export function producerSettings(options: ProducerOptions): ProducerSettings {
   RULES.object('', options, [...Object.keys(NUMBERS), ...OTHERS], ['clock']);
   const backoff = numbersOf('backoff', options.backoff, BACKOFF);
   if (backoff.initialMs > backoff.maxMs)
     throw RULES.invalid('backoff.initialMs', backoff.initialMs, `must not exceed backoff.maxMs (${backoff.maxMs})`);
   checkObjectOptions(options);
+  checkCa(options);
   const { timeoutMs, deadlineMs, lingerMs, pendingMaxBytes, connections } = RULES.integers<keyof typeof NUMBERS>(
     '',
     options,
@@ -96,7 +102,8 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
     lingerMs,
     batch: numbersOf('batch', options.batch, BATCH),
     pendingMaxBytes,
-    headers: headersOf(options),
+    headers: withToken(headersOf(options), options),
+    spoolsDenied: options.token !== undefined && options.spool !== undefined,
     connections,
     lossyContent: lossyContentOf(options),
     spool: options.spool === undefined ? undefined : spoolOf(options.spool),
@@ -175,6 +182,28 @@ function headersOf({ headers = {}, auth }: ProducerOptions): Readonly<Record<str
     ...lowerCase,
     authorization: `Basic ${Buffer.from(`${auth.username}:${auth.password}`).toString('base64')}`,
   };
+}
+
+/** The result of a token function is added per request. */
+function withToken(
+  headers: Readonly<Record<string, string>>,
+  { token }: ProducerOptions,
+): Readonly<Record<string, string>> {
+  if (token === undefined) return headers;
+  if (Object.hasOwn(headers, 'authorization'))
+    throw RULES.invalid('token', undefined, 'cannot be combined with auth or an authorization header');
+  if (typeof token === 'function') return headers;
+  const authorization = bearerHeaderOf(token);
+  if (authorization !== undefined) return { ...headers, authorization };
+  throw RULES.invalid('token', undefined, 'must be a function, or non-empty printable ASCII without spaces');
+}
+
+/** Node.js ignores a `ca` that it cannot parse, and then trusts nobody. */
+function checkCa({ ca, agent }: ProducerOptions): void {
+  if (ca === undefined) return;
+  if (agent !== undefined) throw RULES.invalid('ca', undefined, 'cannot be combined with agent; give it to the agent');
+  if (!String(ca).includes('-----BEGIN CERTIFICATE-----'))
+    throw RULES.invalid('ca', undefined, 'must be the content of a PEM certificate file, not its path');
 }
 
 function spoolOf(spool: SpoolOptions): SpoolSettings {

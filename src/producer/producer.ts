@@ -17,7 +17,7 @@ import { Publisher } from './publisher.js';
 import type { ProduceResult, Receipt } from './receipt.js';
 import { Spool } from './spool/index.js';
 import { TopicSendQueue, type SendQueueDependencies } from './topic-send-queue.js';
-import { CallersTransport, UndiciTransport, type ProducerTransport } from './transport/index.js';
+import { BearerTransport, CallersTransport, UndiciTransport, type ProducerTransport } from './transport/index.js';
 
 /** How long `close` waits for pending messages. Same as a dispatcher's grace period. */
 const CLOSE_GRACE_MS = 5000;
@@ -92,10 +92,12 @@ export class Producer {
             connections: connections + 1,
             connectTimeoutMs: timeoutMs,
             agent: options.agent,
+            ca: options.ca,
           })
         : undefined;
+    const transport = ownTransport ?? new CallersTransport(options.transport as ProducerTransport);
     const publisher = new Publisher(
-      ownTransport ?? new CallersTransport(options.transport as ProducerTransport),
+      typeof options.token === 'function' ? new BearerTransport(transport, options.token) : transport,
       settings,
       clock,
     );

@@ -4,7 +4,7 @@ import { brokerCheckOf, CHECK_BODY, failedBrokerCheck, type BrokerCheck } from '
 import type { BatchLimits } from './next-batch.js';
 import type { OutgoingMessage } from './outgoing-message.js';
 import { TransportError, type AttemptRequest, type AttemptTransport } from './transport/index.js';
-import { classifyResponse, lacksBatchRoute, type AttemptResult } from './attempt-result.js';
+import { classifyResponse, deniedAsUnsettled, lacksBatchRoute, type AttemptResult } from './attempt-result.js';
 
 /** How long to post single messages. A proxy may lack the batch route only briefly, or the broker may be replaced. */
 const NO_BATCH_ROUTE_MS = 60_000;
@@ -15,6 +15,7 @@ interface PublisherSettings {
   /** Sent with every request. */
   readonly headers: Readonly<Record<string, string>>;
   readonly batch: BatchLimits;
+  readonly spoolsDenied?: boolean;
 }
 
 /**
@@ -55,7 +56,7 @@ export class Publisher {
       if (messages.length > 1 && results[0]?.kind !== 'acknowledged' && lacksBatchRoute(response))
         this.singleUntilMs = this.clock.monotonicMs() + NO_BATCH_ROUTE_MS;
       else this.adaptBatchSize(messages.length, response.status, results);
-      return results;
+      return this.settings.spoolsDenied === true ? results.map(deniedAsUnsettled) : results;
     } catch (error) {
       const known = error instanceof TransportError ? error : undefined;
       const reason = end.isTimedOut ? `no response within ${timeoutMs} ms` : (known?.reason ?? 'the request failed');

@@ -3,3 +3,4 @@ export { CallersTransport } from './callers.transport.js';
 export type { ProducerTransport, TransportAnswer, TransportRequest } from './producer-transport.port.js';
 export { TransportError } from './transport.error.js';
 export { UndiciTransport } from './undici.transport.js';
+export { bearerHeaderOf, BearerTransport } from './bearer.transport.js';

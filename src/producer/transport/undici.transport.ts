@@ -14,6 +14,7 @@ interface UndiciTransportOptions {
   readonly connectTimeoutMs: number;
   /** Replaces the pool. The caller owns it. */
   readonly agent?: Dispatcher | undefined;
+  readonly ca?: string | Buffer | undefined;
 }
 
 /** HTTP transport on undici, with keep-alive connections and no pipelining. */
@@ -23,7 +24,7 @@ export class UndiciTransport implements AttemptTransport {
 
   constructor(
     private readonly host: Host,
-    { connections, connectTimeoutMs, agent }: UndiciTransportOptions,
+    { connections, connectTimeoutMs, agent, ca }: UndiciTransportOptions,
   ) {
     // The attempt's timeout covers everything except a pending connect, which it cannot cancel.
     const createPool = (): Pool =>
@@ -32,7 +33,7 @@ export class UndiciTransport implements AttemptTransport {
         pipelining: 1,
         headersTimeout: 0,
         bodyTimeout: 0,
-        connect: connectorOf(connectTimeoutMs),
+        connect: connectorOf(connectTimeoutMs, ca),
       });
     this.pool = agent === undefined ? createPool() : undefined;
     this.dispatcher = agent ?? (this.pool as Pool);
@@ -58,8 +59,8 @@ export class UndiciTransport implements AttemptTransport {
   }
 }
 
-function connectorOf(timeoutMs: number): buildConnector.connector {
-  const connect = buildConnector({ timeout: timeoutMs });
+function connectorOf(timeoutMs: number, ca: string | Buffer | undefined): buildConnector.connector {
+  const connect = buildConnector({ timeout: timeoutMs, ...(ca !== undefined && { ca }) });
   return (options, callback) =>
     connect(options, (...outcome) => {
       if (outcome[0] === null) tolerateContinue(outcome[1]);
@@ -139,6 +140,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 }
 
+const UNTRUSTED = "the broker's certificate is not trusted; check the option ca";
 const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
   ['ECONNREFUSED', 'connection refused'],
   ['ECONNRESET', 'connection lost'],
@@ -146,6 +148,11 @@ const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
   ['UND_ERR_SOCKET', 'connection lost'],
   ['UND_ERR_CONNECT_TIMEOUT', 'connect timed out'],
   ['ENOTFOUND', 'host not found'],
+  ['DEPTH_ZERO_SELF_SIGNED_CERT', UNTRUSTED],
+  ['SELF_SIGNED_CERT_IN_CHAIN', UNTRUSTED],
+  ['UNABLE_TO_GET_ISSUER_CERT_LOCALLY', UNTRUSTED],
+  ['UNABLE_TO_VERIFY_LEAF_SIGNATURE', UNTRUSTED],
+  ['ERR_TLS_CERT_ALTNAME_INVALID', "the broker's certificate is for another host name"],
 ]);
 const CODE = /^[A-Z][A-Z0-9_]{0,63}$/;
 
