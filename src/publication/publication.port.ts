@@ -86,6 +86,8 @@ export interface PublicationFailure {
   readonly providerGeneration: string;
   /** The minimum delay requested by the broker. */
   readonly retryAfterMs?: number | undefined;
+  /** The event was rejected through no fault of its own, so the attempt does not count toward its maximum. */
+  readonly sparesAttempt?: boolean | undefined;
   /** For logging only. */
   readonly cause?: unknown;
 }

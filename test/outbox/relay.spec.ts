@@ -159,6 +159,26 @@ describe('the relay', () => {
     expect(relay.health().state).toBe('READY');
   });
 
+  it('does not count spared attempts toward the maximum, and still counts the others', async () => {
+    const outbox = await newOutbox();
+    await outbox.append({});
+    const publisher = new ScriptedPublisher((_publication, number) => rejected({ sparesAttempt: number < 5 }));
+    start(outbox, publisher, { maximumRelayAttempts: 2 });
+    await until(all(outbox, 'EXHAUSTED'));
+    expect(await outbox.deliveries()).toMatchObject([{ claim_count: 7, publication_attempt_count: 2 }]);
+  });
+
+  it('retries a spared attempt that was the last one', async () => {
+    const outbox = await newOutbox();
+    await outbox.append({});
+    const publisher = new ScriptedPublisher((publication, number) =>
+      number < 3 ? rejected({ sparesAttempt: true }) : acknowledged(publication, number),
+    );
+    start(outbox, publisher, { maximumRelayAttempts: 1 });
+    await until(all(outbox, 'DELIVERY_RECORDED'));
+    expect(publisher.published).toHaveLength(4);
+  });
+
   it('publishes during qualification without reporting ready', async () => {
     const outbox = await newOutbox();
     await outbox.append({});

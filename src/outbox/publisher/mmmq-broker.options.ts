@@ -5,7 +5,17 @@ import type { ProducerOptions } from '../../producer/index.js';
 /** Options for publishing to an mmmq broker. `broker` and `bindings` are required. All numbers are integers. */
 export interface MmmqBrokerPublisherOptions extends Pick<
   ProducerOptions,
-  'broker' | 'headers' | 'auth' | 'agent' | 'connections' | 'batch' | 'pendingMaxBytes' | 'observer' | 'transport'
+  | 'broker'
+  | 'token'
+  | 'ca'
+  | 'headers'
+  | 'auth'
+  | 'agent'
+  | 'connections'
+  | 'batch'
+  | 'pendingMaxBytes'
+  | 'observer'
+  | 'transport'
 > {
   /** Maps destinations to topics. Must include every revision that may still be pending in the outbox. */
   readonly bindings: readonly DestinationBinding[];

@@ -129,6 +129,17 @@ describe('MmmqBrokerPublisher', () => {
     expect(transport.requests).toHaveLength(1);
   });
 
+  it.each([
+    [401, true],
+    [403, true],
+    [429, true],
+    [507, false],
+  ])('after %i, spares the event the attempt: %s', async (code, sparesAttempt) => {
+    const { publisher, transport } = await open([status(code)], { token: () => 'secret' });
+    expect(await publisher.publish(publication())).toMatchObject({ kind: 'REJECTED', failure: { sparesAttempt } });
+    expect(transport.requests[0]?.headers['authorization']).toBe('Bearer secret');
+  });
+
   it("passes on the broker's Retry-After", async () => {
     const { publisher } = await open([
       status(429, { acknowledgement: 'NACK', reason: 'full' }, { 'retry-after': '3' }),

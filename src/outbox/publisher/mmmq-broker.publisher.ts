@@ -86,10 +86,13 @@ export class MmmqBrokerPublisher implements MessagePublisher {
     const settings = mmmqBrokerSettings(options);
     checkBrokerBindings(options.bindings);
     const logger = new SafeLogger(options.logger ?? new Logger('MmmqBrokerPublisher'));
-    const { broker, headers, auth, agent, connections, batch, pendingMaxBytes, observer, transport } = options;
+    const { broker, token, ca, headers, auth, agent, connections, batch, pendingMaxBytes, observer, transport } =
+      options;
     const responseTimeoutMs = settings.attemptTimeoutMs + settings.lateWindowMs;
     const producer = await Producer.open({
       broker,
+      token,
+      ca,
       headers,
       auth,
       agent,
@@ -252,6 +255,6 @@ function lateObservation(
 
 function warningOf(check: Exclude<BrokerCheck, { readonly kind: 'taking' }>): string {
   return check.kind === 'refusing'
-    ? `the broker rejects this publisher (${check.status}); check the options broker, auth and headers; retrying`
+    ? `the broker rejects this publisher (${check.status}); check the options broker, token, auth and headers; retrying`
     : `the broker is not accepting events (${check.reason}); retrying`;
 }

@@ -22,6 +22,8 @@ const NUMBERS = {
 const OTHERS = [
   'broker',
   'bindings',
+  'token',
+  'ca',
   'headers',
   'auth',
   'agent',

@@ -44,7 +44,8 @@ const THROTTLED_STATUS = 429;
  *
  * A NACK with 503 is indeterminate: it may come from a failed fsync, and a restart may then find the message. Only a
  * 507, whose append was truncated, and rejections made before any write are certain. A wrong address stops the
- * publisher, because every event would be rejected.
+ * publisher, because every event would be rejected. A 401, 403 or 429 is a fault of the deployment, so it costs the
+ * event no attempt.
  */
 export function failedPublication(error: unknown, wasSent: boolean): FailedPublication {
   if (error instanceof ProduceRefusedError) return refused(error, wasSent);
@@ -56,6 +57,7 @@ export function failedPublication(error: unknown, wasSent: boolean): FailedPubli
       failureClass: status === THROTTLED_STATUS ? FailureClass.THROTTLED : FailureClass.BROKER_UNAVAILABLE,
       retryDisposition: RETRY_WITHIN_BUDGET,
       retryAfterMs,
+      sparesAttempt: status === THROTTLED_STATUS,
       cause: error,
     });
   }
@@ -79,7 +81,13 @@ function refused(error: ProduceRefusedError, wasSent: boolean): FailedPublicatio
   switch (error.status) {
     case 401:
     case 403:
-      return rejectedAs(FailureClass.UNAUTHORIZED, STOP_PROVIDER);
+      return rejected({
+        stage,
+        failureClass: FailureClass.UNAUTHORIZED,
+        retryDisposition: STOP_PROVIDER,
+        sparesAttempt: true,
+        cause: error,
+      });
     case 413:
       return rejectedAs(FailureClass.RECORD_TOO_LARGE, NO_RETRY);
     case 409:

@@ -10,7 +10,7 @@ import { DeliveryState } from './delivery-state.js';
 import { outcomeInScope } from './generation-outcome.js';
 import { RecordResult, type OutcomeQueue } from './outcome-queue.js';
 import type { RelayDependencies } from './relay.dependencies.js';
-import { decideRetry, type RetryDecision } from './retry-decision.js';
+import { decideRetry, isSpared, type RetryDecision } from './retry-decision.js';
 import type { ClaimRow } from './sql/claim.statement.js';
 import { columnText, MAX_GENERATION_LENGTH, MAX_REFERENCE_LENGTH } from './sql/column-text.js';
 import type { OutcomeRow } from './sql/outcome.statement.js';
@@ -62,6 +62,7 @@ export class PublicationAttempts {
       outcome,
       {
         attempts: row.publication_attempt_count,
+        claims: row.claim_count,
         maximumAttempts: settings.maximumRelayAttempts,
         remainingMs: row.remaining_ms - (endedAtMs - claimSentMs),
         attemptBudgetMs: publisher.attemptBudgetMs,
@@ -220,6 +221,7 @@ function outcomeRow(
     publication_attempt_id: row.publication_attempt_id,
     state,
     delay_ms: delayMs,
+    is_spared: isSpared(outcome),
     certainty,
     disposition: failure?.retryDisposition ?? null,
     failure_class: failure?.failureClass ?? null,

@@ -7,6 +7,8 @@ import { backoffOf, type FailureClassBackoff, type RetryBackoff } from './retry-
 export interface RetryBudget {
   /** Attempts so far, including the one that just ended. */
   readonly attempts: number;
+  /** Like `attempts`, but with those that were spared. The backoff grows with it. */
+  readonly claims?: number;
   readonly maximumAttempts: number;
   /** Time until the deadline for automatic attempts. */
   readonly remainingMs: number;
@@ -25,6 +27,11 @@ export interface RetryDecision {
   readonly stopsAdmission: boolean;
 }
 
+/** Whether the attempt does not count toward the maximum. One that may have stored the record always counts. */
+export function isSpared(outcome: PublicationOutcome): boolean {
+  return outcome.kind === PublicationKind.REJECTED && outcome.failure.sparesAttempt === true;
+}
+
 /**
  * Decides the next state of a claimed delivery:
  *
@@ -37,7 +44,8 @@ export interface RetryDecision {
  * | REJECTED, INDETERMINATE      | RETRY_WITHIN_BUDGET | RETRY_WAIT             | EXHAUSTED |
  * | REJECTED, INDETERMINATE      | STOP_PROVIDER       | RETRY_WAIT             | EXHAUSTED |
  *
- * Time is left if a full attempt fits after the delay. A mismatch and STOP_PROVIDER also stop admission.
+ * Time is left if a full attempt fits after the delay. A mismatch and STOP_PROVIDER also stop admission. A spared
+ * attempt always leaves one.
  * @param random a number in [0, 1)
  */
 export function decideRetry(outcome: PublicationOutcome, budget: RetryBudget, random: number): RetryDecision {
@@ -62,12 +70,13 @@ export function decideRetry(outcome: PublicationOutcome, budget: RetryBudget, ra
     default: {
       const stopsAdmission = retryDisposition === RetryDisposition.STOP_PROVIDER;
       const backoff = backoffOf(failureClass, budget.backoff, budget.failureClassBackoff);
-      const delayMs = backoffMs(budget.attempts, backoff, {
+      const delayMs = backoffMs(budget.claims ?? budget.attempts, backoff, {
         jitter: backoff.jitter,
         retryAfterMs,
         random: () => random,
       });
-      const isLeft = budget.attempts < budget.maximumAttempts && delayMs + budget.attemptBudgetMs <= budget.remainingMs;
+      const hasAttempts = budget.attempts < budget.maximumAttempts || isSpared(outcome);
+      const isLeft = hasAttempts && delayMs + budget.attemptBudgetMs <= budget.remainingMs;
       return isLeft
         ? { state: deliveryTransition.retryLater(from), delayMs, certainty, stopsAdmission }
         : { state: deliveryTransition.exhaust(from), delayMs: null, certainty, stopsAdmission };

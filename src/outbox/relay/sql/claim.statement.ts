@@ -27,6 +27,7 @@ export interface ClaimRow {
   /** Time until the deadline for automatic attempts, by the database clock. */
   readonly remaining_ms: number;
   readonly publication_attempt_count: number;
+  readonly claim_count: number;
   readonly logical_destination_id: string;
   readonly destination_binding_revision: string;
   readonly contract_id: string;
@@ -133,7 +134,7 @@ SELECT 'CLAIMED' AS verdict, c.event_id, c.delivery_generation, c.scope_key, c.w
   ${textOf('c.was_eligible_at')} AS was_eligible_at,
   (extract(epoch FROM c.now - c.was_eligible_at) * 1000)::float8 AS due_ms,
   (extract(epoch FROM c.automatic_attempt_deadline - c.now) * 1000)::float8 AS remaining_ms,
-  c.publication_attempt_count, c.logical_destination_id, c.destination_binding_revision, e.contract_id,
+  c.publication_attempt_count, c.claim_count, c.logical_destination_id, c.destination_binding_revision, e.contract_id,
   e.correlation_id, c.claim_token, c.publication_attempt_id, e.payload_version, e.partition_key_text, e.content_type,
   e.envelope_bytes, e.traceparent, e.tracestate
 FROM claimed c JOIN outbox_event e USING (event_id)
@@ -141,7 +142,7 @@ UNION ALL
 SELECT 'EXHAUSTED', x.event_id, x.delivery_generation, x.scope_key, x.was_state = 'CLAIMED',
   ${textOf('x.was_eligible_at')}, (extract(epoch FROM x.now - x.was_eligible_at) * 1000)::float8,
   (extract(epoch FROM x.automatic_attempt_deadline - x.now) * 1000)::float8,
-  x.publication_attempt_count, x.logical_destination_id, x.destination_binding_revision, e.contract_id,
+  x.publication_attempt_count, x.claim_count, x.logical_destination_id, x.destination_binding_revision, e.contract_id,
   e.correlation_id, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
 FROM exhausted x JOIN outbox_event e USING (event_id)`,
   };

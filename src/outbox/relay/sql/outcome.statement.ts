@@ -10,6 +10,8 @@ export interface OutcomeRow {
   readonly state: string;
   /** The retry delay from now, for RETRY_WAIT. */
   readonly delay_ms: number | null;
+  /** The attempt is given back to the delivery. The journal still has it. */
+  readonly is_spared: boolean;
   readonly certainty: string;
   readonly disposition: string | null;
   readonly failure_class: string | null;
@@ -39,7 +41,7 @@ WITH given AS MATERIALIZED (
   SELECT * FROM jsonb_to_recordset($1::jsonb) AS g (
     event_id text, delivery_generation integer, claim_token uuid, publication_attempt_id uuid, state text,
     delay_ms bigint, certainty text, disposition text, failure_class text, failure_stage text, producer_generation text,
-    record_reference text)
+    record_reference text, is_spared boolean)
   ORDER BY event_id COLLATE "C", delivery_generation
 ), locked AS MATERIALIZED (
   SELECT g.*, x.claim_until FROM given g CROSS JOIN LATERAL (
@@ -56,6 +58,7 @@ WITH given AS MATERIALIZED (
     eligible_at = CASE WHEN t.state = 'RETRY_WAIT' THEN t.now + t.delay_ms * interval '1 millisecond' END,
     delivery_recorded_at = CASE WHEN t.state = 'DELIVERY_RECORDED' THEN t.now END,
     terminal_at = CASE WHEN t.state <> 'RETRY_WAIT' THEN t.now END,
+    publication_attempt_count = d.publication_attempt_count - CASE WHEN t.is_spared THEN 1 ELSE 0 END,
     last_outcome_certainty = t.certainty, last_failure_class = t.failure_class, last_failure_stage = t.failure_stage,
     provider_generation = t.producer_generation, provider_record_reference = t.record_reference,
     row_version = d.row_version + 1, updated_at = t.now
