@@ -68,7 +68,7 @@ describe('broker options', () => {
       '- group = 5: is unknown; expected one of storage, segment, message, batch, pending, ' +
         'topics, retention (BrokerModule.forRoot)',
       '- storage.rootDir = "": must be a non-blank path without control characters (BrokerModule.forRoot)',
-      '- segment."max-bytes" = 1: is unknown; expected one of maxBytes (BrokerModule.forRoot)',
+      '- segment."max-bytes" = 1: is unknown; expected one of maxBytes; did you mean maxBytes? (BrokerModule.forRoot)',
       '- segment.maxBytes = 0: must be an integer from 1 to 1099511627776 (BrokerModule.forRoot)',
       '- pending.maxBytes = 7: must be at least message.maxBytes, which is 8 (BrokerModule.forRoot)',
       '- pending.maxBytes = 7: must be at least batch.maxBytes, which is 16777216 (BrokerModule.forRoot)',

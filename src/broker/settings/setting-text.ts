@@ -29,6 +29,13 @@ export function settingIn(text: string, path: TreePath): unknown {
   return INTEGER.test(text) ? Number(text) : (quantityIn(text, String(path.at(-1))) ?? text);
 }
 
+/** Continues the rule of a size or a duration with its units. Empty for other settings. */
+export function unitsHint(path: TreePath): string {
+  const property = String(path.at(-1));
+  if (property.endsWith('Ms')) return '; a duration may have the unit ms, s, m, h or d, as in 30s';
+  return property.endsWith('Bytes') ? '; a size may have the unit B, KB, MB, GB or TB, as in 64MB' : '';
+}
+
 function kindAt(path: TreePath): string | undefined {
   const setting = settingPath(path);
   if (setting === 'mmmq.kafka.bootstrap-servers') return 'list';

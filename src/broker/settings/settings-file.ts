@@ -13,6 +13,10 @@ import { errorMessage } from '../../core/index.js';
 import type { SettingProblem } from './invalid-settings.error.js';
 import { kebabCase, treeOf, type TreePath } from './settings-tree.js';
 
+/** A value or list item that starts with `*`, which YAML reads as an alias, and cannot be the name of an anchor. */
+const UNQUOTED_PATTERN = /^[^#]*(?:[[,]|[:-] ) *\*(?:[*.,\]\s]|$)/;
+const QUOTE_THE_PATTERN = `has a pattern that starts with *; quote the pattern, as in patterns: ['**']`;
+
 /** A parsed settings file that keeps the line number of each key. */
 export class SettingsFile {
   readonly problems: readonly SettingProblem[];
@@ -46,13 +50,9 @@ export class SettingsFile {
     try {
       content = this.document.toJS();
     } catch (error) {
-      return {
-        tree: {},
-        problem: this.problem(
-          `has an unresolvable alias (quote a pattern that starts with *): ${errorMessage(error)}`,
-          undefined,
-        ),
-      };
+      const position = this.lines.lineStarts.find((lineStart) => UNQUOTED_PATTERN.test(this.lineAt(lineStart)));
+      const rule = `has an unresolvable alias (quote a pattern that starts with *): ${errorMessage(error)}`;
+      return { tree: {}, problem: this.problem(position === undefined ? rule : QUOTE_THE_PATTERN, position) };
     }
     if (content === null || content === undefined) return { tree: {} };
     if (typeof content === 'object' && !Array.isArray(content)) return { tree: treeOf(content, kebabCase) as object };
@@ -61,9 +61,15 @@ export class SettingsFile {
 
   private problemOf(error: YAMLError): SettingProblem {
     const position = error.pos[0];
+    if (error.code !== 'DUPLICATE_KEY' && UNQUOTED_PATTERN.test(this.lineAt(position)))
+      return this.problem(QUOTE_THE_PATTERN, position);
     if (error.code !== 'DUPLICATE_KEY') return this.problem(`cannot be read as YAML 1.2: ${error.message}`, position);
     const key = /^[^\s:]{0,100}/.exec(this.text.slice(position, position + 100))?.[0] ?? '';
     return { key, rule: 'appears twice in one group; remove one', origin: this.at(position) };
+  }
+
+  private lineAt(position: number): string {
+    return this.text.split('\n')[this.lines.linePos(position).line - 1] ?? '';
   }
 
   private problem(rule: string, position: number | undefined): SettingProblem {

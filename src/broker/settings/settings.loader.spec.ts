@@ -297,12 +297,14 @@ describe('finding the settings file', () => {
   it('fails if the named file is missing or a directory', () => {
     expect(errorLines(() => loadSettings({ cwd, env: { MMMQ_CONFIG_FILE: 'gone.yaml' } }))).toEqual([
       'MMMQ_CONFIG_FILE = "gone.yaml": must name a YAML file in UTF-8; ' +
-        'gone.yaml does not exist (environment variable MMMQ_CONFIG_FILE)',
+        'gone.yaml does not exist; ' +
+        'check --config or this variable (environment variable MMMQ_CONFIG_FILE)',
     ]);
     write('.env', 'MMMQ_CONFIG_FILE=./folder');
     mkdirSync(join(cwd, 'folder'));
     expect(errorLines(() => loadSettings({ cwd, env: {} }))).toEqual([
-      'MMMQ_CONFIG_FILE = "./folder": must name a YAML file in UTF-8; folder is a directory (MMMQ_CONFIG_FILE in .env)',
+      'MMMQ_CONFIG_FILE = "./folder": must name a YAML file in UTF-8; folder is a directory; ' +
+        'check --config or this variable (MMMQ_CONFIG_FILE in .env)',
     ]);
   });
 
@@ -414,11 +416,16 @@ describe('a malformed settings file', () => {
 
 describe('an unknown key', () => {
   it.each([
-    ['at the top level', 'srever: { port: 1 }', 'srever = {"port":1}: is unknown; expected one of server, mmmq'],
+    [
+      'at the top level',
+      'srever: { port: 1 }',
+      'srever = {"port":1}: is unknown; expected one of server, mmmq; did you mean server?',
+    ],
     [
       'in a group',
       'mmmq: { borker: {} }',
-      'mmmq.borker = {}: is unknown; expected one of broker, admin, auth, metrics, log, dispatchers, kafka',
+      'mmmq.borker = {}: is unknown; expected one of broker, admin, auth, metrics, log, dispatchers, kafka; ' +
+        'did you mean broker?',
     ],
     [
       'with missing indentation',
@@ -433,7 +440,7 @@ describe('an unknown key', () => {
     [
       'in camel case',
       'mmmq: { broker: { segment: { maxBytes: 5 } } }',
-      'mmmq.broker.segment."maxBytes" = 5: is unknown; expected one of max-bytes',
+      'mmmq.broker.segment."maxBytes" = 5: is unknown; expected one of max-bytes; did you mean max-bytes?',
     ],
     [
       'that later versions may have',
@@ -461,7 +468,7 @@ describe('an unknown key', () => {
     [
       'with a digit after a hyphen',
       'server: { port-1: 5 }',
-      'server."port-1" = 5: is unknown; expected one of host, port, max-connections, tls',
+      'server."port-1" = 5: is unknown; expected one of host, port, max-connections, tls; did you mean port?',
     ],
     ['that is empty', '"": 5', '"" = 5: is unknown; expected one of server, mmmq'],
     [
@@ -514,7 +521,13 @@ describe('an invalid value', () => {
     ['mmmq.broker.storage', 'root-dir', 'true', 'true', path],
     ['mmmq.broker.segment', 'max-bytes', '0', '0', upToTib],
     ['mmmq.broker.segment', 'max-bytes', '1099511627777', '1099511627777', upToTib],
-    ['mmmq.broker.segment', 'max-bytes', '64 M', '"64 M"', upToTib],
+    [
+      'mmmq.broker.segment',
+      'max-bytes',
+      '64 M',
+      '"64 M"',
+      `${upToTib}; a size may have the unit B, KB, MB, GB or TB, as in 64MB`,
+    ],
     ['mmmq.broker.segment', 'max-bytes', '.inf', 'Infinity', upToTib],
     ['mmmq.broker.topics', 'max-ids', '999999', '999999', 'must be an integer from 1000000 to 1000000000'],
     ['mmmq.broker.message', 'max-bytes', '0', '0', 'must be an integer from 1 to 8388608'],
@@ -560,7 +573,11 @@ describe('an invalid value', () => {
     ['patterns: [[a]]', 'patterns[0] = ["a"]: must be a string'],
     ['timeout-ms: 0', 'timeout-ms = 0: must be an integer from 1 to 2147483647'],
     ['timeout-ms: 2147483648', 'timeout-ms = 2147483648: must be an integer from 1 to 2147483647'],
-    ['timeout-ms: 30x', 'timeout-ms = "30x": must be an integer from 1 to 2147483647'],
+    [
+      'timeout-ms: 30x',
+      'timeout-ms = "30x": must be an integer from 1 to 2147483647; ' +
+        'a duration may have the unit ms, s, m, h or d, as in 30s',
+    ],
     ['max-resends: -1', 'max-resends = -1: must be an integer from 0 to 1000'],
     ['max-resends: 1001', 'max-resends = 1001: must be an integer from 0 to 1000'],
     ['backoff: { initial-ms: 0 }', 'backoff.initial-ms = 0: must be an integer from 1 to 86400000'],

@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { parse as parseEnv } from 'dotenv';
+import { suggestionFor } from './closest-name.js';
 import type { SettingProblem } from './invalid-settings.error.js';
 import { Placeholders } from './placeholders.js';
 import { HIDDEN, suggestsSecret } from './secret-values.js';
@@ -154,7 +155,7 @@ function unknownVariables(variables: Variables): SettingProblem[] {
     .map(([key, { value, origin }]) => ({
       key,
       value: suggestsSecret(key) ? HIDDEN : formatValue(value, kebabCase),
-      rule: `is unknown; expected one of ${known.join(', ')}`,
+      rule: `is unknown; expected one of ${known.join(', ')}${suggestionFor(key, known)}`,
       origin,
     }));
 }
@@ -173,7 +174,7 @@ function readFile(cwd: string, variables: Variables, problems: SettingProblem[])
     return file;
   }
   if (named !== undefined) {
-    const rule = `must name a YAML file in UTF-8; ${path} ${failure.reason}`;
+    const rule = `must name a YAML file in UTF-8; ${path} ${failure.reason}; check --config or this variable`;
     problems.push({
       key: CONFIG_FILE_VARIABLE,
       value: formatValue(named.value, kebabCase),

@@ -1,7 +1,9 @@
 import { plainToInstance } from 'class-transformer';
 import { validateSync, type ValidationError } from 'class-validator';
+import { suggestionFor } from './closest-name.js';
 import { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 import { HIDDEN, suggestsSecret } from './secret-values.js';
+import { unitsHint } from './setting-text.js';
 import {
   kebabCase,
   keyOf,
@@ -71,7 +73,7 @@ export class SettingsValidation {
   private unknown(group: TreePath, property: string): SettingProblem {
     const known = this.knownKeys(group);
     const isBelow = group.length === 0 && this.knownKeys(['mmmq']).includes(property);
-    const hint = isBelow ? '; it belongs under mmmq' : '';
+    const hint = isBelow ? '; it belongs under mmmq' : suggestionFor(property, known);
     return this.given([...group, property], `is unknown; expected one of ${known.join(', ')}${hint}`);
   }
 
@@ -82,7 +84,12 @@ export class SettingsValidation {
     const items = valueAt(this.tree, path);
     if (itemProblem !== undefined && Array.isArray(items)) return this.listProblems(error, path, items, itemProblem);
     const broken = brokenRule(error);
-    return broken === undefined ? this.childProblems(error, path) : [this.given(path, broken)];
+    return broken === undefined ? this.childProblems(error, path) : [this.given(path, broken + this.unitsHint(path))];
+  }
+
+  /** Only the settings file and variables take units. */
+  private unitsHint(path: TreePath): string {
+    return this.naming.keyStyle === kebabCase && typeof valueAt(this.tree, path) === 'string' ? unitsHint(path) : '';
   }
 
   /** Reports one problem per item, whereas class-validator reports one for the whole list. */

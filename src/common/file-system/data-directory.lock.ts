@@ -22,8 +22,8 @@ export class DataDirectoryLockedError extends MmmqError {
         ? `the data directory ${rootDir} is in use by another broker in this process (${owner}): ` +
             'import BrokerModule once, or give each its own directory'
         : `the data directory ${rootDir} is in use by another broker${owner === '' ? '' : ` (process ${owner})`} ` +
-            'or an offline tool: stop it, or give this broker its own directory (mmmq.broker.storage.root-dir; ' +
-            'embedded: storage.rootDir of BrokerModule)',
+            'or an offline tool: stop it, or give this broker its own directory (--data-dir or ' +
+            'mmmq.broker.storage.root-dir; embedded: storage.rootDir of BrokerModule)',
     );
   }
 }
