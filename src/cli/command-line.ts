@@ -1,5 +1,6 @@
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import type { FileSystem } from '../common/file-system/index.js';
+import { installedRequire, packageFile } from '../common/packaging/index.js';
 import { errorStack, MmmqError } from '../core/index.js';
 import { contractsCommand } from './contracts/index.js';
 import { dumpCommand, type DumpOptions } from './dump.command.js';
@@ -9,6 +10,7 @@ import { addOutboxCommands } from './outbox.commands.js';
 import { repairCommand } from './repair.command.js';
 import { startCommand } from './start.command.js';
 import type { Terminal } from './terminal.js';
+import { addTokenCommands } from './token.command.js';
 import { verifyCommand, type VerifyOptions } from './verify.command.js';
 
 const EXIT_CODES = `
@@ -43,6 +45,7 @@ function createProgram(fileSystem: FileSystem, terminal: Terminal, setExitCode: 
         'generate and check event contracts, ' +
         'and inspect and manage an outbox.',
     )
+    .version(packageVersion(), '-v, --version', 'print the version of mmmq')
     .addHelpText('after', EXIT_CODES)
     .exitOverride()
     .configureOutput({
@@ -99,8 +102,13 @@ function createProgram(fileSystem: FileSystem, terminal: Terminal, setExitCode: 
   for (const command of [contracts, ...contracts.commands]) command.copyInheritedSettings(program);
   program.addCommand(contracts);
 
+  addTokenCommands(program, terminal);
   addOutboxCommands(program, terminal, setExitCode);
   return program;
+}
+
+function packageVersion(): string {
+  return (installedRequire()(packageFile('package.json')) as { version: string }).version;
 }
 
 function offset(text: string): number {

@@ -8,6 +8,7 @@ const MAX_PORT = 65_535;
 const VARIABLES = {
   config: 'MMMQ_CONFIG_FILE',
   port: 'SERVER_PORT',
+  adminPort: 'MMMQ_ADMIN_PORT',
   dataDir: 'MMMQ_BROKER_STORAGE_ROOT_DIR',
 } as const;
 
@@ -19,6 +20,7 @@ export function startCommand(): Command {
     .description('run the broker until SIGTERM or SIGINT; needs no settings file')
     .option('-c, --config <file>', 'the settings file (default: config/mmmq.yaml, if it exists)', path)
     .option('-p, --port <port>', 'the port to listen on; 0 picks a free one (default: 8080)', port)
+    .option('--admin-port <port>', 'the port of the admin API, the console and the metrics (default: none)', port)
     .option('-d, --data-dir <dir>', 'the data directory (default: ./data)', path)
     .action(start);
 }

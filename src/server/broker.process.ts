@@ -3,9 +3,10 @@ import type { INestApplication } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import type { NestExpressApplication } from '@nestjs/platform-express';
 import type { Server } from 'node:http';
+import { Server as HttpsServer } from 'node:https';
 import { setFlagsFromString } from 'node:v8';
 import { AppModule } from '../app.module.js';
-import { settingsConfiguration, type Settings } from '../broker/settings/index.js';
+import { settingsConfiguration } from '../broker/settings/index.js';
 import { FILE_SYSTEM } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import type { NodeFileSystem } from '../common/file-system/index.js';
@@ -13,6 +14,8 @@ import { MmmqError } from '../core/index.js';
 import { BrokerExpressAdapter } from '../express/index.js';
 import { BrokerLogger } from './broker.logger.js';
 import { limitConnections } from './connection-limit.js';
+import { warnIfOpenToNetwork } from './open-access.warning.js';
+import { ServerCertificate } from './server-certificate.js';
 import type { StopSignal, StopSignals } from './stop-signals.js';
 
 /** Timeouts for receiving a whole request and for receiving its headers. */
@@ -48,10 +51,14 @@ export async function runBroker(signals: StopSignals): Promise<void> {
   // A closed log stream must not stop deliveries.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
   try {
+    // Read before the application exists, because its server is created with the certificate.
+    const settings = settingsConfiguration();
+    const certificate = settings.server.tls && new ServerCertificate(settings.server.tls);
     const app = await NestFactory.create<NestExpressApplication>(AppModule, new BrokerExpressAdapter(), {
       bodyParser: false,
       abortOnError: false,
       logger: new BrokerLogger(),
+      ...(certificate && { httpsOptions: certificate.options }),
     });
     app.get<NodeFileSystem>(FILE_SYSTEM).allowInlineWrites();
     app.disable('x-powered-by');
@@ -61,7 +68,8 @@ export async function runBroker(signals: StopSignals): Promise<void> {
     server.keepAliveTimeout = KEEP_ALIVE_TIMEOUT_MS;
     await app.init();
     signals.setHandler(createStopHandler(app));
-    const settings: Settings = app.get(settingsConfiguration.KEY);
+    if (server instanceof HttpsServer) certificate?.keepCurrent(server);
+    warnIfOpenToNetwork(settings);
     limitConnections(server, settings.server.maxConnections);
     await app.listen(settings.server.port, settings.server.host);
     console.log(`mmmq is ready on ${urlOf(server)} with the data directory ${settings.broker.storage.rootDir}`);
@@ -79,7 +87,8 @@ function configureHeapGrowth(): void {
 
 function urlOf(server: Server): string {
   const { address, family, port } = server.address() as AddressInfo;
-  return `http://${family === 'IPv6' ? `[${address}]` : address}:${port}`;
+  const protocol = server instanceof HttpsServer ? 'https' : 'http';
+  return `${protocol}://${family === 'IPv6' ? `[${address}]` : address}:${port}`;
 }
 
 function createStopHandler(app: INestApplication<Server>): (signal: StopSignal) => void {
@@ -129,7 +138,7 @@ function messageOf(error: unknown): string {
   if (error instanceof MmmqError) return error.message;
   if (!(error instanceof Error)) return String(error);
   if ('code' in error && error.code === 'EADDRINUSE')
-    return `${error.message}: another process is using the port; set server.port or SERVER_PORT`;
+    return `${error.message}: another process is using the port; set --port, server.port or SERVER_PORT`;
   if (
     'code' in error &&
     (error.code === 'EADDRNOTAVAIL' || error.code === 'ENOTFOUND' || error.code === 'EACCES') &&

@@ -1,5 +1,5 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { createSecureContext, type Server, type TlsOptions } from 'node:tls';
+import { createSecureContext, type Server } from 'node:tls';
 import { Logger } from '@nestjs/common';
 import { readText, type TlsSettings } from '../broker/settings/index.js';
 import { systemClock, WaitEnd, type Clock } from '../common/async/index.js';
@@ -40,7 +40,7 @@ export class ServerCertificate {
   }
 
   /** The options of an HTTPS server. */
-  get options(): TlsOptions & Pair {
+  get options(): Pair & { readonly handshakeTimeout: number } {
     return { ...this.#pair, handshakeTimeout: HANDSHAKE_TIMEOUT_MS };
   }
 

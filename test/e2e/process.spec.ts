@@ -205,7 +205,7 @@ describe('the broker process', () => {
     expect(code).toBe(1);
     expect(message).toBe(
       `mmmq: listen EADDRINUSE: address already in use 127.0.0.1:${port}: another process is using the port; ` +
-        'set server.port or SERVER_PORT\n',
+        'set --port, server.port or SERVER_PORT\n',
     );
   });
 

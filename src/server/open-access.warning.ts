@@ -1,0 +1,12 @@
+import { Logger } from '@nestjs/common';
+import { isLoopback, type Settings } from '../broker/settings/index.js';
+import { SafeLogger } from '../common/telemetry/index.js';
+
+/** Only a warning, because a proxy or a private network may protect the port. */
+export function warnIfOpenToNetwork({ server, operations: { auth } }: Settings): void {
+  if (isLoopback(server.host) || auth.tokens.length > 0 || auth.jwt !== undefined) return;
+  new SafeLogger(new Logger('Broker')).warn(
+    `server.host is ${server.host} and authentication is off, so anyone who reaches the port can publish; ` +
+      'run "mmmq token create" to require tokens',
+  );
+}
