@@ -1,11 +1,9 @@
-import type { Server } from 'node:http';
 import {
   type ArgumentsHost,
   Catch,
   type ExceptionFilter,
   HttpException,
   type INestApplication,
-  type LoggerService,
   Module,
   type NestApplicationOptions,
 } from '@nestjs/common';
@@ -18,6 +16,7 @@ import {
   PUBLIC_CONTROLLERS,
 } from '../broker/operations/operations-core.module.js';
 import { respond } from '../common/http/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../core/index.js';
 
 @Module({})
 class AdminPortModule {}
@@ -41,8 +40,8 @@ class ProblemFilter implements ExceptionFilter {
  */
 export async function adminApplication(
   broker: INestApplication,
-  options: Pick<NestApplicationOptions, 'httpsOptions'> & { readonly logger: LoggerService },
-): Promise<INestApplication<Server>> {
+  options: NestApplicationOptions,
+): Promise<NestExpressApplication> {
   const module = {
     module: AdminPortModule,
     controllers: [...PROTECTED_CONTROLLERS, ...PUBLIC_CONTROLLERS],
@@ -50,11 +49,17 @@ export async function adminApplication(
   };
   const adapter = new ExpressAdapter();
   adapter.get('/', (_request: unknown, response: { redirect(url: string): void }) => response.redirect('console/'));
-  const app = await NestFactory.create<NestExpressApplication>(module, adapter, {
-    ...options,
-    bodyParser: false,
-    abortOnError: false,
-  });
-  app.disable('x-powered-by');
+  const app = await NestFactory.create<NestExpressApplication>(module, adapter, options);
   return app.useGlobalFilters(new ProblemFilter());
+}
+
+/** @throws {MmmqError} with the settings to change, if the address is unusable */
+export async function listenForOperators(app: INestApplication, port: number, host: string): Promise<void> {
+  await app.init();
+  await app.listen(port, host).catch((error: unknown) => {
+    throw new MmmqError(
+      ErrorCode.INVALID_SETTINGS,
+      `cannot open the admin port (${errorMessage(error)}): set --admin-port, mmmq.admin.port or mmmq.admin.host`,
+    );
+  });
 }

@@ -12,6 +12,7 @@ import { TopicQueueService } from '../broker/topic-queue/index.js';
 import type { NodeFileSystem } from '../common/file-system/index.js';
 import { MmmqError } from '../core/index.js';
 import { BrokerExpressAdapter } from '../express/index.js';
+import { adminApplication, listenForOperators } from './admin.server.js';
 import { BrokerLogger } from './broker.logger.js';
 import { limitConnections } from './connection-limit.js';
 import { warnIfOpenToNetwork } from './open-access.warning.js';
@@ -23,6 +24,9 @@ const REQUEST_TIMEOUT_MS = 60_000;
 const HEADERS_TIMEOUT_MS = 20_000;
 /** Longer than the usual client timeout, so that the client closes an idle connection first. */
 const KEEP_ALIVE_TIMEOUT_MS = 65_000;
+
+/** The admin port must not use up the file descriptors that publishes need. */
+const MAX_ADMIN_CONNECTIONS = 256;
 
 /** How long requests in flight may take after a stop signal. */
 const DRAIN_DEADLINE_MS = 10_000;
@@ -54,28 +58,45 @@ export async function runBroker(signals: StopSignals): Promise<void> {
     // Read before the application exists, because its server is created with the certificate.
     const settings = settingsConfiguration();
     const certificate = settings.server.tls && new ServerCertificate(settings.server.tls);
-    const app = await NestFactory.create<NestExpressApplication>(AppModule, new BrokerExpressAdapter(), {
+    const options = {
       bodyParser: false,
       abortOnError: false,
       logger: new BrokerLogger(),
       ...(certificate && { httpsOptions: certificate.options }),
-    });
+    };
+    const app = await NestFactory.create<NestExpressApplication>(AppModule, new BrokerExpressAdapter(), options);
     app.get<NodeFileSystem>(FILE_SYSTEM).allowInlineWrites();
-    app.disable('x-powered-by');
-    const server: Server = app.getHttpServer();
-    server.requestTimeout = REQUEST_TIMEOUT_MS;
-    server.headersTimeout = HEADERS_TIMEOUT_MS;
-    server.keepAliveTimeout = KEEP_ALIVE_TIMEOUT_MS;
+    const server = configureServer(app, settings.server.maxConnections, certificate);
     await app.init();
-    signals.setHandler(createStopHandler(app));
-    if (server instanceof HttpsServer) certificate?.keepCurrent(server);
+    const { port: adminPort, host: adminHost } = settings.operations.admin;
+    const admin = adminPort === undefined ? undefined : await adminApplication(app, options);
+    signals.setHandler(createStopHandler(app, admin));
     warnIfOpenToNetwork(settings);
-    limitConnections(server, settings.server.maxConnections);
     await app.listen(settings.server.port, settings.server.host);
+    if (admin !== undefined) {
+      const adminServer = configureServer(admin, MAX_ADMIN_CONNECTIONS, certificate);
+      await listenForOperators(admin, adminPort as number, adminHost);
+      console.log(`the console is at ${urlOf(adminServer)}/console/ and the admin API at /admin/v1`);
+    }
     console.log(`mmmq is ready on ${urlOf(server)} with the data directory ${settings.broker.storage.rootDir}`);
   } catch (error) {
     exitWithError(error);
   }
+}
+
+function configureServer(
+  app: NestExpressApplication,
+  maxConnections: number,
+  certificate: ServerCertificate | undefined,
+): Server {
+  app.disable('x-powered-by');
+  const server: Server = app.getHttpServer();
+  server.requestTimeout = REQUEST_TIMEOUT_MS;
+  server.headersTimeout = HEADERS_TIMEOUT_MS;
+  server.keepAliveTimeout = KEEP_ALIVE_TIMEOUT_MS;
+  if (server instanceof HttpsServer) certificate?.keepCurrent(server);
+  limitConnections(server, maxConnections);
+  return server;
 }
 
 /** Skipped if the operator set the flag, and from Node 24 on, which does not need it. */
@@ -91,7 +112,10 @@ function urlOf(server: Server): string {
   return `${protocol}://${family === 'IPv6' ? `[${address}]` : address}:${port}`;
 }
 
-function createStopHandler(app: INestApplication<Server>): (signal: StopSignal) => void {
+function createStopHandler(
+  app: INestApplication<Server>,
+  admin: INestApplication<Server> | undefined,
+): (signal: StopSignal) => void {
   let isStopping = false;
   let canForceExit = false;
   return (signal) => {
@@ -105,10 +129,10 @@ function createStopHandler(app: INestApplication<Server>): (signal: StopSignal) 
     setTimeout(() => setImmediate(() => (canForceExit = true)), REPEATED_SIGNAL_MS).unref();
     console.log(`mmmq stops on ${signal}`);
     setTimeout(() => exitWithError(`shutdown did not finish within ${STOP_DEADLINE_MS} ms`), STOP_DEADLINE_MS).unref();
-    drainConnections(app.getHttpServer());
+    for (const each of [app, admin]) if (each !== undefined) drainConnections(each.getHttpServer());
     // A closed application resolves no providers. Nest swallows hook errors, so the result is read from the service.
     const topicQueues = app.get(TopicQueueService);
-    app.close().then(
+    Promise.all([app.close(), admin?.close()]).then(
       () =>
         topicQueues.isClosed
           ? process.exit(0)

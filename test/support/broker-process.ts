@@ -23,6 +23,11 @@ export class BrokerProcess extends NodeProcess {
     this.url = (await this.printed(/mmmq is ready on (http:\/\/\S+)/))[1] ?? '';
   }
 
+  /** The URL of the admin port, which the settings must enable. */
+  async adminUrl(): Promise<string> {
+    return (await this.printed(/the console is at (\S+)\/console\//))[1] ?? '';
+  }
+
   publish(message: unknown, headers: Record<string, string> = {}): Promise<Response> {
     return fetch(`${this.url}/messages`, {
       method: 'POST',
