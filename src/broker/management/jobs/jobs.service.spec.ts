@@ -363,6 +363,20 @@ describe('jobs', () => {
     expect(broker.jobs.list().items).toHaveLength(1);
   });
 
+  it('are made once if a request fails, although its record was stored, and is repeated', async () => {
+    await start();
+    const { control } = engine();
+    const put = control.put.bind(control);
+    jest.spyOn(control, 'put').mockImplementationOnce(async (key, value) => {
+      await put(key, value);
+      throw new MmmqError(ErrorCode.APPEND_FAILED, 'outcome unknown');
+    });
+    await expect(broker.jobs.redrive('orders', ALL, 'key')).rejects.toThrow('outcome unknown');
+    const { id } = await broker.jobs.redrive('orders', ALL, 'key');
+    await start();
+    expect(broker.jobs.list().items).toMatchObject([{ id }]);
+  });
+
   it('reject invalid requests and store nothing', async () => {
     await start();
     await broker.addLetters(1);

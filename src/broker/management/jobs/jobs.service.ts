@@ -47,6 +47,7 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
   private readonly creating = new Semaphore(1);
   /** The jobs that wait for the application's bootstrap. Undefined after it. */
   private waiting: JobRunner[] | undefined = [];
+  private unconfirmedKey: string | undefined;
   private sequence = 0;
   private isStopping = false;
 
@@ -198,9 +199,18 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
         resolved: [],
       };
       if (this.isStopping) throw stoppingError();
-      await this.engine.control.put(`${JOBS_PREFIX}${record.id}`, record);
+      await this.store(record);
       return this.add(record).view;
     });
+  }
+
+  /** A restart may find a record whose put failed. Deleting it first keeps a repeated request from making two jobs. */
+  private async store(record: JobRecord): Promise<void> {
+    const { control } = this.engine;
+    if (this.unconfirmedKey !== undefined) await control.put(this.unconfirmedKey, undefined);
+    this.unconfirmedKey = `${JOBS_PREFIX}${record.id}`;
+    await control.put(this.unconfirmedKey, record);
+    this.unconfirmedKey = undefined;
   }
 
   private add(record: JobRecord): JobRunner {
