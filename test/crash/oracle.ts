@@ -17,6 +17,7 @@ import type { Message } from '../../src/message/index.js';
  * 7. When idle, every message has reached every dispatcher or its dead-letter topic. A message is sent only after the
  *    previous one has a verdict and is committed, or in the same batch. A batch starts at the first uncommitted
  *    message.
+ * 8. Only messages below a requested trim offset are gone. A completed trim is never undone and leaves no file behind.
  *
  * The sweep checks three more guarantees that need the disk itself: recovery is idempotent; a fault causes no false
  * acknowledgement and a failed startup changes nothing; startup always succeeds after a crash.
@@ -44,12 +45,17 @@ interface TopicHistory {
   readonly results: Map<number, SubmissionResult>;
   readonly shown: Map<number, Buffer>;
   visible: number;
+  /** The first offset lies between the result of the last completed trim and the highest requested offset. */
+  trim: { readonly completed: number; readonly requested: number };
 }
 
 interface Delivering {
   readonly verdicts: Set<number>;
   committed: number;
 }
+
+/** A topic's entries by offset. Trimmed ones are undefined. */
+export type StoredLog = readonly (LogEntry | undefined)[];
 
 /** A violated guarantee. */
 export class Violation extends Error {}
@@ -64,6 +70,8 @@ export class Oracle {
    * process knows the committed offset.
    */
   private readonly sent = new Map<string, number>();
+  /** A trim that fails may leave files below the marker until the next trim or startup. */
+  private hasFailedTrim = false;
   private process = 0;
   private submissions = 0;
 
@@ -73,12 +81,13 @@ export class Oracle {
     const copy = new Oracle(this.rootDir);
     copy.process = this.process;
     copy.submissions = this.submissions;
-    for (const [topic, { submissions, results, shown, visible }] of this.topics) {
+    for (const [topic, { submissions, results, shown, visible, trim }] of this.topics) {
       copy.topics.set(topic, {
         submissions: [...submissions],
         results: new Map(results),
         shown: new Map(shown),
         visible,
+        trim,
       });
     }
     for (const [id, submission] of this.byId) copy.byId.set(id, submission);
@@ -90,11 +99,12 @@ export class Oracle {
 
   /** Equal for oracles that would evaluate every disk the same way. */
   fingerprint(): string {
-    const topics = [...this.topics].map(([topic, { submissions, results, shown, visible }]) => [
+    const topics = [...this.topics].map(([topic, { submissions, results, shown, visible, trim }]) => [
       topic,
       submissions.map(({ number, key, process }) => [key, process, results.get(number)]),
       [...shown].map(([offset, payload]) => [offset, payload.toString('latin1')]).sort(),
       visible,
+      trim,
     ]);
     const deliveries = [...this.deliveries].map(([key, { verdicts, committed }]) => [
       key,
@@ -108,6 +118,7 @@ export class Oracle {
   started(): void {
     this.process += 1;
     this.sent.clear();
+    this.hasFailedTrim = false;
   }
 
   submitted(message: Message): Submission {
@@ -140,6 +151,20 @@ export class Oracle {
   refused(submission: Submission, isGone: boolean): void {
     const { results } = this.topic(submission.topic);
     if (typeof results.get(submission.number) !== 'number') results.set(submission.number, isGone ? 'gone' : 'refused');
+  }
+
+  trimming(topic: string, offset: number): void {
+    const history = this.topic(topic);
+    history.trim = { ...history.trim, requested: Math.max(history.trim.requested, offset) };
+  }
+
+  trimmed(topic: string, firstOffset: number): void {
+    const history = this.topic(topic);
+    history.trim = { ...history.trim, completed: firstOffset };
+  }
+
+  trimFailed(): void {
+    this.hasFailedTrim = true;
   }
 
   sawCount(topic: string, count: number): void {
@@ -183,16 +208,21 @@ export class Oracle {
   }
 
   /** Checks every message of every topic. */
-  checkLogs(logs: ReadonlyMap<string, readonly LogEntry[]>): void {
+  checkLogs(logs: ReadonlyMap<string, StoredLog>): void {
     for (const [topic, entries] of logs) this.checkLog(topic, entries);
     for (const [topic, { visible }] of this.topics) {
       if (visible > 0 && !logs.has(topic)) throw new Violation(`topic ${topic} is missing; it had ${visible} messages`);
     }
   }
 
-  private checkLog(topic: string, entries: readonly LogEntry[]): void {
+  private checkLog(topic: string, entries: StoredLog): void {
     const history = this.topic(topic);
     this.sawCount(topic, entries.length);
+    const stored = entries.filter((entry) => entry !== undefined);
+    const firstOffset = entries.length - stored.length;
+    const { completed, requested } = history.trim;
+    if (firstOffset < completed || firstOffset > requested)
+      throw new Violation(`${topic} begins at ${firstOffset}: it was trimmed to ${completed}, at most to ${requested}`);
     const unmatched = new Map<string, Submission[]>();
     for (const submission of history.submissions) {
       if (history.results.get(submission.number) === 'gone') continue;
@@ -202,7 +232,7 @@ export class Oracle {
     }
     let last: Submission | undefined;
     const found = new Set<Submission>();
-    for (const { offset, payload, corruption } of entries) {
+    for (const { offset, payload, corruption } of stored) {
       if (payload === undefined) throw new Violation(`${topic}, offset ${offset} is corrupt: ${corruption}`);
       const key = keyOf(payload);
       // After a crash, the next process may write an identical dead letter. Match the later submission in that case.
@@ -225,11 +255,13 @@ export class Oracle {
       const { key } = submission;
       const result = history.results.get(submission.number);
       if (typeof result === 'number') {
+        if (result < firstOffset) continue;
         const payload = entries[result]?.payload;
         if (payload === undefined || keyOf(payload) !== key)
           throw new Violation(`${topic}, offset ${result} was acknowledged but is lost: ${key}`);
       } else if (last !== undefined && !found.has(submission) && submission.id === undefined) {
-        const mayBeMissing = result !== undefined || submission.process < last.process;
+        const mayBeTrimmed = firstOffset > 0 && [...found].every(({ number }) => number > submission.number);
+        const mayBeMissing = mayBeTrimmed || result !== undefined || submission.process < last.process;
         if (submission.number < last.number && !mayBeMissing)
           throw new Violation(`${topic} has a gap: ${key} is missing, but ${last.key} is stored`);
       }
@@ -240,8 +272,20 @@ export class Oracle {
    * Checks the files of a broker that has recovered and has no append in progress.
    * @param isFull the disk is full, so an empty segment may lack its second file
    */
-  checkFiles(files: ReadonlyMap<string, Buffer>, isFull = false): void {
+  checkFiles(allFiles: ReadonlyMap<string, Buffer>, isFull = false): void {
+    // Paths are sorted, so the highest marker of a topic comes last.
     const nextOffsets = new Map<string, number>();
+    for (const path of allFiles.keys()) {
+      const [, topic = '', offset] = /([^/]+)\/(\d{19})\.first$/.exec(path) ?? [];
+      if (offset !== undefined) nextOffsets.set(topic, Number(offset));
+    }
+    const files = new Map(allFiles);
+    for (const path of allFiles.keys()) {
+      const [, topic = '', offset] = /([^/]+)\/(\d{19})\.\w+$/.exec(path) ?? [];
+      if (!(Number(offset) < (nextOffsets.get(topic) ?? 0))) continue;
+      if (!this.hasFailedTrim) throw new Violation(`${path} was trimmed, but still exists`);
+      files.delete(path);
+    }
     const paths = [...files.keys()];
     const segmentFile = /^(.*)\/([^/]+)\/(\d{19})\.mmm$/;
     for (const [path, bytes] of files) {
@@ -319,8 +363,11 @@ export class Oracle {
 
   private topic(topic: string): TopicHistory {
     let history = this.topics.get(topic);
-    if (history === undefined)
-      this.topics.set(topic, (history = { submissions: [], results: new Map(), shown: new Map(), visible: 0 }));
+    if (history === undefined) {
+      const trim = { completed: 0, requested: 0 };
+      history = { submissions: [], results: new Map(), shown: new Map(), visible: 0, trim };
+      this.topics.set(topic, history);
+    }
     return history;
   }
 

@@ -10,7 +10,6 @@ import {
   isDeadLetterTopic,
   MmmqError,
   type Claim,
-  type LogEntry,
   type TopicLog,
   type ConsumerReply,
   type ConsumerRequest,
@@ -18,7 +17,7 @@ import {
 import { messageOf, type Message, type MessageDraft } from '../../src/message/index.js';
 import { fileEngine, readAll } from '../support/file-engine.js';
 import { claimOn } from '../support/worker-assignment.js';
-import { Violation, type Oracle } from './oracle.js';
+import { Violation, type Oracle, type StoredLog } from './oracle.js';
 import type { SimulatedDisk } from './simulated-disk.js';
 
 export const ROOT_DIR = '/data';
@@ -183,6 +182,31 @@ export class SimulatedBroker {
     }
   }
 
+  /**
+   * Trims like retention: never past a dispatcher's checkpoint.
+   * @param keptCount how many of the newest messages must stay
+   */
+  async trim(topic: string, keptCount: number): Promise<void> {
+    const log = this.logs.get(topic);
+    if (log === undefined) return;
+    const stored = await this.engine.checkpoints(topic);
+    const holds = this.options.dispatchers.map((name) => stored.find(({ dispatcher }) => dispatcher === name));
+    const offset = Math.min(log.nextOffset - keptCount, ...holds.map((hold) => hold?.nextOffset ?? 0));
+    this.oracle.trimming(topic, offset);
+    try {
+      await log.trim(offset);
+      this.oracle.trimmed(topic, log.firstOffset);
+    } catch (error) {
+      this.oracle.trimFailed();
+      this.assertFaulty(`a trim failed: ${String(error)}`);
+    }
+  }
+
+  /** @throws {Violation} unless a disk error was injected, which would explain what happened */
+  assertFaulty(what: string): void {
+    if (!this.disk.hasStruck) throw new Violation(what);
+  }
+
   private async append(message: Message): Promise<{ topic: string; offset: number }> {
     const queue = this.queues.get(message.topic) ?? (await this.create(message.topic));
     const submission = this.oracle.submitted(message);
@@ -324,9 +348,12 @@ export class SimulatedBroker {
     if (this.violation !== undefined) throw this.violation;
   }
 
-  async readAll(): Promise<Map<string, LogEntry[]>> {
-    const entries = new Map<string, LogEntry[]>();
-    for (const [topic, log] of this.logs) entries.set(topic, await readAll(log, 0, READ_LIMITS));
+  async readAll(): Promise<Map<string, StoredLog>> {
+    const entries = new Map<string, StoredLog>();
+    for (const [topic, log] of this.logs) {
+      const trimmed = Array.from({ length: log.firstOffset }, () => undefined);
+      entries.set(topic, [...trimmed, ...(await readAll(log, log.firstOffset, READ_LIMITS))]);
+    }
     return entries;
   }
 

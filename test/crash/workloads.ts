@@ -244,6 +244,52 @@ export const WORKLOADS: readonly Workload[] = [
       await produce(broker, 'order.created', 7, 2);
     },
   },
+  {
+    ...plain,
+    name: 'trimming',
+    segmentMaxBytes: 400,
+    run: async (broker) => {
+      await producers(broker, ['order.created'], 6, 1);
+      // Whole segments and then into the last one, beside appends.
+      await Promise.all([produce(broker, 'order.created', 6, 3), broker.trim('order.created', 1)]);
+      await broker.trim('order.created', 0);
+    },
+    runAgain: async (broker) => {
+      await produce(broker, 'order.created', 8, 1);
+      await broker.trim('order.created', 0);
+      await produce(broker, 'order.created', 9, 1);
+    },
+  },
+  {
+    ...plain,
+    name: 'trimming what was delivered',
+    segmentMaxBytes: 400,
+    dispatchers: ['orders'],
+    run: async (broker) => {
+      broker.dispatch();
+      for (let producer = 0; producer < 2; producer += 1) {
+        await produce(broker, 'order.created', producer, 3);
+        await broker.trim('order.created', 0);
+      }
+      await broker.pause(LONG_MS);
+      await broker.trim('order.created', 0);
+    },
+  },
+  {
+    ...plain,
+    name: 'trimming a full disk',
+    segmentMaxBytes: 400,
+    run: async (broker) => {
+      await producers(broker, ['order.created'], 7, 1);
+      // Not even the marker fits.
+      broker.limitFreeSpace(0);
+      if (await broker.publish({ topic: 'order.created', content: 'full' }))
+        broker.assertFaulty('the disk is not full');
+      await broker.trim('order.created', 0);
+      if (!(await broker.publish({ topic: 'order.created', content: 'freed' })))
+        broker.assertFaulty('the trim has not freed the disk');
+    },
+  },
 ];
 
 /** Two of the six producers reuse the ids of two others. */

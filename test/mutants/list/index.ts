@@ -8,6 +8,7 @@ import { RESERVE_MUTANTS } from './reserve.mutants.js';
 import { ROTATION_MUTANTS } from './rotation.mutants.js';
 import { SYNCED_MUTANTS } from './synced.mutants.js';
 import { TOPIC_MUTANTS } from './topic.mutants.js';
+import { TRIM_MUTANTS } from './trim.mutants.js';
 
 /*
  * These mutants are not listed, because another step makes up for the omitted one and no crash exposes them. Unit specs
@@ -30,6 +31,7 @@ import { TOPIC_MUTANTS } from './topic.mutants.js';
 export const MUTANTS: readonly Mutant[] = [
   ...APPEND_MUTANTS,
   ...ROTATION_MUTANTS,
+  ...TRIM_MUTANTS,
   ...TOPIC_MUTANTS,
   ...RECOVERY_MUTANTS,
   ...SYNCED_MUTANTS,
