@@ -123,6 +123,8 @@ module.exports = {
           '^src/broker/settings/',
           '^src/kafka/(security|cards)/',
           '^src/cli/terminal\\.ts$',
+          // Only to resolve links in its arguments.
+          '^src/cli/backup\\.command\\.ts$',
         ],
       },
       { path: '^(node:)?fs(/promises)?$' },

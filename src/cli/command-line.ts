@@ -2,12 +2,13 @@ import { Command, CommanderError, InvalidArgumentError, Option } from 'commander
 import type { FileSystem } from '../common/file-system/index.js';
 import { installedRequire, packageFile } from '../common/packaging/index.js';
 import { errorStack, MmmqError } from '../core/index.js';
+import { addBackupCommand } from './backup.command.js';
 import { contractsCommand } from './contracts/index.js';
 import { dumpCommand, type DumpOptions } from './dump.command.js';
 import { ExitCode } from './exit-code.js';
 import { DEFAULT_SETTINGS_FILE, initCommand } from './init.command.js';
 import { addOutboxCommands } from './outbox.commands.js';
-import { repairCommand } from './repair.command.js';
+import { repairCommand, type RepairOptions } from './repair.command.js';
 import { startCommand } from './start.command.js';
 import type { Terminal } from './terminal.js';
 import { addTokenCommands } from './token.command.js';
@@ -77,8 +78,9 @@ function createProgram(fileSystem: FileSystem, terminal: Terminal, setExitCode: 
     .argument('<dir>', 'the data directory')
     .option('--write', 'apply the repairs, after backing up the affected files to <dir>.repair-<time>', false)
     .option('--topic <topic>', 'repair only this topic')
-    .action(async (dir: string, { write, topic }: { write: boolean; topic?: string }) =>
-      setExitCode(await repairCommand(fileSystem, terminal, dir, { write, topic })),
+    .option('--accept-loss', 'let a topic whose oldest segments are missing begin after them', false)
+    .action(async (dir: string, options: RepairOptions) =>
+      setExitCode(await repairCommand(fileSystem, terminal, dir, options)),
     );
 
   program
@@ -96,6 +98,8 @@ function createProgram(fileSystem: FileSystem, terminal: Terminal, setExitCode: 
     .action(async (dir: string, topic: string, options: DumpOptions) =>
       setExitCode(await dumpCommand(fileSystem, terminal, dir, topic, options)),
     );
+
+  addBackupCommand(program, fileSystem, terminal, setExitCode);
 
   const contracts = contractsCommand(fileSystem, terminal, setExitCode);
   // Commands attached with `addCommand` do not inherit the program's settings.

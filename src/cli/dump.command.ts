@@ -60,7 +60,12 @@ async function printTopic(
     exitCode = ExitCode.FINDINGS;
     terminal.note(`mmmq: ${problem}`);
   };
-  const messages = readTopic(directory, topic, { ...options, progress: terminal.progressOfPrinting, onProblem });
+  const messages = readTopic(directory, topic, {
+    ...options,
+    progress: terminal.progressOfPrinting,
+    onProblem,
+    onOutOfRange: (note) => terminal.note(`mmmq: ${note}`),
+  });
   const lines: Buffer[] = [];
   let bytes = 0;
   for await (const { offset, payload, corruption } of messages) {

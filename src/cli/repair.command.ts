@@ -17,7 +17,9 @@ import { formatVerification } from './verify.command.js';
 
 export interface RepairOptions {
   readonly write: boolean;
-  readonly topic: string | undefined;
+  readonly topic?: string;
+  /** Lets a topic whose oldest segments are missing begin after them. */
+  readonly acceptLoss: boolean;
 }
 
 export async function repairCommand(
@@ -31,7 +33,7 @@ export async function repairCommand(
   return DataDirectory.whileLocked(fileSystem, rootDir, async () => {
     const { topics, plans } = await DataDirectory.read(fileSystem, rootDir, async (directory) => {
       const selected = selectTopics(rootDir, (await directory.list()).topics, options.topic);
-      return { topics: selected, plans: await planRepair(directory, selected, progress) };
+      return { topics: selected, plans: await planRepair(directory, selected, progress, options.acceptLoss) };
     });
     const isFullyRepairable = plans.every(({ unresolved }) => unresolved.length === 0);
     const hasNoSteps = plans.every(({ steps }) => steps.length === 0);
@@ -45,6 +47,7 @@ export async function repairCommand(
         'npx mmmq repair',
         shellWord(rootDir),
         ...(options.topic === undefined ? [] : ['--topic', options.topic]),
+        ...(options.acceptLoss ? ['--accept-loss'] : []),
         '--write',
       ];
       await terminal.print(`Nothing was changed. To apply the repairs: ${command.join(' ')}\n`);

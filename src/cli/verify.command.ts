@@ -63,7 +63,8 @@ function topicLines(topic: TopicReport, rootDir: string): string[] {
   const name = (path: string): string => relative(rootDir, path);
   const lines = [
     `${topic.topic}: ${pluralize(topic.segments, 'segment')}, ${pluralize(topic.messages, 'message')}, ` +
-      `${pluralize(topic.bytes, 'byte')}`,
+      `${pluralize(topic.bytes, 'byte')}` +
+      (topic.firstOffset === undefined ? '' : `, trimmed to offset ${topic.firstOffset}`),
   ];
   for (const { file, position, reason } of topic.refusals)
     lines.push(`  prevents startup: ${name(file)}, byte ${position}: ${reason}`);

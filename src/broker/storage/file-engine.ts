@@ -30,6 +30,7 @@ import { FileTopicLog, type FileTopicLogDependencies } from './file-topic-log.js
 import { problemInPlaceOfTopic } from './in-place-of-topic.js';
 import { LocalClaims } from './local-claims.js';
 import {
+  assertNoIncompleteBackup,
   NOTHING_SYNCED,
   StartRefusedError,
   SyncedTopics,
@@ -345,7 +346,9 @@ export class FileEngine implements Engine {
   private async inspectTopics(): Promise<FoundTopic[]> {
     const { fileSystem, logger } = this.deps;
     const dirs: string[] = [];
-    for (const entry of await fileSystem.list(this.rootDir)) {
+    const entries = await fileSystem.list(this.rootDir);
+    assertNoIncompleteBackup(this.rootDir, entries);
+    for (const entry of entries) {
       if (entry.kind === 'directory' && (topicProblem(entry.name) === undefined || isInternalLog(entry.name)))
         dirs.push(entry.name);
       else if (!entry.name.startsWith('.')) {

@@ -120,7 +120,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
 
   async refresh(): Promise<void> {}
 
-  /** Whether there was an append, a trim or a new checkpoint since startup, or startup itself left something unsynced. */
+  /** Whether there was an append, a trim or a new checkpoint since startup, or startup left something unsynced. */
   get hasChanged(): boolean {
     return this.changesStarted > 0;
   }

@@ -34,9 +34,7 @@ export class CheckpointStore extends FileStore {
     return this.use(path, async (file) => {
       // Read one extra byte to detect a file that is too long.
       const bytes = Buffer.alloc(CHECKPOINT_BYTES + 1);
-      const length = await readFully(file, bytes, 0);
-      const offset = bytes.readBigInt64BE(0);
-      return length === CHECKPOINT_BYTES && offset >= 0n ? Number(offset) : undefined;
+      return decodeCheckpoint(bytes.subarray(0, await readFully(file, bytes, 0)));
     });
   }
 
@@ -132,6 +130,13 @@ export class CheckpointStore extends FileStore {
 
 function ignoreMissing(error: unknown): void {
   if (!(error instanceof FileError) || !error.isMissing) throw error;
+}
+
+/** @returns undefined if the content of a checkpoint file is no valid offset */
+export function decodeCheckpoint(bytes: Buffer): number | undefined {
+  const { length } = bytes;
+  const offset = length < CHECKPOINT_BYTES ? 0n : bytes.readBigInt64BE(0);
+  return length === CHECKPOINT_BYTES && offset >= 0n ? Number(offset) : undefined;
 }
 
 /** The highest checkpoint offset. Every message before it was acknowledged. */

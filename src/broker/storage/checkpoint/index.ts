@@ -4,5 +4,5 @@ export {
   parseCheckpointFileName,
   parseStateFileName,
 } from './checkpoint-name.js';
-export { CheckpointStore, furthestOffset } from './checkpoint.store.js';
+export { CheckpointStore, decodeCheckpoint, furthestOffset } from './checkpoint.store.js';
 export { TopicCheckpoints, type CheckpointedLog } from './topic-checkpoints.js';

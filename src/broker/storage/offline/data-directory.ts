@@ -9,11 +9,11 @@ import {
   type DirectoryEntry,
   type FileSystem,
 } from '../../../common/file-system/index.js';
-import { ErrorCode, MmmqError, shellWord, topicProblem } from '../../../core/index.js';
+import { ErrorCode, isInternalLog, MmmqError, shellWord, topicProblem } from '../../../core/index.js';
 import { CheckpointStore } from '../checkpoint/index.js';
 import { RESERVE_FILE_NAME } from '../disk-reserve.js';
 import { problemInPlaceOfTopic } from '../in-place-of-topic.js';
-import { SYNCED_FILE_NAME } from '../recovery/index.js';
+import { assertNoIncompleteBackup, SYNCED_FILE_NAME } from '../recovery/index.js';
 import { OffsetIndexStore, SegmentStore, type SegmentStores } from '../segment/index.js';
 import { moveAwayCommand, type BlockingEntry } from './blocking-entry.js';
 import { findTopicFiles } from './topic-files.js';
@@ -28,7 +28,7 @@ const OPTIONAL_FILES: ReadonlyMap<string, string> = new Map([
 const MARKER_FILES: ReadonlySet<string> = new Set([LOCK_FILE_NAME, ...OPTIONAL_FILES.keys()]);
 
 /** Created by the file system at the root of a volume. */
-const LOST_AND_FOUND = 'lost+found';
+export const LOST_AND_FOUND = 'lost+found';
 
 /** A read-only view of a data directory. */
 export class DataDirectory {
@@ -40,20 +40,25 @@ export class DataDirectory {
   private constructor(
     fileSystem: FileSystem,
     readonly rootDir: string,
+    maxIdleFiles: number | undefined,
   ) {
     this.fileSystem = new ReadOnlyFileSystem(fileSystem);
-    this.files = new OpenFiles(this.fileSystem);
+    this.files = new OpenFiles(this.fileSystem, maxIdleFiles);
     this.stores = { segments: new SegmentStore(this.files), offsetIndexes: new OffsetIndexStore(this.files) };
     this.checkpoints = new CheckpointStore(this.fileSystem, this.files);
   }
 
-  /** Runs `work` with fresh file handles, then closes them. The caller holds the lock or is doing a live read. */
+  /**
+   * Runs `work` with fresh file handles, then closes them. The caller holds the lock or is doing a live read.
+   * @param maxIdleFiles how many files stay open between uses
+   */
   static async read<T>(
     fileSystem: FileSystem,
     dir: string,
     work: (directory: DataDirectory) => Promise<T>,
+    maxIdleFiles?: number,
   ): Promise<T> {
-    const directory = new DataDirectory(fileSystem, resolve(dir));
+    const directory = new DataDirectory(fileSystem, resolve(dir), maxIdleFiles);
     try {
       return await work(directory);
     } finally {
@@ -69,9 +74,10 @@ export class DataDirectory {
     fileSystem: FileSystem,
     dir: string,
     work: (directory: DataDirectory) => Promise<T>,
+    maxIdleFiles?: number,
   ): Promise<T> {
     await assertDataDirectory(fileSystem, resolve(dir));
-    return DataDirectory.read(fileSystem, dir, work);
+    return DataDirectory.read(fileSystem, dir, work, maxIdleFiles);
   }
 
   /**
@@ -96,14 +102,14 @@ export class DataDirectory {
     }
   }
 
-  /** Classifies the root entries: possible topics, entries that block a topic or broker file, and unknown paths. */
+  /** Classifies the root entries: possible topics and internal logs, blocking entries, and unknown paths. */
   async list(): Promise<{ topics: string[]; obstacles: BlockingEntry[]; leftovers: string[] }> {
     const topics: string[] = [];
     const obstacles: BlockingEntry[] = [];
     const leftovers: string[] = [];
     for (const entry of await this.fileSystem.list(this.rootDir)) {
       const problem = optionalFileProblem(entry) ?? problemInPlaceOfTopic(entry);
-      if (entry.kind === 'directory' && topicProblem(entry.name) === undefined) topics.push(entry.name);
+      if (isLogDirectory(entry)) topics.push(entry.name);
       else if (problem !== undefined) obstacles.push(this.blockingEntry(entry.name, problem));
       else if (!entry.name.startsWith('.') && entry.name !== LOST_AND_FOUND)
         leftovers.push(join(this.rootDir, entry.name));
@@ -115,6 +121,10 @@ export class DataDirectory {
     const path = join(this.rootDir, name);
     return { path, reason, remedy: moveAwayCommand(this.rootDir, path) };
   }
+}
+
+function isLogDirectory({ name, kind }: DirectoryEntry): boolean {
+  return kind === 'directory' && (topicProblem(name) === undefined || isInternalLog(name));
 }
 
 function optionalFileProblem({ name, kind }: DirectoryEntry): string | undefined {
@@ -133,12 +143,11 @@ async function dataDirectoryProblem(fileSystem: FileSystem, rootDir: string): Pr
     (await findTopicFiles(fileSystem, dirname(dir), basename(dir))).isTopic;
   try {
     const entries = await fileSystem.list(rootDir);
+    assertNoIncompleteBackup(rootDir, entries);
     if (entries.some(({ name }) => MARKER_FILES.has(name))) return undefined;
     // A copy of a data directory may contain only the topics.
-    for (const { kind, name } of entries) {
-      if (kind === 'directory' && topicProblem(name) === undefined && (await isTopic(join(rootDir, name))))
-        return undefined;
-    }
+    for (const entry of entries)
+      if (isLogDirectory(entry) && (await isTopic(join(rootDir, entry.name)))) return undefined;
   } catch (error) {
     if (!(error instanceof FileError)) throw error;
     if (error.errno === 'ENOTDIR') return `${rootDir} is not a directory`;

@@ -1,4 +1,5 @@
 export { pluralize } from './pluralize.js';
+export { backUp } from './backup.js';
 export { DataDirectory } from './data-directory.js';
 export type { BlockingEntry } from './blocking-entry.js';
 export { NO_PROGRESS, type Progress } from './progress.js';

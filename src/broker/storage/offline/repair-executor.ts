@@ -217,7 +217,8 @@ export class RepairExecutor {
         return;
       case 'set-checkpoint':
         // An invalid checkpoint file may be too long, so reset it rather than overwrite it.
-        if (step.offset === 0) await this.checkpoints.reset(step.path);
+        if ((await this.checkpoints.read(step.path)) === undefined)
+          await this.checkpoints.reset(step.path, step.offset);
         else await this.checkpoints.write(step.path, step.offset);
         return;
     }

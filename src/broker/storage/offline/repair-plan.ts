@@ -1,16 +1,25 @@
+import { join } from 'node:path';
 import { ENTRY_HEADER_BYTES, GROUP_COMMIT_MAX_BYTES, shellWord } from '../../../core/index.js';
 import { furthestOffset } from '../checkpoint/index.js';
+import { CONTROL_LOG } from '../control/index.js';
 import { CorruptLogError, TopicInspection } from '../recovery/index.js';
-import { entryBytesAt, INDEX_RECORD_BYTES, OffsetIndexReader, SegmentReader } from '../segment/index.js';
+import {
+  entryBytesAt,
+  INDEX_RECORD_BYTES,
+  markerFileName,
+  OffsetIndexReader,
+  SegmentReader,
+} from '../segment/index.js';
 import { sizeOfTopics } from './segment-sizes.js';
 import { readCheckpoints, type CheckpointOffset } from './checkpoint-offsets.js';
+import { controlLogProblem, startWithoutControlLog } from './control-check.js';
 import { pluralize } from './pluralize.js';
 import type { DataDirectory } from './data-directory.js';
 import { moveAwayCommand } from './blocking-entry.js';
 import type { Progress } from './progress.js';
 import { analyzeSegment } from './segment-analysis.js';
 import { SegmentScanner } from './segment-scanner.js';
-import { findTopicFiles, REBUILT_SUFFIX, type SegmentPair, type TopicFiles } from './topic-files.js';
+import { findTopicFiles, newPair, REBUILT_SUFFIX, type SegmentPair, type TopicFiles } from './topic-files.js';
 
 /** One change to one file. */
 export type RepairStep =
@@ -36,7 +45,7 @@ export interface UnresolvedProblem {
   readonly remedy: string;
 }
 
-/** Offsets that are in the offset index but have no message in the segment file. */
+/** Offsets whose messages are gone. */
 export interface Loss {
   /** True if the index proves that the messages existed. Otherwise only the index may be damaged. */
   readonly isCertain: boolean;
@@ -64,18 +73,22 @@ interface PairPlan {
   readonly count: number;
 }
 
-/** Plans the repairs that let startup succeed on these topics. Changes nothing. */
+/**
+ * Plans the repairs that let startup succeed on these topics. Changes nothing.
+ * @param acceptsLoss whether a topic whose oldest segments are missing may begin after them
+ */
 export async function planRepair(
   directory: DataDirectory,
   topics: readonly string[],
   progress: Progress,
+  acceptsLoss = false,
 ): Promise<TopicPlan[]> {
   const plans: TopicPlan[] = [];
   progress.begin(await sizeOfTopics(directory, topics));
   try {
     for (const topic of topics) {
       const files = await findTopicFiles(directory.fileSystem, directory.rootDir, topic);
-      plans.push(await new TopicPlanner(directory, files, progress).plan());
+      plans.push(await new TopicPlanner(directory, files, progress, acceptsLoss).plan());
     }
     return plans;
   } finally {
@@ -90,14 +103,16 @@ class TopicPlanner {
     private readonly directory: DataDirectory,
     private readonly files: TopicFiles,
     private readonly progress: Progress,
+    private readonly acceptsLoss: boolean,
   ) {}
 
   async plan(): Promise<TopicPlan> {
-    return { ...(await this.planTopic()), hasDamaged: this.hasDamaged };
+    // A damaged record of the control log is never skipped.
+    return { ...(await this.planTopic()), hasDamaged: this.hasDamaged && this.files.topic !== CONTROL_LOG };
   }
 
   private async planTopic(): Promise<Omit<TopicPlan, 'hasDamaged'>> {
-    const { topic, pairs, invalidFiles, obstacles } = this.files;
+    const { topic, firstOffset, invalidFiles, obstacles } = this.files;
     const unresolved: UnresolvedProblem[] = invalidFiles.map(({ file, reason }) => ({
       reason: `${file}: ${reason}`,
       remedy:
@@ -112,7 +127,12 @@ class TopicPlanner {
     const furthestCheckpoint = furthestOffset(checkpoints);
     const steps: RepairStep[] = [];
     const losses: Loss[] = [];
-    let end = 0;
+    const pairs = this.remainingPairs(furthestCheckpoint);
+    const start = pairs[0]?.baseOffset ?? 0;
+    const isPrefixLost = invalidFiles.length === 0 && (start > firstOffset || this.hasLostAllSegments);
+    if (isPrefixLost && this.acceptsLoss) losses.push(this.prefixLoss(start));
+    else if (isPrefixLost) unresolved.push(this.missingPrefix(start));
+    let end = start;
     // Invalid segment files must be resolved first: one may occupy the path of a file that appears to be missing.
     for (const [index, pair] of invalidFiles.length > 0 ? [] : pairs.entries()) {
       if (pair.baseOffset !== end) {
@@ -132,12 +152,69 @@ class TopicPlanner {
       end = plan.unresolved !== undefined && next !== undefined ? next.baseOffset : pair.baseOffset + plan.count;
     }
     if (unresolved.length > 0) return { topic, steps: [], losses, unresolved: [...unresolved, ...tolerated] };
-    steps.push(...checkpoints.flatMap((checkpoint) => checkpointSteps(checkpoint, end)));
+    // Records may only seem damaged until the files are repaired, so they are judged by the next repair.
+    const isControlLog = topic === CONTROL_LOG && steps.length === 0;
+    const controlProblem = isControlLog ? await controlLogProblem(this.directory, start) : undefined;
+    if (controlProblem !== undefined)
+      return { topic, steps, losses: [], unresolved: [this.noRemedy(`${this.files.dir}: ${controlProblem}`)] };
+    if (start > firstOffset) steps.push(...this.markerSteps(start));
+    for (const checkpoint of checkpoints) {
+      const moves = checkpointSteps(checkpoint, start, end);
+      const state = this.files.checkpointStates.get(checkpoint.dispatcher);
+      // An older state may match the new offset, and would mark messages as delivered.
+      if (moves.length > 0 && state !== undefined)
+        steps.push({ kind: 'remove', path: state, reason: 'it belongs to a checkpoint that is replaced' });
+      steps.push(...moves);
+    }
     // Never report a topic as healthy if startup rejects it for a reason the planner does not know.
     const startupError = steps.length === 0 ? await this.findStartupError() : undefined;
     if (startupError !== undefined)
       return { topic, steps, losses, unresolved: [this.noRemedy(startupError.message), ...tolerated] };
     return { topic, steps: [...steps, ...this.planRemovals(steps)], losses, unresolved: tolerated };
+  }
+
+  /** A marker proves that the topic had a segment. */
+  private get hasLostAllSegments(): boolean {
+    return this.files.firstOffset > 0 && this.files.pairs.length === 0;
+  }
+
+  /** The segments after the leading ones whose segment file is gone. */
+  private remainingPairs(furthestCheckpoint: number): readonly SegmentPair[] {
+    const { dir, firstOffset, pairs } = this.files;
+    if (this.hasLostAllSegments) return [newPair(dir, Math.max(firstOffset, furthestCheckpoint))];
+    return pairs.slice(pairs.findIndex((pair) => pair.hasSegment || pair === pairs.at(-1)));
+  }
+
+  private missingPrefix(start: number): UnresolvedProblem {
+    const { dir, firstOffset, topic } = this.files;
+    const { reason, remedy } = this.gap(firstOffset, start);
+    const command = `npx mmmq repair ${shellWord(this.directory.rootDir)} --topic ${topic} --accept-loss --write`;
+    return {
+      reason: this.hasLostAllSegments ? `every segment from offset ${firstOffset} on is missing from ${dir}` : reason,
+      remedy: `${remedy}; or give them up, so that the topic begins at offset ${start}: ${command}`,
+    };
+  }
+
+  private prefixLoss(start: number): Loss {
+    const { firstOffset, topic } = this.files;
+    const description = this.hasLostAllSegments
+      ? `every message of ${topic} from offset ${firstOffset} on. New messages begin at offset ${start}, and may ` +
+        'reuse offsets'
+      : `${this.offsets({ baseOffset: 0 }, firstOffset, start)}: their segments are missing. The topic will begin at ` +
+        `offset ${start}, and a dispatcher with an earlier checkpoint continues there`;
+    return { isCertain: true, description };
+  }
+
+  /** Follows the steps of the segments: a marker is valid only if its segment is. The highest marker counts. */
+  private markerSteps(start: number): RepairStep[] {
+    const { dir, firstOffset, pairs } = this.files;
+    const reason = `the topic begins at offset ${start}`;
+    const obsolete = pairs.filter((pair) => pair.baseOffset < start).map((pair) => pair.offsetIndex);
+    if (firstOffset > 0) obsolete.push(join(dir, markerFileName(firstOffset)));
+    return [
+      { kind: 'create', path: join(dir, markerFileName(start)), reason },
+      ...obsolete.map((path): RepairStep => ({ kind: 'remove', path, reason })),
+    ];
   }
 
   private async planPair(
@@ -364,7 +441,7 @@ class TopicPlanner {
   }
 
   /** Describes the offsets of the segment's records from `from` (inclusive) to `to` (exclusive). */
-  private offsets(pair: SegmentPair, from: number, to: number): string {
+  private offsets(pair: Pick<SegmentPair, 'baseOffset'>, from: number, to: number): string {
     const [first, last] = [pair.baseOffset + from, pair.baseOffset + to - 1];
     return `${first === last ? `offset ${first}` : `offsets ${first} to ${last}`} of ${this.files.topic}`;
   }
@@ -403,6 +480,7 @@ class TopicPlanner {
   }
 
   private startWithout(): string {
+    if (this.files.topic === CONTROL_LOG) return startWithoutControlLog(this.directory.rootDir);
     return `start without the topic: ${this.moveAway(this.files.dir)}`;
   }
 
@@ -411,10 +489,10 @@ class TopicPlanner {
   }
 }
 
-function checkpointSteps({ dispatcher, path, offset }: CheckpointOffset, end: number): RepairStep[] {
+function checkpointSteps({ dispatcher, path, offset }: CheckpointOffset, start: number, end: number): RepairStep[] {
   if (offset === undefined) {
     const reason = `the file does not contain a valid 8-byte offset; ${dispatcher} will receive the whole topic again`;
-    return [{ kind: 'set-checkpoint', path, offset: 0, reason }];
+    return [{ kind: 'set-checkpoint', path, offset: start, reason }];
   }
   if (offset <= end) return [];
   return [

@@ -1,12 +1,21 @@
-import { join } from 'node:path';
-import type { FileSystem } from '../../../common/file-system/index.js';
-import { CHECKPOINTS_DIRECTORY, parseCheckpointFileName } from '../checkpoint/index.js';
+import { dirname, join } from 'node:path';
+import { FileError, type FileSystem } from '../../../common/file-system/index.js';
+import { CHECKPOINTS_DIRECTORY, parseCheckpointFileName, parseStateFileName } from '../checkpoint/index.js';
 import { CorruptLogError } from '../recovery/index.js';
-import { offsetIndexFileName, parseSegmentName, segmentFileName } from '../segment/index.js';
+import {
+  firstOffsetIn,
+  isTrimmedAway,
+  offsetIndexFileName,
+  parseMarkerName,
+  parseSegmentName,
+  segmentFileName,
+} from '../segment/index.js';
 import { moveAwayCommand, type BlockingEntry } from './blocking-entry.js';
 
 /** Suffix of an offset index being rebuilt. The file under the index's real name is complete at all times. */
 export const REBUILT_SUFFIX = '.repair';
+
+const MAX_LISTINGS = 3;
 
 /** The paths of a segment's two files, and which of them exist. */
 export interface SegmentPair {
@@ -26,11 +35,17 @@ export interface CheckpointFile {
 export interface TopicFiles {
   readonly topic: string;
   readonly dir: string;
-  /** Sorted by base offset. */
+  /** Where the marker says that the log begins; 0 without one. */
+  readonly firstOffset: number;
+  /** The segments from the first offset on, sorted by base offset. */
   readonly pairs: readonly SegmentPair[];
+  /** Paths of files below the first offset, left by an interrupted trim. */
+  readonly trimmed: readonly string[];
   /** Entries that have a segment file name but cannot be segment files. */
   readonly invalidFiles: readonly CorruptLogError[];
   readonly checkpoints: readonly CheckpointFile[];
+  /** Paths of the files that hold the state of a checkpoint, by dispatcher. */
+  readonly checkpointStates: ReadonlyMap<string, string>;
   /** Entries that block a checkpoint file or the checkpoints directory. */
   readonly obstacles: readonly BlockingEntry[];
   /** Paths of temporary offset indexes left by an interrupted repair. */
@@ -48,49 +63,81 @@ export async function findTopicFiles(fileSystem: FileSystem, rootDir: string, to
   const obstacles: BlockingEntry[] = [];
   const unfinishedRepairs: string[] = [];
   const leftovers: string[] = [];
+  const trimmed: string[] = [];
   let hasCheckpoints = false;
-  for (const entry of await fileSystem.list(dir)) {
+  const entries = await fileSystem.list(dir);
+  const firstOffset = firstOffsetIn(entries);
+  for (const entry of entries) {
     const path = join(dir, entry.name);
     const name = parseSegmentName(entry.name);
-    if (name === undefined) {
+    const offset = name?.baseOffset ?? parseMarkerName(entry.name);
+    if (offset === undefined) {
       if (entry.name === CHECKPOINTS_DIRECTORY) {
         if (entry.kind === 'directory') hasCheckpoints = true;
         else obstacles.push(blockedCheckpointsDirectory(rootDir, path));
       } else if (entry.kind === 'file' && isRebuiltIndex(entry.name)) unfinishedRepairs.push(path);
       else leftovers.push(path);
     } else if (entry.kind !== 'file') invalidFiles.push(CorruptLogError.notAFile(path));
-    else if (!Number.isSafeInteger(name.baseOffset)) invalidFiles.push(CorruptLogError.offsetTooLarge(path));
-    else {
-      const pair = pairs.get(name.baseOffset) ?? newPair(dir, name.baseOffset);
+    else if (!Number.isSafeInteger(offset)) invalidFiles.push(CorruptLogError.offsetTooLarge(path));
+    else if (isTrimmedAway(entry.name, firstOffset)) trimmed.push(path);
+    else if (name !== undefined) {
+      const pair = pairs.get(offset) ?? newPair(dir, offset);
       if (name.kind === 'segment') pair.hasSegment = true;
       else pair.hasOffsetIndex = true;
-      pairs.set(name.baseOffset, pair);
+      pairs.set(offset, pair);
     }
   }
   const checkpoints: CheckpointFile[] = [];
+  const checkpointStates = new Map<string, string>();
   if (hasCheckpoints) {
     const directory = join(dir, CHECKPOINTS_DIRECTORY);
     for (const entry of await fileSystem.list(directory)) {
       const dispatcher = parseCheckpointFileName(entry.name);
       const path = join(directory, entry.name);
-      if (dispatcher === undefined) leftovers.push(path);
+      const withState = entry.kind === 'file' ? parseStateFileName(entry.name) : undefined;
+      if (withState !== undefined) checkpointStates.set(withState, path);
+      else if (dispatcher === undefined) leftovers.push(path);
       else if (entry.kind === 'file') checkpoints.push({ dispatcher, path });
       else obstacles.push(blockedCheckpoint(rootDir, path, dispatcher));
     }
   }
-  const isTopic = pairs.size > 0 || invalidFiles.length > 0 || hasCheckpoints;
+  const isTopic = pairs.size > 0 || firstOffset > 0 || invalidFiles.length > 0 || hasCheckpoints;
   return {
     topic,
     dir,
+    firstOffset,
+    trimmed,
     pairs: [...pairs.values()].sort((a, b) => a.baseOffset - b.baseOffset),
     invalidFiles,
     checkpoints,
+    checkpointStates,
     // Neither repair nor dispatchers use a directory that is not a topic.
     obstacles: isTopic ? obstacles : [],
     unfinishedRepairs: isTopic ? unfinishedRepairs : [],
     leftovers: isTopic ? leftovers : [...leftovers, ...unfinishedRepairs, ...obstacles.map(({ path }) => path)],
     isTopic,
   };
+}
+
+/** Lists a topic that a broker may be trimming. A listing is not atomic, so it can miss a marker that is renamed. */
+export async function findLiveTopicFiles(fileSystem: FileSystem, rootDir: string, topic: string): Promise<TopicFiles> {
+  for (let listings = 1; ; listings += 1) {
+    const files = await findTopicFiles(fileSystem, rootDir, topic);
+    const [first] = files.pairs;
+    const isWhole = first === undefined || (first.hasSegment && first.hasOffsetIndex);
+    if ((isWhole && (first?.baseOffset ?? 0) === files.firstOffset) || listings === MAX_LISTINGS) return files;
+  }
+}
+
+/** Whether `error` means that a running broker has trimmed the segment since it was listed. */
+export async function wasTrimmed(
+  fileSystem: FileSystem,
+  { dir, topic }: TopicFiles,
+  pair: SegmentPair,
+  error: unknown,
+): Promise<boolean> {
+  if (!(error instanceof FileError) || !error.isMissing) return false;
+  return pair.baseOffset < (await findLiveTopicFiles(fileSystem, dirname(dir), topic)).firstOffset;
 }
 
 function blockedCheckpoint(rootDir: string, path: string, dispatcher: string): BlockingEntry {
@@ -114,7 +161,7 @@ function isRebuiltIndex(name: string): boolean {
   );
 }
 
-function newPair(dir: string, baseOffset: number): SegmentPair {
+export function newPair(dir: string, baseOffset: number): SegmentPair {
   return {
     baseOffset,
     segment: join(dir, segmentFileName(baseOffset)),

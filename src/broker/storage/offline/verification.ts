@@ -1,9 +1,12 @@
+import { join } from 'node:path';
 import { FileError } from '../../../common/file-system/index.js';
 import { furthestOffset } from '../checkpoint/index.js';
+import { CONTROL_LOG } from '../control/index.js';
 import { CorruptLogError, TopicInspection } from '../recovery/index.js';
-import { SegmentReader } from '../segment/index.js';
+import { markerFileName, SegmentReader } from '../segment/index.js';
 import { sizeOfTopics } from './segment-sizes.js';
 import { readCheckpoints, type CheckpointOffset } from './checkpoint-offsets.js';
+import { controlLogProblem } from './control-check.js';
 import { pluralize } from './pluralize.js';
 import type { DataDirectory } from './data-directory.js';
 import { analyzeLiveSegment, rereadLiveEntry } from './live-segment.js';
@@ -11,7 +14,14 @@ import type { BlockingEntry } from './blocking-entry.js';
 import type { Progress } from './progress.js';
 import { readEntries, type SegmentEntry } from './segment-entries.js';
 import { analyzeSegment, type SegmentAnalysis } from './segment-analysis.js';
-import { findTopicFiles, type CheckpointFile, type SegmentPair, type TopicFiles } from './topic-files.js';
+import {
+  findLiveTopicFiles,
+  findTopicFiles,
+  wasTrimmed,
+  type CheckpointFile,
+  type SegmentPair,
+  type TopicFiles,
+} from './topic-files.js';
 
 /** Maximum number of corrupt entries listed per topic. The rest are only counted. */
 const MAX_LISTED_ENTRIES = 1000;
@@ -31,7 +41,7 @@ export interface StartupFailure {
   readonly reason: string;
 }
 
-/** Remains of an interrupted append or rotation. The next startup repairs them automatically. */
+/** Remains of an interrupted append, rotation or trim. The next startup repairs them automatically. */
 export interface CrashRemnant {
   readonly file: string;
   readonly reason: string;
@@ -52,6 +62,8 @@ export interface CheckpointReport {
 
 export interface TopicReport {
   readonly topic: string;
+  /** Present if the topic was trimmed. */
+  readonly firstOffset?: number;
   readonly segments: number;
   /** The number startup would serve or, if startup fails, the number indexed. Includes corrupt messages. */
   readonly messages: number;
@@ -160,8 +172,10 @@ class TopicVerification {
       if (!(error instanceof FileError)) throw error;
       unreadable = error.message;
     }
+    const firstOffset = this.files?.firstOffset ?? 0;
     return {
       topic,
+      ...(firstOffset > 0 ? { firstOffset } : {}),
       segments: this.files?.pairs.length ?? 0,
       messages: this.messages,
       bytes: this.bytes,
@@ -180,20 +194,34 @@ class TopicVerification {
   }
 
   private findFiles(topic: string): Promise<TopicFiles> {
-    return findTopicFiles(this.directory.fileSystem, this.directory.rootDir, topic);
+    const find = this.options.live ? findLiveTopicFiles : findTopicFiles;
+    return find(this.directory.fileSystem, this.directory.rootDir, topic);
   }
 
   private async verify(files: TopicFiles, checkpoints: readonly CheckpointOffset[]): Promise<void> {
     for (const invalidFile of files.invalidFiles) this.addStartupFailure(invalidFile);
     const furthestCheckpoint = furthestOffset(checkpoints);
-    let expectedOffset: number | undefined = 0;
+    const { dir, firstOffset, trimmed } = files;
+    if (trimmed.length > 0 && !this.options.live)
+      this.remnants.push({ file: dir, reason: `a trim to offset ${firstOffset} was interrupted` });
+    let expectedOffset: number | undefined = firstOffset;
+    if (firstOffset > 0 && files.pairs[0]?.baseOffset !== firstOffset) {
+      this.addStartupFailure(CorruptLogError.firstSegmentMissing(join(dir, markerFileName(firstOffset)), firstOffset));
+      expectedOffset = undefined;
+    }
     for (const [index, pair] of files.pairs.entries()) {
       if (expectedOffset !== undefined && pair.baseOffset !== expectedOffset) {
         this.addStartupFailure(CorruptLogError.gapBefore(pair.segment, pair.baseOffset, expectedOffset));
       }
-      expectedOffset = await this.verifyPair(pair, index === files.pairs.length - 1, furthestCheckpoint);
+      try {
+        expectedOffset = await this.verifyPair(pair, index === files.pairs.length - 1, furthestCheckpoint);
+      } catch (error) {
+        if (!(await wasTrimmed(this.directory.fileSystem, files, pair, error))) throw error;
+        expectedOffset = undefined;
+      }
     }
     if (!this.options.live) await this.runStartupInspection(files);
+    if (files.topic === CONTROL_LOG) await this.checkControlLog(files);
     // The end of the topic is unknown if the last segment cannot be trusted.
     const end = expectedOffset ?? Number.POSITIVE_INFINITY;
     this.checkpoints = checkpoints.map(({ dispatcher, offset }) => {
@@ -268,6 +296,19 @@ class TopicVerification {
     } catch (error) {
       if (!(error instanceof CorruptLogError)) throw error;
       this.addStartupFailure(error);
+    }
+  }
+
+  /** A running broker has accepted the log, so a live read checks only for damage that has occurred since. */
+  private async checkControlLog({ dir, firstOffset }: TopicFiles): Promise<void> {
+    if (this.refusals.length > 0) return;
+    const [corrupt] = this.corrupt;
+    if (corrupt !== undefined) {
+      const reason = `record ${corrupt.offset} is corrupt (${corrupt.reason})`;
+      this.refusals.push({ file: corrupt.file, position: corrupt.position ?? 0, reason });
+    } else if (!this.options.live) {
+      const reason = await controlLogProblem(this.directory, firstOffset);
+      if (reason !== undefined) this.refusals.push({ file: dir, position: 0, reason });
     }
   }
 

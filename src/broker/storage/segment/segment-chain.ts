@@ -23,7 +23,7 @@ export interface SegmentChainOptions {
 
 /**
  * A topic's segments, sorted by base offset and contiguous. Only the last segment receives appends, so all others are
- * complete and immutable. A trim removes segments from the front, but never the last one, which carries the next offset.
+ * complete and immutable. A trim removes segments from the front, but never the last, which holds the next offset.
  */
 export class SegmentChain {
   /**

@@ -1,0 +1,194 @@
+import { join, relative } from 'node:path';
+import {
+  FileError,
+  openFileLimit,
+  OpenMode,
+  readFully,
+  withFile,
+  type FileSystem,
+} from '../../../common/file-system/index.js';
+import { ErrorCode, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
+import { CHECKPOINTS_DIRECTORY, decodeCheckpoint, parseCheckpointFileName } from '../checkpoint/index.js';
+import { CONTROL_LOG } from '../control/index.js';
+import { markerFileName } from '../segment/index.js';
+import { BackupTarget } from './backup-target.js';
+import { DataDirectory } from './data-directory.js';
+import { PinnedLog } from './pinned-log.js';
+import type { Progress } from './progress.js';
+import { sizeOfSegments } from './segment-sizes.js';
+import { verify, type VerificationReport } from './verification.js';
+
+const COPY_CHUNK_BYTES = 1024 * 1024;
+/** Handles left for the target's files and for Node.js. */
+const SPARE_HANDLES = 128;
+/** Assumed if the platform does not report its limit. */
+const DEFAULT_OPEN_FILE_LIMIT = 10_240;
+
+export interface BackupResult {
+  /** The verification of the copy. */
+  readonly report: VerificationReport;
+  /** False if some copy did not get the owner and permissions of its original. */
+  readonly hasKeptAccess: boolean;
+}
+
+/** The files of a topic's checkpoints directory, as they were read. */
+interface SavedCheckpoints {
+  /** By name relative to the data directory. */
+  readonly files: ReadonlyMap<string, Buffer>;
+  readonly furthestOffset: number;
+}
+
+const NO_CHECKPOINTS: SavedCheckpoints = { files: new Map(), furthestOffset: 0 };
+
+/**
+ * Copies a data directory while a broker may be appending, rotating and trimming, then verifies the copy.
+ * @param sourceDir an absolute path, like `targetDir`
+ * @throws {MmmqError} if the target was touched, it stays marked as incomplete
+ */
+export async function backUp(
+  fileSystem: FileSystem,
+  sourceDir: string,
+  targetDir: string,
+  progress: Progress,
+): Promise<BackupResult> {
+  const maxOpenFiles = Math.max(1, ((await openFileLimit()) ?? DEFAULT_OPEN_FILE_LIMIT) - SPARE_HANDLES);
+  const work = async (source: DataDirectory): Promise<BackupResult> => {
+    const target = await BackupTarget.begin(fileSystem, sourceDir, targetDir);
+    try {
+      await new DirectoryCopy(source, target, progress).run();
+      const report = await DataDirectory.read(fileSystem, targetDir, (copy) => verify(copy, { live: false, progress }));
+      assertStartable(report);
+      await target.complete();
+      return { report, hasKeptAccess: target.hasKeptAccess };
+    } catch (error) {
+      if (!(error instanceof MmmqError)) throw error;
+      const advice = `The backup in ${targetDir} is incomplete: remove it and run the backup again`;
+      throw new MmmqError(error.code, `${error.message}. ${advice}`, { cause: error });
+    }
+  };
+  return DataDirectory.readLive(fileSystem, sourceDir, work, maxOpenFiles);
+}
+
+function assertStartable({ topics }: VerificationReport): void {
+  for (const { unreadable, refusals } of topics) {
+    if (unreadable !== undefined) throw new MmmqError(ErrorCode.IO, unreadable);
+    const [refusal] = refusals;
+    if (refusal === undefined) continue;
+    throw new MmmqError(
+      ErrorCode.CORRUPT,
+      `a broker could not start on the copy (${refusal.file}, byte ${refusal.position}: ${refusal.reason}). ` +
+        'Check the original with "mmmq verify --live"',
+    );
+  }
+}
+
+/**
+ * State is read before whatever it refers to, so it is never ahead of the copy:
+ *
+ * 1. Every segment is pinned, so that a trim cannot take a message that a checkpoint of step 3 still needs.
+ * 2. The control log is copied. It refers to checkpoints and messages.
+ * 3. The checkpoints are read. They refer to messages, and imply the dead letters of the messages they have passed.
+ * 4. The topics and segments created meanwhile are pinned, and all logs are copied.
+ */
+class DirectoryCopy {
+  private readonly logs = new Map<string, PinnedLog>();
+
+  constructor(
+    private readonly source: DataDirectory,
+    private readonly target: BackupTarget,
+    private readonly progress: Progress,
+  ) {}
+
+  async run(): Promise<void> {
+    await this.pinAll();
+    await this.target.takeAccess('');
+    const pairs = [...this.logs.values()].flatMap((log) => log.pairs);
+    this.progress.begin(await sizeOfSegments(this.source.stores, pairs));
+    try {
+      const control = this.logs.get(CONTROL_LOG);
+      if (control !== undefined) await this.copyLog(control, NO_CHECKPOINTS);
+      this.logs.delete(CONTROL_LOG);
+      const checkpoints = new Map<string, SavedCheckpoints>();
+      for (const topic of this.logs.keys()) checkpoints.set(topic, await this.readCheckpoints(topic));
+      await this.pinAll(CONTROL_LOG);
+      for (const log of this.logs.values()) await this.copyLog(log, checkpoints.get(log.topic) ?? NO_CHECKPOINTS);
+    } finally {
+      this.progress.end();
+    }
+  }
+
+  /** Dead letters come last: a message that is trimmed before it is pinned may have become one. */
+  private async pinAll(except?: string): Promise<void> {
+    for (const isDeadLetters of [false, true]) {
+      for (const topic of (await this.source.list()).topics) {
+        if (topic === except || isDeadLetterTopic(topic) !== isDeadLetters) continue;
+        const log = this.logs.get(topic) ?? new PinnedLog(this.source, topic);
+        if ((await log.pin()).isTopic) this.logs.set(topic, log);
+      }
+    }
+  }
+
+  private async readCheckpoints(topic: string): Promise<SavedCheckpoints> {
+    const { fileSystem, rootDir } = this.source;
+    const directory = join(topic, CHECKPOINTS_DIRECTORY);
+    const files = new Map<string, Buffer>();
+    let furthestOffset = 0;
+    for (const { name, kind } of (await ifExists(fileSystem.list(join(rootDir, directory)))) ?? []) {
+      if (kind !== 'file') continue;
+      const bytes = await ifExists(readFile(fileSystem, join(rootDir, directory, name)));
+      // A missing file was forgotten, and an empty one is being created.
+      if (bytes === undefined || bytes.length === 0) continue;
+      files.set(join(directory, name), bytes);
+      if (parseCheckpointFileName(name) !== undefined)
+        furthestOffset = Math.max(furthestOffset, decodeCheckpoint(bytes) ?? 0);
+    }
+    return { files, furthestOffset };
+  }
+
+  private async copyLog(log: PinnedLog, checkpoints: SavedCheckpoints): Promise<void> {
+    const { source, target } = this;
+    const { topic, pairs } = log;
+    await target.makeDirectory(topic);
+    await target.makeDirectory(join(topic, CHECKPOINTS_DIRECTORY));
+    for (const pair of pairs) {
+      const sizes = await log.sizesOf(pair, checkpoints.furthestOffset);
+      for (const file of ['offsetIndex', 'segment'] as const)
+        await target.write(
+          relative(source.rootDir, pair[file]),
+          this.chunks(pair[file], sizes[file], file === 'segment'),
+        );
+      log.release(pair);
+    }
+    const firstOffset = pairs[0]?.baseOffset ?? 0;
+    if (firstOffset > 0) await target.write(join(topic, markerFileName(firstOffset)), []);
+    for (const [name, bytes] of checkpoints.files) await target.write(name, [bytes]);
+    await target.syncDirectory(join(topic, CHECKPOINTS_DIRECTORY));
+    await target.syncDirectory(topic);
+  }
+
+  private async *chunks(path: string, size: number, isCounted: boolean): AsyncGenerator<Buffer, void, undefined> {
+    for (let position = 0; position < size; position += COPY_CHUNK_BYTES) {
+      const length = Math.min(COPY_CHUNK_BYTES, size - position);
+      const chunk = await this.source.stores.segments.read(path, position, length);
+      if (chunk.length < length) throw new FileError('copy', path, 'the file shrank during the backup');
+      if (isCounted) this.progress.add(length);
+      yield chunk;
+    }
+  }
+}
+
+function readFile(fileSystem: FileSystem, path: string): Promise<Buffer> {
+  return withFile(fileSystem, path, OpenMode.READING, async (file) => {
+    const bytes = Buffer.alloc(await file.size());
+    return bytes.subarray(0, await readFully(file, bytes, 0));
+  });
+}
+
+async function ifExists<T>(reading: Promise<T>): Promise<T | undefined> {
+  try {
+    return await reading;
+  } catch (error) {
+    if (error instanceof FileError && error.isMissing) return undefined;
+    throw error;
+  }
+}

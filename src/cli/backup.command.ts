@@ -1,0 +1,69 @@
+import { realpath } from 'node:fs/promises';
+import { basename, dirname, join, resolve, sep } from 'node:path';
+import type { Command } from 'commander';
+import { backUp, hasFindings } from '../broker/storage/offline/index.js';
+import type { FileSystem } from '../common/file-system/index.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import { ExitCode } from './exit-code.js';
+import { formatLines } from './format-lines.js';
+import type { Terminal } from './terminal.js';
+import { formatVerification } from './verify.command.js';
+
+interface BackupOptions {
+  readonly json: boolean;
+}
+
+export function addBackupCommand(
+  program: Command,
+  fileSystem: FileSystem,
+  terminal: Terminal,
+  setExitCode: (outcome: ExitCode) => void,
+): void {
+  program
+    .command('backup')
+    .description('write a consistent, verified copy of a data directory; the broker may be running')
+    .argument('<dir>', 'the data directory')
+    .argument('<target>', 'a new or empty directory outside the data directory')
+    .option('--json', 'print the report as one JSON document', false)
+    .action(async (dir: string, target: string, options: BackupOptions) =>
+      setExitCode(await backupCommand(fileSystem, terminal, dir, target, options)),
+    );
+}
+
+async function backupCommand(
+  fileSystem: FileSystem,
+  terminal: Terminal,
+  dir: string,
+  target: string,
+  options: BackupOptions,
+): Promise<ExitCode> {
+  const [sourceDir, targetDir] = [await withoutLinks(resolve(dir)), await withoutLinks(resolve(target))];
+  if (join(targetDir, sep).startsWith(join(sourceDir, sep))) {
+    throw new MmmqError(
+      ErrorCode.INVALID_VALUE,
+      `${targetDir} is inside the data directory ${sourceDir}: choose a target outside it`,
+    );
+  }
+  const { report, hasKeptAccess } = await backUp(fileSystem, sourceDir, targetDir, terminal.progress);
+  if (!hasKeptAccess) {
+    terminal.note(
+      'mmmq: the copies did not get the owner and permissions of the originals. Restrict access to the backup, and ' +
+        'assign it to the user of the broker when you restore it.',
+    );
+  }
+  await terminal.print(
+    options.json
+      ? `${JSON.stringify({ source: sourceDir, ...report }, null, 2)}\n`
+      : formatVerification(report) + formatLines([`Backed up ${sourceDir} to ${targetDir}.`]),
+  );
+  return hasFindings(report) ? ExitCode.FINDINGS : ExitCode.OK;
+}
+
+/** Resolves the links in the part of the path that exists. The backup itself reports a path that it cannot use. */
+async function withoutLinks(path: string): Promise<string> {
+  try {
+    return await realpath(path);
+  } catch {
+    return dirname(path) === path ? path : join(await withoutLinks(dirname(path)), basename(path));
+  }
+}
