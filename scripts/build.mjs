@@ -1,4 +1,4 @@
-// Builds dist/: the ES modules, and then their CommonJS copy.
+// Builds dist/: the ES modules, their CommonJS copy, and the web console.
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -15,3 +15,4 @@ function run(program, ...words) {
 
 run('@nestjs/cli/bin/nest.js', 'build');
 buildCommonJs(root);
+run('vite/bin/vite.js', 'build', 'src/console');

@@ -30,6 +30,7 @@ export const LANES = {
     exclude: [...NEED_BUILD, ...DAMAGE_FILES, POSTGRES_SPECS],
   },
   e2e: { include: ['test/e2e/', ...NEED_BUILD], exclude: QUICK_E2E, builds: ['package'] },
+  console: { include: ['test/console/'], builds: ['package'], needs: ['chromium'] },
   properties: { include: ['test/properties/'] },
   crash: { include: ['test/crash/', ...DAMAGE_FILES], builds: ['package'] },
   postgres: {

@@ -47,6 +47,12 @@ export const NEEDS = {
     return {};
   },
 
+  async chromium() {
+    const { findChromium } = await import('../console/find-chromium.mjs');
+    findChromium();
+    return {};
+  },
+
   async kafka() {
     build('kafka');
     const { prepareClassArchive } = await import('../kafka-cluster/dist/class-archive.js');

@@ -1,11 +1,14 @@
 import type { OutgoingHttpHeaders } from 'node:http';
-import { Controller, Get, Param, Req, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Get, Inject, Param, Req, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { HttpAdapterHost } from '@nestjs/core';
 import { type PlatformRequest, type PlatformResponse, requestOf, responseOf } from '../../../common/http/index.js';
 import { readPackageFolder } from '../../../common/packaging/index.js';
 import { errorMessage } from '../../../core/index.js';
 import { headersOfFile, PAGE, SECURITY_HEADERS } from './console-headers.js';
+import { useWildcardOnFastify } from './fastify-wildcard.js';
 
 const FOLDER = 'dist/console';
+const FILE = 'mmmqConsoleFile';
 const TEXT: OutgoingHttpHeaders = { 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-store' };
 
 /**
@@ -16,24 +19,28 @@ const TEXT: OutgoingHttpHeaders = { 'content-type': 'text/plain; charset=utf-8',
 export class ConsoleController {
   private files: ReadonlyMap<string, Buffer> | undefined;
 
+  constructor(@Inject(HttpAdapterHost) host: HttpAdapterHost) {
+    useWildcardOnFastify(host, FILE);
+  }
+
   @Get()
   async page(@Req() request: PlatformRequest, @Res() response: PlatformResponse): Promise<void> {
     const [path = ''] = (requestOf(request).url ?? '').split('?');
-    if (path.endsWith('/')) return this.file(PAGE, response);
+    if (path.endsWith('/')) return this.file({}, response);
     // The page's links are relative. So is the location, which keeps a global prefix or a proxy's path.
     send(response, 302, { ...TEXT, location: 'console/' }, 'The console is at console/');
   }
 
   /** Fastify routes `console/` here, with an empty name. */
-  @Get(':name')
-  async file(@Param('name') given: string, @Res() response: PlatformResponse): Promise<void> {
+  @Get(`:${FILE}`)
+  async file(@Param() params: Record<string, string>, @Res() response: PlatformResponse): Promise<void> {
     try {
       this.files ??= await readPackageFolder(FOLDER);
     } catch (error) {
       const reason = `The console's files cannot be read: ${errorMessage(error)}. In a clone, run "npm run build".`;
       return send(response, 500, TEXT, reason);
     }
-    const name = given === '' ? PAGE : given;
+    const name = params[FILE] || params['*'] || PAGE;
     const content = this.files.get(name);
     if (content === undefined) send(response, 404, TEXT, 'The console has no such file.');
     else send(response, 200, headersOfFile(name), content);

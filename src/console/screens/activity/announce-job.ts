@@ -1,0 +1,11 @@
+import type { JobView } from '../../../admin-api/index.js';
+import { plural } from '../../format/numbers.js';
+import { links } from '../../state/route.js';
+import { toast } from '../../ui/toasts.js';
+
+const VERBS: Record<JobView['kind'], string> = { redrive: 'Redriving', discard: 'Discarding', replay: 'Replaying' };
+
+export function announceJob({ kind, total }: JobView): void {
+  const what = plural(total, kind === 'replay' ? 'message' : 'dead letter');
+  toast(`${VERBS[kind]} ${what}.`, 'ok', { href: links.activity, text: 'View progress' });
+}

@@ -1,0 +1,89 @@
+import type { VNode } from 'preact';
+import type { DispatcherRequest, DispatcherView } from '../../../admin-api/index.js';
+import { ApiError, path, send } from '../../api/client.js';
+import { useLive } from '../../state/live.js';
+import { go, links } from '../../state/route.js';
+import { Field, optionalNumber, useFields } from '../../ui/fields.js';
+import { FormDialog } from '../../ui/form-dialog.js';
+import { toast } from '../../ui/toasts.js';
+
+const STARTS = [
+  ['first', 'With the oldest stored message'],
+  ['end', 'With new messages only'],
+] as const;
+
+/** Adds a dispatcher, or changes the given one. */
+export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherView }): VNode {
+  const existing = useLive().overview.dispatchers;
+  const old = dispatcher?.settings;
+  const [form, bind] = useFields({
+    name: dispatcher?.name ?? '',
+    host: old?.host ?? '',
+    patterns: old?.patterns.join(', ') ?? '',
+    start: old?.start ?? 'first',
+    timeoutMs: String(old?.timeoutMs ?? ''),
+    maxResends: String(old?.maxResends ?? ''),
+    'backoff.initialMs': String(old?.backoff?.initialMs ?? ''),
+    'backoff.maxMs': String(old?.backoff?.maxMs ?? ''),
+    'batch.maxMessages': String(old?.batch?.maxMessages ?? ''),
+    'batch.maxBytes': String(old?.batch?.maxBytes ?? ''),
+  });
+
+  const save = async (): Promise<void> => {
+    const name = form.name.trim();
+    // PUT would replace it without a word.
+    if (dispatcher === undefined && existing.some((other) => other.name === name)) {
+      throw new ApiError(409, `A dispatcher named ${name} already exists.`, 'name');
+    }
+    const maxMessages = optionalNumber(form['batch.maxMessages']);
+    const request: DispatcherRequest = {
+      host: form.host.trim(),
+      patterns: form.patterns.split(/[\s,]+/).filter(Boolean),
+      start: form.start,
+      timeoutMs: optionalNumber(form.timeoutMs),
+      maxResends: optionalNumber(form.maxResends),
+      backoff: { initialMs: optionalNumber(form['backoff.initialMs']), maxMs: optionalNumber(form['backoff.maxMs']) },
+      batch: maxMessages === undefined ? undefined : { maxMessages, maxBytes: optionalNumber(form['batch.maxBytes']) },
+    };
+    await send('PUT', path`dispatchers/${name}`, request);
+    toast(`${dispatcher ? 'Saved' : 'Added'} ${name}.`);
+    if (dispatcher === undefined) go(links.dispatcher(name));
+  };
+
+  return (
+    <FormDialog
+      title={dispatcher ? `Edit ${dispatcher.name}` : 'Add a dispatcher'}
+      submit={dispatcher ? 'Save' : 'Add'}
+      onSubmit={save}
+    >
+      {!dispatcher && <Field label="Name" placeholder="billing" isRequired isCode {...bind('name')} />}
+      <Field
+        label="Consumer's URL"
+        placeholder="http://billing:8080"
+        isRequired
+        isCode
+        hint="Messages go to /messages below it. The host must be in mmmq.admin.allowed-hosts."
+        {...bind('host')}
+      />
+      <Field
+        label="Topic patterns"
+        placeholder="order.**, payment.*"
+        isRequired
+        isCode
+        hint="* matches one word, and ** any number of words."
+        {...bind('patterns')}
+      />
+      {!dispatcher && <Field label="Start" options={STARTS} {...bind('start')} />}
+      <div class="field-row">
+        <Field label="Timeout (ms)" type="number" placeholder="Default" {...bind('timeoutMs')} />
+        <Field label="Resends after a NACK" type="number" placeholder="Default" {...bind('maxResends')} />
+        <Field label="First backoff (ms)" type="number" placeholder="Default" {...bind('backoff.initialMs')} />
+        <Field label="Longest backoff (ms)" type="number" placeholder="Default" {...bind('backoff.maxMs')} />
+        <Field label="Messages per batch" type="number" placeholder="No batches" {...bind('batch.maxMessages')} />
+        {form['batch.maxMessages'] !== '' && (
+          <Field label="Bytes per batch" type="number" placeholder="Default" {...bind('batch.maxBytes')} />
+        )}
+      </div>
+    </FormDialog>
+  );
+}

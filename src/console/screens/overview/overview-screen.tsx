@@ -1,0 +1,70 @@
+import type { VNode } from 'preact';
+import type { Overview } from '../../../admin-api/index.js';
+import { Chart } from '../../charts/chart.js';
+import { ratesOf } from '../../charts/series.js';
+import { bytes, count, plural, rate } from '../../format/numbers.js';
+import { duration } from '../../format/time.js';
+import { useLive } from '../../state/live.js';
+import { links } from '../../state/route.js';
+import { Card } from '../../ui/card.js';
+import { Screen } from '../../ui/screen.js';
+import { Stats } from '../../ui/stats.js';
+import { DispatchersTable } from '../dispatchers/dispatchers-table.js';
+import { Problems } from './problems.js';
+
+const SHOWN_DISPATCHERS = 8;
+
+export function OverviewScreen(): VNode {
+  const { overview, samples } = useLive();
+  const { dispatchers } = overview;
+  const oldestAgeMs = dispatchers[0]?.oldestAgeMs ?? 0;
+  const lags = samples.map((sample) => [...sample.dispatchers.values()].reduce((sum, { lag }) => sum + lag, 0));
+  return (
+    <Screen title="Overview">
+      <Problems problems={overview.problems} />
+      <Stats
+        items={[
+          { label: 'Stored messages', value: count(overview.messages), note: `in ${plural(overview.topics, 'topic')}` },
+          {
+            label: 'Lag',
+            value: count(overview.lag),
+            note: overview.lag === 0 ? 'nothing is waiting' : `oldest ${duration(oldestAgeMs)}`,
+          },
+          {
+            label: 'Open dead letters',
+            value: count(overview.deadLettersOpen),
+            note: overview.deadLettersOpen === 0 ? 'none to review' : <a href={links.deadLetters()}>Review</a>,
+          },
+          { label: 'Storage', value: bytes(overview.bytes), note: diskNote(overview.disk) },
+        ]}
+      />
+      <div class="columns">
+        <Chart
+          title="Throughput"
+          format={rate}
+          series={[
+            { label: 'In', color: 'accent', values: ratesOf(samples, ({ published }) => published) },
+            { label: 'Out', color: 'good', values: ratesOf(samples, ({ delivered }) => delivered) },
+          ]}
+        />
+        <Chart title="Lag" format={count} series={[{ label: 'Messages', color: 'warning', values: lags }]} />
+      </div>
+      <Card
+        title="Dispatchers by lag age"
+        actions={
+          dispatchers.length > SHOWN_DISPATCHERS && <a href={links.dispatchers}>All {count(dispatchers.length)}</a>
+        }
+      >
+        <DispatchersTable dispatchers={dispatchers.slice(0, SHOWN_DISPATCHERS)} />
+      </Card>
+    </Screen>
+  );
+}
+
+function diskNote(disk: Overview['disk']): string {
+  if (disk === null) return 'in all topics';
+  const free = `${bytes(disk.freeBytes)} free`;
+  return disk.daysLeft === undefined || disk.daysLeft > 365
+    ? free
+    : `${free}, about ${plural(Math.round(disk.daysLeft), 'day')}`;
+}

@@ -1,0 +1,86 @@
+import type { VNode } from 'preact';
+import type { TopicDetail, TopicPosition } from '../../../admin-api/index.js';
+import { path, send } from '../../api/client.js';
+import { count, plural } from '../../format/numbers.js';
+import { links } from '../../state/route.js';
+import { Button } from '../../ui/button.js';
+import { Card } from '../../ui/card.js';
+import { Empty } from '../../ui/empty.js';
+import { FormDialog } from '../../ui/form-dialog.js';
+import { Meter } from '../../ui/meter.js';
+import { dialog } from '../../ui/modal.js';
+import { type Column, Table } from '../../ui/table.js';
+import { toast } from '../../ui/toasts.js';
+
+/** How far each dispatcher has come between the topic's first and next offset. */
+export function Positions({ topic: { first, next, positions } }: { readonly topic: TopicDetail }): VNode {
+  const lagOf = ({ nextOffset }: TopicPosition): number => Math.max(next - Math.max(nextOffset, first), 0);
+  const columns: Column<TopicPosition>[] = [
+    {
+      title: 'Dispatcher',
+      cell: (position) =>
+        position.isDefined ? (
+          <a class="row-link" href={links.dispatcher(position.dispatcher)}>
+            {position.dispatcher}
+          </a>
+        ) : (
+          <span class="actions">
+            {position.dispatcher} <span class="muted">(removed)</span>
+            <Button
+              isSmall
+              scope="admin"
+              onClick={() => dialog.set(<ForgetDialog name={position.dispatcher} lag={lagOf(position)} />)}
+            >
+              Forget
+            </Button>
+          </span>
+        ),
+    },
+    {
+      title: 'Position',
+      kind: 'fill',
+      isOptional: true,
+      cell: (position) => (
+        <Meter
+          label={`Position of ${position.dispatcher}`}
+          done={position.nextOffset - first}
+          total={next - first}
+          tone={lagOf(position) === 0 ? 'good' : 'accent'}
+        />
+      ),
+    },
+    { title: 'Next offset', kind: 'number', cell: ({ nextOffset }) => nextOffset },
+    { title: 'Lag', kind: 'number', cell: (position) => count(lagOf(position)) },
+  ];
+  const empty = (
+    <Empty icon="dispatchers" title="No dispatcher reads this topic">
+      Its messages are stored. A dispatcher with a matching pattern can deliver them later.
+    </Empty>
+  );
+  return (
+    <Card title="Dispatcher positions">
+      <Table
+        label="Dispatcher positions"
+        columns={columns}
+        rows={positions}
+        keyOf={({ dispatcher }) => dispatcher}
+        empty={empty}
+      />
+    </Card>
+  );
+}
+
+function ForgetDialog({ name, lag }: { readonly name: string; readonly lag: number }): VNode {
+  const forget = async (): Promise<void> => {
+    await send('DELETE', path`dispatchers/${name}?forget=true`);
+    toast(`Forgot the checkpoints of ${name}.`);
+  };
+  return (
+    <FormDialog title={`Forget ${name}?`} submit="Forget checkpoints" isDestructive onSubmit={forget}>
+      <p>
+        This deletes its checkpoints in every topic. Retention may then delete what it did not receive, including{' '}
+        <strong>{plural(lag, 'message')}</strong> of this topic.
+      </p>
+    </FormDialog>
+  );
+}

@@ -1,0 +1,28 @@
+import type { Holder, RetentionView } from '../../../admin-api/index.js';
+import { bytes } from '../../format/numbers.js';
+import { duration } from '../../format/time.js';
+import { links } from '../../state/route.js';
+
+export function policyText(policy: RetentionView | null): string {
+  if (policy === null) return 'Keep everything';
+  const { maxAgeMs, maxBytes, delivered } = policy;
+  const limits = [
+    maxAgeMs !== undefined && duration(maxAgeMs),
+    maxBytes !== undefined && bytes(maxBytes),
+    delivered && 'until delivered',
+  ];
+  return `Keep ${limits.filter(Boolean).join(' or ')}`;
+}
+
+export const HOLDER_KINDS: Record<Holder['kind'], string> = {
+  dispatcher: 'Dispatcher',
+  checkpoint: 'Checkpoint of a removed dispatcher',
+  job: 'Running job',
+  'dead-letter': 'Open dead letter',
+};
+
+export function holderLink({ kind, name }: Holder): string | undefined {
+  if (kind === 'checkpoint') return undefined;
+  if (kind === 'job') return links.activity;
+  return kind === 'dispatcher' ? links.dispatcher(name) : links.deadLetters(name);
+}

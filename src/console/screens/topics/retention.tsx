@@ -1,0 +1,57 @@
+import type { VNode } from 'preact';
+import type { Holder, TopicView } from '../../../admin-api/index.js';
+import { Card } from '../../ui/card.js';
+import { Chips } from '../../ui/chips.js';
+import { Facts } from '../../ui/facts.js';
+import { type Column, Table } from '../../ui/table.js';
+import { HOLDER_KINDS, holderLink, policyText } from './retention-text.js';
+
+const HOLDER_COLUMNS: readonly Column<Holder>[] = [
+  {
+    title: 'Holder',
+    cell: (holder) => {
+      const href = holderLink(holder);
+      return href === undefined ? (
+        holder.name
+      ) : (
+        <a class="row-link" href={href}>
+          {holder.name}
+        </a>
+      );
+    },
+  },
+  { title: 'Kind', cell: ({ kind }) => <span class="muted">{HOLDER_KINDS[kind]}</span> },
+  { title: 'From offset', kind: 'number', cell: ({ offset }) => offset },
+];
+
+export function Retention({ topic: { retention, heldBy } }: { readonly topic: TopicView }): VNode {
+  return (
+    <div class="columns">
+      <Card title="Retention">
+        <div class="card-body">
+          <Facts
+            items={[
+              ['Policy', policyText(retention)],
+              ['Applies to', retention === null ? undefined : <Chips values={retention.patterns} />],
+              ['Undelivered', retention?.undelivered === 'delete' ? 'Deleted when due' : 'Never deleted'],
+            ]}
+          />
+          {retention === null && (
+            <p class="hint">
+              To delete old messages, add a policy to <code>mmmq.broker.retention</code>.
+            </p>
+          )}
+        </div>
+      </Card>
+      <Card title="Held by">
+        <Table
+          label="Holders"
+          columns={HOLDER_COLUMNS}
+          rows={heldBy}
+          keyOf={({ kind, name }) => `${kind}/${name}`}
+          empty={<p class="card-body muted">No dispatcher, job or dead letter still needs a stored message.</p>}
+        />
+      </Card>
+    </div>
+  );
+}

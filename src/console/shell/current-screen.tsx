@@ -1,0 +1,47 @@
+import type { VNode } from 'preact';
+import { ActivityScreen } from '../screens/activity/activity-screen.js';
+import { DeadLetterGroupsScreen } from '../screens/dead-letters/groups-screen.js';
+import { DeadLettersScreen } from '../screens/dead-letters/letters-screen.js';
+import { DispatcherScreen } from '../screens/dispatchers/dispatcher-screen.js';
+import { DispatchersScreen } from '../screens/dispatchers/dispatchers-screen.js';
+import { MessagesScreen } from '../screens/messages/messages-screen.js';
+import { OverviewScreen } from '../screens/overview/overview-screen.js';
+import { TopicScreen } from '../screens/topics/topic-screen.js';
+import { TopicsScreen } from '../screens/topics/topics-screen.js';
+import { links, useRoute } from '../state/route.js';
+import { LinkButton } from '../ui/button.js';
+import { Card } from '../ui/card.js';
+import { Empty } from '../ui/empty.js';
+import { Screen } from '../ui/screen.js';
+
+export function CurrentScreen(): VNode {
+  const { screen, name } = useRoute();
+  switch (screen) {
+    case '':
+      return <OverviewScreen />;
+    case 'topics':
+      return name === undefined ? <TopicsScreen /> : <TopicScreen topic={name} />;
+    case 'messages':
+      return <MessagesScreen />;
+    case 'dispatchers':
+      return name === undefined ? <DispatchersScreen /> : <DispatcherScreen name={name} />;
+    case 'dead-letters':
+      return name === undefined ? <DeadLetterGroupsScreen /> : <DeadLettersScreen dispatcher={name} />;
+    case 'activity':
+      return <ActivityScreen showsAudit={name === 'audit'} />;
+    default:
+      return (
+        <Screen title="Page not found">
+          <Card>
+            <Empty
+              icon="search"
+              title="The console has no such page"
+              action={<LinkButton href={links.overview}>Go to the overview</LinkButton>}
+            >
+              Check the address, or use the search box.
+            </Empty>
+          </Card>
+        </Screen>
+      );
+  }
+}

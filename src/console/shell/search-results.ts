@@ -1,0 +1,55 @@
+import type { Page, TopicView } from '../../admin-api/index.js';
+import { get } from '../api/client.js';
+import { links, route } from '../state/route.js';
+import type { IconName } from '../ui/icon.js';
+import { SECTIONS } from './sections.js';
+
+const PER_KIND = 6;
+
+export interface SearchResult {
+  readonly title: string;
+  readonly kind: string;
+  readonly icon: IconName;
+  readonly href: string;
+}
+
+/** Finds dispatchers, topics and pages by name, and a message by `topic@offset`. */
+export async function search(
+  text: string,
+  dispatchers: readonly string[],
+  signal: AbortSignal,
+): Promise<SearchResult[]> {
+  if (text === '') return [];
+  const [, name = text, offset] = /^(.+)@(\d*)$/.exec(text) ?? [];
+  const { items } = await get<Page<TopicView>>('topics', { search: name, limit: PER_KIND }, signal);
+  if (offset) {
+    return items.map(({ topic }) =>
+      result(`${topic}@${offset}`, 'Message', 'messages', links.message(topic, Number(offset))),
+    );
+  }
+  const matches = (title: string): boolean => title.toLowerCase().includes(text.toLowerCase());
+  return [
+    ...dispatchers
+      .filter(matches)
+      .slice(0, PER_KIND)
+      .map((found) => result(found, 'Dispatcher', 'dispatchers', links.dispatcher(found))),
+    ...items.map(({ topic }) => result(topic, 'Topic', 'topics', links.topic(topic))),
+    ...SECTIONS.filter(({ title }) => matches(title)).map(({ title, icon, screen }) =>
+      result(title, 'Page', icon, `#/${screen}`),
+    ),
+    ...inCurrentTopic(text),
+  ];
+}
+
+function inCurrentTopic(value: string): SearchResult[] {
+  const { screen, name, query } = route.value;
+  const topic = screen === 'topics' ? name : query['topic'];
+  if (topic === undefined) return [];
+  return ['id', 'key'].map((by) =>
+    result(value, `Find ${by} in ${topic}`, 'search', links.messages(topic, { by, value })),
+  );
+}
+
+function result(title: string, kind: string, icon: IconName, href: string): SearchResult {
+  return { title, kind, icon, href };
+}

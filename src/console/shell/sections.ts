@@ -1,0 +1,10 @@
+import type { IconName } from '../ui/icon.js';
+
+export const SECTIONS: readonly { readonly screen: string; readonly title: string; readonly icon: IconName }[] = [
+  { screen: '', title: 'Overview', icon: 'overview' },
+  { screen: 'topics', title: 'Topics', icon: 'topics' },
+  { screen: 'messages', title: 'Messages', icon: 'messages' },
+  { screen: 'dispatchers', title: 'Dispatchers', icon: 'dispatchers' },
+  { screen: 'dead-letters', title: 'Dead letters', icon: 'deadLetters' },
+  { screen: 'activity', title: 'Activity', icon: 'activity' },
+];

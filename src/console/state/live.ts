@@ -1,0 +1,51 @@
+import type { DeliveryCounters, Overview } from '../../admin-api/index.js';
+import { get } from '../api/client.js';
+import { type Loaded, useLoad } from '../api/use-load.js';
+import { createContext } from 'preact';
+import { useContext } from 'preact/hooks';
+
+/** How far back the charts go. The broker keeps no history, so they start when the console opens. */
+export const HISTORY_MS = 300_000;
+
+/** The totals of one overview. */
+export interface Sample {
+  readonly at: number;
+  readonly published: number;
+  readonly delivered: number;
+  readonly dispatchers: ReadonlyMap<string, DeliveryCounters & { readonly lag: number }>;
+}
+
+export interface Live {
+  readonly overview: Overview;
+  readonly samples: readonly Sample[];
+}
+
+export type LiveDispatcher = Overview['dispatchers'][number];
+
+let clockSkewMs = 0;
+
+/** The broker's time, so that a wrong clock on the operator's machine does not change an age. */
+export function now(): number {
+  return Date.now() + clockSkewMs;
+}
+
+/** Polls the overview. The shell does this once, for every screen. */
+export function useLivePolling(): Loaded<Live> {
+  return useLoad<Live>('live', async (signal, previous) => {
+    const overview = await get<Overview>('overview', {}, signal);
+    const { at, published, delivered } = overview;
+    clockSkewMs = at - Date.now();
+    const kept = (previous?.samples ?? []).filter((sample) => sample.at > at - HISTORY_MS && sample.at <= at);
+    // A reload after an action may follow a poll closely, and a rate over so short a time is noise.
+    if (at - (kept.at(-1)?.at ?? 0) < 1000) return { overview, samples: kept };
+    const dispatchers = new Map(overview.dispatchers.map(({ name, counters, lag }) => [name, { ...counters, lag }]));
+    return { overview, samples: [...kept, { at, published, delivered, dispatchers }] };
+  });
+}
+
+export const LiveContext = createContext<Live | undefined>(undefined);
+
+/** The shell renders a screen only after the first overview has arrived. */
+export function useLive(): Live {
+  return useContext(LiveContext) as Live;
+}

@@ -1,0 +1,34 @@
+import { useLayoutEffect, useState } from 'preact/hooks';
+
+/** A value that is shared between components. */
+export class Store<T> {
+  private readonly listeners = new Set<() => void>();
+
+  constructor(private current: T) {}
+
+  get value(): T {
+    return this.current;
+  }
+
+  set(value: T): void {
+    if (value === this.current) return;
+    this.current = value;
+    for (const listener of this.listeners) listener();
+  }
+
+  subscribe(listener: () => void): () => void {
+    this.listeners.add(listener);
+    return () => void this.listeners.delete(listener);
+  }
+}
+
+/** The store's value. The component renders again when it changes. */
+export function useStore<T>(store: Store<T>): T {
+  const [, render] = useState({});
+  const rendered = store.value;
+  useLayoutEffect(() => {
+    if (store.value !== rendered) render({});
+    return store.subscribe(() => render({}));
+  }, [store]);
+  return rendered;
+}

@@ -1,0 +1,19 @@
+import type { VNode } from 'preact';
+
+interface Tab {
+  readonly title: string;
+  readonly href: string;
+  readonly isCurrent: boolean;
+}
+
+export function Tabs({ label, tabs }: { readonly label: string; readonly tabs: readonly Tab[] }): VNode {
+  return (
+    <nav class="tabs" aria-label={label}>
+      {tabs.map(({ title, href, isCurrent }) => (
+        <a key={title} href={href} aria-current={isCurrent ? 'page' : undefined}>
+          {title}
+        </a>
+      ))}
+    </nav>
+  );
+}
