@@ -93,3 +93,8 @@ export interface SeekRequest {
   readonly topic?: string | undefined;
   readonly to: SeekTarget;
 }
+
+export interface RemoveQuery {
+  /** Also removes the checkpoints, even if the dispatcher is no longer defined. */
+  readonly forget?: boolean | undefined;
+}

@@ -89,3 +89,19 @@ export interface TrimResult {
   /** Topics that could not be trimmed. The broker's log has the reasons. */
   readonly failed: number;
 }
+
+/** The body of `POST /messages`. */
+export interface PublishRequest {
+  readonly topic: string;
+  /** Any JSON value except null. */
+  readonly content: unknown;
+  readonly id?: string | undefined;
+  readonly key?: string | undefined;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+}
+
+export interface PublishResponse {
+  readonly acknowledgement: 'ACK';
+  readonly topic: string;
+  readonly offset: number;
+}

@@ -11,6 +11,7 @@ import {
   TopicsController,
 } from './admin/index.js';
 import { ConsoleController } from './console/index.js';
+import { DocsController } from './docs/index.js';
 
 /** Controllers that serve the broker's data. */
 export const PROTECTED_CONTROLLERS: readonly Type[] = [
@@ -21,12 +22,12 @@ export const PROTECTED_CONTROLLERS: readonly Type[] = [
 ];
 
 /** Controllers that serve only the package's files. A browser must load them before it has a token. */
-export const PUBLIC_CONTROLLERS: readonly Type[] = [ConsoleController];
+export const PUBLIC_CONTROLLERS: readonly Type[] = [ConsoleController, DocsController];
 
 /** What the controllers inject. None may have a lifecycle hook, because the admin port's application shares them. */
 export const CONTROLLER_DEPENDENCIES: readonly Type[] = [AdminEndpoint, AdminServices];
 
-/** The providers of `OperationsModule`, without routes. Global, because the broker looks for its settings and tokens. */
+/** The providers of `OperationsModule`, without routes. Global, because the broker injects its settings. */
 @Module({})
 export class OperationsCoreModule {
   /**

@@ -91,6 +91,10 @@ function settingsOf(
   origin: string,
 ): OperationsSettings {
   const settings = operationsSettings(options, origin);
+  if (settings.admin.port !== undefined) {
+    const rule = "is only for the standalone broker: this module serves on the application's port";
+    throw new OptionRules(origin).invalid('admin.port', settings.admin.port, rule);
+  }
   if (guards.length > 0 || settings.auth.tokens.length > 0 || settings.auth.jwt !== undefined) return settings;
   throw new MmmqError(
     ErrorCode.INVALID_SETTINGS,

@@ -5,7 +5,11 @@ import { RoutePaths, whenAdapterSet } from '../../../common/http/index.js';
 import { bodyOf } from './request-body.js';
 
 type ExpressRequest = IncomingMessage & { readonly path: string; _body?: boolean };
-type PreParsingHook = (request: { raw: IncomingMessage }, reply: unknown, payload: Readable) => Promise<Readable>;
+type PreParsingHook = (
+  request: { raw: IncomingMessage; headers: object },
+  reply: unknown,
+  payload: Readable,
+) => Promise<Readable>;
 
 /** The subset of a Fastify instance used here. */
 interface FastifyInstance {
@@ -44,11 +48,11 @@ function middlewareOf(
 }
 
 function claimOnFastify(fastify: FastifyInstance, isAdmin: (url: string) => boolean): void {
-  const replaceBody: PreParsingHook = async ({ raw }, _reply, payload) => {
-    await bodyOf(raw, payload);
-    // Fastify compares this property with the Content-Length header.
-    const receivedEncodedLength = Number(raw.headers['content-length'] ?? 0);
-    return Object.assign(Readable.from([Buffer.from('{}')], { objectMode: false }), { receivedEncodedLength });
+  const replaceBody: PreParsingHook = async (request, _reply, payload) => {
+    await bodyOf(request.raw, payload);
+    // Fastify parses this placeholder instead, and compares its length with the header.
+    request.headers = { ...request.headers, 'content-length': '2' };
+    return Readable.from([Buffer.from('{}')], { objectMode: false });
   };
   fastify.addHook('onRoute', (route) => {
     if (isAdmin(route.url)) route.preParsing = [...[route.preParsing ?? []].flat(), replaceBody];

@@ -20,7 +20,7 @@ export function assertLoopbackHost({ host = '' }: IncomingHttpHeaders): void {
   if (LOOPBACK_HOST.test(host)) return;
   throw new OperationError(
     403,
-    'without authentication, the admin port accepts only a loopback Host such as localhost; set mmmq.auth to allow others',
+    'without mmmq.auth, the admin port accepts only a loopback Host such as localhost',
     'host',
   );
 }

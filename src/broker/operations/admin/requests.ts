@@ -18,7 +18,7 @@ import { type Field, fromDigits, integer, invalid, list, object, oneOf, optional
 
 /* The shapes of the requests. The services check what they mean. */
 
-const MAX_OFFSETS = 10_000;
+const MAX_OFFSETS = 1000;
 
 const offset = integer(0);
 const topic = text(200);

@@ -1,0 +1,43 @@
+import { describe, expect, it } from '@jest/globals';
+import { MemoryEngine } from '../../../../test/support/memory-engine.js';
+import { messageAt, SEARCH_LIMITS, searchMessages } from './message-search.js';
+
+const stored = (n: number) =>
+  Buffer.from(JSON.stringify({ topic: 'a', id: `id${n}`, content: n, timestamp: 1000 + n }));
+const offsetsOf = ({ items, next }) => [items.map(({ offset }) => offset), next];
+
+function topicOf(payloads = Array.from({ length: 10 }, (_, n) => stored(n))) {
+  const engine = new MemoryEngine();
+  return { engine, log: engine.withTopic('a', payloads) };
+}
+
+describe('a message search', () => {
+  it('starts at an offset or a time, and pages', async () => {
+    const { log } = topicOf();
+    expect(offsetsOf(await searchMessages(log, { from: 3, limit: 2 }))).toEqual([[3, 4], '5']);
+    expect(offsetsOf(await searchMessages(log, { from: 3, cursor: '8' }))).toEqual([[8, 9], null]);
+    expect(offsetsOf(await searchMessages(log, { since: 1009 }))).toEqual([[9], null]);
+    expect(offsetsOf(await searchMessages(log, { from: 99 }))).toEqual([[], null]);
+  });
+
+  it('stops at its limits with a cursor, also without a match', async () => {
+    const { log } = topicOf();
+    const limits = { ...SEARCH_LIMITS, readBytes: 5 * stored(0).length };
+    expect(offsetsOf(await searchMessages(log, { id: 'id7' }, limits))).toEqual([[], '5']);
+    expect(offsetsOf(await searchMessages(log, { id: 'id7', cursor: '5' }, limits))).toEqual([[7], null]);
+    expect(offsetsOf(await searchMessages(log, {}, { ...SEARCH_LIMITS, pageBytes: 1 }))).toEqual([[0], '1']);
+  });
+
+  it('continues at the first offset if retention overtakes its cursor', async () => {
+    const { log } = topicOf();
+    await log.trim(8);
+    expect(offsetsOf(await searchMessages(log, { cursor: '2' }))).toEqual([[8, 9], null]);
+  });
+
+  it('shows corrupt entries and bytes that are not UTF-8', async () => {
+    const { log } = topicOf([stored(0), Buffer.of(0xff, 0xfe)]);
+    log.corrupt.add(0);
+    expect(await messageAt(log, 0)).toMatchObject({ message: null, corruption: 'checksum mismatch' });
+    expect(await messageAt(log, 1)).toMatchObject({ message: '//4=', encoding: 'base64' });
+  });
+});

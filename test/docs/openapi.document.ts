@@ -1,0 +1,150 @@
+import { join } from 'node:path';
+import { schemasOf } from './type-schemas.js';
+
+const D = '/dispatchers/{name}';
+const DETAIL = 'DispatcherDetail';
+
+/** Route, scope, summary, and the names of the types in src/admin-api. `X[]` is a page of X. */
+const ROUTES = [
+  ['GET /session', 'any', 'Describe the caller', { response: 'Session' }],
+  ['GET /overview', 'read', 'Summarize the broker and its problems', { response: 'Overview' }],
+  ['GET /audit', 'admin', 'List the audit log, newest first', { query: 'PageQuery', response: 'AuditEntry[]' }],
+  ['POST /retention/run', 'admin', 'Apply the retention policies now', { body: 'Empty', response: 'TrimResult' }],
+  ['GET /topics', 'read', 'List topics by name', { query: 'TopicQuery', response: 'TopicView[]' }],
+  ['GET /topics/{topic}', 'read', 'Describe a topic', { response: 'TopicDetail' }],
+  [
+    'GET /topics/{topic}/messages',
+    'read',
+    'Browse or search messages',
+    { query: 'MessageQuery', response: 'MessageView[]' },
+  ],
+  ['GET /topics/{topic}/messages/{offset}', 'read', 'Read one message', { response: 'MessageView' }],
+  [
+    'POST /topics/{topic}/purge',
+    'admin',
+    'Delete all messages of a topic',
+    { body: 'PurgeRequest', response: 'TrimResult' },
+  ],
+  ['DELETE /topics/{topic}/checkpoints/{dispatcher}', 'admin', 'Remove an unused checkpoint', { statuses: [204] }],
+  [
+    'POST /messages',
+    'publish:<pattern>',
+    'Publish one message',
+    { body: 'PublishRequest', response: 'PublishResponse' },
+  ],
+  ['GET /dispatchers', 'read', 'List dispatchers by name', { query: 'PageQuery', response: 'DispatcherView[]' }],
+  [`GET ${D}`, 'read', 'Describe a dispatcher and its topics', { query: 'PageQuery', response: DETAIL }],
+  [
+    `PUT ${D}`,
+    'admin',
+    'Add or change a run-time dispatcher',
+    { body: 'DispatcherRequest', response: DETAIL, statuses: [200, 201] },
+  ],
+  [`DELETE ${D}`, 'admin', 'Remove a run-time dispatcher', { query: 'RemoveQuery', statuses: [204] }],
+  [`POST ${D}/pause`, 'operate', 'Pause, and wait for the attempts in flight', { body: 'Empty', response: DETAIL }],
+  [`POST ${D}/resume`, 'operate', 'Resume', { body: 'Empty', response: DETAIL }],
+  [`POST ${D}/retry`, 'operate', 'Retry without waiting for the backoff', { body: 'RetryRequest', response: DETAIL }],
+  [`POST ${D}/skip`, 'operate', 'Make a dead letter of the next message', { body: 'SkipRequest', response: DETAIL }],
+  [
+    `POST ${D}/seek`,
+    'operate',
+    'Move the checkpoints of a paused dispatcher',
+    { body: 'SeekRequest', response: DETAIL },
+  ],
+  [`GET ${D}/dead-letters`, 'read', 'List dead letters', { query: 'DeadLetterQuery', response: 'DeadLetterView[]' }],
+  [`GET ${D}/dead-letters/summary`, 'read', 'Count open dead letters by reason', { response: 'DeadLetterSummary' }],
+  [
+    `POST ${D}/redrives`,
+    'operate',
+    'Send dead letters again',
+    { body: 'RedriveRequest', response: 'JobView', statuses: [202] },
+  ],
+  [
+    `POST ${D}/discards`,
+    'operate',
+    'Close dead letters without sending them',
+    { body: 'DiscardRequest', response: 'JobView', statuses: [202] },
+  ],
+  [
+    `POST ${D}/replays`,
+    'operate',
+    'Send a range of a topic again',
+    { body: 'ReplayRequest', response: 'JobView', statuses: [202] },
+  ],
+  ['GET /jobs', 'read', 'List jobs, newest first', { query: 'PageQuery', response: 'JobView[]' }],
+  ['GET /jobs/{id}', 'read', 'Describe a job', { response: 'JobView' }],
+  ['DELETE /jobs/{id}', 'operate', 'Cancel a job', { response: 'JobView' }],
+] as const;
+
+const DESCRIPTION =
+  'Times in responses are epoch milliseconds. In requests, "since" and "time" also accept RFC 3339 with an offset. ' +
+  'Every POST and PUT needs the content type application/json. The scope admin includes operate, which includes read.';
+
+const IDEMPOTENCY_KEY = {
+  name: 'Idempotency-Key',
+  in: 'header',
+  description: 'A repeated request with the same key returns the same job.',
+  schema: { type: 'string' },
+};
+
+function schemaOf(name: string) {
+  if (name === 'Empty') return { type: 'object', maxProperties: 0 };
+  if (!name.endsWith('[]')) return { $ref: `#/components/schemas/${name}` };
+  const next = { type: ['string', 'null'], description: 'The cursor of the next page, or null on the last one.' };
+  const items = { type: 'array', items: schemaOf(name.slice(0, -2)) };
+  return { type: 'object', required: ['items', 'next'], properties: { items, next } };
+}
+
+const contentOf = (name: string, type = 'application/json') => ({ content: { [type]: { schema: schemaOf(name) } } });
+
+function operationOf([route, scope, summary, { query, body, response, statuses = [200] }], schemas) {
+  const inPath = [...route.matchAll(/\{(\w+)\}/g)].map(([, name]) => ({
+    name,
+    in: 'path',
+    required: true,
+    schema: { type: name === 'offset' ? 'integer' : 'string' },
+  }));
+  const inQuery = Object.entries(schemas[query]?.properties ?? {}).map(([name, { description, ...schema }]) => ({
+    name,
+    in: 'query',
+    description,
+    schema,
+  }));
+  const responses = statuses.map((status) => [
+    status,
+    { description: 'Success', ...(response && contentOf(response)) },
+  ]);
+  return {
+    operationId: route.toLowerCase().replaceAll(/\W+(\w?)/g, (_, letter) => letter.toUpperCase()),
+    summary,
+    security: [{ bearer: scope === 'any' ? [] : [scope] }],
+    parameters: [...inPath, ...inQuery, ...(statuses[0] === 202 ? [IDEMPOTENCY_KEY] : [])],
+    ...(body && { requestBody: { required: true, ...contentOf(body) } }),
+    responses: {
+      ...Object.fromEntries(responses),
+      default: { description: 'An error', ...contentOf('ProblemDetails', 'application/problem+json') },
+    },
+  };
+}
+
+/** The OpenAPI document of the admin API. test/e2e/admin-api.spec.ts checks it against a running broker. */
+export function openApiDocument() {
+  const names = ROUTES.flatMap(([, , , { query, body, response }]) => [query, body, response?.replace('[]', '')]);
+  const types = [...names.filter((name) => name !== undefined && name !== 'Empty'), 'ProblemDetails'];
+  const schemas = schemasOf(join(import.meta.dirname, '../../src/admin-api/index.ts'), types);
+  const paths = {};
+  for (const row of ROUTES) {
+    const [method, path] = row[0].split(' ');
+    (paths[path] ??= {})[method.toLowerCase()] = operationOf(row, schemas);
+  }
+  return {
+    openapi: '3.1.0',
+    info: { title: 'mmmq admin API', version: '1', description: DESCRIPTION },
+    servers: [{ url: '../admin/v1' }],
+    paths,
+    components: {
+      securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } },
+      schemas: Object.fromEntries(Object.entries(schemas).filter(([name]) => !name.endsWith('Query'))),
+    },
+  };
+}
