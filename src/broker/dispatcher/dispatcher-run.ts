@@ -36,6 +36,7 @@ export class DispatcherRun {
   /** The totals of workers that have ended. */
   private readonly retired = newCounters();
   private readonly sideRequests = new Set<Promise<ConsumerReply>>();
+  private hasJoined = false;
   private membership: Promise<Membership | undefined> | undefined;
 
   constructor(
@@ -86,6 +87,11 @@ export class DispatcherRun {
     if (orders.isPaused !== previous.isPaused || orders.move?.id !== previous.move?.id) this.nudge();
     for (const [topic, offset] of orders.skips) if (previous.skips.get(topic) !== offset) this.nudge(topic);
     this.group.activity.wakeWaiters();
+  }
+
+  /** Whether this node has nothing left to do for the current move in a topic that the dispatcher matches. */
+  hasMoved(topic: string): boolean {
+    return this.hasJoined && this.topicQueues.has(topic) && this.running.get(topic)?.pendingMove === undefined;
   }
 
   /** Ends the backoff of one topic, or of all. */
@@ -142,7 +148,9 @@ export class DispatcherRun {
     const { topicQueues, clock, random } = this.runtime;
     for (let run = 1; !this.stopping.aborted; run += 1) {
       try {
-        return await topicQueues.join(name, patterns.map(String), (claim) => this.onClaim(claim));
+        const membership = await topicQueues.join(name, patterns.map(String), (claim) => this.onClaim(claim));
+        this.hasJoined = true;
+        return membership;
       } catch (error) {
         const waitMs = backoffMs(run, backoff, { random });
         logger.error(`dispatcher ${name}: cannot claim its topics (${errorMessage(error)}); next try in ${waitMs} ms`);

@@ -99,12 +99,14 @@ export class TopicDelivery {
     await this.giveUp(offset, { attempts: this.sender.attemptsOf(offset), cause: SKIPPED, reason: SKIPPED, answer });
   }
 
-  /** Sets the checkpoint, within the topic's current range. */
+  /**
+   * Sets the checkpoint, within the topic's current range. It commits even an unchanged offset, because a killed process
+   * may have written it without a sync.
+   */
   async moveTo(offset: number): Promise<void> {
     const { claim, topicQueue } = this.deps;
     await this.retrier.forever('reading failed', () => claim.log.refresh());
     const target = Math.min(Math.max(offset, topicQueue.firstOffset), topicQueue.nextOffset);
-    if (target === this.nextOffset) return;
     await this.commit(target, undefined);
     this.consecutiveInvalid = 0;
     this.sender.reset();

@@ -7,6 +7,11 @@ import type { DispatcherRecords } from './dispatcher-records.js';
 
 const POLLING: Backoff = { initialMs: 2, maxMs: 500 };
 
+interface Target {
+  readonly topicQueue: TopicQueue;
+  readonly offset: number;
+}
+
 /**
  * Deletes the record of a move or a skip once the checkpoints show that it has been carried out. It polls them, because
  * the workers may run on other nodes. It runs only while such a record exists.
@@ -59,25 +64,30 @@ export class OrderFinisher {
     const { name, currentRun: run } = dispatcher;
     if (run === undefined) return;
     const { move, skips } = run.orders;
-    // A worker with an attempt in flight may still leave a checkpoint that looks right.
-    const isApplied = [...run.workers.values()].every((worker) => worker.pendingMove === undefined);
+    const targets = this.targetsOf(dispatcher, move?.offsets ?? new Map());
+    // The checkpoints alone prove too little: an attempt may be in flight, or a killed process may not have synced.
+    const isApplied = targets.every(({ topicQueue }) => run.hasMoved(topicQueue.topic));
     const checkpoints = new Map<string, number>();
     for (const { dispatcher: owner, topic, nextOffset, isInvalid } of await this.engine.checkpoints())
       if (owner === name && isInvalid !== true) checkpoints.set(topic, nextOffset);
 
-    /** An order for a topic that the dispatcher no longer delivers is void. */
-    const holds = (topic: string, test: (checkpoint: number, topicQueue: TopicQueue) => boolean): boolean => {
-      const topicQueue = this.topicQueues.topicQueue(topic);
-      if (topicQueue === undefined || !dispatcher.matches(topic)) return true;
-      const checkpoint = checkpoints.get(topic);
-      return checkpoint !== undefined && test(checkpoint, topicQueue);
+    const isReached = ({ topicQueue, offset }: Target): boolean => {
+      const checkpoint = checkpoints.get(topicQueue.topic);
+      return checkpoint !== undefined && within(topicQueue, checkpoint) === within(topicQueue, offset);
     };
-    const isAt = ([topic, offset]: [string, number]): boolean =>
-      holds(topic, (checkpoint, topicQueue) => within(topicQueue, checkpoint) === within(topicQueue, offset));
+    if (move !== undefined && isApplied && targets.every(isReached)) await this.records.finishMove(name, move.id);
+    for (const [topic, offset] of skips) {
+      const isPassed = (checkpoints.get(topic) ?? 0) > offset;
+      if (isPassed || !dispatcher.matches(topic)) await this.records.finishSkip(name, topic, offset);
+    }
+  }
 
-    if (move !== undefined && isApplied && [...move.offsets].every(isAt)) await this.records.finishMove(name, move.id);
-    for (const [topic, offset] of skips)
-      if (holds(topic, (checkpoint) => checkpoint > offset)) await this.records.finishSkip(name, topic, offset);
+  /** Omits the topics that the dispatcher no longer delivers. */
+  private targetsOf(dispatcher: Dispatcher, offsets: ReadonlyMap<string, number>): readonly Target[] {
+    return [...offsets].flatMap(([topic, offset]) => {
+      const topicQueue = this.topicQueues.topicQueue(topic);
+      return topicQueue !== undefined && dispatcher.matches(topic) ? [{ topicQueue, offset }] : [];
+    });
   }
 }
 

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable, type OnModuleDestroy } from '@nestjs/common';
 import {
   byName,
@@ -83,7 +84,8 @@ export class DispatchersService implements OnModuleDestroy {
       }
       if (stored === undefined) await this.records.create(settings, await this.supervisor.startOffsets(settings));
       // A change restarts the dispatcher, which a repeated request should not do.
-      else if (JSON.stringify(stored.definition) !== JSON.stringify(settings)) await this.records.change(settings);
+      else if (!isDeepStrictEqual(stored.definition, JSON.parse(JSON.stringify(settings))))
+        await this.records.change(settings);
       return stored === undefined;
     });
     // The caller reads the start positions next. If they take too long, the dispatcher exists all the same.
@@ -208,7 +210,7 @@ export class DispatchersService implements OnModuleDestroy {
   }
 
   private async offsetsOf(dispatcher: Dispatcher, { topic, to }: SeekRequest): Promise<ReadonlyMap<string, number>> {
-    if (typeof to === 'object' && 'offset' in to) {
+    if (typeof to === 'object' && to !== null && 'offset' in to) {
       if (topic === undefined) throw new OperationError(400, 'a seek to an offset needs a topic', 'topic');
       const { firstOffset, nextOffset } = await this.refreshedQueueOf(dispatcher, topic);
       if (!Number.isSafeInteger(to.offset) || to.offset < firstOffset || to.offset > nextOffset)
