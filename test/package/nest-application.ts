@@ -1,0 +1,102 @@
+import { execFile } from 'node:child_process';
+import { cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { delimiter, dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { transformFile } from '@swc/core';
+import { freePort } from '../support/free-port.js';
+
+const FIXTURES = join(import.meta.dirname, 'nest-new');
+
+/** What README.md tells users of Nest 10 and 11 to install with the package. npm would pick versions for Nest 12. */
+export const OLDER_PEERS = ['@nestjs/axios@4', '@nestjs/config@4', '@nestjs/event-emitter@3'];
+/** What the test application uses beyond that. */
+const OPTIONAL_PEERS = ['ajv@8', 'ajv-formats@3', 'class-validator', 'class-transformer', 'node-pg-migrate@9', 'pg@8'];
+
+/** What the application's main.ts prints. */
+export const MAIN_OUTPUT = {
+  journal: ['Order 7 from order.created', 'closed'],
+  depth: 1,
+  offset: 0,
+  rows: [{ one: 1 }],
+  contracts: true,
+  kafka: 'KafkaModule',
+};
+
+/** The test application, in the project that `nest new` generates. */
+export class NestApplication {
+  private constructor(
+    readonly dir: string,
+    private readonly databaseUrl: string,
+  ) {}
+
+  /** Installs from the registry, so the versions are those that a new user gets today. */
+  static async install(major: number, dir: string, tarball: string, databaseUrl: string): Promise<NestApplication> {
+    await cp(join(FIXTURES, `nest-${major}`), dir, { recursive: true });
+    await cp(join(FIXTURES, 'application'), dir, { recursive: true });
+    // Nest 10 does not set esModuleInterop.
+    if (major === 10) await edit(join(dir, 'test/app.e2e-spec.ts'), 'import request', 'import * as request');
+    const app = new NestApplication(dir, databaseUrl);
+    const packages = [...(major < 12 ? OLDER_PEERS : []), ...OPTIONAL_PEERS, `@nestjs/platform-fastify@${major}`];
+    await app.run(['npm', 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', tarball, ...packages]);
+    return app;
+  }
+
+  /** The ES module variant that Nest 12 offers, in a subfolder that shares the installed packages. */
+  async asEsModules(): Promise<NestApplication> {
+    const dir = join(this.dir, '.esm');
+    await cp(join(FIXTURES, 'application'), dir, { recursive: true });
+    await cp(join(this.dir, 'tsconfig.json'), join(dir, 'tsconfig.json'));
+    await edit(join(dir, 'tsconfig.json'), '"jest"', '"vitest/globals"');
+    const scripts = { 'test:e2e': 'vitest run --config ./vitest.config.e2e.mjs' };
+    await writeFile(join(dir, 'package.json'), JSON.stringify({ type: 'module', scripts }));
+    for (const file of await readdir(dir, { recursive: true }))
+      if (file.endsWith('.ts')) await edit(join(dir, file), /(from '\.[^']+)'/g, "$1.js'");
+    return new NestApplication(dir, this.databaseUrl);
+  }
+
+  /** Compiles src/ to CommonJS in swc/, with the options of `nest build --builder swc`. */
+  async compileWithSwc(): Promise<string> {
+    const [source, out] = [join(this.dir, 'src'), join(this.dir, 'swc')];
+    await mkdir(out);
+    for (const file of await readdir(source)) {
+      const { code } = await transformFile(join(source, file), {
+        swcrc: false,
+        module: { type: 'commonjs' },
+        jsc: {
+          target: 'es2021',
+          parser: { syntax: 'typescript', decorators: true },
+          transform: { legacyDecorator: true, decoratorMetadata: true, useDefineForClassFields: false },
+          keepClassNames: true,
+        },
+      });
+      await writeFile(join(out, file.replace(/\.ts$/, '.js')), code);
+    }
+    return join(out, 'main.js');
+  }
+
+  /**
+   * Runs a command, with `node` first on the PATH.
+   * @throws {Error} with all output, unless the command exits with 0
+   */
+  async run(
+    [command = '', ...words]: readonly string[],
+    { node = process.execPath, cwd = this.dir } = {},
+  ): Promise<{ stdout: string; stderr: string }> {
+    const env = {
+      ...process.env,
+      PATH: [dirname(node), process.env['PATH']].join(delimiter),
+      PORT: String(await freePort()),
+      DATABASE_URL: this.databaseUrl,
+      NODE_OPTIONS: '',
+      NO_COLOR: '1',
+      FORCE_COLOR: undefined,
+    };
+    return promisify(execFile)(command, words, { cwd, env, timeout: 60_000 }).catch((error: Error) => {
+      throw new Error(`${error.message}${(error as { stdout?: string }).stdout}`);
+    });
+  }
+}
+
+async function edit(path: string, old: string | RegExp, replacement: string): Promise<void> {
+  await writeFile(path, (await readFile(path, 'utf8')).replace(old, replacement));
+}

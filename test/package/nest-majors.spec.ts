@@ -1,0 +1,136 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { build } from 'esbuild';
+import { nodeProcesses } from '../support/node-process.js';
+import { PostgresServer } from '../support/postgres-server.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+import { TestConsumer } from '../support/test-consumer.js';
+import { pack, REPOSITORY } from './installed-package.js';
+import { MAIN_OUTPUT, NestApplication, OLDER_PEERS } from './nest-application.js';
+
+/** The Node that runs this spec, and the one that MMMQ_TEST_SECOND_NODE names. */
+const NODES = [process.execPath, process.env['MMMQ_TEST_SECOND_NODE'] ?? '']
+  .filter((node) => node !== '')
+  .map((node) => ({ node, version: execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim() }));
+const TESTS_IN_APPLICATION = 12;
+const TEST_E2E = ['npm', 'run', 'test:e2e', '--', '--testTimeout=60000'];
+
+/** Packages that Nest and Express load only if they are installed. Every bundle of a Nest application lists them. */
+const NOT_BUNDLED = ['@nestjs/microservices', '@nestjs/websockets'];
+const REQUIRE_IN_ESM = `import { createRequire as newRequire } from 'node:module';
+  const require = newRequire(import.meta.url);`;
+
+const newDirectory = temporaryDirectories();
+const start = nodeProcesses();
+
+let root: string;
+let tarball: string;
+let postgres: PostgresServer;
+
+beforeAll(async () => {
+  root = await mkdtemp(join(tmpdir(), 'mmmq-test-'));
+  tarball = await pack(root);
+  postgres = await PostgresServer.start();
+});
+afterAll(async () => {
+  await rm(root, { recursive: true, force: true });
+  await postgres.stop();
+});
+
+describe('the tarball', () => {
+  const check = (program: string, ...words: string[]): string =>
+    execFileSync(join(REPOSITORY, 'node_modules/.bin', program), [tarball, ...words], { encoding: 'utf8' });
+
+  it('passes publint', () => {
+    expect(check('publint', '--strict')).not.toMatch(/Errors|Warnings/);
+  });
+
+  it('has the right types under every module resolution', () => {
+    expect(check('attw', '--format', 'ascii', '--no-definitely-typed')).toContain('No problems found');
+  });
+
+  it('is installed here as README.md says', async () => {
+    expect(await readFile(join(REPOSITORY, 'README.md'), 'utf8')).toContain(OLDER_PEERS.join(' '));
+  });
+});
+
+describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major) => {
+  let app: NestApplication;
+
+  beforeAll(async () => {
+    app = await NestApplication.install(major, join(root, `nest-${major}`), tarball, await postgres.createDatabase());
+  });
+
+  for (const { node, version } of NODES) {
+    // Nest 12 is an ES module, which Jest can require only on Node 24.9 or later.
+    if (major < 12 || version.localeCompare('24.9', 'en', { numeric: true }) >= 0)
+      it(`passes a supertest test under Jest on Node ${version}`, async () => {
+        const { stderr } = await app.run(TEST_E2E, { node });
+        expect(stderr).toContain(`${TESTS_IN_APPLICATION} passed, ${TESTS_IN_APPLICATION} total`);
+      });
+
+    it(`stores and delivers a message with the mmmq command on Node ${version}`, async () => {
+      const consumer = await TestConsumer.start();
+      try {
+        const cwd = await newDirectory();
+        const dispatchers = [{ name: 'orders', host: consumer.url, patterns: ['**'] }];
+        await writeFile(join(cwd, 'mmmq.yaml'), JSON.stringify({ mmmq: { dispatchers } }));
+        const broker = start(join(app.dir, 'node_modules/.bin/mmmq'), {
+          cwd,
+          arguments: ['start', '--port', '0', '--config', 'mmmq.yaml'],
+          // Replaces the Node that would run the program.
+          under: ['sh', '-c', 'shift && exec "$0" "$@"', node],
+        });
+        const [, url] = await broker.printed(/mmmq is ready on (\S+)/);
+        const headers = { 'content-type': 'application/json' };
+        await fetch(`${url}/messages`, { method: 'POST', headers, body: '{"topic":"order.created","content":1}' });
+        expect(await consumer.until((all) => all.length > 0)).toMatchObject([{ topic: 'order.created' }]);
+        expect([await broker.end(), broker.errors]).toEqual([{ code: 0, signal: null }, '']);
+      } finally {
+        await consumer.stop();
+      }
+    });
+  }
+
+  it('compiles with tsc and runs', async () => {
+    await app.run(['npx', 'tsc']);
+    for (const { node } of NODES)
+      expect(JSON.parse((await app.run([node, 'dist/src/main.js'])).stdout)).toEqual(MAIN_OUTPUT);
+  });
+
+  it('runs from swc, and from a bundle in a folder without packages', async () => {
+    const main = await app.compileWithSwc();
+    expect(JSON.parse((await app.run(['node', main])).stdout)).toEqual(MAIN_OUTPUT);
+    const [format, file] = major < 12 ? (['cjs', 'main.cjs'] as const) : (['esm', 'main.mjs'] as const);
+    const cwd = await newDirectory();
+    await build({
+      entryPoints: [main],
+      outfile: join(cwd, file),
+      bundle: true,
+      platform: 'node',
+      format,
+      keepNames: true,
+      loader: { '.node': 'copy' },
+      external: NOT_BUNDLED,
+      banner: { js: format === 'esm' ? REQUIRE_IN_ESM : '' },
+      logLevel: 'error',
+    });
+    expect(JSON.parse((await app.run(['node', file], { cwd })).stdout)).toEqual(MAIN_OUTPUT);
+  });
+
+  if (major === 11)
+    it('gets one copy of each class from require and import', async () => {
+      const program = `import('mmmq/consumer').then(({ Reject }) => console.log(Reject === require('mmmq/consumer').Reject))`;
+      expect(await app.run(['node', '-e', program])).toMatchObject({ stdout: 'true\n', stderr: '' });
+    });
+
+  if (major === 12)
+    it('passes the supertest test under Vitest as ES modules', async () => {
+      const esm = await app.asEsModules();
+      for (const { node } of NODES)
+        expect((await esm.run(TEST_E2E, { node })).stdout).toContain(`Tests  ${TESTS_IN_APPLICATION} passed`);
+    });
+});
