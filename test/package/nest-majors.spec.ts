@@ -123,7 +123,8 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
 
   if (major === 11)
     it('gets one copy of each class from require and import', async () => {
-      const program = `import('mmmq/consumer').then(({ Reject }) => console.log(Reject === require('mmmq/consumer').Reject))`;
+      const program = `import('mmmq/consumer').then(({ Reject }) =>
+        console.log(Reject === require('mmmq/consumer').Reject))`;
       expect(await app.run(['node', '-e', program])).toMatchObject({ stdout: 'true\n', stderr: '' });
     });
 

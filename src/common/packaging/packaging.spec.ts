@@ -1,14 +1,32 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from '@jest/globals';
+import { build } from 'esbuild';
+import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { codeFile, installedRequire, packageFile } from './index.js';
 
 const ROOT = join(import.meta.dirname, '../../..');
+const newDirectory = temporaryDirectories();
 
 it('finds the files of the package and the installed packages', () => {
   expect(packageFile('config/mmmq.yaml')).toBe(join(ROOT, 'config/mmmq.yaml'));
   expect(codeFile('outbox/migrations')).toBe(join(ROOT, 'src/outbox/migrations'));
   expect(installedRequire().resolve('yaml/package.json')).toBe(join(ROOT, 'node_modules/yaml/package.json'));
+});
+
+it.each(['cjs', 'esm'] as const)('finds the installed package from a %s bundle, or says what to do', async (format) => {
+  const dir = await newDirectory();
+  const outfile = join(dir, format === 'esm' ? 'main.mjs' : 'main.cjs');
+  const contents = `import { codeFile } from './index.js'; console.log(codeFile('outbox/migrations'));`;
+  const js = format === 'esm' ? `const require = process.getBuiltinModule('module').createRequire('/');` : '';
+  const stdin = { contents, resolveDir: import.meta.dirname };
+  await build({ stdin, outfile, format, bundle: true, platform: 'node', banner: { js } });
+  const run = () => spawnSync(process.execPath, [outfile], { encoding: 'utf8', env: {} });
+  expect(run().stderr).toContain('MmmqError: cannot find dist/outbox/migrations of the mmmq package');
+  mkdirSync(join(dir, 'node_modules'));
+  symlinkSync(ROOT, join(dir, 'node_modules/mmmq'));
+  expect(run().stdout).toBe(`${join(ROOT, 'dist/outbox/migrations')}\n`);
 });
 
 it('is used instead of import.meta and JSON imports, which CommonJS lacks', () => {
