@@ -13,7 +13,8 @@ const CONTEXTS_NOT_LOGGED = new Set([
 /** The standalone broker's logger. It omits Nest's startup lines and uses colour only on a terminal. */
 export class BrokerLogger extends ConsoleLogger {
   constructor() {
-    super({ prefix: 'mmmq', colors: process.stdout.isTTY === true, logLevels: ['log', 'warn', 'error', 'fatal'] });
+    // Nest 10 takes options only after a context, and ignores the prefix and `colors`.
+    super('', { prefix: 'mmmq', colors: process.stdout.isTTY === true, logLevels: ['log', 'warn', 'error', 'fatal'] });
   }
 
   override log(message: unknown, ...rest: unknown[]): void {
