@@ -23,14 +23,22 @@ export {
   type KafkaPublisherParts,
 } from './publisher/index.js';
 export { KafkaHealthIndicator } from './readiness/index.js';
-export { SecretUnavailableError, SecurityProfile, type SecretReference } from './security/index.js';
+export {
+  SecretUnavailableError,
+  SecurityProfile,
+  type KafkaTokenProvider,
+  type SecretReference,
+} from './security/index.js';
 export {
   Activation,
   type AttestationOptions,
+  type KafkaCertificateOptions,
   type KafkaCredentialsOptions,
   type KafkaDestination,
+  type KafkaOAuthCredentialsOptions,
   type KafkaOptions,
   type KafkaProducerOptions,
+  type KafkaTlsCredentialsOptions,
   type ProvisioningOptions,
 } from './settings/index.js';
 export { KafkaTopologyError } from './topology/index.js';

@@ -75,6 +75,19 @@ describe('the documented Kafka settings', () => {
     expect(await attestationOf(await optionsOf(await read()), 3, 2)).toEqual(['ATTESTED']);
   });
 
+  it("accept the topic that the guide's command creates, whatever the brokers' defaults", async () => {
+    const page = await readFile(join(ROOT, 'docs/guides/migrating-to-kafka.md'), 'utf8');
+    const given = new Map([...page.matchAll(/--config ([\w.]+)=(\S+)/g)].map(([, name, value]) => [name, value]));
+    expect(Object.fromEntries(given)).toEqual({
+      'cleanup.policy': 'delete',
+      'max.message.bytes': '1048588',
+      'min.insync.replicas': '2',
+      'retention.bytes': '-1',
+      'retention.ms': '604800000',
+      'unclean.leader.election.enable': 'false',
+    });
+  });
+
   it('accept the cluster of "npm run kafka" after the documented changes', async () => {
     const { mmmq } = await pageSettings();
     const { credentials: _credentials, ...kafka } = mmmq.kafka as SettingsFile['mmmq']['kafka'] & {

@@ -3,6 +3,7 @@ import { NotInstalledError, type Installation } from './installation.js';
 import { JarInstallation } from './jar-installation.js';
 
 const ENGINES = ['docker', 'podman'];
+const OLDEST_KAFKA = '3.3.2';
 
 let found: Promise<Installation> | undefined;
 
@@ -14,6 +15,11 @@ let found: Promise<Installation> | undefined;
 export function findInstallation(): Promise<Installation> {
   found ??= find(process.env['MMMQ_KAFKA_CONTAINER'] ?? '');
   return found;
+}
+
+/** The oldest Kafka release that the publisher supports. Needs Java and Maven. */
+export function findOldestInstallation(): Promise<Installation> {
+  return JarInstallation.find(OLDEST_KAFKA);
 }
 
 async function find(wantedEngine: string): Promise<Installation> {

@@ -1,4 +1,5 @@
 export { eventually } from './eventually.js';
+export { findOldestInstallation } from './find-installation.js';
 export { NotInstalledError } from './installation.js';
 export { KafkaCluster, type KafkaClusterOptions } from './kafka-cluster.js';
 export type { ClientOptions, NewTopic } from './kafka-administration.js';

@@ -70,7 +70,7 @@ describe('a single-node cluster', () => {
 });
 
 describe('a three-node cluster', () => {
-  it('replaces a killed leader and lets it rejoin', async () => {
+  it('replaces a killed leader, lets it rejoin, outlasts a paused follower and stops a node cleanly', async () => {
     cluster = await KafkaCluster.start({ nodes: 3 });
     await cluster.createTopic({ name: 'orders', assignments: [[2, 1, 3]] });
     expect(await cluster.leaderOf('orders', 0)).toBe(2);
@@ -82,19 +82,16 @@ describe('a three-node cluster', () => {
     await produce(cluster, 'orders', ['after']);
     expect(await valuesIn(cluster, 'orders')).toEqual(['before', 'meanwhile', 'after']);
     expect((await cluster.partitionsOf('orders'))[0]?.isr.toSorted()).toEqual([1, 2, 3]);
-  }, 180_000);
 
-  it('keeps working while a follower is paused, and shuts down a node cleanly', async () => {
-    cluster = await KafkaCluster.start({ nodes: 3 });
-    await cluster.createTopic({ name: 'orders', assignments: [[1, 2, 3]] });
+    await cluster.createTopic({ name: 'bills', assignments: [[1, 2, 3]] });
     cluster.pause(3);
-    await produce(cluster, 'orders', ['paused']);
+    await produce(cluster, 'bills', ['paused']);
     cluster.resume(3);
     await cluster.stop(1);
-    expect(await cluster.leaderOf('orders', 0)).not.toBe(1);
-    await produce(cluster, 'orders', ['stopped']);
-    expect(await valuesIn(cluster, 'orders')).toEqual(['paused', 'stopped']);
-  });
+    expect(await cluster.leaderOf('bills', 0)).not.toBe(1);
+    await produce(cluster, 'bills', ['stopped']);
+    expect(await valuesIn(cluster, 'bills')).toEqual(['paused', 'stopped']);
+  }, 180_000);
 });
 
 it('removes its files on close, and reports why a startup failed', async () => {

@@ -24,6 +24,8 @@ export interface KafkaClusterOptions {
   readonly security?: 'plaintext' | 'sasl-ssl';
   /** Adds an optional fault proxy in front of each node. Plaintext only, because the proxy parses the traffic. */
   readonly hasFaultProxies?: boolean;
+  /** Names of additional listeners with TLS and without SASL. Needs `sasl-ssl`. */
+  readonly tlsListeners?: readonly string[];
   /** Client port of the first node. The other nodes use the following ports. Default: any free ports. */
   readonly port?: number | undefined;
   /** Additional or overriding properties for every node. */
@@ -55,11 +57,12 @@ export class KafkaCluster extends KafkaAdministration {
     super();
   }
 
-  /** Starts an empty cluster and waits until every node sees all nodes: about 4 s for one node, 10 s for three. */
+  /** Starts an empty cluster and waits until every node sees all nodes: about 2 s for one node, 6 s for three. */
   static async start({
     nodes = 1,
     security = 'plaintext',
     hasFaultProxies = false,
+    tlsListeners,
     port,
     overrides = {},
     parentDirectory = tmpdir(),
@@ -75,7 +78,7 @@ export class KafkaCluster extends KafkaAdministration {
     try {
       const secured = security === 'sasl-ssl' ? await KafkaSecurity.create(directory) : undefined;
       cluster = new KafkaCluster(newClusterId(), directory, installation, watchdog, secured);
-      await cluster.format(await findPorts(nodes, hasFaultProxies, port), overrides, isMeasured);
+      await cluster.format(await findPorts(nodes, hasFaultProxies, port, tlsListeners), overrides, isMeasured);
       await cluster.launch(cluster.nodeIds);
       if (secured !== undefined) await cluster.users.setPassword(secured.admin.username, secured.admin.password);
       return cluster;
@@ -92,6 +95,11 @@ export class KafkaCluster extends KafkaAdministration {
   /** The client addresses of all nodes, including stopped ones. */
   get bootstrapServers(): string[] {
     return [...this.nodes.values()].map(({ ports }) => `127.0.0.1:${ports.clients}`);
+  }
+
+  /** The addresses of one of the `tlsListeners`. */
+  serversOf(listener: string): string[] {
+    return [...this.nodes.values()].map(({ ports }) => `127.0.0.1:${ports.tls.get(listener)}`);
   }
 
   /** Options for a `@platformatic/kafka` client. On a secure cluster it connects as the super user. */
@@ -141,6 +149,8 @@ export class KafkaCluster extends KafkaAdministration {
   /** Replaces the certificate of a node's client listener and restarts the node. */
   async replaceCertificate(nodeId: number, options: ClientCertificateOptions): Promise<void> {
     await this.security.replaceCertificate(nodeId, options);
+    // A killed node could register again only after its session has expired.
+    await this.stop(nodeId);
     await this.restart(nodeId);
   }
 
@@ -218,7 +228,7 @@ export class KafkaCluster extends KafkaAdministration {
     const format = async (node: KafkaNode): Promise<void> => {
       await this.secured?.createKeyStores(node.id);
       const { id, ports, dataDirectory } = node;
-      const security = this.secured?.nodeProperties(id);
+      const security = this.secured?.nodeProperties(id, [...ports.tls.keys()]);
       await node.configure(nodeProperties({ id, ports, controllerPorts, dataDirectory, security, overrides }));
       await node.format(this.clusterId);
     };

@@ -86,13 +86,17 @@ export class KafkaSecurity {
     await writeFile(this.file('clients', nodeId), await authority.keyStore(options), { mode: 0o600 });
   }
 
-  nodeProperties(nodeId: number): Record<string, string> {
+  /** @param tlsListeners further listeners that use the client listener's certificates */
+  nodeProperties(nodeId: number, tlsListeners: readonly string[]): Record<string, string> {
+    const stores = ['clients', ...tlsListeners].flatMap((name) =>
+      Object.entries(pem(`listener.name.${name.toLowerCase()}.`, this.file('clients', nodeId), this.caFile)),
+    );
     return {
       'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
       'listener.name.clients.scram-sha-512.sasl.jaas.config':
         'org.apache.kafka.common.security.scram.ScramLoginModule required;',
       ...pem('', this.file('internal', nodeId), join(this.directory, 'internal-ca.crt')),
-      ...pem('listener.name.clients.', this.file('clients', nodeId), this.caFile),
+      ...Object.fromEntries(stores),
       'listener.name.internal.ssl.client.auth': 'required',
       'listener.name.controller.ssl.client.auth': 'required',
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',

@@ -15,7 +15,6 @@ import type { KafkaAdministration } from './kafka-administration.js';
 import type { Credentials } from './kafka-security.js';
 
 const ITERATIONS = 4_096;
-const KEY_BYTES = 64;
 const PROPAGATION_TIMEOUT_MS = 20_000;
 /** The fixed name of the CLUSTER resource. */
 const CLUSTER = 'kafka-cluster';
@@ -39,20 +38,14 @@ export class KafkaUsers {
    * because a 4.3.1 node restarted after a removal has been seen to reject the remaining users.
    */
   async setPassword(username: string, password: string): Promise<void> {
-    const salt = randomBytes(32);
-    const saltedPassword = pbkdf2Sync(password, salt, ITERATIONS, KEY_BYTES, 'sha512');
-    const upsertion = {
-      name: username,
-      mechanism: ScramMechanisms.SCRAM_SHA_512,
-      iterations: ITERATIONS,
-      salt,
-      saltedPassword,
-    };
-    await this.administration.administerConnection((connection) =>
-      alterUserScramCredentialsV0.api.async(connection, [], [upsertion]),
-    );
+    await this.upsert(username, password, 512);
     this.passwords.set(username, password);
     await this.waitUntilUsersLoaded();
+  }
+
+  /** Sets a SCRAM-SHA-256 password without waiting. It applies on a node before any later ACL does. */
+  async setSha256Password(username: string, password: string): Promise<void> {
+    await this.upsert(username, password, 256);
   }
 
   /** Waits until every user can authenticate. A restarted node may be ready before it has loaded them. */
@@ -81,6 +74,16 @@ export class KafkaUsers {
     await this.waitOnEveryNode(
       `${username} is not allowed ${operations.join(', ')}`,
       async (nodeId) => (await this.countApplied(acls, nodeId)) === 0,
+    );
+  }
+
+  private async upsert(name: string, password: string, bits: 256 | 512): Promise<void> {
+    const salt = randomBytes(32);
+    const saltedPassword = pbkdf2Sync(password, salt, ITERATIONS, bits / 8, `sha${bits}`);
+    const mechanism = ScramMechanisms[`SCRAM_SHA_${bits}`];
+    const upsertion = { name, mechanism, iterations: ITERATIONS, salt, saltedPassword };
+    await this.administration.administerConnection((connection) =>
+      alterUserScramCredentialsV0.api.async(connection, [], [upsertion]),
     );
   }
 

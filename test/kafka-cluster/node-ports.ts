@@ -11,6 +11,8 @@ export interface NodePorts {
   /** Used by the other nodes and the administrator, so changes to the client listener do not affect them. */
   readonly internal: number;
   readonly controller: number;
+  /** Additional TLS listeners, by name. */
+  readonly tls: ReadonlyMap<string, number>;
   /** With a fault proxy: the node port it connects to and the port it listens on. */
   readonly proxied?: { readonly node: number; readonly proxy: number };
 }
@@ -20,7 +22,12 @@ export interface NodePorts {
  * @param firstPort client port of the first node; the others use the following ports. Default: any free ports.
  * @throws {Error} if a requested port is in use
  */
-export async function findPorts(nodes: number, hasFaultProxies: boolean, firstPort?: number): Promise<NodePorts[]> {
+export async function findPorts(
+  nodes: number,
+  hasFaultProxies: boolean,
+  firstPort?: number,
+  tlsListeners: readonly string[] = [],
+): Promise<NodePorts[]> {
   const taken = new Set<number>();
   const free = async (): Promise<number> => {
     for (;;) {
@@ -37,7 +44,10 @@ export async function findPorts(nodes: number, hasFaultProxies: boolean, firstPo
   }
   const found: NodePorts[] = [];
   for (let index = 0; index < nodes; index += 1) {
+    const tls = new Map<string, number>();
+    for (const name of tlsListeners) tls.set(name, await free());
     found.push({
+      tls,
       clients: asked[index] ?? (await free()),
       internal: await free(),
       controller: await free(),

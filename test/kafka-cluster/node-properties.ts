@@ -27,7 +27,11 @@ export function nodeProperties({
   const nodes = controllerPorts.size;
   const minInSync = nodes === 1 ? 1 : 2;
   const [clients, nodesProtocol] = security === undefined ? ['PLAINTEXT', 'PLAINTEXT'] : ['SASL_SSL', 'SSL'];
-  const listeners = [`CLIENTS://127.0.0.1:${ports.clients}`, `INTERNAL://127.0.0.1:${ports.internal}`];
+  const listeners = [
+    `CLIENTS://127.0.0.1:${ports.clients}`,
+    `INTERNAL://127.0.0.1:${ports.internal}`,
+    ...[...ports.tls].map(([name, port]) => `${name}://127.0.0.1:${port}`),
+  ];
   const { proxied } = ports;
   const listening = [...listeners, ...(proxied === undefined ? [] : [`PROXIED://127.0.0.1:${proxied.node}`])];
   // Advertises the proxies to clients that connect through a proxy.
@@ -44,6 +48,7 @@ export function nodeProperties({
       `INTERNAL:${nodesProtocol}`,
       `CONTROLLER:${nodesProtocol}`,
       'PROXIED:PLAINTEXT',
+      ...[...ports.tls.keys()].map((name) => `${name}:SSL`),
     ].join(','),
     'inter.broker.listener.name': 'INTERNAL',
     'log.dirs': dataDirectory,

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { contractProblems } from '../../src/contracts/contract.rules.js';
 import { CARDS } from '../../src/kafka/cards/index.js';
+import { SecurityProfile } from '../../src/kafka/security/index.js';
 import { PublicationKind, PublisherReadiness } from '../../src/publication/index.js';
 import packageJson from '../../package.json' with { type: 'json' };
 import { FIXED_PRODUCER_SETTINGS, PRODUCER_PROFILE } from '../../src/kafka/settings/index.js';
@@ -58,7 +59,9 @@ describe('the capability cards', () => {
 
   it('never allow plaintext in production', () => {
     const production = CARDS.tuples.filter(({ environment }) => environment === 'production');
-    expect(production.map(({ securityProfile }) => securityProfile)).toEqual(['kafka-sasl-ssl-scram-sha-512-v1']);
+    expect(production.map(({ securityProfile }) => securityProfile)).toEqual(
+      Object.values(SecurityProfile).filter((profile) => profile !== SecurityProfile.LOCAL_PLAINTEXT),
+    );
     expect(production.flatMap(({ cardIds }) => cardIds)).not.toContain('local-plaintext.v1');
   });
 });

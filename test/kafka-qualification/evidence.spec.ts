@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
+import packageJson from '../../package.json' with { type: 'json' };
 import { CARDS, EVIDENCE, fingerprintOf } from '../../src/kafka/cards/index.js';
 import { installedClientVersion } from '../../src/kafka/protocol/index.js';
 import { provenSourcesSha256 } from './proven-sources.js';
@@ -33,6 +34,12 @@ describe('the qualification evidence', () => {
           `src/kafka/producer or src/kafka/protocol has changed since client ${clientVersion} was qualified: ${RENEW}`,
       );
     expect(stale).toEqual([]);
+  });
+
+  it('covers exactly the client versions of the peer range', () => {
+    expect(packageJson.peerDependencies['@platformatic/kafka']).toBe(
+      EVIDENCE.records.map(({ clientVersion }) => clientVersion).join(' || '),
+    );
   });
 
   it('names tests that exist', async () => {

@@ -92,6 +92,7 @@ describe('publisher, topic and database agree', () => {
     const path = await open();
     await path.deliver({ eventId: 'before' });
     await cluster.users.setPassword(user, 'another');
+    await cluster.stop(1);
     await cluster.restart(1);
     await expectBlockedUntilFixed(path, 'REJECTED AUTHENTICATION_FAILED', async () => {
       expect(await startupError(open())).toContain('AUTHENTICATION');

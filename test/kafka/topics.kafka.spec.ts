@@ -1,7 +1,10 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { verdictOf } from '../../src/broker/dispatcher/index.js';
+import { KafkaTarget } from '../../src/core/index.js';
+import { KafkaConsumerClient } from '../../src/kafka/bridge/index.js';
 import { KafkaPublisher } from '../../src/kafka/publisher/index.js';
 import type { KafkaDestination, KafkaOptions } from '../../src/kafka/settings/index.js';
-import { KafkaCluster, type NewTopic } from '../kafka-cluster/index.js';
+import { KafkaCluster, readWithJava, type NewTopic } from '../kafka-cluster/index.js';
 import { recordingLogger } from '../support/disk-queue.js';
 import { until } from '../support/until.js';
 import { destinationOf, WAIT_TIMEOUT_MS } from './support/kafka-path.js';
@@ -88,5 +91,64 @@ describe('the topics of a real Kafka', () => {
     const second = await open('grown', { partitions: 3 });
     await until(() => second.readiness === 'ACTIVE_READY', WAIT_TIMEOUT_MS);
     expect((await second.publish(publication)).kind).toBe('ACKNOWLEDGED');
+  });
+});
+
+describe("a topic's policy", () => {
+  const DAY_MS = 86_400_000;
+  const RECENT_ONLY = { 'message.timestamp.before.max.ms': String(DAY_MS) };
+  // The periodic check does not run, as between two checks in production.
+  const UNCHECKED = { attestation: { intervalMs: 3_600_000 } };
+
+  /** Delivers a stored message as a dispatcher does. */
+  async function bridge(to: KafkaPublisher, message: object): Promise<unknown> {
+    const reply = await new KafkaConsumerClient(to).post({
+      host: KafkaTarget.of('kafka:things'),
+      path: '/messages',
+      headers: { 'mmmq-topic': 'order.created', 'mmmq-offset': '0' },
+      body: Buffer.from(JSON.stringify({ topic: 'order.created', content: 1, ...message })),
+      timeoutMs: 1,
+      maxAnswerBytes: 1,
+      signal: new AbortController().signal,
+    });
+    return verdictOf(reply);
+  }
+
+  it('applies to a bridged message from when it is sent, not from when it was appended', async () => {
+    await cluster.createTopic({ name: 'backlog', config: RECENT_ONLY });
+    const startMs = Date.now();
+    const timestamp = startMs - 8 * DAY_MS;
+    expect(await bridge(await open('backlog'), { timestamp })).toEqual({ kind: 'ack' });
+    const [record] = await readWithJava(cluster, 'backlog');
+    expect(record?.timestampMs).toBeGreaterThanOrEqual(startMs);
+    expect(record?.headers).toContainEqual(['mmmq-timestamp', Buffer.from(String(timestamp))]);
+  });
+
+  it('on timestamps holds back messages and events while the clock is wrong', async () => {
+    await cluster.createTopic({ name: 'skewed', config: RECENT_ONLY });
+    const skewed = await open('skewed', {}, UNCHECKED);
+    const now = jest.spyOn(Date, 'now').mockReturnValue(Date.now() - 2 * DAY_MS);
+    const sent = Promise.all([
+      bridge(skewed, {}),
+      skewed.publish(publicationOf('e-1', { logicalDestinationId: 'things' })).then(describeOutcome),
+    ]);
+    now.mockRestore();
+    expect(await sent).toEqual([
+      { kind: 'improper', reason: expect.stringContaining('INVALID_TIMESTAMP (32)') },
+      'REJECTED TOPIC_POLICY_MISMATCH at BROKER_ACK, STOP_PROVIDER',
+    ]);
+    expect(await bridge(skewed, {})).toEqual({ kind: 'ack' });
+    expect(await cluster.countRecords('skewed')).toBe(1);
+  });
+
+  it('on size holds back a message that fits its destination, until the limit is restored', async () => {
+    await cluster.createTopic({ name: 'shrunk' });
+    const shrunk = await open('shrunk', {}, UNCHECKED);
+    const deliver = async (): Promise<string> => JSON.stringify(await bridge(shrunk, { content: 'x'.repeat(5000) }));
+    await cluster.alterTopicConfig('shrunk', { 'max.message.bytes': '1000' });
+    await until(async () => (await deliver()).includes('Kafka: REJECTED'), WAIT_TIMEOUT_MS);
+    expect(await deliver()).toMatch(/"kind":"improper".*TOPIC_POLICY_MISMATCH at BROKER_ACK.*MESSAGE_TOO_LARGE/);
+    await cluster.alterTopicConfig('shrunk', { 'max.message.bytes': null });
+    await until(async () => (await deliver()) === '{"kind":"ack"}', WAIT_TIMEOUT_MS);
   });
 });

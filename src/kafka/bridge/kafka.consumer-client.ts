@@ -8,7 +8,14 @@ import {
   type ConsumerReply,
   type ConsumerRequest,
 } from '../../core/index.js';
-import { PublicationKind, RetryDisposition, type PublicationOutcome } from '../../publication/index.js';
+import {
+  FailureClass,
+  FailureStage,
+  PublicationKind,
+  RetryDisposition,
+  type PublicationOutcome,
+} from '../../publication/index.js';
+import type { SendFailure } from '../producer/index.js';
 import type { KafkaRecord } from '../protocol/index.js';
 import type { KafkaPublisher } from '../publisher/index.js';
 import { bridgedRecordOf } from './bridged-record.js';
@@ -20,8 +27,9 @@ const ABANDONED = 'the broker shut down before Kafka acknowledged the message';
 
 /**
  * Delivers a dispatcher's messages to a Kafka topic. It responds like a consumer, so ordering, checkpoints and dead
- * letters work as for any dispatcher. A Kafka acknowledgement is an ACK. A record that Kafka will never accept (too
- * large) is a NACK without retry. Anything else is a delivery failure, and the message is redelivered.
+ * letters work as for any dispatcher. A Kafka acknowledgement is an ACK. A record that is too large for its
+ * destination is a NACK without retry. Anything else, including a refusal by the topic's policy, is a delivery failure,
+ * and the message is redelivered.
  *
  * An attempt uses the producer's own finite deadline, because a record abandoned earlier might still be appended.
  */
@@ -60,6 +68,12 @@ function storedBytes(element: Buffer): Buffer {
   return element[0] === QUOTE ? Buffer.from(JSON.parse(element.toString()) as string) : element;
 }
 
+/** The topic checks do not cover every policy, so only the broker's error tells an operator what to change. */
+function detailOf({ failureClass, stage, cause }: SendFailure): string {
+  const isPolicy = failureClass === FailureClass.TOPIC_POLICY_MISMATCH && stage === FailureStage.BROKER_ACK;
+  return `${failureClass} at ${stage}${isPolicy && cause instanceof Error ? `: ${cause.message}` : ''}`;
+}
+
 /** Messages after the first unacknowledged one get no verdict, so they are redelivered with it. */
 function replyOf(outcomes: readonly PublicationOutcome[], isBatch: boolean): ConsumerReply {
   const other = outcomes.find(({ kind }) => kind !== PublicationKind.ACKNOWLEDGED);
@@ -68,7 +82,7 @@ function replyOf(outcomes: readonly PublicationOutcome[], isBatch: boolean): Con
     () => ACK,
   );
   if (other !== undefined) {
-    const detail = 'failure' in other ? `, ${other.failure.failureClass} at ${other.failure.stage}` : '';
+    const detail = 'failure' in other ? `, ${detailOf(other.failure)}` : '';
     const reason = `Kafka: ${other.kind}${detail}`;
     const isFinal =
       other.kind === PublicationKind.REJECTED && other.failure.retryDisposition === RetryDisposition.NO_RETRY;

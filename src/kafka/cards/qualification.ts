@@ -14,7 +14,7 @@ import { EVIDENCE, fingerprintOf, type Evidence, type EvidenceRecord } from './e
 export const EvidenceStatus = {
   /** This exact tuple passed with this client version. */
   PASS: 'PASS',
-  /** An unqualified client version allowed by `acceptedClientVersion`. Never in production. */
+  /** An unqualified client version allowed by `acceptedClientVersion`. */
   CLIENT_ACCEPTED: 'CLIENT_ACCEPTED',
   /** Qualification run: evidence is neither checked nor claimed. */
   NOT_COMPARED: 'NOT_COMPARED',
@@ -104,7 +104,7 @@ function clientProblem({ clientVersion, nodeMajor }: InstalledVersions, { record
   const install = newest === undefined ? '' : `run "npm install --save-exact @platformatic/kafka@${newest}"; or, `;
   return (
     `@platformatic/kafka ${clientVersion} is installed, but the qualified versions are ${qualified || 'none'}: ` +
-    `${install}to try this version outside production, set acceptedClientVersion: '${clientVersion}'`
+    `${install}to run this version at your own risk, set acceptedClientVersion: '${clientVersion}'`
   );
 }
 

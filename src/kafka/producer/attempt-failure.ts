@@ -16,6 +16,13 @@ const UNREACHABLE: ErrorRule = {
   retryDisposition: RetryDisposition.RETRY_WITHIN_BUDGET,
 };
 
+const AUTHENTICATION_FAILED: ErrorRule = {
+  certainty: Certainty.REFUSED,
+  next: NextStep.FATAL,
+  failureClass: FailureClass.AUTHENTICATION_FAILED,
+  retryDisposition: RetryDisposition.STOP_PROVIDER,
+};
+
 /** Rules for requests without a response. `certainty` applies only to unwritten requests; others are undecided. */
 const FAILURE_RULES: Readonly<Record<KafkaRequestFailure, ErrorRule>> = {
   [KafkaRequestFailure.UNREACHABLE]: UNREACHABLE,
@@ -24,17 +31,13 @@ const FAILURE_RULES: Readonly<Record<KafkaRequestFailure, ErrorRule>> = {
   [KafkaRequestFailure.INVALID_ANSWER]: { ...UNREACHABLE, failureClass: FailureClass.UNKNOWN_PROVIDER_FAILURE },
   [KafkaRequestFailure.BROKER_ERROR]: UNKNOWN_ERROR_RULE,
   [KafkaRequestFailure.CLOSED]: { ...UNREACHABLE, next: NextStep.GIVE_UP, failureClass: FailureClass.CLIENT_CLOSED },
-  [KafkaRequestFailure.TLS_FAILED]: {
-    certainty: Certainty.REFUSED,
-    next: NextStep.FATAL,
-    failureClass: FailureClass.TLS_FAILED,
-    retryDisposition: RetryDisposition.STOP_PROVIDER,
-  },
-  [KafkaRequestFailure.AUTHENTICATION_FAILED]: {
-    certainty: Certainty.REFUSED,
-    next: NextStep.FATAL,
-    failureClass: FailureClass.AUTHENTICATION_FAILED,
-    retryDisposition: RetryDisposition.STOP_PROVIDER,
+  [KafkaRequestFailure.TLS_FAILED]: { ...AUTHENTICATION_FAILED, failureClass: FailureClass.TLS_FAILED },
+  [KafkaRequestFailure.AUTHENTICATION_FAILED]: AUTHENTICATION_FAILED,
+  [KafkaRequestFailure.TOKEN_REFUSED]: AUTHENTICATION_FAILED,
+  [KafkaRequestFailure.TOKEN_UNAVAILABLE]: UNREACHABLE,
+  [KafkaRequestFailure.UNSUPPORTED_BROKER]: {
+    ...AUTHENTICATION_FAILED,
+    failureClass: FailureClass.TOPIC_POLICY_MISMATCH,
   },
 };
 
@@ -66,7 +69,7 @@ export function classifyError(error: unknown, stage: FailureStage): AttemptFailu
 }
 
 /**
- * A TLS or authentication failure may affect this leader only. The next metadata request, which any broker can serve,
+ * A TLS, authentication or version failure may affect this leader only. The next metadata request, which any broker can serve,
  * shows whether the others fail too.
  */
 function retryableOnOneBroker(rule: ErrorRule): ErrorRule {

@@ -54,14 +54,14 @@ const authentication = rule(
   RetryDisposition.STOP_PROVIDER,
 );
 const tooLarge = rule(Certainty.REFUSED, NextStep.SPLIT, FailureClass.RECORD_TOO_LARGE, RetryDisposition.NO_RETRY);
-// One invalid record fails the whole batch.
-const invalid = rule(Certainty.REFUSED, NextStep.SPLIT, FailureClass.INVALID_PAYLOAD, RetryDisposition.NO_RETRY);
 const policy = rule(
   Certainty.REFUSED,
   NextStep.GIVE_UP,
   FailureClass.TOPIC_POLICY_MISMATCH,
   RetryDisposition.STOP_PROVIDER,
 );
+// Kafka does not read values, so a record is invalid only under a rule of the topic. One record fails the whole batch.
+const recordPolicy = { ...policy, next: NextStep.SPLIT };
 const fatal = rule(
   Certainty.REFUSED,
   NextStep.FATAL,
@@ -111,7 +111,8 @@ export const ERROR_RULES: ReadonlyMap<number, ErrorRule & { readonly name: strin
       [21, 'INVALID_REQUIRED_ACKS', fatal],
       [29, 'TOPIC_AUTHORIZATION_FAILED', topicUnauthorized],
       [31, 'CLUSTER_AUTHORIZATION_FAILED', unauthorized],
-      [32, 'INVALID_TIMESTAMP', invalid],
+      // The timestamp is the send time: a clock or the topic's limit is wrong, not the record.
+      [32, 'INVALID_TIMESTAMP', policy],
       [33, 'UNSUPPORTED_SASL_MECHANISM', authentication],
       [34, 'ILLEGAL_SASL_STATE', authentication],
       [35, 'UNSUPPORTED_VERSION', fatal],
@@ -132,7 +133,7 @@ export const ERROR_RULES: ReadonlyMap<number, ErrorRule & { readonly name: strin
       [75, 'UNKNOWN_LEADER_EPOCH', unavailable],
       [76, 'UNSUPPORTED_COMPRESSION_TYPE', policy],
       [78, 'OFFSET_NOT_AVAILABLE', unavailable],
-      [87, 'INVALID_RECORD', invalid],
+      [87, 'INVALID_RECORD', recordPolicy],
       [89, 'THROTTLING_QUOTA_EXCEEDED', { ...unavailableBeforeAppend, failureClass: FailureClass.THROTTLED }],
       [90, 'PRODUCER_FENCED', fatal],
       [100, 'UNKNOWN_TOPIC_ID', missing],

@@ -188,7 +188,11 @@ describe('PartitionQueue', () => {
     start();
     expect(await Promise.all(['a', 'bad', 'c'].map(send))).toEqual([
       acknowledged(0),
-      expect.objectContaining({ kind: 'REJECTED', failureClass: 'INVALID_PAYLOAD', retryDisposition: 'NO_RETRY' }),
+      expect.objectContaining({
+        kind: 'REJECTED',
+        failureClass: 'TOPIC_POLICY_MISMATCH',
+        retryDisposition: 'STOP_PROVIDER',
+      }),
       acknowledged(1),
     ]);
     cluster.scripts.push(requestLost);

@@ -1,20 +1,38 @@
 import { isIP } from 'node:net';
 import type { Connection, ConnectionOptions } from '@platformatic/kafka';
+import { API_VERSIONS_KEY, negotiate, readBrokerApis, type BrokerApis, type RequestVersions } from './api-versions.js';
+import { bearerOptions } from './bearer-authentication.js';
 import type { KafkaClient } from './kafka-client.loader.js';
-import type { BrokerAddress } from './kafka-protocol.port.js';
+import type { BrokerAddress, SaslCredentials } from './kafka-protocol.port.js';
 import { KafkaRequestError, KafkaRequestFailure } from './kafka-request.error.js';
 import { connectFailure, requestFailure } from './request-failure.js';
 
 export interface ConnectionSettings {
   readonly clientId: string;
-  /** Covers TCP, TLS and SASL. */
+  /** Covers TCP, TLS and SASL, and applies again to version negotiation. */
   readonly connectTimeoutMs: number;
   readonly tls: ConnectionOptions['tls'] | undefined;
-  readonly sasl: ConnectionOptions['sasl'] | undefined;
+  readonly sasl: SaslCredentials | undefined;
 }
 
 /** Sends a request on a connection and calls back with the response. */
-export type Exchange<T> = (connection: Connection, callback: (error: Error | null, response?: T) => void) => void;
+export type Exchange<T> = (
+  connection: Connection,
+  callback: (error: Error | null, response?: T) => void,
+  versions: RequestVersions,
+) => void;
+
+/** A connection that is ready for requests. */
+interface Channel {
+  readonly connection: Connection;
+  /** Negotiated per connection, because the brokers differ during an upgrade. */
+  readonly versions: RequestVersions;
+  /** Monotonic time from which it takes no new request. */
+  readonly retireAtMs: number;
+}
+
+/** The part of an OAuth session in which a connection is used. */
+const SESSION_SHARE = 0.8;
 
 /** Disables the library's request timeout in favour of the one in this class. */
 const NEVER_MS = 2 ** 31 - 1;
@@ -25,7 +43,7 @@ const NEVER_MS = 2 ** 31 - 1;
  * response is discarded.
  */
 export class BrokerConnections {
-  private readonly idle = new Map<string, Connection[]>();
+  private readonly idle = new Map<string, Channel[]>();
   private readonly all = new Set<Connection>();
   private isClosed = false;
 
@@ -37,10 +55,13 @@ export class BrokerConnections {
   /** @throws {KafkaRequestError} */
   async request<T>(address: BrokerAddress, timeoutMs: number, exchange: Exchange<T>): Promise<T> {
     const endpoint = `${address.host}:${address.port}`;
-    const connection = this.takeIdle(endpoint) ?? (await this.connect(address, endpoint));
+    const channel = this.takeIdle(endpoint) ?? (await this.connect(address, endpoint));
+    const { connection, versions } = channel;
     let isUsable = false;
     try {
-      const response = await this.responseOf(connection, endpoint, timeoutMs, exchange);
+      const response = await this.responseOf<T>(endpoint, timeoutMs, (callback) =>
+        exchange(connection, callback, versions),
+      );
       isUsable = true;
       return response;
     } catch (error) {
@@ -48,7 +69,7 @@ export class BrokerConnections {
       isUsable = error instanceof KafkaRequestError && error.failure === KafkaRequestFailure.BROKER_ERROR;
       throw error;
     } finally {
-      if (isUsable && !this.isClosed && connection.isConnected()) this.keep(endpoint, connection);
+      if (isUsable && !this.isClosed && connection.isConnected()) this.keep(endpoint, channel);
       else this.drop(connection);
     }
   }
@@ -59,26 +80,34 @@ export class BrokerConnections {
     this.idle.clear();
   }
 
-  private takeIdle(endpoint: string): Connection | undefined {
+  private takeIdle(endpoint: string): Channel | undefined {
     if (this.isClosed) throw closed();
     const kept = this.idle.get(endpoint);
     // Most recently used first, so that the broker closes surplus idle connections.
-    for (let connection = kept?.pop(); connection !== undefined; connection = kept?.pop()) {
-      if (connection.isConnected()) return connection;
+    for (let channel = kept?.pop(); channel !== undefined; channel = kept?.pop()) {
+      if (channel.connection.isConnected() && performance.now() < channel.retireAtMs) return channel;
       // Also drops a connection that is reauthenticating: taking another one is faster than waiting.
-      this.drop(connection);
+      this.drop(channel.connection);
     }
     return undefined;
   }
 
-  private keep(endpoint: string, connection: Connection): void {
+  private keep(endpoint: string, channel: Channel): void {
     const kept = this.idle.get(endpoint);
-    if (kept === undefined) this.idle.set(endpoint, [connection]);
-    else kept.push(connection);
+    if (kept === undefined) this.idle.set(endpoint, [channel]);
+    else kept.push(channel);
   }
 
-  private async connect({ host, port }: BrokerAddress, endpoint: string): Promise<Connection> {
-    const { clientId, connectTimeoutMs, tls, sasl } = this.settings;
+  private async connect({ host, port }: BrokerAddress, endpoint: string): Promise<Channel> {
+    const { clientId, connectTimeoutMs, tls, sasl: credentials } = this.settings;
+    let retireAtMs = Infinity;
+    const sasl =
+      credentials?.mechanism === 'OAUTHBEARER'
+        ? await bearerOptions(this.client, credentials, (lifetimeMs) => {
+            retireAtMs = performance.now() + lifetimeMs * SESSION_SHARE;
+          })
+        : credentials;
+    if (this.isClosed) throw closed();
     const connection = new this.client.Connection(clientId, {
       connectTimeout: connectTimeoutMs,
       requestTimeout: NEVER_MS,
@@ -87,24 +116,41 @@ export class BrokerConnections {
       ...(tls === undefined || isIP(host) !== 0 ? {} : { tlsServerName: host }),
       ...(sasl === undefined ? {} : { sasl }),
     });
-    // A pending request gets the error through its callback. Errors on idle connections are ignored.
-    connection.on('error', () => undefined);
+    // With TLS 1.3, a rejected client certificate is reported here, after the handshake seemed to succeed. A pending
+    // request learns only that the connection closed.
+    let socketError: Error | undefined;
+    connection.on('error', (error) => (socketError ??= error));
     connection.on('close', () => this.forget(endpoint, connection));
     this.all.add(connection);
     try {
       await connection.connect(host, port);
-      return connection;
+      return { connection, versions: negotiate(await this.apisOf(connection, endpoint)), retireAtMs };
     } catch (error) {
       this.drop(connection);
-      throw this.isClosed ? closed() : connectFailure(error, endpoint);
+      if (this.isClosed) throw closed();
+      if (error instanceof KafkaRequestError && error.failure === KafkaRequestFailure.UNSUPPORTED_BROKER) throw error;
+      throw connectFailure(socketError ?? error, endpoint);
     }
   }
 
+  private apisOf(connection: Connection, endpoint: string): Promise<BrokerApis> {
+    return this.responseOf<BrokerApis>(endpoint, this.settings.connectTimeoutMs, (callback) => {
+      connection.send<BrokerApis>(
+        API_VERSIONS_KEY,
+        0,
+        () => this.client.Writer.create(),
+        (_correlationId, _apiKey, _apiVersion, reader) => readBrokerApis(reader),
+        false,
+        false,
+        callback,
+      );
+    });
+  }
+
   private responseOf<T>(
-    connection: Connection,
     endpoint: string,
     timeoutMs: number,
-    exchange: Exchange<T>,
+    send: (callback: Parameters<Exchange<T>>[1]) => void,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) {
@@ -121,7 +167,7 @@ export class BrokerConnections {
           ),
         );
       }, timeoutMs);
-      exchange(connection, (error, response) => {
+      send((error, response) => {
         clearTimeout(timer);
         if (error === null || error === undefined) resolve(response as T);
         else reject(this.isClosed ? closed({ cause: error }, true) : requestFailure(error, endpoint));
@@ -130,9 +176,11 @@ export class BrokerConnections {
   }
 
   private forget(endpoint: string, connection: Connection): void {
-    this.all.delete(connection);
-    const kept = this.idle.get(endpoint);
-    if (kept?.includes(connection) === true) kept.splice(kept.indexOf(connection), 1);
+    // Also stops the library's reauthentication timer, which would keep the process alive.
+    if (this.all.has(connection)) this.drop(connection);
+    const kept = this.idle.get(endpoint) ?? [];
+    const index = kept.findIndex((channel) => channel.connection === connection);
+    if (index >= 0) kept.splice(index, 1);
   }
 
   /** Destroys the socket: flushing to an unresponsive broker could wait forever. */

@@ -1,3 +1,4 @@
+export { COMPRESSIONS, isCompressionAvailable, type Compression } from './compression.js';
 export { installedClientVersion } from './kafka-client.loader.js';
 export type {
   ClusterMetadata,
@@ -6,6 +7,7 @@ export type {
   ProduceAnswer,
   ProduceRequest,
   ProducerSession,
+  SaslCredentials,
   TopicConfig,
   TopicMetadata,
 } from './kafka-protocol.port.js';

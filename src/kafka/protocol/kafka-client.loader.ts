@@ -6,7 +6,14 @@ import { ErrorCode, MmmqError } from '../../core/index.js';
 /** The low-level exports of the protocol library. Its producer is not used. */
 export type KafkaClient = Pick<
   typeof kafka,
-  'Connection' | 'Writer' | 'metadataV12' | 'describeConfigsV4' | 'initProducerIdV5' | 'ConnectionStatuses'
+  | 'Connection'
+  | 'Writer'
+  | 'metadataV12'
+  | 'describeConfigsV4'
+  | 'initProducerIdV4'
+  | 'initProducerIdV5'
+  | 'saslOAuthBearer'
+  | 'compressionsAlgorithms'
 >;
 
 /** @throws {MmmqError} PACKAGE_MISSING if `@platformatic/kafka` is not installed */

@@ -23,6 +23,22 @@ export interface KafkaProtocol {
   close(): Promise<void>;
 }
 
+export type SaslCredentials = PasswordCredentials | BearerCredentials;
+
+export interface PasswordCredentials {
+  readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
+  readonly username: string;
+  readonly password: string;
+}
+
+export interface BearerCredentials {
+  readonly mechanism: 'OAUTHBEARER';
+  /** Called for each new connection. Rejects with {@link KafkaRequestError}. */
+  readonly token: () => Promise<string>;
+  readonly extensions: Readonly<Record<string, string>>;
+  readonly password?: undefined;
+}
+
 export interface ClusterMetadata {
   readonly clusterId: string;
   readonly brokers: ReadonlyMap<number, BrokerAddress>;

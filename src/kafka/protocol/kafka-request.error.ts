@@ -5,8 +5,14 @@ export const KafkaRequestFailure = {
   UNREACHABLE: 'UNREACHABLE',
   /** The certificate, or its host name, validity period or CA, failed verification. */
   TLS_FAILED: 'TLS_FAILED',
-  /** Wrong username or password, or an unsupported SASL mechanism. */
+  /** Rejected credentials, or an unsupported SASL mechanism. */
   AUTHENTICATION_FAILED: 'AUTHENTICATION_FAILED',
+  /** No OAuth token could be obtained for now. The message has no host or secret. */
+  TOKEN_UNAVAILABLE: 'TOKEN_UNAVAILABLE',
+  /** The OAuth token endpoint rejected the client. The message has no host or secret. */
+  TOKEN_REFUSED: 'TOKEN_REFUSED',
+  /** The broker is too old, or lacks a request version. The message has no host or secret. */
+  UNSUPPORTED_BROKER: 'UNSUPPORTED_BROKER',
   /** A broker responded with a Kafka error code. */
   BROKER_ERROR: 'BROKER_ERROR',
   CONNECTION_LOST: 'CONNECTION_LOST',

@@ -1,6 +1,7 @@
-import type { Connection, ConnectionOptions, metadataV12 } from '@platformatic/kafka';
+import type { ConnectionOptions, metadataV12 } from '@platformatic/kafka';
 import { BrokerConnections, type Exchange } from './broker-connections.js';
 import { clusterMetadata, topicConfig, TOPIC_CONFIG_KEYS } from './cluster-responses.js';
+import type { Compression } from './compression.js';
 import { loadKafkaClient, type KafkaClient } from './kafka-client.loader.js';
 import type {
   BrokerAddress,
@@ -9,10 +10,12 @@ import type {
   ProduceAnswer,
   ProducerSession,
   ProduceRequest,
+  SaslCredentials,
   TopicConfig,
 } from './kafka-protocol.port.js';
 import { KafkaRequestError, KafkaRequestFailure } from './kafka-request.error.js';
-import { PRODUCE_API_KEY, PRODUCE_API_VERSION, readProduceAnswer, writeProduceRequest } from './produce-request.js';
+import { PRODUCE_API_KEY, readProduceAnswer, writeProduceRequest } from './produce-request.js';
+import { compressBatch } from './record-batch.codec.js';
 
 export interface KafkaProtocolOptions {
   /** Brokers used to discover the cluster. */
@@ -25,8 +28,9 @@ export interface KafkaProtocolOptions {
   readonly requestTimeoutMs: number;
   /** Node.js TLS options; plaintext if omitted. Host names and CAs are always verified. */
   readonly tls?: Pick<NonNullable<ConnectionOptions['tls']>, 'ca' | 'cert' | 'key' | 'minVersion'> | undefined;
-  readonly sasl?:
-    { readonly mechanism: 'SCRAM-SHA-512'; readonly username: string; readonly password: string } | undefined;
+  readonly sasl?: SaslCredentials | undefined;
+  /** `none` by default. */
+  readonly compression?: Compression | undefined;
 }
 
 /** DescribeConfigs resource type of a topic. */
@@ -36,8 +40,16 @@ const TOPIC_RESOURCE = 2 as const;
 const FAILURE_PRIORITY: readonly KafkaRequestFailure[] = [
   KafkaRequestFailure.AUTHENTICATION_FAILED,
   KafkaRequestFailure.TLS_FAILED,
-  KafkaRequestFailure.BROKER_ERROR,
+  KafkaRequestFailure.UNSUPPORTED_BROKER,
 ];
+
+/** Failures that would be the same with every broker. */
+const SHARED_FAILURES: ReadonlySet<KafkaRequestFailure> = new Set([
+  KafkaRequestFailure.BROKER_ERROR,
+  KafkaRequestFailure.TOKEN_UNAVAILABLE,
+  KafkaRequestFailure.TOKEN_REFUSED,
+  KafkaRequestFailure.CLOSED,
+]);
 
 /**
  * Implements the protocol on the low-level API (connections and single requests) of `@platformatic/kafka` 1.35 and
@@ -97,10 +109,11 @@ export class PlatformaticKafkaProtocol implements KafkaProtocol {
   }
 
   async openSession(): Promise<ProducerSession> {
-    const { initProducerIdV5 } = this.client;
-    const { producerId, producerEpoch } = await this.requestAny<ProducerSession>((connection, callback) => {
+    const { initProducerIdV4, initProducerIdV5 } = this.client;
+    const { producerId, producerEpoch } = await this.requestAny<ProducerSession>((connection, callback, versions) => {
+      const { api } = versions.initProducerId === 4 ? initProducerIdV4 : initProducerIdV5;
       // The timeout is ignored without a transaction.
-      initProducerIdV5.api(connection, null, this.options.requestTimeoutMs, -1n, -1, callback);
+      api(connection, null, this.options.requestTimeoutMs, -1n, -1, callback);
     });
     return { producerId, producerEpoch };
   }
@@ -111,14 +124,17 @@ export class PlatformaticKafkaProtocol implements KafkaProtocol {
       return Promise.reject(
         new KafkaRequestError(`unknown broker ${request.leaderId}`, KafkaRequestFailure.UNREACHABLE, false, undefined),
       );
+    const { compression = 'none' } = this.options;
+    const codec = this.client.compressionsAlgorithms[compression];
+    const batch = compressBatch(request.batch, compression, (records) => codec.compressSync(records));
     return this.connections.request<ProduceAnswer>(
       leader,
       request.requestTimeoutMs,
-      (connection: Connection, callback) => {
+      (connection, callback, versions) => {
         connection.send<ProduceAnswer>(
           PRODUCE_API_KEY,
-          PRODUCE_API_VERSION,
-          () => writeProduceRequest(this.client, request),
+          versions.produce,
+          () => writeProduceRequest(this.client, { ...request, batch }),
           (_correlationId, _apiKey, _apiVersion, reader) => readProduceAnswer(reader),
           true,
           true,
@@ -142,10 +158,7 @@ export class PlatformaticKafkaProtocol implements KafkaProtocol {
         this.lastResponder = address;
         return result;
       } catch (error) {
-        if (!(error instanceof KafkaRequestError)) throw error;
-        // Every broker would return the same error code.
-        if (error.failure === KafkaRequestFailure.BROKER_ERROR || error.failure === KafkaRequestFailure.CLOSED)
-          throw error;
+        if (!(error instanceof KafkaRequestError) || SHARED_FAILURES.has(error.failure)) throw error;
         this.lastResponder = undefined;
         errors.push(error);
       }
@@ -167,6 +180,7 @@ export class PlatformaticKafkaProtocol implements KafkaProtocol {
     const preferred = FAILURE_PRIORITY.map((failure) => errors.find((error) => error.failure === failure)).find(
       (error) => error !== undefined,
     );
+    if (preferred?.failure === KafkaRequestFailure.UNSUPPORTED_BROKER) return preferred;
     const cause = new AggregateError(errors, 'no broker responded');
     const { message, failure, wasWritten } = preferred ?? errors.at(-1) ?? { ...UNKNOWN };
     return new KafkaRequestError(`no broker responded; ${message}`, failure, wasWritten, undefined, { cause });

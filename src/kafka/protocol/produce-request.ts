@@ -3,7 +3,7 @@ import type { KafkaClient } from './kafka-client.loader.js';
 import type { ProduceAnswer, ProduceRequest } from './kafka-protocol.port.js';
 
 /*
- * Produce, version 11, with one batch:
+ * Produce, versions 9 to 11, with one batch:
  *
  *   request:  transactionalId null | acks int16, -1 for all | timeoutMs int32 |
  *             topics: name, partitions: index int32, batch
@@ -15,7 +15,6 @@ import type { ProduceAnswer, ProduceRequest } from './kafka-protocol.port.js';
  */
 
 export const PRODUCE_API_KEY = 0;
-export const PRODUCE_API_VERSION = 11;
 
 const ALL_IN_SYNC = -1;
 

@@ -1,8 +1,9 @@
 import { crc32c } from '@node-rs/crc32';
+import { COMPRESSIONS, type Compression } from './compression.js';
 import type { KafkaRecord, ProducerSession } from './kafka-protocol.port.js';
 
 /*
- * Kafka's uncompressed record batch format (magic 2). A length or CRC covers the bytes after it.
+ * Kafka's record batch format (magic 2). A length or CRC covers the bytes after it. Only the records are compressed.
  *
  *   batch:  baseOffset int64 | length int32 | leaderEpoch int32 | magic int8 | crc int32 | attributes int16 |
  *           lastOffsetDelta int32 | baseTimestamp int64 | maxTimestamp int64 | producerId int64 |
@@ -21,6 +22,7 @@ const LEADER_EPOCH_AT = 12;
 const MAGIC_AT = 16;
 const CRC_AT = 17;
 const CHECKED_FROM = 21;
+const ATTRIBUTES_AT = 21;
 const LAST_OFFSET_DELTA_AT = 23;
 const BASE_TIMESTAMP_AT = 27;
 const MAX_TIMESTAMP_AT = 35;
@@ -103,6 +105,23 @@ export function encodeBatch(
     at = writeRecord(batch, at, record, index, record.timestampMs - baseTimestampMs);
   batch.writeUInt32BE(crc32c(batch.subarray(CHECKED_FROM)), CRC_AT);
   return batch;
+}
+
+/**
+ * Compresses the output of {@link encodeBatch}. A batch that would not shrink is returned as it is, so limits on the
+ * uncompressed size also hold on the wire.
+ */
+export function compressBatch(batch: Buffer, compression: Compression, compress: (records: Buffer) => Buffer): Buffer {
+  if (compression === 'none') return batch;
+  const compressed = Buffer.concat([
+    batch.subarray(0, BATCH_HEADER_BYTES),
+    compress(batch.subarray(BATCH_HEADER_BYTES)),
+  ]);
+  if (compressed.length >= batch.length) return batch;
+  compressed.writeInt32BE(compressed.length - LEADER_EPOCH_AT, LENGTH_AT);
+  compressed.writeInt16BE(COMPRESSIONS.indexOf(compression), ATTRIBUTES_AT);
+  compressed.writeUInt32BE(crc32c(compressed.subarray(CHECKED_FROM)), CRC_AT);
+  return compressed;
 }
 
 function contentBytes(key: string | null, value: Buffer, headers: KafkaRecord['headers']): number {

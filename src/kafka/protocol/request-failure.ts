@@ -5,6 +5,8 @@ interface ErrorNode {
   readonly code?: unknown;
   /** Kafka's error code. */
   readonly apiCode?: unknown;
+  /** Set in this package's own errors. */
+  readonly failure?: unknown;
   readonly cause?: unknown;
   readonly errors?: unknown;
 }
@@ -28,7 +30,7 @@ export function connectFailure(error: unknown, address: string): KafkaRequestErr
   const prefix = `cannot connect to ${address}`;
   if (nodes.some(({ apiCode }) => AUTHENTICATION_ERROR_CODES.has(apiCode)) || nodes.some(isAuthenticationItself))
     return new KafkaRequestError(
-      `${prefix}: the broker rejected the credentials or SASL mechanism; check username, password and security profile`,
+      `${prefix}: the broker rejected the credentials or SASL mechanism; check the credentials and security profile`,
       KafkaRequestFailure.AUTHENTICATION_FAILED,
       false,
       undefined,
@@ -36,7 +38,7 @@ export function connectFailure(error: unknown, address: string): KafkaRequestErr
     );
   if (nodes.some(({ code }) => typeof code === 'string' && TLS_CODE.test(code)))
     return new KafkaRequestError(
-      `${prefix}: TLS failed; check the certificate, its host names, its validity period and the CA`,
+      `${prefix}: TLS failed; check the certificates, their host names, their validity periods and the CA`,
       KafkaRequestFailure.TLS_FAILED,
       false,
       undefined,
@@ -81,8 +83,10 @@ export function requestFailure(error: unknown, address: string): KafkaRequestErr
 /**
  * An invalid SASL response, such as a wrong signature or nonce. An error that has a cause is classified by that cause.
  */
-function isAuthenticationItself({ code, cause }: ErrorNode): boolean {
-  return code === 'PLT_KFK_AUTHENTICATION' && cause === undefined;
+function isAuthenticationItself({ code, failure, cause }: ErrorNode): boolean {
+  return (
+    failure === KafkaRequestFailure.AUTHENTICATION_FAILED || (code === 'PLT_KFK_AUTHENTICATION' && cause === undefined)
+  );
 }
 
 /** Yields the error, its causes and all aggregated errors, recursively. */

@@ -4,6 +4,7 @@ import { DriftRule, VerdictKind, type DestinationState } from '../topology/index
 
 const CLASS_OF_RULE: Readonly<Record<DriftRule, FailureClass>> = {
   [DriftRule.UNREACHABLE]: FailureClass.BROKER_UNAVAILABLE,
+  [DriftRule.TOKEN]: FailureClass.BROKER_UNAVAILABLE,
   [DriftRule.LEADER]: FailureClass.BROKER_UNAVAILABLE,
   [DriftRule.IN_SYNC]: FailureClass.BROKER_UNAVAILABLE,
   [DriftRule.TOPIC_MISSING]: FailureClass.DESTINATION_MISSING,
@@ -11,6 +12,7 @@ const CLASS_OF_RULE: Readonly<Record<DriftRule, FailureClass>> = {
   [DriftRule.TLS]: FailureClass.TLS_FAILED,
   [DriftRule.AUTHORIZATION]: FailureClass.UNAUTHORIZED,
   [DriftRule.CLUSTER_ID]: FailureClass.TOPIC_POLICY_MISMATCH,
+  [DriftRule.BROKER_VERSION]: FailureClass.TOPIC_POLICY_MISMATCH,
   [DriftRule.PARTITIONS]: FailureClass.TOPIC_POLICY_MISMATCH,
   [DriftRule.REPLICATION_FACTOR]: FailureClass.TOPIC_POLICY_MISMATCH,
   [DriftRule.MIN_IN_SYNC_REPLICAS]: FailureClass.TOPIC_POLICY_MISMATCH,
@@ -43,6 +45,17 @@ export function destinationRejection(
     failureClass: drift === undefined ? FailureClass.BROKER_UNAVAILABLE : CLASS_OF_RULE[drift.rule],
     ...retryPolicyOf(isRequired && verdict?.kind === VerdictKind.REFUSED, retryAfterMs),
   };
+}
+
+/**
+ * Whether a broker refused a record because of how the topic is configured. That includes its size: the record fits its
+ * destination, or it would not have been sent, so the topic's limit is lower than the destination requires.
+ */
+export function isTopicPolicy({ stage, failureClass }: Pick<SendFailure, 'stage' | 'failureClass'>): boolean {
+  return (
+    stage === FailureStage.BROKER_ACK &&
+    (failureClass === FailureClass.TOPIC_POLICY_MISMATCH || failureClass === FailureClass.RECORD_TOO_LARGE)
+  );
 }
 
 export function retryPolicyOf(

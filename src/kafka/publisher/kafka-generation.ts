@@ -55,7 +55,15 @@ export class KafkaGeneration {
     const { bootstrapServers, clientId, connectTimeoutMs, producer } = settings;
     const { tls, sasl } = material;
     const requestTimeoutMs = Math.min(REQUEST_TIMEOUT_MS, producer.requestTimeoutMs);
-    const protocol = await openProtocol({ bootstrapServers, clientId, connectTimeoutMs, requestTimeoutMs, tls, sasl });
+    const protocol = await openProtocol({
+      bootstrapServers,
+      clientId,
+      connectTimeoutMs,
+      requestTimeoutMs,
+      tls,
+      sasl,
+      compression: producer.compression,
+    });
     return new KafkaGeneration(
       number,
       protocol,

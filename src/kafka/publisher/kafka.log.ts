@@ -50,6 +50,13 @@ export class KafkaLog {
     );
   }
 
+  unqualifiedClient(version: string): void {
+    this.logger.warn(
+      `@platformatic/kafka ${version} is not qualified and runs only because of acceptedClientVersion; ` +
+        'the delivery guarantees were not tested with it',
+    );
+  }
+
   notRenewed(error: unknown): void {
     this.logger.warn(`cannot start a new Kafka producer yet; retrying: ${safeMessageOf(error)}`);
   }
@@ -85,7 +92,7 @@ export class KafkaLog {
 
   expiring(notAfter: Date): void {
     this.logger.warn(
-      `a Kafka CA certificate expires on ${notAfter.toISOString()}; replace it before then; ` +
+      `a Kafka CA or client certificate expires on ${notAfter.toISOString()}; replace it before then; ` +
         'see the runbook shutdown-deploy-and-secret-rotation',
     );
   }

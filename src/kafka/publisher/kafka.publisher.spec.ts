@@ -35,6 +35,8 @@ const [DESTINATION] = OPTIONS.destinations as [KafkaDestination];
 const ATTESTATION_INTERVAL_MS = 100;
 const HOUR_MS = 3_600_000;
 
+const TOPIC_POLICY = 'REJECTED TOPIC_POLICY_MISMATCH at BROKER_ACK, STOP_PROVIDER';
+
 describe('KafkaPublisher', () => {
   it('sends the exact envelope under its partition key, with only identity and trace headers', async () => {
     const cluster = new PublisherCluster();
@@ -64,7 +66,10 @@ describe('KafkaPublisher', () => {
   });
 
   it.each<[string, ProduceScript, string]>([
-    ['a record too large for the topic', respondWithError(10), 'REJECTED RECORD_TOO_LARGE at BROKER_ACK, NO_RETRY'],
+    ['a lowered size limit', respondWithError(10), TOPIC_POLICY],
+    ['a segment smaller than the batch', respondWithError(18), TOPIC_POLICY],
+    ['a timestamp limit', respondWithError(32), TOPIC_POLICY],
+    ['a validation rule of the topic', respondWithError(87), TOPIC_POLICY],
     ['a missing permission', respondWithError(29), 'REJECTED UNAUTHORIZED at BROKER_ACK, STOP_PROVIDER'],
     ['a response for another topic', (append) => ({ ...append(), topic: 'other' }), 'ACKNOWLEDGED_MISMATCH other-0@0'],
     ['a response for an unknown partition', (append) => ({ ...append(), partition: 7 }), 'ACKNOWLEDGED_MISMATCH t-7@0'],

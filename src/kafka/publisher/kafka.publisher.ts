@@ -13,7 +13,7 @@ import {
   type PublicationOutcome,
   EventTracing,
 } from '../../publication/index.js';
-import { qualificationOf, type Qualification } from '../cards/index.js';
+import { EvidenceStatus, qualificationOf, type Qualification } from '../cards/index.js';
 import type { KafkaSendOutcome, RecordMetadata, SendFailure } from '../producer/index.js';
 import {
   batchBytesOf,
@@ -34,7 +34,7 @@ import {
   type KafkaSettings,
 } from '../settings/index.js';
 import { TopologyWatcher } from '../topology/index.js';
-import { destinationRejection, retryPolicyOf } from './destination-rejection.js';
+import { destinationRejection, isTopicPolicy, retryPolicyOf } from './destination-rejection.js';
 import { DestinationTable } from './destination.table.js';
 import { Generations, type GenerationsDependencies } from './generations.js';
 import { KafkaGeneration } from './kafka-generation.js';
@@ -127,6 +127,8 @@ export class KafkaPublisher implements MessagePublisher {
       log: new KafkaLog(new SafeLogger(logger)),
       tracing: await EventTracing.open(),
     };
+    if (qualification.status === EvidenceStatus.CLIENT_ACCEPTED)
+      deps.log.unqualifiedClient(qualification.clientVersion);
     const first = await KafkaGeneration.open(1, await resolve(), deps);
     const publisher = new KafkaPublisher(settings, qualification, first, deps);
     try {
@@ -282,14 +284,18 @@ export class KafkaPublisher implements MessagePublisher {
     const outcome = outcomeOf(result, destination, generation, this.deps.clock);
     if (outcome.kind === PublicationKind.ACKNOWLEDGED) this.generations.acknowledged();
     if (outcome.kind === PublicationKind.ACKNOWLEDGED_MISMATCH) this.isMisrouted = true;
+    if (!('failure' in outcome)) return outcome;
+    const retry = retryPolicyOf(destination.required, this.settings.attestation.intervalMs);
+    if (isTopicPolicy(outcome.failure))
+      return {
+        ...outcome,
+        failure: { ...outcome.failure, failureClass: FailureClass.TOPIC_POLICY_MISMATCH, ...retry },
+      };
     const isDenied =
       outcome.kind === PublicationKind.REJECTED && outcome.failure.failureClass === FailureClass.UNAUTHORIZED;
     if (!isDenied || generation.fatal !== undefined) return outcome;
     this.watcher.deny(destination.logicalDestinationId, destination.bindingRevision);
-    return {
-      ...outcome,
-      failure: { ...outcome.failure, ...retryPolicyOf(destination.required, this.settings.attestation.intervalMs) },
-    };
+    return { ...outcome, failure: { ...outcome.failure, ...retry } };
   }
 
   private async attemptInOrder(

@@ -2,7 +2,7 @@ import { systemClock, type Clock } from '../../common/async/index.js';
 import { resolveSecurity, type SecuritySource } from './secret-resolver.js';
 import type { SecurityMaterial } from './security-material.js';
 
-/** How long before a CA certificate expires the warning is raised. */
+/** How long before a certificate expires the warning is raised. */
 const EXPIRY_WARNING_MS = 30 * 86_400_000;
 
 export interface SecretRefreshDependencies {
@@ -19,7 +19,7 @@ export interface SecretRefreshDependencies {
    * after `maxAgeMs`.
    */
   readonly onProblem: (error: unknown, isOutdated: boolean) => void;
-  /** Called once per generation if a CA certificate expires within 30 days. */
+  /** Called once per generation if a CA or client certificate expires within 30 days. */
   readonly onExpiring?: ((notAfter: Date) => void) | undefined;
   readonly env?: NodeJS.ProcessEnv | undefined;
   readonly clock?: Clock | undefined;
@@ -33,7 +33,7 @@ export interface SecretState {
   readonly isFailing: boolean;
   /** When the secrets become outdated unless confirmed again. */
   readonly usableUntil: string;
-  /** Earliest CA certificate expiry. */
+  /** Earliest expiry of a CA or client certificate. */
   readonly notAfter: string | null;
 }
 

@@ -1,18 +1,27 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import type { ConnectionOptions } from 'node:tls';
 import { inspect } from 'node:util';
-import { SecurityProfile } from './security-profile.js';
+import type { SaslCredentials } from '../protocol/index.js';
+import type { SecurityProfile } from './security-profile.js';
 
-export interface ScramCredentials {
-  readonly mechanism: 'SCRAM-SHA-512';
-  readonly username: string;
-  readonly password: string;
+export interface SaslSecrets {
+  readonly credentials: SaslCredentials;
+  /** The secrets whose change requires a new generation. */
+  readonly identity: readonly (string | undefined)[];
+}
+
+/** In PEM format. */
+export interface TlsSecrets {
+  readonly ca?: string;
+  readonly cert?: string;
+  readonly key?: string;
 }
 
 /** Client TLS options. The broker's host name and CA are always verified. */
-export type KafkaTlsOptions = Pick<ConnectionOptions, 'ca' | 'minVersion'> & { readonly rejectUnauthorized: true };
+export type KafkaTlsOptions = TlsSecrets &
+  Pick<ConnectionOptions, 'minVersion'> & { readonly rejectUnauthorized: true };
 
-/** Period in which all CA certificates are valid. */
+/** Period in which all CA and client certificates are valid. */
 export interface Validity {
   readonly notBefore: Date;
   readonly notAfter: Date;
@@ -28,35 +37,31 @@ const DIGEST_KEY = randomBytes(32);
 export class SecurityMaterial {
   /** Identifies this snapshot without revealing it: 16 hexadecimal digits. */
   readonly generation: string;
-  readonly #credentials: ScramCredentials | undefined;
-  readonly #ca: string | undefined;
+  readonly #sasl: SaslCredentials | undefined;
+  readonly #tls: TlsSecrets | undefined;
 
   constructor(
     readonly profile: SecurityProfile,
-    secrets: { readonly username: string; readonly password: string; readonly ca: string | undefined } | undefined,
-    /** Validity of the CA certificates; undefined if Node's built-in CAs are used. */
+    { sasl, tls }: { readonly sasl?: SaslSecrets | undefined; readonly tls?: TlsSecrets },
+    /** Validity of the configured certificates; undefined if there are none. */
     readonly authorities: Validity | undefined,
   ) {
     this.generation = createHmac('sha256', DIGEST_KEY)
-      .update(JSON.stringify([profile, secrets?.username, secrets?.password, secrets?.ca]))
+      .update(JSON.stringify([profile, sasl?.identity, tls]))
       .digest('hex')
       .slice(0, 16);
-    this.#credentials =
-      secrets === undefined
-        ? undefined
-        : { mechanism: 'SCRAM-SHA-512', username: secrets.username, password: secrets.password };
-    this.#ca = secrets?.ca;
+    this.#sasl = sasl?.credentials;
+    this.#tls = tls;
   }
 
   /** Only for the connecting client. Undefined without SASL. */
-  get sasl(): ScramCredentials | undefined {
-    return this.#credentials;
+  get sasl(): SaslCredentials | undefined {
+    return this.#sasl;
   }
 
-  /** Undefined without TLS. */
+  /** Only for the connecting client. Undefined without TLS. */
   get tls(): KafkaTlsOptions | undefined {
-    if (this.profile === SecurityProfile.LOCAL_PLAINTEXT) return undefined;
-    return { rejectUnauthorized: true, minVersion: 'TLSv1.2', ...(this.#ca === undefined ? {} : { ca: this.#ca }) };
+    return this.#tls && { rejectUnauthorized: true, minVersion: 'TLSv1.2', ...this.#tls };
   }
 
   toJSON(): Readonly<Record<string, unknown>> {

@@ -1,4 +1,5 @@
 import { InvalidValueError } from '../../core/index.js';
+import type { SaslCredentials } from '../protocol/index.js';
 
 /** Connection security. The list is fixed, because each profile is qualified separately. */
 export const SecurityProfile = {
@@ -6,10 +7,30 @@ export const SecurityProfile = {
   SASL_SSL_SCRAM_SHA_512: 'kafka-sasl-ssl-scram-sha-512-v1',
   /** No TLS or authentication. For a broker on a development machine. */
   LOCAL_PLAINTEXT: 'local-plaintext-v1',
+  SASL_SSL_SCRAM_SHA_256: 'kafka-sasl-ssl-scram-sha-256-v1',
+  /** Sends the password, or an API key, inside TLS. */
+  SASL_SSL_PLAIN: 'kafka-sasl-ssl-plain-v1',
+  /** Sends an OAuth access token inside TLS. */
+  SASL_SSL_OAUTHBEARER: 'kafka-sasl-ssl-oauthbearer-v1',
+  /** TLS with a client certificate, and no SASL. */
+  MTLS: 'kafka-mtls-v1',
+  /** TLS that verifies the brokers. The client is anonymous. */
+  TLS_SERVER_AUTH: 'kafka-tls-server-auth-v1',
 } as const;
 export type SecurityProfile = (typeof SecurityProfile)[keyof typeof SecurityProfile];
 
-const LOOPBACK: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '::1']);
+export const SASL_MECHANISMS: Readonly<Partial<Record<SecurityProfile, SaslCredentials['mechanism']>>> = {
+  [SecurityProfile.SASL_SSL_SCRAM_SHA_512]: 'SCRAM-SHA-512',
+  [SecurityProfile.SASL_SSL_SCRAM_SHA_256]: 'SCRAM-SHA-256',
+  [SecurityProfile.SASL_SSL_PLAIN]: 'PLAIN',
+  [SecurityProfile.SASL_SSL_OAUTHBEARER]: 'OAUTHBEARER',
+};
+
+const LOOPBACK: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '::1', '[::1]']);
+
+export function isLoopback(host: string): boolean {
+  return LOOPBACK.has(host);
+}
 
 /**
  * Rejects configurations that would defeat the profile's protection.
@@ -24,7 +45,7 @@ export function checkSecurityProfile(
   allowsPlaintext: boolean,
   env: NodeJS.ProcessEnv,
 ): void {
-  if (profile === SecurityProfile.SASL_SSL_SCRAM_SHA_512) {
+  if (profile !== SecurityProfile.LOCAL_PLAINTEXT) {
     // This variable disables certificate verification for the whole process.
     if (env['NODE_TLS_REJECT_UNAUTHORIZED'] === '0')
       throw new InvalidValueError(
@@ -38,14 +59,14 @@ export function checkSecurityProfile(
     throw new InvalidValueError(
       'the option securityProfile of Kafka',
       profile,
-      `must not be used with NODE_ENV=production; use ${SecurityProfile.SASL_SSL_SCRAM_SHA_512}`,
+      `must not be used with NODE_ENV=production; use a TLS profile such as ${SecurityProfile.SASL_SSL_SCRAM_SHA_512}`,
     );
-  const remoteHost = hosts.find((host) => !LOOPBACK.has(host));
+  const remoteHost = hosts.find((host) => !isLoopback(host));
   if (remoteHost !== undefined && !allowsPlaintext)
     throw new InvalidValueError(
       'the option bootstrapServers of Kafka',
       remoteHost,
-      `must be a loopback host with securityProfile ${profile}; use ${SecurityProfile.SASL_SSL_SCRAM_SHA_512}, ` +
+      `must be a loopback host with securityProfile ${profile}; use a TLS profile, ` +
         'or set allowPlaintext: true on a trusted network',
     );
 }

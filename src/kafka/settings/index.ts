@@ -3,10 +3,13 @@ export {
   Activation,
   PRODUCER_PROFILE,
   type AttestationOptions,
+  type KafkaCertificateOptions,
   type KafkaCredentialsOptions,
   type KafkaDestination,
+  type KafkaOAuthCredentialsOptions,
   type KafkaOptions,
   type KafkaProducerOptions,
+  type KafkaTlsCredentialsOptions,
   type ProvisioningOptions,
 } from './kafka.options.js';
 export { kafkaSettings, type AttestationSettings, type KafkaSettings } from './kafka.settings.js';

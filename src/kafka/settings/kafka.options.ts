@@ -1,6 +1,6 @@
 import { OptionRules } from '../../common/options/index.js';
 import type { DestinationBinding } from '../../contracts/index.js';
-import type { SecretReference, SecurityProfile } from '../security/index.js';
+import type { KafkaTokenProvider, SecretReference, SecurityProfile } from '../security/index.js';
 
 export const rules = new OptionRules('Kafka');
 
@@ -15,19 +15,53 @@ export const Activation = {
 } as const;
 export type Activation = (typeof Activation)[keyof typeof Activation];
 
-/** The only producer profile: `acks=all`, idempotent, uncompressed, with a finite deadline. */
+/** The only producer profile: `acks=all`, idempotent, with a finite deadline. */
 export const PRODUCER_PROFILE = 'acknowledged-idempotent-v1';
 
-/** References to the secrets that authenticate this client and the brokers. */
-export interface KafkaCredentialsOptions {
-  readonly username: SecretReference;
-  readonly password: SecretReference;
-  /** PEM CA certificates for verifying the brokers. Node's built-in CAs by default. */
+/** References to the TLS secrets, in PEM format. */
+export interface KafkaCertificateOptions {
+  /** CA certificates for verifying the brokers. Node's built-in CAs by default. */
   readonly ca?: SecretReference | undefined;
+  /** The client's certificate, followed by any intermediate ones. Required for mTLS and optional with SASL. */
+  readonly cert?: SecretReference | undefined;
+  /** The private key of `cert`. */
+  readonly key?: SecretReference | undefined;
+  /** The password of an encrypted `key`. */
+  readonly keyPassword?: SecretReference | undefined;
 }
 
-/** All values are integers. Names ending in `Ms` are milliseconds. */
+/** Credentials for SCRAM and PLAIN. */
+export interface KafkaCredentialsOptions extends KafkaCertificateOptions {
+  readonly username: SecretReference;
+  readonly password: SecretReference;
+}
+
+/** Credentials for mTLS and server-only TLS. */
+export interface KafkaTlsCredentialsOptions extends KafkaCertificateOptions {
+  readonly username?: undefined;
+  readonly password?: undefined;
+}
+
+/** Credentials for OAUTHBEARER: either `token`, or `tokenEndpoint` with `clientId` and `clientSecret`. */
+export interface KafkaOAuthCredentialsOptions extends KafkaTlsCredentialsOptions {
+  /** An access token that something else renews. It is read, or the function is called, for each new connection. */
+  readonly token?: SecretReference | KafkaTokenProvider | undefined;
+  /** The `https` URL that issues tokens for the client credentials grant. */
+  readonly tokenEndpoint?: string | undefined;
+  readonly clientId?: SecretReference | undefined;
+  readonly clientSecret?: SecretReference | undefined;
+  /** Scopes to request, separated by spaces. */
+  readonly scope?: string | undefined;
+  /** CA certificates for verifying the token endpoint. Node's built-in CAs by default. */
+  readonly tokenEndpointCa?: SecretReference | undefined;
+  /** SASL extensions, such as `{ logicalCluster: 'lkc-1' }`. */
+  readonly extensions?: Readonly<Record<string, string>> | undefined;
+}
+
+/** Numbers are integers. Names ending in `Ms` are milliseconds. */
 export interface KafkaProducerOptions {
+  /** `none` by default. `zstd` needs Node.js 22.15. All size limits apply before compression. */
+  readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd' | undefined;
   /** Maximum wait for admission: 0 to 60,000; 1000 by default. */
   readonly admissionTimeoutMs?: number | undefined;
   /** Maximum wait for buffer capacity and metadata: 1 to 60,000; 5000 by default. */
@@ -117,8 +151,9 @@ export interface KafkaOptions {
   /** Identifies this client in quotas and broker logs. `mmmq` by default. */
   readonly clientId?: string | undefined;
   readonly securityProfile: SecurityProfile;
-  /** Required with TLS and SASL, rejected with plaintext. */
-  readonly credentials?: KafkaCredentialsOptions | undefined;
+  /** What the security profile needs. Rejected with plaintext. */
+  readonly credentials?:
+    KafkaCredentialsOptions | KafkaOAuthCredentialsOptions | KafkaTlsCredentialsOptions | undefined;
   /** Allows plaintext to remote hosts on a trusted network. False by default; ignored with NODE_ENV=production. */
   readonly allowPlaintext?: boolean | undefined;
   readonly producerProfile?: typeof PRODUCER_PROFILE | undefined;
@@ -142,9 +177,6 @@ export interface KafkaOptions {
   readonly secretMaxAgeMs?: number | undefined;
   /** Maximum late acknowledgements waiting to be stored: 1 to 100,000; 1000 by default. */
   readonly lateCapacity?: number | undefined;
-  /**
-   * Exact unqualified version of `@platformatic/kafka` that you have tested yourself. Rejected with
-   * NODE_ENV=production.
-   */
+  /** Exact unqualified version of `@platformatic/kafka` that you have tested yourself. Startup logs a warning. */
   readonly acceptedClientVersion?: string | undefined;
 }

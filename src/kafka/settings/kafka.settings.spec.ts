@@ -99,6 +99,7 @@ describe('Kafka options', () => {
     [{ ...SECURE, credentials: undefined }, 'is required with securityProfile kafka-sasl-ssl-scram-sha-512-v1'],
     [{ ...LOCAL, credentials: SECURE.credentials }, 'must not be set with securityProfile local-plaintext-v1'],
     [{ ...LOCAL, bootstrapServers: ['kafka:9092'] }, 'or set allowPlaintext: true on a trusted network'],
+    [{ ...SECURE, producer: { compression: 'brotli' } } as never, 'must be one of none, gzip, snappy, lz4, zstd'],
     [{ ...SECURE, connectTimeoutMs: 5001 }, 'must not exceed producer.maxBlockMs (5000)'],
     [{ ...SECURE, acceptedClientVersion: '^2.0.0' }, 'must be an exact version'],
     [
@@ -188,9 +189,8 @@ describe('Kafka options', () => {
     expect(() => kafkaSettings(options, { NODE_ENV: 'production' })).toThrow('must be ACTIVE with NODE_ENV=production');
     const accepting = { ...SECURE, acceptedClientVersion: '1.36.0' };
     expect(kafkaSettings(accepting, { NODE_ENV: 'test' }).acceptedClientVersion).toBe('1.36.0');
-    expect(() => kafkaSettings(accepting, { NODE_ENV: 'production' })).toThrow(
-      'acceptedClientVersion of Kafka "1.36.0": must not be set',
-    );
+    const inProduction = kafkaSettings({ ...accepting, provisioning: 'UNVERIFIED' }, { NODE_ENV: 'production' });
+    expect(inProduction.acceptedClientVersion).toBe('1.36.0');
   });
 
   it('require provisioning evidence or an explicit UNVERIFIED in production', () => {
@@ -217,6 +217,8 @@ describe('Kafka options', () => {
 
   it('are rejected if the process disables certificate verification', () => {
     expect(() => kafkaSettings(SECURE, { NODE_TLS_REJECT_UNAUTHORIZED: '0' })).toThrow('NODE_TLS_REJECT_UNAUTHORIZED');
+    const anonymous: KafkaOptions = { ...SECURE, securityProfile: 'kafka-tls-server-auth-v1', credentials: undefined };
+    expect(() => kafkaSettings(anonymous, { NODE_TLS_REJECT_UNAUTHORIZED: '0' })).toThrow('NODE_TLS_REJECT');
     expect(kafkaSettings(SECURE, { NODE_TLS_REJECT_UNAUTHORIZED: '1' }).securityProfile).toBe(
       'kafka-sasl-ssl-scram-sha-512-v1',
     );

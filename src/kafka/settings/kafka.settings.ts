@@ -1,5 +1,11 @@
 import { createHash } from 'node:crypto';
-import { checkSecurityProfile, secretReferenceProblem, SecurityProfile } from '../security/index.js';
+import {
+  checkSecurityProfile,
+  secretReferenceProblem,
+  SecurityProfile,
+  type SecurityCredentials,
+} from '../security/index.js';
+import { credentialsOf } from './credentials.settings.js';
 import { destinationSettings, type DestinationSettings } from './destination.settings.js';
 import {
   Activation,
@@ -7,7 +13,6 @@ import {
   rules,
   UNVERIFIED,
   type AttestationOptions,
-  type KafkaCredentialsOptions,
   type KafkaOptions,
   type ProvisioningOptions,
 } from './kafka.options.js';
@@ -26,8 +31,8 @@ export interface KafkaSettings {
   readonly clientId: string;
   readonly connectTimeoutMs: number;
   readonly securityProfile: SecurityProfile;
-  /** Undefined without TLS and SASL. */
-  readonly credentials: KafkaCredentialsOptions | undefined;
+  /** Undefined if the profile needs none and none are given. */
+  readonly credentials: SecurityCredentials | undefined;
   readonly producerProfile: typeof PRODUCER_PROFILE;
   readonly producer: ProducerSettings;
   readonly publish: PublishSettings;
@@ -116,12 +121,6 @@ export function kafkaSettings(options: KafkaOptions, env: NodeJS.ProcessEnv = pr
     throw rules.invalid('allowPlaintext', allowPlaintext, 'must be true or false');
   if (acceptedClientVersion !== undefined && !VERSION.test(acceptedClientVersion))
     throw rules.invalid('acceptedClientVersion', acceptedClientVersion, 'must be an exact version, such as 1.35.0');
-  if (acceptedClientVersion !== undefined && env['NODE_ENV'] === 'production')
-    throw rules.invalid(
-      'acceptedClientVersion',
-      acceptedClientVersion,
-      'must not be set with NODE_ENV=production; install a qualified client version',
-    );
   const bootstrapServers = bootstrapServersOf(options.bootstrapServers);
   checkSecurityProfile(
     securityProfile,
@@ -172,36 +171,6 @@ function bootstrapServersOf(servers: readonly string[]): readonly BootstrapServe
       );
     return { host, port: Number(port) };
   });
-}
-
-function credentialsOf(
-  credentials: KafkaCredentialsOptions | undefined,
-  profile: SecurityProfile,
-): KafkaCredentialsOptions | undefined {
-  if (profile === SecurityProfile.LOCAL_PLAINTEXT) {
-    if (credentials !== undefined)
-      throw rules.invalid(
-        'credentials',
-        undefined,
-        `must not be set with securityProfile ${profile}, which does not authenticate`,
-      );
-    return undefined;
-  }
-  if (credentials === undefined)
-    throw rules.invalid(
-      'credentials',
-      undefined,
-      `is required with securityProfile ${profile}: { username, password, ca }, each a reference`,
-    );
-  rules.object('credentials', credentials, ['username', 'password', 'ca']);
-  const { username, password, ca } = credentials;
-  for (const [name, reference] of Object.entries(
-    ca === undefined ? { username, password } : { username, password, ca },
-  )) {
-    const problem = secretReferenceProblem(reference);
-    if (problem !== undefined) throw rules.invalid(`credentials.${name}`, undefined, problem);
-  }
-  return { username, password, ca };
 }
 
 function connectTimeoutOf(value: number | undefined, maxBlockMs: number): number {

@@ -1,9 +1,11 @@
 import { KAFKA_PRODUCER_LIMITS } from '../producer/index.js';
+import { COMPRESSIONS, isCompressionAvailable, type Compression } from '../protocol/index.js';
 import type { DestinationSettings } from './destination.settings.js';
 import { rules, type KafkaProducerOptions } from './kafka.options.js';
 
 /** Effective settings. None is left to a library default. */
 export interface ProducerSettings {
+  readonly compression: Compression;
   readonly maxBlockMs: number;
   readonly deliveryTimeoutMs: number;
   readonly requestTimeoutMs: number;
@@ -55,7 +57,7 @@ const MAX_ATTEMPT_BUDGET_MS = 15 * 60_000;
 export const FIXED_PRODUCER_SETTINGS = {
   acks: 'all',
   idempotence: true,
-  compression: 'none',
+  compression: COMPRESSIONS,
   inFlightPerPartition: 1,
   retryBackoff: RETRY_BACKOFF,
   ...KAFKA_PRODUCER_LIMITS,
@@ -70,7 +72,12 @@ export function producerSettings(options: KafkaProducerOptions): {
   readonly producer: ProducerSettings;
   readonly publish: PublishSettings;
 } {
-  rules.object('producer', options, [...Object.keys(PRODUCER_RULES), ...Object.keys(PUBLISH_RULES), 'attemptBudgetMs']);
+  rules.object('producer', options, [
+    ...Object.keys(PRODUCER_RULES),
+    ...Object.keys(PUBLISH_RULES),
+    'attemptBudgetMs',
+    'compression',
+  ]);
   const numbers = rules.integers('producer', options, PRODUCER_RULES);
   const { requestTimeoutMs, deliveryTimeoutMs, lingerMs, maxRequestBytes, bufferMaxBytes } = numbers;
   if (deliveryTimeoutMs < requestTimeoutMs + lingerMs)
@@ -88,6 +95,7 @@ export function producerSettings(options: KafkaProducerOptions): {
   return {
     producer: {
       ...numbers,
+      compression: compressionOf(options),
       replicaTimeoutMs: requestTimeoutMs - Math.min(1000, Math.ceil(requestTimeoutMs / 10)),
       retryBackoff: RETRY_BACKOFF,
     },
@@ -107,6 +115,14 @@ export function checkRequestBytes(
       maxRequestBytes,
       `must be at least ${leastBytes}: the largest batch plus ${REQUEST_HEADROOM_BYTES} bytes of overhead`,
     );
+}
+
+function compressionOf({ compression = 'none' }: KafkaProducerOptions): Compression {
+  if (!COMPRESSIONS.includes(compression))
+    throw rules.invalid('producer.compression', compression, `must be one of ${COMPRESSIONS.join(', ')}`);
+  if (!isCompressionAvailable(compression))
+    throw rules.invalid('producer.compression', compression, 'needs Node.js 22.15 or later; use lz4 or upgrade');
+  return compression;
 }
 
 function publishSettings(options: KafkaProducerOptions, producingMs: number): PublishSettings {

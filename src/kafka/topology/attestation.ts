@@ -59,19 +59,30 @@ function classifyCode(errorCode: number): TopicVerdict {
   return { kind: 'TRANSIENT', drifts: [drift(rule, 'topic metadata', `error ${errorCode}`)] };
 }
 
-/** Classifies a failed request. Reports only the kind of failure, so that no secret can leak. */
+/** Classifies a failed request. Reports only the kind of failure or a message known to be safe, so no secret leaks. */
 function classifyError(error: unknown, expected: string, permission: string): TopicVerdict {
-  const { failure, errorCode } = error instanceof KafkaRequestError ? error : {};
+  const { failure, errorCode, message = '' } = error instanceof KafkaRequestError ? error : {};
+  if (failure === KafkaRequestFailure.UNSUPPORTED_BROKER)
+    return refused(DriftRule.BROKER_VERSION, 'Kafka 3.3 or later', message);
+  if (failure === KafkaRequestFailure.TOKEN_REFUSED)
+    return refused(
+      DriftRule.AUTHENTICATION,
+      'a clientId, clientSecret and scope that the token endpoint accepts',
+      message,
+    );
+  if (failure === KafkaRequestFailure.TOKEN_UNAVAILABLE)
+    return { kind: 'TRANSIENT', drifts: [drift(DriftRule.TOKEN, 'an OAuth access token', message)] };
   if (failure === KafkaRequestFailure.TLS_FAILED)
     return refused(
       DriftRule.TLS,
-      'valid broker certificates that match the host names and a CA in credentials.ca',
+      'valid broker certificates that match the host names and a CA in credentials.ca, and a client certificate ' +
+        'that the brokers accept if they require one',
       failure,
     );
   if (failure === KafkaRequestFailure.AUTHENTICATION_FAILED || errorCode === SASL_AUTHENTICATION)
     return refused(
       DriftRule.AUTHENTICATION,
-      'a username and password that the brokers accept',
+      'credentials and a SASL mechanism that the brokers accept',
       KafkaRequestFailure.AUTHENTICATION_FAILED,
     );
   if (errorCode !== undefined && AUTHORIZATION.has(errorCode))

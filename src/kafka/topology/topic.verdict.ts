@@ -14,6 +14,9 @@ export type VerdictKind = (typeof VerdictKind)[keyof typeof VerdictKind];
 /** The rule that a topic or the cluster violates. A fixed list, so it can be a metric label. */
 export const DriftRule = {
   CLUSTER_ID: 'CLUSTER_ID',
+  BROKER_VERSION: 'BROKER_VERSION',
+  /** No OAuth token could be obtained for now. */
+  TOKEN: 'TOKEN',
   AUTHENTICATION: 'AUTHENTICATION',
   TLS: 'TLS',
   AUTHORIZATION: 'AUTHORIZATION',
