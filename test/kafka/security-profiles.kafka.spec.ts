@@ -38,7 +38,8 @@ let topicCount = 0;
 /** An unsigned JWT, which Kafka's default validator accepts after checking its claims. */
 function jwt(lifetimeSeconds: number, scope = 'produce'): string {
   const claims = { sub: 'shop', scope, exp: Date.now() / 1000 + lifetimeSeconds };
-  return `${[{ alg: 'none' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')}.`;
+  const encode = (part: object): string => Buffer.from(JSON.stringify(part)).toString('base64url');
+  return `${encode({ alg: 'none' })}.${encode(claims)}.`;
 }
 
 function issuing(lifetimeSeconds: number): TokenServer['reply'] {

@@ -30,7 +30,7 @@ beforeEach(async () => {
   await cluster.users.setPassword(user, 'right');
 });
 
-async function open(): Promise<KafkaPath> {
+async function open(intervalMs = 3_600_000): Promise<KafkaPath> {
   const kafka: KafkaOptions = {
     clusterId: cluster.clusterId,
     bootstrapServers: cluster.bootstrapServers,
@@ -38,8 +38,8 @@ async function open(): Promise<KafkaPath> {
     credentials: { username: 'env:KAFKA_USER', password: 'env:KAFKA_PASSWORD', ca: 'env:KAFKA_CA' },
     producer: { maxBlockMs: 15_000, deliveryTimeoutMs: 15_000, requestTimeoutMs: 10_000 },
     connectTimeoutMs: 15_000,
-    // No periodic check runs, so only the records encounter a fault.
-    attestation: { intervalMs: 3_600_000, successThreshold: 1 },
+    // By default no periodic check runs, so only the records encounter a fault.
+    attestation: { intervalMs, successThreshold: 1 },
     destinations: [destinationOf(topic)],
   };
   return openPath({ cluster, outbox: await newOutbox(), kafka, deps: { env } });
@@ -102,7 +102,8 @@ describe('publisher, topic and database agree', () => {
 
   it('when Write is revoked: nothing is sent until it is granted again', async () => {
     await cluster.users.allow(user, PERMISSIONS, { topic });
-    const path = await open();
+    // A check cannot see the Write permission. Its interval only shortens the wait after a denial.
+    const path = await open(2000);
     await path.deliver({ eventId: 'before' });
     await cluster.users.revoke(user, ['WRITE'], { topic });
     await expectBlockedUntilFixed(path, 'REJECTED UNAUTHORIZED', () => cluster.users.allow(user, ['WRITE'], { topic }));

@@ -69,8 +69,8 @@ export function classifyError(error: unknown, stage: FailureStage): AttemptFailu
 }
 
 /**
- * A TLS, authentication or version failure may affect this leader only. The next metadata request, which any broker can serve,
- * shows whether the others fail too.
+ * A TLS, authentication or version failure may affect this leader only. The next metadata request, which any
+ * broker can serve, shows whether the others fail too.
  */
 function retryableOnOneBroker(rule: ErrorRule): ErrorRule {
   return rule.next === NextStep.FATAL

@@ -183,7 +183,7 @@ describe('Kafka options', () => {
     expect(JSON.stringify([error, error.message])).not.toContain(LITERAL);
   });
 
-  it('allow unqualified setups in tests, but not in production', () => {
+  it('allow QUALIFICATION_ONLY outside production only, and a named client version anywhere', () => {
     const options: KafkaOptions = { ...SECURE, activation: 'QUALIFICATION_ONLY' };
     expect(kafkaSettings(options, { NODE_ENV: 'test' }).activation).toBe('QUALIFICATION_ONLY');
     expect(() => kafkaSettings(options, { NODE_ENV: 'production' })).toThrow('must be ACTIVE with NODE_ENV=production');
