@@ -1,4 +1,5 @@
-import type { IncomingMessage } from 'node:http';
+import { request as httpRequest, type IncomingMessage } from 'node:http';
+import { request as httpsRequest } from 'node:https';
 import { systemClock, type Clock } from '../../common/async/index.js';
 import { KafkaRequestError, KafkaRequestFailure } from '../protocol/index.js';
 import { isToken, MAX_TOKEN_BYTES, TOKEN_TIMEOUT_MS, tokenUnavailable } from './access-token.js';
@@ -78,7 +79,7 @@ async function post({
   scope,
   ca,
 }: TokenRequest): Promise<{ readonly status: number; readonly body: string }> {
-  const { request } = new URL(url).protocol === 'https:' ? await import('node:https') : await import('node:http');
+  const request = new URL(url).protocol === 'https:' ? httpsRequest : httpRequest;
   const client = Buffer.from(`${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`).toString('base64');
   const form = new URLSearchParams({ grant_type: 'client_credentials', ...(scope === undefined ? {} : { scope }) });
   const options = {
