@@ -250,3 +250,41 @@ describeMounted(`the disk reserve on a full disk (requires a tmpfs; ${where})`, 
     console.log(`full disk: on ${disk.kind}: ${count} dead letters with the reserve of ${RESERVE_BYTES} bytes`);
   }, 90_000);
 });
+
+describeMounted(`retention on a full disk (requires a tmpfs; ${where})`, () => {
+  it('frees a disk that has no free block, and publishing resumes at the next offset', async () => {
+    if ('problem' in small) return;
+    const parent = await newDirectory();
+    const disk = await small.create(parent);
+    disks.push(disk);
+    const delivery = new Gate();
+    const consumer = await TestConsumer.start(
+      (message, response) => void delivery.opened.then(() => ack(message, response)),
+    );
+    consumers.push(consumer);
+    const broker = await brokers.start({
+      cwd: parent,
+      config: [
+        'mmmq:',
+        '  broker:',
+        `    storage: { root-dir: '${join(disk.dir, 'data')}', reserve-bytes: 0 }`,
+        "    retention: { check-interval-ms: 20, id-grace-ms: 0, policies: [{ patterns: ['**'], delivered: true }] }",
+        `  dispatchers: [{ name: audit, host: '${consumer.url}', patterns: ['order.**'] }]`,
+      ].join('\n'),
+    });
+    const results = new PublishResults();
+    await results.publishUntil(broker, () => results.refused.length >= FAILED_PUBLISHES);
+    fillToTheLastByte(join(disk.dir, 'rest'));
+
+    delivery.open();
+    const count = results.contents.length;
+    const name = String(count).padStart(19, '0');
+    const trimmed = [`${name}.first`, `${name}.idx`, `${name}.mmm`, 'checkpoints'].join();
+    await until(async () => (await readdir(join(disk.dir, 'data', TOPIC))).sort().join() === trimmed);
+    expect(await results.publish(broker)).toMatchObject({ status: 200, body: { offset: count } });
+    expect((await readiness(broker)).status).toBe(200);
+    await until(() => contentsOf(consumer).length === count + 1);
+    expect(contentsOf(consumer)).toEqual(results.contents);
+    expect(await broker.end()).toEqual({ code: 0, signal: null });
+  }, 90_000);
+});
