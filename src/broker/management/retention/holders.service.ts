@@ -22,11 +22,13 @@ export class HoldersService {
    */
   async positions({ topic, firstOffset }: TopicQueue): Promise<readonly TopicPosition[]> {
     const stored = new Map((await this.engine.checkpoints(topic)).map((each) => [each.dispatcher, each.nextOffset]));
-    const defined = new Set(
-      this.registry.dispatchers
-        .filter(({ patterns }) => patterns.some((pattern) => pattern.matches(topic)))
-        .map(({ name }) => name),
-    );
+    const matching = this.registry.dispatchers.filter((dispatcher) => dispatcher.matches(topic));
+    for (const { name, currentRun } of matching) {
+      // A seek is recorded before the checkpoint moves, and a crash may come in between.
+      const sought = currentRun?.orders.move?.offsets.get(topic);
+      if (sought !== undefined) stored.set(name, Math.min(sought, stored.get(name) ?? sought));
+    }
+    const defined = new Set(matching.map(({ name }) => name));
     return [...new Set([...defined, ...stored.keys()])].sort().map((dispatcher) => ({
       dispatcher,
       nextOffset: Math.max(firstOffset, stored.get(dispatcher) ?? firstOffset),

@@ -1,6 +1,8 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import type { INestApplication } from '@nestjs/common';
 import { brokerApplication, SILENT } from '../../../../test/support/broker-application.js';
+import { Gate } from '../../../../test/support/gate.js';
+import { MemoryEngine } from '../../../../test/support/memory-engine.js';
 import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
 import { ack, choose, nack, status, TestConsumer } from '../../../../test/support/test-consumer.js';
 import { until } from '../../../../test/support/until.js';
@@ -24,12 +26,21 @@ afterEach(async () => {
 });
 
 /** Every message gets its own segment, so that a trim is exact. */
-async function start({ policies, rootDir, dispatchers = [], idGraceMs = 0, segmentBytes = 1, checkIntervalMs = HOUR }) {
+async function start({
+  policies,
+  engine,
+  rootDir,
+  dispatchers = [],
+  idGraceMs = 0,
+  segmentBytes = 1,
+  checkIntervalMs = HOUR,
+}) {
   await app?.close();
   warnings = [];
   rootDir ??= await newDirectory();
   const definitions = dispatchers.map((each) => ({ host: consumer.url, patterns: ['**'], maxResends: 0, ...each }));
   ({ app } = await brokerApplication({
+    engine,
     broker: {
       storage: { rootDir },
       segment: { maxBytes: segmentBytes },
@@ -188,6 +199,27 @@ describe('retention', () => {
     await app.get(JobsService).replay('d', { topic: 'a', from: 1 });
     later(2 * HOUR);
     expect(await firstAfterSweep()).toBe(1);
+  });
+
+  it('keeps the messages of a seek that is recorded but not committed', async () => {
+    consumer = await TestConsumer.start(ack);
+    const engine = new MemoryEngine();
+    await start({ policies: [BY_AGE], dispatchers: [{ name: 'd' }], engine });
+    await publish(4);
+    await positionIs(4);
+    const [committing, disk] = [new Gate(), new Gate()];
+    engine.faults.commit = () => {
+      committing.open();
+      return disk.opened;
+    };
+    await app.get(DispatchersService).pause('d');
+    const seeking = app.get(DispatchersService).seek('d', { topic: 'a', to: { offset: 1 } });
+    await committing.opened;
+    later(2 * HOUR);
+    const first = await firstAfterSweep();
+    disk.open();
+    await seeking;
+    expect(first).toBe(1);
   });
 
   it('keeps recent ids, so that a retried publish is still a duplicate', async () => {
