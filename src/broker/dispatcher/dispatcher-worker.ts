@@ -6,7 +6,7 @@ import { logger, logPrefix } from './dispatcher.logger.js';
 import type { WorkerRuntime } from './dispatcher.runtime.js';
 import { MessageSender } from './message.sender.js';
 import { isHalted } from './orders.js';
-import { Retrier, type RetryingWorker } from './retrier.js';
+import { Retrier, type Retry, type RetryingWorker } from './retrier.js';
 import type { Sender } from './sender.js';
 import { ClaimEnded, Stopped, Superseded } from './stopped.js';
 import type { Subscription, WorkerCounters, WorkerStatus } from './subscription.js';
@@ -103,13 +103,9 @@ export class DispatcherWorker implements RetryingWorker {
   /** Creates the checkpoint if needed, then delivers stored and new messages. Call once. */
   start(): void {
     const { topicQueue, claim } = this.deps;
-    const onRevoked = (): void => this.loseClaim();
-    const ignoreArrivals = topicQueue.onArrival(() => this.wake());
-    claim.revoked.addEventListener('abort', onRevoked);
-    this.unsubscribe = () => {
-      ignoreArrivals();
-      claim.revoked.removeEventListener('abort', onRevoked);
-    };
+    this.unsubscribe = topicQueue.onArrival(() => this.wake());
+    // The listener is never removed: it goes with the claim, and a reference to it would cost memory for every topic.
+    claim.revoked.addEventListener('abort', () => this.loseClaim());
     if (claim.revoked.aborted) this.loseClaim();
     this.wake();
   }
@@ -179,7 +175,8 @@ export class DispatcherWorker implements RetryingWorker {
     try {
       for (let step = this.nextStep(); step !== undefined; step = this.nextStep()) {
         try {
-          await step;
+          const retry = await step;
+          if (retry) await this.retrier.afterAttempt(retry);
         } catch (error) {
           if (!(error instanceof Superseded)) throw error;
         }
@@ -195,7 +192,7 @@ export class DispatcherWorker implements RetryingWorker {
   }
 
   /** Starts the next step. Returns undefined if there is nothing to do. */
-  private nextStep(): Promise<void> | undefined {
+  private nextStep(): Promise<Retry | void> | undefined {
     const { delivery } = this;
     const { topicQueue, group } = this.deps;
     const offset = delivery.nextOffset;
@@ -208,17 +205,12 @@ export class DispatcherWorker implements RetryingWorker {
     if (offset < topicQueue.firstOffset) return delivery.passDeleted(offset);
     if (offset >= topicQueue.nextOffset) return undefined;
     if (this.mustSkip) return delivery.skip(offset);
-    return group.orders.isPaused ? undefined : this.attempt(offset);
+    return group.orders.isPaused ? undefined : delivery.attempt(offset);
   }
 
   private async move(id: string, offset: number): Promise<void> {
     await this.delivery.moveTo(offset);
     this.appliedMoveId = id;
-  }
-
-  private async attempt(offset: number): Promise<void> {
-    const retry = await this.delivery.attempt(offset);
-    if (retry !== undefined) await this.retrier.afterAttempt(retry);
   }
 
   private setState(state: WorkerState): void {

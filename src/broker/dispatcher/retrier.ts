@@ -66,9 +66,10 @@ export class Retrier {
    * Waits after a failed attempt, unless an order arrived during it.
    * @throws {Stopped} immediately on shutdown
    */
-  async afterAttempt(retry: Retry): Promise<void> {
-    if (this.worker.hasOrder) this.note(retry);
-    else await this.backOff(retry, 'warn');
+  afterAttempt(retry: Retry): Promise<void> {
+    if (!this.worker.hasOrder) return this.backOff(retry, 'warn');
+    this.note(retry);
+    return Promise.resolve();
   }
 
   /** Ends the current wait, if there is one. */

@@ -100,8 +100,8 @@ export class TopicDelivery {
   }
 
   /**
-   * Sets the checkpoint, within the topic's current range. It commits even an unchanged offset, because a killed process
-   * may have written it without a sync.
+   * Sets the checkpoint, within the topic's current range. It commits even an unchanged offset, because a killed
+   * process may have written it without a sync.
    */
   async moveTo(offset: number): Promise<void> {
     const { claim, topicQueue } = this.deps;

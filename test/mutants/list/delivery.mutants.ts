@@ -50,7 +50,8 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
       {
         file: DELIVERY,
         find: SEND,
-        replace: `if (offset + 1 < this.deps.topicQueue.nextOffset) await this.sender.send(offset + 1).catch(() => undefined);
+        replace: `if (offset + 1 < this.deps.topicQueue.nextOffset)
+      await this.sender.send(offset + 1).catch(() => undefined);
     ${SEND}`,
       },
     ],

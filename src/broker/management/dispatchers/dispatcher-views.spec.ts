@@ -34,7 +34,7 @@ describe('the view of a dispatcher', () => {
     expect(Math.floor((await service.get('billing')).oldestAgeMs / HOUR_MS)).toBe(1);
   });
 
-  it("shows why a topic is stuck, keeps the consumer's words out of the log, and drops them after success", async () => {
+  it("shows why a topic is stuck, never logs the consumer's words, and drops them after success", async () => {
     const body = JSON.stringify({ acknowledgement: 'NACK', reason: 'no customer 4711', more: 'é'.repeat(5000) });
     fixture.respond = (_message, response) => answer(response, 200, body);
     const broker = await fixture.start();

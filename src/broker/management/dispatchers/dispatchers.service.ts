@@ -36,8 +36,8 @@ import { DispatcherViews } from './dispatcher-views.js';
 const FINISH_WITHIN_MS = 40_000;
 
 /**
- * What operators can see of dispatchers and do to them. An action checks the request, writes a durable record, and waits
- * until the {@link DispatcherSupervisor} has followed it. The actions on one dispatcher run one at a time.
+ * What operators can see of dispatchers and do to them. An action checks the request, writes a durable record, and
+ * waits until the {@link DispatcherSupervisor} has followed it. The actions on one dispatcher run one at a time.
  *
  * Every method throws {@link OperationError} 404 for an unknown dispatcher or topic.
  */
