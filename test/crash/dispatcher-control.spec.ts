@@ -58,6 +58,21 @@ const ACTIONS: readonly Action[] = [
     after: { added: 'running 3,3' },
   },
   { name: 'forget', run: ({ service }) => service.remove('added', { forget: true }), after: { added: 'undefined' } },
+  {
+    name: 'add anew',
+    run: ({ service }, host) => service.put('added', put(host, {})),
+    after: { added: 'running 0,0' },
+  },
+  {
+    name: 'remove anew',
+    run: ({ service }) => service.remove('added', { forget: false }),
+    after: { added: 'undefined 0,0' },
+  },
+  {
+    name: 'forget an undefined name',
+    run: ({ service }) => service.remove('added', { forget: true }),
+    after: { added: 'undefined' },
+  },
 ];
 
 const stateAfter = (count: number): State =>
