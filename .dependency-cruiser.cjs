@@ -123,6 +123,8 @@ module.exports = {
           '^src/broker/settings/',
           '^src/kafka/(security|cards)/',
           '^src/cli/terminal\\.ts$',
+          // Input files may be links or pipes.
+          '^src/cli/admin/process-shell\\.ts$',
           // Only to resolve links in its arguments.
           '^src/cli/backup\\.command\\.ts$',
         ],

@@ -5,7 +5,7 @@ import { backUp, hasFindings } from '../broker/storage/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
-import { formatLines } from './format-lines.js';
+import { formatJson, formatLines } from './format-lines.js';
 import type { Terminal } from './terminal.js';
 import { formatVerification } from './verify.command.js';
 
@@ -53,7 +53,7 @@ async function backupCommand(
   }
   await terminal.print(
     options.json
-      ? `${JSON.stringify({ source: sourceDir, ...report }, null, 2)}\n`
+      ? formatJson({ source: sourceDir, ...report }, 2)
       : formatVerification(report) + formatLines([`Backed up ${sourceDir} to ${targetDir}.`]),
   );
   return hasFindings(report) ? ExitCode.FINDINGS : ExitCode.OK;

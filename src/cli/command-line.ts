@@ -1,11 +1,14 @@
-import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { Command, CommanderError, Option } from 'commander';
 import type { FileSystem } from '../common/file-system/index.js';
 import { installedRequire, packageFile } from '../common/packaging/index.js';
 import { errorStack, MmmqError } from '../core/index.js';
+import { addAdminCommands, CommandError, offset, ProcessShell, type Shell } from './admin/index.js';
 import { addBackupCommand } from './backup.command.js';
+import { addCompletionCommand } from './completion.command.js';
 import { contractsCommand } from './contracts/index.js';
 import { dumpCommand, type DumpOptions } from './dump.command.js';
 import { ExitCode } from './exit-code.js';
+import { escapeControls } from './format-lines.js';
 import { DEFAULT_SETTINGS_FILE, initCommand } from './init.command.js';
 import { addOutboxCommands } from './outbox.commands.js';
 import { repairCommand, type RepairOptions } from './repair.command.js';
@@ -16,6 +19,7 @@ import { verifyCommand, type VerifyOptions } from './verify.command.js';
 
 const EXIT_CODES = `
 Exit codes: 0 success, 1 problems were found or work remains, 2 the command failed.
+Commands that call a broker add: 3 unavailable, 4 denied, 5 not found, 130 interrupted.
 A broker that cannot start exits with 1.`;
 
 /** Runs a command line and returns the exit code. */
@@ -23,26 +27,36 @@ export async function runCommandLine(
   args: readonly string[],
   terminal: Terminal,
   fileSystem: FileSystem,
+  shell: Shell = new ProcessShell(),
 ): Promise<ExitCode> {
   let exitCode: ExitCode = ExitCode.OK;
   const setExitCode = (outcome: ExitCode): void => {
     exitCode = outcome;
   };
   try {
-    await createProgram(fileSystem, terminal, setExitCode).parseAsync(args, { from: 'user' });
+    await createProgram(fileSystem, terminal, shell, setExitCode).parseAsync(args, { from: 'user' });
     return exitCode;
   } catch (error) {
     // Commander has already printed the error or the requested help.
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.FAILED;
+    if (error instanceof CommandError) {
+      terminal.note(`mmmq: ${escapeControls(error.message)}`);
+      return error.exitCode;
+    }
     terminal.note(`mmmq: ${error instanceof MmmqError ? error.message : errorStack(error)}`);
     return ExitCode.FAILED;
   }
 }
 
-function createProgram(fileSystem: FileSystem, terminal: Terminal, setExitCode: (outcome: ExitCode) => void): Command {
+function createProgram(
+  fileSystem: FileSystem,
+  terminal: Terminal,
+  shell: Shell,
+  setExitCode: (outcome: ExitCode) => void,
+): Command {
   const program = new Command('mmmq')
     .description(
-      'Run an mmmq broker, verify and repair the data directory of a stopped one, ' +
+      'Run and operate an mmmq broker, verify and repair the data directory of a stopped one, ' +
         'generate and check event contracts, ' +
         'and inspect and manage an outbox.',
     )
@@ -108,16 +122,11 @@ function createProgram(fileSystem: FileSystem, terminal: Terminal, setExitCode: 
 
   addTokenCommands(program, terminal);
   addOutboxCommands(program, terminal, setExitCode);
+  addCompletionCommand(program, terminal);
+  addAdminCommands(program, terminal, shell, setExitCode);
   return program;
 }
 
 function packageVersion(): string {
   return (installedRequire()(packageFile('package.json')) as { version: string }).version;
-}
-
-function offset(text: string): number {
-  const value = Number(text);
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value))
-    throw new InvalidArgumentError('an offset must be a non-negative integer.');
-  return value;
 }

@@ -4,6 +4,7 @@ import type { FileSystem } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError, shellWord } from '../core/index.js';
 import { readStored } from '../message/index.js';
 import { ExitCode } from './exit-code.js';
+import { jsonOnOneLine } from './format-lines.js';
 import type { Terminal } from './terminal.js';
 
 export interface DumpOptions {
@@ -16,9 +17,6 @@ export interface DumpOptions {
 
 /** Output is buffered up to this size. */
 const PRINT_BYTES = 64 * 1024;
-const LINE_FEED = 0x0a;
-const CARRIAGE_RETURN = 0x0d;
-const SPACE = 0x20;
 
 export async function dumpCommand(
   fileSystem: FileSystem,
@@ -85,15 +83,9 @@ async function printTopic(
 
 /** Embeds the stored bytes of a message without parsing and reserializing them. */
 function messageLine(offset: number, payload: Buffer): Buffer {
-  return Buffer.concat([Buffer.from(`{"offset":${offset},"message":`), onOneLine(payload), Buffer.from('}\n')]);
+  return Buffer.from(`{"offset":${offset},"message":${jsonOnOneLine(payload.toString())}}\n`);
 }
 
 function corruptLine(offset: number, corrupt: string): Buffer {
-  return Buffer.from(`${JSON.stringify({ offset, corrupt })}\n`);
-}
-
-/** In JSON a raw line break can occur only between tokens, where a space is equivalent. */
-function onOneLine(json: Buffer): Buffer {
-  if (!json.includes(LINE_FEED) && !json.includes(CARRIAGE_RETURN)) return json;
-  return Buffer.from(json.map((byte) => (byte === LINE_FEED || byte === CARRIAGE_RETURN ? SPACE : byte)));
+  return Buffer.from(`${jsonOnOneLine(JSON.stringify({ offset, corrupt }))}\n`);
 }

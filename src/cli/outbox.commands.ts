@@ -3,6 +3,7 @@ import { InvalidArgumentError, type Command } from 'commander';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import type { OutboxDatabase } from '../outbox/index.js';
 import { ExitCode } from './exit-code.js';
+import { formatJson } from './format-lines.js';
 import type { Terminal } from './terminal.js';
 
 type OutboxExports = typeof import('../outbox/index.js');
@@ -114,8 +115,7 @@ async function listCommand(terminal: Terminal, { limit, ...options }: ListOption
     let after: string | undefined;
     while (left > 0) {
       const page = await reader.waiting({ state, destination, contract, after, limit: Math.min(left, PAGE) });
-      for (const delivery of page.deliveries)
-        if (!(await terminal.print(`${JSON.stringify(delivery)}\n`))) return ExitCode.OK;
+      for (const delivery of page.deliveries) if (!(await terminal.print(formatJson(delivery)))) return ExitCode.OK;
       left -= page.deliveries.length;
       if (page.next === null) break;
       after = page.next;
@@ -129,7 +129,7 @@ async function showCommand(terminal: Terminal, eventId: string, target: Database
     const history = await new DeliveryReader(database).history(eventId);
     if (history === undefined)
       throw new MmmqError(ErrorCode.INVALID_VALUE, `no event ${JSON.stringify(eventId)} in the outbox`);
-    await terminal.print(`${JSON.stringify(history, undefined, 2)}\n`);
+    await terminal.print(formatJson(history, 2));
     return ExitCode.OK;
   });
 }
@@ -163,7 +163,7 @@ async function disposeCommand(
     });
     switch (outcome.kind) {
       case 'applied':
-        await terminal.print(`${JSON.stringify(outcome.record)}\n`);
+        await terminal.print(formatJson(outcome.record));
         return ExitCode.OK;
       case 'invalid':
         throw outcome.error;

@@ -12,7 +12,7 @@ import type { FileSystem } from '../common/file-system/index.js';
 import { shellWord } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
 import type { Terminal } from './terminal.js';
-import { formatLines } from './format-lines.js';
+import { formatJson, formatLines } from './format-lines.js';
 
 export interface VerifyOptions {
   readonly json: boolean;
@@ -37,7 +37,7 @@ export async function verifyCommand(
   const report = live
     ? await DataDirectory.readLive(fileSystem, dir, work)
     : await DataDirectory.whileLocked(fileSystem, dir, () => DataDirectory.read(fileSystem, dir, work));
-  await terminal.print(options.json ? `${JSON.stringify(report, null, 2)}\n` : formatVerification(report));
+  await terminal.print(options.json ? formatJson(report, 2) : formatVerification(report));
   for (const { topic, unreadable } of report.topics)
     if (unreadable !== undefined) terminal.note(`mmmq: could not read all of topic ${topic}: ${unreadable}`);
   return exitCodeOf(report);

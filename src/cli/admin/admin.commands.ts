@@ -1,0 +1,32 @@
+import type { Command } from 'commander';
+import type { ExitCode } from '../exit-code.js';
+import type { Terminal } from '../terminal.js';
+import { addBrokerCommands } from './broker.commands.js';
+import { Commands } from './command-context.js';
+import { addDeadLetterCommands } from './dead-letters.commands.js';
+import { addDispatcherCommands } from './dispatchers.commands.js';
+import { addJobCommands } from './jobs.commands.js';
+import { addMessagesCommand } from './messages.command.js';
+import { addPublishCommand } from './publish.command.js';
+import type { Shell } from './shell.js';
+import { addTailCommand } from './tail.command.js';
+import { addTopicCommands } from './topics.commands.js';
+
+/** Adds the commands that call a running broker. */
+export function addAdminCommands(
+  program: Command,
+  terminal: Terminal,
+  shell: Shell,
+  setExitCode: (outcome: ExitCode) => void,
+): void {
+  const commands = new Commands(terminal, shell, setExitCode);
+  program.commandsGroup('Commands for a running broker:');
+  addBrokerCommands(program, commands);
+  addTopicCommands(program, commands);
+  addMessagesCommand(program, commands);
+  addTailCommand(program, commands);
+  addPublishCommand(program, commands);
+  addDispatcherCommands(program, commands);
+  addDeadLetterCommands(program, commands);
+  addJobCommands(program, commands);
+}

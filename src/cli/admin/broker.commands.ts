@@ -1,0 +1,71 @@
+import type { Command } from 'commander';
+import type { AuditEntry, Overview, Session } from '../../admin-api/index.js';
+import { ExitCode } from '../exit-code.js';
+import type { Commands, Context } from './command-context.js';
+import { DISPATCHER_COLUMNS } from './dispatcher.views.js';
+import { amount, counted, instant, size } from './human.js';
+import { fieldLines } from './output.js';
+import { paged, type PageOptions, printList } from './paged-list.js';
+import type { Column } from './table.js';
+
+/** `mmmq dispatchers list` has the others. */
+const MAX_DISPATCHERS = 50;
+
+const STATUS_COLUMNS: readonly Column<Overview['dispatchers'][number]>[] = [
+  ...DISPATCHER_COLUMNS,
+  { title: 'DEAD LETTERS', kind: 'number', of: ({ deadLettersOpen }) => amount(deadLettersOpen) },
+];
+
+const AUDIT_COLUMNS: readonly Column<AuditEntry>[] = [
+  { title: 'TIME', of: ({ at }) => instant(at) },
+  { title: 'ACTOR', kind: 'text', of: ({ actor }) => actor },
+  { title: 'ACTION', of: ({ act }) => act },
+  { title: 'TARGET', kind: 'text', of: ({ target }) => target || undefined },
+  { title: 'RESULT', kind: 'text', of: ({ result }) => result },
+  { title: 'PARAMETERS', kind: 'text', of: ({ parameters }) => JSON.stringify(parameters) },
+];
+
+/** Adds `status`, `whoami` and `audit`. */
+export function addBrokerCommands(program: Command, commands: Commands): void {
+  commands.define(
+    program.command('status').description('show problems, totals and lag; exits with 1 if a problem is an error'),
+    status,
+  );
+  commands.define(program.command('whoami').description("show the token's name and scopes"), whoami);
+  commands.define(
+    paged(program.command('audit').description("list operators' actions, newest first")),
+    (context: Context<PageOptions>) => printList(context, { path: 'audit', columns: AUDIT_COLUMNS, noun: 'actions' }),
+  );
+}
+
+async function status({ client, output }: Context): Promise<ExitCode> {
+  const overview = await client.get<Overview>('overview');
+  const { problems, disk, dispatchers } = overview;
+  const daysLeft = disk?.daysLeft === undefined ? '' : `, full in about ${counted(disk.daysLeft, 'day')}`;
+  await output.result(overview, async () => [
+    ...(problems.length === 0 ? ['No problems.'] : fieldLines(problems.map((each) => [each.severity, each.message]))),
+    '',
+    ...fieldLines([
+      ['Topics', amount(overview.topics)],
+      ['Stored', `${counted(overview.messages, 'message')}, ${size(overview.bytes)}`],
+      ['Published', amount(overview.published)],
+      ['Delivered', `${amount(overview.delivered)} since the broker started`],
+      ['Lag', counted(overview.lag, 'message')],
+      ['Dead letters', `${amount(overview.deadLettersOpen)} open`],
+      ['Disk', disk === null ? undefined : `${size(disk.freeBytes)} free${daysLeft}`],
+    ]),
+    ...(await output.section(STATUS_COLUMNS, dispatchers.slice(0, MAX_DISPATCHERS))),
+    ...(dispatchers.length > MAX_DISPATCHERS ? ['"mmmq dispatchers list --all" shows the other dispatchers.'] : []),
+  ]);
+  return problems.some(({ severity }) => severity === 'error') ? ExitCode.FINDINGS : ExitCode.OK;
+}
+
+async function whoami({ client, output }: Context): Promise<void> {
+  const session = await client.get<Session>('session');
+  await output.result(session, () =>
+    fieldLines([
+      ['Name', session.isAuthenticated ? session.actor : `${session.actor} (the broker asks for no token)`],
+      ['Scopes', session.scopes.join(', ')],
+    ]),
+  );
+}

@@ -1,0 +1,86 @@
+import type { DeliveryProblem, DispatcherDetail, DispatcherView, SubscriptionView } from '../../admin-api/index.js';
+import { shellWord } from '../../core/index.js';
+import { age, amount, counted, instant, size } from './human.js';
+import { fieldLines, type Output } from './output.js';
+import type { Column } from './table.js';
+
+const LAG_COLUMNS: readonly Column<Pick<DispatcherView, 'lag' | 'oldestAgeMs'>>[] = [
+  { title: 'LAG', kind: 'number', of: ({ lag }) => amount(lag) },
+  { title: 'OLDEST', kind: 'number', of: ({ lag, oldestAgeMs }) => (lag === 0 ? undefined : age(oldestAgeMs)) },
+];
+
+export const DISPATCHER_COLUMNS: readonly Column<DispatcherView>[] = [
+  { title: 'DISPATCHER', of: ({ name }) => name },
+  { title: 'STATE', of: stateOf },
+  ...LAG_COLUMNS,
+  { title: 'DELIVERED', kind: 'number', of: ({ counters }) => amount(counters.delivered) },
+];
+
+export const DISPATCHER_LIST_COLUMNS: readonly Column<DispatcherView>[] = [
+  ...DISPATCHER_COLUMNS,
+  { title: 'TARGET', kind: 'text', of: ({ settings }) => settings.host ?? settings.target },
+  { title: 'PATTERNS', kind: 'text', of: ({ settings }) => settings.patterns.join(', ') },
+];
+
+const SOURCES = { settings: 'the settings', code: "the application's code", api: 'the admin API' } as const;
+
+export async function detailLines(output: Output, detail: DispatcherDetail, nowMs: number): Promise<string[]> {
+  const { settings, counters, lastProblem, lag, topics } = detail;
+  const { timeoutMs, maxResends, backoff, batch } = settings;
+  const columns: readonly Column<SubscriptionView>[] = [
+    { title: 'TOPIC', of: ({ topic }) => topic },
+    { title: 'STATE', of: ({ state }) => (state === 'backingOff' ? 'stuck' : state) },
+    { title: 'NEXT', kind: 'number', of: ({ nextOffset }) => nextOffset },
+    ...LAG_COLUMNS,
+    { title: 'PROBLEM', kind: 'text', of: (subscription) => stuckText(subscription, nowMs) },
+  ];
+  const totals = Object.entries(counters)
+    .filter(([name, total]) => total > 0 || name === 'delivered')
+    .map(([name, total]) => `${amount(total)} ${name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)}`);
+  return [
+    ...fieldLines([
+      ['Dispatcher', detail.name],
+      ['State', detail.blocked === undefined ? stateOf(detail) : `blocked: ${detail.blocked}`],
+      ['Defined by', SOURCES[detail.source]],
+      ['Target', settings.host ?? settings.target],
+      ['Patterns', settings.patterns.join(', ')],
+      ['Timeout', timeoutMs && age(timeoutMs)],
+      ['Resends', maxResends],
+      ['Backoff', backoff && `${age(backoff.initialMs ?? 0)} to ${age(backoff.maxMs ?? 0)}`],
+      [
+        'Batch',
+        batch && `${counted(batch.maxMessages, 'message')}${batch.maxBytes ? `, ${size(batch.maxBytes)}` : ''}`,
+      ],
+      ['Lag', `${counted(lag, 'message')}${lag > 0 ? `, the oldest for ${age(detail.oldestAgeMs)}` : ''}`],
+      ['In flight', detail.inFlight],
+      ['Since start', totals.join(', ')],
+      ['Problem', lastProblem && `${lastProblem.reason} (${lastProblem.topic}, ${instant(lastProblem.atMs)})`],
+      ['Response', answerText(lastProblem?.answer)],
+    ]),
+    ...(await output.section(columns, topics.items)),
+    ...(topics.next === null ? [] : [`There are more topics: add --cursor ${shellWord(topics.next)}.`]),
+  ];
+}
+
+export function answerText(answer: DeliveryProblem['answer']): string | undefined {
+  return answer && `${answer.status} ${answer.body}`;
+}
+
+function stateOf({ blocked, paused, stuckTopics }: DispatcherView): string {
+  if (blocked !== undefined) return 'blocked';
+  if (paused) return 'paused';
+  return stuckTopics > 0 ? 'stuck' : 'running';
+}
+
+function stuckText({ stuck: [message], lastProblem }: SubscriptionView, nowMs: number): string | undefined {
+  if (message === undefined) return undefined;
+  const { offset, key, attempts, nextTryAt } = message;
+  const facts = [
+    `offset ${offset}`,
+    key !== undefined && `key ${key}`,
+    counted(attempts, 'attempt'),
+    nextTryAt !== undefined && `next in ${age(nextTryAt - nowMs)}`,
+    lastProblem?.reason,
+  ];
+  return facts.filter(Boolean).join(', ');
+}

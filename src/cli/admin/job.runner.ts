@@ -1,0 +1,87 @@
+import { randomUUID } from 'node:crypto';
+import { type Command, InvalidArgumentError } from 'commander';
+import type { JobView } from '../../admin-api/index.js';
+import { ExitCode } from '../exit-code.js';
+import { positive } from './arguments.js';
+import { route } from './broker.client.js';
+import type { Context } from './command-context.js';
+import { CommandError, hasExitCode } from './command.error.js';
+import { amount } from './human.js';
+import { poll } from './poll.js';
+import { NoResponseError } from './response.errors.js';
+
+export interface JobOptions {
+  readonly wait: boolean;
+  readonly idempotencyKey?: string;
+  readonly perSecond?: number;
+}
+
+export const PER_SECOND = ['--per-second <count>', 'send at most this many messages per second', positive] as const;
+
+const FIRST_POLL_MS = 25;
+const MAX_POLL_MS = 500;
+
+export function startsJob(command: Command): Command {
+  return command
+    .option('--no-wait', 'print the job and return, without waiting for its end')
+    .option('--idempotency-key <key>', 'a repeated command with this key starts no second job', idempotencyKey);
+}
+
+/** Starts a job, and waits for it unless the operator declined. */
+export async function runJob(context: Context<JobOptions>, path: string, body: object): Promise<ExitCode> {
+  const job = await start(context, path, body);
+  if (context.options.wait) return waitForJob(context, job);
+  await context.output.result(job, () => [`Started ${job.kind} ${job.id}. Follow it with "mmmq jobs wait ${job.id}".`]);
+  return ExitCode.OK;
+}
+
+export async function waitForJob(context: Context, started: JobView): Promise<ExitCode> {
+  const { client, output, shell } = context;
+  let job = started;
+  let waitMs = FIRST_POLL_MS;
+  let reported: string | undefined;
+  const hasEnded = await poll(context, async (signal) => {
+    job = await client.get<JobView>(route`jobs/${job.id}`, {}, signal);
+    if (job.state !== 'running') return 'done';
+    if (job.problem !== undefined && job.problem !== reported) output.note(`The job is waiting: ${job.problem}`);
+    reported = job.problem ?? reported;
+    shell.bar.show(job.delivered + job.failed, job.total, progressText(job));
+    return (waitMs = Math.min(2 * waitMs, MAX_POLL_MS));
+  });
+  await printJob(context, job);
+  if (hasEnded) return job.state === 'done' && job.failed === 0 ? ExitCode.OK : ExitCode.FINDINGS;
+  output.note(
+    `The job continues. Follow it with "mmmq jobs wait ${job.id}", or end it with "mmmq jobs cancel ${job.id}".`,
+  );
+  return ExitCode.INTERRUPTED;
+}
+
+export function printJob({ output }: Context, job: JobView): Promise<void> {
+  return output.result(job, () => [`The ${job.kind} ${job.id} is ${job.state}: ${progressText(job)}.`]);
+}
+
+export function progressText({ kind, delivered, failed, total }: JobView): string {
+  const done = `${amount(delivered)} of ${amount(total)} ${kind === 'discard' ? 'discarded' : 'delivered'}`;
+  return failed === 0 ? done : `${done}, ${amount(failed)} failed`;
+}
+
+/** The key makes it safe to send the request again if its response is lost. */
+async function start({ client, options }: Context<JobOptions>, path: string, body: object): Promise<JobView> {
+  const { idempotencyKey: key = randomUUID() } = options;
+  const send = (): Promise<JobView> => client.call('POST', path, { body, headers: { 'idempotency-key': key } });
+  try {
+    return await send();
+  } catch (error) {
+    if (!(error instanceof NoResponseError)) throw error;
+  }
+  return send().catch((error: unknown) => {
+    if (!hasExitCode(error, ExitCode.UNAVAILABLE)) throw error;
+    const remedy = `the job may have started, so see "mmmq jobs list" or repeat this with --idempotency-key ${key}`;
+    throw new CommandError(`${error.message}; ${remedy}`, error.exitCode);
+  });
+}
+
+function idempotencyKey(text: string): string {
+  if (/^[\x21-\x7e]{1,255}$/.test(text)) return text;
+  throw new InvalidArgumentError('It must be 1 to 255 ASCII characters without spaces.');
+}

@@ -1,0 +1,83 @@
+import { type Command, Option } from 'commander';
+import type { JobView, ReplayRequest } from '../../admin-api/index.js';
+import type { ExitCode } from '../exit-code.js';
+import { offset } from './arguments.js';
+import { route } from './broker.client.js';
+import type { Commands, Context } from './command-context.js';
+import { instant } from './human.js';
+import { type JobOptions, PER_SECOND, printJob, progressText, runJob, startsJob, waitForJob } from './job.runner.js';
+import { fieldLines } from './output.js';
+import { paged, type PageOptions, printList } from './paged-list.js';
+import type { Column } from './table.js';
+
+interface ReplayOptions extends JobOptions {
+  readonly from?: number;
+  readonly to?: number;
+  readonly since?: number;
+  readonly until?: number;
+}
+
+const JOB_COLUMNS: readonly Column<JobView>[] = [
+  { title: 'ID', of: ({ id }) => id },
+  { title: 'KIND', of: ({ kind }) => kind },
+  { title: 'DISPATCHER', of: ({ dispatcher }) => dispatcher },
+  { title: 'STATE', of: ({ state, problem }) => (problem === undefined ? state : 'waiting') },
+  { title: 'CREATED', of: ({ createdAt }) => instant(createdAt) },
+  { title: 'PROGRESS', kind: 'text', of: progressText },
+];
+
+/** Adds `replay` and `jobs`. */
+export function addJobCommands(program: Command, commands: Commands): void {
+  const replaying = program
+    .command('replay <dispatcher> <topic>')
+    .description('send stored messages to a dispatcher again, beside live delivery')
+    .addOption(new Option('--from <offset>', 'the first offset').argParser(offset).conflicts('since'))
+    .addOption(new Option('--to <offset>', 'the offset after the last one').argParser(offset).conflicts('until'))
+    .option('--since <time>', 'start at this time: RFC 3339, epoch milliseconds or an age such as 2h', commands.time)
+    .option('--until <time>', 'end before this time', commands.time)
+    .option(...PER_SECOND);
+  commands.define(startsJob(replaying), replay);
+
+  const jobs = program.command('jobs').description('follow and cancel redrives, discards and replays');
+  commands.define(paged(jobs.command('list').description('list jobs, newest first')), (context: Context<PageOptions>) =>
+    printList(context, { path: 'jobs', columns: JOB_COLUMNS, noun: 'jobs' }),
+  );
+  commands.define(jobs.command('show <id>').description('show a job'), show);
+  commands.define(
+    jobs.command('wait <id>').description('wait for a job; exits with 1 if it is cancelled or a message fails'),
+    async (context: Context, id: string) => waitForJob(context, await context.client.get(route`jobs/${id}`)),
+  );
+  commands.define(
+    jobs.command('cancel <id>').description('end a job, and keep what it has done'),
+    async (context: Context, id: string) => printJob(context, await context.client.call('DELETE', route`jobs/${id}`)),
+  );
+}
+
+function replay(context: Context<ReplayOptions>, dispatcher: string, topic: string): Promise<ExitCode> {
+  const { from, to, since, until, perSecond } = context.options;
+  const request: ReplayRequest = {
+    topic,
+    from: since === undefined ? from : { time: since },
+    to: until === undefined ? to : { time: until },
+    perSecond,
+  };
+  return runJob(context, route`dispatchers/${dispatcher}/replays`, request);
+}
+
+async function show({ client, output }: Context, id: string): Promise<void> {
+  const job = await client.get<JobView>(route`jobs/${id}`);
+  await output.result(job, () =>
+    fieldLines([
+      ['Job', job.id],
+      ['Kind', job.kind],
+      ['Dispatcher', job.dispatcher],
+      ['Topic', job.topic],
+      ['State', job.state],
+      ['Progress', progressText(job)],
+      ['Problem', job.problem],
+      ['Reason', job.reason],
+      ['Created', instant(job.createdAt)],
+      ['Ended', instant(job.endedAt)],
+    ]),
+  );
+}

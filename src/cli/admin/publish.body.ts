@@ -1,0 +1,25 @@
+import { isUtf8 } from 'node:buffer';
+import { isJson } from '../../common/json/index.js';
+import { CommandError } from './command.error.js';
+
+export interface BodyOptions {
+  readonly id?: string | undefined;
+  readonly key?: string;
+  readonly header?: readonly (readonly [string, string])[];
+  readonly text?: boolean;
+}
+
+/**
+ * Wraps content in a message without parsing it, so that its bytes stay as they are.
+ * @throws {CommandError} unless the content is one JSON value; anything else could add fields to the message
+ */
+export function bodyOf(topic: string, content: Buffer, { id, key, header, text }: BodyOptions): Buffer {
+  if (!isUtf8(content)) throw new CommandError('the content is not UTF-8; convert it first');
+  if (text !== true && !isJson(content))
+    throw new CommandError(
+      'the content is not one JSON value; use --text for a string, or --ndjson for a value per line',
+    );
+  const fields = JSON.stringify({ topic, id, key, headers: header && Object.fromEntries(header) });
+  const value = text === true ? Buffer.from(JSON.stringify(content.toString())) : content;
+  return Buffer.concat([Buffer.from(`${fields.slice(0, -1)},"content":`), value, Buffer.from('}')]);
+}
