@@ -33,8 +33,8 @@ const DRAIN_DEADLINE_MS = 10_000;
 const CLOSE_IDLE_CONNECTIONS_EVERY_MS = 50;
 /** A signal within this time of the first counts as the same one. */
 const REPEATED_SIGNAL_MS = 500;
-/** The process exits unconditionally after this. */
-const STOP_DEADLINE_MS = 20_000;
+/** The process exits unconditionally after this. The grace periods in deploy/ must be longer. */
+export const STOP_DEADLINE_MS = 20_000;
 
 /**
  * Heap growth allowed before a full GC. In Node 20 and 22, V8 makes this very small after 30 s of idle time and keeps

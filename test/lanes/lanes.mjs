@@ -39,7 +39,7 @@ export const LANES = {
     needs: ['pgbouncer', 'postgres'],
   },
   package: {
-    include: ['test/package/', 'test/examples/', 'test/bench/'],
+    include: ['test/package/', 'test/deploy/', 'test/examples/', 'test/bench/'],
     builds: ['package', 'examples', 'postgres', 'bench'],
     needs: ['postgres'],
   },
