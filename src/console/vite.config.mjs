@@ -1,4 +1,11 @@
+/** uPlot throws on import if the browser's language is not a valid tag, such as `en-US@posix` on a bare Linux. */
+const uPlotInEnglish = {
+  name: 'uplot-in-english',
+  transform: (code, id) => (id.endsWith('uPlot.esm.js') ? code.replace('nav.language', "'en-US'") : null),
+};
+
 export default {
+  plugins: [uPlotInEnglish],
   // Relative links work under any global prefix.
   base: './',
   logLevel: 'warn',

@@ -19,13 +19,13 @@ export function plotOptions(
   return {
     width,
     height: HEIGHT,
-    padding: [10, 24, 0, 0],
+    padding: [10, 32, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [(plot) => onHover(plot.cursor.idx ?? undefined)] },
     scales: {
-      x: { range: (_plot, min, max) => [Math.min(min, max - MIN_SPAN_SECONDS), max] },
-      y: { range: (_plot, _min, max) => [0, Math.max((max ?? 0) * 1.15, 1)] },
+      x: { range: ({ data }) => spanOf(data[0] as number[]) },
+      y: { range: (_plot, _min, max) => [0, Math.max((max ?? 0) * 1.15, 4)] },
     },
     axes: [
       { ...axis, size: 28, space: 90, grid: { show: false }, values: (_, at) => at.map((s) => clockTime(s * 1000)) },
@@ -42,4 +42,10 @@ export function plotOptions(
       })),
     ],
   };
+}
+
+/** Ends at the latest sample. uPlot's own range would be years wide while there is only one. */
+function spanOf(seconds: readonly number[] = []): [number, number] {
+  const end = seconds.at(-1) ?? Date.now() / 1000;
+  return [Math.min(seconds[0] ?? end, end - MIN_SPAN_SECONDS), end];
 }

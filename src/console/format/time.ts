@@ -33,3 +33,8 @@ export function dateTime(atMs: number): string {
   const date = new Date(atMs);
   return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${clockTime(atMs)}`;
 }
+
+/** The value of a `datetime-local` input. */
+export function inputTime(atMs: number): string {
+  return dateTime(atMs).replace(' ', 'T');
+}

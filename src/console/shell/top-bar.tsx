@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import type { Overview, Session } from '../../admin-api/index.js';
 import { isReachable } from '../api/client.js';
 import { visible } from '../format/visible.js';
-import { signOut } from '../state/session.js';
+import { signOut, token } from '../state/session.js';
 import { useStore } from '../state/store.js';
 import { theme, toggleTheme } from '../state/theme.js';
 import { Badge } from '../ui/badge.js';
@@ -32,7 +32,7 @@ export function TopBar({
         tone="quiet"
         onClick={toggleTheme}
       />
-      {session.isAuthenticated && (
+      {token.value !== undefined && (
         <>
           <span class="actor optional" title={`Scopes: ${session.scopes.join(', ')}`}>
             {visible(session.actor)}

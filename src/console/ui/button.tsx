@@ -29,7 +29,9 @@ export function Button(props: ButtonProps): VNode {
   const reason = isAllowed ? props.unavailable : `Your token lacks the ${scope} scope.`;
   const isDisabled = reason !== undefined || isBusy || props.isDisabled === true;
 
-  const click = async (event: Event): Promise<void> => {
+  const click = async (event: MouseEvent): Promise<void> => {
+    // The second half of a double click would hit the next row's Redrive, or Resume after Pause.
+    if (event.detail > 1 && scope !== 'read') return;
     if (isDisabled) {
       event.preventDefault();
       // A touch screen shows no tooltip.

@@ -17,15 +17,17 @@ interface TableProps<Row> {
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row, index: number) => string | number;
   readonly empty: ComponentChildren;
+  /** On a narrow screen, a row's cells wrap instead of lining up in columns. */
+  readonly isStacked?: boolean;
 }
 
-export function Table<Row>({ label, columns, rows, keyOf, empty }: TableProps<Row>): VNode {
+export function Table<Row>({ label, columns, rows, keyOf, empty, isStacked }: TableProps<Row>): VNode {
   if (rows.length === 0) return <>{empty}</>;
   const classOf = ({ kind, isOptional }: Column<Row>): string =>
     `${kind ? `cell-${kind}` : ''} ${isOptional ? 'optional' : ''}`;
   return (
     <div class="table" role="group" aria-label={label} tabIndex={0}>
-      <table>
+      <table class={isStacked ? 'stacked' : ''}>
         <thead>
           <tr>
             {columns.map((column) => (
@@ -40,7 +42,7 @@ export function Table<Row>({ label, columns, rows, keyOf, empty }: TableProps<Ro
             <tr key={keyOf(row, index)} onClick={followRowLink}>
               {columns.map((column) => (
                 <td key={column.title} class={classOf(column)}>
-                  {column.cell(row)}
+                  {column.kind === undefined ? <div class="cell-text">{column.cell(row)}</div> : column.cell(row)}
                 </td>
               ))}
             </tr>

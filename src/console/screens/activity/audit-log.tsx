@@ -12,15 +12,6 @@ import { WhenLoaded } from '../../ui/when-loaded.js';
 
 const COLUMNS: readonly Column<AuditEntry>[] = [
   {
-    title: 'When and who',
-    cell: ({ at, actor, address }) => (
-      <>
-        <Time at={at} />
-        <div class="hint">{visible(`${actor} from ${address}`)}</div>
-      </>
-    ),
-  },
-  {
     title: 'Action',
     cell: ({ act, target }) => (
       <>
@@ -55,6 +46,15 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
       );
     },
   },
+  {
+    title: 'When and who',
+    cell: ({ at, actor, address }) => (
+      <>
+        <Time at={at} />
+        <div class="hint">{visible(`${actor} from ${address}`)}</div>
+      </>
+    ),
+  },
 ];
 
 export function AuditLog(): VNode {
@@ -67,7 +67,14 @@ export function AuditLog(): VNode {
     <WhenLoaded loaded={useGet<Page<AuditEntry>>('audit', { cursor: useRoute().query['cursor'], limit: PAGE_SIZE })}>
       {({ items, next }) => (
         <>
-          <Table label="Audit log" columns={COLUMNS} rows={items} keyOf={(_entry, index) => index} empty={empty} />
+          <Table
+            isStacked
+            label="Audit log"
+            columns={COLUMNS}
+            rows={items}
+            keyOf={(_entry, index) => index}
+            empty={empty}
+          />
           <Pager next={next} />
         </>
       )}

@@ -41,7 +41,6 @@ const COLUMNS: readonly Column<JobView>[] = [
   {
     title: 'Status',
     kind: 'narrow',
-    isOptional: true,
     cell: (job) => <Badge tone={statusOf(job)[0]}>{statusOf(job)[1]}</Badge>,
   },
   {
@@ -85,7 +84,7 @@ export function Jobs(): VNode {
     <WhenLoaded loaded={useGet<Page<JobView>>('jobs', { cursor: useRoute().query['cursor'], limit: PAGE_SIZE }, 1000)}>
       {({ items, next }) => (
         <>
-          <Table label="Jobs" columns={COLUMNS} rows={items} keyOf={({ id }) => id} empty={empty} />
+          <Table isStacked label="Jobs" columns={COLUMNS} rows={items} keyOf={({ id }) => id} empty={empty} />
           <Pager next={next} />
         </>
       )}

@@ -15,7 +15,8 @@ export async function countSelection(
   const summary = await get<DeadLetterSummary>(path`dispatchers/${dispatcher}/dead-letters/summary`, {}, signal);
   if (filter === undefined) return text(summary.open);
   const group = summary.reasons.find(({ reason }) => reason === filter.reason);
-  if (group !== undefined && summary.isComplete && filter.topic === undefined) return text(group.count);
+  if (group !== undefined && summary.isComplete && (filter.topic ?? filter.since) === undefined)
+    return text(group.count);
 
   // The summary has no count for this filter.
   let [total, cursor]: [number, string | undefined] = [0, undefined];

@@ -3,6 +3,7 @@ import type { DeadLetterSelection, JobView } from '../../../admin-api/index.js';
 import { path, send } from '../../api/client.js';
 import { useIdempotencyKey } from '../../api/idempotency-key.js';
 import { useLoad } from '../../api/use-load.js';
+import { dateTime } from '../../format/time.js';
 import { Facts } from '../../ui/facts.js';
 import { Field, optionalNumber, useFields } from '../../ui/fields.js';
 import { FormDialog } from '../../ui/form-dialog.js';
@@ -61,6 +62,7 @@ export function ResolveDialog({
           items={[
             ['Reason', selection.filter.reason],
             ['Topic', selection.filter.topic],
+            ['Failed since', selection.filter.since && dateTime(selection.filter.since)],
           ]}
         />
       )}

@@ -1,9 +1,15 @@
 import type { VNode } from 'preact';
-import type { DeadLetterView, MessageView, Page, TopicDetail, TopicPosition } from '../../../admin-api/index.js';
+import type {
+  DeadLetterView,
+  DispatcherDetail,
+  MessageView,
+  Page,
+  TopicDetail,
+  TopicPosition,
+} from '../../../admin-api/index.js';
 import { get, path } from '../../api/client.js';
 import { ONCE, useGet, useLoad } from '../../api/use-load.js';
 import { plural } from '../../format/numbers.js';
-import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
 import { Badge } from '../../ui/badge.js';
 import { Facts } from '../../ui/facts.js';
@@ -19,8 +25,10 @@ export function DeliveryStates({ topic, message }: StateProps): VNode {
   const stateOf = (position: TopicPosition): VNode =>
     message.offset < position.nextOffset ? (
       <Finished topic={topic} message={message} dispatcher={position.dispatcher} />
-    ) : (
+    ) : position.isDefined ? (
       <Unfinished topic={topic} message={message} position={position} />
+    ) : (
+      <Badge tone="neutral">Dispatcher removed</Badge>
     );
   return (
     <WhenLoaded loaded={useGet<TopicDetail>(path`topics/${topic}`)}>
@@ -36,10 +44,12 @@ export function DeliveryStates({ topic, message }: StateProps): VNode {
 }
 
 function Unfinished({ topic, message, position }: StateProps & { readonly position: TopicPosition }): VNode {
-  const dispatcher = useLive().overview.dispatchers.find(({ name }) => name === position.dispatcher);
+  const dispatcher = useGet<DispatcherDetail>(path`dispatchers/${position.dispatcher}`).data;
   const ahead = message.offset - position.nextOffset;
-  if (dispatcher === undefined) return <Badge tone="neutral">Dispatcher removed</Badge>;
-  const isRetrying = ahead === 0 && dispatcher.lastProblem?.topic === topic;
+  if (dispatcher === undefined) return <Badge tone="neutral">Not finished</Badge>;
+  const isRetrying = dispatcher.topics.items.some(
+    (item) => item.topic === topic && item.stuck.some(({ offset }) => offset === message.offset),
+  );
   return (
     <>
       <Badge tone={isRetrying ? 'danger' : 'warning'}>
@@ -72,7 +82,7 @@ function Finished({ topic, message, dispatcher }: StateProps & { readonly dispat
       </>
     );
   }
-  const link = links.deadLetters(dispatcher, { state: found.state, topic, open: found.offset });
+  const link = links.deadLetters(dispatcher, { state: found.state, topic, since: found.timestamp, open: found.offset });
   return (
     <>
       <Badge tone={found.state === 'open' ? 'danger' : 'neutral'}>Dead letter</Badge> <a href={link}>{found.state}</a>

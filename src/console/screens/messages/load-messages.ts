@@ -10,13 +10,18 @@ export const PARAMETER_OF: Readonly<Record<string, string | undefined>> = {
   key: 'key',
 };
 
-/** The newest messages, newest first. It reads only those that `previous` lacks. */
+/**
+ * The newest messages, newest first. It reads only those that `previous` lacks.
+ * @param cursor the `next` of the page with newer messages
+ */
 export async function loadLatest(
   topic: string,
+  cursor: string | undefined,
   previous: Page<MessageView> | undefined,
   signal: AbortSignal,
 ): Promise<Page<MessageView>> {
-  const { first, next } = await get<TopicDetail>(path`topics/${topic}`, {}, signal);
+  const { first, next: end } = await get<TopicDetail>(path`topics/${topic}`, {}, signal);
+  const next = Math.min(Number(cursor) || end, end);
   const start = Math.max(first, next - PAGE_SIZE);
   let items = (previous?.items ?? []).filter(({ offset }) => offset >= start && offset < next);
   // A page of large messages may be shorter than its limit.
@@ -27,5 +32,5 @@ export async function loadLatest(
     if (page.items.length === 0) break;
     items = [...page.items.toReversed(), ...items];
   }
-  return { items, next: null };
+  return { items, next: start > first ? String(start) : null };
 }

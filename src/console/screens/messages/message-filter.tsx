@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { dateTime } from '../../format/time.js';
+import { inputTime } from '../../format/time.js';
 import { go, links, useRoute } from '../../state/route.js';
 import { revision } from '../../api/client.js';
 import { Button } from '../../ui/button.js';
@@ -27,7 +27,7 @@ export function MessageFilter(): VNode {
   const [form, bind] = useFields({
     topic,
     by,
-    value: by === 'time' ? dateTime(Number(value)).replace(' ', 'T') : value,
+    value: by === 'time' ? inputTime(Number(value)) : value,
   });
   const valueField = VALUE_FIELDS[form.by];
   const submit = (event: Event): void => {

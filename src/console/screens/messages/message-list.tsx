@@ -5,7 +5,7 @@ import { ONCE, useLoad } from '../../api/use-load.js';
 import { contentPreview } from '../../format/json.js';
 import { bytes } from '../../format/numbers.js';
 import { visible } from '../../format/visible.js';
-import { links, linkWith, useRoute } from '../../state/route.js';
+import { linkWith, useRoute } from '../../state/route.js';
 import { Badge } from '../../ui/badge.js';
 import { Empty } from '../../ui/empty.js';
 import { PAGE_SIZE, Pager } from '../../ui/pager.js';
@@ -15,6 +15,7 @@ import { WhenLoaded } from '../../ui/when-loaded.js';
 import { loadLatest, PARAMETER_OF } from './load-messages.js';
 
 const TAIL_MS = 1000;
+const NEXT_LABELS: Readonly<Record<string, string>> = { '': 'Older', id: 'Search further', key: 'Search further' };
 
 const COLUMNS: readonly Column<MessageView>[] = [
   {
@@ -63,7 +64,7 @@ export function MessageList({ topic }: { readonly topic: string }): VNode {
     async (signal, previous) => {
       // The rows stay as they are while one is open, so that the focus can return to it.
       if (open !== undefined && previous !== undefined) return previous;
-      if (parameter === undefined) return loadLatest(topic, previous, signal);
+      if (parameter === undefined) return loadLatest(topic, cursor, previous, signal);
       return get(path`topics/${topic}/messages`, { [parameter]: value, cursor, limit: PAGE_SIZE }, signal);
     },
     live === undefined ? ONCE : TAIL_MS,
@@ -79,13 +80,7 @@ export function MessageList({ topic }: { readonly topic: string }): VNode {
             keyOf={({ offset }) => offset}
             empty={<NoMessages isSearch={parameter !== undefined} hasMore={next !== null} />}
           />
-          <Pager next={next} nextLabel={by === 'id' || by === 'key' ? 'Search further' : 'Next'} />
-          {parameter === undefined && items.length >= PAGE_SIZE && (
-            <p class="card-foot muted">
-              These are the latest {PAGE_SIZE} messages. <a href={links.topic(topic)}>The topic's page</a> has its range
-              of offsets.
-            </p>
-          )}
+          {live === undefined && <Pager next={next} nextLabel={NEXT_LABELS[by] ?? 'Next'} />}
         </>
       )}
     </WhenLoaded>

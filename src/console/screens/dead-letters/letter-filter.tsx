@@ -1,0 +1,38 @@
+import type { VNode } from 'preact';
+import type { DeadLetterSummary } from '../../../admin-api/index.js';
+import { count } from '../../format/numbers.js';
+import { inputTime } from '../../format/time.js';
+import { visible } from '../../format/visible.js';
+import { setQuery, useRoute } from '../../state/route.js';
+import { Button } from '../../ui/button.js';
+import { Field, useFields } from '../../ui/fields.js';
+
+const STATES = [
+  ['open', 'Open'],
+  ['redriven', 'Redriven'],
+  ['discarded', 'Discarded'],
+] as const;
+
+export function LetterFilter({ reasons }: { readonly reasons: DeadLetterSummary['reasons'] }): VNode {
+  const { state = 'open', reason = '', topic = '', since } = useRoute().query;
+  const [form, bind] = useFields({ topic, since: since ? inputTime(Number(since)) : '' });
+  const change = (name: string) => (value: string) => setQuery({ [name]: value, cursor: undefined });
+  const options = new Map([['', 'Any reason']]);
+  if (reason !== '') options.set(reason, visible(reason));
+  for (const group of reasons) {
+    if (group.reason !== '') options.set(group.reason, `${visible(group.reason)} (${count(group.count)} open)`);
+  }
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    setQuery({ topic: form.topic.trim(), since: form.since && new Date(form.since).getTime(), cursor: undefined });
+  };
+  return (
+    <form class="toolbar" onSubmit={submit}>
+      <Field label="State" options={STATES} value={state} onChange={change('state')} />
+      <Field label="Reason" options={[...options]} value={reason} onChange={change('reason')} />
+      <Field label="Topic" placeholder="Any topic" {...bind('topic')} />
+      <Field label="Failed since" type="datetime-local" {...bind('since')} />
+      <Button isSubmit>Filter</Button>
+    </form>
+  );
+}
