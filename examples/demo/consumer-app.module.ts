@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { Body, Controller, type DynamicModule, Headers, HttpCode, Inject, Module, Post } from '@nestjs/common';
+import { ShopController } from './shop.controller.js';
 
 /** A message as received by the consumer. */
 export interface Arrival {
@@ -28,13 +29,13 @@ class MessagesController {
   }
 }
 
-/** An application that consumes messages and emits each one on `arrivals`. */
+/** An application that consumes messages and emits each order on `arrivals`. */
 @Module({})
 export class ConsumerAppModule {
   static of(arrivals: EventEmitter): DynamicModule {
     return {
       module: ConsumerAppModule,
-      controllers: [MessagesController],
+      controllers: [MessagesController, ShopController],
       providers: [{ provide: EventEmitter, useValue: arrivals }],
     };
   }

@@ -16,7 +16,8 @@ export async function listen(
   module: DynamicModule,
   preferredPort: number,
 ): Promise<ListeningApplication> {
-  const app = await NestFactory.create(module, { logger: ['error', 'warn'], abortOnError: false });
+  // The shop's consumers fail on purpose. The console shows that better than a stream of log lines.
+  const app = await NestFactory.create(module, { logger: false, abortOnError: false });
   const port = (await isFree(preferredPort)) ? preferredPort : 0;
   await app.listen(port, ADDRESS);
   const url = await app.getUrl();

@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { BrokerAppModule, DISPATCHER, PATTERN } from './broker-app.module.js';
 import { type Arrival, ARRIVAL, ConsumerAppModule } from './consumer-app.module.js';
 import { listen } from './listen.js';
+import { generateTraffic } from './shop-traffic.js';
 
 /*
- * Starts a broker with one dispatcher, and its consumer as a second application. Publishes three messages over HTTP and
- * prints their arrival. Then keeps running until it is stopped, so that you can publish more.
+ * Starts a broker, and its consumers as a second application. Publishes three messages over HTTP and prints their
+ * arrival. Then publishes a shop's traffic until it is stopped, so that you can explore the console and publish more.
  */
 
 const BROKER_PORT = 8080;
@@ -57,9 +58,13 @@ ACK means that the message is on disk. The dispatcher then sends it to the consu
 
   curl -H 'content-type: application/json' -d '${JSON.stringify(YOUR_MESSAGE)}' ${broker.url}/messages
 
+A shop's traffic is now running, with a slow consumer, a stuck one and some dead letters. Explore it in the console:
+
+  ${broker.url}/console/
+
 Ctrl-C stops the demo and removes its data.
 `);
-  for (;;) await showNext(arrivals);
+  await Promise.all([generateTraffic(broker.url, stop), showAll(arrivals)]);
 }
 
 async function publish(brokerUrl: string, body: string, signal: AbortSignal): Promise<string> {
@@ -72,6 +77,10 @@ async function publish(brokerUrl: string, body: string, signal: AbortSignal): Pr
   const text = await response.text();
   if (!response.ok) throw new Error(`the broker rejected ${body} with ${response.status} ${text}`);
   return text;
+}
+
+async function showAll(arrivals: AsyncIterator<unknown[]>): Promise<never> {
+  for (;;) await showNext(arrivals);
 }
 
 async function showNext(arrivals: AsyncIterator<unknown[]>): Promise<void> {
@@ -91,5 +100,6 @@ try {
     process.exitCode = 1;
   }
 } finally {
+  stopping.abort();
   for (const close of cleanups.toReversed()) await close();
 }

@@ -2,8 +2,10 @@ import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from '@jest/globals';
+import type { JobView, Overview } from '../../src/admin-api/index.js';
 import { type NodeProcess, nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { until } from '../support/until.js';
 
 const DEMO = join(import.meta.dirname, '../../examples/dist/demo/main.js');
 const TIMEOUT_MS = 60_000;
@@ -59,6 +61,29 @@ describe('the demo', () => {
       expect(await demo.end('SIGINT')).toEqual({ code: 0, signal: null });
       expect(demo.errors).toBe('');
       expect(existsSync(dataDir)).toBe(false);
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'prints the address of a console that has traffic, a stuck consumer and dead letters to redrive',
+    async () => {
+      const demo = start(DEMO, { cwd: await newDirectory(), env: { TMPDIR: await newDirectory() } });
+      const [url = ''] = await demo.printed(/http:\S+\/console\//);
+      expect(await (await fetch(url)).text()).toContain('<title>mmmq</title>');
+      const api = new URL('../admin/v1/', url).href;
+      const get = async <T>(path: string): Promise<T> => (await (await fetch(api + path)).json()) as T;
+      await until(async () => {
+        const { problems, lag, published } = await get<Overview>('overview');
+        const kinds = problems.map(({ kind, dispatcher }) => `${kind} ${dispatcher}`);
+        return kinds.includes('stuck shipping') && kinds.includes('dead-letters billing') && lag > 0 && published > 910;
+      });
+
+      const redrive = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"offsets":[0]}' };
+      const { id } = (await (await fetch(`${api}dispatchers/billing/redrives`, redrive)).json()) as JobView;
+      await until(async () => (await get<JobView>(`jobs/${id}`)).delivered === 1);
+      expect(await demo.end('SIGINT')).toEqual({ code: 0, signal: null });
+      expect(demo.errors).toBe('');
     },
     TIMEOUT_MS,
   );
