@@ -419,12 +419,15 @@ describe('the package, installed from its tarball', () => {
           'dist/index.js',
           'dist/index.d.ts',
           'dist/main.js',
+          'dist/console/index.html',
         ]),
       );
       const allowed = [
         /^dist\/.+(\.c?js|\.d\.c?ts)$/,
         /^dist\/(cjs\/)?contracts\/envelope\/[a-z0-9.]+\.json$/,
         /^dist\/(cjs\/)?kafka\/cards\/(registry|evidence)\.json$/,
+        /^dist\/console\/[\w-]+\.(html|css|svg|txt)$/,
+        /^docs\/images\/[\w-]+\.png$/,
         /^dist\/cjs\/package\.json$/,
         /^(docs\/.+|README|ARCHITECTURE|CHANGELOG)\.md$/,
         /^(config\/mmmq\.yaml|scripts\/prepare\.mjs|package\.json|LICENSE)$/,
