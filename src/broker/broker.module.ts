@@ -4,12 +4,14 @@ import {
   Inject,
   Module,
   type ModuleMetadata,
+  type OnModuleInit,
   Optional,
   type Provider,
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
 import { distinctModule } from '../common/options/index.js';
+import { loadMessageTracing } from '../common/telemetry/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { DispatcherCoreModule, DispatcherRegistry } from './dispatcher/index.js';
 import { ManagementModule } from './management/index.js';
@@ -52,7 +54,7 @@ class BrokerSettingsModule {}
  * second import would be a second broker, which cannot start on the same data directory.
  */
 @Module({})
-export class BrokerModule {
+export class BrokerModule implements OnModuleInit {
   /**
    * Fails startup if the class is imported without `forRoot`, because it would silently do nothing.
    * @internal
@@ -63,6 +65,10 @@ export class BrokerModule {
       ErrorCode.INVALID_SETTINGS,
       'BrokerModule was imported without settings: import BrokerModule.forRoot() instead',
     );
+  }
+
+  onModuleInit(): Promise<void> {
+    return loadMessageTracing();
   }
 
   /** @throws {InvalidSettingsError} with the invalid option, its value and the rule */

@@ -1,7 +1,7 @@
-import { Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
+import { Logger, type OnApplicationBootstrap, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { type Clock, systemClock, Semaphore } from '../common/async/index.js';
 import { type HttpAnswer, rejectionResponse } from '../common/http/index.js';
-import { SafeLogger } from '../common/telemetry/index.js';
+import { loadMessageTracing, SafeLogger } from '../common/telemetry/index.js';
 import { Acknowledgement } from '../core/index.js';
 import type { ConsumerSettings } from './consumer.options.js';
 import {
@@ -51,7 +51,7 @@ const RETRY_SOON_MS = 1_000;
  *
  * At most `concurrency` deliveries run at a time. The others queue in arrival order until their client disconnects.
  */
-export class ConsumerEndpoint implements OnApplicationBootstrap, OnModuleDestroy {
+export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new SafeLogger(new Logger('Consumer'));
   private readonly semaphore: Semaphore;
   private readonly waiting = new Set<AbortController>();
@@ -78,6 +78,10 @@ export class ConsumerEndpoint implements OnApplicationBootstrap, OnModuleDestroy
   /** True during shutdown, when clients should stop reusing their connections. */
   get isStopping(): boolean {
     return this.state === State.STOPPING;
+  }
+
+  onModuleInit(): Promise<void> {
+    return loadMessageTracing();
   }
 
   /**

@@ -1,5 +1,5 @@
 import { Logger } from '@nestjs/common';
-import { SafeLogger } from '../common/telemetry/index.js';
+import { inMessageSpan, isTraced, SafeLogger } from '../common/telemetry/index.js';
 import { type ConsumerSettings, NoListener } from './consumer.options.js';
 import { readContent } from './content.reader.js';
 import { deduplicationIdOf } from './deduplication-id.js';
@@ -33,7 +33,11 @@ export class ListenerCaller {
     const context = contextOf(delivery, index, message, signal);
     const listener = this.listeners.listenerFor(delivery.topic);
     if (listener === undefined) return this.withoutListener(context);
-    return await this.callOnce(listener, message, context);
+    if (!isTraced(context.traceparent)) return await this.callOnce(listener, message, context);
+    const { topic, dispatcher } = context;
+    return await inMessageSpan({ name: 'process', parent: context, topic, dispatcher, errorTypeOf }, () =>
+      this.callOnce(listener, message, context),
+    );
   }
 
   private withoutListener(context: MessageContext): Verdict {
@@ -105,6 +109,10 @@ export class ListenerCaller {
     else if (verdict.retry) this.logger.error(`${what} failed: ${reason}`, stackOf(error));
     else this.logger.warn(`${what} rejected the message: ${reason}`);
   }
+}
+
+function errorTypeOf({ kind }: Verdict): string | undefined {
+  return kind === 'ack' ? undefined : kind;
 }
 
 function contextOf(

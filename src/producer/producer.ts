@@ -1,6 +1,6 @@
 import { Logger, type LoggerService } from '@nestjs/common';
 import { ByteBudget, Semaphore, systemClock } from '../common/async/index.js';
-import { SafeLogger, SafeObserver } from '../common/telemetry/index.js';
+import { inMessageSpan, isTraced, loadMessageTracing, SafeLogger, SafeObserver } from '../common/telemetry/index.js';
 import { activeTrace, type ActiveTrace } from './active-trace.js';
 import type { BrokerCheck } from './broker-check.js';
 import { ContentCheck } from './content-check.js';
@@ -82,6 +82,7 @@ export class Producer {
    */
   static async open(options: ProducerOptions): Promise<Producer> {
     const settings = producerSettings(options);
+    await loadMessageTracing();
     const logger: LoggerService = new SafeLogger(options.logger ?? new Logger('Producer'));
     const clock = options.clock ?? systemClock;
     const { timeoutMs, deadlineMs, backoff, connections } = settings;
@@ -142,12 +143,13 @@ export class Producer {
    */
   produce(topic: string, content: unknown, options: ProduceOptions = {}): Promise<Receipt> {
     try {
-      const isTraced = options.traceparent !== undefined;
-      const message = outgoingMessage(topic, content, options, isTraced ? options : this.deps.activeTrace());
+      const trace = options.traceparent === undefined ? this.deps.activeTrace() : options;
+      const message = outgoingMessage(topic, content, options, trace);
       this.deps.contentCheck.check(message, content);
       // Checked after serializing, because `toJSON` could abort the signal before a listener is attached.
       options.signal?.throwIfAborted();
-      return this.accept(message, options);
+      if (!isTraced(message.trace?.traceparent)) return this.accept(message, options);
+      return inMessageSpan({ name: 'send', parent: trace, topic }, () => this.accept(message, options));
     } catch (error) {
       return Promise.reject(error as Error);
     }

@@ -1,3 +1,4 @@
+import { EventTracing } from '../common/telemetry/index.js';
 import { randomUUID } from 'node:crypto';
 import type {
   EventDetails,
@@ -7,7 +8,6 @@ import type {
   UntypedEventDraft,
 } from '../contracts/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
-import { EventTracing } from './event-tracing.js';
 import { guardedPublish } from './guarded-publish.js';
 import {
   FailureClass,

@@ -5,7 +5,7 @@ export {
   type BestEffortOptions,
   type BestEffortOutcome,
 } from './best-effort.publisher.js';
-export { EventTracing, type EventTrace } from './event-tracing.js';
+export { EventTracing, type EventTrace } from '../common/telemetry/index.js';
 export { guardedPublish } from './guarded-publish.js';
 export { LateCompletions } from './late-completions.js';
 export {

@@ -17,6 +17,8 @@ export interface BrokerApplicationOptions {
   readonly engine?: Engine;
   /** Replaces the file system. */
   readonly fileSystem?: FileSystem;
+  /** Default: a free one. */
+  readonly port?: number;
   readonly metadata?: ModuleMetadata;
   readonly application?: { readonly bodyParser?: boolean; readonly rawBody?: boolean; readonly abortOnError?: boolean };
   /** Replaces the default ExpressAdapter. */
@@ -44,7 +46,7 @@ export async function brokerApplication(
       ? module.createNestApplication<NestExpressApplication>(nest)
       : module.createNestApplication<NestExpressApplication>(options.adapter, nest);
   configure?.(app);
-  await app.listen(0, '127.0.0.1');
+  await app.listen(options.port ?? 0, '127.0.0.1');
   const { port } = app.getHttpServer().address() as AddressInfo;
   return { app, port, url: `http://127.0.0.1:${port}` };
 }

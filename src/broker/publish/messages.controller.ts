@@ -22,6 +22,7 @@ import { BatchResponse } from './batch-response.js';
 import { PublishBodyReader } from './publish-body.reader.js';
 import { publishHeadersOf } from './publish-headers.js';
 import { PUBLISH_PATH } from './publish-path.js';
+import { batchErrorTypeOf, inStoreSpan } from './store-span.js';
 
 /** Reasons sent to producers for broker-side failures. Paths appear only in the log and `GET /health/ready`. */
 const REASONS: Partial<Record<ErrorCode, string>> = {
@@ -80,10 +81,11 @@ export class MessagesController {
     const body = await this.bodies.bodyOf(request, response, this.bodies.single);
     if (body === undefined) return;
     try {
-      const message = readPublish(body.received.bytes, publishHeadersOf(request));
+      const headers = publishHeadersOf(request);
+      const message = readPublish(body.received.bytes, headers);
       principal.assertMayPublish(message.topic);
       principal.countMessages(1);
-      const { topic, offset } = await this.topicQueues.append(message);
+      const { topic, offset } = await inStoreSpan(headers, message.topic, () => this.topicQueues.append(message));
       this.send(response, { status: 200, body: acknowledgementOf(topic, offset) });
     } catch (error) {
       this.send(response, this.failureResponse(error));
@@ -135,7 +137,8 @@ export class MessagesController {
       }
     }
     principal.countMessages(read.length - rejected);
-    const outcomes = await this.topicQueues.appendAll(read.filter((message) => message instanceof Message));
+    const valid = read.filter((message) => message instanceof Message);
+    const outcomes = await inStoreSpan(headers, undefined, () => this.topicQueues.appendAll(valid), batchErrorTypeOf);
     const results = new BatchResponse();
     let next = 0;
     for (const message of read) {

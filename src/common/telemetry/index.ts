@@ -1,3 +1,5 @@
+export { EventTracing, type EventTrace } from './event-tracing.js';
+export { inMessageSpan, isTraced, loadMessageTracing } from './message-tracing.js';
 export { loadPromClient, type MetricsRegistry } from './metrics-registry.js';
 export { SafeLogger } from './safe.logger.js';
 export { SafeObserver } from './safe.observer.js';

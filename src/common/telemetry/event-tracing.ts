@@ -12,18 +12,20 @@ export interface EventTrace {
 export interface EventSpan {
   /** The context for child spans: this span's, or its parent's if tracing is off. */
   readonly trace: EventTrace;
+  /** Runs work with this span as the active one. */
+  within<Result>(work: () => Result): Result;
   /** @param errorType the failure reason, from a fixed set of values */
   end(attributes: Readonly<Record<string, string>>, errorType?: string): void;
 }
 
-type StepKind = 'PRODUCER' | 'CLIENT' | 'INTERNAL';
+export type StepKind = 'PRODUCER' | 'CONSUMER' | 'CLIENT' | 'SERVER' | 'INTERNAL';
 
 const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/;
 const TRACER = 'mmmq';
 
 /**
  * OpenTelemetry tracing. The API is an optional peer dependency and does nothing without an SDK. A failing tracer never
- * fails an event. Span attributes come from fixed sets of values and never include ids, keys, tenants or payloads.
+ * fails an event. Span attributes never include message ids, keys, tenants or payloads.
  */
 export class EventTracing {
   /** Records nothing. */
@@ -63,9 +65,11 @@ export class EventTracing {
     const { api } = this;
     const span =
       api && ignoringErrors(() => (this.isEnabled ? this.start(api, name, kind, parent, attributes) : undefined));
-    if (api === undefined || span === undefined) return { trace: parent, end: () => undefined };
+    if (api === undefined || span === undefined)
+      return { trace: parent, within: (work) => work(), end: () => undefined };
     return {
       trace: this.traceOf(span, parent),
+      within: (work) => api.context.with(api.trace.setSpan(api.context.active(), span), work),
       end: (more, errorType) =>
         ignoringErrors(() => {
           span.setAttributes(errorType === undefined ? more : { ...more, 'error.type': errorType });
