@@ -13,7 +13,7 @@ import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, YES } from './command-context.js';
 import { CommandError } from './command.error.js';
 import { answerText } from './dispatcher.views.js';
-import { amount, counted, instant } from './human.js';
+import { age, amount, counted, instant } from './human.js';
 import { type JobOptions, PER_SECOND, runJob, startsJob } from './job.runner.js';
 import { contentOf } from './messages.command.js';
 import { fieldLines } from './output.js';
@@ -34,7 +34,7 @@ interface SelectionOptions extends FilterOptions, JobOptions {
 const LETTER_COLUMNS: readonly Column<DeadLetterView>[] = [
   { title: 'OFFSET', kind: 'number', of: (view) => view.offset },
   { title: 'STATE', of: ({ state }) => state },
-  { title: 'TIME', of: ({ timestamp }) => instant(timestamp) },
+  { title: 'AGE', kind: 'number', of: ({ timestamp }, nowMs) => timestamp && age(nowMs - timestamp) },
   { title: 'MESSAGE', of: ({ letter }) => (letter ? `${letter.topic}@${letter.offset}` : undefined) },
   { title: 'REASON', kind: 'text', of: ({ letter }) => letter?.reason ?? '(unreadable entry)' },
   { title: 'CONTENT', kind: 'text', of: ({ letter }) => (letter ? contentOf(letter) : undefined) },

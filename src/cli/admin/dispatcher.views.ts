@@ -24,7 +24,7 @@ export const DISPATCHER_LIST_COLUMNS: readonly Column<DispatcherView>[] = [
 
 const SOURCES = { settings: 'the settings', code: "the application's code", api: 'the admin API' } as const;
 
-export async function detailLines(output: Output, detail: DispatcherDetail, nowMs: number): Promise<string[]> {
+export async function detailLines(output: Output, detail: DispatcherDetail): Promise<string[]> {
   const { settings, counters, lastProblem, lag, topics } = detail;
   const { timeoutMs, maxResends, backoff, batch } = settings;
   const columns: readonly Column<SubscriptionView>[] = [
@@ -32,7 +32,7 @@ export async function detailLines(output: Output, detail: DispatcherDetail, nowM
     { title: 'STATE', of: ({ state }) => (state === 'backingOff' ? 'stuck' : state) },
     { title: 'NEXT', kind: 'number', of: ({ nextOffset }) => nextOffset },
     ...LAG_COLUMNS,
-    { title: 'PROBLEM', kind: 'text', of: (subscription) => stuckText(subscription, nowMs) },
+    { title: 'PROBLEM', kind: 'text', of: stuckText },
   ];
   const totals = Object.entries(counters)
     .filter(([name, total]) => total > 0 || name === 'delivered')

@@ -73,10 +73,10 @@ export function addDispatcherCommands(program: Command, commands: Commands): voi
   );
 }
 
-async function show({ client, output, shell, options }: Context<PageOptions>, name: string): Promise<void> {
+async function show({ client, output, options }: Context<PageOptions>, name: string): Promise<void> {
   const { limit, cursor } = options;
   const detail = await client.get<DispatcherDetail>(route`dispatchers/${name}`, { limit, cursor });
-  await output.result(detail, () => detailLines(output, detail, shell.clock.now()));
+  await output.result(detail, () => detailLines(output, detail));
 }
 
 async function act({ client, output }: Context, name: string, verb: string, body: object, done: string): Promise<void> {

@@ -4,7 +4,7 @@ import type { ExitCode } from '../exit-code.js';
 import { offset } from './arguments.js';
 import { route } from './broker.client.js';
 import type { Commands, Context } from './command-context.js';
-import { instant } from './human.js';
+import { age, amount, instant } from './human.js';
 import { type JobOptions, PER_SECOND, printJob, progressText, runJob, startsJob, waitForJob } from './job.runner.js';
 import { fieldLines } from './output.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
@@ -22,8 +22,9 @@ const JOB_COLUMNS: readonly Column<JobView>[] = [
   { title: 'KIND', of: ({ kind }) => kind },
   { title: 'DISPATCHER', of: ({ dispatcher }) => dispatcher },
   { title: 'STATE', of: ({ state, problem }) => (problem === undefined ? state : 'waiting') },
-  { title: 'CREATED', of: ({ createdAt }) => instant(createdAt) },
-  { title: 'PROGRESS', kind: 'text', of: progressText },
+  { title: 'AGE', kind: 'number', of: ({ createdAt }, nowMs) => age(nowMs - createdAt) },
+  { title: 'DONE', kind: 'number', of: ({ delivered, total }) => `${amount(delivered)}/${amount(total)}` },
+  { title: 'FAILED', kind: 'number', of: ({ failed }) => amount(failed) },
 ];
 
 /** Adds `replay` and `jobs`. */

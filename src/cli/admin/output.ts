@@ -35,7 +35,7 @@ export class Output {
   }
 
   table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): Promise<string[]> {
-    return tableLines(columns, rows, this.shell.columns);
+    return tableLines(columns, rows, this.shell);
   }
 
   /** A table below other output, or nothing if there are no rows. */

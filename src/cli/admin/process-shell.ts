@@ -25,9 +25,14 @@ export class ProcessShell implements Shell {
     // The terminal itself edits the line and turns Ctrl-C into a signal.
     const lines = createInterface({ input: process.stdin, terminal: false });
     process.stderr.write(question);
-    return new Promise<string>((resolve) => lines.once('line', resolve).once('close', () => resolve(''))).finally(() =>
-      lines.close(),
-    );
+    return new Promise<string>((resolve) => {
+      // Ctrl-D echoes no line break.
+      const onEnd = (): void => void process.stderr.write('\n', () => resolve(''));
+      lines.once('close', onEnd).once('line', (line) => {
+        lines.off('close', onEnd).close();
+        resolve(line);
+      });
+    });
   }
 
   async open(path: string): Promise<Input> {

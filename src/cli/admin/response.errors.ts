@@ -58,8 +58,8 @@ export function responseError({ status, headers, body }: Response, { url, port, 
   if (status === 408 || status === 429 || status >= 500)
     return new CommandError(detail ?? `${url} responded with ${status}; try again later`, ExitCode.UNAVAILABLE);
   const isProblem = String(headers['content-type']).startsWith('application/problem+json');
-  // Only the admin API responds with problem details.
-  if (detail !== undefined && isProblem === (port.path !== ''))
+  // Only the admin port responds with problem details. It does so for a wrong path prefix too.
+  if (detail !== undefined && isProblem === (port.path !== '') && !detail.startsWith('there is no such route'))
     return new CommandError(detail, status === 404 || status === 410 ? ExitCode.NOT_FOUND : ExitCode.FAILED);
   return new CommandError(
     `${url} is not the ${port.name} of an mmmq broker (HTTP ${status}); ${setUrl} to it, with any path prefix`,

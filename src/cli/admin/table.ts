@@ -1,9 +1,10 @@
 import { escapeControls } from '../format-lines.js';
 import { cut } from './human.js';
+import type { Shell } from './shell.js';
 
 export interface Column<Row> {
   readonly title: string;
-  readonly of: (row: Row) => string | number | undefined;
+  readonly of: (row: Row, nowMs: number) => string | number | undefined;
   /** A number is aligned to the right. Free text is shortened to fit. Other values, such as names, stay whole. */
   readonly kind?: 'number' | 'text';
 }
@@ -21,12 +22,13 @@ const NO_BORDERS = Object.fromEntries(
 export async function tableLines<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
-  terminalWidth: number | undefined,
+  { columns: terminalWidth, clock }: Pick<Shell, 'columns' | 'clock'>,
 ): Promise<string[]> {
+  const nowMs = clock.now();
   const { default: Table } = await import('cli-table3');
   const cells = rows.map((row) =>
     columns.map(({ of, kind }) => {
-      const text = String(of(row) ?? '-');
+      const text = String(of(row, nowMs) ?? '-');
       return escapeControls(kind === 'text' ? cut(text, MAX_TEXT_WIDTH) : text);
     }),
   );

@@ -56,8 +56,6 @@ class Tail {
     const { client, output, options } = this.context;
     const view = await this.found<TopicView>(client.get(this.path));
     if (view === undefined) {
-      // A wrong path prefix gets 404 too.
-      await client.get('session');
       output.note(`Topic ${this.topic} does not exist yet. Waiting for its first message.`);
       this.next = options.from ?? 0;
     } else if (options.since === undefined) {
