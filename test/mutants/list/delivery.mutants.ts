@@ -127,7 +127,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'an unreadable checkpoint is treated as the end of the topic',
-    seenIn,
+    seenIn: seenInBatches,
     edits: [
       {
         file: DELIVERY,
