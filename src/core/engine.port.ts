@@ -24,7 +24,7 @@ export interface Engine {
   /**
    * Opens and recovers the log.
    * @returns the existing topics, sorted by name, without internal logs
-   * @throws {MmmqError} LOCKED or CORRUPT, with nothing lost; IO, after which startup can be retried once the disk works
+   * @throws {MmmqError} LOCKED or CORRUPT, with nothing lost; IO, which can be retried once the disk works
    */
   open(): Promise<readonly TopicLog[]>;
   /**

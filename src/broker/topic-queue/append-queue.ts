@@ -15,7 +15,7 @@ import { type Message, PublishRefusedError } from '../../message/index.js';
 /** The offset of a durable message, or why it was not stored. */
 export type QueuedAppendOutcome = PromiseSettledResult<number>;
 
-/** The reason for a message whose id another node stored first. Its entry is void, and the id must be looked up again. */
+/** The reason for a message whose id another node stored first. Its entry is void: look the id up again. */
 export const VOIDED = new Error('another node stored a message with this id first');
 
 /** The `checkedTo` of messages without an id. */
@@ -53,7 +53,7 @@ export class AppendQueue {
   #isWorking = false;
   #working: Promise<void> = Promise.resolve();
 
-  /** @param onStored called for each durable message that is not void, in log order and before its caller is notified */
+  /** @param onStored called for each durable message that is not void, in log order, before its caller is notified */
   constructor(
     private readonly log: TopicLog,
     private readonly clock: Clock,

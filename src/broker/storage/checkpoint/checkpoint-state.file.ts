@@ -22,7 +22,7 @@ interface Slot extends Checkpoint {
 
 /**
  * The file that holds the state of a checkpoint. The state is that of the newest intact slot with the checkpoint's
- * offset. A commit writes the other slot first and the checkpoint second, so a crash leaves the old pair or the new one.
+ * offset. A commit writes the other slot first and the checkpoint second, so a crash leaves the old or the new pair.
  */
 export class CheckpointStateFile {
   private lastSequence: number;

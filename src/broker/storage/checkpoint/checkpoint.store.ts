@@ -18,8 +18,8 @@ const CHECKPOINT_BYTES = 8;
  * Stores each dispatcher's offset in `<topic>/checkpoints/<dispatcher>.checkpoint`: eight bytes, overwritten in place.
  *
  * Opening never truncates the file, so a crash leaves the old offset or the new one. A crash before the first write
- * leaves it empty. Anything but a valid eight-byte offset counts as the first offset, because redelivery is allowed and skipping
- * messages is not.
+ * leaves it empty. Anything but a valid eight-byte offset counts as the first offset, because redelivery is allowed
+ * and skipping messages is not.
  */
 export class CheckpointStore extends FileStore {
   constructor(
