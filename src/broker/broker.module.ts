@@ -141,9 +141,9 @@ function brokerOf(
   return {
     module: BrokerModule,
     global: true,
-    imports: [settings, topicQueues, dispatchers, management],
+    imports: [settings, storage, topicQueues, dispatchers, management],
     controllers: [messagesControllerAt(path)],
     providers: [PublishBodyReader, ...routeProviders(path), openFilesCheck],
-    exports: [settings, topicQueues, dispatchers, management],
+    exports: [settings, storage, topicQueues, dispatchers, management, PublishBodyReader],
   };
 }

@@ -10,6 +10,7 @@ import {
 import { NestFactory } from '@nestjs/core';
 import { ExpressAdapter, type NestExpressApplication } from '@nestjs/platform-express';
 import { problemResponse } from '../broker/operations/admin/index.js';
+import { BrokerMetrics, MetricsExporter } from '../broker/operations/metrics/index.js';
 import {
   CONTROLLER_DEPENDENCIES,
   PROTECTED_CONTROLLERS,
@@ -42,6 +43,12 @@ export async function adminApplication(
   broker: INestApplication,
   options: NestApplicationOptions,
 ): Promise<NestExpressApplication> {
+  const bridge = broker.get(BrokerMetrics);
+  await broker.get(MetricsExporter).open(async (prom, register) => {
+    prom.collectDefaultMetrics({ register });
+    const shared = bridge.isEnabled ? await bridge.registry() : undefined;
+    for (const metric of shared?.getMetricsAsArray() ?? []) register.registerMetric(metric as never);
+  });
   const module = {
     module: AdminPortModule,
     controllers: [...PROTECTED_CONTROLLERS, ...PUBLIC_CONTROLLERS],

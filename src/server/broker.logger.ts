@@ -1,4 +1,5 @@
 import { ConsoleLogger } from '@nestjs/common';
+import { type LogLevel, logsJson, printJson } from './process-output.js';
 
 /** Nest's startup logging: modules, routes, and errors that the process reports itself. */
 const CONTEXTS_NOT_LOGGED = new Set([
@@ -18,10 +19,28 @@ export class BrokerLogger extends ConsoleLogger {
   }
 
   override log(message: unknown, ...rest: unknown[]): void {
-    if (!CONTEXTS_NOT_LOGGED.has(String(rest.at(-1)))) super.log(message, ...rest);
+    if (isForText('info', message, rest)) super.log(message, ...rest);
+  }
+
+  override warn(message: unknown, ...rest: unknown[]): void {
+    if (isForText('warn', message, rest)) super.warn(message, ...rest);
   }
 
   override error(message: unknown, ...rest: unknown[]): void {
-    if (!CONTEXTS_NOT_LOGGED.has(String(rest.at(-1)))) super.error(message, ...rest);
+    if (isForText('error', message, rest)) super.error(message, ...rest);
   }
+}
+
+/**
+ * Drops the entry, prints it as JSON, or leaves it to the text format.
+ * @param rest as Nest's `Logger` passes it: an error's stack, if any, and then the context
+ */
+function isForText(level: LogLevel, message: unknown, rest: readonly unknown[]): boolean {
+  const context = String(rest.at(-1) ?? 'Broker');
+  if (level !== 'warn' && CONTEXTS_NOT_LOGGED.has(context)) return false;
+  if (!logsJson()) return true;
+  const stack = rest.slice(0, -1).find((each) => typeof each === 'string');
+  if (message instanceof Error) printJson(level, context, message.message, message.stack);
+  else printJson(level, context, String(message), stack);
+  return false;
 }

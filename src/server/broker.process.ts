@@ -16,6 +16,7 @@ import { adminApplication, listenForOperators } from './admin.server.js';
 import { BrokerLogger } from './broker.logger.js';
 import { limitConnections } from './connection-limit.js';
 import { warnIfOpenToNetwork } from './open-access.warning.js';
+import { announce, announceFailure, setLogFormat } from './process-output.js';
 import { ServerCertificate } from './server-certificate.js';
 import type { StopSignal, StopSignals } from './stop-signals.js';
 
@@ -57,6 +58,7 @@ export async function runBroker(signals: StopSignals): Promise<void> {
   try {
     // Read before the application exists, because its server is created with the certificate.
     const settings = settingsConfiguration();
+    setLogFormat(settings.log.format);
     const certificate = settings.server.tls && new ServerCertificate(settings.server.tls);
     const options = {
       bodyParser: false,
@@ -76,9 +78,9 @@ export async function runBroker(signals: StopSignals): Promise<void> {
     if (admin !== undefined) {
       const adminServer = configureServer(admin, MAX_ADMIN_CONNECTIONS, certificate);
       await listenForOperators(admin, adminPort as number, adminHost);
-      console.log(`the console is at ${urlOf(adminServer)}/console/ and the admin API at /admin/v1`);
+      announce(`the console is at ${urlOf(adminServer)}/console/ and the admin API at /admin/v1`);
     }
-    console.log(`mmmq is ready on ${urlOf(server)} with the data directory ${settings.broker.storage.rootDir}`);
+    announce(`mmmq is ready on ${urlOf(server)} with the data directory ${settings.broker.storage.rootDir}`);
   } catch (error) {
     exitWithError(error);
   }
@@ -127,7 +129,7 @@ function createStopHandler(
     isStopping = true;
     // setImmediate lets a duplicate signal that was delayed by a busy event loop be handled first.
     setTimeout(() => setImmediate(() => (canForceExit = true)), REPEATED_SIGNAL_MS).unref();
-    console.log(`mmmq stops on ${signal}`);
+    announce(`mmmq stops on ${signal}`);
     setTimeout(() => exitWithError(`shutdown did not finish within ${STOP_DEADLINE_MS} ms`), STOP_DEADLINE_MS).unref();
     for (const each of [app, admin]) if (each !== undefined) drainConnections(each.getHttpServer());
     // A closed application resolves no providers. Nest swallows hook errors, so the result is read from the service.
@@ -154,7 +156,7 @@ function drainConnections(server: Server): void {
 
 /** Prints one message and exits with 1. Known errors get advice and other errors get a stack trace. */
 function exitWithError(error: unknown): never {
-  console.error(`mmmq: ${messageOf(error)}`);
+  announceFailure(messageOf(error));
   process.exit(1);
 }
 

@@ -1,3 +1,5 @@
+import { announce } from './process-output.js';
+
 const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 export type StopSignal = (typeof STOP_SIGNALS)[number];
 
@@ -18,6 +20,6 @@ export class StopSignals {
 }
 
 function exitImmediately(signal: StopSignal): void {
-  console.log(`mmmq stops on ${signal}, before it was ready`);
+  announce(`mmmq stops on ${signal}, before it was ready`);
   process.exit(0);
 }

@@ -54,7 +54,7 @@ it("the Dockerfile's steps give a broker that runs without root, is healthy and 
   expect((await fetch(`http://127.0.0.1:${env.SERVER_PORT}/messages`, { method: 'POST', headers, body })).status).toBe(
     200,
   );
-  for (const path of ['admin/v1/topics/a', 'console/', 'docs'])
+  for (const path of ['admin/v1/topics/a', 'console/', 'docs', 'metrics'])
     expect([path, (await fetch(`http://127.0.0.1:${env.MMMQ_ADMIN_PORT}/${path}`, { headers })).status]).toEqual([
       path,
       200,

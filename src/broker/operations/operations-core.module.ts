@@ -12,6 +12,7 @@ import {
 } from './admin/index.js';
 import { ConsoleController } from './console/index.js';
 import { DocsController } from './docs/index.js';
+import { MetricsExporter, ScrapeController } from './metrics/index.js';
 
 /** Controllers that serve the broker's data. */
 export const PROTECTED_CONTROLLERS: readonly Type[] = [
@@ -19,13 +20,14 @@ export const PROTECTED_CONTROLLERS: readonly Type[] = [
   TopicsController,
   DispatchersController,
   JobsController,
+  ScrapeController,
 ];
 
 /** Controllers that serve only the package's files. A browser must load them before it has a token. */
 export const PUBLIC_CONTROLLERS: readonly Type[] = [ConsoleController, DocsController];
 
 /** What the controllers inject. None may have a lifecycle hook, because the admin port's application shares them. */
-export const CONTROLLER_DEPENDENCIES: readonly Type[] = [AdminEndpoint, AdminServices];
+export const CONTROLLER_DEPENDENCIES: readonly Type[] = [AdminEndpoint, AdminServices, MetricsExporter];
 
 /** The providers of `OperationsModule`, without routes. Global, because the broker injects its settings. */
 @Module({})
@@ -45,7 +47,7 @@ export class OperationsCoreModule {
       module: OperationsCoreModule,
       global: true,
       imports: [...(imports ?? [])],
-      providers: [settings, ...authProviders, AdminServices, endpoint],
+      providers: [settings, ...authProviders, AdminServices, MetricsExporter, endpoint],
       exports: [OPERATIONS_SETTINGS, Authenticator, ...CONTROLLER_DEPENDENCIES],
     };
   }

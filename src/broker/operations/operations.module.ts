@@ -6,6 +6,7 @@ import {
   Inject,
   Module,
   type ModuleMetadata,
+  type OnModuleInit,
   Optional,
   type Provider,
   type Type,
@@ -23,6 +24,7 @@ import {
   operationsSettings,
 } from '../settings/index.js';
 import { ADMIN_PATH, AdminBodyClaim } from './admin/index.js';
+import { MetricsExporter } from './metrics/index.js';
 import { OperationsCoreModule, PROTECTED_CONTROLLERS, PUBLIC_CONTROLLERS } from './operations-core.module.js';
 
 /** Where the routes are, and who may call them. */
@@ -44,17 +46,24 @@ export interface OperationsModuleAsyncOptions
  * `guards` or both. With `auth`, publishing over HTTP needs a token too.
  */
 @Module({})
-export class OperationsModule {
+export class OperationsModule implements OnModuleInit {
   /**
    * Fails startup if the class is imported without `forRoot`, because it would silently do nothing.
    * @internal
    */
-  constructor(@Optional() @Inject(AdminBodyClaim) claim: AdminBodyClaim | undefined) {
+  constructor(
+    @Optional() @Inject(AdminBodyClaim) claim: AdminBodyClaim | undefined,
+    @Optional() @Inject(MetricsExporter) private readonly exporter: MetricsExporter,
+  ) {
     if (claim !== undefined) return;
     throw new MmmqError(
       ErrorCode.INVALID_SETTINGS,
       'OperationsModule was imported without options: import OperationsModule.forRoot({ auth }) instead',
     );
+  }
+
+  onModuleInit(): Promise<void> {
+    return this.exporter.open();
   }
 
   /** @throws {MmmqError} if an option is invalid, or if nothing protects the routes */

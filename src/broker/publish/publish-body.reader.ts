@@ -16,9 +16,14 @@ import { AuthError, Authenticator, type Principal } from '../auth/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { authResponse } from './auth-response.js';
 
+const IS_MEASURED = Symbol('mmmq.measured');
+
 /** Reads the request bodies of `POST /messages` and `POST /messages/batch`, for clients with a valid token only. */
 @Injectable()
 export class PublishBodyReader extends BodyReader<BatchParser> {
+  /** Called for every response of the publish routes. Set only if metrics are on. */
+  onResponse: ((status: number, seconds: number) => void) | undefined;
+
   constructor(
     @Inject(BROKER_SETTINGS) { message, batch, pending }: BrokerSettings,
     @Optional()
@@ -65,6 +70,7 @@ export class PublishBodyReader extends BodyReader<BatchParser> {
     response: ServerResponse,
     source: Readable = request,
   ): Principal | undefined | Promise<Principal | undefined> {
+    if (this.onResponse !== undefined) measure(response, this.onResponse);
     try {
       const principal = this.authenticator.authenticate(request.headers.authorization);
       return principal instanceof Promise
@@ -74,6 +80,19 @@ export class PublishBodyReader extends BodyReader<BatchParser> {
       return deny(source, response, error);
     }
   }
+}
+
+/** Every request passes through here before it can be rejected, and a claimed one does so twice. */
+function measure(
+  response: ServerResponse & { [IS_MEASURED]?: true },
+  onResponse: (status: number, seconds: number) => void,
+): void {
+  if (response[IS_MEASURED]) return;
+  response[IS_MEASURED] = true;
+  const startMs = performance.now();
+  response.on('close', () => {
+    if (response.headersSent) onResponse(response.statusCode, (performance.now() - startMs) / 1000);
+  });
 }
 
 function deny(source: Readable, response: ServerResponse, error: unknown): undefined {

@@ -21,6 +21,9 @@ export const VOIDED = new Error('another node stored a message with this id firs
 /** The `checkedTo` of messages without an id. */
 const NO_IDS = Number.POSITIVE_INFINITY;
 
+/** Gets the number of stored messages and the time that the append took. It must not throw. */
+export type GroupCommitListener = (topic: string, count: number, seconds: number) => void;
+
 /** Messages enqueued by one call. They resolve together, when the last one has its outcome. */
 interface Run {
   readonly messages: readonly Message[];
@@ -59,6 +62,7 @@ export class AppendQueue {
     private readonly clock: Clock,
     private readonly onStored: (offset: number, message: Message) => void,
     private readonly groupMaxBytes = GROUP_COMMIT_MAX_BYTES,
+    private readonly onGroupCommit?: GroupCommitListener,
   ) {}
 
   /**
@@ -125,9 +129,15 @@ export class AppendQueue {
       const { messages, payloads, bytes, checkedTo } = this.#nextGroup();
       group = messages;
       const idCheck = this.#idCheckOf(messages, checkedTo);
+      const startMs = this.clock.monotonicMs();
       const outcome = bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads, idCheck);
       const { offsets, voided, failure } = outcome;
       rejection = failure;
+      this.onGroupCommit?.(
+        this.log.topic,
+        offsets.length - (voided?.size ?? 0),
+        (this.clock.monotonicMs() - startMs) / 1000,
+      );
       offsets.forEach((offset, index) => {
         if (voided?.has(index) === true) {
           outcomes.push({ status: 'rejected', reason: VOIDED });

@@ -25,6 +25,7 @@ import {
 } from '../../core/index.js';
 import { type Message, PublishRefusedError } from '../../message/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
+import type { GroupCommitListener } from './append-queue.js';
 import { IdempotencyMemory } from './idempotency-memory.js';
 import { TopicQueueServiceState } from './topic-queue-service.state.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from './topic-queue.events.js';
@@ -42,6 +43,10 @@ const MAX_LISTENERS = 1_000;
  */
 @Injectable()
 export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown {
+  /** @internal set only if metrics are on */
+  onGroupCommit: GroupCommitListener | undefined;
+  private readonly reportGroupCommit: GroupCommitListener = (topic, count, seconds) =>
+    this.onGroupCommit?.(topic, count, seconds);
   private readonly logger = new SafeLogger(new Logger(TopicQueueService.name));
   private readonly idempotencyMemory: IdempotencyMemory;
   private readonly maxTopics: number;
@@ -259,7 +264,11 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   }
 
   private register(log: TopicLog): void {
-    const topicQueue = new TopicQueue(log, { clock: this.clock, idempotencyMemory: this.idempotencyMemory });
+    const topicQueue = new TopicQueue(log, {
+      clock: this.clock,
+      idempotencyMemory: this.idempotencyMemory,
+      onGroupCommit: this.reportGroupCommit,
+    });
     this.byTopic.set(log.topic, topicQueue);
     this.topicsIgnoringCase.set(log.topic.toLowerCase(), log.topic);
     this.unregistered.delete(log.topic);

@@ -8,7 +8,7 @@ import {
   type TopicLog,
 } from '../../core/index.js';
 import { type Message, PublishRefusedError } from '../../message/index.js';
-import { AppendQueue, type QueuedAppendOutcome, VOIDED } from './append-queue.js';
+import { AppendQueue, type GroupCommitListener, type QueuedAppendOutcome, VOIDED } from './append-queue.js';
 import { IdempotencyMemory } from './idempotency-memory.js';
 import { type FirstCopy, IDEMPOTENCY_LIMITS, type IdempotencyLimits, IdempotencyWindow } from './idempotency-window.js';
 import { BatchDuplicates } from './batch-duplicates.js';
@@ -20,6 +20,7 @@ export interface TopicQueueOptions {
   readonly idempotencyMemory: IdempotencyMemory;
   readonly idempotencyLimits?: IdempotencyLimits;
   readonly groupMaxBytes?: number;
+  readonly onGroupCommit?: GroupCommitListener;
 }
 
 /** A message that waits for the outcome of the first message with its id. */
@@ -63,11 +64,23 @@ export class TopicQueue {
   /** @internal */
   constructor(
     private readonly log: TopicLog,
-    { clock, idempotencyMemory, idempotencyLimits = IDEMPOTENCY_LIMITS, groupMaxBytes }: TopicQueueOptions,
+    {
+      clock,
+      idempotencyMemory,
+      idempotencyLimits = IDEMPOTENCY_LIMITS,
+      groupMaxBytes,
+      onGroupCommit,
+    }: TopicQueueOptions,
   ) {
     this.#ownFrom = this.#ownTo = log.nextOffset;
     this.#window = new IdempotencyWindow(log, idempotencyMemory, idempotencyLimits, clock);
-    this.#appendQueue = new AppendQueue(log, clock, (offset, message) => this.#stored(offset, message), groupMaxBytes);
+    this.#appendQueue = new AppendQueue(
+      log,
+      clock,
+      (offset, message) => this.#stored(offset, message),
+      groupMaxBytes,
+      onGroupCommit,
+    );
   }
 
   #stored(offset: number, message: Message): void {

@@ -74,3 +74,10 @@ it.each([
   expect(await errors).toBe(isRead ? 'one\ntwo\nthree\n' : '');
   expect(await ended).toEqual([0, null]);
 });
+
+it('escapes control characters, and keeps the lines of a stack trace', () => {
+  const written: unknown[] = [];
+  const record = (...args: unknown[]) => written.push(...args);
+  new SafeLogger({ log: record, warn: record, error: record }).error('a\u001b[2J\u009b\r', 'Error\n\tat b');
+  expect(written).toEqual(['a\\u001b[2J\\u009b\\u000d', 'Error\n\tat b']);
+});

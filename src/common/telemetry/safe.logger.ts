@@ -27,7 +27,8 @@ export class SafeLogger implements LogMethods {
     this.write('error', args);
   }
 
-  private write(level: keyof LogMethods, args: LogArguments): void {
+  private write(level: keyof LogMethods, given: LogArguments): void {
+    const args = given.map(escaped) as LogArguments;
     try {
       const result = this.logger[level](...args);
       // An async method also fits the type, and an unhandled rejection ends the process. Nest's Logger does not return
@@ -37,6 +38,12 @@ export class SafeLogger implements LogMethods {
       writeToStandardError(args);
     }
   }
+}
+
+/** Text from a message or a response may reach the log in an error. A terminal would execute its control characters. */
+function escaped(argument: unknown): unknown {
+  if (typeof argument !== 'string') return argument;
+  return argument.replace(/[^\P{Cc}\n\t]/gu, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 function writeToStandardError(args: LogArguments): void {

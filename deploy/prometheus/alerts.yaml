@@ -1,0 +1,66 @@
+# Alerts for the mmmq broker. The thresholds are starting points. Each runbook is a page of the documentation.
+groups:
+  - name: mmmq-broker
+    rules:
+      - alert: MmmqDown
+        expr: up{job="mmmq"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The broker does not respond. Publishes fail or wait in spools.
+          runbook: docs/operations/troubleshooting.md#startup-and-shutdown
+      - alert: MmmqRejectsPublishes
+        expr: mmmq_storage_problems > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The disk is full or failing, so publishes are rejected.
+          runbook: docs/operations/troubleshooting.md#the-disk-is-full
+      - alert: MmmqDiskFillsUp
+        expr: predict_linear(mmmq_storage_free_bytes[6h], 86400) < 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: At this rate the disk is full within a day.
+          runbook: docs/operations/retention.md
+      - alert: MmmqPublishesFail
+        expr: sum by (instance, status) (rate(mmmq_publish_refused_total[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Publishes keep failing with status {{ $labels.status }}.
+          runbook: docs/reference/http-api.md
+      - alert: MmmqSlowDisk
+        expr: histogram_quantile(0.99, sum by (instance, le) (rate(mmmq_sync_seconds_bucket[5m]))) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Syncs take over half a second, and every publish waits for one.
+          runbook: docs/internals/durability.md
+      - alert: MmmqConsumerStuck
+        expr: mmmq_stuck_topics > 0 and mmmq_dispatcher_paused == 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: The consumer of {{ $labels.dispatcher }} keeps failing. Messages wait, and none is lost.
+          runbook: docs/operations/troubleshooting.md#the-same-message-is-retried-forever
+      - alert: MmmqLagging
+        expr: mmmq_lag_seconds > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.dispatcher }} is over ten minutes behind. It may be slow or paused.'
+          runbook: docs/guides/dispatchers.md
+      - alert: MmmqDeadLetters
+        expr: mmmq_dead_letters_open > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.dispatcher }} has dead letters that nobody has redriven or discarded.'
+          runbook: docs/guides/dead-letters.md
+      - alert: MmmqMessagesLost
+        expr: increase(mmmq_deliveries_total{outcome=~"corrupt|lost_to_retention"}[15m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.dispatcher }} skipped messages ({{ $labels.outcome }}).'
+          runbook: docs/operations/retention.md#what-holds-messages-back

@@ -1,0 +1,44 @@
+import type { Counter, Gauge, Histogram, Registry } from 'prom-client';
+
+export type PromClient = typeof import('prom-client');
+
+const BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
+
+/** The broker's metrics. docs/reference/metrics.md describes them. */
+export class Instruments {
+  readonly published = this.counter('published_total', 'Messages stored, without dead letters.', 'topic');
+  readonly refused = this.counter('publish_refused_total', 'Publish requests that failed.', 'status');
+  readonly publishSeconds = this.histogram('publish_seconds', 'Time from a publish request to its response.');
+  readonly syncSeconds = this.histogram('sync_seconds', 'Time to write and sync one group commit.');
+  readonly topics = this.gauge('topics', 'Topics, including dead-letter topics.');
+  readonly storageBytes = this.gauge('storage_bytes', 'Size of the stored messages.', 'topic');
+  readonly freeBytes = this.gauge('storage_free_bytes', 'Space left for messages.');
+  readonly problems = this.gauge('storage_problems', 'Reasons why publishes are rejected, such as a full disk.');
+  readonly deletedBytes = this.counter('retention_deleted_bytes_total', 'Bytes deleted by retention and purges.');
+  readonly deletedUndelivered = this.counter('retention_undelivered_total', 'Deleted messages that were still needed.');
+  readonly deliveries = this.counter('deliveries_total', 'Results of deliveries.', 'dispatcher', 'outcome');
+  readonly deliverySeconds = this.histogram('delivery_seconds', 'Time of one request to a consumer.', 'dispatcher');
+  readonly lag = this.gauge('lag_messages', 'Unfinished messages.', 'dispatcher', 'topic');
+  readonly lagSeconds = this.gauge('lag_seconds', 'Age of the oldest unfinished message.', 'dispatcher');
+  readonly paused = this.gauge('dispatcher_paused', '1 if the dispatcher is paused.', 'dispatcher');
+  readonly stuck = this.gauge('stuck_topics', 'Topics whose next message has failed.', 'dispatcher');
+  readonly deadLettersOpen = this.gauge('dead_letters_open', 'Unresolved dead letters.', 'dispatcher');
+
+  constructor(
+    private readonly prom: PromClient,
+    readonly registry: Registry,
+  ) {}
+
+  private counter(name: string, help: string, ...labelNames: string[]): Counter {
+    return new this.prom.Counter({ name: `mmmq_${name}`, help, labelNames, registers: [this.registry] });
+  }
+
+  private gauge(name: string, help: string, ...labelNames: string[]): Gauge {
+    return new this.prom.Gauge({ name: `mmmq_${name}`, help, labelNames, registers: [this.registry] });
+  }
+
+  private histogram(name: string, help: string, ...labelNames: string[]): Histogram {
+    const registers = [this.registry];
+    return new this.prom.Histogram({ name: `mmmq_${name}`, help, labelNames, buckets: BUCKETS, registers });
+  }
+}

@@ -1,0 +1,129 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { DispatcherView } from '../../../admin-api/index.js';
+import { loadPromClient } from '../../../common/telemetry/index.js';
+import { ENGINE, type Engine, isDeadLetterTopic } from '../../../core/index.js';
+import { DispatcherRegistry } from '../../dispatcher/index.js';
+import { DeadLettersService, DispatchersService, RetentionService } from '../../management/index.js';
+import { PublishBodyReader } from '../../publish/index.js';
+import { OPERATIONS_SETTINGS, type OperationsSettings } from '../../settings/index.js';
+import { TopicQueueService } from '../../topic-queue/index.js';
+import { Instruments, type PromClient } from './instruments.js';
+import { TopicLabels } from './topic-labels.js';
+
+/** The values of the label `outcome`, by counter. */
+const OUTCOMES = {
+  delivered: 'delivered',
+  nacked: 'nacked',
+  improper: 'failed',
+  deadLettered: 'dead_lettered',
+  passed: 'passed',
+  skippedCorrupt: 'corrupt',
+  lostToRetention: 'lost_to_retention',
+} as const;
+
+/** Measures the broker for Prometheus. It does nothing until it is opened. */
+@Injectable()
+export class MetricsExporter {
+  private readonly labels: TopicLabels;
+  /** By label. Plain numbers, because prom-client hashes the labels on every increment. */
+  private readonly published = new Map([['', 0]]);
+  private opening: Promise<Instruments> | undefined;
+  private scraping: Promise<string> | undefined;
+
+  constructor(
+    @Inject(OPERATIONS_SETTINGS) { metrics }: OperationsSettings,
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(PublishBodyReader) private readonly publishes: PublishBodyReader,
+    @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
+    @Inject(DispatcherRegistry) private readonly registry: DispatcherRegistry,
+    @Inject(DispatchersService) private readonly dispatchers: DispatchersService,
+    @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
+    @Inject(RetentionService) private readonly retention: RetentionService,
+  ) {
+    this.labels = new TopicLabels(metrics.topics);
+  }
+
+  /**
+   * Starts measuring. If prom-client is missing, the broker still runs and each scrape reports it.
+   * @param extend adds the standalone process's other metrics
+   */
+  async open(extend?: (prom: PromClient, registry: Instruments['registry']) => Promise<void>): Promise<void> {
+    this.opening ??= loadPromClient<PromClient>().then(async (prom) => {
+      const instruments = new Instruments(prom, new prom.Registry());
+      await extend?.(prom, instruments.registry);
+      this.observe(instruments);
+      return instruments;
+    });
+    await this.opening.catch(() => undefined);
+  }
+
+  /** Concurrent scrapes share one collection. */
+  scrape(): Promise<string> {
+    return (this.scraping ??= this.collect().finally(() => (this.scraping = undefined)));
+  }
+
+  private observe({ refused, publishSeconds, syncSeconds, deliverySeconds }: Instruments): void {
+    this.publishes.onResponse = (status, seconds) => {
+      publishSeconds.observe(seconds);
+      if (status >= 400) refused.inc({ status });
+    };
+    this.topicQueues.onGroupCommit = (topic, count, seconds) => {
+      syncSeconds.observe(seconds);
+      if (!isDeadLetterTopic(topic)) add(this.published, this.labels.of(topic), count);
+    };
+    this.registry.onAttempt((dispatcher, seconds) => deliverySeconds.observe({ dispatcher }, seconds));
+  }
+
+  private async collect(): Promise<string> {
+    await this.open();
+    const instruments = await (this.opening as Promise<Instruments>);
+    await this.copyStorage(instruments);
+    const { deliveries, lag, lagSeconds, paused, stuck, deadLettersOpen } = instruments;
+    const views = await this.dispatchers.all();
+    // Also drops the series of removed dispatchers.
+    for (const each of [deliveries, lag, lagSeconds, paused, stuck, deadLettersOpen]) each.reset();
+    for (const view of views) {
+      const dispatcher = view.name;
+      for (const [counter, outcome] of Object.entries(OUTCOMES))
+        deliveries.inc({ dispatcher, outcome }, view.counters[counter as keyof typeof OUTCOMES]);
+      for (const [topic, count] of await this.lagByLabel(view)) lag.set({ dispatcher, ...labelOf(topic) }, count);
+      lagSeconds.set({ dispatcher }, view.oldestAgeMs / 1000);
+      paused.set({ dispatcher }, Number(view.paused));
+      stuck.set({ dispatcher }, view.stuckTopics);
+      deadLettersOpen.set({ dispatcher }, 0);
+    }
+    for (const [dispatcher, count] of this.deadLetters.openCounts()) deadLettersOpen.set({ dispatcher }, count);
+    return instruments.registry.metrics();
+  }
+
+  private async copyStorage(instruments: Instruments): Promise<void> {
+    const { published, topics, storageBytes, freeBytes, problems, deletedBytes, deletedUndelivered } = instruments;
+    const topicQueues = this.topicQueues.topicQueues();
+    const bytes = new Map([['', 0]]);
+    for (const { topic, usage } of topicQueues) add(bytes, this.labels.of(topic), usage.bytes);
+    for (const each of [published, deletedBytes, deletedUndelivered]) each.reset();
+    for (const [topic, count] of this.published) published.inc(labelOf(topic), count);
+    for (const [topic, count] of bytes) storageBytes.set(labelOf(topic), count);
+    topics.set(topicQueues.length);
+    deletedBytes.inc(this.retention.deletedBytes);
+    deletedUndelivered.inc(this.retention.deletedUndelivered);
+    problems.set((await this.topicQueues.problems()).length);
+    freeBytes.set((await this.engine.freeBytes()) ?? Number.NaN);
+  }
+
+  private async lagByLabel({ name, lag }: DispatcherView): Promise<ReadonlyMap<string, number>> {
+    if (!this.labels.isUsed || this.registry.get(name) === undefined) return new Map([['', lag]]);
+    const lags = new Map([['', 0]]);
+    const { topics } = await this.dispatchers.get(name, { limit: Number.MAX_SAFE_INTEGER });
+    for (const each of topics.items) add(lags, this.labels.of(each.topic), each.lag);
+    return lags;
+  }
+}
+
+function add(totals: Map<string, number>, label: string, amount: number): void {
+  totals.set(label, (totals.get(label) ?? 0) + amount);
+}
+
+function labelOf(topic: string): { topic?: string } {
+  return topic === '' ? {} : { topic };
+}
