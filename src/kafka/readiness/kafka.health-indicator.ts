@@ -1,5 +1,5 @@
-import { Inject, Injectable } from '@nestjs/common';
-import { indicatorResult, type IndicatorResult } from '../../common/health/index.js';
+import { Inject, Injectable, Optional } from '@nestjs/common';
+import { indicatorResult, type IndicatorResult, UNUSED_PARAMETER } from '../../common/health/index.js';
 import { PublisherReadiness } from '../../publication/index.js';
 import { KafkaPublisher } from '../publisher/index.js';
 
@@ -9,7 +9,10 @@ import { KafkaPublisher } from '../publisher/index.js';
  */
 @Injectable()
 export class KafkaHealthIndicator {
-  constructor(@Inject(KafkaPublisher) private readonly publisher: KafkaPublisher | undefined) {}
+  constructor(
+    @Optional() @Inject(UNUSED_PARAMETER) _indicators: unknown,
+    @Inject(KafkaPublisher) private readonly publisher: KafkaPublisher | undefined,
+  ) {}
 
   async isReady(): Promise<IndicatorResult<'kafka'>> {
     const state = this.publisher?.readiness ?? 'DISABLED';

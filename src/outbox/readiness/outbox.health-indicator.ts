@@ -1,5 +1,5 @@
-import { Inject, Injectable } from '@nestjs/common';
-import { indicatorResult, type IndicatorResult } from '../../common/health/index.js';
+import { Inject, Injectable, Optional } from '@nestjs/common';
+import { indicatorResult, type IndicatorResult, UNUSED_PARAMETER } from '../../common/health/index.js';
 import { OUTBOX_READINESS, type OutboxReadiness } from './outbox.readiness.js';
 
 /**
@@ -8,7 +8,10 @@ import { OUTBOX_READINESS, type OutboxReadiness } from './outbox.readiness.js';
  */
 @Injectable()
 export class OutboxHealthIndicator {
-  constructor(@Inject(OUTBOX_READINESS) private readonly readiness: OutboxReadiness) {}
+  constructor(
+    @Optional() @Inject(UNUSED_PARAMETER) _indicators: unknown,
+    @Inject(OUTBOX_READINESS) private readonly readiness: OutboxReadiness,
+  ) {}
 
   /** Up if the database responds and appends are admitted. Independent of the broker. */
   async write(): Promise<IndicatorResult<'outbox-write'>> {
