@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
@@ -38,5 +39,15 @@ describe('the evidence table', () => {
       if (typeof row === 'string' || !names(source, row.name)) missing.push(row);
     }
     expect(missing).toEqual([]);
+  });
+});
+
+describe('the security page', () => {
+  it('names a spec that exists for every control', async () => {
+    const rows = (await readFile(join(ROOT, 'docs/operations/security.md'), 'utf8')).match(/^\| (?!Threat).+/gm) ?? [];
+    expect(rows.length).toBeGreaterThan(15);
+    expect(rows.filter((row) => !existsSync(join(ROOT, /`([^`]+\.spec\.ts)` \|$/.exec(row)?.[1] ?? 'none')))).toEqual(
+      [],
+    );
   });
 });
