@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
+import request from 'supertest';
 import { ISSUER, signingKey, tokenSettings } from '../support/access.js';
 import { brokerProcesses } from '../support/broker-process.js';
 import { producers } from '../support/producers.js';
@@ -19,6 +20,7 @@ describe('the standalone broker', () => {
     await writeFile(join(cwd, 'tls.key'), key);
     await writeFile(join(cwd, 'jwks.json'), JSON.stringify({ keys: [signing.jwk] }));
     const env = {
+      MMMQ_ADMIN_PORT: '0',
       SERVER_TLS_CERT_FILE: 'tls.crt',
       SERVER_TLS_KEY_FILE: 'tls.key',
       MMMQ_AUTH_TOKENS: JSON.stringify([tokenSettings('shop', ['publish:order.*'])]),
@@ -35,6 +37,13 @@ describe('the standalone broker', () => {
     await expect(produce('secret-of-nobody')).rejects.toMatchObject({ status: 401 });
     expect(await produce('secret-of-shop')).toMatchObject({ offset: 0 });
     expect(await produce(await signing.sign({ scope: 'publish:**' }))).toMatchObject({ offset: 1 });
+
+    const admin = request.agent(`${await broker.adminUrl()}/admin/v1`).ca(cert);
+    await admin.get('/topics').expect(401);
+    await admin
+      .get('/topics')
+      .auth(await signing.sign({ scope: 'read' }), { type: 'bearer' })
+      .expect(200);
 
     const end = await broker.end();
     expect(end).toMatchObject({ code: 0 });

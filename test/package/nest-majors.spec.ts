@@ -15,7 +15,7 @@ import { MAIN_OUTPUT, NestApplication, OLDER_PEERS } from './nest-application.js
 const NODES = [process.execPath, process.env['MMMQ_TEST_SECOND_NODE'] ?? '']
   .filter((node) => node !== '')
   .map((node) => ({ node, version: execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim() }));
-const TESTS_IN_APPLICATION = 12;
+const TESTS_IN_APPLICATION = 15;
 const TEST_E2E = ['npm', 'run', 'test:e2e', '--', '--testTimeout=60000'];
 
 /** Packages that Nest and Express load only if they are installed. Every bundle of a Nest application lists them. */
@@ -80,7 +80,7 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
         await writeFile(join(cwd, 'mmmq.yaml'), JSON.stringify({ mmmq: { dispatchers } }));
         const broker = start(join(app.dir, 'node_modules/.bin/mmmq'), {
           cwd,
-          arguments: ['start', '--port', '0', '--config', 'mmmq.yaml'],
+          arguments: ['start', '--port', '0', '--admin-port', '0', '--config', 'mmmq.yaml'],
           // Replaces the Node that would run the program.
           under: ['sh', '-c', 'shift && exec "$0" "$@"', node],
         });
@@ -88,6 +88,8 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
         const headers = { 'content-type': 'application/json' };
         await fetch(`${url}/messages`, { method: 'POST', headers, body: '{"topic":"order.created","content":1}' });
         expect(await consumer.until((all) => all.length > 0)).toMatchObject([{ topic: 'order.created' }]);
+        const [, adminUrl] = await broker.printed(/the console is at (\S+)\/console/);
+        expect(await (await fetch(`${adminUrl}/admin/v1/overview`)).json()).toMatchObject({ published: 1 });
         expect([await broker.end(), broker.errors]).toEqual([{ code: 0, signal: null }, '']);
       } finally {
         await consumer.stop();

@@ -1,10 +1,11 @@
-import { randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import type { INestApplication } from '@nestjs/common';
 import type { AbstractHttpAdapter } from '@nestjs/core';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { Test } from '@nestjs/testing';
+import { OperationsModule } from 'mmmq';
 import { BrokerExpressAdapter } from 'mmmq/express';
 import { migrateOutbox } from 'mmmq/outbox';
 import { Producer, ProducerModule } from 'mmmq/producer';
@@ -60,6 +61,29 @@ describe.each(ADAPTERS)('on %s', (_name, newAdapter) => {
     await closing;
     expect(journal.lines).toEqual(['started', 'may finish', 'finished', 'closed']);
   });
+});
+
+it.each(ADAPTERS)('can be operated on %s', async (_name, newAdapter) => {
+  const tokens = [
+    { name: 'ops', sha256: createHash('sha256').update('secret').digest('hex'), scopes: ['admin', 'publish:**'] },
+  ];
+  const imports = [AppModule, OperationsModule.forRoot({ path: '/mmmq', auth: { tokens } })];
+  const app = (await Test.createTestingModule({ imports }).compile()).createNestApplication(newAdapter(), {
+    logger: false,
+  });
+  await app.listen(PORT, '127.0.0.1');
+  try {
+    const message = { topic: 'note', content: 1 };
+    await request(app.getHttpServer()).post('/messages').send(message).expect(401);
+    const operator = request.agent(app.getHttpServer()).auth('secret', { type: 'bearer' });
+    await operator.post('/messages').send(message).expect(200);
+    expect((await operator.post('/mmmq/admin/v1/topics/note/purge').send({ confirm: 'note' })).body.messages).toBe(1);
+    await operator.get('/mmmq/metrics').expect(/^mmmq_published_total 1$/m);
+    for (const page of ['console/', 'docs'])
+      await operator.get(`/mmmq/${page}`).expect(200).expect('content-type', /html/);
+  } finally {
+    await app.close();
+  }
 });
 
 it('keeps two producers apart that differ only in their options', async () => {
