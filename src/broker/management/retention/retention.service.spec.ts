@@ -1,3 +1,5 @@
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import type { INestApplication } from '@nestjs/common';
 import { brokerApplication, SILENT } from '../../../../test/support/broker-application.js';
@@ -9,6 +11,8 @@ import { until } from '../../../../test/support/until.js';
 import { systemClock } from '../../../common/async/index.js';
 import { messageOf } from '../../../message/index.js';
 import { DispatcherModule } from '../../dispatcher/index.js';
+import { FileTopicLog } from '../../storage/file-topic-log.js';
+import { FILE_SYSTEM } from '../../storage/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { DispatchersService, JobsService, OverviewService, RetentionService, TopicsService } from '../index.js';
 
@@ -232,9 +236,46 @@ describe('retention', () => {
     expect(await firstAfterSweep()).toBe(1);
     expect((await append()).offset).toBe(1);
   });
+
+  it('reads nothing of a topic that has nothing to delete', async () => {
+    await start({ policies: [{ patterns: ['**'], delivered: true }] });
+    await publish(8);
+    later(2 * HOUR);
+    const read = jest.spyOn(FileTopicLog.prototype, 'read');
+    expect(await firstAfterSweep()).toBe(0);
+    expect(read).not.toHaveBeenCalled();
+  });
+});
+
+describe('a trim that fails after the first offset has risen', () => {
+  it.each([
+    ['sweep', (retention) => retention.run()],
+    ['purge', (retention) => retention.purge('a', { confirm: 'a' })],
+  ])('leaves no files after the next %s', async (_, trim) => {
+    const rootDir = await start({ policies: [BY_AGE], segmentBytes: 1_000_000 });
+    const segments = async () => (await readdir(join(rootDir, 'a'))).filter((name) => name.endsWith('.mmm'));
+    await publish(3);
+    later(2 * HOUR);
+    jest.spyOn(app.get(FILE_SYSTEM), 'remove').mockRejectedValueOnce(new Error('I/O error'));
+    await trim(app.get(RetentionService)).catch(() => undefined);
+    expect((await view()).first).toBe(3);
+    expect(await segments()).toHaveLength(2);
+    await trim(app.get(RetentionService));
+    expect(await segments()).toHaveLength(1);
+  });
 });
 
 describe('a purge', () => {
+  it('deletes the earlier messages of a topic that is being published to', async () => {
+    await start({ policies: [], segmentBytes: 1_000_000 });
+    await publish(4);
+    const [result] = await Promise.all([app.get(RetentionService).purge('a', { confirm: 'a' }), publish(20)]);
+    const { first, next } = await view();
+    expect(first).toBeGreaterThanOrEqual(4);
+    expect(next).toBe(24);
+    expect(result).toMatchObject({ topics: 1, messages: first });
+  });
+
   it('needs the topic name, and then deletes everything despite holders', async () => {
     consumer = await stuckAt(1);
     await start({ policies: [], dispatchers: [{ name: 'd' }], segmentBytes: 1_000_000 });

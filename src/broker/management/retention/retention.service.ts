@@ -28,6 +28,8 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   private readonly policies: readonly { patterns: readonly TopicPattern[]; policy: RetentionView }[];
   /** One trim at a time, so that each is counted once. A purge waits for one topic, not for a whole sweep. */
   private readonly trimming = new Semaphore(1);
+  /** Topics whose last trim failed. Files below their first offset may remain, and only another trim removes them. */
+  private readonly unfinished = new Set<string>();
   private timer: NodeJS.Timeout | undefined;
   private isStopped = false;
 
@@ -83,7 +85,14 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     if (confirm !== topic) throw new OperationError(400, `confirm must be the topic's name, ${topic}`, 'confirm');
     const result = await this.trimming.run(async () => {
       await topicQueue.refresh();
-      return this.trim(topicQueue, topicQueue.nextOffset, await this.holders.holders(topicQueue));
+      const end = topicQueue.nextOffset;
+      const trimAll = async (): Promise<TrimResult> =>
+        this.trim(topicQueue, topicQueue.nextOffset, await this.holders.holders(topicQueue));
+      const first = await trimAll();
+      if (topicQueue.firstOffset >= end) return first;
+      // An append in flight has extended the last segment. That segment is closed now, so a second trim deletes it.
+      const both = sumOf(first, await trimAll());
+      return { ...both, topics: Math.min(both.topics, 1) };
     });
     this.heldByUnused.delete(topic);
     this.logger.log(`purged topic ${topic}: deleted ${result.messages} messages (${result.bytes} bytes)`);
@@ -97,26 +106,42 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   }
 
   private async apply(policy: RetentionView, topicQueue: TopicQueue): Promise<TrimResult> {
-    const { topic, firstOffset, nextOffset } = topicQueue;
-    if (this.isStopped || firstOffset === nextOffset) return NOTHING;
+    if (this.isStopped) return NOTHING;
+    if (this.unfinished.has(topicQueue.topic)) await this.trim(topicQueue, topicQueue.firstOffset, []);
+    const { firstOffset, nextOffset } = topicQueue;
+    if (firstOffset === nextOffset) return NOTHING;
     const nowMs = systemClock.now();
     const withinLimits = await firstWithinLimits(topicQueue, policy, nowMs);
     if (withinLimits === firstOffset && !policy.delivered) return NOTHING;
+    // The search for ids reads the disk, which a topic that is held or has no dispatcher would pay for in every sweep.
+    if ((await this.kept(topicQueue, policy, withinLimits)).offset <= firstOffset) return NOTHING;
     const neededForIds = await firstNeededForIds(topicQueue, nowMs - this.settings.idGraceMs);
-    // Read last, so that a seek or a replay that began during the reads above still holds its messages.
+    // Read again, so that a seek or a replay that began during the reads above still holds its messages.
+    const { offset, holders } = await this.kept(topicQueue, policy, withinLimits);
+    return this.trim(topicQueue, Math.min(offset, neededForIds), holders);
+  }
+
+  /** The first offset that the holders and the policy keep. Also updates {@link heldByUnused}. */
+  private async kept(
+    topicQueue: TopicQueue,
+    policy: RetentionView,
+    withinLimits: number,
+  ): Promise<{ offset: number; holders: readonly Holder[] }> {
     const holders = await this.holders.holders(topicQueue);
-    const kept = firstKept(withinLimits, policy, holders);
+    const offset = firstKept(withinLimits, policy, holders);
     const [lowest] = holders;
-    const isHeldByUnused = lowest?.kind === 'checkpoint' && kept === lowest.offset && kept < nextOffset;
-    if (isHeldByUnused) this.heldByUnused.set(topic, lowest);
-    else this.heldByUnused.delete(topic);
-    return this.trim(topicQueue, Math.min(kept, neededForIds), holders);
+    const isHeldByUnused = lowest?.kind === 'checkpoint' && offset === lowest.offset && offset < topicQueue.nextOffset;
+    if (isHeldByUnused) this.heldByUnused.set(topicQueue.topic, lowest);
+    else this.heldByUnused.delete(topicQueue.topic);
+    return { offset, holders };
   }
 
   private async trim(topicQueue: TopicQueue, offset: number, holders: readonly Holder[]): Promise<TrimResult> {
     const { topic, firstOffset } = topicQueue;
-    if (offset <= firstOffset) return NOTHING;
+    if (offset <= firstOffset && !this.unfinished.has(topic)) return NOTHING;
+    this.unfinished.add(topic);
     const bytes = await topicQueue.trim(offset);
+    this.unfinished.delete(topic);
     const messages = topicQueue.firstOffset - firstOffset;
     const overtaken = holders.filter((holder) => holder.offset < topicQueue.firstOffset);
     const undelivered = topicQueue.firstOffset - Math.max(firstOffset, overtaken[0]?.offset ?? topicQueue.firstOffset);
