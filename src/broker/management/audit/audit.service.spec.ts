@@ -3,7 +3,9 @@ import { Logger } from '@nestjs/common';
 import { MemoryEngine } from '../../../../test/support/memory-engine.js';
 import { until } from '../../../../test/support/until.js';
 import { systemClock } from '../../../common/async/index.js';
+import { FileError } from '../../../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
+import { LogUntrustedError } from '../../storage/segment/index.js';
 import { AuditService } from './audit.service.js';
 
 const DAY = 86_400_000;
@@ -50,8 +52,11 @@ describe('the audit log', () => {
       expect(await listed(limit)).toEqual(['5 unknown', '4 failed: no', '3 ok', '2 ok', '1 ok', '0 ok']);
   });
 
-  it('on a full disk, runs only an action that frees space', async () => {
-    engine.faults.append = () => ({ stored: 0, failure: new MmmqError(ErrorCode.DISK_FULL, 'full') });
+  it.each([
+    ['write', new MmmqError(ErrorCode.DISK_FULL, 'full')],
+    ['sync', new LogUntrustedError(new FileError('sync', 'full', 'ENOSPC'))],
+  ])('if a %s finds the disk full, runs only an action that frees space', async (_, failure) => {
+    engine.faults.append = () => ({ stored: 0, failure });
     const run = jest.fn(async () => 'done');
     await expect(audit.record(action(0), run)).rejects.toThrow('full');
     expect(run).not.toHaveBeenCalled();

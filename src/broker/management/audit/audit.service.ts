@@ -42,7 +42,7 @@ export class AuditService {
     try {
       offset = await this.append({ v: 1, timestamp: at, at, ...action });
     } catch (error) {
-      if (!freesDisk || !(error instanceof MmmqError) || error.code !== ErrorCode.DISK_FULL) throw error;
+      if (!freesDisk || !isDiskFull(error)) throw error;
       this.logger.warn(`the disk is full, so this action is not in the audit log: ${JSON.stringify(action)}`);
       return run();
     }
@@ -107,6 +107,11 @@ export class AuditService {
       return offsets[0] as number;
     });
   }
+}
+
+/** Some file systems report a full disk only on sync. That append fails with another code, and has this cause. */
+function isDiskFull(error: unknown): boolean {
+  return error instanceof MmmqError && (error.code === ErrorCode.DISK_FULL || isDiskFull(error.cause));
 }
 
 /** Skips corrupt entries, which `mmmq verify` reports. */
