@@ -74,15 +74,22 @@ export class DispatcherSupervisor {
     this.runtime = runtime;
     this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
     this.all = declared;
-    for (const name of records.namesToForget) await this.forget(name);
+    for (const name of records.namesToForget) {
+      if (this.declared.has(name.toLowerCase())) await this.forget(name);
+      // No dispatcher needs this to finish, so a failure must not block the start. It is retried below.
+      else await this.forget(name, 1).catch(() => undefined);
+    }
     for (const { definedAs } of declared) await this.recordStart(definedAs);
+    const syncLater = (name: string): void =>
+      void this.sync(name).catch((error: unknown) => this.logFailure(name, error));
     const subscriptions = [
-      records.onChange((name) => void this.sync(name).catch((error: unknown) => this.logFailure(name, error))),
+      records.onChange(syncLater),
       records.onRetry((name, topic) => this.find(name)?.currentRun?.nudge(topic)),
     ];
     for (const unsubscribe of subscriptions) this.stopping.addEventListener('abort', unsubscribe);
     for (const name of [...declared.map((dispatcher) => dispatcher.name), ...records.definedNames])
-      await this.sync(name);
+      if (!records.mustForget(name)) await this.sync(name);
+    for (const name of records.namesToForget) syncLater(name);
     for (const name of records.definedNames) this.warnIfShadowed(name);
   }
 
@@ -180,14 +187,14 @@ export class DispatcherSupervisor {
   }
 
   /** Finishes a recorded `forget`, if there is one. The dispatcher must not run on this node. */
-  private async forget(name: string): Promise<void> {
+  private async forget(name: string, tries: number = FORGET_RETRIES.tries): Promise<void> {
     for (let run = 1; this.records.mustForget(name); run += 1) {
       try {
         await this.engine.forget(name);
         // If another node has finished meanwhile, the name may be in use again.
         if (this.records.mustForget(name)) await this.records.finishForget(name);
       } catch (error) {
-        if (run === FORGET_RETRIES.tries || this.stopping.aborted) throw error;
+        if (run === tries || this.stopping.aborted) throw error;
         await systemClock.sleep(backoffMs(run, FORGET_RETRIES.backoff), this.stopping);
       }
     }

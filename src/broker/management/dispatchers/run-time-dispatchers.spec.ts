@@ -132,6 +132,24 @@ describe('a run-time dispatcher', () => {
       expect(fixture.sent).toEqual(['order.a 0']);
     });
 
+    it('does not block a start while its checkpoints cannot be deleted', async () => {
+      fixture.store('order.a', 1);
+      let broker = await fixture.start(NONE);
+      await broker.service.put('billing', request());
+      await broker.settled();
+      // The process died after it recorded the request.
+      const engine = fixture.engine.restarted();
+      await engine.open();
+      await engine.control.put('forget/billing', true);
+      fixture.engine = engine.restarted();
+      fixture.engine.faults.forget = () => Promise.reject(new Error('I/O error'));
+      broker = await fixture.start(NONE);
+      expect([broker.registry.dispatchers, await broker.checkpoints('billing')]).toEqual([[], { 'order.a': 1 }]);
+      delete fixture.engine.faults.forget;
+      await until(() => fixture.engine.control.entries().length === 0);
+      expect(await fixture.engine.checkpoints()).toEqual([]);
+    });
+
     it('can be forgotten later, like any name that is no longer defined', async () => {
       fixture.store('order.a', 1).positions.set('gone', 1).set('other', 1);
       const { service } = await fixture.start(NONE);
