@@ -16,13 +16,14 @@ import { Workbench } from './harness/workbench.js';
 const DEFAULT_DIR = join(import.meta.dirname, '../data');
 
 async function main(): Promise<void> {
-  const { benchmarks, dir, json, isTiny } = benchOptions(
+  const { benchmarks, dir, json, isTiny, soakMs } = benchOptions(
     'npm run bench',
     BENCHMARKS.map(({ name }) => name),
     DEFAULT_DIR,
     DEFAULT_BENCHMARKS.map(({ name }) => name),
   );
-  const scale = isTiny ? TINY : FULL;
+  const preset = isTiny ? TINY : FULL;
+  const scale = { ...preset, soakMs: soakMs ?? preset.soakMs };
   const machine = machineWith(dir);
   const warnings = warningsAbout(machine);
   printHeader(machine, scale, warnings);

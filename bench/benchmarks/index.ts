@@ -4,8 +4,11 @@ import { batch } from './batch.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { diskQueue } from './disk-queue.benchmark.js';
 import { latency } from './latency.benchmark.js';
+import { monitoring } from './monitoring.benchmark.js';
+import { operations } from './operations.benchmark.js';
 import { outbox } from './outbox.benchmark.js';
 import { publish } from './publish.benchmark.js';
+import { soak } from './soak.benchmark.js';
 import { stored } from './stored.benchmark.js';
 import { topics } from './topics.benchmark.js';
 
@@ -22,4 +25,4 @@ export const DEFAULT_BENCHMARKS: readonly Benchmark[] = [
 ];
 
 /** All benchmarks, in the order in which they run. */
-export const BENCHMARKS: readonly Benchmark[] = [...DEFAULT_BENCHMARKS, outbox];
+export const BENCHMARKS: readonly Benchmark[] = [...DEFAULT_BENCHMARKS, outbox, operations, monitoring, soak];

@@ -1,6 +1,5 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { DispatcherSettings } from '../harness/broker.js';
 import type { Target, Benchmark } from '../harness/benchmark.js';
 import { Consumer } from '../harness/consumer.js';
 import { peakMemoryMbOf } from '../harness/process-usage.js';
@@ -8,9 +7,8 @@ import { interleaved } from '../harness/rounds.js';
 import type { ServerProcess } from '../harness/server-process.js';
 import { withBroker, type Startup } from '../harness/startup.js';
 import { ratioOf, seriesOf } from '../harness/statistics.js';
-import { storeCheckpoint, storeMessages } from '../harness/stored-messages.js';
+import { storeTopics } from '../harness/stored-messages.js';
 
-const TOPICS_AT_A_TIME = 64;
 /** Records what is synced. Startup syncs every topic if this file is missing or predates a copy or a reboot. */
 const SYNCED_FILE_NAME = '.mmmq.synced';
 
@@ -123,22 +121,4 @@ async function publishTo(broker: ServerProcess, topicNames: readonly string[]): 
   if (response.status !== 200)
     throw new Error(`the batch to all topics failed with status ${response.status}: ${await response.text()}`);
   await response.arrayBuffer();
-}
-
-/** Stores topics with one message each. Dispatchers are assigned round-robin and have already delivered the message. */
-async function storeTopics(
-  dataDir: string,
-  topicNames: readonly string[],
-  dispatchers: readonly DispatcherSettings[] = [],
-): Promise<void> {
-  const store = async (topic: string, index: number): Promise<void> => {
-    await storeMessages(dataDir, topic, 1, 256);
-    const dispatcher = dispatchers[index % dispatchers.length];
-    if (dispatcher !== undefined) await storeCheckpoint(dataDir, topic, dispatcher.name, 1);
-  };
-  const remaining = topicNames.entries();
-  const storeRemaining = async (): Promise<void> => {
-    for (const [index, topic] of remaining) await store(topic, index);
-  };
-  await Promise.all(Array.from({ length: TOPICS_AT_A_TIME }, storeRemaining));
 }

@@ -16,17 +16,19 @@ export interface DispatcherSettings {
 }
 
 /**
- * Starts the standalone broker (`node dist/main.js`) on `dataDir`, with default settings except for the dispatchers.
+ * Starts the standalone broker (`node dist/main.js`) on `dataDir`.
+ * @param settings what differs from the defaults below `mmmq` in the settings file, apart from the dispatchers
  */
 export async function startBroker(
   bench: Workbench,
   dataDir: string,
   dispatchers: readonly DispatcherSettings[] = [],
+  settings: object = {},
 ): Promise<ServerProcess> {
   const workDir = await bench.directory();
   const configFile = join(workDir, 'mmmq.yaml');
   // JSON is valid YAML.
-  await writeFile(configFile, JSON.stringify({ mmmq: { dispatchers } }));
+  await writeFile(configFile, JSON.stringify({ mmmq: { ...settings, dispatchers } }));
   const env = { SERVER_PORT: '0', MMMQ_CONFIG_FILE: configFile, MMMQ_BROKER_STORAGE_ROOT_DIR: dataDir };
   return bench.serve(BROKER_MAIN, { cwd: workDir, env });
 }

@@ -12,6 +12,7 @@ export interface BenchOptions {
   readonly dir: string;
   readonly json: string | undefined;
   readonly isTiny: boolean;
+  readonly soakMs: number | undefined;
 }
 
 class UsageError extends Error {}
@@ -34,13 +35,15 @@ export function benchOptions(
       options: {
         dir: { type: 'string', default: defaultDir },
         json: { type: 'string' },
+        'soak-seconds': { type: 'string' },
         tiny: { type: 'boolean', default: false },
       },
     });
     const unknown = positionals.filter((name) => !benchmarks.includes(name));
     if (unknown.length > 0) throw new Error(`unknown benchmark ${unknown.join(', ')}`);
     const wanted = positionals.length === 0 ? defaults : benchmarks.filter((name) => positionals.includes(name));
-    return { benchmarks: wanted, dir: values.dir, json: values.json, isTiny: values.tiny };
+    const soakMs = soakMsOf(values['soak-seconds'], wanted);
+    return { benchmarks: wanted, dir: values.dir, json: values.json, isTiny: values.tiny, soakMs };
   } catch (error) {
     throw new UsageError(
       `${error instanceof Error ? error.message : String(error)}\n${usageOf(script, benchmarks, defaults)}`,
@@ -48,15 +51,23 @@ export function benchOptions(
   }
 }
 
+function soakMsOf(seconds: string | undefined, wanted: readonly string[]): number | undefined {
+  if (seconds === undefined) return undefined;
+  if (!wanted.includes('soak')) throw new Error('--soak-seconds applies only to the benchmark soak');
+  if (!/^[1-9]\d*$/.test(seconds)) throw new Error('--soak-seconds must be a positive integer');
+  return Number(seconds) * 1_000;
+}
+
 function usageOf(script: string, benchmarks: readonly string[], defaults: readonly string[]): string {
   const others = benchmarks.filter((name) => !defaults.includes(name));
+  const soak = benchmarks.includes('soak') ? '\n  --soak-seconds <n>  duration of soak (default: 600)' : '';
   return `usage: ${script} -- [benchmark …] [--dir <directory>] [--json <file>] [--tiny]
 
   benchmark  any of ${benchmarks.join(', ')}
              (default: all${others.length === 0 ? '' : ` but ${others.join(', ')}`})
   --dir      directory for temporary data, on the disk to measure (default: bench/data)
   --json     also write every figure of every round to this file
-  --tiny     smoke test with few messages and one round; the figures are meaningless`;
+  --tiny     smoke test with few messages and one round; the figures are meaningless${soak}`;
 }
 
 /** Writes every figure of every round as JSON, together with the context of the run. */

@@ -80,13 +80,14 @@ function fail(reason: string): never {
   throw new Error(`a publish failed: ${reason}`);
 }
 
-function requestTo(topic: string, { messageBytes, messagesPerRequest, withIds }: Publishes): Buffer {
+function requestTo(topic: string, { messageBytes, messagesPerRequest, withIds, authorization }: Publishes): Buffer {
   const message = messageOf(topic, messageBytes, withIds === true ? NO_ID : undefined);
   const body = messagesPerRequest === undefined ? message : `${message}\n`.repeat(messagesPerRequest);
   const contentType = messagesPerRequest === undefined ? 'application/json' : 'application/x-ndjson';
   const head = [
     `POST ${url.pathname} HTTP/1.1`,
     `host: ${url.host}`,
+    ...(authorization === undefined ? [] : [`authorization: ${authorization}`]),
     `content-type: ${contentType}`,
     `content-length: ${body.length}`,
   ];

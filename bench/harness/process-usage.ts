@@ -19,7 +19,16 @@ export function cpuMsBetween(before: number | undefined, after: number | undefin
 
 /** Peak resident memory of a process, in megabytes (10⁶ bytes). Undefined without /proc. */
 export function peakMemoryMbOf(pid: number): number | undefined {
-  const kibibytes = /^VmHWM:\s+(\d+) kB$/m.exec(procFile(pid, 'status') ?? '')?.[1];
+  return statusMb(pid, 'VmHWM');
+}
+
+/** Current resident memory of a process, in megabytes. Undefined without /proc. */
+export function memoryMbOf(pid: number): number | undefined {
+  return statusMb(pid, 'VmRSS');
+}
+
+function statusMb(pid: number, field: string): number | undefined {
+  const kibibytes = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(procFile(pid, 'status') ?? '')?.[1];
   return kibibytes === undefined ? undefined : (Number(kibibytes) * 1_024) / 1e6;
 }
 

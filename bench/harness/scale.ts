@@ -26,6 +26,8 @@ export interface Scale {
   readonly backlogCount: number;
   /** Backlog size for the dispatchers whose throughput is measured. */
   readonly deliveryCount: number;
+  /** Duration of the `soak` benchmark. */
+  readonly soakMs: number;
   readonly outbox: OutboxSizes;
 }
 
@@ -62,6 +64,7 @@ export const FULL: Scale = {
   dispatcherCount: 100,
   backlogCount: 1_000_000,
   deliveryCount: 200_000,
+  soakMs: 600_000,
   outbox: { events: 4_000, eventsForOneWorker: 300, scopes: 1_000, resolved: 1_000_000, hot: 100_000, blocked: 10_000 },
 };
 
@@ -78,5 +81,6 @@ export const TINY: Scale = {
   dispatcherCount: 2,
   backlogCount: 20_000,
   deliveryCount: 20_000,
+  soakMs: 1_500,
   outbox: { events: 300, eventsForOneWorker: 300, scopes: 100, resolved: 1_000, hot: 500, blocked: 100 },
 };

@@ -20,6 +20,8 @@ export class ServerProcess {
   private constructor(
     private readonly child: ChildProcessByStdio<null, Readable, null>,
     readonly url: string,
+    /** What the server printed until it was ready. */
+    readonly startOutput: string,
     /** Time from spawning the process to its ready line. */
     readonly startMs: number,
   ) {}
@@ -32,8 +34,8 @@ export class ServerProcess {
       env: { PATH: process.env['PATH'] ?? '', UV_THREADPOOL_SIZE, ...env },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
-    const url = await readyUrl(child, script);
-    return new ServerProcess(child, url, performance.now() - startedAtMs);
+    const { url, output } = await untilReady(child, script);
+    return new ServerProcess(child, url, output, performance.now() - startedAtMs);
   }
 
   get pid(): number {
@@ -49,7 +51,10 @@ export class ServerProcess {
   }
 }
 
-function readyUrl(child: ChildProcessByStdio<null, Readable, null>, script: string): Promise<string> {
+function untilReady(
+  child: ChildProcessByStdio<null, Readable, null>,
+  script: string,
+): Promise<{ url: string; output: string }> {
   return new Promise((resolve, reject) => {
     let output = '';
     const onText = (text: string): void => {
@@ -59,7 +64,7 @@ function readyUrl(child: ChildProcessByStdio<null, Readable, null>, script: stri
       child.off('exit', onExit);
       // Keep draining stdout: a full pipe would block the server.
       child.stdout.off('data', onText).resume();
-      resolve(url);
+      resolve({ url, output });
     };
     const onExit = (): void => reject(new Error(`${script} exited before it was ready: ${output}`));
     child.stdout.setEncoding('utf8').on('data', onText);

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
+import type { DispatcherSettings } from './broker.js';
 import { messageOf } from './messages.js';
 
 const SEGMENT_MAX_BYTES = 64 * 1024 * 1024;
@@ -9,6 +10,7 @@ const ENTRY_HEADER_BYTES = 8;
 const CRC_BYTES = 4;
 const POSITION_BYTES = 8;
 const CHECKPOINTS = 'checkpoints';
+const TOPICS_AT_A_TIME = 64;
 
 /**
  * Writes a topic directly in the broker's format, so that ten million messages take seconds. All messages are
@@ -34,6 +36,28 @@ export async function storeMessages(
     await writeSynced(`${name}.mmm`, entries.subarray(0, inThis * entry.length));
     await writeSynced(`${name}.idx`, positions.subarray(0, inThis * POSITION_BYTES));
   }
+}
+
+/**
+ * Stores topics with one message each. Dispatchers are assigned round-robin.
+ * @param nextOffset their checkpoint: 1 if they have delivered the message, 0 if not
+ */
+export async function storeTopics(
+  dataDir: string,
+  topicNames: readonly string[],
+  dispatchers: readonly DispatcherSettings[] = [],
+  nextOffset = 1,
+): Promise<void> {
+  const store = async (topic: string, index: number): Promise<void> => {
+    await storeMessages(dataDir, topic, 1, 256);
+    const dispatcher = dispatchers[index % dispatchers.length];
+    if (dispatcher !== undefined) await storeCheckpoint(dataDir, topic, dispatcher.name, nextOffset);
+  };
+  const remaining = topicNames.entries();
+  const storeRemaining = async (): Promise<void> => {
+    for (const [index, topic] of remaining) await store(topic, index);
+  };
+  await Promise.all(Array.from({ length: TOPICS_AT_A_TIME }, storeRemaining));
 }
 
 /** Returns the dispatcher's next offset, according to its checkpoint. */

@@ -9,4 +9,6 @@ export interface Workload {
   readonly messagesPerRequest?: number;
   /** Gives each message a unique id. Only for single messages. */
   readonly withIds?: boolean;
+  /** The value of the `authorization` header. Default: none. */
+  readonly authorization?: string;
 }

@@ -8,6 +8,8 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 
 const BENCH = join(import.meta.dirname, '../../bench/dist/main.js');
 const BENCHMARKS = ['latency', 'publish', 'batch', 'delivery', 'backlog', 'stored', 'topics', 'disk-queue', 'outbox'];
+/** Not part of the run of all others, because their brokers would add half a minute. */
+const OPERATIONS = ['operations', 'monitoring', 'soak'];
 const TIMEOUT_MS = 300_000;
 
 interface Results {
@@ -78,12 +80,36 @@ describe('the benchmarks with --tiny', () => {
     TIMEOUT_MS,
   );
 
+  it(
+    'runs soak with a token, scrapes, retention and a consumer, for the given time',
+    async () => {
+      const dir = await newDirectory();
+      const json = join(await newDirectory(), 'results.json');
+      await run(process.execPath, [BENCH, 'soak', '--soak-seconds', '1', '--dir', dir, '--json', json]);
+
+      const [soak] = (JSON.parse(await readFile(json, 'utf8')) as Results).benchmarks;
+      expect(soak?.tables[0]?.rows.at(-1)?.[0]).toBe('1 s');
+      expect(soak?.targets).toHaveLength(2);
+      expectSeries(soak?.targets[0]?.measured, 1);
+      expect(await readdir(dir)).toEqual([]);
+    },
+    TIMEOUT_MS,
+  );
+
+  it.each([
+    [['soak', '--soak-seconds', '0'], '--soak-seconds must be a positive integer'],
+    [['publish', '--soak-seconds', '5'], '--soak-seconds applies only to the benchmark soak'],
+  ])('rejects %j', async (args, message) => {
+    const failure = run(process.execPath, [BENCH, ...args, '--dir', await newDirectory()]);
+    await expect(failure).rejects.toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
+  });
+
   it('rejects an unknown benchmark and lists the known ones', async () => {
     const failure = run(process.execPath, [BENCH, 'speed', '--dir', await newDirectory()]);
     await expect(failure).rejects.toMatchObject({
       code: 2,
       stderr: expect.stringMatching(
-        new RegExp(`^unknown benchmark speed\\n.*${BENCHMARKS.join(', ')}\\n.*all but outbox`, 's'),
+        new RegExp(`^unknown benchmark speed\\n.*${[...BENCHMARKS, ...OPERATIONS].join(', ')}\\n.*all but outbox`, 's'),
       ),
     });
   });
