@@ -16,7 +16,7 @@ ENV NODE_ENV=production SERVER_HOST=0.0.0.0
 # A number, so that Kubernetes can check runAsNonRoot.
 USER 1000:1000
 VOLUME /app/data
-EXPOSE 8080 8081
+EXPOSE 8080 8090
 # The port opens after recovery, which can take minutes with many topics.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10m CMD ["node", "healthcheck.mjs"]
 # No shell and no npm in between, so that the broker gets SIGTERM.

@@ -14,10 +14,10 @@ services:
       nofile: 65536
     ports:
       - 127.0.0.1:8080:8080
-      - 127.0.0.1:8081:8081
+      - 127.0.0.1:8090:8090
     environment:
       MMMQ_ADMIN_HOST: 0.0.0.0
-      MMMQ_ADMIN_PORT: '8081'
+      MMMQ_ADMIN_PORT: '8090'
       MMMQ_AUTH_TOKENS: ${MMMQ_AUTH_TOKENS:?create a token with "mmmq token create"}
       MMMQ_LOG_FORMAT: json
     volumes:

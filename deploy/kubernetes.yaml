@@ -6,7 +6,7 @@ metadata:
 data:
   mmmq.yaml: |
     mmmq:
-      admin: { host: 0.0.0.0, port: 8081 }
+      admin: { host: 0.0.0.0, port: 8090 }
       log: { format: json }
       dispatchers: []
 ---
@@ -29,7 +29,7 @@ spec:
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: mmmq }
   ports:
-    - { name: admin, port: 8081, targetPort: admin }
+    - { name: admin, port: 8090, targetPort: admin }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -57,10 +57,10 @@ spec:
       containers:
         - name: mmmq
           # Replace this with the image that you built and pushed.
-          image: mmmq:0.1.0
+          image: mmmq
           ports:
             - { name: publish, containerPort: 8080 }
-            - { name: admin, containerPort: 8081 }
+            - { name: admin, containerPort: 8090 }
           env:
             - name: MMMQ_AUTH_TOKENS
               valueFrom:

@@ -1,5 +1,6 @@
 /** The requests and responses of `/admin/v1`, shared by the broker, the CLI and the console. */
 export type * from './dispatchers.js';
+export * from './header.js';
 export type * from './jobs.js';
 export type * from './overview.js';
 export * from './page.js';

@@ -33,7 +33,7 @@ function newToken({ name, scope: scopes, json }: CreateOptions): string {
 
 ${token}
 
-Add its hash to the broker's settings file, and restart the broker:
+Merge its hash into the broker's settings file, under the existing "mmmq:" if there is one, and restart:
 
 mmmq:
   auth:

@@ -19,6 +19,7 @@ import { warnIfOpenToNetwork } from './open-access.warning.js';
 import { announce, announceFailure, setLogFormat } from './process-output.js';
 import { ServerCertificate } from './server-certificate.js';
 import type { StopSignal, StopSignals } from './stop-signals.js';
+import { warnOfUnreadSettings } from './unread-settings.warning.js';
 
 /** Timeouts for receiving a whole request and for receiving its headers. */
 const REQUEST_TIMEOUT_MS = 60_000;
@@ -74,6 +75,7 @@ export async function runBroker(signals: StopSignals): Promise<void> {
     const admin = adminPort === undefined ? undefined : await adminApplication(app, options);
     signals.setHandler(createStopHandler(app, admin));
     warnIfOpenToNetwork(settings);
+    warnOfUnreadSettings(process.cwd(), process.env);
     await app.listen(settings.server.port, settings.server.host);
     if (admin !== undefined) {
       const adminServer = configureServer(admin, MAX_ADMIN_CONNECTIONS, certificate);

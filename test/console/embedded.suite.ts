@@ -31,5 +31,26 @@ export function describeEmbedded(stage: Stage): void {
         await app.close();
       }
     });
+
+    it('asks for a token when a guard returns false, and sends it to that guard', async () => {
+      const guard: CanActivate = {
+        canActivate: (context) => context.switchToHttp().getRequest().headers.authorization === 'Bearer own',
+      };
+      const { app, url } = await brokerApplication({
+        broker: { storage: { rootDir: await newDirectory() } },
+        metadata: { imports: [OperationsModule.forRoot({ guards: [guard] })] },
+        adapter: new FastifyAdapter({ forceCloseConnections: true }),
+      });
+      try {
+        const tab = await ConsoleTab.open(stage.browser, url);
+        await tab.page.getByLabel('Token').fill('own');
+        await tab.page.keyboard.press('Enter');
+        await tab.sees('No problems.');
+        expect(tab.takeProblems(/status of 403/)).toEqual([]);
+        await tab.page.close();
+      } finally {
+        await app.close();
+      }
+    });
   });
 }

@@ -44,7 +44,7 @@ describe.each([
     const cwd = await newDirectory();
     await writeFile(join(cwd, 'mmmq.yaml'), file);
     const { operations } = loadSettings({ cwd, env: { ...env, MMMQ_CONFIG_FILE: 'mmmq.yaml' } });
-    expect(operations.admin.port).toBe(8081);
+    expect(operations.admin.port).toBe(8090);
   });
 });
 

@@ -89,7 +89,10 @@ describeOnSmallDisk('the admin port on a small tmpfs', () => {
       const content = 'x'.repeat(size);
       await until(async () => (await broker.publish({ topic: 'a', content })).status === 507);
     }
-    expect((await api.get('/overview')).body.problems).toMatchObject([{ kind: 'storage', topic: 'a' }]);
+    expect((await api.get('/overview')).body.problems).toMatchObject([
+      { kind: 'storage', topic: 'a' },
+      { kind: 'disk' },
+    ]);
     const { body } = await api.post('/topics/a/purge').send({ confirm: 'a' }).expect(200);
     await until(async () => (await broker.publish({ topic: 'a', content: 1 })).ok);
     expect((await api.get('/topics/a')).body).toMatchObject({ first: body.messages, next: body.messages + 1 });

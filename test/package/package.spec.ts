@@ -445,6 +445,8 @@ describe('the package, installed from its tarball', () => {
 const NAMELESS: ReadonlySet<string> = new Set([
   'AdminSettings',
   'AuthSettings',
+  'Claim',
+  'Membership',
   'RetentionPolicy',
   'RetentionSettings',
   'BackoffSettings',

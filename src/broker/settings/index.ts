@@ -32,3 +32,4 @@ export {
 } from './settings.js';
 export { readText } from './text-file.js';
 export { isLoopback } from './value-problems.js';
+export { CONFIG_FILE_VARIABLE, DEFAULT_CONFIG_FILE } from './settings.table.js';

@@ -16,7 +16,7 @@ export interface Port {
 export const ADMIN_PORT: Port = {
   name: 'admin API',
   variable: 'MMMQ_ADMIN_URL',
-  defaultUrl: 'http://127.0.0.1:8081',
+  defaultUrl: 'http://127.0.0.1:8090',
   path: '/admin/v1',
   remedy: 'the admin port is off by default, so start the broker with --admin-port',
 };

@@ -425,6 +425,12 @@ describe('the connection', () => {
     }
   });
 
+  it('tells another server from the admin API, and a pattern from a topic', async () => {
+    const url = await serve(createServer((_request, response) => response.end('{"acknowledgement":"ACK"}')));
+    expect(await run(`status --url ${url}`)).toEqual(failure(2, 'is not the admin API'));
+    expect(await run('tail order.*')).toEqual(failure(2, 'takes no pattern'));
+  });
+
   it('follows no redirect', async () => {
     const location = `${broker.url}/mmmq/admin/v1/overview`;
     const url = await serve(createServer((_request, response) => response.writeHead(307, { location }).end()));

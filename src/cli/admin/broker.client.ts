@@ -1,5 +1,5 @@
 import type { Agent } from 'undici';
-import { MAX_PAGE_LIMIT, type Page } from '../../admin-api/index.js';
+import { API_HEADER, MAX_PAGE_LIMIT, type Page } from '../../admin-api/index.js';
 import type { Address } from './address.js';
 import { CommandError } from './command.error.js';
 import { connectionError, type Response, responseError } from './response.errors.js';
@@ -54,7 +54,8 @@ export class BrokerClient {
     const response = await this.send(method, path, options);
     const { status, body } = response;
     const isExpected = status === 204 ? method === 'DELETE' : status < 300 && typeof body === 'object' && body !== null;
-    if (!isExpected) throw this.errorOf(response);
+    const isOtherServer = this.address.port.path !== '' && response.headers[API_HEADER] === undefined;
+    if (!isExpected || isOtherServer) throw this.errorOf(response);
     return body as T;
   }
 

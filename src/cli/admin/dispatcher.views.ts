@@ -36,7 +36,7 @@ export async function detailLines(output: Output, detail: DispatcherDetail): Pro
   ];
   const totals = Object.entries(counters)
     .filter(([name, total]) => total > 0 || name === 'delivered')
-    .map(([name, total]) => `${amount(total)} ${name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)}`);
+    .map(([name, total]) => `${amount(total)} ${counterLabel(name)}`);
   return [
     ...fieldLines([
       ['Dispatcher', detail.name],
@@ -83,4 +83,8 @@ function stuckText({ stuck: [message], lastProblem }: SubscriptionView, nowMs: n
     lastProblem?.reason,
   ];
   return facts.filter(Boolean).join(', ');
+}
+
+function counterLabel(name: string): string {
+  return name === 'improper' ? 'failed attempts' : name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 }

@@ -61,6 +61,7 @@ export function printJob({ output }: Context, job: JobView): Promise<void> {
 }
 
 export function progressText({ kind, delivered, failed, total }: JobView): string {
+  if (total === 0) return 'nothing matched';
   const done = `${amount(delivered)} of ${amount(total)} ${kind === 'discard' ? 'discarded' : 'delivered'}`;
   return failed === 0 ? done : `${done}, ${amount(failed)} failed`;
 }

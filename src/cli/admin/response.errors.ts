@@ -46,7 +46,8 @@ export function responseError({ status, headers, body }: Response, { url, port, 
       `${url} redirects to ${location}; mmmq follows no redirect, so ${setUrl} to the final address`,
     );
   }
-  if (status === 401) {
+  // An application's guard gives 403 for a missing token.
+  if (status === 401 || (status === 403 && token === undefined && detail === undefined)) {
     const problem = token === undefined ? 'needs a token' : `rejected the token (${detail ?? status})`;
     return new CommandError(`the broker ${problem}; set MMMQ_TOKEN or --token-file to a valid one`, ExitCode.DENIED);
   }

@@ -1,10 +1,11 @@
 import { type Command, Option } from 'commander';
 import { MAX_PAGE_LIMIT, type MessageView, type Page, type TopicView } from '../../admin-api/index.js';
+import { topicProblem } from '../../core/index.js';
 import { ExitCode } from '../exit-code.js';
 import { count, offset } from './arguments.js';
 import { route } from './broker.client.js';
 import type { Commands, Context } from './command-context.js';
-import { hasExitCode } from './command.error.js';
+import { CommandError, hasExitCode } from './command.error.js';
 import { counted, instant } from './human.js';
 import { contentOf } from './messages.command.js';
 import { poll } from './poll.js';
@@ -32,6 +33,8 @@ export function addTailCommand(program: Command, commands: Commands): void {
     .option('--since <time>', 'start at this time: RFC 3339, epoch milliseconds or an age such as 2h', commands.time)
     .option('--key <key>', 'only messages with this key');
   commands.define(command, async (context: Context<TailOptions>, topic: string) => {
+    const problem = topicProblem(topic);
+    if (problem !== undefined) throw new CommandError(`${problem}; tail follows one topic and takes no pattern`);
     const tail = new Tail(context, topic);
     await tail.start();
     await poll(context, (signal, isBack) => tail.step(signal, isBack));

@@ -66,8 +66,10 @@ async function request<T>(url: string, init: RequestInit, headers: Readonly<Reco
   if (problem === undefined && GATEWAY_STATUSES.has(response.status)) throw unreachable(init);
   isReachable.set(true);
   if (response.ok) return (text === '' ? undefined : JSON.parse(text)) as T;
-  if (response.status === 401 && token.value === sentToken) signOut();
-  throw new ApiError(response.status, problem?.detail ?? `The broker responded ${response.status}.`, problem?.field);
+  // An application's guard that returns false gives 403 where the broker gives 401.
+  const status = response.status === 403 && url === 'session' && problem === undefined ? 401 : response.status;
+  if (status === 401 && token.value === sentToken) signOut();
+  throw new ApiError(status, problem?.detail ?? `The broker responded ${response.status}.`, problem?.field);
 }
 
 function unreachable({ method }: RequestInit): ApiError {

@@ -58,7 +58,7 @@ export function SignIn(): VNode {
         </Button>
       </form>
       <p class="hint">
-        No token yet? Create one with <code>mmmq token create</code>.
+        No token yet? Create one with <code>mmmq token create</code>, or use one that the application's guards accept.
       </p>
     </Gate>
   );

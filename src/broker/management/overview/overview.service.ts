@@ -10,6 +10,8 @@ import { Growth } from './growth.js';
 
 const MAX_PROBLEMS = 100;
 const WARN_BELOW_DAYS = 7;
+/** Less than one segment of the default size. */
+const MIN_FREE_BYTES = 64 * 1024 * 1024;
 
 /** Summarizes the broker, with the things that need an operator first. */
 @Injectable()
@@ -81,6 +83,11 @@ export class OverviewService implements OnApplicationBootstrap {
 }
 
 function diskProblems(disk: Overview['disk']): OverviewProblem[] {
+  if (disk !== null && disk.freeBytes < MIN_FREE_BYTES) {
+    const free = `${Math.floor(disk.freeBytes / 1024 / 1024)} MiB free`;
+    const message = `The disk is full or nearly full, with ${free}. Add space, purge a topic or set a retention policy`;
+    return [{ kind: 'disk', severity: 'error', message }];
+  }
   const daysLeft = disk?.daysLeft ?? Infinity;
   if (daysLeft >= WARN_BELOW_DAYS) return [];
   const message = `At the current growth, the disk is full in ${daysLeft < 1 ? 'less than a day' : `${daysLeft} days`}`;
@@ -94,7 +101,8 @@ function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProb
     return [{ kind: 'paused', severity: 'warning', message, dispatcher }];
   }
   if (lastProblem === undefined) return [];
-  const message = `${dispatcher} is stuck in ${counted(stuckTopics, 'topic')}: ${lastProblem.reason}`;
+  const others = stuckTopics > 1 ? ` and ${counted(stuckTopics - 1, 'other topic')}` : '';
+  const message = `${dispatcher} is stuck in ${lastProblem.topic}${others}: ${lastProblem.reason}`;
   return [{ kind: 'stuck', severity: 'error', message, dispatcher, topic: lastProblem.topic }];
 }
 

@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { Logger } from '@nestjs/common';
+import { API_HEADER } from '../../../admin-api/index.js';
 import { type HttpAnswer, type PlatformResponse, respond, responseOf } from '../../../common/http/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { type AdminScope, errorStack } from '../../../core/index.js';
@@ -13,6 +14,7 @@ import { problemResponse, problemResponseOf } from './problem.js';
 export type RequiredScope = 'any' | AdminScope;
 
 const HEADERS = {
+  [API_HEADER]: 'v1',
   'cache-control': 'no-store',
   'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
   'cross-origin-resource-policy': 'same-origin',

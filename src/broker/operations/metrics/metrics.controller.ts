@@ -9,7 +9,8 @@ export class MetricsController {
   /** Serves the Prometheus text format. Only the Kafka bridge has metrics, so the route is 404 without it. */
   @Get()
   async scrape(@Res({ passthrough: true }) response: ServerResponse): Promise<string> {
-    if (!this.metrics.isEnabled) throw new NotFoundException('no dispatcher has a Kafka target');
+    if (!this.metrics.isEnabled)
+      throw new NotFoundException("no dispatcher has a Kafka target; the broker's metrics are on the admin port");
     const registry = await this.metrics.registry();
     if (registry === undefined) {
       throw new NotFoundException('metrics need prom-client, which is not installed: run "npm install prom-client@15"');
