@@ -24,7 +24,9 @@ const ALLOWED = {
   producer: [...CLIENT, 'disk-queue'],
   outbox: [...PUBLISHER, 'producer'],
   kafka: PUBLISHER,
-  testing: [...CLIENT, 'broker', 'consumer', 'producer'],
+  'in-process': [...CLIENT, 'broker', 'consumer', 'producer'],
+  local: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
+  testing: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
   server: [...CLIENT, 'broker', 'express', 'kafka'],
   cli: [...CLIENT, 'admin-api', 'broker', 'contracts', 'outbox'],
 };

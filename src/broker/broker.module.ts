@@ -134,6 +134,15 @@ function brokerOf(
     providers: [settingsProvider],
     exports: [BROKER_SETTINGS],
   });
+  return brokerOn(settings, path);
+}
+
+/**
+ * @param settings the module that exports {@link BROKER_SETTINGS}
+ * @param path of the publish routes; undefined for a broker without routes
+ * @internal
+ */
+export function brokerOn(settings: DynamicModule, path: string | undefined): DynamicModule {
   const storage = StorageModule.register(settings);
   const topicQueues = TopicQueueModule.register(storage, settings);
   const dispatchers = DispatcherCoreModule.register(topicQueues);
@@ -142,8 +151,8 @@ function brokerOf(
     module: BrokerModule,
     global: true,
     imports: [settings, storage, topicQueues, dispatchers, management],
-    controllers: [messagesControllerAt(path)],
-    providers: [PublishBodyReader, ...routeProviders(path), openFilesCheck],
+    controllers: path === undefined ? [] : [messagesControllerAt(path)],
+    providers: [PublishBodyReader, ...(path === undefined ? [] : routeProviders(path)), openFilesCheck],
     exports: [settings, storage, topicQueues, dispatchers, management, PublishBodyReader],
   };
 }

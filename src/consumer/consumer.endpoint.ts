@@ -80,6 +80,17 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
     return this.state === State.STOPPING;
   }
 
+  /**
+   * The patterns of all listeners by their option `name`. Call it after all providers exist.
+   * @internal
+   */
+  patternsByName(): ReadonlyMap<string | undefined, readonly string[]> {
+    const byName = new Map<string | undefined, readonly string[]>();
+    for (const { options, patterns } of this.explorer.explore())
+      byName.set(options.name, [...new Set([...(byName.get(options.name) ?? []), ...patterns.map(String)])]);
+    return byName;
+  }
+
   onModuleInit(): Promise<void> {
     return loadMessageTracing();
   }

@@ -67,17 +67,42 @@ export class ConsumerModule {
   }
 }
 
+const endpoint: FactoryProvider<ConsumerEndpoint> = {
+  provide: ConsumerEndpoint,
+  inject: [CONSUMER_SETTINGS, ListenerExplorer],
+  useFactory: (given: ConsumerSettings, explorer: ListenerExplorer) => new ConsumerEndpoint(given, explorer),
+};
+
+/**
+ * A consumer without routes, which is called through its {@link ConsumerEndpoint}.
+ * @param imports the modules that provide what the options factory injects
+ * @param origin the receiver of the options, for messages
+ * @internal
+ */
+export function consumerWithoutRoutes(
+  imports: readonly DynamicModule[],
+  { inject = [], useFactory }: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
+  origin: string,
+): DynamicModule {
+  const settings: FactoryProvider<ConsumerSettings> = {
+    provide: CONSUMER_SETTINGS,
+    inject,
+    useFactory: async (...dependencies) => consumerSettings(await useFactory(...dependencies), origin),
+  };
+  return distinctModule({
+    module: ConsumerModule,
+    imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
+    providers: [settings, ListenerPipeline, ListenerExplorer, endpoint],
+    exports: [ConsumerEndpoint],
+  });
+}
+
 function consumerOf({ path, guards, imports }: RouteSettings, settings: Provider): DynamicModule {
   const routeClaim: FactoryProvider<RouteClaim> = {
     provide: RouteClaim,
     inject: [HttpAdapterHost, ApplicationConfig, DeliveryBodyReader],
     useFactory: (host: HttpAdapterHost, config: ApplicationConfig, bodies: DeliveryBodyReader) =>
       new RouteClaim(host, config, bodies, path),
-  };
-  const endpoint: FactoryProvider<ConsumerEndpoint> = {
-    provide: ConsumerEndpoint,
-    inject: [CONSUMER_SETTINGS, ListenerExplorer],
-    useFactory: (given: ConsumerSettings, explorer: ListenerExplorer) => new ConsumerEndpoint(given, explorer),
   };
   return distinctModule({
     module: ConsumerModule,

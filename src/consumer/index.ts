@@ -2,6 +2,8 @@ export { ErrorCode, InvalidValueError, MmmqError, TopicPattern } from '../core/i
 export type { HttpAnswer } from '../common/http/index.js';
 export { ConsumerEndpoint, type DeliveryRequest } from './consumer.endpoint.js';
 export { ConsumerModule, type ConsumerModuleAsyncOptions, type ConsumerModuleOptions } from './consumer.module.js';
+/** @internal */
+export { consumerWithoutRoutes } from './consumer.module.js';
 export { NoListener, type ConsumerOptions, type ConsumerRouteOptions } from './consumer.options.js';
 export type { Deduplication } from './deduplication.port.js';
 export type { DeliveryHeaders } from './delivery.reader.js';

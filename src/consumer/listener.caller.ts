@@ -31,7 +31,7 @@ export class ListenerCaller {
   async handle(delivery: Delivery, index: number, signal: AbortSignal): Promise<Verdict> {
     const message = readMessage(delivery.messages[index] as Buffer);
     const context = contextOf(delivery, index, message, signal);
-    const listener = this.listeners.listenerFor(delivery.topic);
+    const listener = this.listeners.listenerFor(delivery.topic, delivery.dispatcher);
     if (listener === undefined) return this.withoutListener(context);
     if (!isTraced(context.traceparent)) return await this.callOnce(listener, message, context);
     const { topic, dispatcher } = context;

@@ -9,10 +9,12 @@ interface Entry {
   rank: number;
 }
 
-/** Maps a topic to the listener with the most specific matching pattern. */
+/** Maps a topic to the listener with the most specific matching pattern, among those for one dispatcher. */
 export class ListenerTable {
   /** More specific patterns first. */
   private readonly entries: readonly Entry[];
+  /** The dispatchers that a listener names. */
+  private readonly names: ReadonlySet<string | undefined>;
 
   /** @throws {MmmqError} if two listeners match one topic and neither pattern is more specific */
   constructor(readonly listeners: readonly Listener[]) {
@@ -21,14 +23,18 @@ export class ListenerTable {
     );
     for (const [index, one] of entries.entries()) for (const other of entries.slice(index + 1)) compare(one, other);
     this.entries = entries.sort((a, b) => a.rank - b.rank);
+    this.names = new Set(listeners.map(({ options }) => options.name));
   }
 
-  listenerFor(topic: string): Listener | undefined {
-    return this.entries.find(({ pattern }) => pattern.matches(topic))?.listener;
+  listenerFor(topic: string, dispatcher?: string): Listener | undefined {
+    const name = this.names.has(dispatcher) ? dispatcher : undefined;
+    return this.entries.find(({ pattern, listener }) => listener.options.name === name && pattern.matches(topic))
+      ?.listener;
   }
 }
 
 function compare(one: Entry, other: Entry): void {
+  if (one.listener.options.name !== other.listener.options.name) return;
   const [a, b] = [String(one.pattern), String(other.pattern)];
   const topic = commonTopic(a, b);
   if (topic === undefined) return;

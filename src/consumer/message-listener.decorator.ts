@@ -1,10 +1,16 @@
 import 'reflect-metadata';
 import type { Type } from '@nestjs/common';
 import { OptionRules } from '../common/options/index.js';
-import { InvalidValueError, TopicPattern } from '../core/index.js';
+import { dispatcherNameProblem, InvalidValueError, LOCAL_TARGET, TopicPattern } from '../core/index.js';
 
-/** How the content is passed to a listener. The default is parsed JSON. */
+/** Which messages a listener receives, and how their content is passed. The default is parsed JSON. */
 export interface MessageListenerOptions {
+  /**
+   * The dispatcher whose messages this listener receives. `LocalModule` creates it, so listeners with different names
+   * each receive a topic, with their own checkpoints, retries and dead letters. By default a listener receives the
+   * messages of every dispatcher that no listener names.
+   */
+  readonly name?: string | undefined;
   /**
    * Converts the content to this class (class-transformer) and validates it (class-validator). Invalid content becomes
    * a dead letter immediately, and the reason lists the invalid fields.
@@ -36,7 +42,7 @@ const DEFINITIONS = Symbol.for('mmmq.message-listener');
 /** On the prototype, where it survives the replacement of the function. */
 const DECLARATIONS = Symbol.for('mmmq.message-listener.declarations');
 const RULES = new OptionRules('@MessageListener');
-const OPTIONS = ['dto', 'whitelist', 'raw'] as const satisfies readonly (keyof MessageListenerOptions)[];
+const OPTIONS = ['dto', 'whitelist', 'raw', 'name'] as const satisfies readonly (keyof MessageListenerOptions)[];
 
 /**
  * Registers a provider or controller method as the listener for all topics that match a pattern:
@@ -45,8 +51,8 @@ const OPTIONS = ['dto', 'whitelist', 'raw'] as const satisfies readonly (keyof M
  *     async onOrder(content: Order, context: MessageContext): Promise<void> { … }
  *
  * Returning or resolving acknowledges the message. Throwing sends a NACK with the error's message, and the message is
- * resent. Throw {@link Reject} to dead-letter it or {@link RetryLater} to defer it. If several listeners match a topic,
- * only the one with the most specific pattern is called.
+ * resent. Throw {@link Reject} to dead-letter it or {@link RetryLater} to defer it. If several listeners with the same
+ * `name`, or with none, match a topic, only the one with the most specific pattern is called.
  *
  * @param patterns one or more, in dispatcher syntax: `order.*`, `order.**`, `order-?`
  * @throws {InvalidValueError} at load time, for an invalid pattern or option or a static method
@@ -101,9 +107,17 @@ function patternsOf(given: string | TopicPattern | readonly (string | TopicPatte
   return patterns;
 }
 
+function nameProblem(name: string): string | undefined {
+  if (typeof name !== 'string') return 'must be a string';
+  if (name.toLowerCase() === String(LOCAL_TARGET)) return 'is reserved for the listeners without a name';
+  return dispatcherNameProblem(name);
+}
+
 function checked(options: MessageListenerOptions): MessageListenerOptions {
   RULES.object('', options, OPTIONS);
-  const { dto, whitelist, raw } = options;
+  const { name, dto, whitelist, raw } = options;
+  const problem = name === undefined ? undefined : nameProblem(name);
+  if (problem !== undefined) throw RULES.invalid('name', name, problem);
   if (dto !== undefined && typeof dto !== 'function') throw RULES.invalid('dto', dto, 'must be a class');
   if (whitelist !== undefined && typeof whitelist !== 'boolean')
     throw RULES.invalid('whitelist', whitelist, 'must be true or false');

@@ -1,6 +1,6 @@
 import { InvalidValueError } from './mmmq.error.js';
 
-/** What a dispatcher delivers to: a {@link Host}, or a {@link KafkaTarget}. */
+/** What a dispatcher delivers to: a {@link Host}, a {@link KafkaTarget}, or the application's own listeners. */
 export interface DeliveryTarget {
   readonly origin: string;
   readonly path: string;
@@ -8,6 +8,9 @@ export interface DeliveryTarget {
   url(suffix: string): string;
   toString(): string;
 }
+
+/** The listeners of the application that holds the broker. Only `LocalModule` has a client for it. */
+export const LOCAL_TARGET: DeliveryTarget = { origin: 'local', path: '', url: () => 'local', toString: () => 'local' };
 
 const KAFKA_TARGET = /^kafka:([A-Za-z0-9][A-Za-z0-9._-]{0,99})$/;
 

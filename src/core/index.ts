@@ -8,7 +8,7 @@ export {
 } from './access-scope.js';
 export { Acknowledgement, acknowledgementOf, acknowledgementsOf } from './acknowledgement.js';
 export type { ConsumerClient, ConsumerReply, ConsumerRequest } from './consumer-client.port.js';
-export { KafkaTarget, type DeliveryTarget } from './delivery-target.js';
+export { KafkaTarget, LOCAL_TARGET, type DeliveryTarget } from './delivery-target.js';
 export { dispatcherNameProblem } from './dispatcher-name.js';
 export { assertCheckpoint, fencedError } from './checkpoint.js';
 export type { ControlEntry, ControlStore } from './control-store.port.js';

@@ -2,18 +2,18 @@ import { setImmediate } from 'node:timers/promises';
 import type { INestApplicationContext } from '@nestjs/common';
 import type { TestingModule, TestingModuleBuilder } from '@nestjs/testing';
 import { Dispatcher, type Subscription, WorkerState } from '../broker/dispatcher/index.js';
+import { brokerSettings } from '../broker/settings/index.js';
 import type { Backoff } from '../common/async/index.js';
 import { ConsumerEndpoint } from '../consumer/index.js';
 import { DEAD_LETTER_PREFIX, ErrorCode, Host, MmmqError, TopicPattern } from '../core/index.js';
+import { InProcessTransport, PublishEndpoint } from '../in-process/index.js';
 import { messageOf } from '../message/index.js';
 import { Producer, type ProducerTransport } from '../producer/index.js';
 import { type ConsumerFault, ConsumerFaults, type FaultOptions } from './consumer-fault.js';
-import { InProcessConsumerClient } from './in-process.consumer-client.js';
-import { InProcessTransport } from './in-process.transport.js';
-import { PublishEndpoint } from './publish.endpoint.js';
 import { deadLetterIn, type TestingDeadLetter, type TestingMessage, testingMessageOf } from './stored-messages.js';
 import type { TestingDelivery } from './testing-delivery.js';
 import { TestingClock } from './testing.clock.js';
+import { TestingConsumerClient } from './testing.consumer-client.js';
 import { TestingTopicQueueService } from './testing.topic-queue.service.js';
 
 /** A dispatcher of a {@link TestingBroker}, with the defaults of a real one. */
@@ -51,7 +51,7 @@ const STOP_STEPS_MS = [5_000, 1_000];
 /** A dispatcher and the application it delivers to. */
 interface Attached {
   readonly dispatcher: Dispatcher;
-  readonly client: InProcessConsumerClient;
+  readonly client: TestingConsumerClient;
   readonly endpoint: ConsumerEndpoint;
 }
 
@@ -75,8 +75,9 @@ export class TestingBroker {
   /**
    * For a manually created producer: `Producer.open({ broker: 'http://broker.test', transport: broker.transport })`.
    */
-  readonly transport: ProducerTransport = new InProcessTransport(new PublishEndpoint(this.topicQueues), (publish) =>
-    this.whilePublishing(publish),
+  readonly transport: ProducerTransport = new InProcessTransport(
+    new PublishEndpoint(this.topicQueues, brokerSettings({}, 'TestingBroker')),
+    (publish) => this.whilePublishing(publish),
   );
   private readonly faults = new ConsumerFaults();
   private readonly attached: Attached[] = [];
@@ -215,7 +216,7 @@ export class TestingBroker {
             `names, as in compile(builder, [{ name: 'mailer', patterns: ['order.**'] }])`,
         );
       }
-      const client = new InProcessConsumerClient({
+      const client = new TestingConsumerClient({
         endpoint,
         clock: this.clock,
         faults: this.faults,

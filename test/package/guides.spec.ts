@@ -14,13 +14,15 @@ const guide = (name: string) => `docs/guides/${name}.md`;
 
 /** Programs that keep running, and what each prints when it has done its job. */
 const SERVERS: [string, RegExp][] = [
-  ['README.md', /^mailing order 7$/m],
   [guide('embedding'), /^stored order\.created at offset 0$/m],
   [guide('dispatchers'), /^order\.created attempt 1: NACK$.*^order\.created attempt 2: ACK$/ms],
   [guide('dead-letters'), /^dead letter for order\.created at offset 0: no such customer$/m],
 ];
 /** Programs that end by themselves. The producer finds no broker, so it spools. */
 const PROGRAMS: [string, string][] = [
+  ['README.md', 'mailing order 7'],
+  [guide('one-application'), 'billing order 7'],
+  [guide('from-bullmq'), 'welcome mail for user 7, attempt 1'],
   [guide('producer'), 'spooled order.created'],
   [guide('testing'), 'ack, reject'],
   [guide('disk-queue'), '{"id":1} 1'],

@@ -9,7 +9,13 @@ import type { Dispatcher } from './dispatcher.js';
  * create a provider for each, so this provider forwards hooks and events to them.
  */
 export class DispatcherGroup implements OnApplicationBootstrap {
-  constructor(readonly dispatchers: readonly Dispatcher[]) {}
+  /** @param members the dispatchers, or a function that creates them once all providers exist */
+  constructor(private members: readonly Dispatcher[] | (() => readonly Dispatcher[])) {}
+
+  get dispatchers(): readonly Dispatcher[] {
+    if (typeof this.members === 'function') this.members = this.members();
+    return this.members;
+  }
 
   /** @throws {MmmqError} if the factory returned no dispatcher with this name */
   get(name: string): Dispatcher {

@@ -5,6 +5,7 @@ import {
   ErrorCode,
   Host,
   KafkaTarget,
+  LOCAL_TARGET,
   MmmqError,
   TopicPattern,
   type DeliveryTarget,
@@ -98,18 +99,18 @@ export class Dispatcher implements OnApplicationBootstrap {
    */
   constructor(name: string, host: DeliveryTarget, patterns: readonly TopicPattern[], options: DispatcherOptions = {}) {
     const { timeoutMs, maxResends, backoff, batch, start, client, source = 'code' } = options;
-    const place = host instanceof KafkaTarget ? { target: String(host) } : { host: String(host) };
+    const place = host instanceof KafkaTarget ? { target: String(host) } : { host: urlOf(host) };
     const definition = { name, ...place, patterns: patterns.map(String), timeoutMs, maxResends, backoff, batch, start };
     const [settings] = dispatcherSettings([definition], `new Dispatcher(${JSON.stringify(name)})`);
     if (settings === undefined) throw new Error('expected one dispatcher for one definition');
     this.name = settings.name;
-    this.host = targetOf(settings);
+    this.host = host === LOCAL_TARGET ? host : targetOf(settings);
     this.patterns = settings.patterns.map((pattern) => TopicPattern.of(pattern));
     this.timeoutMs = settings.timeoutMs;
     this.maxResends = settings.maxResends;
     this.backoff = settings.backoff;
     this.batch = settings.batch;
-    this.definedAs = settings;
+    this.definedAs = host === LOCAL_TARGET ? { ...settings, host: undefined, target: String(host) } : settings;
     this.definedIn = source;
     this.givenClient = client;
     if (client?.reaches?.(this.host) ?? this.host instanceof Host) return;
@@ -198,6 +199,11 @@ export class Dispatcher implements OnApplicationBootstrap {
     // Only now can another application run it.
     this.currentRun = undefined;
   }
+}
+
+/** Settings cannot name the local target, so a placeholder stands in for it during validation. */
+function urlOf(host: DeliveryTarget): string {
+  return host === LOCAL_TARGET ? 'http://local.invalid' : String(host);
 }
 
 function targetOf({ host, target }: Pick<DispatcherSettings, 'host' | 'target'>): DeliveryTarget {

@@ -5,6 +5,7 @@ export { HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-clie
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
 export { AllowedHosts, DispatcherSupervisor, NameLocks, offsetsAt, type DispatcherRecords } from './control/index.js';
 export { DispatcherCoreModule } from './dispatcher-core.module.js';
+export { DispatcherGroup } from './dispatcher-group.js';
 export { WorkerState } from './dispatcher-worker.state.js';
 export { getDispatcherToken, InjectDispatcher } from './dispatcher.decorators.js';
 export {

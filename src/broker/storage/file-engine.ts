@@ -1,8 +1,9 @@
 import { join, resolve } from 'node:path';
 import type { LoggerService } from '@nestjs/common';
-import { Listeners, systemClock, Semaphore, type Clock } from '../../common/async/index.js';
+import { Listeners, systemClock, Semaphore, WaitEnd, type Clock } from '../../common/async/index.js';
 import {
   DataDirectoryLock,
+  DataDirectoryLockedError,
   ensureDirectory,
   FileError,
   type FileSystem,
@@ -47,6 +48,8 @@ export interface FileEngineOptions {
   readonly segmentMaxBytes: number;
   /** The size of the {@link DiskReserve}; 0 disables it. */
   readonly reserveBytes: number;
+  /** How long `open` waits for another broker to release the directory. Default 0. */
+  readonly lockWaitMs?: number | undefined;
 }
 
 export interface FileEngineDependencies {
@@ -63,6 +66,7 @@ export interface FileEngineDependencies {
 const MAX_CONCURRENT_RECOVERIES = 32;
 /** The topic directory, the checkpoints directory, the two files of the first segment, and one checkpoint. */
 const FILES_PER_NEW_TOPIC = 5;
+const LOCK_POLL_MS = 50;
 const OWNERSHIP_CHECK_MS = 1_000;
 /** Concurrency limit for each of appends, reads and checkpoints. An operation has at most two files open. */
 const MAX_CONCURRENT_OPERATIONS = 64;
@@ -96,6 +100,7 @@ export class FileEngine implements Engine {
   private creationProblem: EngineProblem | undefined;
   private ownership: { readonly checkedAtMs: number; readonly isLost: boolean } = { checkedAtMs: 0, isLost: false };
   private readonly clock: Clock;
+  private readonly lockWaitMs: number;
 
   constructor(
     private readonly deps: FileEngineDependencies,
@@ -104,6 +109,7 @@ export class FileEngine implements Engine {
     this.rootDir = resolve(options.rootDir);
     const { fileSystem, segments, offsetIndexes, checkpoints, logger } = deps;
     this.clock = deps.clock ?? systemClock;
+    this.lockWaitMs = options.lockWaitMs ?? 0;
     this.reserve = new DiskReserve(fileSystem, logger, this.rootDir, options.reserveBytes);
     this.synced = new SyncedTopics(fileSystem, logger, this.rootDir);
     this.control = new LogControlStore({ logs: this, logger, location: join(this.rootDir, CONTROL_LOG) });
@@ -133,7 +139,7 @@ export class FileEngine implements Engine {
    */
   async open(): Promise<readonly FileTopicLog[]> {
     await this.ensureRootDirectory();
-    const lock = await DataDirectoryLock.acquire(this.deps.fileSystem, this.rootDir).catch((error: unknown) => {
+    const lock = await this.acquireLock().catch((error: unknown) => {
       throw error instanceof FileError ? lockError(error) : error;
     });
     try {
@@ -295,6 +301,20 @@ export class FileEngine implements Engine {
       }
     }
     if (this.ownership.isLost) throw new MmmqError(ErrorCode.LOCKED, this.lostLockMessage);
+  }
+
+  private async acquireLock(): Promise<DataDirectoryLock> {
+    const endMs = this.clock.monotonicMs() + this.lockWaitMs;
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        return await DataDirectoryLock.acquire(this.deps.fileSystem, this.rootDir);
+      } catch (error) {
+        if (!(error instanceof DataDirectoryLockedError) || this.clock.monotonicMs() >= endMs) throw error;
+        if (isFirst)
+          this.deps.logger.warn(`the data directory ${this.rootDir} is in use; waiting up to ${this.lockWaitMs} ms`);
+        await this.clock.sleep(LOCK_POLL_MS, new WaitEnd());
+      }
+    }
   }
 
   private get lostLockMessage(): string {

@@ -1,3 +1,3 @@
 export { LogControlStore } from './control/index.js';
 export { MAX_FILES_IN_USE } from './file-engine.js';
-export { FILE_SYSTEM, StorageModule } from './storage.module.js';
+export { FILE_SYSTEM, LOCK_WAIT_MS, StorageModule } from './storage.module.js';

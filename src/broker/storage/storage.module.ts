@@ -10,6 +10,9 @@ import { OffsetIndexStore, SegmentStore } from './segment/index.js';
 /** Nest token of the {@link FileSystem} used for all access to the data directory. */
 export const FILE_SYSTEM = Symbol('mmmq.file-system');
 
+/** Optional Nest token: how long startup waits for another broker to release the data directory. */
+export const LOCK_WAIT_MS = Symbol('mmmq.lock-wait-ms');
+
 /**
  * Provides the file engine and its segment, offset index and checkpoint stores. Exports only {@link ENGINE}. The
  * standalone broker also looks up {@link FILE_SYSTEM} to enable inline writes.
@@ -47,6 +50,7 @@ export class StorageModule {
             segments: SegmentStore,
             offsetIndexes: OffsetIndexStore,
             checkpoints: CheckpointStore,
+            lockWaitMs: number | undefined,
           ) =>
             new FileEngine(
               {
@@ -57,9 +61,21 @@ export class StorageModule {
                 checkpoints,
                 logger: new SafeLogger(new Logger('Storage')),
               },
-              { rootDir: storage.rootDir, reserveBytes: storage.reserveBytes, segmentMaxBytes: segment.maxBytes },
+              {
+                rootDir: storage.rootDir,
+                reserveBytes: storage.reserveBytes,
+                segmentMaxBytes: segment.maxBytes,
+                lockWaitMs,
+              },
             ),
-          inject: [BROKER_SETTINGS, OpenFiles, SegmentStore, OffsetIndexStore, CheckpointStore],
+          inject: [
+            BROKER_SETTINGS,
+            OpenFiles,
+            SegmentStore,
+            OffsetIndexStore,
+            CheckpointStore,
+            { token: LOCK_WAIT_MS, optional: true },
+          ],
         },
       ],
       exports: [ENGINE],

@@ -1,6 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { MessagesController, PublishBodyReader } from '../broker/publish/index.js';
-import { brokerSettings } from '../broker/settings/index.js';
+import type { BrokerSettings } from '../broker/settings/index.js';
 import type { TopicQueueService } from '../broker/topic-queue/index.js';
 import {
   respond,
@@ -28,8 +28,7 @@ interface PublishResponse {
 export class PublishEndpoint {
   private readonly controller: MessagesController;
 
-  constructor(topicQueues: TopicQueueService) {
-    const settings = brokerSettings({}, 'TestingBroker');
+  constructor(topicQueues: TopicQueueService, settings: BrokerSettings) {
     this.controller = new MessagesController(topicQueues, new BodiesInMemory(settings));
   }
 

@@ -11,7 +11,7 @@ export class InProcessTransport implements ProducerTransport {
   /** @param whilePublishing tracks each publish until it has a response */
   constructor(
     private readonly endpoint: PublishEndpoint,
-    private readonly whilePublishing: <T>(publish: Promise<T>) => Promise<T>,
+    private readonly whilePublishing: <T>(publish: Promise<T>) => Promise<T> = (publish) => publish,
   ) {}
 
   send({ path, headers, body, signal }: TransportRequest): Promise<TransportAnswer> {

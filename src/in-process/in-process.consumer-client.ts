@@ -1,0 +1,64 @@
+import { setImmediate } from 'node:timers/promises';
+import type { Clock } from '../common/async/index.js';
+import type { ConsumerEndpoint } from '../consumer/index.js';
+import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../core/index.js';
+
+/** A `ConsumerClient` that calls a consumer in the same process. */
+export class InProcessConsumerClient implements ConsumerClient {
+  constructor(
+    private readonly endpoint: Pick<ConsumerEndpoint, 'deliver'>,
+    private readonly clock: Clock,
+  ) {}
+
+  post(request: ConsumerRequest): Promise<ConsumerReply> {
+    const { clock } = this;
+    const disconnected = new AbortController();
+    const responded = new AbortController();
+    return new Promise<ConsumerReply>((resolve) => {
+      const settle = (reply: ConsumerReply): void => {
+        responded.abort();
+        if (reply.kind === 'failure') disconnected.abort(new Error(reply.reason));
+        resolve(reply);
+      };
+      const fail = (reason: string): void => {
+        if (!responded.signal.aborted) settle({ kind: 'failure', reason });
+      };
+      void clock.sleep(request.timeoutMs, responded.signal).then(() => fail(timeoutReason(request)));
+      request.signal.addEventListener('abort', () => fail('broker is stopping'), {
+        once: true,
+        signal: responded.signal,
+      });
+      void this.deliver(request, disconnected.signal).then((reply) =>
+        responded.signal.aborted ? undefined : settle(reply),
+      );
+    });
+  }
+
+  async close(): Promise<void> {}
+
+  protected async deliver(
+    { path, headers, body, maxAnswerBytes }: ConsumerRequest,
+    signal: AbortSignal,
+  ): Promise<ConsumerReply> {
+    // Yield like a real network, so that a listener that produces to its own topic forever cannot starve the process.
+    await setImmediate();
+    try {
+      const response = await this.endpoint.deliver({ isBatch: path.endsWith('/batch'), headers, body, signal });
+      const bytes = Buffer.from(response.body);
+      if (bytes.length > maxAnswerBytes)
+        return { kind: 'failure', reason: `response larger than ${maxAnswerBytes} bytes` };
+      return {
+        kind: 'answer',
+        status: response.status,
+        body: bytes,
+        retryAfter: response.headers?.['retry-after']?.toString(),
+      };
+    } catch (error) {
+      return { kind: 'failure', reason: `the consumer failed unexpectedly (${String(error)})` };
+    }
+  }
+}
+
+export function timeoutReason({ timeoutMs }: ConsumerRequest): string {
+  return `no response within ${timeoutMs} ms`;
+}

@@ -1,0 +1,11 @@
+export type { BrokerOptions, RetentionPolicyDefinition } from '../broker/settings/index.js';
+export type { Backoff } from '../common/async/index.js';
+export type { Deduplication } from '../consumer/index.js';
+export type { LossyContent } from '../producer/index.js';
+export { LocalModule, type LocalModuleAsyncOptions, type LocalRouteOptions } from './local.module.js';
+export type {
+  LocalConsumerOptions,
+  LocalDeliveryOptions,
+  LocalOptions,
+  LocalProducerOptions,
+} from './local.options.js';

@@ -1,0 +1,30 @@
+import { Inject, Module, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
+import { ModulesContainer } from '@nestjs/core';
+import { TopicQueueService } from '../broker/topic-queue/index.js';
+import { LocalConsumerClient } from './local.consumer-client.js';
+
+/**
+ * Opens the log before any other module is initialized, so that lifecycle hooks can publish. Starts the deliveries
+ * after every other module has bootstrapped. Nest has no hook for either moment, but it calls startup hooks in
+ * descending order of each module's distance from the root module.
+ */
+@Module({})
+export class LocalLifecycleModule implements OnApplicationBootstrap, OnModuleDestroy {
+  constructor(
+    @Inject(ModulesContainer) modules: ModulesContainer,
+    @Inject(LocalConsumerClient) private readonly client: LocalConsumerClient,
+  ) {
+    for (const module of modules.values()) {
+      if (module.providers.has(TopicQueueService)) module.distance = Number.POSITIVE_INFINITY;
+      if (module.metatype === LocalLifecycleModule) module.distance = Number.NEGATIVE_INFINITY;
+    }
+  }
+
+  onApplicationBootstrap(): void {
+    this.client.start();
+  }
+
+  onModuleDestroy(): Promise<void> {
+    return this.client.close();
+  }
+}

@@ -1,0 +1,148 @@
+import {
+  type DynamicModule,
+  type FactoryProvider,
+  Inject,
+  Module,
+  type ModuleMetadata,
+  Optional,
+  type Provider,
+} from '@nestjs/common';
+import { brokerOn } from '../broker/broker.module.js';
+import { DispatcherGroup } from '../broker/dispatcher/index.js';
+import { publishPathOf } from '../broker/publish/index.js';
+import { BROKER_SETTINGS } from '../broker/settings/index.js';
+import { LOCK_WAIT_MS } from '../broker/storage/index.js';
+import { TopicQueueService } from '../broker/topic-queue/index.js';
+import { systemClock } from '../common/async/index.js';
+import { distinctModule, OptionRules } from '../common/options/index.js';
+import { ConsumerEndpoint, consumerWithoutRoutes } from '../consumer/index.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import { InProcessTransport, PublishEndpoint } from '../in-process/index.js';
+import { ProducerModule, type ProducerOptions } from '../producer/index.js';
+import { localDispatchers } from './local-dispatchers.js';
+import { LocalLifecycleModule } from './local-lifecycle.module.js';
+import { LocalConsumerClient } from './local.consumer-client.js';
+import { LOCAL_SETTINGS, type LocalOptions, type LocalSettings, localSettings } from './local.options.js';
+
+/** Options of the publish routes. */
+export interface LocalRouteOptions {
+  /** Also accepts publishes from other services at `POST <path>` and `POST <path>/batch`. Default: no routes. */
+  readonly path?: string | undefined;
+}
+
+/** Options of `LocalModule.forRootAsync`: a factory for {@link LocalOptions} and its dependencies. */
+export interface LocalModuleAsyncOptions
+  extends
+    LocalRouteOptions,
+    Pick<ModuleMetadata, 'imports'>,
+    Pick<FactoryProvider<LocalOptions>, 'inject' | 'useFactory'> {}
+
+/** A placeholder. Nothing connects to it. */
+const BROKER_URL = 'http://local.invalid';
+/** The producer's default batch. */
+const BATCH = { maxMessages: 1000, maxBytes: 1024 * 1024 };
+
+@Module({})
+class LocalSettingsModule {}
+
+/**
+ * A durable queue inside one application, without HTTP: the broker, a global `Producer` that publishes to it, and
+ * delivery to every `@MessageListener`. Import it once, in the root module, instead of `BrokerModule`.
+ */
+@Module({})
+export class LocalModule {
+  /**
+   * Fails startup if the class is imported without `forRoot`, because it would silently do nothing.
+   * @internal
+   */
+  constructor(@Optional() @Inject(LOCAL_SETTINGS) settings: unknown) {
+    if (settings !== undefined) return;
+    throw new MmmqError(
+      ErrorCode.INVALID_SETTINGS,
+      'LocalModule was imported without options: import LocalModule.forRoot() instead',
+    );
+  }
+
+  /** @throws {MmmqError} with the invalid option, its value and the rule */
+  static forRoot({ path, ...options }: LocalOptions & LocalRouteOptions = {}): DynamicModule {
+    const origin = 'LocalModule.forRoot';
+    const settings = localSettings(options, origin);
+    // A factory, because Nest 10 serializes the values in a module's metadata.
+    return localOf({ provide: LOCAL_SETTINGS, useFactory: () => settings }, { path }, origin);
+  }
+
+  /** Like {@link forRoot}, with options from a factory. Pass `path` here, not from the factory. */
+  static forRootAsync(options: LocalModuleAsyncOptions): DynamicModule {
+    const origin = 'LocalModule.forRootAsync';
+    new OptionRules(origin).object('', options, ['path', 'imports', 'inject', 'useFactory']);
+    const { inject = [], useFactory } = options;
+    const settings: Provider = {
+      provide: LOCAL_SETTINGS,
+      inject,
+      useFactory: async (...dependencies) => localSettings(await useFactory(...dependencies), origin),
+    };
+    return localOf(settings, options, origin);
+  }
+}
+
+const client: FactoryProvider<LocalConsumerClient> = {
+  provide: LocalConsumerClient,
+  inject: [ConsumerEndpoint],
+  useFactory: (endpoint: ConsumerEndpoint) => new LocalConsumerClient(endpoint, systemClock),
+};
+
+const dispatchers: FactoryProvider<DispatcherGroup> = {
+  provide: DispatcherGroup,
+  inject: [ConsumerEndpoint, LOCAL_SETTINGS, LocalConsumerClient],
+  useFactory: (endpoint: ConsumerEndpoint, settings: LocalSettings, shared: LocalConsumerClient) =>
+    new DispatcherGroup(() => localDispatchers(endpoint.patternsByName(), settings, shared)),
+};
+
+function localOf(
+  provider: Provider,
+  { path, imports = [] }: Pick<LocalModuleAsyncOptions, 'path' | 'imports'>,
+  origin: string,
+): DynamicModule {
+  const inject = [LOCAL_SETTINGS];
+  const settings = distinctModule({
+    module: LocalSettingsModule,
+    imports,
+    providers: [
+      provider,
+      { provide: BROKER_SETTINGS, inject, useFactory: ({ broker }: LocalSettings) => broker },
+      { provide: LOCK_WAIT_MS, inject, useFactory: ({ lockWaitMs }: LocalSettings) => lockWaitMs },
+    ],
+    exports: [LOCAL_SETTINGS, BROKER_SETTINGS, LOCK_WAIT_MS],
+  });
+  const consumer = consumerWithoutRoutes(
+    [settings],
+    { inject, useFactory: (given: LocalSettings) => given.consumer },
+    `${origin} (consumer)`,
+  );
+  return {
+    module: LocalModule,
+    imports: [
+      settings,
+      brokerOn(settings, path === undefined ? undefined : publishPathOf(path, origin)),
+      ProducerModule.forRootAsync({
+        global: true,
+        imports: [settings],
+        inject: [LOCAL_SETTINGS, TopicQueueService],
+        useFactory: producerOptions,
+      }),
+      { module: LocalLifecycleModule, imports: [settings, consumer], providers: [client, dispatchers] },
+    ],
+  };
+}
+
+function producerOptions({ broker, producer }: LocalSettings, topicQueues: TopicQueueService): ProducerOptions {
+  return {
+    ...producer,
+    broker: BROKER_URL,
+    transport: new InProcessTransport(new PublishEndpoint(topicQueues, broker)),
+    batch: {
+      maxMessages: Math.min(BATCH.maxMessages, broker.batch.maxMessages),
+      maxBytes: Math.min(BATCH.maxBytes, broker.batch.maxBytes),
+    },
+  };
+}

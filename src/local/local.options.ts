@@ -1,0 +1,96 @@
+import { type BrokerOptions, type BrokerSettings, brokerSettings } from '../broker/settings/index.js';
+import type { Backoff } from '../common/async/index.js';
+import { type IntegerRule, isObject, OptionRules } from '../common/options/index.js';
+import type { Deduplication } from '../consumer/index.js';
+import type { LossyContent } from '../producer/index.js';
+
+/** How messages are delivered to listeners. The options and defaults are those of a dispatcher. */
+export interface LocalDeliveryOptions {
+  /** How long a listener may take before its signal aborts and the message is delivered again. Default 30,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Resends after a listener throws, before the message becomes a dead letter. Default 3. */
+  readonly maxResends?: number | undefined;
+  /** Delay between attempts. By default 1,000 ms, doubling up to 60,000 ms. */
+  readonly backoff?: Partial<Backoff> | undefined;
+  /** Commits several messages at once. The listener is still called once per message. Default: one at a time. */
+  readonly batch?: { readonly maxMessages: number; readonly maxBytes?: number | undefined } | undefined;
+  /** Where a new name starts in existing topics: `first` (the default), `end`, or an RFC 3339 time with an offset. */
+  readonly start?: string | undefined;
+}
+
+/** The options of `ConsumerModule` that apply in process. */
+export interface LocalConsumerOptions {
+  /** Maximum concurrent deliveries over all listeners. 1 to 10,000, default 32. */
+  readonly concurrency?: number | undefined;
+  /** Best-effort protection against calling a listener twice for one message. Default none. */
+  readonly deduplication?: Deduplication | undefined;
+  /** Also applies the application's global guards, interceptors, pipes and filters to listeners. Default false. */
+  readonly globalEnhancers?: boolean | undefined;
+}
+
+/** The options of `ProducerModule` that apply in process. */
+export interface LocalProducerOptions {
+  /** Timeout of one attempt. Default 10,000 ms. */
+  readonly timeoutMs?: number | undefined;
+  /** Timeout of a produce call, including all attempts and waits. Default 30,000 ms. */
+  readonly deadlineMs?: number | undefined;
+  /** Memory limit for messages that are not stored yet. Default 64 MiB. */
+  readonly pendingMaxBytes?: number | undefined;
+  /** What to do with content that JSON cannot represent, such as a `Set`. Default `warn`. */
+  readonly lossyContent?: LossyContent | undefined;
+}
+
+/** Options of `LocalModule.forRoot`: those of the broker, and the following. All are optional. */
+export interface LocalOptions extends BrokerOptions {
+  /** Delivery options for all listeners. */
+  readonly delivery?: LocalDeliveryOptions | undefined;
+  /** Delivery options by listener name, which replace those of `delivery`. Listeners without a name are `local`. */
+  readonly listeners?: Readonly<Record<string, LocalDeliveryOptions>> | undefined;
+  readonly consumer?: LocalConsumerOptions | undefined;
+  readonly producer?: LocalProducerOptions | undefined;
+  /** How long startup waits for another process to release the data directory. 0 to 3,600,000 ms, default 15,000. */
+  readonly lockWaitMs?: number | undefined;
+}
+
+/** The options with defaults applied. The consumer, the producer and the dispatchers validate their own values. */
+export interface LocalSettings {
+  readonly broker: BrokerSettings;
+  readonly delivery: LocalDeliveryOptions;
+  readonly listeners: ReadonlyMap<string, LocalDeliveryOptions>;
+  readonly consumer: LocalConsumerOptions;
+  readonly producer: LocalProducerOptions;
+  readonly lockWaitMs: number;
+}
+
+/** Injection token for {@link LocalSettings}. */
+export const LOCAL_SETTINGS = Symbol('mmmq.local.settings');
+
+/** The default outlasts a graceful shutdown, which gives listeners 6 s and the producer 5 s. */
+const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
+const DELIVERY = ['timeoutMs', 'maxResends', 'backoff', 'batch', 'start'];
+const CONSUMER = ['concurrency', 'deduplication', 'globalEnhancers'];
+const PRODUCER = ['timeoutMs', 'deadlineMs', 'pendingMaxBytes', 'lossyContent'];
+
+/**
+ * @param origin the receiver of the options, for messages: `LocalModule.forRoot`
+ * @throws {MmmqError} if an option is invalid
+ */
+export function localSettings(options: LocalOptions, origin: string): LocalSettings {
+  const rules = new OptionRules(origin);
+  if (!isObject(options as unknown)) throw rules.invalid('', undefined, 'must be an object');
+  const { delivery = {}, listeners = {}, consumer = {}, producer = {}, lockWaitMs, ...broker } = options;
+  rules.object('delivery', delivery, DELIVERY);
+  if (!isObject(listeners as unknown))
+    throw rules.invalid('listeners', undefined, 'must be an object of options by name');
+  for (const [name, own] of Object.entries(listeners)) rules.object(`listeners.${name}`, own, DELIVERY);
+  rules.object('consumer', consumer, CONSUMER);
+  rules.object('producer', producer, PRODUCER);
+  return {
+    broker: brokerSettings(broker, origin),
+    delivery,
+    listeners: new Map(Object.entries(listeners)),
+    consumer,
+    producer,
+    lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT),
+  };
+}
