@@ -137,6 +137,9 @@ mmmq:
     # Format of the log; json writes one object per line.
     # Must be text or json. Set by MMMQ_LOG_FORMAT.
     format: text
+  # # Secrets that dispatchers refer to by name; they are read at startup.
+  # # Must be names, each with env:<variable> or file:<path>.
+  # secrets: {crm-token: env:CRM_TOKEN, crm-signing: file:/run/secrets/crm-signing}
 
   # The Kafka cluster, used only if a dispatcher has a target. See docs/reference/kafka-options.md.
   # kafka:
@@ -164,6 +167,9 @@ mmmq:
   #     # Base URL of the consumer, which receives POST /messages.
   #     # Must be the http:// or https:// URL of a consumer.
   #     host: http://localhost:8081
+  #     # # Exact URL that receives every request, instead of a host.
+  #     # # Must be an http:// or https:// URL, with or without a query.
+  #     # url: https://crm.example.com/hooks/orders
   #     # # Kafka destination to deliver to, instead of a host.
   #     # # Must be kafka:<destination>, a destination of mmmq.kafka.
   #     # target: kafka:orders
@@ -180,6 +186,31 @@ mmmq:
   #     # Resends after a NACK before the message becomes a dead letter.
   #     # Must be an integer from 0 to 1000.
   #     max-resends: 3
+  #     # # Attempts of any outcome before the message becomes a dead letter; counted since startup.
+  #     # # Must be an integer from 1 to 1000000.
+  #     # max-attempts: 10
+  #     # # What acknowledges a message: an ACK in the body, or any 2xx status without a NACK.
+  #     # # Must be verdict or status.
+  #     # answer: verdict
+  #     # # What a request contains: the stored message, or only its content.
+  #     # # Must be message or content.
+  #     # body: message
+  #     # # Headers that are sent with every request.
+  #     # # Must be header names, each with text or { secret: <name> }.
+  #     # headers: {authorization: {secret: crm-token}}
+  #     # # Secrets that sign every request as in Standard Webhooks, with one signature each.
+  #     # # Must be a non-empty list of names of secrets.
+  #     # signing-secrets: [crm-signing]
+  #     # # Secret with the PEM certificates to trust, instead of the default authorities.
+  #     # # Must be the name of a secret.
+  #     # ca-secret: crm-ca
+  #     # # Whether to connect through the proxy in the environment variable HTTPS_PROXY.
+  #     # # Must be true or false.
+  #     # proxy: false
+  #     # filter:
+  #     #   # Message headers and their accepted values; other messages are passed without a request.
+  #     #   # Must be at least one header name, each with a list of values.
+  #     #   headers: {region: [eu, uk]}
   #     backoff:
   #       # Delay before the first resend in milliseconds; each further delay doubles.
   #       # Must be an integer from 1 to 86400000.

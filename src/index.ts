@@ -2,6 +2,7 @@
 export { BrokerModule, type BrokerModuleAsyncOptions, type BrokerRouteOptions } from './broker/broker.module.js';
 export {
   ErrorCode,
+  ExactUrl,
   Host,
   InvalidValueError,
   KafkaTarget,
@@ -50,6 +51,7 @@ export {
   type BrokerOptions,
   type DispatcherBatch,
   type DispatcherDefinition,
+  type EndpointOptions,
   type OperationsOptions,
   type RetentionPolicyDefinition,
   type SettingProblem,

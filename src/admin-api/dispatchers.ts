@@ -4,12 +4,26 @@ export type StartPosition = string;
 /** The body of `PUT dispatchers/{name}`: the settings of a dispatcher, without its name. */
 export interface DispatcherRequest {
   readonly host?: string | undefined;
-  /** Only in responses. A run-time dispatcher delivers to a `host`. */
+  /** The exact URL, instead of `host`. Responses show its query as `?(hidden)`. Sending that back keeps the query. */
+  readonly url?: string | undefined;
+  /** Only in responses. A run-time dispatcher delivers to a `host` or a `url`. */
   readonly target?: string | undefined;
   readonly patterns: readonly string[];
   readonly start?: StartPosition | undefined;
   readonly timeoutMs?: number | undefined;
   readonly maxResends?: number | undefined;
+  readonly maxAttempts?: number | undefined;
+  readonly answer?: 'verdict' | 'status' | undefined;
+  readonly body?: 'message' | 'content' | undefined;
+  /** Responses show each text as `(hidden)`. Sending that back keeps the text. */
+  readonly headers?: Readonly<Record<string, string | { readonly secret: string }>> | undefined;
+  /** Names of secrets in the broker's settings. */
+  readonly signingSecrets?: readonly string[] | undefined;
+  /** The name of a secret with the certificates to trust. */
+  readonly caSecret?: string | undefined;
+  /** Whether to connect through the broker's `HTTPS_PROXY`. */
+  readonly proxy?: boolean | undefined;
+  readonly filter?: { readonly headers: Readonly<Record<string, readonly string[]>> } | undefined;
   readonly backoff?: { readonly initialMs?: number | undefined; readonly maxMs?: number | undefined } | undefined;
   readonly batch?: { readonly maxMessages: number; readonly maxBytes?: number | undefined } | undefined;
 }
@@ -23,6 +37,7 @@ export interface DeliveryCounters {
   readonly nacked: number;
   readonly improper: number;
   readonly lostToRetention: number;
+  readonly filtered: number;
 }
 
 export interface DeliveryProblem {
@@ -37,7 +52,7 @@ export interface DispatcherView {
   readonly source: 'settings' | 'code' | 'api';
   readonly settings: DispatcherRequest;
   readonly paused: boolean;
-  /** Why it can send nothing at all: its host is no longer allowed. */
+  /** Why it can send nothing at all: its host is no longer allowed, or a secret or the proxy is missing. */
   readonly blocked?: string | undefined;
   /** Unfinished messages in all topics. */
   readonly lag: number;

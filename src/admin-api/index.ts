@@ -6,3 +6,4 @@ export type * from './overview.js';
 export * from './page.js';
 export type * from './problem.js';
 export type * from './topics.js';
+export { endpointFacts } from './endpoint-facts.js';

@@ -1,6 +1,7 @@
 import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
 import { OptionRules, type IntegerRule } from '../common/options/index.js';
 import type { Deduplication } from './deduplication.port.js';
+import { signingKeysOf } from './signature.verifier.js';
 
 const MIB = 1024 * 1024;
 
@@ -38,6 +39,11 @@ export interface ConsumerOptions {
   readonly offsetIdsBefore?: number | undefined;
   /** Also applies the application's global guards, interceptors, pipes and filters to listeners. Default false. */
   readonly globalEnhancers?: boolean | undefined;
+  /**
+   * Standard Webhooks secrets (`whsec_…`). The routes then refuse with 401 a request that none of them has signed. List
+   * two during a rotation. Default: no verification.
+   */
+  readonly signingSecrets?: readonly string[] | undefined;
 }
 
 /** Options of the delivery routes. */
@@ -62,6 +68,7 @@ export interface ConsumerSettings {
   readonly deduplication: Deduplication | undefined;
   readonly offsetIdsBefore: number;
   readonly globalEnhancers: boolean;
+  readonly signingKeys?: readonly Buffer[] | undefined;
 }
 
 export interface RouteSettings {
@@ -81,6 +88,7 @@ const OPTIONS = [
   'deduplication',
   'offsetIdsBefore',
   'globalEnhancers',
+  'signingSecrets',
 ] as const satisfies readonly (keyof ConsumerOptions)[];
 const ROUTE_OPTIONS = ['path', 'guards', 'imports'] as const satisfies readonly (keyof ConsumerRouteOptions)[];
 const PATH = /^(?:\/[A-Za-z0-9._~-]+)+$/;
@@ -104,6 +112,7 @@ export function consumerSettings(options: ConsumerOptions, origin: string): Cons
     noListener,
     deduplication,
     globalEnhancers,
+    signingKeys: options.signingSecrets === undefined ? undefined : signingKeysOf(options.signingSecrets, rules),
   };
 }
 

@@ -10,6 +10,7 @@ import {
   UseGuards,
   VERSION_NEUTRAL,
 } from '@nestjs/common';
+import { systemClock } from '../common/async/index.js';
 import {
   respond,
   BATCH_PATH,
@@ -22,7 +23,9 @@ import {
 import { SafeLogger } from '../common/telemetry/index.js';
 import { ClientSignal } from './client-signal.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
+import { CONSUMER_SETTINGS, type ConsumerSettings } from './consumer.options.js';
 import { DeliveryBodyReader } from './delivery-body.reader.js';
+import { signatureProblem } from './signature.verifier.js';
 
 /**
  * The two delivery routes. They read raw bytes and write the response directly, because the delivery protocol is fixed
@@ -34,6 +37,7 @@ abstract class DeliveriesController {
   constructor(
     @Inject(ConsumerEndpoint) private readonly endpoint: ConsumerEndpoint,
     @Inject(DeliveryBodyReader) private readonly bodies: DeliveryBodyReader,
+    @Inject(CONSUMER_SETTINGS) private readonly settings: ConsumerSettings,
   ) {}
 
   @Post()
@@ -56,6 +60,13 @@ abstract class DeliveriesController {
     if (body === undefined) return;
     const client = new ClientSignal(request, response);
     try {
+      const { signingKeys } = this.settings;
+      const reason =
+        signingKeys && signatureProblem(signingKeys, request.headers, body.received.bytes, systemClock.now());
+      if (reason !== undefined) {
+        respond(response, rejectionResponse({ status: 401, reason }));
+        return;
+      }
       const given = await this.endpoint.deliver({
         isBatch,
         headers: request.headers,

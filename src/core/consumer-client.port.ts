@@ -3,7 +3,7 @@ import type { DeliveryTarget } from './delivery-target.js';
 /** One attempt to deliver a message or a batch to a consumer. */
 export interface ConsumerRequest {
   readonly host: DeliveryTarget;
-  /** Relative to the host: `/messages` or `/messages/batch`. */
+  /** Relative to the host: `/messages`, `/messages/batch`, or the path and query of an exact URL. */
   readonly path: string;
   /** Names are lower case. Values are printable ASCII. */
   readonly headers: Readonly<Record<string, string>>;
@@ -13,6 +13,8 @@ export interface ConsumerRequest {
   readonly timeoutMs: number;
   /** A larger response fails the attempt and is not read to the end. */
   readonly maxAnswerBytes: number;
+  /** Whether a larger response counts as its status with an empty body, instead of failing the attempt. */
+  readonly isBodyOptional?: boolean | undefined;
   /** Aborts the attempt at broker shutdown. */
   readonly signal: AbortSignal;
 }

@@ -1,6 +1,6 @@
 import { InvalidValueError } from './mmmq.error.js';
 
-/** What a dispatcher delivers to: a {@link Host}, a {@link KafkaTarget}, or the application's own listeners. */
+/** What a dispatcher delivers to: a {@link Host}, an {@link ExactUrl}, a {@link KafkaTarget}, or local listeners. */
 export interface DeliveryTarget {
   readonly origin: string;
   readonly path: string;

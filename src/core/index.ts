@@ -47,3 +47,5 @@ export {
   isReservedName,
   topicProblem,
 } from './topic.js';
+export { ExactUrl } from './exact-url.js';
+export { SIGNING_SECRET_RULE, signingKeyOf, webhookIdOf, webhookSignatureOf } from './webhook-signature.js';

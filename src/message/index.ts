@@ -2,7 +2,7 @@ export { BatchParser, batchParserOf, type BatchFormat } from './batch.parser.js'
 export { deadLetterOf, type DeadLetter } from './dead-letter.js';
 export { readDeadLetter, type StoredDeadLetter } from './dead-letter.reader.js';
 export { fingerprintOf } from './id-fingerprint.js';
-export { idProblem } from './field-rules.js';
+export { headerNameProblem, idProblem } from './field-rules.js';
 export { describeLoss } from './lossy-content.js';
 export { LossyContentWarnings } from './lossy-content.warnings.js';
 export { messageOf, type MessageDraft } from './message.factory.js';

@@ -49,6 +49,20 @@ export function describeActions(stage: Stage): void {
       expect(tab.takeProblems(/status of 404/)).toEqual([]);
     });
 
+    it('edits a webhook, and keeps the settings that the form does not show', async () => {
+      const { tab, busy } = stage;
+      const kept = { patterns: ['hook'], answer: 'status', filter: { headers: { region: ['eu'] } } };
+      const url = `${busy.consumer.url}/hook`;
+      await busy.broker.call('PUT', 'dispatchers/hook', { ...kept, url: `${url}?key=1`, headers: { a: 'b' } });
+      await tab.go('#/dispatchers/hook');
+      await tab.sees(`${url}?(hidden)`);
+      await tab.button('Edit').click();
+      await tab.dialog.getByLabel('Attempts in total').fill('5');
+      await tab.confirm('Save');
+      const { settings } = await get<DispatcherDetail>('dispatchers/hook');
+      expect(settings).toMatchObject({ ...kept, url: `${url}?(hidden)`, headers: { a: '(hidden)' }, maxAttempts: 5 });
+    });
+
     it('pauses, seeks, resumes and replays, and is told each count', async () => {
       const { tab, busy } = stage;
       await openNew('seeker', 4);

@@ -17,7 +17,7 @@ type Row = typeof SETTING_ROWS extends ReadonlyMap<string, infer R> ? R : never;
 const COMMENT_WIDTH = 102;
 
 /** Lists, and groups whose presence changes behaviour. */
-const OPTIONAL_GROUP = /(\[\]|\.tls|\.jwt|\.rate|\[\]\.batch)$/;
+const OPTIONAL_GROUP = /(\[\]|\.tls|\.jwt|\.rate|\[\]\.batch|\[\]\.filter)$/;
 
 const SETTINGS_FILE_HEAD = `# Settings of the standalone mmmq broker, with their defaults. Every line is optional.
 # Environment variables and a .env file in the working directory override this file.
@@ -135,11 +135,17 @@ as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` and exactly one o
     notes: 'Every labelled topic adds time series, so keep the patterns narrow.',
   },
   {
+    heading: 'Secrets',
+    keys: /^mmmq\.secrets$/,
+    notes: 'Only the settings can define a secret. See [Webhooks](../guides/webhooks.md#headers-and-secrets).',
+  },
+  {
     heading: 'Dispatchers',
     keys: /^mmmq\.dispatchers\[\]\./,
     notes: `\`mmmq.dispatchers\` is a list, empty by default, and has no environment variables. Each item needs
-\`name\`, \`patterns\` and exactly one of \`host\` and \`target\`. A \`batch\` group needs \`max-messages\`.
-A dispatcher never waits for a batch to fill. See the [dispatchers guide](../guides/dispatchers.md).`,
+\`name\`, \`patterns\` and exactly one of \`host\`, \`url\` and \`target\`. A \`batch\` group needs
+\`max-messages\`. A dispatcher never waits for a batch to fill. See the guides to
+[dispatchers](../guides/dispatchers.md) and [webhooks](../guides/webhooks.md).`,
   },
 ];
 

@@ -9,7 +9,7 @@ import {
   DispatcherSupervisor,
 } from '../../src/broker/dispatcher/index.js';
 import { DispatchersService } from '../../src/broker/management/dispatchers/index.js';
-import type { DispatcherDefinition } from '../../src/broker/settings/index.js';
+import { Secrets, type DispatcherDefinition } from '../../src/broker/settings/index.js';
 import { TopicQueueModule, TopicQueueService } from '../../src/broker/topic-queue/index.js';
 import { ENGINE, type Engine } from '../../src/core/index.js';
 import { messageOf } from '../../src/message/index.js';
@@ -25,6 +25,8 @@ export interface ControlledBrokerOptions {
   readonly allowedHosts?: readonly string[];
   /** Default: no name resolves, so that no test asks a real name server. */
   readonly lookUp?: HostLookup;
+  /** Values by name. */
+  readonly secrets?: Readonly<Record<string, string>>;
 }
 
 /** The topic queues, the dispatchers and their service on an engine, without an HTTP server. */
@@ -46,12 +48,16 @@ export class ControlledBroker {
     const logger: LoggerService = { log: keep, warn: keep, error: keep };
     const storage = { module: Storage, providers: [{ provide: ENGINE, useValue: engine }], exports: [ENGINE] };
     const topicQueues = TopicQueueModule.register(storage, settingsModule());
+    const { secrets = {} } = options;
+    const references = Object.fromEntries(Object.keys(secrets).map((name) => [name, `env:${name}`]));
     const module = await Test.createTestingModule({
       imports: [topicQueues, DispatcherCoreModule.register(topicQueues), DispatcherModule.forRoot(dispatchers)],
       providers: [DispatchersService],
     })
       .overrideProvider(AllowedHosts)
       .useValue(new AllowedHosts(allowedHosts, lookUp))
+      .overrideProvider(Secrets)
+      .useValue(new Secrets(references, '', (name) => secrets[name]))
       .setLogger(logger)
       .compile();
     await module.init();

@@ -26,8 +26,8 @@ const CLOSING = Buffer.from(']');
 
 /**
  * Sends consecutive messages in one `POST {host}/messages/batch`, as a JSON array of their stored bytes. It never waits
- * for more messages. A batch ends before a corrupt or void entry, at the end of a segment, or before the body would
- * exceed `maxBytes`; the first message is always sent. {@link BatchSize} shrinks batches that fail.
+ * for more messages. A batch ends before a corrupt, void or filtered entry, at the end of a segment, or before the
+ * body would exceed `maxBytes`; the first message is always sent. {@link BatchSize} shrinks batches that fail.
  *
  * Only the body in flight is held in memory, within the dispatcher's {@link BatchBudget}.
  */
@@ -65,7 +65,11 @@ export class BatchSender extends Sender {
     const entries = await this.readBatch(offset);
     const [first] = entries;
     if (first.payload === undefined) return first;
-    const { body, count } = arrayOf(entries, this.reservedBytes, this.deps.topicQueue.checkedFrom);
+    const { headerFilter } = this.deps.dispatcher;
+    const filtered = headerFilter?.countLeading(entries, true) ?? 0;
+    if (filtered > 0) return { offset, filtered };
+    const wanted = headerFilter === undefined ? entries : entries.slice(0, headerFilter.countLeading(entries, false));
+    const { body, count } = arrayOf(wanted, this.reservedBytes, this.deps.topicQueue.checkedFrom);
     this.shrinkReservation(body.length);
     const maxAnswerBytes = maxBatchResponseBytes(count);
     return { path: this.path, headers: batchHeaders(count), body, count, maxAnswerBytes };

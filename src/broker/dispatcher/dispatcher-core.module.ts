@@ -1,6 +1,12 @@
 import { Module, type DynamicModule, type FactoryProvider } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
-import { OPERATIONS_SETTINGS, type OperationsSettings } from '../settings/index.js';
+import {
+  BROKER_SETTINGS,
+  OPERATIONS_SETTINGS,
+  Secrets,
+  type OperationsSettings,
+  type WithSecrets,
+} from '../settings/index.js';
 import { AllowedHosts, DispatcherSupervisor } from './control/index.js';
 import { DispatcherRegistry } from './dispatcher.registry.js';
 
@@ -8,6 +14,12 @@ const allowedHosts: FactoryProvider<AllowedHosts> = {
   provide: AllowedHosts,
   inject: [{ token: OPERATIONS_SETTINGS, optional: true }],
   useFactory: (settings?: OperationsSettings) => new AllowedHosts(settings?.admin.allowedHosts ?? []),
+};
+
+const secrets: FactoryProvider<Secrets> = {
+  provide: Secrets,
+  inject: [{ token: BROKER_SETTINGS, optional: true }],
+  useFactory: (settings?: WithSecrets) => settings?.secrets ?? Secrets.NONE,
 };
 
 /** Runs the application's dispatchers. Only `BrokerModule` imports it. */
@@ -18,7 +30,7 @@ export class DispatcherCoreModule {
     return {
       module: DispatcherCoreModule,
       imports: [DiscoveryModule, topicQueueModule],
-      providers: [DispatcherRegistry, DispatcherSupervisor, allowedHosts],
+      providers: [DispatcherRegistry, DispatcherSupervisor, allowedHosts, secrets],
       exports: [DispatcherRegistry, DispatcherSupervisor, AllowedHosts],
     };
   }

@@ -56,6 +56,11 @@ export class DispatcherRun {
     return this.group.orders;
   }
 
+  /** False while it is paused, and from the start of its shutdown. */
+  get isSending(): boolean {
+    return !this.orders.isPaused && !this.stopping.aborted;
+  }
+
   get inFlight(): number {
     return this.group.activity.inFlight;
   }
@@ -110,7 +115,7 @@ export class DispatcherRun {
     if ((await permits.acquireUpTo(1, { signal })) === 0) return { kind: 'failure', reason: 'cancelled' };
     activity.enter();
     try {
-      if (this.orders.isPaused || this.stopping.aborted)
+      if (!this.isSending)
         return { kind: 'failure', reason: `the dispatcher is ${this.orders.isPaused ? 'paused' : 'stopped'}` };
       const { host, timeoutMs } = this.dispatcher;
       const reply = postSafely(this.client, { ...request, host, timeoutMs, signal: aborting.signal });

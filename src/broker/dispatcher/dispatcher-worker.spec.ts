@@ -269,6 +269,7 @@ describe('DispatcherWorker', () => {
         delivered: 1,
         deadLettered: 1,
         passed: 0,
+        filtered: 0,
         skippedCorrupt: 0,
         nacked: 4,
         improper: 0,

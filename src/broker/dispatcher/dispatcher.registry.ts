@@ -1,7 +1,14 @@
 import { Inject, Injectable, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import { systemClock } from '../../common/async/index.js';
-import { DEAD_LETTER_PREFIX, deadLetterTopic, ErrorCode, isDeadLetterTopic, MmmqError } from '../../core/index.js';
+import {
+  DEAD_LETTER_PREFIX,
+  deadLetterTopic,
+  ErrorCode,
+  ExactUrl,
+  isDeadLetterTopic,
+  MmmqError,
+} from '../../core/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { DispatcherSupervisor } from './control/index.js';
 import { DispatcherGroup } from './dispatcher-group.js';
@@ -98,7 +105,7 @@ function summaryOf(dispatchers: readonly Dispatcher[]): string {
 
 function warnAtStartup({ name, host, isPaused }: Dispatcher): void {
   if (isPaused) logger.warn(`dispatcher ${name} is paused and delivers nothing until an operator resumes it`);
-  if (!host.path.endsWith('/messages')) return;
+  if (host instanceof ExactUrl || !host.path.endsWith('/messages')) return;
   logger.warn(
     `dispatcher ${name} sends its requests to ${host.url('/messages')}, because the broker appends /messages to the ` +
       'host: remove /messages from the host unless that is intended',

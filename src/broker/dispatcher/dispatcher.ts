@@ -3,6 +3,7 @@ import { OnEvent } from '@nestjs/event-emitter';
 import type { Backoff, WaitSignal } from '../../common/async/index.js';
 import {
   ErrorCode,
+  ExactUrl,
   Host,
   KafkaTarget,
   LOCAL_TARGET,
@@ -13,16 +14,22 @@ import {
   type ConsumerReply,
 } from '../../core/index.js';
 import {
+  accessOf,
   dispatcherSettings,
+  InvalidSettingsError,
+  Secrets,
   type DispatcherBatch,
   type DispatcherDefinition,
   type DispatcherSettings,
+  type EndpointOptions,
 } from '../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/index.js';
-import { UndiciConsumerClient } from './consumer-client/index.js';
+import { RoutedConsumerClient } from './consumer-client/index.js';
 import { DispatcherRun, type SideRequest } from './dispatcher-run.js';
 import { logger } from './dispatcher.logger.js';
 import type { DispatcherRuntime } from './dispatcher.runtime.js';
+import { EndpointClient } from './endpoint-client.js';
+import { HeaderFilter } from './header-filter.js';
 import type { Subscription } from './subscription.js';
 
 /**
@@ -32,7 +39,7 @@ import type { Subscription } from './subscription.js';
 export type DispatcherSource = 'settings' | 'code' | 'api';
 
 /** Optional settings of a `Dispatcher`. */
-export interface DispatcherOptions {
+export interface DispatcherOptions extends EndpointOptions {
   /** Timeout of one attempt in milliseconds, from connect to the last byte of the response. Default 30000. */
   readonly timeoutMs?: number | undefined;
   /** Resends after a NACK before the message becomes a dead letter. Default 3. */
@@ -76,7 +83,11 @@ export class Dispatcher implements OnApplicationBootstrap {
   readonly backoff: Backoff;
   /** Undefined if messages are delivered one at a time. */
   readonly batch: DispatcherBatch | undefined;
+  /** Undefined if a message without a valid response is retried indefinitely. */
+  readonly maxAttempts: number | undefined;
 
+  /** @internal */
+  readonly headerFilter: HeaderFilter | undefined;
   /** @internal */
   readonly definedAs: DispatcherSettings;
   /** @internal */
@@ -92,15 +103,17 @@ export class Dispatcher implements OnApplicationBootstrap {
 
   /**
    * @param name in topic syntax, at most 100 characters, unique in the application ignoring case
-   * @param host the consumer, which receives `POST {host}/messages` or `POST {host}/messages/batch`; or a
-   *   `KafkaTarget`, which needs a client that reaches it
+   * @param host the consumer, which receives `POST {host}/messages` or `POST {host}/messages/batch`; an
+   *   `ExactUrl`; or a `KafkaTarget`, which needs a client that reaches it
    * @param patterns at least one; a topic that matches several is delivered once
    * @throws {MmmqError} if a value is invalid
    */
   constructor(name: string, host: DeliveryTarget, patterns: readonly TopicPattern[], options: DispatcherOptions = {}) {
     const { timeoutMs, maxResends, backoff, batch, start, client, source = 'code' } = options;
-    const place = host instanceof KafkaTarget ? { target: String(host) } : { host: urlOf(host) };
-    const definition = { name, ...place, patterns: patterns.map(String), timeoutMs, maxResends, backoff, batch, start };
+    const { maxAttempts, answer, body, headers, signingSecrets, caSecret, proxy, filter } = options;
+    const delivery = { timeoutMs, maxResends, maxAttempts, backoff, batch, start, filter };
+    const endpoint = { ...placeOf(host), answer, body, headers, signingSecrets, caSecret, proxy };
+    const definition = { name, patterns: patterns.map(String), ...delivery, ...endpoint };
     const [settings] = dispatcherSettings([definition], `new Dispatcher(${JSON.stringify(name)})`);
     if (settings === undefined) throw new Error('expected one dispatcher for one definition');
     this.name = settings.name;
@@ -110,10 +123,17 @@ export class Dispatcher implements OnApplicationBootstrap {
     this.maxResends = settings.maxResends;
     this.backoff = settings.backoff;
     this.batch = settings.batch;
+    this.maxAttempts = settings.maxAttempts;
+    this.headerFilter = settings.filter && new HeaderFilter(settings.filter);
     this.definedAs = host === LOCAL_TARGET ? { ...settings, host: undefined, target: String(host) } : settings;
     this.definedIn = source;
     this.givenClient = client;
-    if (client?.reaches?.(this.host) ?? this.host instanceof Host) return;
+    // The client of a run-time dispatcher is the broker's own, and follows both settings.
+    if (client !== undefined && source !== 'api' && (settings.caSecret !== undefined || settings.proxy === true)) {
+      const rule = 'must not be set together with client or consumerClient; configure that client instead';
+      throw this.invalid(settings.proxy === true ? 'proxy' : 'caSecret', rule);
+    }
+    if (client?.reaches?.(this.host) ?? (this.host instanceof Host || this.host instanceof ExactUrl)) return;
     throw new MmmqError(
       ErrorCode.INVALID_SETTINGS,
       `dispatcher "${name}" delivers to ${this.host}, which its client does not reach: a kafka:<destination> ` +
@@ -153,7 +173,7 @@ export class Dispatcher implements OnApplicationBootstrap {
    * Called by the registry, before the first topic queue is announced.
    * @internal
    */
-  attach(runtime: DispatcherRuntime): DispatcherRun {
+  attach(runtime: DispatcherRuntime, secrets: Secrets = Secrets.NONE): DispatcherRun {
     if (this.currentRun !== undefined) {
       throw new MmmqError(
         ErrorCode.INVALID_SETTINGS,
@@ -161,9 +181,17 @@ export class Dispatcher implements OnApplicationBootstrap {
           'and give each application its own Dispatcher',
       );
     }
+    const access = accessOf(this.definedAs, secrets);
+    // A run-time dispatcher can be corrected only while the broker runs, so it is blocked instead.
+    if (access.problem !== undefined && this.definedIn !== 'api')
+      throw this.invalid(access.problem.property, access.problem.rule);
     // Each dispatcher has its own client, so a hanging consumer holds only its own connections.
-    const client = this.givenClient ?? (this.ownClient = new UndiciConsumerClient());
-    this.currentRun = new DispatcherRun(this, client, runtime);
+    const client = this.givenClient ?? (this.ownClient = new RoutedConsumerClient(access));
+    this.currentRun = new DispatcherRun(
+      this,
+      EndpointClient.around(client, this.definedAs, access, runtime.clock),
+      runtime,
+    );
     return this.currentRun;
   }
 
@@ -199,23 +227,30 @@ export class Dispatcher implements OnApplicationBootstrap {
     // Only now can another application run it.
     this.currentRun = undefined;
   }
+
+  private invalid(key: string, rule: string): InvalidSettingsError {
+    return new InvalidSettingsError([{ key, rule, origin: `dispatcher "${this.name}"` }]);
+  }
 }
 
-/** Settings cannot name the local target, so a placeholder stands in for it during validation. */
-function urlOf(host: DeliveryTarget): string {
-  return host === LOCAL_TARGET ? 'http://local.invalid' : String(host);
+function placeOf(host: DeliveryTarget): Pick<DispatcherSettings, 'host' | 'url' | 'target'> {
+  // Settings cannot name the local target, so a placeholder stands in for it during validation.
+  if (host === LOCAL_TARGET) return { host: 'http://local.invalid' };
+  if (host instanceof ExactUrl) return { url: host.href };
+  return host instanceof KafkaTarget ? { target: String(host) } : { host: String(host) };
 }
 
-function targetOf({ host, target }: Pick<DispatcherSettings, 'host' | 'target'>): DeliveryTarget {
+export function targetOf({ host, url, target }: Pick<DispatcherSettings, 'host' | 'url' | 'target'>): DeliveryTarget {
+  if (url !== undefined) return ExactUrl.of(url);
   return target === undefined ? Host.of(host ?? '') : KafkaTarget.of(target);
 }
 
 /** @internal */
 export function dispatcherOf(
-  { name, host, target, patterns, ...options }: DispatcherSettings,
+  { name, host, url, target, patterns, ...options }: DispatcherSettings,
   client: ConsumerClient | undefined,
   source?: DispatcherSource,
 ): Dispatcher {
   const compiled = patterns.map((pattern) => TopicPattern.of(pattern));
-  return new Dispatcher(name, targetOf({ host, target }), compiled, { ...options, client, source });
+  return new Dispatcher(name, targetOf({ host, url, target }), compiled, { ...options, client, source });
 }

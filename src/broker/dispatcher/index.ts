@@ -14,7 +14,8 @@ export {
   type DispatcherModuleOptions,
 } from './dispatcher.module.js';
 export { DispatcherRegistry } from './dispatcher.registry.js';
-export { Dispatcher, type DispatcherOptions } from './dispatcher.js';
+export { Dispatcher, targetOf, type DispatcherOptions } from './dispatcher.js';
+export { exhaustionOf } from './max-attempts.js';
 export { MAX_RESPONSE_BYTES } from './message.sender.js';
 export type { Orders } from './orders.js';
 export {

@@ -38,6 +38,9 @@ export class MessageSender extends Sender {
     this.last = offset;
     if (entry.payload === undefined) return entry;
     const { payload } = entry;
+    const { headerFilter } = this.deps.dispatcher;
+    const filtered = headerFilter?.countLeading(this.held.slice(this.held.indexOf(entry)), true) ?? 0;
+    if (filtered > 0) return { offset, filtered };
     return {
       path: this.path,
       headers: messageHeaders(payload),

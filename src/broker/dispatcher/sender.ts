@@ -10,6 +10,7 @@ import type {
 } from '../../core/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import { deliveryHeaders } from './delivery-headers.js';
+import type { HeaderFilter } from './header-filter.js';
 import { isHalted } from './orders.js';
 import { SendCounts } from './send-counts.js';
 import { ClaimEnded, Stopped, Superseded } from './stopped.js';
@@ -17,7 +18,12 @@ import type { ConsumerResponse, Verdicts } from './verdict.js';
 import type { WorkerGroup } from './worker-group.js';
 
 export interface SenderDependencies {
-  readonly dispatcher: { readonly name: string; readonly host: DeliveryTarget; readonly timeoutMs: number };
+  readonly dispatcher: {
+    readonly name: string;
+    readonly host: DeliveryTarget;
+    readonly timeoutMs: number;
+    readonly headerFilter?: HeaderFilter | undefined;
+  };
   readonly topicQueue: Pick<TopicQueue, 'topic' | 'read' | 'checkedFrom'>;
   readonly client: ConsumerClient;
   readonly claim: Pick<Claim, 'isHeld'>;
@@ -27,8 +33,10 @@ export interface SenderDependencies {
   readonly group: Pick<WorkerGroup, 'aborting' | 'orders'>;
 }
 
-/** A corrupt or void entry. */
-export type UnsendableEntry = LogEntry & { readonly payload?: undefined };
+/** A corrupt or void entry, or the first of `filtered` consecutive messages that the filter excludes. */
+export type UnsendableEntry =
+  | (LogEntry & { readonly payload?: undefined; readonly filtered?: undefined })
+  | { readonly offset: number; readonly filtered: number };
 
 /** One request with `count` messages. */
 export interface DeliveryRequest {

@@ -17,6 +17,8 @@ export interface WorkerCounters {
   improper: number;
   /** Messages that retention or a purge deleted before they were delivered. */
   lostToRetention: number;
+  /** Messages that the filter excluded. */
+  filtered: number;
 }
 
 /** A snapshot of a dispatcher's subscription to one topic. */
@@ -48,7 +50,16 @@ export interface WorkerStatus {
 }
 
 export function newCounters(): WorkerCounters {
-  return { delivered: 0, deadLettered: 0, passed: 0, skippedCorrupt: 0, nacked: 0, improper: 0, lostToRetention: 0 };
+  return {
+    delivered: 0,
+    deadLettered: 0,
+    passed: 0,
+    skippedCorrupt: 0,
+    nacked: 0,
+    improper: 0,
+    lostToRetention: 0,
+    filtered: 0,
+  };
 }
 
 export function addCounters(total: WorkerCounters, counters: Readonly<WorkerCounters>): void {
@@ -59,4 +70,5 @@ export function addCounters(total: WorkerCounters, counters: Readonly<WorkerCoun
   total.nacked += counters.nacked;
   total.improper += counters.improper;
   total.lostToRetention += counters.lostToRetention;
+  total.filtered += counters.filtered;
 }

@@ -5,6 +5,8 @@ import type { DispatcherSettings } from '../settings/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import { logger, logPrefix } from './dispatcher.logger.js';
 import type { WorkerRuntime } from './dispatcher.runtime.js';
+import type { HeaderFilter } from './header-filter.js';
+import { exhaustionOf } from './max-attempts.js';
 import type { Retrier, Retry } from './retrier.js';
 import type { Sender, SendResult, UnsendableEntry } from './sender.js';
 import { ClaimEnded, Stopped, Superseded } from './stopped.js';
@@ -15,9 +17,10 @@ import type { WorkerGroup } from './worker-group.js';
 /** The settings of the worker's dispatcher. */
 export interface WorkerOptions extends Pick<
   DispatcherSettings,
-  'name' | 'timeoutMs' | 'maxResends' | 'backoff' | 'batch'
+  'name' | 'timeoutMs' | 'maxResends' | 'maxAttempts' | 'backoff' | 'batch'
 > {
   readonly host: DeliveryTarget;
+  readonly headerFilter?: HeaderFilter | undefined;
 }
 
 /** A topic and the right to deliver it. */
@@ -34,7 +37,7 @@ export interface DeliveryDependencies extends Assignment {
 }
 
 /** The counter for the entries that a commit passes. Undefined if they are not counted. */
-type Outcome = 'delivered' | 'deadLettered' | 'passed' | 'skippedCorrupt' | 'lostToRetention' | undefined;
+type Outcome = 'delivered' | 'deadLettered' | 'passed' | 'skippedCorrupt' | 'lostToRetention' | 'filtered' | undefined;
 
 /** Why a message is given up. `cause` is written by the broker and is safe to log. */
 interface Rejection extends Pick<DeadLetter, 'attempts' | 'reason' | 'answer'> {
@@ -79,7 +82,7 @@ export class TopicDelivery {
   async attempt(offset: number): Promise<Retry | undefined> {
     const sent = await this.send(offset);
     if (sent.unsendable !== undefined) {
-      await this.commit(offset + 1, this.outcomeOf(sent.unsendable));
+      await this.commit(offset + (sent.unsendable.filtered ?? 1), this.outcomeOf(sent.unsendable));
       return undefined;
     }
     const { count, verdicts, response } = sent;
@@ -87,7 +90,7 @@ export class TopicDelivery {
     if (acks > 0 || other?.kind === 'nack') this.noteValidResponse(offset);
     const next = offset + acks;
     if (acks > 0) await this.commit(next, 'delivered');
-    if (other?.kind === 'improper') return this.afterInvalidResponse(next, count, other, response);
+    if (other?.kind === 'improper') return await this.afterInvalidResponse(next, count, other, response);
     if (other?.kind === 'nack') return await this.afterNack(next, other, answer);
     return undefined;
   }
@@ -150,7 +153,9 @@ export class TopicDelivery {
   }
 
   /** A void entry is a duplicate that the engine has cancelled, so nothing is lost. */
-  private outcomeOf({ offset, corruption, isVoid }: UnsendableEntry): Outcome {
+  private outcomeOf(entry: UnsendableEntry): Outcome {
+    if (entry.filtered !== undefined) return 'filtered';
+    const { offset, corruption, isVoid } = entry;
     if (isVoid === true) return undefined;
     logger.error(`${this.logPrefix(offset)}: corrupt entry skipped (${corruption})`);
     return 'skippedCorrupt';
@@ -162,18 +167,26 @@ export class TopicDelivery {
     this.consecutiveInvalid = 0;
   }
 
-  private afterInvalidResponse(
+  private async afterInvalidResponse(
     offset: number,
     count: number,
-    { reason, retryAfterMs }: InvalidResponseVerdict,
+    verdict: InvalidResponseVerdict,
     response: ConsumerResponse | undefined,
-  ): Retry {
+  ): Promise<Retry | undefined> {
+    const { reason, retryAfterMs } = verdict;
     const { dispatcher, group } = this.deps;
     // An attempt aborted by shutdown is not the consumer's failure.
     if (group.aborting.signal.aborted) throw new Stopped();
     this.counters.improper += 1;
+    const attempts = this.sender.attemptsOf(offset);
+    const cause = exhaustionOf(dispatcher.maxAttempts, attempts, verdict, count);
+    if (cause !== undefined) {
+      this.consecutiveInvalid = 0;
+      await this.giveUp(offset, { attempts, cause, reason: cause, answer: response });
+      return undefined;
+    }
     const run = (this.consecutiveInvalid += 1);
-    const attempt = `attempt ${this.sender.attemptsOf(offset)}${count > 1 ? ` with ${count} messages` : ''}`;
+    const attempt = `attempt ${attempts}${count > 1 ? ` with ${count} messages` : ''}`;
     return {
       run,
       problem: `${attempt}: no valid response from ${dispatcher.host.url(this.sender.path)} (${reason})`,
@@ -184,18 +197,20 @@ export class TopicDelivery {
 
   private async afterNack(
     offset: number,
-    { retry, reason }: NackVerdict,
+    verdict: NackVerdict,
     answer: ConsumerResponse | undefined,
   ): Promise<Retry | undefined> {
-    const { maxResends } = this.deps.dispatcher;
+    const { retry, reason } = verdict;
+    const { maxResends, maxAttempts } = this.deps.dispatcher;
     const attempts = this.sender.attemptsOf(offset);
     this.counters.nacked += 1;
     const run = (this.nacks += 1);
-    if (retry && run <= maxResends) {
+    const exhaustion = exhaustionOf(maxAttempts, attempts, verdict);
+    if (retry && run <= maxResends && exhaustion === undefined) {
       const response = answer && this.deps.group.excerpts.of(answer, reason);
       return { run, problem: `attempt ${attempts}: NACK, resend ${run} of ${maxResends} follows`, response };
     }
-    const cause = retry ? `NACK after ${maxResends} resends` : 'NACK with retry: false';
+    const cause = retry ? (exhaustion ?? `NACK after ${maxResends} resends`) : 'NACK with retry: false';
     await this.giveUp(offset, { attempts, cause, reason: reason || cause, answer });
     return undefined;
   }

@@ -34,7 +34,7 @@ export interface ConsumerResponse {
   readonly body: Buffer;
 }
 
-const PLAIN_ACK = Buffer.from(JSON.stringify({ acknowledgement: Acknowledgement.ACK }));
+export const PLAIN_ACK: Buffer = Buffer.from(JSON.stringify({ acknowledgement: Acknowledgement.ACK }));
 const MAX_REASON_LENGTH = 1000;
 /** Characters that could forge or break a log line: controls, line and paragraph separators, lone surrogates. */
 const HARMFUL_IN_LOGS = /[\p{Cc}\p{Zl}\p{Zp}\p{Cs}]/gu;

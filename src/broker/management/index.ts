@@ -1,6 +1,6 @@
 export { AuditService } from './audit/audit.service.js';
 export { DeadLettersService } from './dead-letters/index.js';
-export { dispatcherSettingsOf, DispatchersService } from './dispatchers/index.js';
+export { dispatcherSettingsOf, DispatchersService, withHiddenValues } from './dispatchers/index.js';
 export { JobsService } from './jobs/index.js';
 export { ManagementModule } from './management.module.js';
 export { OverviewService } from './overview/overview.service.js';

@@ -5,7 +5,9 @@ export {
   operationsSettings,
   type BrokerOptions,
   type DispatcherDefinition,
+  type EndpointOptions,
   type OperationsOptions,
+  type WithSecrets,
   type RetentionPolicyDefinition,
 } from './module-options.js';
 export {
@@ -33,3 +35,6 @@ export {
 export { readText } from './text-file.js';
 export { isLoopback } from './value-problems.js';
 export { CONFIG_FILE_VARIABLE, DEFAULT_CONFIG_FILE } from './settings.table.js';
+export { accessOf, type EndpointAccess, type HttpProxy, type Route } from './endpoint-access.js';
+export { HIDDEN } from './secret-values.js';
+export { Secrets } from './secrets.js';

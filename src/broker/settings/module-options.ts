@@ -1,4 +1,5 @@
 import type { AdminSettings, AuthSettings, OperationsSettings } from './operations.settings.js';
+import { Secrets } from './secrets.js';
 import { dataDirectory, operationsIn } from './setting-paths.js';
 import { camelCase, treeOf } from './settings-tree.js';
 import type {
@@ -26,7 +27,18 @@ export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention'>> & {
         readonly policies?: readonly RetentionPolicyDefinition[] | undefined;
       })
     | undefined;
+  /** Secrets that dispatchers refer to by name: `{ token: 'env:CRM_TOKEN', ca: 'file:/etc/crm/ca.pem' }`. */
+  readonly secrets?: Readonly<Record<string, string>> | undefined;
 };
+
+/** Broker settings, with the secrets that were read for them. */
+export type WithSecrets = BrokerSettings & { readonly secrets?: Secrets };
+
+/** The settings of a dispatcher that adapt it to an HTTP endpoint, and select what it sends. */
+export type EndpointOptions = Pick<
+  DispatcherSettings,
+  'maxAttempts' | 'answer' | 'body' | 'headers' | 'signingSecrets' | 'caSecret' | 'proxy' | 'filter'
+>;
 
 /** The settings among the options of `OperationsModule.forRoot`. */
 export interface OperationsOptions {
@@ -35,8 +47,9 @@ export interface OperationsOptions {
   readonly metrics?: { readonly topics?: readonly string[] | undefined } | undefined;
 }
 
-/** One dispatcher of `DispatcherModule.forRoot`: name, host or target, patterns and optional settings. */
-export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'target' | 'patterns'> &
+/** One dispatcher of `DispatcherModule.forRoot`: name, host, URL or target, patterns and optional settings. */
+export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'url' | 'target' | 'patterns'> &
+  EndpointOptions &
   DeepPartial<Pick<DispatcherSettings, 'start' | 'timeoutMs' | 'maxResends'>> & {
     readonly backoff?: DeepPartial<BackoffSettings> | undefined;
     readonly batch?: (Pick<DispatcherBatch, 'maxMessages'> & DeepPartial<DispatcherBatch>) | undefined;
@@ -47,9 +60,22 @@ export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 't
  * @param origin the caller, for error messages: `BrokerModule.forRoot`
  * @throws {InvalidSettingsError} with keys such as `segment.maxBytes`
  */
-export function brokerSettings(options: BrokerOptions, origin: string): BrokerSettings {
-  const { broker } = validated({ broker: options }, origin, 2);
-  return { ...broker, storage: { ...broker.storage, rootDir: dataDirectory(process.cwd(), broker.storage.rootDir) } };
+export function brokerSettings(options: BrokerOptions, origin: string): WithSecrets {
+  // Anything but an object with secrets goes to validation as it is. Validation skips undefined values.
+  const secrets = options?.secrets;
+  const { broker } = validated(
+    { broker: secrets === undefined ? options : { ...options, secrets: undefined } },
+    origin,
+    2,
+  );
+  const storage = { ...broker.storage, rootDir: dataDirectory(process.cwd(), broker.storage.rootDir) };
+  return { ...broker, storage, ...(secrets !== undefined && { secrets: secretsOf(secrets, origin) }) };
+}
+
+/** The standalone broker has read its secrets already, because they may come from `.env`. */
+function secretsOf(secrets: unknown, origin: string): Secrets {
+  if (secrets instanceof Secrets) return secrets;
+  return new Secrets(validated({ secrets }, origin, 1).secrets ?? {}, process.cwd(), (name) => process.env[name]);
 }
 
 /**

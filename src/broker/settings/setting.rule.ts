@@ -2,7 +2,7 @@ import { IsArray, IsBoolean, IsInt, IsString, Max, Min, ValidateBy } from 'class
 
 /** A validation rule: its description and the class-validator decorators that enforce it. */
 export interface SettingRule {
-  readonly kind: 'integer' | 'boolean' | 'text' | 'list';
+  readonly kind: 'integer' | 'boolean' | 'text' | 'list' | 'map';
   /** Completes "must be …". */
   readonly description: string;
   readonly decorators: readonly PropertyDecorator[];
@@ -54,6 +54,22 @@ export function textList(
     return value.length < minLength ? message : value.map(itemProblem).find((found) => found !== undefined);
   };
   return { kind: 'list', description, decorators: [IsArray({ message }), Has(check)], itemProblem };
+}
+
+/** Names with values. The names keep their spelling in every source, and must differ in more than case. */
+export function map(
+  description: string,
+  problem: (name: string, value: unknown) => string | undefined,
+  minSize: number = 0,
+): SettingRule {
+  const check = (value: unknown): string | undefined => {
+    const entries = typeof value === 'object' && value !== null && !Array.isArray(value) && Object.entries(value);
+    if (entries === false || entries.length < minSize) return `must be ${description}`;
+    if (new Set(entries.map(([name]) => name.toLowerCase())).size < entries.length)
+      return 'must have names that differ in more than case';
+    return entries.map(([name, item]) => problem(name, item)).find((found) => found !== undefined);
+  };
+  return { kind: 'map', description, decorators: [Has(check)] };
 }
 
 /** Creates a decorator from a check that returns its own error message. */

@@ -29,6 +29,10 @@ export const camelCase: KeyStyle = {
 
 const MAX_VALUE_LENGTH = 100;
 
+/** Settings whose keys are names that the user chooses. */
+const MAPS: ReadonlySet<string> = new Set(['headers', 'secrets']);
+const VERBATIM: KeyStyle = { property: (key) => safe(key, key), key: (property) => property };
+
 /** Copies a tree, converting keys to property names and dropping undefined values. */
 export function treeOf(given: unknown, keyStyle: KeyStyle, ancestors: readonly object[] = []): unknown {
   // Uncopyable values become symbols, which fail every rule and are reported by their description.
@@ -38,7 +42,9 @@ export function treeOf(given: unknown, keyStyle: KeyStyle, ancestors: readonly o
   const within = [...ancestors, given];
   if (Array.isArray(given)) return given.map((item) => treeOf(item, keyStyle, within));
   const entries = Object.entries(given).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(entries.map(([key, value]) => [keyStyle.property(key), treeOf(value, keyStyle, within)]));
+  return Object.fromEntries(
+    entries.map(([key, value]) => [keyStyle.property(key), treeOf(value, MAPS.has(key) ? VERBATIM : keyStyle, within)]),
+  );
 }
 
 /** Sets a value, creating missing groups. A non-group on the path is left for validation to report. */

@@ -424,7 +424,7 @@ describe('an unknown key', () => {
     [
       'in a group',
       'mmmq: { borker: {} }',
-      'mmmq.borker = {}: is unknown; expected one of broker, admin, auth, metrics, log, dispatchers, kafka; ' +
+      'mmmq.borker = {}: is unknown; expected one of broker, admin, auth, metrics, log, secrets, dispatchers, kafka; ' +
         'did you mean broker?',
     ],
     [
@@ -451,8 +451,9 @@ describe('an unknown key', () => {
     [
       'in a dispatcher',
       dispatchers(dispatcher('retry: { max: 1 }')),
-      'mmmq.dispatchers[0].retry = {"max":1}: is unknown; expected one of name, host, target, patterns, start, ' +
-        'timeout-ms, max-resends, backoff, batch',
+      'mmmq.dispatchers[0].retry = {"max":1}: is unknown; expected one of name, host, url, target, patterns, ' +
+        'start, timeout-ms, max-resends, max-attempts, answer, body, headers, signing-secrets, ca-secret, proxy, ' +
+        'filter, backoff, batch',
     ],
     [
       'in the batch group of a dispatcher',
@@ -609,7 +610,7 @@ describe('an invalid value', () => {
         'not starting with "dlq." (config/mmmq.yaml:3)',
       'mmmq.dispatchers[0].patterns: is missing; it must be a non-empty list of topic patterns (config/mmmq.yaml:3)',
       'mmmq.dispatchers[0].host: is missing; it must be the URL of a consumer, ' +
-        'unless there is a target (config/mmmq.yaml:3)',
+        'unless there is a url or a target (config/mmmq.yaml:3)',
     ]);
   });
 

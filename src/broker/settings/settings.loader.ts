@@ -1,9 +1,11 @@
 import { resolve } from 'node:path';
 import { parse as parseEnv } from 'dotenv';
 import { suggestionFor } from './closest-name.js';
+import { accessOf } from './endpoint-access.js';
 import type { SettingProblem } from './invalid-settings.error.js';
 import { Placeholders } from './placeholders.js';
 import { HIDDEN, suggestsSecret } from './secret-values.js';
+import { Secrets } from './secrets.js';
 import { isServiceVariable } from './service-variables.js';
 import { absolutePath, dataDirectory, holdsTopics, operationsIn, serverIn, warnIfLeftBehind } from './setting-paths.js';
 import { settingIn } from './setting-text.js';
@@ -61,9 +63,12 @@ export function loadSettings({ cwd, env }: SettingsSources): Settings {
   const placeholders = new Placeholders((name) => env[name] ?? variables.get(name)?.value);
   const { tree, unresolved } = interpret(written, cwd, placeholders, origin);
   const validation = new SettingsValidation(tree, { keyStyle: kebabCase, hiddenDepth: 0, origin });
+  const references: unknown[] = Object.values(valueAt(tree, ['mmmq', 'secrets']) ?? {});
   assertValid([
     ...problems,
-    ...unknownVariables(variables).filter(({ key }) => !placeholders.used.has(key)),
+    ...unknownVariables(variables).filter(
+      ({ key }) => !placeholders.used.has(key) && !references.includes(`env:${key}`),
+    ),
     ...sourceProblems,
     ...unresolved,
     ...validation.problems.filter(({ key }) => !unresolved.some((problem) => problem.key === key)),
@@ -72,13 +77,15 @@ export function loadSettings({ cwd, env }: SettingsSources): Settings {
   const { server, mmmq } = validation.document;
   const { broker, dispatchers, log, kafka } = mmmq;
   assertValid(clusterProblems(mmmq, origin));
+  const secrets = mmmq.secrets && new Secrets(mmmq.secrets, cwd, (name) => variables.get(name)?.value);
+  assertValid(accessProblems(mmmq, secrets ?? Secrets.NONE, env, origin));
   const expanded = broker.storage.rootDir;
   const rootDir = dataDirectory(cwd, String(valueAt(written, ROOT_DIR) ?? expanded), expanded);
   const [variable] = ROOT_DIR_ROW.variables;
   if (variables.has(variable) && env[variable] === undefined) warnIfLeftBehind(resolve(cwd, fileRootDir), rootDir);
   return {
     server: serverIn(cwd, server),
-    broker: { ...broker, storage: { ...broker.storage, rootDir } },
+    broker: { ...broker, storage: { ...broker.storage, rootDir }, ...(secrets && { secrets }) },
     dispatchers,
     operations: operationsIn(cwd, mmmq),
     log,
@@ -125,6 +132,20 @@ function clusterProblems({ dispatchers, kafka }: MmmqSettings, origin: (path: Tr
     `is missing; mmmq.dispatchers[${index}].target = "${dispatchers[index]?.target}" needs the cluster ` +
     'and its destinations (docs/reference/kafka-options.md)';
   return [{ key: 'mmmq.kafka', rule, origin: origin(['mmmq', 'dispatchers', index, 'target']) }];
+}
+
+function accessProblems(
+  { dispatchers }: MmmqSettings,
+  secrets: Secrets,
+  env: SettingsSources['env'],
+  origin: (path: TreePath) => string,
+): SettingProblem[] {
+  return dispatchers.flatMap((dispatcher, index) => {
+    const { problem } = accessOf(dispatcher, secrets, env);
+    if (problem === undefined) return [];
+    const path = ['mmmq', 'dispatchers', index, problem.property];
+    return [{ key: keyOf(path, kebabCase), rule: problem.rule, origin: origin(path) }];
+  });
 }
 
 /** Merges the environment over `.env`. */

@@ -4,7 +4,8 @@ import { SETTING_ROWS } from './settings.table.js';
 describe('the settings table', () => {
   it('names the variable of every scalar after its path', () => {
     for (const [path, row] of SETTING_ROWS) {
-      const expected = path.includes('[]') ? undefined : path.toUpperCase().replace(/[.-]/g, '_');
+      const expected =
+        path.includes('[]') || row.rule.kind === 'map' ? undefined : path.toUpperCase().replace(/[.-]/g, '_');
       expect(row.variables[0]).toBe(expected);
     }
   });
@@ -20,6 +21,9 @@ describe('the settings table', () => {
     expect(Object.fromEntries([...SETTING_ROWS].map(([path, row]) => [path, row.default]))).toEqual({
       'server.host': '127.0.0.1',
       'server.port': 8080,
+      'mmmq.dispatchers[].answer': 'verdict',
+      'mmmq.dispatchers[].body': 'message',
+      'mmmq.dispatchers[].proxy': false,
       'server.max-connections': 10_000,
       'mmmq.broker.storage.root-dir': './data',
       'mmmq.broker.storage.reserve-bytes': 4 * 1024 * 1024,

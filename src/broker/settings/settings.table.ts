@@ -1,12 +1,14 @@
 import {
   dispatcherNameProblem,
+  ExactUrl,
   Host,
   KafkaTarget,
   MESSAGE_MAX_BYTES,
   scopeProblem,
   tokenNameProblem,
 } from '../../core/index.js';
-import { boolean, integer, oneOf, text, textList, type SettingRule } from './setting.rule.js';
+import { filterHeaderProblem, requestHeaderProblem, secretNameProblem, secretProblem } from './endpoint-problems.js';
+import { boolean, integer, map, oneOf, text, textList, type SettingRule } from './setting.rule.js';
 import {
   addressProblem,
   allowedHostProblem,
@@ -28,7 +30,7 @@ export interface Setting<Default> {
   /** Environment variables that override the file. The first one that is set wins. */
   readonly variables: readonly string[];
   /** Shown if there is no default. */
-  readonly example?: string | number | readonly string[];
+  readonly example?: string | number | object;
   /** Commented out in the example, because the presence of the setting changes behaviour. */
   readonly isOptIn?: boolean;
 }
@@ -304,6 +306,14 @@ export const SETTINGS = {
     meaning: 'Format of the log; json writes one object per line',
     variables: ['MMMQ_LOG_FORMAT'],
   },
+  'mmmq.secrets': {
+    default: undefined,
+    rule: map('names, each with env:<variable> or file:<path>', secretProblem),
+    meaning: 'Secrets that dispatchers refer to by name; they are read at startup',
+    variables: [],
+    example: { 'crm-token': 'env:CRM_TOKEN', 'crm-signing': 'file:/run/secrets/crm-signing' },
+    isOptIn: true,
+  },
   'mmmq.dispatchers[].name': {
     default: undefined,
     rule: text('a name in topic syntax, at most 100 characters, not starting with "dlq."', dispatcherNameProblem),
@@ -317,6 +327,14 @@ export const SETTINGS = {
     meaning: 'Base URL of the consumer, which receives POST /messages',
     variables: [],
     example: 'http://localhost:8081',
+  },
+  'mmmq.dispatchers[].url': {
+    default: undefined,
+    rule: text('an http:// or https:// URL, with or without a query', (url) => ruleBroken(() => ExactUrl.of(url))),
+    meaning: 'Exact URL that receives every request, instead of a host',
+    variables: [],
+    example: 'https://crm.example.com/hooks/orders',
+    isOptIn: true,
   },
   'mmmq.dispatchers[].target': {
     default: undefined,
@@ -353,6 +371,66 @@ export const SETTINGS = {
     rule: integer(0, 1000),
     meaning: 'Resends after a NACK before the message becomes a dead letter',
     variables: [],
+  },
+  'mmmq.dispatchers[].max-attempts': {
+    default: undefined,
+    rule: integer(1, 1_000_000),
+    meaning: 'Attempts of any outcome before the message becomes a dead letter; counted since startup',
+    variables: [],
+    example: 10,
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].answer': {
+    default: 'verdict',
+    rule: oneOf('verdict', 'status'),
+    meaning: 'What acknowledges a message: an ACK in the body, or any 2xx status without a NACK',
+    variables: [],
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].body': {
+    default: 'message',
+    rule: oneOf('message', 'content'),
+    meaning: 'What a request contains: the stored message, or only its content',
+    variables: [],
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].headers': {
+    default: undefined,
+    rule: map('header names, each with text or { secret: <name> }', requestHeaderProblem),
+    meaning: 'Headers that are sent with every request',
+    variables: [],
+    example: { authorization: { secret: 'crm-token' } },
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].signing-secrets': {
+    default: undefined,
+    rule: textList('a non-empty list of names of secrets', secretNameProblem),
+    meaning: 'Secrets that sign every request as in Standard Webhooks, with one signature each',
+    variables: [],
+    example: ['crm-signing'],
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].ca-secret': {
+    default: undefined,
+    rule: text('the name of a secret', secretNameProblem),
+    meaning: 'Secret with the PEM certificates to trust, instead of the default authorities',
+    variables: [],
+    example: 'crm-ca',
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].proxy': {
+    default: false,
+    rule: boolean(),
+    meaning: 'Whether to connect through the proxy in the environment variable HTTPS_PROXY',
+    variables: [],
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].filter.headers': {
+    default: undefined,
+    rule: map('at least one header name, each with a list of values', filterHeaderProblem, 1),
+    meaning: 'Message headers and their accepted values; other messages are passed without a request',
+    variables: [],
+    example: { region: ['eu', 'uk'] },
   },
   'mmmq.dispatchers[].backoff.initial-ms': {
     default: 1000,

@@ -173,15 +173,25 @@ export class DispatcherBatchSettings implements DispatcherBatch {
   readonly maxBytes: number = SETTINGS['mmmq.dispatchers[].batch.max-bytes'].default;
 }
 
+export class FilterSettings {
+  @Checked('mmmq.dispatchers[].filter.headers')
+  readonly headers!: Readonly<Record<string, readonly string[]>>;
+}
+
 export class DispatcherSettings {
   /** In topic syntax, at most 100 characters, not starting with `dlq.`, and unique ignoring case. */
   @Checked('mmmq.dispatchers[].name')
   readonly name!: string;
 
-  /** The consumer's URL, with an optional path: `http://localhost:8081`. Undefined if `target` is set. */
+  /** The consumer's URL, with an optional path: `http://localhost:8081`. Undefined if `url` or `target` is set. */
   @Optional()
   @Checked('mmmq.dispatchers[].host')
   readonly host?: string | undefined;
+
+  /** The exact URL of every request, instead of a `host`. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].url')
+  readonly url?: string | undefined;
 
   /** `kafka:<destination>`. Undefined if `host` is set. */
   @Optional()
@@ -204,6 +214,45 @@ export class DispatcherSettings {
   @Checked('mmmq.dispatchers[].max-resends')
   readonly maxResends: number = SETTINGS['mmmq.dispatchers[].max-resends'].default;
 
+  /** Attempts of any outcome before a dead letter. Default: no limit. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].max-attempts')
+  readonly maxAttempts?: number | undefined;
+
+  /** With `status`, any 2xx response without a NACK is an ACK. Default `verdict`. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].answer')
+  readonly answer?: 'verdict' | 'status' | undefined;
+
+  /** With `content`, a request has only the message's content. Default `message`. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].body')
+  readonly body?: 'message' | 'content' | undefined;
+
+  /** Sent with every request. A value is text, or names a secret of the broker. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].headers')
+  readonly headers?: Readonly<Record<string, string | { readonly secret: string }>> | undefined;
+
+  /** The names of the secrets that sign every request, as in Standard Webhooks. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].signing-secrets')
+  readonly signingSecrets?: readonly string[] | undefined;
+
+  /** The name of a secret with the PEM certificates to trust, instead of the default authorities. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].ca-secret')
+  readonly caSecret?: string | undefined;
+
+  /** Whether to connect through the proxy in `HTTPS_PROXY`. Default false. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].proxy')
+  readonly proxy?: boolean | undefined;
+
+  /** Only messages that have one of the listed values in each listed header are sent. */
+  @OptionalGroup(() => FilterSettings)
+  readonly filter?: { readonly headers: Readonly<Record<string, readonly string[]>> } | undefined;
+
   @Group(() => BackoffSettings)
   readonly backoff: BackoffSettings = new BackoffSettings();
 
@@ -223,6 +272,11 @@ export class MmmqSettings extends OperationsSettings {
 
   @Group(() => BrokerSettings)
   readonly broker: BrokerSettings = new BrokerSettings();
+
+  /** `env:` and `file:` references, by name. */
+  @Optional()
+  @Checked('mmmq.secrets')
+  readonly secrets?: Readonly<Record<string, string>> | undefined;
 
   @Groups(() => DispatcherSettings)
   readonly dispatchers: readonly DispatcherSettings[] = [];

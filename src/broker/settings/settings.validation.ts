@@ -23,6 +23,18 @@ const TOKENS = propertyPath('mmmq.auth.tokens');
 const JWT = propertyPath('mmmq.auth.jwt');
 const ADMIN_HOST = propertyPath('mmmq.admin.host');
 
+/** Settings of a dispatcher that apply only to HTTPS. */
+const TLS_ONLY = ['caSecret', 'proxy'];
+/** Pairs of dispatcher settings that exclude each other, unless one has its default. */
+const CONFLICTS: readonly (readonly [string, string])[] = [
+  ['target', 'host'],
+  ['url', 'host'],
+  // A batch needs a verdict for each message, and only whole messages carry their ids and keys.
+  ['answer', 'batch'],
+  ['body', 'batch'],
+  ...['url', 'answer', 'body', 'headers', 'signingSecrets', ...TLS_ONLY].map((http) => [http, 'target'] as const),
+];
+
 /** How to name a value in the terms of its source. */
 export interface Naming {
   readonly keyStyle: KeyStyle;
@@ -136,20 +148,24 @@ export class SettingsValidation {
     return [...this.atLeast(pending, message), ...this.atLeast(pending, batch)];
   }
 
-  /** A dispatcher needs exactly one of `host` and `target`. */
+  /** A dispatcher needs exactly one of `host`, `url` and `target`, and no settings that contradict each other. */
   private targetProblems(dispatcher: Loose<DispatcherSettings> | null, index: number): SettingProblem[] {
     if (groupProblem(dispatcher) !== undefined) return [];
     const path = ['mmmq', 'dispatchers', index];
-    const { host, target } = dispatcher ?? {};
-    if (host === undefined && target === undefined)
-      return [this.given([...path, 'host'], 'must be the URL of a consumer, unless there is a target')];
-    if (host === undefined || target === undefined) return [];
-    return [
-      this.given(
-        [...path, 'target'],
-        `must not be set together with ${this.nameOf([...path, 'host'])}; remove one of them`,
-      ),
-    ];
+    const { host, url, target } = dispatcher ?? {};
+    if ((host ?? url ?? target) === undefined)
+      return [this.given([...path, 'host'], 'must be the URL of a consumer, unless there is a url or a target')];
+    const isOn = (property: string): boolean => {
+      const value = valueAt(dispatcher, [property]);
+      return value !== undefined && value !== SETTING_ROWS.get(settingPath([...path, property]))?.default;
+    };
+    const conflicts = CONFLICTS.filter((pair) => pair.every(isOn)).map(([one, other]) =>
+      this.given([...path, one], `must not be set together with ${this.nameOf([...path, other])}; remove one of them`),
+    );
+    const address = url === undefined ? 'host' : 'url';
+    if (!/^http:/i.test(String(valueAt(dispatcher, [address])))) return conflicts;
+    const needsTls = `needs an https:// URL in ${this.nameOf([...path, address])}`;
+    return [...conflicts, ...TLS_ONLY.filter(isOn).map((property) => this.given([...path, property], needsTls))];
   }
 
   private backoffProblems(dispatcher: Loose<DispatcherSettings> | null, index: number): SettingProblem[] {
@@ -266,6 +282,8 @@ export function assertValid(problems: readonly SettingProblem[]): void {
 /** Names, scopes and rates are public. Anything else near authentication may be a pasted secret. */
 function maySpillSecret(path: TreePath, value: unknown, formatted: string): boolean {
   if (/^mmmq\.auth\.(tokens\[\]\.(name|scopes)|.*\.rate\.(per-second|burst)$)/.test(settingPath(path))) return false;
+  // A request header or the query of a URL may be a credential, also under a misspelled key.
+  if (path[1] === 'dispatchers' && /header|\bur[li]\b|:\/\/.*\?/i.test(`${path.join('.')} ${formatted}`)) return true;
   return suggestsSecret(keyOf(path, kebabCase)) || (typeof value === 'object' && suggestsSecret(formatted));
 }
 

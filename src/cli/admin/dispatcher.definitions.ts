@@ -5,10 +5,10 @@ import { count, duration, listOf, positive } from './arguments.js';
 import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, YES } from './command-context.js';
 import { CommandError, hasExitCode } from './command.error.js';
+import { type EndpointFlags, endpointSettings, withEndpointFlags, withRemovalFlags } from './dispatcher.endpoint.js';
 import { counted } from './human.js';
 
-interface SettingOptions {
-  readonly host?: string;
+interface SettingOptions extends EndpointFlags {
   readonly pattern?: readonly string[];
   readonly start?: string;
   readonly timeout?: number;
@@ -29,7 +29,7 @@ export function addDefinitionCommands(dispatchers: Command, commands: Commands):
   const adding = dispatchers
     .command('add <name>')
     .description('add a dispatcher; it survives restarts')
-    .requiredOption(...HOST)
+    .option(...HOST)
     .requiredOption(...PATTERN)
     .option('--start <position>', 'where to start in existing topics: first (the default), end or a time', start);
   commands.define(withSettings(adding), add);
@@ -38,7 +38,7 @@ export function addDefinitionCommands(dispatchers: Command, commands: Commands):
     .description('change the given settings of an added dispatcher, and keep the others')
     .option(...HOST)
     .option(...PATTERN);
-  commands.define(withSettings(setting).option('--no-batch', 'send each message alone'), set);
+  commands.define(withRemovalFlags(withSettings(setting)).option('--no-batch', 'send each message alone'), set);
   const removing = dispatchers
     .command('remove <name>')
     .description('remove an added dispatcher')
@@ -48,7 +48,7 @@ export function addDefinitionCommands(dispatchers: Command, commands: Commands):
 }
 
 function withSettings(command: Command): Command {
-  return command
+  return withEndpointFlags(command)
     .option('--timeout <duration>', 'the time limit of one attempt, such as 30s', duration)
     .option('--max-resends <count>', 'resends after a NACK, before the message becomes a dead letter', count)
     .option('--backoff-initial <duration>', 'the first wait before a retry', duration)
@@ -58,6 +58,8 @@ function withSettings(command: Command): Command {
 }
 
 async function add(context: Context<SettingOptions>, name: string): Promise<void> {
+  if ((context.options.host ?? context.options.endpoint) === undefined)
+    throw new CommandError('give --host or --endpoint');
   if ((await find(context, name)) !== undefined)
     throw new CommandError(`dispatcher ${name} already exists; change it with "mmmq dispatchers set"`);
   const detail = await put(context, name, { patterns: [] });
@@ -67,7 +69,9 @@ async function add(context: Context<SettingOptions>, name: string): Promise<void
 async function set(context: Context<SettingOptions>, name: string): Promise<void> {
   const { settings } = await context.client.get<DispatcherDetail>(route`dispatchers/${name}`, { limit: 1 });
   const detail = await put(context, name, settings);
-  const isSame = JSON.stringify(detail.settings) === JSON.stringify(settings);
+  // A hidden value may have changed.
+  const mayDiffer = context.options.header !== undefined || context.options.endpoint?.includes('?') === true;
+  const isSame = !mayDiffer && JSON.stringify(detail.settings) === JSON.stringify(settings);
   await context.output.result(detail, () => [isSame ? `${name} already has these settings.` : `Changed ${name}.`]);
 }
 
@@ -80,7 +84,7 @@ function put(
   if (!maxMessages && options.batchBytes !== undefined) throw new CommandError('--batch-bytes needs --batch');
   const body: DispatcherRequest = {
     ...old,
-    host: options.host ?? old.host,
+    ...endpointSettings(options, old),
     patterns: options.pattern ?? old.patterns,
     start: options.start ?? old.start,
     timeoutMs: options.timeout ?? old.timeoutMs,

@@ -1,4 +1,10 @@
-import type { DeliveryProblem, DispatcherDetail, DispatcherView, SubscriptionView } from '../../admin-api/index.js';
+import {
+  endpointFacts,
+  type DeliveryProblem,
+  type DispatcherDetail,
+  type DispatcherView,
+  type SubscriptionView,
+} from '../../admin-api/index.js';
 import { shellWord } from '../../core/index.js';
 import { age, amount, counted, instant, size } from './human.js';
 import { fieldLines, type Output } from './output.js';
@@ -18,7 +24,7 @@ export const DISPATCHER_COLUMNS: readonly Column<DispatcherView>[] = [
 
 export const DISPATCHER_LIST_COLUMNS: readonly Column<DispatcherView>[] = [
   ...DISPATCHER_COLUMNS,
-  { title: 'TARGET', kind: 'text', of: ({ settings }) => settings.host ?? settings.target },
+  { title: 'TARGET', kind: 'text', of: ({ settings }) => settings.host ?? settings.url ?? settings.target },
   { title: 'PATTERNS', kind: 'text', of: ({ settings }) => settings.patterns.join(', ') },
 ];
 
@@ -42,10 +48,11 @@ export async function detailLines(output: Output, detail: DispatcherDetail): Pro
       ['Dispatcher', detail.name],
       ['State', detail.blocked === undefined ? stateOf(detail) : `blocked: ${detail.blocked}`],
       ['Defined by', SOURCES[detail.source]],
-      ['Target', settings.host ?? settings.target],
+      ['Target', settings.host ?? settings.url ?? settings.target],
       ['Patterns', settings.patterns.join(', ')],
       ['Timeout', timeoutMs && age(timeoutMs)],
       ['Resends', maxResends],
+      ...endpointFacts(settings),
       ['Backoff', backoff && `${age(backoff.initialMs ?? 0)} to ${age(backoff.maxMs ?? 0)}`],
       [
         'Batch',

@@ -62,7 +62,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: DELIVERY,
-        find: "if (other?.kind === 'improper') return this.afterInvalidResponse(next, count, other, response);",
+        find: "if (other?.kind === 'improper') return await this.afterInvalidResponse(next, count, other, response);",
         replace: "if (other?.kind === 'improper') await this.commit(next + 1, 'delivered');",
       },
     ],

@@ -70,16 +70,19 @@ export class Attempt {
   }
 
   failAsTooLarge(): void {
-    this.fail(FailureReason.responseLargerThan(this.request.maxAnswerBytes));
+    const { status, retryAfter, request } = this;
+    if (request.isBodyOptional === true && status !== 0)
+      this.settle({ kind: 'answer', status, body: EMPTY, retryAfter }, false);
+    else this.fail(FailureReason.responseLargerThan(request.maxAnswerBytes));
   }
 
-  private settle(reply: ConsumerReply): void {
+  private settle(reply: ConsumerReply, isComplete: boolean = reply.kind === 'answer'): void {
     if (this.settled) return;
     this.settled = true;
     clearTimeout(this.timer);
     this.removeAbortListener();
     this.body = EMPTY;
-    this.free(reply.kind === 'answer');
+    this.free(isComplete);
     this.resolve(reply);
   }
 }

@@ -1,15 +1,31 @@
 /** The error code of a connection that was not made because no address of the host is allowed. */
 export const HOST_NOT_ALLOWED = 'HOST_NOT_ALLOWED';
 
+/** With the status appended, the error code of a tunnel that the proxy refused. */
+export const PROXY_STATUS = 'PROXY_STATUS_';
+
+const BLOCKED = 'nothing was sent: ';
+
 /** Failures that the clients detect themselves. */
 export const FailureReason = {
   stopping: 'broker is stopping',
   hostNotAllowed: 'the host is not in mmmq.admin.allowed-hosts',
+  blocked: (cause: string): string => `${BLOCKED}${cause}`,
   truncated: 'connection closed before the response was complete',
   unexpectedUpgrade: 'unexpected protocol upgrade',
   responseLargerThan: (maxBytes: number): string => `response larger than ${maxBytes} bytes`,
   noResponseWithin: (timeoutMs: number): string => `no response within ${timeoutMs} ms`,
 } as const;
+
+/** Whether the broker itself prevented or ended the attempt, which then says nothing about the message. */
+export function isBrokersOwn(reason: string): boolean {
+  const { stopping, hostNotAllowed } = FailureReason;
+  return (
+    [stopping, hostNotAllowed].some((own) => own === reason) ||
+    reason.startsWith(BLOCKED) ||
+    reason.includes(HOST_NOT_ALLOWED)
+  );
+}
 
 /** Descriptions by error code (Node.js, its HTTP parser, undici), or by error name if there is no code. */
 const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
@@ -46,6 +62,7 @@ export function failureReason(error: unknown): string {
 function describeCode(code: string): string {
   const description = DESCRIPTIONS.get(code);
   if (description !== undefined) return description;
+  if (code.startsWith(PROXY_STATUS)) return 'the proxy refused the connection';
   if (code.startsWith('HPE_')) return 'response is not HTTP';
   return TLS_CODE.test(code) ? 'TLS connection failed' : 'the request failed';
 }

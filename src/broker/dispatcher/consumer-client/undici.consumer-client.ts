@@ -74,6 +74,9 @@ class Connection {
       connect: (options, callback) => {
         // The connector returns the socket, although its type does not say so. Only the socket can abort a connect.
         this.socket = connect(options, (...outcome) => {
+          // Through a proxy, requests use a TLS socket inside the one that was returned.
+          const [, connected] = outcome;
+          if (connected && connected !== this.socket) tolerateContinue((this.socket = connected));
           this.bytesReadBefore = 0;
           this.socket?.on('readable', () => this.checkBytesRead());
           callback(...outcome);

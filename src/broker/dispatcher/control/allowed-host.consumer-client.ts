@@ -1,23 +1,22 @@
 import type { LookupFunction } from 'node:net';
 import { callbackify } from 'node:util';
-import { buildConnector } from 'undici';
 import type { ConsumerReply, ConsumerRequest, DeliveryTarget } from '../../../core/index.js';
-import { FailureReason, HOST_NOT_ALLOWED, UndiciConsumerClient } from '../consumer-client/index.js';
+import type { Route } from '../../settings/index.js';
+import { FailureReason, HOST_NOT_ALLOWED, RoutedConsumerClient } from '../consumer-client/index.js';
 import type { AllowedHosts } from './allowed-hosts.js';
 
 /**
  * The client of one run-time dispatcher. A name can resolve differently after it was checked, so each new connection
  * resolves it once and uses only the listed addresses of that answer.
  */
-export class AllowedHostConsumerClient extends UndiciConsumerClient {
+export class AllowedHostConsumerClient extends RoutedConsumerClient {
   /** Whether the host is refused without a lookup. */
   readonly isRefused: boolean;
 
-  constructor(host: DeliveryTarget, allowedHosts: AllowedHosts) {
-    super();
-    const verdict = allowedHosts.verdictOn(host);
+  constructor(host: DeliveryTarget, allowedHosts: AllowedHosts, route: Route = {}) {
+    const verdict = allowedHosts.verdictOn(host, route.proxy !== undefined);
+    super(route, verdict === 'by-address' ? lookupOf(host, allowedHosts) : undefined);
     this.isRefused = verdict === 'refused';
-    if (verdict === 'by-address') this.connector = buildConnector({ timeout: 0, lookup: lookupOf(host, allowedHosts) });
   }
 
   override post(request: ConsumerRequest): Promise<ConsumerReply> {

@@ -32,13 +32,16 @@ export class AllowedHosts {
     this.entries = entries.map(entryOf);
   }
 
-  /** `by-address` means that it depends on what the name resolves to. */
-  verdictOn(host: DeliveryTarget): 'allowed' | 'refused' | 'by-address' {
+  /**
+   * `by-address` means that it depends on what the name resolves to.
+   * @param isProxied whether a proxy resolves the name; its addresses are then unknown, so the name must be listed
+   */
+  verdictOn(host: DeliveryTarget, isProxied: boolean = false): 'allowed' | 'refused' | 'by-address' {
     const { name, port } = endpointOf(host);
     if (isIP(name) !== 0) return this.hasAddress(name, port) ? 'allowed' : 'refused';
     const entries = this.entriesFor(port);
     if (entries.some((entry) => entry.name === withoutRootDot(name))) return 'allowed';
-    return entries.some(({ addresses }) => addresses !== undefined) ? 'by-address' : 'refused';
+    return !isProxied && entries.some(({ addresses }) => addresses !== undefined) ? 'by-address' : 'refused';
   }
 
   /**
@@ -51,8 +54,8 @@ export class AllowedHosts {
   }
 
   /** A name that does not resolve is allowed only if the name itself is listed. */
-  async allows(host: DeliveryTarget): Promise<boolean> {
-    const verdict = this.verdictOn(host);
+  async allows(host: DeliveryTarget, isProxied: boolean = false): Promise<boolean> {
+    const verdict = this.verdictOn(host, isProxied);
     if (verdict !== 'by-address') return verdict === 'allowed';
     return (await this.listedAddresses(host).catch(() => [])).length > 0;
   }

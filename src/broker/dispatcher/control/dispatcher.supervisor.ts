@@ -1,11 +1,17 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { OnEvent } from '@nestjs/event-emitter';
 import { backoffMs, systemClock, WaitEnd } from '../../../common/async/index.js';
-import { ENGINE, errorMessage, Host, TopicPattern, type Engine } from '../../../core/index.js';
-import { dispatcherSettings, type DispatcherDefinition, type DispatcherSettings } from '../../settings/index.js';
+import { ENGINE, errorMessage, TopicPattern, type Engine } from '../../../core/index.js';
+import {
+  accessOf,
+  dispatcherSettings,
+  Secrets,
+  type DispatcherDefinition,
+  type DispatcherSettings,
+} from '../../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized, TopicQueueService } from '../../topic-queue/index.js';
 import { FailureReason } from '../consumer-client/index.js';
-import { dispatcherOf, type Dispatcher } from '../dispatcher.js';
+import { dispatcherOf, targetOf, type Dispatcher } from '../dispatcher.js';
 import { logger } from '../dispatcher.logger.js';
 import type { DispatcherRuntime } from '../dispatcher.runtime.js';
 import { AllowedHostConsumerClient } from './allowed-host.consumer-client.js';
@@ -21,6 +27,8 @@ const FORGET_RETRIES = { tries: 12, backoff: { initialMs: 20, maxMs: 1500 } };
 interface RunTimeDispatcher {
   readonly dispatcher: Dispatcher;
   readonly client: AllowedHostConsumerClient;
+  /** Why it can send nothing at all. */
+  readonly block: string | undefined;
   /** The version of its record. */
   readonly version: number;
 }
@@ -47,6 +55,7 @@ export class DispatcherSupervisor {
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(AllowedHosts) private readonly allowedHosts: AllowedHosts,
+    @Inject(Secrets) readonly secrets: Secrets,
   ) {
     this.records = new DispatcherRecords(engine.control);
     this.finisher = new OrderFinisher(engine, topicQueues, this.records, systemClock);
@@ -64,13 +73,13 @@ export class DispatcherSupervisor {
 
   /** Why a dispatcher can send nothing at all, if that is so. */
   blockOf(name: string): string | undefined {
-    return this.runTime.get(name.toLowerCase())?.client.isRefused === true ? FailureReason.hostNotAllowed : undefined;
+    return this.runTime.get(name.toLowerCase())?.block;
   }
 
   /** Call it before the topic queues are announced, so that nothing is delivered before the records are read. */
   async start(declared: readonly Dispatcher[], runtime: DispatcherRuntime): Promise<void> {
     const { records } = this;
-    for (const dispatcher of declared) dispatcher.attach(runtime);
+    for (const dispatcher of declared) dispatcher.attach(runtime, this.secrets);
     this.runtime = runtime;
     this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
     this.all = declared;
@@ -176,11 +185,13 @@ export class DispatcherSupervisor {
   private startRunTime(definition: DispatcherDefinition, version: number): void {
     const [settings] = dispatcherSettings([definition], 'a dispatcher added through the admin API');
     if (settings === undefined || this.runtime === undefined) throw new Error('the supervisor is not started');
-    const client = new AllowedHostConsumerClient(Host.of(settings.host ?? ''), this.allowedHosts);
+    const access = accessOf(settings, this.secrets);
+    const client = new AllowedHostConsumerClient(targetOf(settings), this.allowedHosts, access);
     const dispatcher = dispatcherOf(settings, client, 'api');
-    if (client.isRefused) logger.warn(`dispatcher ${settings.name} sends nothing: ${FailureReason.hostNotAllowed}`);
-    dispatcher.attach(this.runtime);
-    this.runTime.set(settings.name.toLowerCase(), { dispatcher, client, version });
+    const block = client.isRefused ? FailureReason.hostNotAllowed : access.problem?.rule;
+    if (block !== undefined) logger.warn(`dispatcher ${settings.name} sends nothing: ${block}`);
+    dispatcher.attach(this.runtime, this.secrets);
+    this.runTime.set(settings.name.toLowerCase(), { dispatcher, client, block, version });
     this.follow(dispatcher);
     if (!this.isAnnouncing) return;
     for (const topicQueue of this.topicQueues.topicQueues()) dispatcher.onTopicQueueInitialized({ topicQueue });

@@ -18,6 +18,7 @@ import {
 } from '../../dispatcher/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import { HeadReader, type Head, type HeadCache, type WantedHead } from './head-reader.js';
+import { withHiddenValues } from './hidden-values.js';
 
 /** Topics examined between two turns of the event loop. */
 const TOPICS_PER_TURN = 2000;
@@ -89,7 +90,7 @@ export class DispatcherViews {
   }
 
   private viewOf(dispatcher: Dispatcher, rows: readonly Row[]): DispatcherView {
-    const { name, ...settings } = dispatcher.definedAs;
+    const { name, ...settings } = withHiddenValues(dispatcher.definedAs);
     const nowMs = this.clock.now();
     const stuck = rows.filter(isStuck);
     const latest = stuck.reduce((a, b) => (problemTime(b) > problemTime(a as Row) ? b : a), stuck[0]);

@@ -10,27 +10,22 @@ import {
   type SkipRequest,
 } from '../../../admin-api/index.js';
 import { systemClock, WaitEnd } from '../../../common/async/index.js';
-import {
-  deadLetterTopic,
-  ENGINE,
-  ErrorCode,
-  Host,
-  MmmqError,
-  OperationError,
-  type Engine,
-} from '../../../core/index.js';
+import { deadLetterTopic, ENGINE, ErrorCode, MmmqError, OperationError, type Engine } from '../../../core/index.js';
 import {
   AllowedHosts,
   DispatcherSupervisor,
   NameLocks,
   offsetsAt,
+  targetOf,
   type Dispatcher,
   type DispatcherRecords,
   type Orders,
 } from '../../dispatcher/index.js';
+import { accessOf, type DispatcherSettings } from '../../settings/index.js';
 import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
 import { assertValidName, settingsOf } from './dispatcher-request.js';
 import { DispatcherViews } from './dispatcher-views.js';
+import { withStoredValues } from './hidden-values.js';
 
 /** How long a seek or a skip waits for the workers. It is longer than an attempt's default timeout. */
 const FINISH_WITHIN_MS = 40_000;
@@ -72,16 +67,13 @@ export class DispatchersService implements OnModuleDestroy {
    * @throws {OperationError} 400 for an invalid field, 403 if the host is not allowed, 409 if the name is taken
    */
   async put(name: string, request: unknown): Promise<{ isCreated: boolean }> {
-    const settings = settingsOf(name, request);
+    const requested = settingsOf(name, request);
     const isCreated = await this.act(name, async () => {
       this.assertChangeable(name);
       const stored = this.records.definitionOf(name);
       if (stored === undefined) await this.assertNoCaseClash(name);
-      const host = Host.of(settings.host ?? '');
-      if (!(await this.allowedHosts.allows(host))) {
-        const advice = 'add its name or address to mmmq.admin.allowed-hosts (embedded: admin.allowedHosts)';
-        throw new OperationError(403, `the host ${host.origin} is not allowed: ${advice}`, 'host');
-      }
+      const settings = withStoredValues(requested, stored?.definition);
+      await this.assertUsable(settings);
       if (stored === undefined) await this.records.create(settings, await this.supervisor.startOffsets(settings));
       // A change restarts the dispatcher, which a repeated request should not do.
       else if (!isDeepStrictEqual(stored.definition, JSON.parse(JSON.stringify(settings))))
@@ -243,6 +235,18 @@ export class DispatchersService implements OnModuleDestroy {
     const topicQueue = this.topicQueueOf(dispatcher, topic);
     await topicQueue.refresh();
     return topicQueue;
+  }
+
+  private async assertUsable(settings: DispatcherSettings): Promise<void> {
+    const host = targetOf(settings);
+    if (!(await this.allowedHosts.allows(host, settings.proxy))) {
+      const entry = settings.proxy === true ? 'name, which the proxy resolves,' : 'name or address';
+      const advice = `add its ${entry} to mmmq.admin.allowed-hosts (embedded: admin.allowedHosts)`;
+      const field = settings.url === undefined ? 'host' : 'url';
+      throw new OperationError(403, `the host ${host.origin} is not allowed: ${advice}`, field);
+    }
+    const { problem } = accessOf(settings, this.supervisor.secrets);
+    if (problem !== undefined) throw new OperationError(400, `${problem.property}: ${problem.rule}`, problem.property);
   }
 
   private assertChangeable(name: string): void {

@@ -5,7 +5,7 @@ import { backoffMs, Semaphore, untilAborted, WaitEnd, type Backoff, type Clock }
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { errorMessage, isDeadLetterTopic, type ControlStore } from '../../../core/index.js';
 import { deadLetterOf, type DeadLetter } from '../../../message/index.js';
-import type { DispatcherRegistry, Verdicts } from '../../dispatcher/index.js';
+import { exhaustionOf, type DispatcherRegistry, type Verdicts } from '../../dispatcher/index.js';
 import type { TopicQueueService } from '../../topic-queue/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
 import { readLetters, readMessages, type JobItem, type JobItems, type JobMessage } from './job-items.js';
@@ -214,7 +214,8 @@ export class JobRunner {
       const queue = this.runtime.topicQueues.topicQueue(topic);
       // A repair or restore may have removed the end of the topic, or all of it.
       const storedFrom = queue === undefined || cursor >= queue.nextOffset ? end : Math.min(queue.firstOffset, end);
-      if (queue !== undefined && storedFrom <= cursor) return await readMessages(queue, record, maxCount);
+      if (queue !== undefined && storedFrom <= cursor)
+        return this.withoutFiltered(await readMessages(queue, record, maxCount));
       this.logger.warn(`${this.logPrefix}: offsets ${cursor} to ${storedFrom - 1} were deleted before their replay`);
       progress.fail(cursor, storedFrom - cursor);
       return { items: [], next: storedFrom };
@@ -222,6 +223,12 @@ export class JobRunner {
       this.backOff((this.headAt(cursor).invalid += 1), STORAGE_BACKOFF, `reading failed (${errorMessage(error)})`);
       return undefined;
     }
+  }
+
+  /** Only a replay is filtered. A redrive sends the letters that the operator selected. */
+  private withoutFiltered({ items, next }: JobItems): JobItems {
+    const filter = this.sender?.dispatcher.headerFilter;
+    return { items: items.filter(({ message }) => filter?.excludes(message?.payload) !== true), next };
   }
 
   private discard(items: readonly JobItem[]): void {
@@ -270,13 +277,22 @@ export class JobRunner {
   }
 
   /** @returns true if the item is finished, false if it is sent again after a wait */
-  private async handleRefusal(item: JobItem, { other, answer }: Verdicts, { dispatcher }: JobSender): Promise<boolean> {
-    const { backoff, maxResends } = dispatcher;
+  private async handleRefusal(item: JobItem, { other, answer }: Verdicts, sender: JobSender): Promise<boolean> {
+    const { dispatcher } = sender;
+    const { backoff, maxResends, maxAttempts } = dispatcher;
     const head = this.headAt(item.offset);
     // The item was not the first of its batch.
     head.attempts ||= 1;
     const attempt = `offset ${item.offset}, attempt ${head.attempts}`;
+    const exhaustion = other && exhaustionOf(maxAttempts, head.attempts, other, sender.lastCount);
     if (other?.kind !== 'nack') {
+      // A pause, a cancellation or a change of the dispatcher fails an attempt too.
+      const isInterrupted = this.ending.aborted || dispatcher.currentRun?.isSending !== true;
+      if (exhaustion !== undefined && !isInterrupted) {
+        await this.giveUp(item, { attempts: head.attempts, reason: exhaustion, answer });
+        this.logger.error(`${this.logPrefix}: ${attempt}: ${exhaustion}`);
+        return true;
+      }
       const problem = `${attempt}: no valid response from ${dispatcher.host} (${other?.reason})`;
       if (!this.ending.aborted && !dispatcher.isPaused)
         this.backOff((head.invalid += 1), backoff, problem, other?.retryAfterMs);
@@ -284,11 +300,11 @@ export class JobRunner {
     }
     head.invalid = 0;
     head.nacks += 1;
-    if (other.retry && head.nacks <= maxResends) {
+    if (other.retry && head.nacks <= maxResends && exhaustion === undefined) {
       this.backOff(head.nacks, backoff, `${attempt}: NACK, resend ${head.nacks} of ${maxResends} follows`);
       return false;
     }
-    const cause = other.retry ? `NACK after ${maxResends} resends` : 'NACK with retry: false';
+    const cause = other.retry ? (exhaustion ?? `NACK after ${maxResends} resends`) : 'NACK with retry: false';
     await this.giveUp(item, { attempts: head.attempts, reason: other.reason || cause, answer });
     this.logger.error(`${this.logPrefix}: ${attempt}: ${cause}`);
     return true;

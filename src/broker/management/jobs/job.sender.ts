@@ -23,6 +23,8 @@ const CONTENT_TOO_LARGE = 413;
  * may have no route for single messages, so it gets even one message as a batch.
  */
 export class JobSender {
+  /** The number of messages in the last request. */
+  lastCount = 1;
   private readonly size: BatchSize;
 
   constructor(
@@ -56,6 +58,7 @@ export class JobSender {
       return singleVerdictsOf(await dispatcher.post(request, signal), clock.now());
     }
     const { body, count } = this.batchOf(items, first, dispatcher.batch.maxBytes);
+    this.lastCount = count;
     const headers = { ...common, ...batchHeaders(count) };
     const request = { path: '/messages/batch', headers, body, maxAnswerBytes: maxBatchResponseBytes(count) };
     const reply = await dispatcher.post(request, signal);

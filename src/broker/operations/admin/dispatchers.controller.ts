@@ -1,7 +1,7 @@
 import { Controller, Delete, Get, Inject, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { byName, type DispatcherView, pageByName } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
-import { dispatcherSettingsOf } from '../../management/index.js';
+import { dispatcherSettingsOf, withHiddenValues } from '../../management/index.js';
 import { AdminEndpoint } from './admin.endpoint.js';
 import { ADMIN_PATH, AdminServices } from './admin.services.js';
 import type { Field } from './fields.js';
@@ -36,9 +36,10 @@ export class DispatchersController {
     const { dispatchers } = this.services;
     return this.endpoint.json(response, 'admin', async (exchange) => {
       // Validated before it is audited, because an invalid URL may contain a password.
-      const parameters = await exchange.body((body) => dispatcherSettingsOf(name, body));
+      const settings = await exchange.body((body) => dispatcherSettingsOf(name, body));
+      const parameters = withHiddenValues(settings);
       const { isCreated } = await exchange.audited({ act: 'dispatcher.put', target: name, parameters }, () =>
-        dispatchers.put(name, parameters),
+        dispatchers.put(name, settings),
       );
       if (isCreated) exchange.status = 201;
       return dispatchers.get(name, {});

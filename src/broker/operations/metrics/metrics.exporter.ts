@@ -19,6 +19,7 @@ const OUTCOMES = {
   passed: 'passed',
   skippedCorrupt: 'corrupt',
   lostToRetention: 'lost_to_retention',
+  filtered: 'filtered',
 } as const;
 
 /** Measures the broker for Prometheus. It does nothing until it is opened. */

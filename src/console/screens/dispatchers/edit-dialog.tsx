@@ -12,13 +12,18 @@ const STARTS = [
   ['end', 'With new messages only'],
 ] as const;
 
+const HOST_RULE = 'The host must be in mmmq.admin.allowed-hosts.';
+
 /** Adds a dispatcher, or changes the given one. */
 export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherView }): VNode {
   const existing = useLive().overview.dispatchers;
   const old = dispatcher?.settings;
+  const isExact = old?.url !== undefined;
   const [form, bind] = useFields({
     name: dispatcher?.name ?? '',
     host: old?.host ?? '',
+    url: old?.url ?? '',
+    maxAttempts: String(old?.maxAttempts ?? ''),
     patterns: old?.patterns.join(', ') ?? '',
     start: old?.start ?? 'first',
     timeoutMs: String(old?.timeoutMs ?? ''),
@@ -37,7 +42,10 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
     }
     const maxMessages = optionalNumber(form['batch.maxMessages']);
     const request: DispatcherRequest = {
-      host: form.host.trim(),
+      // PUT replaces every setting, also those that the form does not show.
+      ...old,
+      ...(isExact ? { url: form.url.trim() } : { host: form.host.trim() }),
+      maxAttempts: optionalNumber(form.maxAttempts),
       patterns: form.patterns.split(/[\s,]+/).filter(Boolean),
       start: form.start,
       timeoutMs: optionalNumber(form.timeoutMs),
@@ -62,8 +70,8 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
         placeholder="http://billing:8080"
         isRequired
         isCode
-        hint="Messages go to /messages below it. The host must be in mmmq.admin.allowed-hosts."
-        {...bind('host')}
+        hint={`Messages go to ${isExact ? 'exactly this URL' : '/messages below it'}. ${HOST_RULE}`}
+        {...bind(isExact ? 'url' : 'host')}
       />
       <Field
         label="Topic patterns"
@@ -77,6 +85,7 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
       <div class="field-row">
         <Field label="Timeout (ms)" type="number" placeholder="Default" {...bind('timeoutMs')} />
         <Field label="Resends after a NACK" type="number" placeholder="Default" {...bind('maxResends')} />
+        <Field label="Attempts in total" type="number" placeholder="No limit" {...bind('maxAttempts')} />
         <Field label="First backoff (ms)" type="number" placeholder="Default" {...bind('backoff.initialMs')} />
         <Field label="Longest backoff (ms)" type="number" placeholder="Default" {...bind('backoff.maxMs')} />
         <Field label="Messages per batch" type="number" placeholder="No batches" {...bind('batch.maxMessages')} />

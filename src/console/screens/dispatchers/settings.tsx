@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { DispatcherView } from '../../../admin-api/index.js';
+import { endpointFacts, type DispatcherView } from '../../../admin-api/index.js';
 import { bytes, count, plural } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import { Card } from '../../ui/card.js';
@@ -17,7 +17,7 @@ export function Settings({
 }: {
   readonly dispatcher: DispatcherView;
 }): VNode {
-  const { host, target, patterns, start, timeoutMs, maxResends, backoff, batch } = settings;
+  const { host, url, target, patterns, start, timeoutMs, maxResends, backoff, batch } = settings;
   const batchBytes = batch?.maxBytes === undefined ? '' : ` or ${bytes(batch.maxBytes)}`;
   return (
     <div class="columns">
@@ -25,12 +25,13 @@ export function Settings({
         <div class="card-body">
           <Facts
             items={[
-              ['Consumer', target ?? host],
+              ['Consumer', target ?? url ?? host],
               ['Patterns', <Chips values={patterns} />],
               ['Defined in', SOURCES[source]],
               ['Start', start],
               ['Timeout', timeoutMs && duration(timeoutMs)],
               ['Resends after a NACK', maxResends],
+              ...endpointFacts(settings),
               [
                 'Backoff',
                 backoff?.initialMs && backoff.maxMs && `${duration(backoff.initialMs)} to ${duration(backoff.maxMs)}`,
@@ -45,6 +46,7 @@ export function Settings({
           <Facts
             items={[
               ['Delivered', count(counters.delivered)],
+              ['Filtered out', count(counters.filtered)],
               ['NACKs', count(counters.nacked)],
               ['Invalid or no response', count(counters.improper)],
               ['Dead letters written', count(counters.deadLettered)],

@@ -1,0 +1,91 @@
+import { unescape } from 'node:querystring';
+import type { Clock } from '../../common/async/index.js';
+import {
+  Host,
+  webhookIdOf,
+  webhookSignatureOf,
+  type ConsumerClient,
+  type ConsumerReply,
+  type ConsumerRequest,
+} from '../../core/index.js';
+import { readStored } from '../../message/index.js';
+import { HIDDEN, type DispatcherSettings, type EndpointAccess } from '../settings/index.js';
+import { FailureReason } from './consumer-client/index.js';
+import { isSuccess, PLAIN_ACK, verdictIn } from './verdict.js';
+
+/** Shorter texts occur in responses by chance, and are too weak to be credentials. */
+const MIN_CONFIDENTIAL_LENGTH = 8;
+
+/**
+ * Adapts requests and responses to an endpoint's settings: its exact URL, body, headers, signatures and answers. Live
+ * deliveries, redrives and replays all pass through it.
+ */
+export class EndpointClient implements ConsumerClient {
+  private readonly exact: Pick<ConsumerRequest, 'host' | 'path'> | undefined;
+  /** Longest first, so that a part does not break up the whole. */
+  private readonly confidential: readonly string[];
+
+  private constructor(
+    private readonly client: ConsumerClient,
+    private readonly settings: DispatcherSettings,
+    private readonly access: EndpointAccess,
+    private readonly clock: Clock,
+  ) {
+    const url = settings.url === undefined ? undefined : new URL(settings.url);
+    this.exact = url && { host: Host.of(url.origin), path: `${url.pathname}${url.search}` };
+    const query = url?.search.slice(1) ?? '';
+    const inQuery = [query, ...query.split('&').map((pair) => pair.slice(pair.indexOf('=') + 1))];
+    const inHeaders = Object.values(access.headers).flatMap((value) => [value, value.slice(value.indexOf(' ') + 1)]);
+    this.confidential = [...new Set([...inQuery, ...inQuery.map((text) => unescape(text)), ...inHeaders])]
+      .filter((text) => text.length >= MIN_CONFIDENTIAL_LENGTH)
+      .toSorted((a, b) => b.length - a.length);
+  }
+
+  /** Returns the client itself if there is nothing to adapt, so that ordinary deliveries pay nothing. */
+  static around(
+    client: ConsumerClient,
+    settings: DispatcherSettings,
+    access: EndpointAccess,
+    clock: Clock,
+  ): ConsumerClient {
+    const { url, answer, body, headers, signingSecrets } = settings;
+    const isPlain = (url ?? headers ?? signingSecrets ?? access.problem) === undefined;
+    if (isPlain && answer !== 'status' && body !== 'content') return client;
+    return new EndpointClient(client, settings, access, clock);
+  }
+
+  async post(request: ConsumerRequest): Promise<ConsumerReply> {
+    const { settings, access } = this;
+    if (access.problem !== undefined) return { kind: 'failure', reason: FailureReason.blocked(access.problem.rule) };
+    const isByStatus = settings.answer === 'status';
+    // An entry that another program wrote may have no content. It is sent whole.
+    const body = settings.body === 'content' ? (readStored(request.body)?.content ?? request.body) : request.body;
+    const headers = { ...access.headers, ...request.headers, ...this.signatureHeaders(request.headers, body) };
+    const reply = await this.client.post({ ...request, ...this.exact, headers, body, isBodyOptional: isByStatus });
+    if (reply.kind === 'failure') return reply;
+    if (isByStatus && isSuccess(reply) && verdictIn(reply.body, 'body').kind !== 'nack')
+      return { ...reply, body: PLAIN_ACK };
+    return { ...reply, body: this.withoutCredentials(reply.body) };
+  }
+
+  close(): Promise<void> {
+    return this.client.close();
+  }
+
+  /** Each attempt is signed anew, because consumers refuse an old timestamp. */
+  private signatureHeaders(headers: ConsumerRequest['headers'], body: Buffer): Record<string, string> {
+    const { signingKeys } = this.access;
+    if (signingKeys.length === 0) return {};
+    const id = webhookIdOf(headers);
+    const timestamp = String(Math.floor(this.clock.now() / 1000));
+    const signatures = signingKeys.map((key) => webhookSignatureOf(key, id, timestamp, body));
+    return { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': signatures.join(' ') };
+  }
+
+  /** Error pages often quote the request, and responses end up in views and dead letters. */
+  private withoutCredentials(body: Buffer): Buffer {
+    const quoted = this.confidential.filter((text) => body.includes(text));
+    if (quoted.length === 0) return body;
+    return Buffer.from(quoted.reduce((rest, text) => rest.replaceAll(text, HIDDEN), body.toString()));
+  }
+}

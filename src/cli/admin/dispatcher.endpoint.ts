@@ -1,0 +1,81 @@
+import { type Command, Option } from 'commander';
+import type { DispatcherRequest } from '../../admin-api/index.js';
+import { header, listOf, positive } from './arguments.js';
+
+type Pairs = readonly (readonly [name: string, value: string])[];
+
+/** The flags of `dispatchers add` and `set` for HTTP endpoints. False removes a setting. */
+export interface EndpointFlags {
+  readonly host?: string;
+  readonly endpoint?: string;
+  readonly maxAttempts?: number | false;
+  readonly answer?: DispatcherRequest['answer'];
+  readonly body?: DispatcherRequest['body'];
+  readonly header?: Pairs;
+  readonly secretHeader?: Pairs;
+  readonly removeHeader?: readonly string[];
+  readonly signingSecret?: readonly string[] | false;
+  readonly caSecret?: string | false;
+  readonly proxy?: boolean;
+  readonly filter?: Pairs | false;
+}
+
+const pairs = (text: string, earlier: Pairs | false = []): Pairs => [...(earlier || []), header(text)];
+
+export function withEndpointFlags(command: Command): Command {
+  return command
+    .addOption(new Option('--endpoint <url>', 'the exact URL of every request, instead of --host').conflicts('host'))
+    .addOption(new Option('--answer <kind>', 'status: any 2xx is an ACK').choices(['verdict', 'status']))
+    .addOption(new Option('--body <kind>', 'content: send only the content').choices(['message', 'content']))
+    .option('--max-attempts <count>', 'attempts of any outcome, before the message becomes a dead letter', positive)
+    .option('--header <name=value>', 'a request header; may be repeated', pairs)
+    .option('--secret-header <name=secret>', 'a request header from mmmq.secrets; may be repeated', pairs)
+    .option('--signing-secret <secret>', 'the name of a secret that signs requests; may be repeated', listOf(String))
+    .option('--ca-secret <secret>', 'the name of a secret with the certificates to trust')
+    .option('--proxy', "connect through the broker's HTTPS_PROXY")
+    .option('--filter <name=value>', 'send only messages with this header value; may be repeated', pairs);
+}
+
+export function withRemovalFlags(command: Command): Command {
+  return command
+    .option('--remove-header <name>', 'stop sending this header; may be repeated', listOf(String))
+    .option('--no-max-attempts', 'retry invalid responses indefinitely')
+    .option('--no-signing-secret', 'stop signing')
+    .option('--no-ca-secret', 'trust the default authorities')
+    .option('--no-proxy', 'connect directly')
+    .option('--no-filter', 'send every message');
+}
+
+/** The endpoint settings after the flags are applied to the old ones. */
+export function endpointSettings(flags: EndpointFlags, old: DispatcherRequest): Partial<DispatcherRequest> {
+  const { host, endpoint } = flags;
+  return {
+    ...((host ?? endpoint) !== undefined && { host, url: endpoint }),
+    maxAttempts: changed(flags.maxAttempts, old.maxAttempts),
+    answer: flags.answer ?? old.answer,
+    body: flags.body ?? old.body,
+    headers: headersOf(flags, old),
+    signingSecrets: changed(flags.signingSecret, old.signingSecrets),
+    caSecret: changed(flags.caSecret, old.caSecret),
+    proxy: changed(flags.proxy, old.proxy),
+    filter: changed(flags.filter && filterOf(flags.filter), old.filter),
+  };
+}
+
+function changed<T>(given: T | false | undefined, old: T | undefined): T | undefined {
+  return given === false ? undefined : (given ?? old);
+}
+
+function headersOf(flags: EndpointFlags, old: DispatcherRequest): DispatcherRequest['headers'] {
+  const { header: literal = [], secretHeader = [], removeHeader = [] } = flags;
+  const added = [...literal, ...secretHeader.map(([name, secret]) => [name, { secret }] as const)];
+  const replaced = new Set([...added.map(([name]) => name), ...removeHeader].map((name) => name.toLowerCase()));
+  const all = [...Object.entries(old.headers ?? {}).filter(([name]) => !replaced.has(name.toLowerCase())), ...added];
+  return all.length === 0 ? undefined : Object.fromEntries(all);
+}
+
+function filterOf(given: Pairs): DispatcherRequest['filter'] {
+  const headers = new Map<string, readonly string[]>();
+  for (const [name, value] of given) headers.set(name, [...(headers.get(name) ?? []), value]);
+  return { headers: Object.fromEntries(headers) };
+}
