@@ -27,6 +27,7 @@ const ALLOWED = {
   'in-process': [...CLIENT, 'broker', 'consumer', 'producer'],
   local: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
   testing: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
+  microservices: [...CLIENT, 'consumer', 'producer'],
   server: [...CLIENT, 'broker', 'express', 'kafka'],
   cli: [...CLIENT, 'admin-api', 'broker', 'contracts', 'outbox'],
 };

@@ -64,7 +64,7 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
   /** @internal */
   constructor(
     private readonly settings: ConsumerSettings,
-    private readonly explorer: ListenerExplorer,
+    private readonly explorer: Pick<ListenerExplorer, 'explore'>,
     private readonly clock: Clock = systemClock,
   ) {
     this.semaphore = new Semaphore(settings.concurrency);

@@ -31,7 +31,7 @@ import { signatureProblem } from './signature.verifier.js';
  * The two delivery routes. They read raw bytes and write the response directly, because the delivery protocol is fixed
  * and the application's interceptors, pipes and filters must not change it. Guards apply as usual.
  */
-abstract class DeliveriesController {
+export abstract class DeliveriesController {
   private readonly logger = new SafeLogger(new Logger('Consumer'));
 
   constructor(

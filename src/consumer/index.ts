@@ -12,3 +12,14 @@ export type { MessageContext } from './message-context.js';
 export { MessageListener, type MessageListenerOptions } from './message-listener.decorator.js';
 export { Reject } from './reject.error.js';
 export { RetryLater } from './retry-later.error.js';
+
+/** @internal */
+export { CONSUMER_OPTION_NAMES, consumerSettings, routeSettings, type ConsumerSettings } from './consumer.options.js';
+/** @internal */
+export { DeliveriesController } from './deliveries.controller.js';
+/** @internal */
+export { DeliveryBodyReader } from './delivery-body.reader.js';
+/** @internal */
+export type { Listener } from './listener.js';
+/** @internal */
+export { FarthestShutdownModule, NearestShutdownModule, STOP_FIRST } from './shutdown.modules.js';

@@ -2,6 +2,9 @@ import { Inject, Module, type OnModuleDestroy } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 
+/** Injection token for a function that stops a receiver which is not a provider of `ConsumerEndpoint`. */
+export const STOP_FIRST = Symbol('mmmq.consumer.stop-first');
+
 /**
  * Stops the consumer before any other module is destroyed, so that no listener finds its dependencies closed. Nest has
  * no hook for the start of a shutdown. It destroys modules in the order of their distance from the root module, and
@@ -19,7 +22,10 @@ abstract class ShutdownModule implements OnModuleDestroy {
     const endpoints = [...this.modules.values()]
       .map((module): unknown => module.providers.get(ConsumerEndpoint)?.instance)
       .filter((endpoint) => endpoint instanceof ConsumerEndpoint);
-    await Promise.all(endpoints.map((endpoint) => endpoint.onModuleDestroy()));
+    const stops = [...this.modules.values()]
+      .map((module): unknown => module.providers.get(STOP_FIRST)?.instance)
+      .filter((stop) => typeof stop === 'function');
+    await Promise.all([...endpoints.map((endpoint) => endpoint.onModuleDestroy()), ...stops.map((stop) => stop())]);
   }
 }
 

@@ -36,3 +36,5 @@ export {
   type TransportAnswer,
   type TransportRequest,
 } from './transport/index.js';
+/** @internal */
+export { producerSettings } from './producer.settings.js';

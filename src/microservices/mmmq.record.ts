@@ -1,0 +1,20 @@
+import { OptionRules } from '../common/options/index.js';
+import type { MessageDetails } from '../producer/index.js';
+
+const RULES = new OptionRules('MmmqRecord');
+const OPTIONS = ['id', 'key', 'headers'] as const satisfies readonly (keyof MessageDetails)[];
+
+/**
+ * An event's data with its message fields. The handler receives `data` as the payload and the rest in `@Ctx()`.
+ *
+ *     client.emit('order.created', new MmmqRecord(order, { id: `order-${order.id}`, key: order.customerId }));
+ */
+export class MmmqRecord<Data = unknown> {
+  /** @throws {InvalidValueError} if an option is unknown; `emit` checks the values */
+  constructor(
+    readonly data: Data,
+    readonly options: MessageDetails = {},
+  ) {
+    RULES.object('', options, OPTIONS);
+  }
+}
