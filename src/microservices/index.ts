@@ -1,13 +1,8 @@
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
-export {
-  NoListener,
-  Reject,
-  RetryLater,
-  type ConsumerOptions,
-  type Deduplication,
-  type MessageContext,
-} from '../consumer/index.js';
-export type { AcknowledgedReceipt, MessageDetails, Receipt, SpooledReceipt } from '../producer/index.js';
+export { NoListener, Reject, RetryLater } from '../consumer/index.js';
+// The options, the context and the receipts are those of the consumer and the producer.
+export type * from '../consumer/index.js';
+export type * from '../producer/index.js';
 export { MmmqExceptionFilter } from './mmmq-exception.filter.js';
 export { MmmqServerModule, type MmmqServerModuleAsyncOptions } from './mmmq-server.module.js';
 export { MmmqClient, type MmmqClientOptions } from './mmmq.client.js';

@@ -78,7 +78,7 @@ class Orders {
     return act(data, context);
   }
 
-  @EventPattern('order.special', MMMQ_TRANSPORT)
+  @EventPattern<string>('order.special', MMMQ_TRANSPORT)
   onSpecial(): void {
     throw new Reject('special');
   }
@@ -96,7 +96,7 @@ class Orders {
 @Controller({ scope: Scope.REQUEST })
 @UseFilters(MmmqExceptionFilter)
 class Audit {
-  @EventPattern('pair')
+  @EventPattern<string>('pair')
   onPair(@Payload() data: unknown, @Ctx() context: MessageContext): unknown {
     return actToo(data, context);
   }
@@ -104,7 +104,7 @@ class Audit {
 
 @Controller()
 class Unfiltered {
-  @EventPattern('plain')
+  @EventPattern<string>('plain')
   onPlain(@Payload() data: unknown, @Ctx() context: MessageContext): unknown {
     return act(data, context);
   }
