@@ -286,9 +286,9 @@ describe('a microservice with a broker', () => {
       for (const first of [0, 2]) {
         const emitted = [own.emit('unread', 1), own.emit('unread', 2)];
         await own.close();
-        expect(() => own.unwrap()).toThrow('not connected');
         const receipts = await Promise.all(emitted.map((one) => lastValueFrom(one)));
         expect(receipts).toMatchObject([{ offset: first }, { offset: first + 1 }]);
+        expect(() => own.unwrap()).toThrow('not connected');
       }
     });
 
