@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -256,6 +256,28 @@ describe('a microservice with a broker', () => {
         nack(expect.stringContaining('POST /messages') as never),
       ]);
       expect(handled).toEqual([]);
+    });
+
+    it('takes only signed deliveries if it has signingSecrets', async () => {
+      const signingSecrets = [`whsec_${Buffer.alloc(32, 1).toString('base64')}`];
+      const signed = new MmmqServer({ port: 0, signingSecrets });
+      const second = await microservice(signed, Orders);
+      stops.push(() => second.close());
+      await second.listen();
+      expect((await deliver(urlOf(signed), 'order.a'))[0]).toBe(401);
+
+      const file = join(await newDirectory(), 'key');
+      await writeFile(file, signingSecrets.join());
+      const imports = [
+        DispatcherModule.forRoot([{ name: 'd', host: urlOf(signed), patterns: ['**'], signingSecrets: ['key'] }]),
+      ];
+      const signing = await brokerApplication({
+        broker: { storage: { rootDir: await newDirectory() }, secrets: { key: `file:${file}` } },
+        metadata: { imports },
+      });
+      await request(signing.url).post('/messages').send({ topic: 'order.a', content: 'signed' });
+      await until(() => handled.length > 0).finally(() => signing.app.close());
+      expect(handled).toMatchObject([{ data: 'signed' }]);
     });
 
     it('fails to start on a port that is taken', async () => {
