@@ -1,3 +1,4 @@
+export { accessOf, type EndpointAccess, type HttpProxy, type Route } from './endpoint-access.js';
 export { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 export {
   brokerSettings,
@@ -19,6 +20,8 @@ export {
   type RateSettings,
   type TokenSettings,
 } from './operations.settings.js';
+export { HIDDEN } from './secret-values.js';
+export { Secrets } from './secrets.js';
 export { settingsConfiguration } from './settings.configuration.js';
 export { loadSettings } from './settings.loader.js';
 export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
@@ -35,6 +38,3 @@ export {
 export { readText } from './text-file.js';
 export { isLoopback } from './value-problems.js';
 export { CONFIG_FILE_VARIABLE, DEFAULT_CONFIG_FILE } from './settings.table.js';
-export { accessOf, type EndpointAccess, type HttpProxy, type Route } from './endpoint-access.js';
-export { HIDDEN } from './secret-values.js';
-export { Secrets } from './secrets.js';
