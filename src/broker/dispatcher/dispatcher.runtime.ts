@@ -12,6 +12,7 @@ export interface WorkerRuntime {
 
 /** Dependencies that the broker gives a dispatcher while the application runs. */
 export interface DispatcherRuntime extends WorkerRuntime {
+  /** @internal the declarations leave out `join` */
   readonly topicQueues: Pick<TopicQueueService, 'append' | 'join'>;
   /** Called after each request, with its duration. It must not throw. */
   readonly onAttempt?: ((dispatcher: string, seconds: number) => void) | undefined;

@@ -106,7 +106,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     return this.byTopic.get(topic);
   }
 
-  /** For the broker's dispatchers; see {@link Engine.join}. The callback also gets the claimed topic's queue. */
+  /** @internal see {@link Engine.join}; the callback also gets the claimed topic's queue */
   join(
     dispatcher: string,
     patterns: readonly string[],
