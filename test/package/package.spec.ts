@@ -451,8 +451,6 @@ describe('the package, installed from its tarball', () => {
 const NAMELESS: ReadonlySet<string> = new Set([
   'AdminSettings',
   'AuthSettings',
-  'Claim',
-  'Membership',
   'RetentionPolicy',
   'RetentionSettings',
   'BackoffSettings',
