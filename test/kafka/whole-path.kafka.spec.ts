@@ -137,6 +137,8 @@ describe('from a transaction to Kafka', () => {
         }
       }
       await recorded(EVENTS);
+      // One relay can finish the events while the other is still starting and has no signal handler.
+      for (const relay of relays) await relay.printed(/the relay runs/);
       expect(await Promise.all(relays.map((relay) => relay.end()))).toEqual([
         { code: 0, signal: null },
         { code: 0, signal: null },
