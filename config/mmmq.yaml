@@ -192,8 +192,8 @@ mmmq:
   #     # # What acknowledges a message: an ACK in the body, or any 2xx status without a NACK.
   #     # # Must be verdict or status.
   #     # answer: verdict
-  #     # # What a request contains: the stored message, or only its content.
-  #     # # Must be message or content.
+  #     # # What a request contains: the stored message, only its content, or a CloudEvent.
+  #     # # Must be message or content or cloudevents-binary or cloudevents-structured.
   #     # body: message
   #     # # Headers that are sent with every request.
   #     # # Must be header names, each with text or { secret: <name> }.

@@ -14,7 +14,7 @@ export interface DispatcherRequest {
   readonly maxResends?: number | undefined;
   readonly maxAttempts?: number | undefined;
   readonly answer?: 'verdict' | 'status' | undefined;
-  readonly body?: 'message' | 'content' | undefined;
+  readonly body?: 'message' | 'content' | 'cloudevents-binary' | 'cloudevents-structured' | undefined;
   /** Responses show each text as `(hidden)`. Sending that back keeps the text. */
   readonly headers?: Readonly<Record<string, string | { readonly secret: string }>> | undefined;
   /** Names of secrets in the broker's settings. */

@@ -63,6 +63,11 @@ export abstract class BatchParser {
     return this.#length + this.count * MESSAGE_OVERHEAD_BYTES;
   }
 
+  /** Whether the body is well formed and has no message. Valid after `end()`. */
+  get isEmpty(): boolean {
+    return this.rejection === undefined && this.count === 0;
+  }
+
   append(chunk: Buffer): void {
     if (this.rejection === undefined) this.store(chunk);
     this.#length += chunk.length;

@@ -1,4 +1,6 @@
 export { BatchParser, batchParserOf, type BatchFormat } from './batch.parser.js';
+export { ATTRIBUTE_PREFIX, EVENT_BATCH_TYPE, STRUCTURED_TYPE } from './cloud-event.js';
+export { messageOfEvent, readBinaryEvent, readStructuredEvent } from './cloud-event.reader.js';
 export { deadLetterOf, type DeadLetter } from './dead-letter.js';
 export { readDeadLetter, type StoredDeadLetter } from './dead-letter.reader.js';
 export { fingerprintOf } from './id-fingerprint.js';
@@ -10,5 +12,6 @@ export { Message } from './message.js';
 export { offsetAt } from './offset-at.js';
 export { PublishRefusedError, type RefusalStatus } from './publish-refused.error.js';
 export { MAX_CONTENT_DEPTH, PublishReader, readPublish, type PublishHeaders } from './publish.reader.js';
+export { StoredEvent } from './stored-event.js';
 export { readStored, type StoredMessage } from './stored-message.reader.js';
 export { traceContextOf, type TraceContext } from './trace-context.js';

@@ -42,7 +42,7 @@ export function batchHeaders(count: number): Record<string, string> {
 }
 
 /** Percent-encodes space, `"`, `%` and all but printable ASCII, as in the CloudEvents HTTP binding (3.1.3.2). */
-function percentEncoded(value: string): string {
+export function percentEncoded(value: string): string {
   return value.replace(/[^\x21\x23\x24\x26-\x7e]+/g, (run) => {
     let encoded = '';
     for (const byte of Buffer.from(run, 'utf8')) encoded += `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;

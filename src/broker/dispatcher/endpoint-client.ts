@@ -8,9 +8,9 @@ import {
   type ConsumerReply,
   type ConsumerRequest,
 } from '../../core/index.js';
-import { readStored } from '../../message/index.js';
 import { HIDDEN, type DispatcherSettings, type EndpointAccess } from '../settings/index.js';
 import { FailureReason } from './consumer-client/index.js';
+import { withBodyAs } from './request-body.js';
 import { isSuccess, PLAIN_ACK, verdictIn } from './verdict.js';
 
 /** Shorter texts occur in responses by chance, and are too weak to be credentials. */
@@ -50,7 +50,7 @@ export class EndpointClient implements ConsumerClient {
   ): ConsumerClient {
     const { url, answer, body, headers, signingSecrets } = settings;
     const isPlain = (url ?? headers ?? signingSecrets ?? access.problem) === undefined;
-    if (isPlain && answer !== 'status' && body !== 'content') return client;
+    if (isPlain && answer !== 'status' && (body ?? 'message') === 'message') return client;
     return new EndpointClient(client, settings, access, clock);
   }
 
@@ -58,9 +58,8 @@ export class EndpointClient implements ConsumerClient {
     const { settings, access } = this;
     if (access.problem !== undefined) return { kind: 'failure', reason: FailureReason.blocked(access.problem.rule) };
     const isByStatus = settings.answer === 'status';
-    // An entry that another program wrote may have no content. It is sent whole.
-    const body = settings.body === 'content' ? (readStored(request.body)?.content ?? request.body) : request.body;
-    const headers = { ...access.headers, ...request.headers, ...this.signatureHeaders(request.headers, body) };
+    const { headers: own, body } = withBodyAs(settings.body, request);
+    const headers = { ...access.headers, ...own, ...this.signatureHeaders(own, body) };
     const reply = await this.client.post({ ...request, ...this.exact, headers, body, isBodyOptional: isByStatus });
     if (reply.kind === 'failure') return reply;
     if (isByStatus && isSuccess(reply) && verdictIn(reply.body, 'body').kind !== 'nack')

@@ -14,15 +14,26 @@ import {
 import type { Span } from '../../common/json/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { Acknowledgement, acknowledgementOf, ErrorCode, errorStack, MmmqError } from '../../core/index.js';
-import { type BatchParser, Message, PublishReader, PublishRefusedError, readPublish } from '../../message/index.js';
+import {
+  type BatchParser,
+  Message,
+  messageOfEvent,
+  type PublishHeaders,
+  PublishReader,
+  PublishRefusedError,
+  readStructuredEvent,
+} from '../../message/index.js';
 import { AuthError, type Principal } from '../auth/index.js';
 import { TopicQueueService, TopicQueueServiceState } from '../topic-queue/index.js';
 import { authResponse } from './auth-response.js';
 import { BatchResponse } from './batch-response.js';
+import { hasEventFormat, readSingle } from './event-requests.js';
 import { PublishBodyReader } from './publish-body.reader.js';
 import { publishHeadersOf } from './publish-headers.js';
 import { PUBLISH_PATH } from './publish-path.js';
 import { batchErrorTypeOf, inStoreSpan } from './store-span.js';
+
+type SpanReader = Pick<PublishReader, 'read'>;
 
 /** Reasons sent to producers for broker-side failures. Paths appear only in the log and `GET /health/ready`. */
 const REASONS: Partial<Record<ErrorCode, string>> = {
@@ -60,6 +71,8 @@ const REJECTIONS_PER_YIELD = 250;
  * 400 [{"acknowledgement":"ACK",…},{"status":400,"acknowledgement":"NACK","field":"content","reason":"…"}]
  * ```
  *
+ * Both routes also take CloudEvents, which are converted to ordinary messages.
+ *
  * The body is read as raw bytes and the response is written directly, because a parser, DTO or serializer would alter
  * them. Guards apply as usual; interceptors and filters cannot change the response.
  */
@@ -82,7 +95,7 @@ export class MessagesController {
     if (body === undefined) return;
     try {
       const headers = publishHeadersOf(request);
-      const message = readPublish(body.received.bytes, headers);
+      const message = readSingle(request, body.received.bytes, headers, this.bodies.single.maxBytes);
       principal.assertMayPublish(message.topic);
       principal.countMessages(1);
       const { topic, offset } = await inStoreSpan(headers, message.topic, () => this.topicQueues.append(message));
@@ -124,10 +137,13 @@ export class MessagesController {
         'the header applies to a single message; in a batch, set the "id" field of each message',
       );
     }
+    const hasEvents = hasEventFormat(request);
+    // The CloudEvents format allows an empty batch.
+    if (hasEvents && batch.isEmpty) return { status: 200, body: '[]' };
     const read: (Message | HttpAnswer)[] = [];
     let rejected = 0;
     for (const { bytes, messages } of batch.messages) {
-      const reader = new PublishReader(bytes, headers);
+      const reader = hasEvents ? this.eventReader(bytes, headers) : new PublishReader(bytes, headers);
       for (const span of messages) {
         const message = this.readBatchMessage(reader, span, principal);
         read.push(message);
@@ -154,8 +170,15 @@ export class MessagesController {
     return results.response;
   }
 
+  private eventReader(bytes: Buffer, headers: PublishHeaders): SpanReader {
+    const { maxBytes } = this.bodies.single;
+    return {
+      read: ({ start, end }) => messageOfEvent(readStructuredEvent(bytes.subarray(start, end)), headers, maxBytes),
+    };
+  }
+
   /** Returns the message, or the error response if it is invalid or not permitted. */
-  private readBatchMessage(reader: PublishReader, span: Span, principal: Principal): Message | HttpAnswer {
+  private readBatchMessage(reader: SpanReader, span: Span, principal: Principal): Message | HttpAnswer {
     const { maxBytes, setting } = this.bodies.single;
     try {
       if (span.end - span.start > maxBytes) {

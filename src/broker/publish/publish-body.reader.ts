@@ -11,10 +11,11 @@ import {
   respondWithoutReading,
   type BodyRule,
 } from '../../common/http/index.js';
-import { type BatchParser, batchParserOf } from '../../message/index.js';
+import { type BatchParser, batchParserOf, EVENT_BATCH_TYPE, STRUCTURED_TYPE } from '../../message/index.js';
 import { AuthError, Authenticator, type Principal } from '../auth/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { authResponse } from './auth-response.js';
+import { hasEventHeaders } from './event-requests.js';
 
 const IS_MEASURED = Symbol('mmmq.measured');
 
@@ -32,13 +33,14 @@ export class PublishBodyReader extends BodyReader<BatchParser> {
   ) {
     super({
       single: {
-        mediaTypes: [JSON_TYPE],
+        mediaTypes: [JSON_TYPE, STRUCTURED_TYPE],
+        allowsAnyType: hasEventHeaders,
         maxBytes: message.maxBytes,
         setting: 'message.max-bytes',
         receive: intoBuffer,
       },
       batch: {
-        mediaTypes: [NDJSON_TYPE, JSON_TYPE],
+        mediaTypes: [NDJSON_TYPE, JSON_TYPE, EVENT_BATCH_TYPE],
         maxBytes: batch.maxBytes,
         setting: 'batch.max-bytes',
         receive: (request, maxBytes) =>

@@ -47,6 +47,8 @@ describe('the settings of an endpoint', () => {
   it.each([
     [{ host: 'http://a' }, /\.url = \(hidden\): must not be set together with dispatchers\[0\]\.host/],
     [{ answer: 'status', batch: { maxMessages: 2 } }, /\.answer = .* together with dispatchers\[0\]\.batch/],
+    [{ body: 'cloudevents-binary', batch: { maxMessages: 2 } }, /\.body = .* together with dispatchers\[0\]\.batch/],
+    [{ body: 'cloudevents-binary', headers: { 'CE-Source': 'a' } }, /\.body = .* in dispatchers\[0\]\.headers/],
     [{ body: 'content', batch: { maxMessages: 2 } }, /\.body = .* together with dispatchers\[0\]\.batch/],
     [{ url: undefined, target: 'kafka:a', headers: { a: 'hunter2' } }, /\.headers = .* with dispatchers\[0\]\.target/],
     [{ url: 'http://a', proxy: true }, /\.proxy = true: needs an https:\/\/ URL in dispatchers\[0\]\.url/],

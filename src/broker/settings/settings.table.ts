@@ -389,8 +389,8 @@ export const SETTINGS = {
   },
   'mmmq.dispatchers[].body': {
     default: 'message',
-    rule: oneOf('message', 'content'),
-    meaning: 'What a request contains: the stored message, or only its content',
+    rule: oneOf('message', 'content', 'cloudevents-binary', 'cloudevents-structured'),
+    meaning: 'What a request contains: the stored message, only its content, or a CloudEvent',
     variables: [],
     isOptIn: true,
   },

@@ -224,10 +224,10 @@ export class DispatcherSettings {
   @Checked('mmmq.dispatchers[].answer')
   readonly answer?: 'verdict' | 'status' | undefined;
 
-  /** With `content`, a request has only the message's content. Default `message`. */
+  /** A request has the stored message, only its content, or a CloudEvent in one of two modes. Default `message`. */
   @Optional()
   @Checked('mmmq.dispatchers[].body')
-  readonly body?: 'message' | 'content' | undefined;
+  readonly body?: 'message' | 'content' | 'cloudevents-binary' | 'cloudevents-structured' | undefined;
 
   /** Sent with every request. A value is text, or names a secret of the broker. */
   @Optional()

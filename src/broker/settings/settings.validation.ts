@@ -133,6 +133,7 @@ export class SettingsValidation {
       ...this.pendingProblems(document.mmmq?.broker),
       ...list.flatMap((dispatcher, index) => [
         ...this.targetProblems(dispatcher, index),
+        ...this.eventHeaderProblems(dispatcher, index),
         ...this.backoffProblems(dispatcher, index),
       ]),
       ...this.duplicateProblems(['mmmq', 'dispatchers'], 'name'),
@@ -166,6 +167,16 @@ export class SettingsValidation {
     if (!/^http:/i.test(String(valueAt(dispatcher, [address])))) return conflicts;
     const needsTls = `needs an https:// URL in ${this.nameOf([...path, address])}`;
     return [...conflicts, ...TLS_ONLY.filter(isOn).map((property) => this.given([...path, property], needsTls))];
+  }
+
+  /** A fixed `ce-*` header would compete with the attributes of each event. */
+  private eventHeaderProblems(dispatcher: Loose<DispatcherSettings> | null, index: number): SettingProblem[] {
+    const { body, headers } = dispatcher ?? {};
+    if (body !== 'cloudevents-binary' && body !== 'cloudevents-structured') return [];
+    if (!Object.keys(headers ?? {}).some((name) => /^ce-/i.test(name))) return [];
+    const path = ['mmmq', 'dispatchers', index];
+    const rule = `must not be set together with a ce-* header in ${this.nameOf([...path, 'headers'])}`;
+    return [this.given([...path, 'body'], `${rule}; remove one of them`)];
   }
 
   private backoffProblems(dispatcher: Loose<DispatcherSettings> | null, index: number): SettingProblem[] {

@@ -26,7 +26,14 @@ export function withEndpointFlags(command: Command): Command {
   return command
     .addOption(new Option('--endpoint <url>', 'the exact URL of every request, instead of --host').conflicts('host'))
     .addOption(new Option('--answer <kind>', 'status: any 2xx is an ACK').choices(['verdict', 'status']))
-    .addOption(new Option('--body <kind>', 'content: send only the content').choices(['message', 'content']))
+    .addOption(
+      new Option('--body <kind>', 'what a request contains').choices([
+        'message',
+        'content',
+        'cloudevents-binary',
+        'cloudevents-structured',
+      ]),
+    )
     .option('--max-attempts <count>', 'attempts of any outcome, before the message becomes a dead letter', positive)
     .option('--header <name=value>', 'a request header; may be repeated', pairs)
     .option('--secret-header <name=secret>', 'a request header from mmmq.secrets; may be repeated', pairs)

@@ -5,7 +5,7 @@ import { Acknowledgement } from '../../core/index.js';
 import { systemClock, type Clock } from '../async/index.js';
 import type { BodyBuffer, ReceivedBody } from './body-buffer.js';
 import { respond, respondWithoutReading, type HttpAnswer, type Rejection, rejectionResponse } from './http-response.js';
-import { mediaTypeRejectionOf } from './media-type.js';
+import { encodingRejectionOf, mediaTypeRejectionOf } from './media-type.js';
 import { onClose } from './on-close.js';
 import { MAX_PENDING_HEADER_BYTES, MAX_PENDING_REQUESTS, PendingRequests } from './pending-requests.js';
 
@@ -21,6 +21,8 @@ export interface RequestBody<Received extends ReceivedBody> {
 /** The bodies a route accepts. */
 export interface BodyRule<Received extends ReceivedBody = ReceivedBody> {
   readonly mediaTypes: readonly string[];
+  /** Exempts a request from `mediaTypes`. */
+  readonly allowsAnyType?: (request: IncomingMessage) => boolean;
   readonly maxBytes: number;
   /** The name of the setting for `maxBytes`, for error messages. */
   readonly setting: string;
@@ -176,7 +178,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     onEnd: (body?: RequestBody<Received>) => void,
   ): void {
     const announcedBytes = source === request ? Number(request.headers['content-length'] ?? 0) : 0;
-    const earlyRejection = mediaTypeRejectionOf(request, rule.mediaTypes) ?? this.admitBytes(rule, announcedBytes, 0);
+    const earlyRejection = formatRejectionOf(request, rule) ?? this.admitBytes(rule, announcedBytes, 0);
     if (earlyRejection !== undefined) {
       onEnd();
       respondWithoutReading(source, response, rejectionResponse(earlyRejection));
@@ -242,7 +244,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     rule: BodyRule<Received>,
     bytes: Buffer,
   ): RequestBody<Received> | undefined {
-    const earlyRejection = mediaTypeRejectionOf(request, rule.mediaTypes) ?? this.admitBytes(rule, bytes.length, 0);
+    const earlyRejection = formatRejectionOf(request, rule) ?? this.admitBytes(rule, bytes.length, 0);
     if (earlyRejection !== undefined) {
       respond(response, rejectionResponse(earlyRejection));
       return undefined;
@@ -365,6 +367,11 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
       `parser handle the ${one} route before ${module}, or create the application with { rawBody: true }`;
     return { status: 500, body: JSON.stringify({ acknowledgement: Acknowledgement.NACK, reason }) };
   }
+}
+
+function formatRejectionOf(request: IncomingMessage, rule: BodyRule): Rejection | undefined {
+  const rejection = mediaTypeRejectionOf(request, rule.mediaTypes);
+  return rejection !== undefined && rule.allowsAnyType?.(request) === true ? encodingRejectionOf(request) : rejection;
 }
 
 function isUnread(body: Readable): boolean {

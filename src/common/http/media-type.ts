@@ -16,8 +16,11 @@ const PARAMETERS = new RegExp(`;[ \\t]*${PARAMETER}`, 'g');
  * @param types lower-case media types, such as `application/json`
  */
 export function mediaTypeRejectionOf(request: IncomingMessage, types: readonly string[]): Rejection | undefined {
-  const contentTypeRejection = contentTypeRejectionOf(request, types);
-  if (contentTypeRejection !== undefined) return contentTypeRejection;
+  return contentTypeRejectionOf(request, types) ?? encodingRejectionOf(request);
+}
+
+/** Returns a 415 rejection if the body is compressed or otherwise encoded. */
+export function encodingRejectionOf(request: IncomingMessage): Rejection | undefined {
   const codings = request.headers['content-encoding']?.split(',').map((coding) => coding.trim().toLowerCase());
   if (codings?.some((coding) => coding !== 'identity'))
     return unsupported('content-encoding', 'content encodings are not supported; send the body unencoded');
