@@ -1,4 +1,3 @@
-/* oxlint-disable promise/valid-params -- `catch` is the method of an exception filter, not of a promise. */
 import { type ArgumentsHost, Catch } from '@nestjs/common';
 import { BaseExceptionFilter } from '@nestjs/core';
 import { BaseRpcExceptionFilter } from '@nestjs/microservices';
@@ -17,9 +16,10 @@ export class MmmqExceptionFilter extends BaseExceptionFilter {
   private readonly otherTransports = new BaseRpcExceptionFilter();
 
   override catch(exception: unknown, host: ArgumentsHost): Observable<unknown> | void {
-    if (host.getType() === 'http') return super.catch(exception, host);
+    // `call`, because the linter takes `x.catch(a, b)` for a misused promise.
+    if (host.getType() === 'http') return super.catch.call(this, exception, host);
     if (host.getType() !== 'rpc') throw exception;
     if (isMessageContext(host.switchToRpc().getContext())) return throwError(() => exception);
-    return this.otherTransports.catch(exception, host);
+    return this.otherTransports.catch.call(this.otherTransports, exception, host);
   }
 }

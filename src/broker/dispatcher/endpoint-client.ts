@@ -71,7 +71,7 @@ export class EndpointClient implements ConsumerClient {
     return this.client.close();
   }
 
-  /** Each attempt is signed anew, because consumers refuse an old timestamp. */
+  /** Each attempt is signed again, because consumers reject an old timestamp. */
   private signatureHeaders(headers: ConsumerRequest['headers'], body: Buffer): Record<string, string> {
     const { signingKeys } = this.access;
     if (signingKeys.length === 0) return {};

@@ -28,6 +28,7 @@ import { CHECKPOINTS_DIRECTORY, type CheckpointStore } from './checkpoint/index.
 import { CONTROL_LOG, LogControlStore } from './control/index.js';
 import { DiskReserve, mayUseReserve } from './disk-reserve.js';
 import { FileTopicLog, type FileTopicLogDependencies } from './file-topic-log.js';
+import { forEachTopic } from './for-each-topic.js';
 import { problemInPlaceOfTopic } from './in-place-of-topic.js';
 import { LocalClaims } from './local-claims.js';
 import {
@@ -62,8 +63,6 @@ export interface FileEngineDependencies {
   readonly clock?: Clock;
 }
 
-/** Topics inspected and repaired concurrently: enough to keep a disk busy, few enough to limit memory. */
-const MAX_CONCURRENT_RECOVERIES = 32;
 /** The topic directory, the checkpoints directory, the two files of the first segment, and one checkpoint. */
 const FILES_PER_NEW_TOPIC = 5;
 const LOCK_POLL_MS = 50;
@@ -461,24 +460,5 @@ function withRemedy(error: unknown): unknown {
   if (!(error instanceof FileError)) return error;
   return new MmmqError(error.code, `${error.message}. Startup did not complete; start again when the disk is healthy`, {
     cause: error,
-  });
-}
-
-/**
- * Runs `work` for every topic with limited concurrency, continuing after failures.
- * @returns the results, in topic order
- * @throws the first error, after all work has settled
- */
-async function forEachTopic<T, R>(topics: readonly T[], work: (topic: T) => Promise<R>): Promise<R[]> {
-  const outcomes: PromiseSettledResult<R>[] = [];
-  // The workers share one iterator, so a waiting topic costs nothing.
-  const waiting = topics.entries();
-  const worker = async (): Promise<void> => {
-    for (const [index, topic] of waiting) [outcomes[index]] = await Promise.allSettled([work(topic)]);
-  };
-  await Promise.all(Array.from({ length: MAX_CONCURRENT_RECOVERIES }, worker));
-  return outcomes.map((outcome) => {
-    if (outcome.status === 'rejected') throw outcome.reason;
-    return outcome.value;
   });
 }
