@@ -6,15 +6,22 @@ export interface ControlStore {
   /**
    * Atomically stores a JSON value, or deletes the key if the value is undefined. Puts apply in call order.
    * @returns the version, once the change is durable and visible
-   * @throws {MmmqError} INVALID_VALUE, or the failure of an append. The entry is then unchanged, although after
-   *   APPEND_FAILED a restart may find the change.
+   * @throws {MmmqError} INVALID_VALUE, CONFLICT, or the failure of an append. The entry is then unchanged, although
+   *   after APPEND_FAILED the change may still appear. After CONFLICT, `get` returns the current entry.
    */
-  put(key: string, value: unknown): Promise<number>;
+  put(key: string, value: unknown, options?: PutOptions): Promise<number>;
+  /** Makes every change that any node has finished visible here. */
+  refresh(): Promise<void>;
   /**
    * Calls the listener after each change by any node.
    * @returns a function that unsubscribes
    */
   onChange(listener: (key: string, entry: ControlEntry | undefined) => void): () => void;
+}
+
+export interface PutOptions {
+  /** Makes the put a compare-and-set across nodes: the entry must have this version, or be absent if it is 0. */
+  readonly ifVersion?: number | undefined;
 }
 
 export interface ControlEntry {

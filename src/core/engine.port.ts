@@ -16,7 +16,8 @@ export const ID_CHECK_MAX_DISTANCE = 10_000;
 
 /**
  * The storage port. Publishing and dispatching use only this interface, so another log can replace the segment files.
- * Several brokers, called nodes, may share one engine's data. `test/conformance` checks every implementation.
+ * Several brokers, called nodes, may share one engine's data. `test/conformance` checks every implementation. While
+ * an engine is unreachable, its methods throw IO, appends report APPEND_FAILED, and `problems` says why.
  */
 export interface Engine {
   /** Usable after {@link open}. */
@@ -46,7 +47,20 @@ export interface Engine {
    * @throws {InvalidValueError} if the name or a pattern is invalid, or this node has joined and not left
    */
   join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership>;
-  /** The durable checkpoints of all dispatchers, defined or not, in one topic or in all. Reads no disk. */
+  /**
+   * Offers to do work that only one node may do at a time, such as `delay`, `schedules` or `jobs`. `onLead` is called
+   * each time this node gets the role, possibly before the promise resolves. A leader can be frozen and continue after
+   * a takeover, so its writes must be safe by log order, ids or compare-and-set. The file engine stores nothing for it.
+   * @param role has the syntax of a dispatcher name, but never clashes with one
+   * @throws {InvalidValueError} if the name is invalid, or this node has offered and not left
+   */
+  lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership>;
+  /** The live nodes, including this one, and what each holds. */
+  nodes(): Promise<readonly EngineNode[]>;
+  /**
+   * The durable checkpoints of all dispatchers, defined or not, in one topic or in all, including every commit that any
+   * node has finished. The file engine reads no disk for it.
+   */
   checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]>;
   /** Durably removes a dispatcher's checkpoints in one topic or in all. It must hold no claim there. Idempotent. */
   forget(dispatcher: string, topic?: string): Promise<void>;
@@ -56,6 +70,17 @@ export interface Engine {
   problems(): Promise<readonly EngineProblem[]>;
   /** Waits for work in progress, then releases all resources and claims. Idempotent. */
   close(): Promise<void>;
+}
+
+/** A running broker. */
+export interface EngineNode {
+  /** Unique among the live nodes. */
+  readonly id: string;
+  readonly host: string;
+  readonly startedAtMs: number;
+  readonly isSelf: boolean;
+  readonly roles: readonly string[];
+  readonly claims: readonly { readonly dispatcher: string; readonly topic: string }[];
 }
 
 export interface EngineProblem {
@@ -177,6 +202,9 @@ export interface Claim {
   /** Ends the claim. Unless it was revoked, this node does not get it again before it joins again. Idempotent. */
   release(): void;
 }
+
+/** The right to do the work of one role. It is revoked, held and released like a claim. */
+export type Leadership = Pick<Claim, 'revoked' | 'isHeld' | 'release'>;
 
 /** The part of an `AbortSignal` that a wait needs. */
 export interface Revocation {

@@ -11,7 +11,7 @@ export type { ConsumerClient, ConsumerReply, ConsumerRequest } from './consumer-
 export { KafkaTarget, LOCAL_TARGET, type DeliveryTarget } from './delivery-target.js';
 export { dispatcherNameProblem } from './dispatcher-name.js';
 export { assertCheckpoint, fencedError } from './checkpoint.js';
-export type { ControlEntry, ControlStore } from './control-store.port.js';
+export type { ControlEntry, ControlStore, PutOptions } from './control-store.port.js';
 export {
   CHECKPOINT_STATE_MAX_BYTES,
   ENGINE,
@@ -20,8 +20,10 @@ export {
   type Checkpoint,
   type Claim,
   type Engine,
+  type EngineNode,
   type EngineProblem,
   type IdCheck,
+  type Leadership,
   type LogEntry,
   type LogUsage,
   type Membership,
@@ -33,7 +35,7 @@ export {
 export { errorMessage, errorStack } from './error-text.js';
 export { ENTRY_HEADER_BYTES, MESSAGE_MAX_BYTES, GROUP_COMMIT_MAX_BYTES } from './format-limits.js';
 export { Host, WebProtocol } from './host.js';
-export { ErrorCode, InvalidValueError, isTrimmed, MmmqError } from './mmmq.error.js';
+export { conflictError, ErrorCode, InvalidValueError, isConflict, isTrimmed, MmmqError } from './mmmq.error.js';
 export { OperationError, type OperationStatus } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
 export { epochMsOf } from './rfc-3339.js';

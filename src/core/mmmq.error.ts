@@ -28,6 +28,8 @@ export const ErrorCode = {
   TRIMMED: 'MMMQ_TRIMMED',
   /** Another node now delivers the topic, so the checkpoint was not committed. The claim has ended. */
   FENCED: 'MMMQ_FENCED',
+  /** Another writer changed a control entry first, so a conditional change was not stored. Read it and try again. */
+  CONFLICT: 'MMMQ_CONFLICT',
   /** An operator's request was rejected and changed nothing. */
   OPERATION_REJECTED: 'MMMQ_OPERATION_REJECTED',
   /** Another process holds the data directory. */
@@ -109,4 +111,14 @@ function textOf(value: unknown): string {
 /** Whether a read failed because its offset has been deleted. */
 export function isTrimmed(error: unknown): boolean {
   return error instanceof MmmqError && error.code === ErrorCode.TRIMMED;
+}
+
+/** Whether a conditional put failed because the entry has another version. */
+export function isConflict(error: unknown): boolean {
+  return error instanceof MmmqError && error.code === ErrorCode.CONFLICT;
+}
+
+/** The error of a conditional put whose entry has another version. */
+export function conflictError(key: string): MmmqError {
+  return new MmmqError(ErrorCode.CONFLICT, `${key} was changed at the same time by another request; try again`);
 }

@@ -9,14 +9,17 @@ import {
   TopicPattern,
   topicProblem,
   type Claim,
-  type ControlStore,
   type Engine,
+  type EngineNode,
   type EngineProblem,
+  type Leadership,
   type Membership,
   type StoredCheckpoint,
   type TopicLog,
 } from '../core/index.js';
+import { MemoryControlView } from './memory.control.js';
 import { MemoryGroup, type MemoryMember } from './memory.group.js';
+import { MemoryRole, type MemoryCandidate } from './memory.role.js';
 import { MemoryLogData, MemoryTopicLog, type MemoryLogFaults } from './memory.topic-log.js';
 
 export { MemoryTopicLog };
@@ -25,6 +28,8 @@ interface MemoryEngineFaults extends MemoryLogFaults {
   open?: () => void | Promise<void>;
   create?: (topic: string) => void | Promise<void>;
   forget?: (dispatcher: string) => void | Promise<void>;
+  checkpoints?: () => void | Promise<void>;
+  nodes?: () => void | Promise<void>;
   close?: () => void | Promise<void>;
 }
 
@@ -33,6 +38,7 @@ interface Cluster {
   readonly nodes: MemoryEngine[];
   readonly data: Map<string, MemoryLogData>;
   readonly groups: Map<string, MemoryGroup>;
+  readonly roles: Map<string, MemoryRole>;
   readonly control: LogControlStore;
   opening?: Promise<void>;
 }
@@ -44,6 +50,8 @@ const logger = new Logger('MemoryEngine');
  * report problems. `restarted()` returns the logs as a new process would find them, and `peer()` adds a second node.
  */
 export class MemoryEngine implements Engine {
+  readonly id: string;
+  readonly control: MemoryControlView;
   readonly faults: MemoryEngineFaults = {};
   readonly logs = new Map<string, MemoryTopicLog>();
   readonly internalLogs = new Map<string, MemoryTopicLog>();
@@ -52,6 +60,8 @@ export class MemoryEngine implements Engine {
   private isOpen = false;
   private readonly cluster: Cluster;
   private readonly members = new Map<string, MemoryMember>();
+  private readonly candidacies = new Map<string, MemoryCandidate>();
+  private readonly startedAtMs = Date.now();
   private readonly topicListeners = new Listeners<[TopicLog]>((error) => logger.error(errorMessage(error)));
 
   constructor(peer?: MemoryEngine) {
@@ -59,14 +69,12 @@ export class MemoryEngine implements Engine {
       nodes: [],
       data: new Map(),
       groups: new Map(),
+      roles: new Map(),
       control: this.newControlStore(),
     };
-    this.cluster.nodes.push(this);
+    this.id = `node-${this.cluster.nodes.push(this)}`;
+    this.control = new MemoryControlView(this.cluster.control);
     for (const [name, data] of this.cluster.data) this.addView(name, data);
-  }
-
-  get control(): ControlStore {
-    return this.cluster.control;
   }
 
   get isShared(): boolean {
@@ -99,6 +107,16 @@ export class MemoryEngine implements Engine {
   /** Like {@link revoke}, but the claim ends at once, as for a node that was cut off. */
   fence(dispatcher: string, topic: string): void {
     this.cluster.groups.get(dispatcher)?.fence(topic);
+  }
+
+  /** Asks the leader to release a role. The next node that has offered then gets it, or the same one again. */
+  revokeRole(role: string): void {
+    this.cluster.roles.get(role)?.revoke();
+  }
+
+  /** Like {@link revokeRole}, but the role ends at once, as for a node that was cut off. */
+  fenceRole(role: string): void {
+    this.cluster.roles.get(role)?.fence();
   }
 
   async open(): Promise<readonly TopicLog[]> {
@@ -137,7 +155,37 @@ export class MemoryEngine implements Engine {
     return { leave: async () => this.leave(dispatcher, member) };
   }
 
+  async lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
+    const isTaken = this.candidacies.has(role);
+    const problem = isTaken ? 'this node has already offered to lead it' : dispatcherNameProblem(role);
+    if (problem !== undefined) throw new InvalidValueError('role', role, problem);
+    const candidate = { onLead };
+    const election = this.cluster.roles.get(role) ?? new MemoryRole();
+    this.cluster.roles.set(role, election);
+    this.candidacies.set(role, candidate);
+    election.join(candidate);
+    return { leave: async () => this.resign(role, candidate) };
+  }
+
+  async nodes(): Promise<readonly EngineNode[]> {
+    await this.faults.nodes?.();
+    const { nodes, groups, roles } = this.cluster;
+    return nodes
+      .filter((node) => node.isOpen && !node.isClosed)
+      .map((node) => ({
+        id: node.id,
+        host: 'memory',
+        startedAtMs: node.startedAtMs,
+        isSelf: node === this,
+        roles: [...node.candidacies].filter(([role, each]) => roles.get(role)?.leader === each).map(([role]) => role),
+        claims: [...node.members].flatMap(([dispatcher, member]) =>
+          (groups.get(dispatcher)?.heldBy(member) ?? []).map((topic) => ({ dispatcher, topic })),
+        ),
+      }));
+  }
+
   async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+    if (this.faults.checkpoints !== undefined) await this.faults.checkpoints();
     return this.sortedLogs()
       .filter((log) => topic === undefined || log.topic === topic)
       .flatMap((log) =>
@@ -167,6 +215,13 @@ export class MemoryEngine implements Engine {
     if (this.cluster.nodes.every((node) => node === this || node.isClosed)) await this.cluster.control.close();
     this.isClosed = true;
     for (const [dispatcher, member] of this.members) this.leave(dispatcher, member);
+    for (const [role, candidate] of this.candidacies) this.resign(role, candidate);
+  }
+
+  private resign(role: string, candidate: MemoryCandidate): void {
+    if (this.candidacies.get(role) !== candidate) return;
+    this.candidacies.delete(role);
+    this.cluster.roles.get(role)?.leave(candidate);
   }
 
   private leave(dispatcher: string, member: MemoryMember): void {

@@ -33,6 +33,11 @@ export class MemoryGroup {
     for (const [topic, grant] of Array.from(this.grants)) if (grant.member === member) this.reassign(topic, grant);
   }
 
+  /** The topics that a member holds. */
+  heldBy(member: MemoryMember): string[] {
+    return [...this.grants].filter(([, grant]) => grant.member === member && !grant.isReleased).map(([topic]) => topic);
+  }
+
   /** Grants the topic unless it is taken. */
   assign(topic: string, after?: MemoryMember): void {
     if (this.grants.has(topic)) return;

@@ -1,3 +1,4 @@
+import { setTimeout } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import {
   CHECKPOINT_STATE_MAX_BYTES,
@@ -6,12 +7,13 @@ import {
   isTrimmed,
   type Claim,
   type Engine,
+  type Leadership,
   type Membership,
   type TopicLog,
 } from '../../src/core/index.js';
 import { readAll, readTexts } from '../support/file-engine.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { until } from '../support/until.js';
+import { until as untilTrue } from '../support/until.js';
 import type { EngineStore, EngineUnderTest } from './engines.js';
 
 const ALL = { maxCount: 1000, maxBytes: 1_000_000 };
@@ -32,10 +34,21 @@ async function joined(engine: Engine, dispatcher = 'd', patterns = ['**']): Prom
   return { claims, membership: await engine.join(dispatcher, patterns, (claim) => claims.push(claim)) };
 }
 
-async function claimOn(engine: Engine, topic = 't', dispatcher = 'd'): Promise<Claim> {
-  const { claims } = await joined(engine, dispatcher, [topic]);
-  await until(() => claims.length > 0);
-  return claims[0] as Claim;
+interface Offered {
+  readonly terms: Leadership[];
+  readonly membership: Membership;
+}
+
+async function offered(engine: Engine, role = 'jobs'): Promise<Offered> {
+  const terms: Leadership[] = [];
+  return { terms, membership: await engine.lead(role, (leadership) => terms.push(leadership)) };
+}
+
+/** What each node holds, with this node first. */
+async function holdings(engine: Engine): Promise<string[][]> {
+  return (await engine.nodes())
+    .toSorted((a, b) => Number(b.isSelf) - Number(a.isSelf))
+    .map(({ roles, claims }) => [...roles, ...claims.map(({ dispatcher, topic }) => `${dispatcher} ${topic}`)].sort());
 }
 
 async function checkpointsOf(engine: Engine, topic?: string): Promise<string[]> {
@@ -44,6 +57,18 @@ async function checkpointsOf(engine: Engine, topic?: string): Promise<string[]> 
 
 /** The contract of the engine port. An engine that needs a server calls this from a spec in that server's lane. */
 export function describeEngine(subject: EngineUnderTest): void {
+  /** Pauses between looks, because a condition may query a server. */
+  const until = (condition: () => boolean | Promise<boolean>): Promise<void> =>
+    untilTrue(async () => (await condition()) || setTimeout(5, false), subject.waitLimitMs).catch((error: Error) => {
+      throw new Error(`condition not met: ${condition.toString()}`, { cause: error });
+    });
+
+  async function claimOn(engine: Engine, topic = 't', dispatcher = 'd'): Promise<Claim> {
+    const { claims } = await joined(engine, dispatcher, [topic]);
+    await until(() => claims.length > 0);
+    return claims[0] as Claim;
+  }
+
   describe(`the ${subject.name} engine`, () => {
     let store: EngineStore;
     let engine: Engine;
@@ -52,6 +77,7 @@ export function describeEngine(subject: EngineUnderTest): void {
 
     afterEach(async () => {
       for (const each of [...peers, engine]) await each.close();
+      await store.dispose?.();
     });
     const temporaryDirectory = temporaryDirectories();
 
@@ -223,11 +249,11 @@ export function describeEngine(subject: EngineUnderTest): void {
         const { claims } = await joined(engine, 'd', ['t', 'order.*']);
         for (const topic of ['other', 'order.a']) await engine.create(topic);
         await until(() => claims.length === 2);
-        expect(claims.map((claim) => [claim.log.topic, claim.isHeld(), claim.revoked.aborted])).toEqual([
-          ['t', true, false],
+        expect(claims.map((claim) => [claim.log.topic, claim.isHeld(), claim.revoked.aborted]).sort()).toEqual([
           ['order.a', true, false],
+          ['t', true, false],
         ]);
-        expect(claims[0]?.log).toBe(log);
+        expect(claims.some((claim) => claim.log === log)).toBe(true);
       });
 
       it('are refused for an invalid name or pattern, and for a second join', async () => {
@@ -324,7 +350,56 @@ export function describeEngine(subject: EngineUnderTest): void {
       });
     });
 
+    describe('a role', () => {
+      it('is granted, shown with the claims, and granted again after a leave', async () => {
+        const { terms, membership } = await offered(engine);
+        await claimOn(engine, 't', 'jobs');
+        await until(async () => terms.length > 0 && (await holdings(engine))[0]?.length === 2);
+        expect([terms[0]?.isHeld(), await holdings(engine)]).toEqual([true, [['jobs', 'jobs t']]]);
+        await membership.leave();
+        expect(terms[0]?.isHeld()).toBe(false);
+        await until(async () => (await holdings(engine))[0]?.length === 1);
+        const next = await offered(engine);
+        await until(() => next.terms.length > 0);
+        await membership.leave();
+        expect([terms.length, next.terms[0]?.isHeld()]).toEqual([1, true]);
+      });
+
+      it.each(['release', 'close'])('ends at a %s, and leaves no topic, checkpoint or control entry', async (end) => {
+        const { terms } = await offered(engine);
+        await until(() => terms.length > 0);
+        if (end === 'release') terms[0]?.release();
+        else await engine.close();
+        expect(terms[0]?.isHeld()).toBe(false);
+        expect([await restart(), await checkpointsOf(engine), engine.control.entries()]).toEqual([['t'], [], []]);
+      });
+
+      it('is rejected for an invalid name, and for a second offer', async () => {
+        await offered(engine);
+        for (const role of ['jobs', '', 'a/b'])
+          await expect(offered(engine, role)).rejects.toMatchObject({ code: ErrorCode.INVALID_VALUE });
+      });
+    });
+
     describe('the control store', () => {
+      it('applies a conditional put only to the version that it names', async () => {
+        const { control } = engine;
+        const conflict = { code: ErrorCode.CONFLICT };
+        const version = await control.put('job/1', 'first', { ifVersion: 0 });
+        for (const ifVersion of [0, version + 1])
+          await expect(control.put('job/1', 'lost', { ifVersion })).rejects.toMatchObject(conflict);
+        const raced = await Promise.allSettled(['a', 'b'].map((v) => control.put('job/1', v, { ifVersion: version })));
+        expect(raced).toMatchObject([{ status: 'fulfilled' }, { reason: conflict }]);
+        await expect(control.put('job/1', undefined, { ifVersion: version })).rejects.toMatchObject(conflict);
+        await restart();
+        const entry = engine.control.get('job/1');
+        expect(entry?.value).toBe('a');
+        await engine.control.put('job/1', undefined, { ifVersion: entry?.version });
+        await expect(engine.control.put('job/1', 1, { ifVersion: entry?.version })).rejects.toMatchObject(conflict);
+        await engine.control.put('job/1', 'again', { ifVersion: 0 });
+        expect(engine.control.get('job/1')?.value).toBe('again');
+      });
+
       it('applies concurrent puts in order, with rising versions that survive a restart', async () => {
         const { control } = engine;
         const changes: unknown[] = [];
@@ -399,7 +474,11 @@ export function describeEngine(subject: EngineUnderTest): void {
       async function contested(): Promise<{ holder: Joined; all: () => Claim[] }> {
         const members = [await joined(engine), await joined(peer)];
         const all = (): Claim[] => members.flatMap(({ claims }) => claims).filter((claim) => claim.isHeld());
-        await until(() => all().length > 0);
+        await until(() => {
+          // An engine may move the claim when the second node joins.
+          for (const claim of all()) if (claim.revoked.aborted) claim.release();
+          return all().length > 0;
+        });
         expect(all()).toHaveLength(1);
         return { holder: members.find(({ claims }) => claims.includes(all()[0] as Claim)) as Joined, all };
       }
@@ -427,16 +506,90 @@ export function describeEngine(subject: EngineUnderTest): void {
         });
         await log.append(payloads(0, 2), check(0, 'seen', 'raced'));
         const outcome = await peerLog.append(payloads(2, 6), check(1, 'seen', 'raced', 'new', undefined));
-        expect(outcome).toEqual({ offsets: [2, 3, 4, 5], voided: new Set([1]) });
+        expect([outcome.offsets.length, outcome.voided, outcome.failure]).toEqual([4, new Set([1]), undefined]);
         await log.refresh();
-        const voids = (await readAll(log)).filter(({ payload }) => payload === undefined);
-        expect(voids).toEqual([{ offset: 3, isVoid: true, corruption: expect.any(String) }]);
+        const entries = await readAll(log);
+        const stored = outcome.offsets.filter((_, index) => index !== 1);
+        expect(stored.map((offset) => entries[offset]?.payload?.toString())).toEqual([2, 4, 5].map(text));
+        // An engine that checks before it writes stores no void entry.
+        const voids = entries.filter(({ payload }) => payload === undefined);
+        expect(voids).toEqual(
+          entries.length === 5 ? [] : [{ offset: 3, isVoid: true, corruption: expect.any(String) }],
+        );
+      });
+
+      it('signals the appends of the other node', async () => {
+        let end = 0;
+        peerLog.onArrival(() => (end = peerLog.nextOffset));
+        await log.append(payloads(0, 3));
+        await until(() => end === 3);
+        expect(await readTexts(peerLog)).toEqual(range(0, 3).map(text));
+      });
+
+      it('finds an internal log that the other node has just created', async () => {
+        expect(await peer.internalLog('@audit')).toBeUndefined();
+        await (await engine.create('@audit')).append(payloads(0, 1));
+        const found = (await peer.internalLog('@audit')) as TopicLog;
+        await found.refresh();
+        expect(await readTexts(found)).toEqual([text(0)]);
+      });
+
+      it('shows the finished puts of the other node after a refresh', async () => {
+        for (const value of [1, 2, undefined]) {
+          const version = await engine.control.put('job/1', value);
+          await peer.control.refresh();
+          expect(peer.control.get('job/1')).toEqual(value && { key: 'job/1', value, version });
+        }
+      });
+
+      it('lets one node win each compare-and-set, and shows the loser why', async () => {
+        const increment = async ({ control }: Engine): Promise<void> => {
+          for (let done = 0; done < 5;) {
+            const { value = 0, version = 0 } = control.get('count/a') ?? {};
+            try {
+              await control.put('count/a', (value as number) + 1, { ifVersion: version });
+              done += 1;
+            } catch (error) {
+              expect(error).toMatchObject({ code: ErrorCode.CONFLICT });
+              expect(control.get('count/a')?.version).toBeGreaterThan(version);
+            }
+          }
+        };
+        await Promise.all([engine, peer].map(increment));
+        await engine.control.refresh();
+        expect(engine.control.get('count/a')?.value).toBe(10);
+      });
+
+      it.each(['leave', 'close'])('gives a role to one node, and to the other after a %s', async (end) => {
+        const offers = [await offered(engine), await offered(peer)];
+        const leaders = (): Offered[] => {
+          for (const term of offers.flatMap(({ terms }) => terms)) if (term.revoked.aborted) term.release();
+          return offers.filter(({ terms }) => terms.some((term) => term.isHeld()));
+        };
+        await until(() => leaders().length > 0);
+        expect(leaders()).toHaveLength(1);
+        const first = leaders()[0] as Offered;
+        if (end === 'leave') await first.membership.leave();
+        else await (first === offers[0] ? engine : peer).close();
+        await until(() => leaders().length > 0);
+        expect(leaders().map((leader) => leader === first)).toEqual([false]);
+      });
+
+      it('lists the live nodes and what each holds', async () => {
+        await offered(peer);
+        await claimOn(peer);
+        await until(async () => (await holdings(engine))[1]?.length === 2);
+        expect(await holdings(engine)).toEqual([[], ['d t', 'jobs']]);
+        const nodes = await engine.nodes();
+        expect([new Set(nodes.map(({ id }) => id)).size, nodes.filter(({ isSelf }) => isSelf).length]).toEqual([2, 1]);
+        await peer.close();
+        await until(async () => (await engine.nodes()).length === 1);
       });
 
       it('lets the holder of a revoked claim commit before it is granted again', async () => {
         const { all } = await contested();
         const [claim] = all() as [Claim];
-        shared().revoke('d', 't');
+        await shared().revoke('d', 't');
         await until(() => claim.revoked.aborted);
         await claim.commit({ nextOffset: 0, state: Buffer.from('state') });
         expect(all()).toEqual([claim]);
@@ -449,7 +602,7 @@ export function describeEngine(subject: EngineUnderTest): void {
         await log.append(payloads(0, 3));
         const { all } = await contested();
         const [claim] = all() as [Claim];
-        shared().fence('d', 't');
+        await shared().fence('d', 't');
         await until(() => !claim.isHeld() && all().length === 1);
         await all()[0]?.commit({ nextOffset: 2 });
         await expect(claim.commit({ nextOffset: 1 })).rejects.toMatchObject({ code: ErrorCode.FENCED });

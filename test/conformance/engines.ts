@@ -9,15 +9,19 @@ export interface EngineStore {
   /** Another node beside the running one. */
   peer?(): Engine;
   /** Makes the engine ask for a claim back. */
-  revoke?(dispatcher: string, topic: string): void;
+  revoke?(dispatcher: string, topic: string): void | Promise<void>;
   /** Ends a claim without waiting for its holder. */
-  fence?(dispatcher: string, topic: string): void;
+  fence?(dispatcher: string, topic: string): void | Promise<void>;
+  /** Removes the store. All its engines have been closed. */
+  dispose?(): Promise<void>;
 }
 
 export interface EngineUnderTest {
   readonly name: string;
   /** Whether several nodes can share a store. Its `peer`, `revoke` and `fence` are then required. */
   readonly isShared: boolean;
+  /** The limit of each wait, for an engine whose takeovers take longer than 20 s. Raise Jest's timeout too. */
+  readonly waitLimitMs?: number;
   newStore(temporaryDirectory: () => Promise<string>): Promise<EngineStore>;
 }
 

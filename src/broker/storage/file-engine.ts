@@ -1,3 +1,4 @@
+import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { LoggerService } from '@nestjs/common';
 import { Listeners, systemClock, Semaphore, WaitEnd, type Clock } from '../../common/async/index.js';
@@ -19,7 +20,9 @@ import {
   topicProblem,
   type Claim,
   type Engine,
+  type EngineNode,
   type EngineProblem,
+  type Leadership,
   type Membership,
   type StoredCheckpoint,
   type TopicLog,
@@ -100,6 +103,7 @@ export class FileEngine implements Engine {
   private ownership: { readonly checkedAtMs: number; readonly isLost: boolean } = { checkedAtMs: 0, isLost: false };
   private readonly clock: Clock;
   private readonly lockWaitMs: number;
+  private readonly startedAtMs: number;
 
   constructor(
     private readonly deps: FileEngineDependencies,
@@ -108,6 +112,7 @@ export class FileEngine implements Engine {
     this.rootDir = resolve(options.rootDir);
     const { fileSystem, segments, offsetIndexes, checkpoints, logger } = deps;
     this.clock = deps.clock ?? systemClock;
+    this.startedAtMs = this.clock.now();
     this.lockWaitMs = options.lockWaitMs ?? 0;
     this.reserve = new DiskReserve(fileSystem, logger, this.rootDir, options.reserveBytes);
     this.synced = new SyncedTopics(fileSystem, logger, this.rootDir);
@@ -235,6 +240,15 @@ export class FileEngine implements Engine {
 
   async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
     return this.claims.join(dispatcher, patterns, onClaim);
+  }
+
+  async lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
+    return this.claims.lead(role, onLead);
+  }
+
+  async nodes(): Promise<readonly EngineNode[]> {
+    const host = hostname();
+    return [{ id: host, host, startedAtMs: this.startedAtMs, isSelf: true, ...this.claims.held }];
   }
 
   async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {

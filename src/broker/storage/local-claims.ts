@@ -7,6 +7,8 @@ import {
   TopicPattern,
   type Checkpoint,
   type Claim,
+  type EngineNode,
+  type Leadership,
   type Membership,
   type Revocation,
 } from '../../core/index.js';
@@ -16,6 +18,7 @@ interface Member {
   readonly dispatcher: string;
   readonly patterns: readonly TopicPattern[];
   readonly onClaim: (claim: Claim) => void;
+  readonly claims: Claim[];
   hasLeft: boolean;
 }
 
@@ -27,9 +30,10 @@ const NEVER: Revocation = {
   removeEventListener: () => undefined,
 };
 
-/** The claims of a broker that has its data to itself: each is granted at once and never revoked. */
+/** The claims and roles of a broker that has its data to itself: each is granted at once and never revoked. */
 export class LocalClaims {
   private readonly members = new Map<string, Member>();
+  private readonly roles = new Map<string, Leadership>();
   private readonly logs: FileTopicLog[] = [];
 
   constructor(private readonly logger: LoggerService) {}
@@ -37,10 +41,38 @@ export class LocalClaims {
   join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Membership {
     const problem = this.members.has(dispatcher) ? 'it has already joined' : dispatcherNameProblem(dispatcher);
     if (problem !== undefined) throw new InvalidValueError('dispatcher name', dispatcher, problem);
-    const member = { dispatcher, patterns: patterns.map((each) => TopicPattern.of(each)), onClaim, hasLeft: false };
+    const parsed = patterns.map((each) => TopicPattern.of(each));
+    const member = { dispatcher, patterns: parsed, onClaim, claims: [], hasLeft: false };
     this.members.set(dispatcher, member);
     for (const log of this.logs) this.offer(log, member);
     return { leave: async () => this.leave(member) };
+  }
+
+  lead(role: string, onLead: (leadership: Leadership) => void): Membership {
+    const problem = this.roles.has(role) ? 'this node has already offered to lead it' : dispatcherNameProblem(role);
+    if (problem !== undefined) throw new InvalidValueError('role', role, problem);
+    let isReleased = false;
+    const leadership: Leadership = {
+      revoked: NEVER,
+      isHeld: () => !isReleased && this.roles.get(role) === leadership,
+      release: () => void (isReleased = true),
+    };
+    this.roles.set(role, leadership);
+    try {
+      onLead(leadership);
+    } catch (error) {
+      this.logger.error(`cannot take the role ${role}: ${errorMessage(error)}`);
+    }
+    return { leave: async () => void (this.roles.get(role) === leadership && this.roles.delete(role)) };
+  }
+
+  get held(): Pick<EngineNode, 'roles' | 'claims'> {
+    return {
+      roles: [...this.roles].filter(([, leadership]) => leadership.isHeld()).map(([role]) => role),
+      claims: [...this.members.values()].flatMap(({ dispatcher, claims }) =>
+        claims.filter((claim) => claim.isHeld()).map(({ log }) => ({ dispatcher, topic: log.topic })),
+      ),
+    };
   }
 
   add(log: FileTopicLog): void {
@@ -51,6 +83,7 @@ export class LocalClaims {
 
   close(): void {
     for (const member of this.members.values()) this.leave(member);
+    this.roles.clear();
   }
 
   private leave(member: Member): void {
@@ -60,8 +93,10 @@ export class LocalClaims {
 
   private offer(log: FileTopicLog, member: Member): void {
     if (member.hasLeft || !member.patterns.some((pattern) => pattern.matches(log.topic))) return;
+    const claim = new LocalClaim(log, member);
+    member.claims.push(claim);
     try {
-      member.onClaim(new LocalClaim(log, member));
+      member.onClaim(claim);
     } catch (error) {
       this.logger.error(`dispatcher ${member.dispatcher} cannot take topic ${log.topic}: ${errorMessage(error)}`);
     }

@@ -1,6 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import { Listeners } from '../../../common/async/index.js';
 import {
+  conflictError,
   ErrorCode,
   errorMessage,
   MmmqError,
@@ -8,6 +9,7 @@ import {
   type ControlEntry,
   type ControlStore,
   type Engine,
+  type PutOptions,
   type TopicLog,
 } from '../../../core/index.js';
 import { changeOf, decodeRecord, encodeRecord, type ControlRecord } from './control-record.js';
@@ -39,7 +41,9 @@ interface Stored {
 }
 
 interface Put {
+  readonly key: string;
   readonly record: ControlRecord;
+  readonly ifVersion: number | undefined;
   readonly resolve: (version: number) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -103,13 +107,16 @@ export class LogControlStore implements ControlStore {
     return entries;
   }
 
-  put(key: string, value: unknown): Promise<number> {
+  put(key: string, value: unknown, { ifVersion }: PutOptions = {}): Promise<number> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopped');
-      this.waiting.push({ record: changeOf(key, value), resolve, reject });
+      this.waiting.push({ key, record: changeOf(key, value), ifVersion, resolve, reject });
       this.writing ??= this.write();
     });
   }
+
+  /** There is one writer, so nothing is ever stale. */
+  async refresh(): Promise<void> {}
 
   onChange(listener: (key: string, entry: ControlEntry | undefined) => void): () => void {
     return this.listeners.add(listener);
@@ -126,8 +133,8 @@ export class LogControlStore implements ControlStore {
     // Puts of the same tick share the first append.
     await undefined;
     while (this.waiting.length > 0) {
-      const puts = this.waiting;
-      this.waiting = [];
+      const puts = this.takePuts();
+      if (puts.length === 0) continue;
       try {
         const log = (this.log ??= await this.options.logs.create(CONTROL_LOG));
         await this.append(log, puts);
@@ -138,6 +145,25 @@ export class LogControlStore implements ControlStore {
       }
     }
     this.writing = undefined;
+  }
+
+  /** Takes the puts for one append and rejects conflicts. A condition on a key in that append waits for the next. */
+  private takePuts(): Put[] {
+    const puts: Put[] = [];
+    const keys = new Set<string>();
+    let taken = 0;
+    for (const put of this.waiting) {
+      const { key, ifVersion } = put;
+      if (ifVersion !== undefined && keys.has(key)) break;
+      taken += 1;
+      if (ifVersion !== undefined && ifVersion !== (this.get(key)?.version ?? 0)) put.reject(conflictError(key));
+      else {
+        puts.push(put);
+        keys.add(key);
+      }
+    }
+    this.waiting = this.waiting.slice(taken);
+    return puts;
   }
 
   private async append(log: TopicLog, puts: readonly Put[]): Promise<void> {
