@@ -1,3 +1,9 @@
+export {
+  CONNECTION_OPTION_NAMES,
+  connectionSettings,
+  type ConnectionSettings,
+  type KafkaConnectionOptions,
+} from './connection.settings.js';
 export { BATCH_HEADROOM_BYTES, type DestinationSettings } from './destination.settings.js';
 export {
   Activation,
@@ -13,4 +19,4 @@ export {
   type ProvisioningOptions,
 } from './kafka.options.js';
 export { kafkaSettings, type AttestationSettings, type KafkaSettings } from './kafka.settings.js';
-export { FIXED_PRODUCER_SETTINGS, type ProducerSettings } from './producer.settings.js';
+export { FIXED_PRODUCER_SETTINGS, producerSettings, type ProducerSettings } from './producer.settings.js';
