@@ -2,6 +2,11 @@ import type { Span } from '../common/json/index.js';
 import type { Payload } from '../core/index.js';
 import type { TraceContext } from './trace-context.js';
 
+/** When a message is due: at a time in epoch milliseconds, or a duration after the broker has received it. */
+export type Delay =
+  | { readonly deliverAt: number; readonly delayMs?: undefined }
+  | { readonly deliverAt?: undefined; readonly delayMs: number };
+
 export interface MessageInit {
   readonly topic: string;
   /** The id, or its span in `bytes`. */
@@ -16,6 +21,7 @@ export interface MessageInit {
   /** An id to add to the stored object, because it arrived in a header. */
   readonly addedId?: string | undefined;
   readonly trace?: TraceContext | undefined;
+  readonly delay?: Delay | undefined;
 }
 
 /**
@@ -24,10 +30,13 @@ export interface MessageInit {
  *
  * `{"topic":"order.created","content":{"amount":1.0},"timestamp":1767225600000}`
  *
- * Their order is `id` (if it arrived in a header), `traceparent`, `tracestate`, `timestamp`.
+ * Their order is `id` (if it arrived in a header), `traceparent`, `tracestate`, `timestamp`. A delayed
+ * message gets a missing `id` and `deliverAt` before `timestamp`.
  */
 export class Message {
   readonly topic: string;
+  /** Set if the message has `deliverAt` or `delayMs`. `DelayService` stores such a message. */
+  readonly delay: Delay | undefined;
   /**
    * A per-process hash of the id.
    * @internal
@@ -41,8 +50,9 @@ export class Message {
   private readonly addedFields: string;
 
   /** @internal */
-  constructor({ topic, id, idFingerprint, bytes, content, object, addedId, trace }: MessageInit) {
+  constructor({ topic, id, idFingerprint, bytes, content, object, addedId, trace, delay }: MessageInit) {
     this.topic = topic;
+    this.delay = delay;
     this.#id = id;
     this.idFingerprint = idFingerprint;
     this.bytes = bytes;
@@ -74,7 +84,19 @@ export class Message {
   stored(timestampMs: number): Payload {
     return new StoredBytes(this.bytes, this.object, this.addedFields, tailFor(timestampMs));
   }
+
+  /**
+   * The message as it waits for its time: with an id and `deliverAt`, and without a timestamp.
+   * @internal
+   */
+  held(id: string, deliverAt: number): Payload {
+    const idField = this.#id === undefined ? fieldText('id', id) : '';
+    const timeField = this.delay?.deliverAt === undefined ? `,"deliverAt":${deliverAt}` : '';
+    return new StoredBytes(this.bytes, this.object, this.addedFields + idField + timeField, CLOSING_BRACE);
+  }
 }
+
+const CLOSING_BRACE = Buffer.from('}');
 
 class StoredBytes implements Payload {
   readonly length: number;

@@ -11,10 +11,11 @@ import {
   MAX_HEADERS,
   MAX_HEADERS_BYTES,
 } from './field-rules.js';
-import { Message } from './message.js';
+import { type Delay, Message } from './message.js';
 import { printable } from './printable.js';
 import { PublishRefusedError } from './publish-refused.error.js';
 import { afterByteOrderMark, isUtf16, UTF16_RULE } from './text-encoding.js';
+import { type TimingField, timingOf, timingProblem } from './timing-rules.js';
 import { type TraceContext, traceContextOf } from './trace-context.js';
 
 /** The raw request headers that affect a publish. Undefined if absent. */
@@ -27,18 +28,20 @@ export interface PublishHeaders {
 /** Content that is a flat array or object has depth 1. */
 export const MAX_CONTENT_DEPTH = 512;
 
-const FIELD_NAMES = ['topic', 'content', 'id', 'key', 'headers'].map((text) => {
+const FIELD_NAMES = ['topic', 'content', 'id', 'key', 'headers', 'deliverAt', 'delayMs', 'ttlMs'].map((text) => {
   const token = Buffer.from(`"${text}"`);
   return { text, token, span: spanOf(token) };
 });
 
 const QUOTE = 0x22;
 const OPEN_BRACE = 0x7b;
+const OPEN_BRACKET = 0x5b;
 const LOWER_N = 0x6e;
 
 /**
- * Parses the body of one publish: `{"topic":"order.created","content":…}` with optional `id`, `key` and `headers`. The
- * body is scanned once, and the message holds views into it. Header names are changed to lower case in the body.
+ * Parses the body of one publish: `{"topic":"order.created","content":…}` with optional `id`, `key`, `headers`,
+ * `deliverAt`, `delayMs` and `ttlMs`. The body is scanned once, and the message holds views into it. Header names are
+ * changed to lower case in the body.
  * @throws {PublishRefusedError} status 400, with the offending field and the violated rule
  */
 export function readPublish(body: Buffer, headers: PublishHeaders): Message {
@@ -82,6 +85,7 @@ export class PublishReader {
       object: fields.object,
       addedId: fields.id === undefined ? headerId : undefined,
       trace,
+      delay: fields.delay,
     });
     if (headerId !== undefined && message.id !== headerId)
       reject('id', 'the field "id" and the Idempotency-Key header differ');
@@ -130,6 +134,7 @@ interface PublishFields {
   readonly idFingerprint: number | undefined;
   readonly content: Span;
   readonly object: Span;
+  readonly delay: Delay | undefined;
 }
 
 /** A message's bytes up to the id value, if only the topic precedes it: `{"topic":"order.created","id":`. */
@@ -148,6 +153,7 @@ class FieldsReader {
   private idFingerprint: number | undefined;
   private key: string | null | undefined;
   private headers: ReadonlySet<string> | null | undefined;
+  private timing: { [Field in TimingField]?: number | null } | undefined;
   /** The prefix of an earlier message. The messages of a request usually come from one serializer and share it. */
   private prefix: Prefix | undefined;
 
@@ -158,7 +164,7 @@ class FieldsReader {
 
   read(span: Span): PublishFields {
     this.json.reset(span);
-    this.topic = this.content = this.id = this.idFingerprint = this.key = this.headers = undefined;
+    this.topic = this.content = this.id = this.idFingerprint = this.key = this.headers = this.timing = undefined;
     try {
       return this.readObject();
     } catch (error) {
@@ -199,7 +205,15 @@ class FieldsReader {
     if (this.topic === undefined) reject('topic', 'the field "topic" is missing');
     if (this.content === undefined) reject('content', 'the field "content" is missing');
     const { topic, id, idFingerprint, content } = this;
-    return { topic, id: id ?? undefined, idFingerprint, content, object: { start, end } };
+    return { topic, id: id ?? undefined, idFingerprint, content, object: { start, end }, delay: this.delay() };
+  }
+
+  private delay(): Delay | undefined {
+    if (this.timing === undefined) return undefined;
+    const { deliverAt, delayMs } = this.timing;
+    if (typeof delayMs !== 'number') return typeof deliverAt === 'number' ? { deliverAt } : undefined;
+    if (typeof deliverAt === 'number') reject('delayMs', 'set either "deliverAt" or "delayMs", not both');
+    return { delayMs };
   }
 
   /** If the message starts with the cached prefix, reuses its topic and advances to the id value. */
@@ -218,7 +232,7 @@ class FieldsReader {
   private cachePrefix(start: number): void {
     const { topic, id, content, key, headers, json } = this;
     if (topic === undefined || id !== undefined || content !== undefined) return;
-    if (key !== undefined || headers !== undefined) return;
+    if (key !== undefined || headers !== undefined || this.timing !== undefined) return;
     this.prefix = { start, end: json.position, topic };
   }
 
@@ -254,10 +268,18 @@ class FieldsReader {
         this.rejectDuplicate(name, this.headers);
         this.headers = this.skipNull() ? null : this.readHeaders();
         return;
+      case 'deliverAt':
+      case 'delayMs':
+      case 'ttlMs':
+        this.timing ??= {};
+        this.rejectDuplicate(name, this.timing[name]);
+        this.timing[name] = this.skipNull() ? null : this.readTiming(name);
+        return;
       default:
         reject(
           printable(name),
-          `the field "${printable(name)}" is unknown; expected one of "topic", "content", "id", "key", "headers"`,
+          `the field "${printable(name)}" is unknown; expected one of ` +
+            FIELD_NAMES.map(({ text }) => `"${text}"`).join(', '),
         );
     }
   }
@@ -306,6 +328,16 @@ class FieldsReader {
     rejectIf('id', idProblem(id));
     this.id = id;
     this.idFingerprint = fingerprintOf(Buffer.from(id));
+  }
+
+  private readTiming(field: TimingField): number {
+    const { json } = this;
+    const first = json.peek();
+    if (first === OPEN_BRACE || first === OPEN_BRACKET) this.rejectValue(field, timingProblem(field, {}) as string);
+    json.skipValue();
+    const value: unknown = JSON.parse(this.body.toString('utf8', json.valueStart, json.valueEnd));
+    rejectIf(field, timingProblem(field, value));
+    return timingOf(field, value) as number;
   }
 
   private readContent(): Span {

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { JsonScanError, JsonScanner, MAX_SCAN_DEPTH, textOf } from '../common/json/index.js';
 import { headerNameProblem, headerValueProblem, idProblem, keyProblem } from './field-rules.js';
+import { timingOf } from './timing-rules.js';
 import { traceContextOf } from './trace-context.js';
 
 /**
@@ -18,6 +19,10 @@ export interface StoredMessage {
   readonly content?: Buffer;
   /** The append time in epoch milliseconds. */
   readonly timestamp?: number;
+  /** When a delayed message was due, in epoch milliseconds. */
+  readonly deliverAt?: number;
+  /** The time to live, counted from `deliverAt` or else `timestamp`. */
+  readonly ttlMs?: number;
 }
 
 const QUOTE = 0x22;
@@ -53,7 +58,8 @@ class StoredMessageReader {
     let tracestate: string | undefined;
     json.enterObject();
     while (json.nextMember()) {
-      switch (textOf(this.payload, json.nameStart, json.nameEnd)) {
+      const name = textOf(this.payload, json.nameStart, json.nameEnd);
+      switch (name) {
         case 'topic': {
           const topic = json.peek() === OPEN_BRACE ? this.readStringFields().get('name') : this.readString();
           if (topic !== undefined) message.topic = topic;
@@ -86,6 +92,12 @@ class StoredMessageReader {
         case 'timestamp': {
           const timestamp = this.readNonNegativeInteger();
           if (timestamp !== undefined) message.timestamp = timestamp;
+          break;
+        }
+        case 'deliverAt':
+        case 'ttlMs': {
+          const ms = timingOf(name, json.peek() === QUOTE ? this.readString() : this.readNumber());
+          if (ms !== undefined) message[name] = ms;
           break;
         }
         default:
@@ -126,6 +138,13 @@ class StoredMessageReader {
       this.payload.toString('latin1', json.valueStart, Math.min(json.valueEnd, json.valueStart + MAX_NUMBER_LENGTH)),
     );
     return Number.isSafeInteger(value) && value >= 0 ? value : undefined;
+  }
+
+  /** NaN for any other value. A producer may write an integer in any JSON form, such as `6e4`. */
+  private readNumber(): number {
+    const { json } = this;
+    json.skipValue();
+    return Number(this.payload.toString('latin1', json.valueStart, json.valueEnd));
   }
 
   private readString(): string | undefined {

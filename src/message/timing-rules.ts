@@ -1,0 +1,33 @@
+import { epochMsOf } from '../core/index.js';
+
+/** The year 9999, where RFC 3339 ends. The sum of a time and a duration stays a safe integer. */
+const MAX_MS = 253_402_300_799_999;
+/** As seconds these are the years 2001 to 2286. As milliseconds they are in 1970, so the message would not wait. */
+const SECONDS = { from: 1e9, to: 1e10 };
+
+/** The timing fields of a publish. */
+export type TimingField = 'deliverAt' | 'delayMs' | 'ttlMs';
+
+const RULES: Readonly<Record<TimingField, string>> = {
+  deliverAt:
+    'the time must be an integer of epoch milliseconds, or an RFC 3339 string with an offset, ' +
+    'such as "2030-01-31T09:00:00Z", from 1970 on',
+  delayMs: 'the delay must be an integer of milliseconds, 0 or more',
+  ttlMs: 'the time to live must be an integer of milliseconds, 1 or more',
+};
+
+/** The milliseconds that a field's JSON value stands for, or undefined if it is invalid. */
+export function timingOf(field: TimingField, value: unknown): number | undefined {
+  const ms = field === 'deliverAt' && typeof value === 'string' ? epochMsOf(value) : value;
+  return typeof ms === 'number' && Number.isInteger(ms) && ms >= (field === 'ttlMs' ? 1 : 0) && ms <= MAX_MS
+    ? ms
+    : undefined;
+}
+
+/** Returns the rule that a published value violates, or undefined. */
+export function timingProblem(field: TimingField, value: unknown): string | undefined {
+  if (timingOf(field, value) === undefined) return RULES[field];
+  if (field === 'deliverAt' && typeof value === 'number' && value >= SECONDS.from && value < SECONDS.to)
+    return `${value} looks like epoch seconds; send epoch milliseconds`;
+  return undefined;
+}
