@@ -1,6 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { expect, it } from '@jest/globals';
-import { MIGRATION_NAMES, migrationsDirectory, NON_MIGRATION_FILE } from './migrations-directory.js';
+import { NON_MIGRATION_FILE } from '../common/postgres/index.js';
+import { MIGRATION_NAMES, migrationsDirectory } from './migrations-directory.js';
 
 it('MIGRATION_NAMES lists every migration file', () => {
   const files = readdirSync(migrationsDirectory()).filter((file) => !NON_MIGRATION_FILE.test(file));

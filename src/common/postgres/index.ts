@@ -7,3 +7,13 @@ export { typeOrmTransaction, type TypeOrmManager } from './adapters/typeorm.tran
 export type { AppendValue, OutboxTransaction } from './outbox-transaction.port.js';
 export { loadPg } from './pg.loader.js';
 export { serverErrorOf } from './sql-state.js';
+export { isDatabaseOutage } from './database-outage.js';
+export { STARTUP_WAIT, whenAvailable } from './database-wait.js';
+export { isolatedClientClass } from './isolated-client.js';
+export { migrateSchema, NON_MIGRATION_FILE, type MigrationSet } from './migrate-schema.js';
+export type { MigrateOptions } from './migrate.options.js';
+export { missingGrant } from './missing-grant.js';
+export { CommitFailedError, PostgresDatabase, type DatabaseOptions, type Queries } from './postgres.database.js';
+export { checkedSchemaName, quotedName } from './schema-name.js';
+export { applyText, BEGIN, sessionSettings } from './session-settings.js';
+export type { Statement } from './session.js';

@@ -1,11 +1,11 @@
 import type { CustomTypesConfig } from 'pg';
-import { loadPg } from '../../common/postgres/index.js';
+import { loadPg } from './pg.loader.js';
 
 type Parser = (text: string) => unknown;
 
 const asText: Parser = (text) => text;
 
-/** The types that the outbox reads, by OID. The formats are those that the session settings select. */
+/** The types that this package reads, by OID. The formats are those that the session settings select. */
 const PARSERS: ReadonlyMap<number, Parser> = new Map<number, Parser>([
   [16, (text) => text === 't'], // boolean
   [17, (text) => Buffer.from(text.slice(2), 'hex')], // bytea

@@ -1,7 +1,7 @@
 import { Socket } from 'node:net';
 import type { Pool, PoolClient } from 'pg';
-import { systemClock } from '../../common/async/index.js';
-import { loadPg } from '../../common/postgres/index.js';
+import { systemClock } from '../async/index.js';
+import { loadPg } from './pg.loader.js';
 import { isolatedClientClass, URL_OPTIONS_ONLY } from './isolated-client.js';
 import { sessionSettings } from './session-settings.js';
 import { Sessions, type Session, type Statement } from './session.js';
@@ -15,14 +15,14 @@ export interface Queries {
   run<Row extends object>(statement: Statement, values?: readonly unknown[]): Promise<Row[]>;
 }
 
-/** Options of the outbox's own pool. The timeouts are nested: lock < statement < query. */
+/** Options of the pool. The timeouts are nested: lock < statement < query. */
 export interface DatabaseOptions {
   /**
    * `postgresql://user:password@host:5432/database`, of the server or a pooler. Timeouts and `application_name` in the
-   * URL are ignored in favor of these options. Its `options` apply, except for what the outbox sets itself.
+   * URL are ignored in favor of these options. Its `options` apply, except for what the pool sets itself.
    */
   readonly connectionString: string;
-  /** The schema that holds the outbox tables. */
+  /** The schema that holds the tables. */
   readonly schema: string;
   readonly maxConnections: number;
   readonly connectTimeoutMs: number;
@@ -42,10 +42,10 @@ export class CommitFailedError extends Error {
 }
 
 /**
- * The outbox's own connection pool. A connection is discarded after any error, because after a timeout the server may
- * still be running its statement.
+ * A connection pool apart from the application's. A connection is discarded after any error, because after a timeout
+ * the server may still be running its statement.
  */
-export class OutboxDatabase implements Queries {
+export class PostgresDatabase implements Queries {
   private constructor(
     private readonly pool: Pool,
     private readonly sockets: ReadonlySet<Socket>,
@@ -58,7 +58,7 @@ export class OutboxDatabase implements Queries {
    * @param onLost called when an idle connection breaks
    * @throws {MmmqError} if `pg` is not installed
    */
-  static open(options: DatabaseOptions, onLost: (error: Error) => void): OutboxDatabase {
+  static open(options: DatabaseOptions, onLost: (error: Error) => void): PostgresDatabase {
     const sockets = new Set<Socket>();
     const { Pool: PgPool } = loadPg();
     const pool = new PgPool({
@@ -75,7 +75,7 @@ export class OutboxDatabase implements Queries {
     // An unhandled connection error crashes the process. The pool only reports errors of idle connections.
     pool.on('error', onLost);
     pool.on('connect', (client) => client.on('error', onLost));
-    return new OutboxDatabase(pool, sockets, new Sessions(sessionSettings(options.schema, options)), options.schema);
+    return new PostgresDatabase(pool, sockets, new Sessions(sessionSettings(options.schema, options)), options.schema);
   }
 
   async run<Row extends object>(statement: Statement, values: readonly unknown[] = []): Promise<Row[]> {

@@ -1,5 +1,5 @@
 import type { Client, ClientConfig } from 'pg';
-import { loadPg } from '../../common/postgres/index.js';
+import { loadPg } from './pg.loader.js';
 import { COLUMN_TYPES } from './column-types.js';
 
 /** What the `pg` constructor resolves from the URL, the environment and `pg.defaults`. */

@@ -1,5 +1,5 @@
 import type { ClientBase, Connection, QueryConfig, QueryResult } from 'pg';
-import { loadPg } from '../../common/postgres/index.js';
+import { loadPg } from './pg.loader.js';
 
 /** The methods through which a `pg` client drives a query. */
 interface DriverQuery {

@@ -8,7 +8,7 @@ export interface Statement {
   readonly text: string;
 }
 
-/** How to run statements with the outbox's settings on one kind of connection. Each step is one round trip. */
+/** How to run statements with our settings on one kind of connection. Each step is one round trip. */
 export interface Session {
   readonly beginText: string;
   inTransaction(client: ClientBase, statement: Statement, values: unknown[]): Promise<QueryResult>;

@@ -1,4 +1,4 @@
-import { loadPg } from '../../common/postgres/index.js';
+import { loadPg } from './pg.loader.js';
 import { quotedName } from './schema-name.js';
 
 /** Server settings by name. */
@@ -14,7 +14,7 @@ export interface ServerTimeouts {
 /** READ COMMITTED gives a promotion a newer snapshot than the outcome before it. */
 export const BEGIN = 'BEGIN ISOLATION LEVEL READ COMMITTED';
 
-/** Everything that the outbox's statements and column parsers rely on, except the isolation level. */
+/** Everything that this package's statements and column parsers rely on, except the isolation level. */
 export function sessionSettings(schema: string, timeouts: ServerTimeouts): SessionSettings {
   return {
     // Table names are unqualified. Unless pg_temp is listed, another client's temporary tables would come first.

@@ -5,7 +5,7 @@ const MAX_BYTES = 63;
 const FORBIDDEN_CHARACTERS = /["'\p{Cc}]/u;
 const RESERVED = /^pg_|^\$user$/;
 
-/** @throws {InvalidValueError} the name cannot be used as the outbox schema */
+/** @throws {InvalidValueError} the name cannot be used as a schema */
 export function checkedSchemaName(what: string, name: unknown): string {
   const isValid =
     typeof name === 'string' &&

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { CommitFailedError } from './outbox.database.js';
+import { CommitFailedError } from './postgres.database.js';
 import { isDatabaseOutage } from './database-outage.js';
 
 const coded = (code: string): Error => Object.assign(new Error('x'), { code });

@@ -1,4 +1,4 @@
-import { systemClock, type Clock } from '../../common/async/index.js';
+import { systemClock, type Clock } from '../async/index.js';
 import { errorMessage } from '../../core/index.js';
 import { isDatabaseOutage } from './database-outage.js';
 
@@ -15,6 +15,8 @@ export interface DatabaseWait {
   /** Called once, if the first attempt meets an outage. */
   readonly onWait?: ((message: string) => void) | undefined;
   readonly clock?: Clock;
+  /** Whose database it is, for the message. Default `outbox`. */
+  readonly subject?: string;
 }
 
 /**
@@ -23,7 +25,7 @@ export interface DatabaseWait {
  */
 export async function whenAvailable<T>(
   attempt: () => Promise<T>,
-  { waitMs, onWait, clock = systemClock }: DatabaseWait,
+  { waitMs, onWait, clock = systemClock, subject = 'outbox' }: DatabaseWait,
 ): Promise<T> {
   const endMs = clock.monotonicMs() + waitMs;
   const { signal } = new AbortController();
@@ -34,7 +36,7 @@ export async function whenAvailable<T>(
       const leftMs = endMs - clock.monotonicMs();
       const outage = [(error as Error | undefined)?.cause, error].find((each) => isDatabaseOutage(each));
       if (leftMs <= 0 || outage === undefined || REJECTED_BY_POOLER.test(errorMessage(outage))) throw error;
-      if (isFirst) onWait?.(`waiting up to ${waitMs} ms for the outbox database: ${errorMessage(outage)}`);
+      if (isFirst) onWait?.(`waiting up to ${waitMs} ms for the ${subject} database: ${errorMessage(outage)}`);
       await clock.sleep(Math.min(PAUSE_MS, leftMs), signal);
     }
   }

@@ -1,5 +1,5 @@
-import { serverErrorOf } from '../../common/postgres/index.js';
-import { CommitFailedError } from './outbox.database.js';
+import { serverErrorOf } from './sql-state.js';
+import { CommitFailedError } from './postgres.database.js';
 
 /** SQLSTATE classes of transient failures: connection, resources, operator intervention, transaction rollback. */
 const OUTAGE_CLASSES: ReadonlySet<string> = new Set(['08', '53', '57', '40']);

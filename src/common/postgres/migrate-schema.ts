@@ -1,0 +1,125 @@
+import type { Client, ClientConfig } from 'pg';
+import { missingPackage } from '../options/index.js';
+import { whenAvailable } from './database-wait.js';
+import { isolatedClientClass } from './isolated-client.js';
+import type { MigrateOptions } from './migrate.options.js';
+import { missingGrant } from './missing-grant.js';
+import { checkedSchemaName, quotedName } from './schema-name.js';
+import { applyText, BEGIN, sessionSettings } from './session-settings.js';
+
+/** Files that are not migrations. Migrations end in `.js`, or in `.ts` when run from source. */
+export const NON_MIGRATION_FILE = /\.(d\.ts|map)$|^index\.|\.spec\.ts$/;
+
+/** The advisory lock of node-pg-migrate, so this also waits for a process that takes it for its session. */
+const MIGRATION_LOCK = '7241865325823964';
+const NO_TIMEOUTS = { lockTimeoutMs: 0, statementTimeoutMs: 0, queryTimeoutMs: 0 };
+const TRANSACTION_CONTROL = /^(BEGIN|COMMIT|ROLLBACK);?$/;
+const CONNECT_TIMEOUT_MS = 30_000;
+
+/** The migrations of one feature. */
+export interface MigrationSet {
+  /** Names the feature in messages: `outbox`. Its applied migrations are recorded in `<subject>_migration`. */
+  readonly subject: string;
+  directory(): string;
+  /** Creates the error for a missing privilege. */
+  failure(message: string, options: ErrorOptions): Error;
+}
+
+/**
+ * Applies pending migrations in one transaction, and creates the schema if it is missing.
+ * @returns the names of the migrations applied by this call
+ */
+export async function migrateSchema(
+  set: MigrationSet,
+  connectionString: string,
+  schema: string,
+  { waitMs = 0, onWait }: MigrateOptions,
+): Promise<readonly string[]> {
+  const { subject } = set;
+  checkedSchemaName(`the ${subject} schema`, schema);
+  const PgClient = isolatedClientClass();
+  const runner = await loadRunner(subject);
+  const dir = set.directory();
+  const connect = (): Promise<Client> => begun(new PgClient(configOf(subject, connectionString)), schema);
+  const client = await whenAvailable(connect, { waitMs, onWait, subject });
+  try {
+    await client.query(`SELECT pg_advisory_xact_lock(${MIGRATION_LOCK})`);
+    await ensureSchema(client, schema);
+    const done = await runner({
+      dbClient: withinTransaction(client),
+      dir,
+      ignorePattern: `.*(?:${NON_MIGRATION_FILE.source})`,
+      migrationsTable: `${subject}_migration`,
+      // The option `schema` would set the search path of the session.
+      migrationsSchema: schema,
+      direction: 'up',
+      noLock: true,
+      // The return value reports the result.
+      log: () => undefined,
+    });
+    await client.query('COMMIT');
+    return done.map(({ name }) => name);
+  } catch (error) {
+    throw await explained(set, client, schema, error);
+  } finally {
+    await client.end();
+  }
+}
+
+function configOf(subject: string, connectionString: string): ClientConfig {
+  return { connectionString, application_name: `mmmq-${subject}-migrate`, connectionTimeoutMillis: CONNECT_TIMEOUT_MS };
+}
+
+/**
+ * Connects and begins the one transaction that holds the lock and the settings, because a pooler keeps nothing between
+ * two. A pooler may accept the connection while its server is down, so only the first statement proves availability.
+ */
+async function begun(client: Client, schema: string): Promise<Client> {
+  client.on('error', () => undefined);
+  await client.connect();
+  try {
+    await client.query(`${BEGIN}; ${applyText(sessionSettings(schema, NO_TIMEOUTS), 'transaction')}`);
+    return client;
+  } catch (error) {
+    await client.end();
+    throw error;
+  }
+}
+
+/** Asks the server for the role's privileges, because the runner drops the SQLSTATE of some errors. */
+async function explained(set: MigrationSet, client: Client, schema: string, error: unknown): Promise<unknown> {
+  const reason = await client
+    .query('ROLLBACK')
+    .then(() => missingGrant(client, schema, `${set.subject}_migration`))
+    .catch(() => undefined);
+  if (reason === undefined) return error;
+  return set.failure(`cannot migrate the ${set.subject} in schema ${JSON.stringify(schema)}: ${reason}`, {
+    cause: error,
+  });
+}
+
+/** The client for the runner, which must not begin or end transactions of its own. */
+function withinTransaction(client: Client): Client {
+  const query = async (text: string, values?: unknown[]): Promise<unknown> =>
+    TRANSACTION_CONTROL.test(text) ? { rows: [] } : client.query(text, values);
+  return { query } as Client;
+}
+
+/** Checks first, because even IF NOT EXISTS requires the CREATE privilege. */
+async function ensureSchema(client: Client, schema: string): Promise<void> {
+  const { rows } = await client.query('SELECT FROM pg_catalog.pg_namespace WHERE nspname = $1', [schema]);
+  if (rows.length === 0) await client.query(`CREATE SCHEMA ${quotedName(schema)}`);
+}
+
+/** Loaded lazily, because only migrations need it. */
+async function loadRunner(subject: string): Promise<typeof import('node-pg-migrate').runner> {
+  try {
+    return (await import('node-pg-migrate')).runner;
+  } catch (error) {
+    throw missingPackage(
+      `migrating the ${subject} tables needs node-pg-migrate`,
+      'npm install node-pg-migrate@9',
+      error,
+    );
+  }
+}

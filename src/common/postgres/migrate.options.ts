@@ -1,0 +1,6 @@
+export interface MigrateOptions {
+  /** How long to wait for a database that is unavailable: 0 to 3,600,000 ms; 0 by default. */
+  readonly waitMs?: number | undefined;
+  /** Called once with the reason, when the wait begins. */
+  readonly onWait?: ((message: string) => void) | undefined;
+}
