@@ -20,7 +20,7 @@ const ALLOWED = {
   contracts: CLIENT,
   publication: [...CLIENT, 'contracts'],
   broker: [...CLIENT, 'admin-api'],
-  consumer: CLIENT,
+  consumer: [...CLIENT, 'contracts'],
   producer: [...CLIENT, 'disk-queue'],
   outbox: [...PUBLISHER, 'producer'],
   kafka: PUBLISHER,

@@ -89,6 +89,7 @@ describe('a single-message delivery', () => {
         { amount: 1 },
         {
           topic: 'order.created',
+          transport: 'mmmq',
           offset: 41,
           attempt: 3,
           dispatcher: 'orders',

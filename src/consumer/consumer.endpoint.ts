@@ -7,14 +7,14 @@ import type { ConsumerSettings } from './consumer.options.js';
 import {
   type Delivery,
   type DeliveryHeaders,
+  inboundMessageOf,
   InvalidDeliveryError,
   readBatch,
   readDelivery,
 } from './delivery.reader.js';
-import { ListenerCaller } from './listener.caller.js';
-import type { ListenerExplorer } from './listener.explorer.js';
-import { ListenerTable } from './listener.table.js';
-import type { Verdict } from './verdict.js';
+import type { ListenerSource } from './listener.js';
+import { MessageExecutor } from './message.executor.js';
+import { type Verdict, verdictOf } from './verdict.js';
 
 /** A request from a dispatcher. */
 export interface DeliveryRequest {
@@ -54,20 +54,21 @@ const RETRY_SOON_MS = 1_000;
 export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new SafeLogger(new Logger('Consumer'));
   private readonly semaphore: Semaphore;
+  private readonly executor: MessageExecutor;
   private readonly waiting = new Set<AbortController>();
   private readonly handling = new Set<AbortController>();
   private state: State = State.STARTING;
-  private caller: ListenerCaller | undefined;
   private allHandled: (() => void) | undefined;
   private stopped: Promise<void> | undefined;
 
   /** @internal */
   constructor(
-    private readonly settings: ConsumerSettings,
-    private readonly explorer: Pick<ListenerExplorer, 'explore'>,
+    settings: ConsumerSettings,
+    private readonly explorer: ListenerSource,
     private readonly clock: Clock = systemClock,
   ) {
     this.semaphore = new Semaphore(settings.concurrency);
+    this.executor = new MessageExecutor(settings, explorer);
   }
 
   /** True between application startup and shutdown, while listeners are being called. */
@@ -100,11 +101,7 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
    * @throws {MmmqError} if two listeners are ambiguous or a listener cannot be called
    */
   onApplicationBootstrap(): void {
-    const table = new ListenerTable(this.explorer.explore());
-    for (const { name, patterns } of table.listeners) this.logger.log(`${name} listens to ${patterns.join(', ')}`);
-    if (table.listeners.length === 0)
-      this.logger.warn('no @MessageListener method found; check that its class is a provider of a module');
-    this.caller = new ListenerCaller(table, this.settings, () => this.isStopping);
+    this.executor.start();
     if (this.state === State.STARTING) this.state = State.LISTENING;
   }
 
@@ -115,6 +112,7 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
 
   private async stop(): Promise<void> {
     this.state = State.STOPPING;
+    this.executor.stop();
     for (const controller of this.waiting) controller.abort(new Error('the application is shutting down'));
     if (await this.isHandledWithin(STOP_GRACE_MS)) return;
     for (const controller of this.handling) controller.abort(new Error('the application is shutting down'));
@@ -124,14 +122,16 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
 
   /** Never throws because of a listener. */
   async deliver(request: DeliveryRequest): Promise<HttpAnswer> {
-    const { caller } = this;
-    if (!this.isListening || caller === undefined) return this.unavailable();
+    const { executor } = this;
+    if (!this.isListening) return this.unavailable();
     try {
       const delivery = request.isBatch
         ? readBatch(request.headers, request.body)
         : readDelivery(request.headers, request.body);
       const handle = request.isBatch ? handleBatch : handleOne;
-      return await this.withPermit(request.signal, (signal) => handle(caller, delivery, signal, () => this.isStopping));
+      return await this.withPermit(request.signal, (signal) =>
+        handle(executor, delivery, signal, () => this.isStopping),
+      );
     } catch (error) {
       if (!(error instanceof InvalidDeliveryError)) throw error;
       this.logger.warn(`delivery rejected with status ${error.status} and will be retried: ${error.message}`);
@@ -196,8 +196,18 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
   }
 }
 
-async function handleOne(caller: ListenerCaller, delivery: Delivery, signal: AbortSignal): Promise<HttpAnswer> {
-  return responseOf(await caller.handle(delivery, 0, signal));
+/** @throws {InvalidDeliveryError} if the message is malformed */
+async function verdictFor(
+  executor: MessageExecutor,
+  delivery: Delivery,
+  index: number,
+  signal: AbortSignal,
+): Promise<Verdict> {
+  return verdictOf(await executor.execute(inboundMessageOf(delivery, index, signal)));
+}
+
+async function handleOne(executor: MessageExecutor, delivery: Delivery, signal: AbortSignal): Promise<HttpAnswer> {
+  return responseOf(await verdictFor(executor, delivery, 0, signal));
 }
 
 /**
@@ -206,7 +216,7 @@ async function handleOne(caller: ListenerCaller, delivery: Delivery, signal: Abo
  * message, which gets its status as the first message of the next batch.
  */
 async function handleBatch(
-  caller: ListenerCaller,
+  executor: MessageExecutor,
   delivery: Delivery,
   signal: AbortSignal,
   isStopping: () => boolean,
@@ -214,7 +224,7 @@ async function handleBatch(
   const verdicts: string[] = [];
   for (const index of delivery.messages.keys()) {
     if (index > 0 && (signal.aborted || isStopping())) break;
-    const verdict = await tryHandle(caller, delivery, index, signal);
+    const verdict = await tryHandle(executor, delivery, index, signal);
     if (verdict?.kind === 'later' && index === 0) return responseOf(verdict);
     if (verdict === undefined || verdict.kind === 'later') break;
     verdicts.push(bodyOf(verdict));
@@ -224,13 +234,13 @@ async function handleBatch(
 }
 
 async function tryHandle(
-  caller: ListenerCaller,
+  executor: MessageExecutor,
   delivery: Delivery,
   index: number,
   signal: AbortSignal,
 ): Promise<Verdict | undefined> {
   try {
-    return await caller.handle(delivery, index, signal);
+    return await verdictFor(executor, delivery, index, signal);
   } catch (error) {
     if (index === 0 || !(error instanceof InvalidDeliveryError)) throw error;
     return undefined;

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import type { Type } from '@nestjs/common';
 import type { ValidationError } from 'class-validator';
 import { dtoLibraries } from './dto-libraries.js';
@@ -6,16 +7,24 @@ import { Reject } from './reject.error.js';
 
 /**
  * Converts the content to the form that the listener asks for.
- * @param bytes UTF-8 JSON
- * @throws {Reject} if DTO validation fails
+ * @throws {Reject} if the bytes are not UTF-8 JSON, or DTO validation fails
  */
 export async function readContent(
   bytes: Buffer,
   { dto, whitelist = false, raw = false }: MessageListenerOptions,
 ): Promise<unknown> {
   if (raw) return bytes;
-  const content: unknown = JSON.parse(bytes.toString());
+  const content = parsed(bytes);
   return dto === undefined ? content : await instanceOf(dto, content, whitelist);
+}
+
+function parsed(bytes: Buffer): unknown {
+  try {
+    if (isUtf8(bytes)) return JSON.parse(bytes.toString());
+  } catch {
+    // The parser's message quotes the content, which must not reach logs.
+  }
+  throw new Reject('content: must be UTF-8 JSON');
 }
 
 async function instanceOf(dto: Type<object>, content: unknown, whitelist: boolean): Promise<object> {

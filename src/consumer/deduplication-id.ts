@@ -19,12 +19,12 @@ export function deduplicationIdOf(context: MessageContext, content: Buffer, offs
 }
 
 function liveIdOf(
-  { dispatcher, topic, offset, id, timestamp }: MessageContext,
+  { dispatcher, topic, partition, offset, id, timestamp }: MessageContext,
   content: Buffer,
   offsetIdsBefore: number,
 ): string {
   if (id !== undefined) return `${dispatcher}/${topic}/id=${id}`;
-  const position = `${dispatcher}/${topic}/offset=${offset}`;
+  const position = `${dispatcher}/${topic}/${partition === undefined ? '' : `partition=${partition},`}offset=${offset}`;
   if ((timestamp ?? 0) < offsetIdsBefore) return position;
   // Offsets are reused after a topic is removed or restored from a backup.
   const hash = createHash('sha256')

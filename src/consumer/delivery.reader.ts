@@ -2,6 +2,7 @@ import type { Rejection } from '../common/http/index.js';
 import { jsonElements } from '../common/json/index.js';
 import { dispatcherNameProblem, topicProblem } from '../core/index.js';
 import { readStored, type StoredMessage } from '../message/index.js';
+import type { InboundMessage } from './inbound-message.js';
 
 /** Names are lower case, as in Node.js. */
 export type DeliveryHeaders = Readonly<Record<string, string | string[] | undefined>>;
@@ -75,6 +76,37 @@ export function readMessage(bytes: Buffer): ReadMessage {
   if (message === undefined) throw new InvalidDeliveryError(undefined, 'the message is not a UTF-8 JSON object');
   if (message.content === undefined) throw new InvalidDeliveryError('content', 'the field "content" is missing');
   return message as ReadMessage;
+}
+
+/**
+ * @param index position of the message in the delivery
+ * @throws {InvalidDeliveryError} if the message is malformed
+ */
+export function inboundMessageOf(delivery: Delivery, index: number, signal: AbortSignal): InboundMessage {
+  const { topic, offset, attempt, dispatcher, redrive, replay } = delivery;
+  const message = readMessage(delivery.messages[index] as Buffer);
+  const { id, key, timestamp, traceparent, tracestate, content } = message;
+  const headers = Object.create(null) as Record<string, string>;
+  for (const [name, value] of message.headers ?? []) headers[name] = value;
+  return {
+    content,
+    context: {
+      transport: 'mmmq',
+      topic,
+      offset: offset + index,
+      attempt,
+      dispatcher,
+      id,
+      key,
+      headers,
+      timestamp,
+      traceparent,
+      tracestate,
+      redrive,
+      replay,
+      signal,
+    },
+  };
 }
 
 /** The Java broker sends only the message. */

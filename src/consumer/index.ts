@@ -8,8 +8,14 @@ export { NoListener, type ConsumerOptions, type ConsumerRouteOptions } from './c
 export type { Deduplication } from './deduplication.port.js';
 export type { DeliveryHeaders } from './delivery.reader.js';
 export { InMemoryDeduplication, type InMemoryDeduplicationOptions } from './in-memory.deduplication.js';
-export type { MessageContext } from './message-context.js';
-export { MessageListener, type MessageListenerOptions } from './message-listener.decorator.js';
+export type { EventOf } from '../contracts/index.js';
+export type { InboxContext, MessageContext } from './message-context.js';
+export {
+  MessageListener,
+  type EventListenerDecorator,
+  type ListenerInboxOptions,
+  type MessageListenerOptions,
+} from './message-listener.decorator.js';
 export { Reject } from './reject.error.js';
 export { RetryLater } from './retry-later.error.js';
 
@@ -23,3 +29,11 @@ export { DeliveryBodyReader } from './delivery-body.reader.js';
 export type { Listener } from './listener.js';
 /** @internal */
 export { FarthestShutdownModule, NearestShutdownModule, STOP_FIRST } from './shutdown.modules.js';
+/** @internal */
+export { executorModule } from './executor.module.js';
+/** @internal */
+export type { InboundMessage, Outcome } from './inbound-message.js';
+/** @internal */
+export { INBOX, type InboxClaim, type InboxConsumer, type InboxPort, type InboxResult } from './inbox.port.js';
+/** @internal */
+export { MessageExecutor } from './message.executor.js';

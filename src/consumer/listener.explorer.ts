@@ -1,7 +1,9 @@
-import { Inject, Injectable } from '@nestjs/common';
+import { Inject, Injectable, type OnModuleInit, Optional } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
-import { ErrorCode, MmmqError } from '../core/index.js';
-import type { Listener, Wrapper } from './listener.js';
+import { type AnyContract, ContractCatalogue, EventReader } from '../contracts/index.js';
+import { ErrorCode, MmmqError, TopicPattern } from '../core/index.js';
+import { INBOX, type InboxPort } from './inbox.port.js';
+import type { Listener, ListenerSource, Wrapper } from './listener.js';
 import { ListenerPipeline } from './listener.pipeline.js';
 import { declarationsOf } from './message-listener.decorator.js';
 
@@ -9,11 +11,25 @@ type Members = Record<string, unknown>;
 
 /** Finds the `@MessageListener` methods of all providers and controllers of the application. */
 @Injectable()
-export class ListenerExplorer {
+export class ListenerExplorer implements ListenerSource, OnModuleInit {
+  reader: EventReader | undefined;
+
   constructor(
     @Inject(DiscoveryService) private readonly discovery: DiscoveryService,
     @Inject(ListenerPipeline) private readonly pipeline: ListenerPipeline,
+    @Optional() @Inject(INBOX) readonly inbox?: InboxPort,
+    @Optional() @Inject(ContractCatalogue) private readonly catalogue?: ContractCatalogue,
   ) {}
+
+  /**
+   * Compiles the contracts of typed listeners, so they need no `ContractsModule`. Without any, ajv is never loaded.
+   * @throws {InvalidContractError} if a contract is invalid
+   */
+  async onModuleInit(): Promise<void> {
+    const reads = this.explore().flatMap(({ contract }) => contract ?? []);
+    if (reads.length === 0) return;
+    this.reader = new EventReader(await ContractCatalogue.compile({ reads, tenancy: this.catalogue?.tenancy }));
+  }
 
   /**
    * Returns each method once, even if its object is provided under several tokens. Call it after all providers exist.
@@ -50,8 +66,24 @@ export class ListenerExplorer {
       if (typeof handler !== 'function' || (instance !== undefined && typeof instance[method] !== 'function'))
         throw invalid(name, 'it is not a method at startup; remove the field or decorator that replaces it');
       const call = this.pipeline.callOf({ name, wrapper, prototype, method, handler, functions });
-      return definitions.map((definition) => ({ ...definition, name, call }));
+      if (this.inbox === undefined && definitions.some(({ inbox }) => inbox !== undefined))
+        throw invalid(name, 'its option inbox needs InboxModule; import InboxModule.forRoot(…) from mmmq/inbox');
+      return definitions.map(({ patterns, contract, ...definition }) => ({
+        ...definition,
+        patterns: contract !== undefined && patterns.length === 0 ? this.topicsOf(contract) : patterns,
+        contract,
+        name,
+        call,
+      }));
     });
+  }
+
+  /** The topics that the application binds to the contract's destination, or else the destination's own name. */
+  private topicsOf({ logicalDestination }: AnyContract): readonly TopicPattern[] {
+    const bound = (this.catalogue?.destinationBindings ?? [])
+      .filter(({ logicalDestinationId }) => logicalDestinationId === logicalDestination)
+      .map(({ topic }) => topic);
+    return (bound.length > 0 ? bound : [logicalDestination]).map((topic) => TopicPattern.of(topic));
   }
 }
 

@@ -1,5 +1,7 @@
 import type { DiscoveryService } from '@nestjs/core';
+import type { AnyContract, EventReader } from '../contracts/index.js';
 import type { TopicPattern } from '../core/index.js';
+import type { InboxConsumer, InboxPort } from './inbox.port.js';
 import type { MessageContext } from './message-context.js';
 import type { MessageListenerOptions } from './message-listener.decorator.js';
 
@@ -22,8 +24,20 @@ export interface ListenerMethod {
 export interface Listener {
   /** `OrdersService.onOrder` */
   readonly name: string;
+  /** For a typed listener without the option `topics`: where its events are expected. Any topic may carry them. */
   readonly patterns: readonly TopicPattern[];
+  readonly contract?: AnyContract | undefined;
+  readonly inbox?: InboxConsumer | undefined;
   readonly options: MessageListenerOptions;
   /** @throws whatever the method throws or rejects with */
   call(content: unknown, context: MessageContext): Promise<void>;
+}
+
+/** The listeners of an application, and what they need. */
+export interface ListenerSource {
+  explore(): readonly Listener[];
+  /** Present if a listener has a contract. */
+  readonly reader?: EventReader | undefined;
+  /** Present if a listener has an inbox. */
+  readonly inbox?: InboxPort | undefined;
 }

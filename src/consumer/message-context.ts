@@ -1,6 +1,10 @@
 /** Message metadata passed to a listener along with the content. */
 export interface MessageContext {
+  /** `mmmq` for a dispatcher, over HTTP or in process. Optional only so that tests can omit it. */
+  readonly transport?: 'mmmq' | 'kafka';
   readonly topic: string;
+  /** The Kafka partition, in which `offset` then counts. */
+  readonly partition?: number | undefined;
   /**
    * Position in the topic, or -1 if the request had no `mmmq-*` headers. Offsets are reused after a topic is removed or
    * restored from a backup.
@@ -8,7 +12,7 @@ export interface MessageContext {
   readonly offset: number;
   /** Delivery attempt, from 1. Resets when the broker restarts. In a batch, the attempt of the first message. */
   readonly attempt: number;
-  /** Name of the sending dispatcher. Empty if the request had no `mmmq-*` headers. */
+  /** Name of the sending dispatcher, or id of the Kafka subscription. Empty if the request had no `mmmq-*` headers. */
   readonly dispatcher: string;
   /** The producer's message id. It stays the same on redelivery. */
   readonly id: string | undefined;
@@ -30,4 +34,10 @@ export interface MessageContext {
    * operations: `fetch(url, { signal })`.
    */
   readonly signal: AbortSignal;
+}
+
+/** The context of a listener with the option `inbox`. */
+export interface InboxContext<Transaction> extends MessageContext {
+  /** The open transaction that records the message. Make every write through it, and neither commit nor keep it. */
+  readonly transaction: Transaction;
 }

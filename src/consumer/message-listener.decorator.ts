@@ -1,7 +1,24 @@
 import 'reflect-metadata';
 import type { Type } from '@nestjs/common';
-import { OptionRules } from '../common/options/index.js';
+import { isObject, OptionRules } from '../common/options/index.js';
+import type { AnyContract, EventOf } from '../contracts/index.js';
 import { dispatcherNameProblem, InvalidValueError, LOCAL_TARGET, TopicPattern } from '../core/index.js';
+import type { InboxConsumer } from './inbox.port.js';
+
+type Patterns = string | TopicPattern | readonly (string | TopicPattern)[];
+
+/** Identifies a listener's effect in the inbox. */
+export interface ListenerInboxOptions {
+  /**
+   * The stable name of the effect, such as `billing.invoice`: 1 to 200 characters from `A-Z a-z 0-9 . _ : -`. Under a
+   * new name, every message counts as new.
+   */
+  readonly consumer: string;
+  /** Raise it when the effect changes its meaning. A message applied by another version is a collision. Default 1. */
+  readonly effectVersion?: number | undefined;
+  /** Raise it to apply messages again on purpose, as in the rebuild of a projection. Default 0. */
+  readonly effectGeneration?: number | undefined;
+}
 
 /** Which messages a listener receives, and how their content is passed. The default is parsed JSON. */
 export interface MessageListenerOptions {
@@ -20,12 +37,28 @@ export interface MessageListenerOptions {
   readonly whitelist?: boolean | undefined;
   /** Passes the exact bytes as a `Buffer`, because JSON.parse loses digits of large numbers. Not with `dto`. */
   readonly raw?: boolean | undefined;
+  /**
+   * Applies each message once: the listener runs in the transaction that records the message, and receives it in its
+   * `InboxContext`. A string is short for `{ consumer }`. It needs `InboxModule` from `mmmq/inbox`.
+   */
+  readonly inbox?: string | ListenerInboxOptions | undefined;
+  /** With a contract: the topics to take its events from. By default they are taken from any topic. */
+  readonly topics?: Patterns | undefined;
 }
+
+/** A decorator that accepts only a method whose first parameter can take the contract's events. */
+export type EventListenerDecorator<C> = <Method extends (event: EventOf<C>, context: never) => unknown>(
+  target: object,
+  method: string,
+  descriptor: TypedPropertyDescriptor<Method>,
+) => void;
 
 /** The metadata that the decorator stores on a method. */
 interface ListenerDefinition {
   readonly patterns: readonly TopicPattern[];
   readonly options: MessageListenerOptions;
+  readonly contract?: AnyContract | undefined;
+  readonly inbox?: InboxConsumer | undefined;
 }
 
 /** A method with at least one `@MessageListener`. */
@@ -42,7 +75,19 @@ const DEFINITIONS = Symbol.for('mmmq.message-listener');
 /** On the prototype, where it survives the replacement of the function. */
 const DECLARATIONS = Symbol.for('mmmq.message-listener.declarations');
 const RULES = new OptionRules('@MessageListener');
-const OPTIONS = ['dto', 'whitelist', 'raw', 'name'] as const satisfies readonly (keyof MessageListenerOptions)[];
+const OPTIONS = [
+  'dto',
+  'whitelist',
+  'raw',
+  'name',
+  'inbox',
+] as const satisfies readonly (keyof MessageListenerOptions)[];
+const CONTRACT_OPTIONS = ['name', 'inbox', 'topics'] as const satisfies readonly (keyof MessageListenerOptions)[];
+const CONSUMER_NAME = /^[\w.:-]{1,200}$/;
+const EFFECT = {
+  effectVersion: { min: 1, max: 1_000_000, byDefault: 1 },
+  effectGeneration: { min: 0, max: 1_000_000, byDefault: 0 },
+};
 
 /**
  * Registers a provider or controller method as the listener for all topics that match a pattern:
@@ -57,11 +102,25 @@ const OPTIONS = ['dto', 'whitelist', 'raw', 'name'] as const satisfies readonly 
  * @param patterns one or more, in dispatcher syntax: `order.*`, `order.**`, `order-?`
  * @throws {InvalidValueError} at load time, for an invalid pattern or option or a static method
  */
+export function MessageListener(patterns: Patterns, options?: Omit<MessageListenerOptions, 'topics'>): MethodDecorator;
+/**
+ * Registers a method as the listener for the events of a contract, from any transport:
+ *
+ *     @MessageListener(orderPlaced)
+ *     async onPlaced({ payload }: EventOf<typeof orderPlaced>): Promise<void> { … }
+ *
+ * An event that violates the contract becomes a dead letter and never reaches the method. This listener takes
+ * precedence over one for the event's topic. It needs the packages `ajv` and `ajv-formats`.
+ */
+export function MessageListener<C extends AnyContract>(
+  contract: C,
+  options?: Pick<MessageListenerOptions, 'name' | 'inbox' | 'topics'>,
+): EventListenerDecorator<C>;
 export function MessageListener(
-  patterns: string | TopicPattern | readonly (string | TopicPattern)[],
+  subject: Patterns | AnyContract,
   options: MessageListenerOptions = {},
 ): MethodDecorator {
-  const definition: ListenerDefinition = { patterns: patternsOf(patterns), options: checked(options) };
+  const definition = definitionOf(subject, options);
   return (target, method, descriptor) => {
     const rule = 'must decorate a named instance method, not a static method, a property, a symbol or an accessor';
     const listener: unknown = (descriptor as PropertyDescriptor | undefined)?.value;
@@ -101,7 +160,25 @@ export function definitionsOf(method: object): readonly ListenerDefinition[] {
   return (Reflect.getOwnMetadata(DEFINITIONS, method) as readonly ListenerDefinition[] | undefined) ?? [];
 }
 
-function patternsOf(given: string | TopicPattern | readonly (string | TopicPattern)[]): readonly TopicPattern[] {
+function definitionOf(subject: Patterns | AnyContract, given: MessageListenerOptions): ListenerDefinition {
+  const isContract = isObject(subject) && 'contractId' in subject;
+  const options = checked(given, isContract ? CONTRACT_OPTIONS : OPTIONS);
+  const inbox = options.inbox === undefined ? undefined : inboxConsumerOf(options.inbox);
+  if (!isContract) return { patterns: patternsOf(subject as Patterns), options, inbox };
+  const patterns = options.topics === undefined ? [] : patternsOf(options.topics);
+  return { patterns, options, inbox, contract: subject as AnyContract };
+}
+
+function inboxConsumerOf(given: string | ListenerInboxOptions): InboxConsumer {
+  const inbox = typeof given === 'string' ? { consumer: given } : given;
+  RULES.object('inbox', inbox, ['consumer', ...Object.keys(EFFECT)]);
+  const { consumer } = inbox;
+  if (typeof consumer !== 'string' || !CONSUMER_NAME.test(consumer))
+    throw RULES.invalid('inbox.consumer', consumer, 'must be 1 to 200 characters from A-Z a-z 0-9 . _ : -');
+  return { consumer, ...RULES.integers('inbox', inbox, EFFECT) };
+}
+
+function patternsOf(given: Patterns): readonly TopicPattern[] {
   const patterns = [given].flat().map((pattern) => TopicPattern.of(String(pattern)));
   if (patterns.length === 0) throw new InvalidValueError('the patterns of @MessageListener', '[]', 'must not be empty');
   return patterns;
@@ -113,8 +190,8 @@ function nameProblem(name: string): string | undefined {
   return dispatcherNameProblem(name);
 }
 
-function checked(options: MessageListenerOptions): MessageListenerOptions {
-  RULES.object('', options, OPTIONS);
+function checked(options: MessageListenerOptions, known: readonly string[]): MessageListenerOptions {
+  RULES.object('', options, known);
   const { name, dto, whitelist, raw } = options;
   const problem = name === undefined ? undefined : nameProblem(name);
   if (problem !== undefined) throw RULES.invalid('name', name, problem);

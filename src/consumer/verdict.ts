@@ -1,3 +1,4 @@
+import type { Result } from './inbound-message.js';
 import { Reject } from './reject.error.js';
 import { RetryLater } from './retry-later.error.js';
 
@@ -7,23 +8,31 @@ export type Verdict =
   /** `retry` is false if the message is rejected permanently. */
   | { readonly kind: 'nack'; readonly retry: boolean; readonly reason: string }
   /** The message cannot be handled now. `ms` is the requested delay, if any. */
-  | { readonly kind: 'later'; readonly ms?: number; readonly reason: string };
+  | { readonly kind: 'later'; readonly ms?: number | undefined; readonly reason: string };
 
 /** A dispatcher truncates reasons to this length. */
 const MAX_REASON_LENGTH = 1000;
 
 const NEVER_ABORTED = new AbortController().signal;
 
+const ACK: Verdict = { kind: 'ack' };
+
+/** What a result means to a dispatcher. */
+export function verdictOf(result: Result): Verdict {
+  if (!('reason' in result)) return ACK;
+  if (result.kind === 'retry') return { kind: 'later', ms: result.ms, reason: result.reason };
+  return { kind: 'nack', retry: result.kind === 'error', reason: result.reason };
+}
+
 /**
- * Converts a listener's error to a verdict.
+ * Classifies a listener's error.
  * @param signal the delivery's signal; a failure after it aborts may be caused by the abort, so it uses no resend
  */
-export function verdictOf(error: unknown, signal: AbortSignal): Verdict {
+export function failureOf(error: unknown, signal: AbortSignal): Extract<Result, { reason: string }> {
   const reason = truncate(reasonOf(error));
-  if (error instanceof Reject) return { kind: 'nack', retry: false, reason };
-  if (error instanceof RetryLater) return { kind: 'later', ms: error.ms, reason };
-  if (signal.aborted) return { kind: 'later', reason };
-  return { kind: 'nack', retry: true, reason };
+  if (error instanceof Reject) return { kind: 'rejected', reason };
+  if (error instanceof RetryLater) return { kind: 'retry', ms: error.ms, reason };
+  return signal.aborted ? { kind: 'retry', reason } : { kind: 'error', reason };
 }
 
 /**
@@ -32,7 +41,7 @@ export function verdictOf(error: unknown, signal: AbortSignal): Verdict {
  */
 export function readable(thrown: unknown): unknown {
   try {
-    verdictOf(thrown, NEVER_ABORTED);
+    failureOf(thrown, NEVER_ABORTED);
     stackOf(thrown);
     return thrown;
   } catch {
@@ -55,7 +64,7 @@ function reasonOf(error: unknown): string {
   );
 }
 
-function truncate(text: string): string {
+export function truncate(text: string): string {
   return Array.from(text.slice(0, 2 * MAX_REASON_LENGTH))
     .slice(0, MAX_REASON_LENGTH)
     .join('');

@@ -1,0 +1,55 @@
+import {
+  type DynamicModule,
+  type FactoryProvider,
+  Module,
+  type ModuleMetadata,
+  type OnModuleInit,
+} from '@nestjs/common';
+import { DiscoveryModule } from '@nestjs/core';
+import { distinctModule } from '../common/options/index.js';
+import { loadMessageTracing } from '../common/telemetry/index.js';
+import {
+  CONSUMER_SETTINGS,
+  type ConsumerOptions,
+  type ConsumerSettings,
+  consumerSettings,
+} from './consumer.options.js';
+import { ListenerExplorer } from './listener.explorer.js';
+import { ListenerPipeline } from './listener.pipeline.js';
+import { MessageExecutor } from './message.executor.js';
+import { FarthestShutdownModule, NearestShutdownModule } from './shutdown.modules.js';
+
+@Module({})
+class ExecutorModule implements OnModuleInit {
+  onModuleInit(): Promise<void> {
+    return loadMessageTracing();
+  }
+}
+
+/**
+ * Exports a {@link MessageExecutor} for a transport other than a dispatcher. It can be used next to `ConsumerModule`.
+ * @param imports the modules that provide what the options factory injects
+ * @param origin the receiver of the options, for messages
+ */
+export function executorModule(
+  imports: NonNullable<ModuleMetadata['imports']>,
+  { inject = [], useFactory }: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
+  origin: string,
+): DynamicModule {
+  const settings: FactoryProvider<ConsumerSettings> = {
+    provide: CONSUMER_SETTINGS,
+    inject,
+    useFactory: async (...dependencies) => consumerSettings(await useFactory(...dependencies), origin),
+  };
+  const executor: FactoryProvider<MessageExecutor> = {
+    provide: MessageExecutor,
+    inject: [CONSUMER_SETTINGS, ListenerExplorer],
+    useFactory: (given: ConsumerSettings, explorer: ListenerExplorer) => new MessageExecutor(given, explorer),
+  };
+  return distinctModule({
+    module: ExecutorModule,
+    imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
+    providers: [settings, ListenerPipeline, ListenerExplorer, executor],
+    exports: [MessageExecutor],
+  });
+}

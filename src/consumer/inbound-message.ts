@@ -1,0 +1,39 @@
+import type { AccompanyingIdentity, ReadEvent } from '../contracts/index.js';
+import type { InboxConsumer } from './inbox.port.js';
+import type { MessageContext } from './message-context.js';
+
+/** What a transport passes to the executor. */
+export interface InboundMessage {
+  /** The listener receives this object. */
+  readonly context: MessageContext;
+  /** The JSON content, or the envelope of an event. It may be any bytes, unless the transport is `mmmq`. */
+  readonly content: Buffer;
+  /** Values from the transport that an envelope must agree with. */
+  readonly accompanying?: AccompanyingIdentity | undefined;
+}
+
+/** What became of a message. A `reason` has at most 1000 characters. */
+export type Result =
+  /** The message is done. `ignored`: no listener matches, and the option `noListener` acknowledges such messages. */
+  | { readonly kind: 'applied' | 'duplicate' | 'ignored' }
+  /** The message cannot be handled now, through no fault of its own. `ms` is the requested delay, if any. */
+  | { readonly kind: 'retry'; readonly ms?: number | undefined; readonly reason: string }
+  /** The listener threw an unexpected error. Another attempt may succeed. */
+  | { readonly kind: 'error'; readonly reason: string }
+  /**
+   * Another attempt would fail in the same way.
+   * - `rejected`: the listener threw `Reject`.
+   * - `invalid`: the content violates its contract or DTO, is not JSON, or lacks the id that the inbox needs.
+   * - `collision`: the inbox has the same id with other content.
+   * - `expired`: the message is older than what the inbox has purged, so it may be a duplicate.
+   */
+  | { readonly kind: 'rejected' | 'invalid' | 'collision' | 'expired' | 'no-listener'; readonly reason: string };
+
+/** A result, with what is known about the message by then. */
+export type Outcome = Result & {
+  /** `OrdersService.onOrder` */
+  readonly listener?: string | undefined;
+  readonly inbox?: InboxConsumer | undefined;
+  /** Present if the content is a valid event for a typed listener. */
+  readonly event?: ReadEvent | undefined;
+};

@@ -1,0 +1,73 @@
+import type { EventReader, ReadEvent } from '../contracts/index.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import type { InboundMessage } from './inbound-message.js';
+import type { Listener } from './listener.js';
+import { ListenerTable } from './listener.table.js';
+import { commonTopic } from './pattern-comparison.js';
+
+export interface Route {
+  /** Undefined if no listener matches. */
+  readonly listener: Listener | undefined;
+  /** The parsed event, for a typed listener. */
+  readonly event?: ReadEvent;
+  /** Why the content is not a valid event, if it had to be one. */
+  readonly problem?: string;
+  /** The contract that the content names. */
+  readonly contractId?: string | undefined;
+}
+
+/** Chooses the listener of a message: the one for its contract, or else the one for its topic. */
+export class ListenerRouter {
+  private readonly table: ListenerTable;
+  private readonly typed: readonly Listener[];
+  private readonly names: ReadonlySet<string | undefined>;
+
+  /** @throws {MmmqError} if two listeners are ambiguous */
+  constructor(
+    readonly listeners: readonly Listener[],
+    private readonly reader: EventReader | undefined,
+  ) {
+    this.typed = listeners.filter(({ contract }) => contract !== undefined);
+    this.table = new ListenerTable(listeners.filter(({ contract }) => contract === undefined));
+    this.names = new Set(listeners.map(({ options }) => options.name));
+    for (const [index, one] of this.typed.entries())
+      for (const other of this.typed.slice(index + 1)) assertDistinct(one, other);
+  }
+
+  routeOf({ context: { topic, dispatcher, transport }, content, accompanying }: InboundMessage): Route {
+    const name = this.names.has(dispatcher) ? dispatcher : undefined;
+    const byTopic = this.table.listenerFor(topic, name);
+    const plain = byTopic?.options.name === name ? byTopic : undefined;
+    const candidates = this.typed.filter(
+      (each) => each.options.name === name && (each.options.topics === undefined || matches(each, topic)),
+    );
+    if (this.reader === undefined || candidates.length === 0) return { listener: plain };
+    if (plain !== undefined && !content.includes('"contractId"')) return { listener: plain };
+
+    const read = this.reader.parseEnvelope(content, accompanying);
+    const { contractId } = read.kind === 'EVENT' ? read.event : read;
+    const listener = candidates.find(({ contract }) => contract?.contractId === contractId);
+    if (read.kind === 'EVENT') return listener ? { listener, event: read.event } : { listener: plain, contractId };
+    const problem = `invalid event (${read.refusal}): ${read.pointer || 'the envelope'} ${read.rule}`;
+    if (listener !== undefined) return { listener, problem };
+    // Damage on a topic of events is an error, even if messages without a listener are acknowledged.
+    const isEventTopic = transport === 'kafka' || candidates.some((each) => matches(each, topic));
+    const isDamaged = plain === undefined && contractId === undefined && isEventTopic;
+    return isDamaged ? { listener: undefined, problem } : { listener: plain, contractId };
+  }
+}
+
+function matches({ patterns }: Listener, topic: string): boolean {
+  return patterns.some((pattern) => pattern.matches(topic));
+}
+
+function assertDistinct(one: Listener, other: Listener): void {
+  if (one.contract?.contractId !== other.contract?.contractId || one.options.name !== other.options.name) return;
+  const topicsOf = ({ options, patterns }: Listener): string[] => (options.topics ? patterns.map(String) : ['**']);
+  if (topicsOf(one).every((a) => topicsOf(other).every((b) => commonTopic(a, b) === undefined))) return;
+  throw new MmmqError(
+    ErrorCode.INVALID_SETTINGS,
+    `${one.name} and ${other.name} both listen to the contract ${one.contract?.contractId}, but an event is passed ` +
+      'to only one listener; give them different names or topics',
+  );
+}

@@ -1,0 +1,171 @@
+import { Logger } from '@nestjs/common';
+import { inMessageSpan, isTraced, SafeLogger } from '../common/telemetry/index.js';
+import type { ReadEvent } from '../contracts/index.js';
+import { type ConsumerSettings, NoListener } from './consumer.options.js';
+import { readContent } from './content.reader.js';
+import { deduplicationIdOf } from './deduplication-id.js';
+import { NO_OFFSET } from './delivery.reader.js';
+import type { InboundMessage, Outcome, Result } from './inbound-message.js';
+import { inboxClaimOf } from './inbox-claim.js';
+import type { InboxPort } from './inbox.port.js';
+import type { Listener, ListenerSource } from './listener.js';
+import { ListenerRouter } from './listener.router.js';
+import type { InboxContext, MessageContext } from './message-context.js';
+import { RetryLater } from './retry-later.error.js';
+import { failureOf, readable, stackOf, truncate, verdictOf } from './verdict.js';
+
+const APPLIED: Result = { kind: 'applied' };
+const DUPLICATE: Result = { kind: 'duplicate' };
+const STARTING: Result = { kind: 'retry', reason: 'the application is starting; retry later' };
+const STOPPING: Result = { kind: 'retry', reason: 'the application is stopping; retry later' };
+
+/**
+ * Handles one message of any transport: chooses the listener, validates the content, consults the inbox and calls the
+ * listener. The transport decides what an outcome means for its acknowledgements.
+ */
+export class MessageExecutor {
+  private readonly logger = new SafeLogger(new Logger('Consumer'));
+  private router: ListenerRouter | undefined;
+  private isStopping = false;
+
+  constructor(
+    private readonly settings: Pick<ConsumerSettings, 'noListener' | 'deduplication' | 'offsetIdsBefore'>,
+    private readonly source: ListenerSource,
+  ) {}
+
+  /**
+   * Discovers the listeners. Call it in `onApplicationBootstrap`.
+   * @throws {MmmqError} if two listeners are ambiguous or a listener cannot be called
+   */
+  start(): readonly Listener[] {
+    if (this.router !== undefined) return this.router.listeners;
+    const router = new ListenerRouter(this.source.explore(), this.source.reader);
+    for (const { name, patterns, contract, inbox } of router.listeners) {
+      if (inbox !== undefined) this.source.inbox?.register(inbox, contract);
+      this.logger.log(`${name} listens to ${contract ? `the contract ${contract.contractId}` : patterns.join(', ')}`);
+    }
+    if (router.listeners.length === 0)
+      this.logger.warn('no @MessageListener method found; check that its class is a provider of a module');
+    this.router = router;
+    return router.listeners;
+  }
+
+  /** From now on no listener is called, and the failure of one in progress is a `retry`. */
+  stop(): void {
+    this.isStopping = true;
+  }
+
+  /** Never throws because of a listener or the content. */
+  async execute(message: InboundMessage): Promise<Outcome> {
+    if (this.router === undefined) return STARTING;
+    const { context } = message;
+    const { listener, event, problem, contractId } = this.router.routeOf(message);
+    const known = { listener: listener?.name, inbox: listener?.inbox, event };
+    if (problem !== undefined) {
+      this.logger.warn(`${describeMessage(context)}: the message is rejected: ${truncate(problem)}`);
+      return { kind: 'invalid', reason: truncate(problem), ...known };
+    }
+    if (listener === undefined) return this.withoutListener(context, contractId);
+    const work = (): Promise<Result> => this.callOnce(listener, message, event);
+    const { topic, dispatcher } = context;
+    const result = await (isTraced(context.traceparent)
+      ? inMessageSpan({ name: 'process', parent: context, topic, dispatcher, errorTypeOf }, work)
+      : work());
+    return { ...result, ...known };
+  }
+
+  private withoutListener(context: MessageContext, contractId: string | undefined): Result {
+    const contract = contractId === undefined ? '' : ` or the contract ${contractId}`;
+    const reason = `no listener of the consumer matches the topic ${context.topic}${contract}`;
+    switch (this.settings.noListener) {
+      case NoListener.ACKNOWLEDGE:
+        return { kind: 'ignored' };
+      case NoListener.RETRY:
+        this.logger.warn(`${describeMessage(context)}: ${reason}; the message will be retried`);
+        return { kind: 'retry', reason };
+      default:
+        this.logger.warn(`${describeMessage(context)}: ${reason}; the message is rejected`);
+        return { kind: 'no-listener', reason };
+    }
+  }
+
+  private async callOnce(listener: Listener, message: InboundMessage, event: ReadEvent | undefined): Promise<Result> {
+    const { deduplication, offsetIdsBefore } = this.settings;
+    const { context, content } = message;
+    // With neither an id nor an offset, a redelivery looks like a new message with the same content.
+    const isIdentifiable = context.id !== undefined || context.offset !== NO_OFFSET;
+    // A cache in front of the inbox would hide collisions.
+    if (deduplication === undefined || !isIdentifiable || listener.inbox !== undefined)
+      return await this.call(listener, message, event);
+    let result: Result | undefined;
+    const work = async (): Promise<void> => {
+      result = await this.call(listener, message, event);
+      // Throw so that failed work is not recorded as done.
+      if ('reason' in result) throw new Error(result.reason);
+    };
+    try {
+      await deduplication.once(deduplicationIdOf(context, content, offsetIdsBefore), work);
+      // A store that swallows the failure must not turn it into an ACK.
+      return result ?? DUPLICATE;
+    } catch (error) {
+      if (result !== undefined && 'reason' in result) return result;
+      // The store failed, not the listener, so this does not count against the resend limit.
+      this.logger.error(`${describeMessage(context)}: deduplication failed`, stackOf(readable(error)));
+      return { kind: 'retry', reason: "the consumer's deduplication failed" };
+    }
+  }
+
+  private async call(listener: Listener, message: InboundMessage, event: ReadEvent | undefined): Promise<Result> {
+    const { context } = message;
+    let isRead = false;
+    try {
+      const claim = listener.inbox && inboxClaimOf(listener.inbox, context, message.content, event);
+      const content = event ?? (await readContent(message.content, listener.options));
+      isRead = true;
+      // This call may have waited a long time for another request with the same message.
+      context.signal.throwIfAborted();
+      if (this.isStopping) return STOPPING;
+      if (claim === undefined) {
+        await listener.call(content, context);
+        return APPLIED;
+      }
+      const work = (transaction: unknown): Promise<void> =>
+        listener.call(content, { ...context, transaction } as InboxContext<unknown>);
+      const result = await (this.source.inbox as InboxPort).once(claim, work, context.signal);
+      if (!('reason' in result)) return result;
+      this.logger.warn(`${describeMessage(context)}: ${listener.name}: ${result.reason}`);
+      return { kind: result.kind, reason: truncate(result.reason) };
+    } catch (thrown) {
+      return this.failed(`${describeMessage(context)}: ${listener.name}`, readable(thrown), context.signal, isRead);
+    }
+  }
+
+  private failed(what: string, error: unknown, signal: AbortSignal, isRead: boolean): Result {
+    const failure = failureOf(error, signal);
+    const { kind, reason } = failure;
+    if (kind === 'retry') {
+      const verb = error instanceof RetryLater ? 'deferred the message' : 'did not finish in time';
+      this.logger.warn(`${what} ${verb}: ${reason}`);
+    } else if (this.isStopping) {
+      // The shutdown may have caused the failure, even one that the listener reports as a Reject.
+      this.logger.warn(`${what} failed during shutdown; the message will be retried: ${reason}`);
+      return { kind: 'retry', reason };
+    } else if (kind === 'error') this.logger.error(`${what} failed: ${reason}`, stackOf(error));
+    else this.logger.warn(`${what} rejected the message: ${reason}`);
+    return kind === 'rejected' && !isRead ? { kind: 'invalid', reason } : failure;
+  }
+}
+
+function errorTypeOf(result: Result): string | undefined {
+  const { kind } = verdictOf(result);
+  return kind === 'ack' ? undefined : kind;
+}
+
+/** Identifies the message in logs. Never includes its content. */
+function describeMessage({ dispatcher, topic, partition, offset, attempt }: MessageContext): string {
+  if (offset === NO_OFFSET) return `topic ${topic}`;
+  const position = `offset ${offset}, attempt ${attempt}`;
+  return partition === undefined
+    ? `dispatcher ${dispatcher}, topic ${topic}, ${position}`
+    : `subscription ${dispatcher}, topic ${topic}, partition ${partition}, ${position}`;
+}
