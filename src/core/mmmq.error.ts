@@ -22,6 +22,8 @@ export const ErrorCode = {
   NOT_STORED: 'MMMQ_NOT_STORED',
   /** The producer's memory or spool limit is reached. The message was not sent. */
   PRODUCER_FULL: 'MMMQ_PRODUCER_FULL',
+  /** The broker does not support delays, and has stored the message for immediate delivery. Upgrade the broker. */
+  DELAY_IGNORED: 'MMMQ_DELAY_IGNORED',
   /** The files are damaged in a way that a crash cannot explain. */
   CORRUPT: 'MMMQ_CORRUPT',
   /** Retention or a purge has deleted the requested offset. */

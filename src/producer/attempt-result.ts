@@ -7,11 +7,19 @@ import type { TransportAnswer } from './transport/index.js';
 /** The result of one attempt for one message. */
 export type AttemptResult =
   | { readonly kind: 'acknowledged'; readonly offset: number }
+  | { readonly kind: 'delayed'; readonly deliverAt: number }
   /** Permanently rejected and not stored. Retrying it unchanged fails again. */
   | ({ readonly kind: 'refused' } & Refusal)
   | Unsettled
   /** The batch was too large or has no route, and no message was examined. Resend in smaller batches. */
   | { readonly kind: 'apart' };
+
+/** The result of one attempt to cancel. */
+export type CancelResult =
+  | { readonly kind: 'cancelled' }
+  | { readonly kind: 'not-pending' }
+  | ({ readonly kind: 'refused' } & Refusal)
+  | Unsettled;
 
 /** An inconclusive result. The message should be retried. */
 export interface Unsettled {
@@ -45,7 +53,7 @@ export function isInvalidMessageStatus(status: number): boolean {
 }
 
 /** Turns a 401 or 403 into a result that is retried, and leaves any other as it is. */
-export function deniedAsUnsettled(result: AttemptResult): AttemptResult {
+export function deniedAsUnsettled<Result extends AttemptResult | CancelResult>(result: Result): Result | Unsettled {
   if (result.kind !== 'refused' || (result.status !== 401 && result.status !== 403)) return result;
   const { status, reason } = result;
   return {
@@ -91,6 +99,19 @@ export function classifyResponse(
   return topics.map(() => whole);
 }
 
+/** A 404 counts as "not pending" only if a broker with delays sent it. Any other server responds with 404 too. */
+export function classifyCancel(response: TransportAnswer, nowMs: number): CancelResult {
+  const { status, headers } = response;
+  const body = parsed(response.body.toString());
+  const cancelled = isObject(body) ? body['cancelled'] : undefined;
+  if (status === 200 && cancelled === true) return { kind: 'cancelled' };
+  if (status === 404 && (cancelled === false || nackOf(body).isNack)) return { kind: 'not-pending' };
+  if (NO_ROUTE_STATUSES.has(status))
+    return { kind: 'refused', status, reason: 'this URL has no route to cancel; upgrade the broker or check the URL' };
+  // Without a topic, nothing is classified as stored.
+  return classify(status, body, undefined, retryAfterOf(headers['retry-after'], nowMs)) as CancelResult;
+}
+
 /**
  * Fast path for a batch that is fully acknowledged at consecutive offsets, as nearly all are. Comparing with the
  * expected text takes a third of the time of parsing.
@@ -111,6 +132,8 @@ function classify(status: number, body: unknown, topic: string | undefined, retr
   const isSuccess = status >= 200 && status < 300;
   // The common case.
   const offset = isSuccess ? offsetOf(body, topic) : undefined;
+  const deliverAt = isSuccess && offset === undefined ? ackField(body, topic, 'deliverAt') : undefined;
+  if (deliverAt !== undefined) return { kind: 'delayed', deliverAt };
   if (offset !== undefined) return { kind: 'acknowledged', offset };
   if (isSuccess && topic !== undefined && isBareAck(body)) return { kind: 'acknowledged', offset: UNKNOWN_OFFSET };
   const nack = nackOf(body);
@@ -136,10 +159,14 @@ function classify(status: number, body: unknown, topic: string | undefined, retr
 }
 
 function offsetOf(body: unknown, topic: string | undefined): number | undefined {
+  return ackField(body, topic, 'offset');
+}
+
+function ackField(body: unknown, topic: string | undefined, field: 'offset' | 'deliverAt'): number | undefined {
   if (topic === undefined || !isObject(body)) return undefined;
   if (body['acknowledgement'] !== Acknowledgement.ACK || body['topic'] !== topic) return undefined;
-  const offset = body['offset'];
-  return Number.isSafeInteger(offset) && (offset as number) >= 0 ? (offset as number) : undefined;
+  const value = body[field];
+  return Number.isSafeInteger(value) && (value as number) >= 0 ? (value as number) : undefined;
 }
 
 /** The plain protocol's acknowledgement. One that names a topic or an offset must name the right ones. */

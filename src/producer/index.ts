@@ -11,6 +11,8 @@ export {
   type Stamp,
 } from '../common/file-system/index.js';
 export type { BrokerCheck } from './broker-check.js';
+export { CancelError } from './cancel.error.js';
+export { DelayIgnoredError } from './delay-ignored.error.js';
 export { NotStoredError } from './not-stored.error.js';
 export type { MessageDetails, TraceHeaders } from './outgoing-message.js';
 export { ProduceIndeterminateError } from './produce-indeterminate.error.js';
@@ -21,6 +23,8 @@ export { ProducerFullError } from './producer-full.error.js';
 export { ProducerModule, type ProducerModuleAsyncOptions, type ProducerModuleOptions } from './producer.module.js';
 export type {
   AcknowledgedEvent,
+  CancelledEvent,
+  DelayedEvent,
   FailedEvent,
   MessageEvent,
   ProducerObserver,
@@ -29,9 +33,18 @@ export type {
 export type { LossyContent, ProducerAuth, ProducerBatch, ProducerOptions, SpoolOptions } from './producer.options.js';
 export { Producer, type ProduceMessage, type ProduceOptions } from './producer.js';
 export { rawJson, RawJson } from './raw-json.js';
-export type { AcknowledgedReceipt, ProduceResult, Receipt, SpooledReceipt } from './receipt.js';
+export type {
+  AcknowledgedReceipt,
+  CancelReceipt,
+  DelayedReceipt,
+  ProduceResult,
+  Receipt,
+  SpooledReceipt,
+} from './receipt.js';
+export type { DelayOptions } from './timing.js';
 export {
   TransportError,
+  type CancelRequest,
   type ProducerTransport,
   type TransportAnswer,
   type TransportRequest,

@@ -12,6 +12,7 @@ import {
 import { messageId } from './message-id.js';
 import { ProduceRefusedError } from './produce-refused.error.js';
 import { RawJson } from './raw-json.js';
+import { deliverAtOf, type DelayOptions } from './timing.js';
 
 /** A validated message, serialized once so that every retry sends the same bytes. */
 export interface OutgoingMessage {
@@ -25,6 +26,8 @@ export interface OutgoingMessage {
   readonly isOneLine: boolean;
   /** Sent as request headers, so all messages of a request share it. */
   readonly trace: TraceContext | undefined;
+  /** Epoch milliseconds, if the message is delayed. */
+  readonly deliverAt?: number | undefined;
 }
 
 /** Content that exceeds the depth limit has at least this many brackets. */
@@ -35,6 +38,8 @@ export interface MessageDetails {
   readonly id?: string | undefined;
   readonly key?: string | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** Time to live in milliseconds, counted from `deliverAt` or else from when the broker stores the message. */
+  readonly ttlMs?: number | undefined;
 }
 
 /** Values of the `traceparent` and `tracestate` headers. */
@@ -50,12 +55,19 @@ export interface TraceHeaders {
 export function outgoingMessage(
   topic: string,
   content: unknown,
-  details: MessageDetails,
+  details: MessageDetails & DelayOptions,
   traced: TraceHeaders,
+  now: () => number = Date.now,
 ): OutgoingMessage {
-  const { id = messageId(), key, headers } = details;
+  const { id = messageId(), key, headers, ttlMs } = details;
   try {
+    const deliverAt = deliverAtOf(details, now);
+    // JSON.stringify would turn NaN into null, which means no limit.
+    if (ttlMs !== undefined && !(Number.isSafeInteger(ttlMs) && ttlMs > 0))
+      throw new PublishRefusedError(400, 'ttlMs', 'must be an integer of milliseconds, 1 or more');
     const isPlain =
+      deliverAt === undefined &&
+      ttlMs === undefined &&
       key === undefined &&
       headers === undefined &&
       (details.id === undefined || isPlainId(id)) &&
@@ -64,7 +76,9 @@ export function outgoingMessage(
     // The common case. Serializing only the content is 25% faster than serializing the whole message.
     const contentJson = opening === undefined ? undefined : jsonOf(content);
     const json =
-      contentJson === undefined ? jsonOfAll(topic, id, details, content) : `${opening}${id}","content":${contentJson}}`;
+      contentJson === undefined
+        ? jsonOfAll(topic, id, details, deliverAt, content)
+        : `${opening}${id}","content":${contentJson}}`;
     const length = bytesOf(json, contentJson);
     // A broker closes the connection on a far too large body, which would leave the outcome unknown.
     checkSize(length);
@@ -79,6 +93,7 @@ export function outgoingMessage(
       length,
       isOneLine: !(content instanceof RawJson) || !json.includes('\n'),
       trace: traceContextOf(traced.traceparent, traced.tracestate),
+      deliverAt,
     };
   } catch (error) {
     if (!(error instanceof PublishRefusedError)) throw error;
@@ -145,10 +160,16 @@ function isPlainContent(content: unknown): boolean {
   }
 }
 
-function jsonOfAll(topic: unknown, id: unknown, { key, headers }: MessageDetails, content: unknown): string {
+function jsonOfAll(
+  topic: unknown,
+  id: unknown,
+  { key, headers, ttlMs }: MessageDetails,
+  deliverAt: number | undefined,
+  content: unknown,
+): string {
   // Object literals, because V8 gives each spread copy a new shape.
-  if (content instanceof RawJson) return jsonAround(content.bytes, { topic, id, key, headers });
-  return jsonOf({ topic, id, key, headers, content }) as string;
+  if (content instanceof RawJson) return jsonAround(content.bytes, { topic, id, key, headers, deliverAt, ttlMs });
+  return jsonOf({ topic, id, key, headers, deliverAt, ttlMs, content }) as string;
 }
 
 /** The content must be a single JSON value. Unchecked, `1,"key":"k"` would inject a second field. */

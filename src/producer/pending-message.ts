@@ -1,12 +1,13 @@
 import { onAbort, type Cohort } from '../common/async/index.js';
 import type { SafeObserver } from '../common/telemetry/index.js';
+import { DelayIgnoredError } from './delay-ignored.error.js';
 import { NotStoredError } from './not-stored.error.js';
 import type { OutgoingMessage } from './outgoing-message.js';
 import { ProduceIndeterminateError } from './produce-indeterminate.error.js';
 import { ProduceRefusedError, type Refusal } from './produce-refused.error.js';
 import type { LastAnswer } from './produce.error.js';
 import type { ProducerObserver } from './producer.observer.js';
-import type { Receipt } from './receipt.js';
+import type { DelayedReceipt, Receipt } from './receipt.js';
 import { isInvalidMessageStatus, type Unsettled } from './attempt-result.js';
 
 export const PendingState = {
@@ -40,7 +41,7 @@ export interface AttemptRules {
  * stored unless a later attempt proves that.
  */
 export class PendingMessage {
-  readonly receipt: Promise<Receipt>;
+  readonly receipt: Promise<Receipt | DelayedReceipt>;
   state: PendingState = PendingState.WAITING;
   isExpired = false;
   /** The group that shares its deadline timer. */
@@ -49,7 +50,7 @@ export class PendingMessage {
   private mayBeStored = false;
   private answer: LastAnswer | undefined;
   private reason = 'it was still queued at the deadline';
-  private resolve!: (receipt: Receipt) => void;
+  private resolve!: (receipt: Receipt | DelayedReceipt) => void;
   private reject!: (error: unknown) => void;
   private listener!: PendingListener;
   private removeAbortListener: (() => void) | undefined;
@@ -105,9 +106,20 @@ export class PendingMessage {
   }
 
   acknowledge(offset: number): void {
-    const { topic, id } = this.message;
+    const { topic, id, deliverAt } = this.message;
+    if (deliverAt !== undefined) {
+      this.observer.emit('delayIgnored', { topic, id, source: 'produce', offset });
+      this.settle(() => this.reject(new DelayIgnoredError(topic, id, offset)));
+      return;
+    }
     this.observer.emit('acknowledged', { topic, id, source: 'produce', offset });
     this.settle(() => this.resolve({ outcome: 'acknowledged', topic, offset, id }));
+  }
+
+  acknowledgeDelay(deliverAt: number): void {
+    const { topic, id } = this.message;
+    this.observer.emit('delayed', { topic, id, source: 'produce', deliverAt });
+    this.settle(() => this.resolve({ outcome: 'delayed', topic, id, deliverAt }));
   }
 
   /** A rejection that is not about the message (such as 401) does not prove that an earlier attempt failed. */

@@ -11,6 +11,16 @@ export interface AcknowledgedEvent extends MessageEvent {
   readonly offset: number;
 }
 
+export interface DelayedEvent extends MessageEvent {
+  /** Epoch milliseconds. */
+  readonly deliverAt: number;
+}
+
+export interface CancelledEvent extends MessageEvent {
+  /** `not-pending` if the cancel came too late, or the broker never had the message. */
+  readonly outcome: 'cancelled' | 'not-pending';
+}
+
 export interface RefusedEvent extends MessageEvent {
   /** The HTTP status. */
   readonly status: number;
@@ -26,6 +36,12 @@ export interface FailedEvent extends MessageEvent {
  */
 export interface ProducerObserver {
   acknowledged?(event: AcknowledgedEvent): void;
+  /** The broker has stored a delayed message. */
+  delayed?(event: DelayedEvent): void;
+  /** The broker does not support delays, and has stored a delayed message for immediate delivery. */
+  delayIgnored?(event: AcknowledgedEvent): void;
+  /** A cancel that waited in the spool has its outcome. */
+  cancelled?(event: CancelledEvent): void;
   /** The message was written to the spool. */
   spooled?(event: FailedEvent): void;
   /** The message was rejected permanently: the produce call failed, or the message is in the dead file. */

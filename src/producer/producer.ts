@@ -3,6 +3,7 @@ import { ByteBudget, Semaphore, systemClock } from '../common/async/index.js';
 import { inMessageSpan, isTraced, loadMessageTracing, SafeLogger, SafeObserver } from '../common/telemetry/index.js';
 import { activeTrace, type ActiveTrace } from './active-trace.js';
 import type { BrokerCheck } from './broker-check.js';
+import { Canceller } from './canceller.js';
 import { ContentCheck } from './content-check.js';
 import { memoryBytesOf } from './message-memory.js';
 import { NotStoredError } from './not-stored.error.js';
@@ -14,8 +15,9 @@ import type { ProducerObserver } from './producer.observer.js';
 import type { ProducerOptions } from './producer.options.js';
 import { producerSettings, type ProducerSettings } from './producer.settings.js';
 import { Publisher } from './publisher.js';
-import type { ProduceResult, Receipt } from './receipt.js';
+import type { CancelReceipt, DelayedReceipt, ProduceResult, Receipt } from './receipt.js';
 import { Spool } from './spool/index.js';
+import type { DelayOptions } from './timing.js';
 import { TopicSendQueue, type SendQueueDependencies } from './topic-send-queue.js';
 import { BearerTransport, CallersTransport, UndiciTransport, type ProducerTransport } from './transport/index.js';
 
@@ -42,7 +44,10 @@ export interface ProduceOptions extends MessageDetails, TraceHeaders {
 }
 
 /** Makes the compiler check that `produceBatch` forwards every option. */
-type AllBatchOptions = Record<Exclude<keyof ProduceOptions, 'maxAttempts' | 'onSent'>, unknown>;
+type AllBatchOptions = Record<Exclude<keyof (ProduceOptions & DelayOptions), 'maxAttempts' | 'onSent'>, unknown>;
+
+type NoDelay = { readonly [Option in keyof DelayOptions]?: undefined };
+type BatchOptions = { readonly signal?: AbortSignal | undefined };
 
 /** One message of a batch. */
 export interface ProduceMessage extends Omit<ProduceOptions, 'signal' | 'maxAttempts' | 'onSent'> {
@@ -70,9 +75,13 @@ interface ProducerDependencies {
  */
 export class Producer {
   private readonly queues = new Map<string, TopicSendQueue>();
+  private readonly canceller: Canceller;
+  private readonly now = (): number => this.deps.queueDeps.clock.now();
   private closing: Promise<void> | undefined;
 
-  private constructor(private readonly deps: ProducerDependencies) {}
+  private constructor(private readonly deps: ProducerDependencies) {
+    this.canceller = new Canceller(deps.queueDeps);
+  }
 
   /**
    * Does not contact the broker, so it works while the broker is down. Opens the spool, if any, and starts draining it.
@@ -141,10 +150,22 @@ export class Producer {
    * @throws {ProducerClosedError} nothing was sent
    * @throws the signal's reason if it aborts and the message is definitely not stored
    */
-  produce(topic: string, content: unknown, options: ProduceOptions = {}): Promise<Receipt> {
+  produce(topic: string, content: unknown, options?: ProduceOptions & NoDelay): Promise<Receipt>;
+  /**
+   * Publishes a message that is delivered later. Its receipt is `delayed` or `spooled`.
+   * @throws {DelayIgnoredError} the broker is too old for delays, and delivers the message now
+   */
+  produce(topic: string, content: unknown, options: ProduceOptions & DelayOptions): Promise<Receipt | DelayedReceipt>;
+  // `ReturnType` and mocking libraries see only the last signature, so it is the one without a delay.
+  produce(topic: string, content: unknown, options?: ProduceOptions): Promise<Receipt>;
+  produce(
+    topic: string,
+    content: unknown,
+    options: ProduceOptions & DelayOptions = {},
+  ): Promise<Receipt | DelayedReceipt> {
     try {
       const trace = options.traceparent === undefined ? this.deps.activeTrace() : options;
-      const message = outgoingMessage(topic, content, options, trace);
+      const message = outgoingMessage(topic, content, options, trace, this.now);
       this.deps.contentCheck.check(message, content);
       // Checked after serializing, because `toJSON` could abort the signal before a listener is attached.
       options.signal?.throwIfAborted();
@@ -159,17 +180,29 @@ export class Producer {
    * Publishes messages in order per topic, in as few requests as possible. Each succeeds or fails independently.
    * @returns one result per message, in order: its receipt, or the error that `produce` would have thrown
    */
+  produceBatch(
+    messages: readonly (ProduceMessage & NoDelay)[],
+    options?: BatchOptions,
+  ): Promise<readonly ProduceResult[]>;
+  produceBatch(
+    messages: readonly (ProduceMessage & DelayOptions)[],
+    options?: BatchOptions,
+  ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]>;
+  produceBatch(messages: readonly ProduceMessage[], options?: BatchOptions): Promise<readonly ProduceResult[]>;
   async produceBatch(
-    messages: readonly ProduceMessage[],
-    { signal }: { readonly signal?: AbortSignal | undefined } = {},
-  ): Promise<readonly ProduceResult[]> {
+    messages: readonly (ProduceMessage & DelayOptions)[],
+    { signal }: BatchOptions = {},
+  ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]> {
     return Promise.all(
-      messages.map(({ topic, content, id, key, headers, traceparent, tracestate }) =>
+      messages.map(({ topic, content, id, key, headers, deliverAt, delayMs, ttlMs, traceparent, tracestate }) =>
         // An object literal, because V8 gives each spread copy a new shape.
         this.produce(topic, content, {
           id,
           key,
           headers,
+          deliverAt,
+          delayMs,
+          ttlMs,
           traceparent,
           tracestate,
           signal,
@@ -179,6 +212,15 @@ export class Producer {
         ),
       ),
     );
+  }
+
+  /**
+   * Cancels a delayed message. It takes effect after this producer's earlier produce calls for the id. If the message
+   * may be in the spool, or the broker is unavailable, the cancel goes to the spool too.
+   * @throws {CancelError} the cancel is not confirmed, so the message may still be delivered
+   */
+  cancel(topic: string, id: string): Promise<CancelReceipt> {
+    return this.canceller.cancel(topic, id, this.queues.get(topic)?.outcomesOf(id) ?? Promise.resolve());
   }
 
   /**
@@ -198,7 +240,7 @@ export class Producer {
     return (this.closing ??= this.shutDown());
   }
 
-  private accept(message: OutgoingMessage, rules: AttemptRules): Promise<Receipt> {
+  private accept(message: OutgoingMessage, rules: AttemptRules): Promise<Receipt | DelayedReceipt> {
     const { queueDeps, observer, settings } = this.deps;
     const { spool, budget } = queueDeps;
     const { topic, id } = message;
@@ -250,9 +292,10 @@ export class Producer {
     const timer = setTimeout(() => {
       grace.abort();
       for (const queue of queues) queue.giveUp();
+      this.canceller.giveUp();
     }, CLOSE_GRACE_MS);
     try {
-      await Promise.all(queues.map((queue) => queue.ended));
+      await Promise.all([this.canceller.close(), ...queues.map((queue) => queue.ended)]);
       // Closed after the queues, because they write their unsent messages to it.
       await queueDeps.spool?.close(grace.signal);
     } finally {

@@ -4,7 +4,15 @@ import { brokerCheckOf, CHECK_BODY, failedBrokerCheck, type BrokerCheck } from '
 import type { BatchLimits } from './next-batch.js';
 import type { OutgoingMessage } from './outgoing-message.js';
 import { TransportError, type AttemptRequest, type AttemptTransport } from './transport/index.js';
-import { classifyResponse, deniedAsUnsettled, lacksBatchRoute, type AttemptResult } from './attempt-result.js';
+import {
+  classifyCancel,
+  classifyResponse,
+  deniedAsUnsettled,
+  lacksBatchRoute,
+  type AttemptResult,
+  type CancelResult,
+  type Unsettled,
+} from './attempt-result.js';
 
 /** How long to post single messages. A proxy may lack the batch route only briefly, or the broker may be replaced. */
 const NO_BATCH_ROUTE_MS = 60_000;
@@ -58,10 +66,28 @@ export class Publisher {
       else this.adaptBatchSize(messages.length, response.status, results);
       return this.settings.spoolsDenied === true ? results.map(deniedAsUnsettled) : results;
     } catch (error) {
-      const known = error instanceof TransportError ? error : undefined;
-      const reason = end.isTimedOut ? `no response within ${timeoutMs} ms` : (known?.reason ?? 'the request failed');
-      const result = { kind: 'unsettled', mayBeStored: known?.written ?? true, reason, retryAfterMs: 0 } as const;
+      const result = unanswered(error, end, timeoutMs);
       return messages.map(() => result);
+    } finally {
+      end.clear();
+    }
+  }
+
+  /** Makes one attempt to cancel a delayed message. Never throws. */
+  async cancel(
+    topic: string,
+    id: string,
+    signal: WaitSignal,
+    timeoutMs: number = this.settings.timeoutMs,
+  ): Promise<CancelResult> {
+    const end = new AttemptTimeout(timeoutMs, signal);
+    try {
+      const path = `/messages/delayed?${new URLSearchParams({ topic, id }).toString()}` as const;
+      const response = await this.transport.cancel({ path, headers: this.settings.headers, signal: end.signal });
+      const result = classifyCancel(response, this.clock.now());
+      return this.settings.spoolsDenied === true ? deniedAsUnsettled(result) : result;
+    } catch (error) {
+      return unanswered(error, end, timeoutMs);
     } finally {
       end.clear();
     }
@@ -109,6 +135,12 @@ export class Publisher {
   private headersOf(contentType: string, trace?: TraceContext): Record<string, string> {
     return Object.assign({}, this.settings.headers, trace, { 'content-type': contentType });
   }
+}
+
+function unanswered(error: unknown, { isTimedOut }: AttemptTimeout, timeoutMs: number): Unsettled {
+  const known = error instanceof TransportError ? error : undefined;
+  const reason = isTimedOut ? `no response within ${timeoutMs} ms` : (known?.reason ?? 'the request failed');
+  return { kind: 'unsettled', mayBeStored: known?.written ?? true, reason, retryAfterMs: 0 };
 }
 
 /** Aborts an attempt on timeout or when the caller's signal aborts. */

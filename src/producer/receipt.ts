@@ -20,9 +20,30 @@ export interface SpooledReceipt {
   readonly id: string;
 }
 
-/** The result of a produce call. Without a spool, `outcome` is always `acknowledged`. */
+/** The broker has stored and synced a delayed message. It gets its offset when it is due. */
+export interface DelayedReceipt {
+  readonly outcome: 'delayed';
+  readonly topic: string;
+  readonly id: string;
+  /** Epoch milliseconds. For a duplicate id, the time of the original message. */
+  readonly deliverAt: number;
+}
+
+/** The result of a produce call without a delay. Without a spool, `outcome` is always `acknowledged`. */
 export type Receipt = AcknowledgedReceipt | SpooledReceipt;
 
 /** The result for one message of a batch: its receipt, or the error that `produce` would have thrown. */
-export type ProduceResult =
-  { readonly receipt: Receipt; readonly error?: undefined } | { readonly error: unknown; readonly receipt?: undefined };
+export type ProduceResult<Outcome = Receipt> =
+  { readonly receipt: Outcome; readonly error?: undefined } | { readonly error: unknown; readonly receipt?: undefined };
+
+/** The result of a cancel call. */
+export interface CancelReceipt {
+  /**
+   * - `cancelled`: the message is never delivered.
+   * - `not-pending`: the broker has no such delayed message. It is released, already cancelled or unknown.
+   * - `spooled`: the cancel is durable in the spool, and the broker has not confirmed it yet.
+   */
+  readonly outcome: 'cancelled' | 'not-pending' | 'spooled';
+  readonly topic: string;
+  readonly id: string;
+}

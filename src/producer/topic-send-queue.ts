@@ -18,6 +18,7 @@ import type { Spool } from './spool/index.js';
 import type { AttemptResult } from './attempt-result.js';
 
 interface SendQueueSettings {
+  readonly timeoutMs: number;
   readonly deadlineMs: number;
   readonly lingerMs: number;
   readonly backoff: Backoff;
@@ -78,6 +79,12 @@ export class TopicSendQueue implements PendingListener {
     pending.watch(this);
     this.gathered(pending);
     this.run ??= this.work();
+  }
+
+  /** Settles once the messages with this id are stored, spooled or failed. */
+  outcomesOf(id: string): Promise<unknown> {
+    const own = [...this.sending, ...this.waiting].filter(({ message }) => message.id === id);
+    return Promise.allSettled(own.map(({ receipt }) => receipt));
   }
 
   /**
@@ -249,6 +256,9 @@ export class TopicSendQueue implements PendingListener {
     switch (result?.kind) {
       case 'acknowledged':
         pending.acknowledge(result.offset);
+        return false;
+      case 'delayed':
+        pending.acknowledgeDelay(result.deliverAt);
         return false;
       case 'refused':
         pending.refuse(result);

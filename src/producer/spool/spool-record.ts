@@ -7,6 +7,7 @@ interface RecordHead {
   readonly topic: string;
   readonly id: string;
   readonly trace?: TraceContext | undefined;
+  readonly deliverAt?: number | undefined;
 }
 
 const LINE_FEED = 0x0a;
@@ -17,8 +18,8 @@ const LINE_FEED = 0x0a;
  *     {"topic":"order.created","id":"0197…","trace":{"traceparent":"00-…"}}
  *     {"topic":"order.created","id":"0197…","content":{"orderId":7}}
  */
-export function encodeRecord({ topic, id, trace, json }: OutgoingMessage): Buffer {
-  const head: RecordHead = { topic, id, trace };
+export function encodeRecord({ topic, id, trace, deliverAt, json }: OutgoingMessage): Buffer {
+  const head: RecordHead = { topic, id, trace, deliverAt };
   return Buffer.from(`${JSON.stringify(head)}\n${json}`);
 }
 
@@ -36,6 +37,7 @@ export function decodeRecord(record: Buffer): OutgoingMessage | undefined {
       topic: head.topic,
       id: head.id,
       trace,
+      deliverAt: typeof head.deliverAt === 'number' ? head.deliverAt : undefined,
       json,
       length: record.length - end - 1,
       isOneLine: !json.includes('\n'),
@@ -43,4 +45,20 @@ export function decodeRecord(record: Buffer): OutgoingMessage | undefined {
   } catch {
     return undefined;
   }
+}
+
+/**
+ * Encodes a cancel: `{"cancel":{"topic":"order.remind","id":"order-7"}}`. It has no line feed, so version 0.1 moves it
+ * to the dead file and never publishes it.
+ */
+export function encodeCancel(topic: string, id: string): Buffer {
+  return Buffer.from(JSON.stringify({ cancel: { topic, id } }));
+}
+
+/** @returns the cancel in the form of a message, with the record as its JSON; undefined for any other record */
+export function decodeCancel(record: Buffer): OutgoingMessage | undefined {
+  const json = record.toString();
+  const [, topic, id] = /^\{"cancel":\{"topic":"([^"\\]+)","id":"([^"\\]+)"\}\}$/.exec(json) ?? [];
+  if (topic === undefined || id === undefined) return undefined;
+  return { topic, id, trace: undefined, json, length: record.length, isOneLine: true };
 }

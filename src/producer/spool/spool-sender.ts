@@ -2,6 +2,7 @@ import type { LoggerService } from '@nestjs/common';
 import { backoffMs, type Backoff, type Clock } from '../../common/async/index.js';
 import type { SafeObserver } from '../../common/telemetry/index.js';
 import type { InFlightMessage } from '../../disk-queue/index.js';
+import { DelayIgnoredError } from '../delay-ignored.error.js';
 import { nextBatch } from '../next-batch.js';
 import type { Refusal } from '../produce-refused.error.js';
 import type { ProducerObserver } from '../producer.observer.js';
@@ -9,6 +10,7 @@ import type { Publisher } from '../publisher.js';
 import { isInvalidMessageStatus, type AttemptResult } from '../attempt-result.js';
 import { deadLine, unreadableLine, type DeadFile } from './dead-file.js';
 import type { SpooledMessage, SpoolSource, UnreadableRecord } from './spool-source.js';
+import { beforeCancels, cancelKey, revokedIn } from './spooled-cancels.js';
 
 /** Read-ahead limits. They exceed one request, so that a stuck topic does not immediately block the others. */
 const WINDOW_MESSAGES = 4000;
@@ -37,6 +39,8 @@ export class SpoolSender {
   private windowBytes = 0;
   /** Topics that the broker did not accept in their last attempt. */
   private readonly stuck = new Set<string>();
+  /** The keys of messages that were dropped because of a cancel that is still to be sent. */
+  private readonly dropped = new Set<string>();
   private failures = 0;
   /** The last problem logged. */
   private problem: string | undefined;
@@ -85,8 +89,40 @@ export class SpoolSender {
     await this.fill();
     if (this.unreadable.length > 0 && !(await this.discardUnreadable()))
       return this.failed('cannot write the dead file');
-    if (this.window.length === 0) return 0;
-    return this.attempt();
+    const revoked = revokedIn(this.window, this.deps.spool.unreadCancels);
+    if (revoked.length > 0) {
+      for (const { message } of revoked) this.dropped.add(cancelKey(message));
+      await this.remove(revoked);
+      return 0;
+    }
+    const [first] = this.window;
+    if (first === undefined) return 0;
+    return first.isCancel === true ? this.attemptCancel(first) : this.attempt();
+  }
+
+  /** Sent even if the message was dropped here, because an earlier attempt may have stored it. */
+  private async attemptCancel(spooled: SpooledMessage): Promise<number> {
+    const { publisher, observer, logger, name, clock, maxRetryAfterMs } = this.deps;
+    const { topic, id } = spooled.message;
+    const result = await publisher.cancel(topic, id, this.attemptEnd.signal);
+    if (result.kind === 'unsettled' || (result.kind === 'refused' && [401, 403].includes(result.status))) {
+      if (result.status !== undefined) this.moveBack(new Set([topic]));
+      const retryAfterMs = result.kind === 'unsettled' ? Math.min(result.retryAfterMs, maxRetryAfterMs) : 0;
+      return Math.max(this.failed(result.reason), retryAfterMs);
+    }
+    const wasDropped = this.dropped.delete(cancelKey(spooled.message));
+    if (result.kind === 'refused') {
+      if (!(await this.writeDeadFile([deadLine(spooled.message, result, clock.now())])))
+        return this.failed('cannot write the dead file');
+      this.reportRefused([{ spooled, refusal: result }]);
+    } else {
+      const outcome = wasDropped ? 'cancelled' : result.kind;
+      if (outcome === 'not-pending')
+        logger.warn(`spool ${name}: message ${id} of topic ${topic} was not pending when its cancel arrived`);
+      observer.emit('cancelled', { topic, id, source: 'spool', outcome });
+    }
+    await this.remove([spooled]);
+    return this.succeeded();
   }
 
   private async waitForRecord(): Promise<boolean> {
@@ -125,7 +161,7 @@ export class SpoolSender {
 
   private async attempt(): Promise<number> {
     const { publisher, observer, clock, maxRetryAfterMs } = this.deps;
-    const batch = nextBatch(this.window, publisher.limits, (topic) => this.stuck.has(topic));
+    const batch = nextBatch(beforeCancels(this.window), publisher.limits, (topic) => this.stuck.has(topic));
     const results = await publisher.publish(
       batch.map(({ message }) => message),
       this.attemptEnd.signal,
@@ -138,10 +174,10 @@ export class SpoolSender {
     for (const [index, spooled] of batch.entries()) {
       const result = results[index] as AttemptResult;
       const { topic, id } = spooled.message;
-      if (result.kind === 'acknowledged') {
+      if (result.kind === 'acknowledged' || result.kind === 'delayed') {
         acknowledged.push(spooled);
         this.stuck.delete(topic);
-        observer.emit('acknowledged', { topic, id, source: 'spool', offset: result.offset });
+        this.reportStored(spooled, result);
       } else if (result.kind === 'refused' && isInvalidMessageStatus(result.status)) {
         refused.push({ spooled, refusal: result });
       } else if (result.kind !== 'apart') {
@@ -191,13 +227,28 @@ export class SpoolSender {
     await Promise.all(done.map((spooled) => spooled.remove()));
   }
 
+  private reportStored(
+    { message: { topic, id, deliverAt } }: SpooledMessage,
+    result: Extract<AttemptResult, { kind: 'acknowledged' | 'delayed' }>,
+  ): void {
+    const { observer, logger, name } = this.deps;
+    if (result.kind === 'delayed')
+      observer.emit('delayed', { topic, id, source: 'spool', deliverAt: result.deliverAt });
+    else if (deliverAt === undefined)
+      observer.emit('acknowledged', { topic, id, source: 'spool', offset: result.offset });
+    else {
+      logger.error(`spool ${name}: ${new DelayIgnoredError(topic, id, result.offset).message}`);
+      observer.emit('delayIgnored', { topic, id, source: 'spool', offset: result.offset });
+    }
+  }
+
   private reportRefused(refused: readonly { readonly spooled: SpooledMessage; readonly refusal: Refusal }[]): void {
     const { observer, logger, name, dead } = this.deps;
     for (const { spooled, refusal } of refused) {
       const { topic, id } = spooled.message;
       logger.error(
-        `spool ${name}: message ${id} for topic ${topic} was rejected with ${refusal.status}: ${refusal.reason}; ` +
-          `moved to ${dead.path}`,
+        `spool ${name}: ${spooled.isCancel === true ? 'the cancel of ' : ''}message ${id} for topic ${topic} ` +
+          `was rejected with ${refusal.status}: ${refusal.reason}; moved to ${dead.path}`,
       );
       observer.emit('refused', { topic, id, source: 'spool', status: refusal.status });
       this.stuck.delete(topic);

@@ -4,6 +4,8 @@ import type { OutgoingMessage } from '../outgoing-message.js';
 /** A message read from the spool. It stays there until `remove` is called. */
 export interface SpooledMessage {
   readonly message: OutgoingMessage;
+  /** Set if the record cancels the delayed message with this topic and id. */
+  readonly isCancel?: boolean;
   /** Never rejects. */
   remove(): Promise<void>;
 }
@@ -19,6 +21,8 @@ export interface UnreadableRecord {
 export interface SpoolSource {
   /** Number of messages not yet removed. */
   readonly depth: number;
+  /** The cancels that this process has spooled and not read back yet, counted by `cancelKey`. */
+  readonly unreadCancels: ReadonlyMap<string, number>;
   /**
    * Returns the next record without waiting.
    * @throws {FileError} if the read fails

@@ -10,9 +10,10 @@ import type { ProducerObserver } from '../producer.observer.js';
 import type { Publisher } from '../publisher.js';
 import { DeadFile } from './dead-file.js';
 import { HeldTopics } from './held-topics.js';
-import { decodeRecord, encodeRecord } from './spool-record.js';
+import { decodeCancel, decodeRecord, encodeCancel, encodeRecord } from './spool-record.js';
 import { SpoolSender } from './spool-sender.js';
 import type { SpooledMessage, SpoolSource, UnreadableRecord } from './spool-source.js';
+import { cancelKey } from './spooled-cancels.js';
 
 /** The broker's maximum message size (8 MiB) plus the record header. */
 const MAX_RECORD_BYTES = 9 * 1024 * 1024;
@@ -41,6 +42,7 @@ interface SpoolDependencies {
  * again with the same id.
  */
 export class Spool implements SpoolSource {
+  readonly unreadCancels = new Map<string, number>();
   private readonly held: HeldTopics;
   private readonly sender: SpoolSender;
   private putting = 0;
@@ -95,7 +97,25 @@ export class Spool implements SpoolSource {
    * @returns once the message is durable
    * @throws {MmmqError} PRODUCER_FULL at `maxMessages`; otherwise what `DiskQueue.put` throws
    */
-  async put(message: OutgoingMessage): Promise<void> {
+  put(message: OutgoingMessage): Promise<void> {
+    return this.write(message.topic, encodeRecord(message));
+  }
+
+  /** Like {@link put}, for a cancel. It is sent after the older messages of its topic. */
+  async putCancel(topic: string, id: string): Promise<void> {
+    const key = cancelKey({ topic, id });
+    await this.write(topic, encodeCancel(topic, id));
+    // Counted only once it is durable, because the sender then drops the message. The count is -1 if it was read first.
+    this.countUnread(key, 1);
+  }
+
+  private countUnread(key: string, change: number): void {
+    const count = (this.unreadCancels.get(key) ?? 0) + change;
+    if (count === 0) this.unreadCancels.delete(key);
+    else this.unreadCancels.set(key, count);
+  }
+
+  private async write(topic: string, record: Buffer): Promise<void> {
     const { settings, observer } = this.deps;
     if (this.depth + this.putting >= settings.maxMessages)
       throw new MmmqError(
@@ -103,12 +123,12 @@ export class Spool implements SpoolSource {
         `the spool has reached its limit of ${settings.maxMessages} messages (spool.maxMessages)`,
       );
     // Hold the topic before the write completes, so that later messages cannot overtake this one.
-    this.held.add(message.topic);
+    this.held.add(topic);
     this.putting += 1;
     try {
-      await this.queue.put(encodeRecord(message));
+      await this.queue.put(record);
     } catch (error) {
-      this.held.remove(message.topic);
+      this.held.remove(topic);
       throw error;
     } finally {
       this.putting -= 1;
@@ -124,10 +144,13 @@ export class Spool implements SpoolSource {
   taken(inFlight: InFlightMessage): SpooledMessage | UnreadableRecord {
     const isLeftover = this.leftoverToRead > 0;
     if (isLeftover) this.leftoverToRead -= 1;
-    const message = decodeRecord(inFlight.bytes);
+    const published = decodeRecord(inFlight.bytes);
+    const message = published ?? decodeCancel(inFlight.bytes);
     if (message === undefined)
       return { record: inFlight.bytes, remove: () => this.remove(inFlight, isLeftover, undefined) };
-    return { message, remove: () => this.remove(inFlight, isLeftover, message.topic) };
+    const isCancel = published === undefined;
+    if (isCancel && !isLeftover) this.countUnread(cancelKey(message), -1);
+    return { message, isCancel, remove: () => this.remove(inFlight, isLeftover, message.topic) };
   }
 
   arrivals(): AsyncIterableIterator<InFlightMessage> {

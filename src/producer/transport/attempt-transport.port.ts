@@ -1,8 +1,12 @@
 import type { WaitSignal } from '../../common/async/index.js';
-import type { TransportAnswer, TransportRequest } from './producer-transport.port.js';
+import type { CancelRequest, TransportAnswer, TransportRequest } from './producer-transport.port.js';
 
 /** A request with a lightweight signal. Creating an `AbortSignal` costs more than the rest of a request. */
 export interface AttemptRequest extends Omit<TransportRequest, 'signal'> {
+  readonly signal: WaitSignal;
+}
+
+export interface CancelAttempt extends Omit<CancelRequest, 'signal'> {
   readonly signal: WaitSignal;
 }
 
@@ -10,4 +14,5 @@ export interface AttemptRequest extends Omit<TransportRequest, 'signal'> {
 export interface AttemptTransport {
   /** @throws the same as `ProducerTransport.send` */
   send(request: AttemptRequest): Promise<TransportAnswer>;
+  cancel(request: CancelAttempt): Promise<TransportAnswer>;
 }

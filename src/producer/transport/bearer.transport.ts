@@ -1,5 +1,5 @@
 import { untilAborted } from '../../common/async/index.js';
-import type { AttemptRequest, AttemptTransport } from './attempt-transport.port.js';
+import type { AttemptRequest, AttemptTransport, CancelAttempt } from './attempt-transport.port.js';
 import type { TransportAnswer } from './producer-transport.port.js';
 import { TransportError } from './transport.error.js';
 
@@ -18,7 +18,18 @@ export class BearerTransport implements AttemptTransport {
     private readonly token: () => string | Promise<string>,
   ) {}
 
-  async send(request: AttemptRequest): Promise<TransportAnswer> {
+  send(request: AttemptRequest): Promise<TransportAnswer> {
+    return this.withToken(request, (authorized) => this.transport.send(authorized));
+  }
+
+  cancel(request: CancelAttempt): Promise<TransportAnswer> {
+    return this.withToken(request, (authorized) => this.transport.cancel(authorized));
+  }
+
+  private async withToken<Request extends AttemptRequest | CancelAttempt>(
+    request: Request,
+    send: (authorized: Request) => Promise<TransportAnswer>,
+  ): Promise<TransportAnswer> {
     let token: unknown;
     try {
       token = this.token();
@@ -29,6 +40,6 @@ export class BearerTransport implements AttemptTransport {
     }
     const authorization = bearerHeaderOf(token);
     if (authorization === undefined) throw new TransportError('the token function returned no valid token', false);
-    return this.transport.send({ ...request, headers: { ...request.headers, authorization } });
+    return send({ ...request, headers: { ...request.headers, authorization } });
   }
 }

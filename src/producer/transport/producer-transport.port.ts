@@ -9,6 +9,12 @@ export interface TransportRequest {
   readonly signal: AbortSignal;
 }
 
+/** A request to cancel a delayed message. */
+export interface CancelRequest extends Pick<TransportRequest, 'headers' | 'signal'> {
+  /** Relative to the broker URL, with `topic` and `id` in the query. */
+  readonly path: `/messages/delayed?${string}`;
+}
+
 /** A complete response with any status. */
 export interface TransportAnswer {
   readonly status: number;
@@ -24,6 +30,8 @@ export interface TransportAnswer {
 export interface ProducerTransport {
   /** @throws {TransportError} if there is no response; any other error counts as a request that was written */
   send(request: TransportRequest): Promise<TransportAnswer>;
+  /** Sends `DELETE {broker}{path}`, by the rules of `send`. Without this method, `Producer.cancel` fails. */
+  cancel?(request: CancelRequest): Promise<TransportAnswer>;
   /** Closes the connections. Called by the transport's creator. */
   close(): Promise<void>;
 }

@@ -2,7 +2,7 @@ import { buildConnector, Pool, type Dispatcher } from 'undici';
 import type { WaitSignal } from '../../common/async/index.js';
 import { tolerateContinue } from '../../common/http-client/index.js';
 import type { Host } from '../../core/index.js';
-import type { AttemptRequest, AttemptTransport } from './attempt-transport.port.js';
+import type { AttemptRequest, AttemptTransport, CancelAttempt } from './attempt-transport.port.js';
 import type { TransportAnswer } from './producer-transport.port.js';
 import { TransportError } from './transport.error.js';
 
@@ -39,15 +39,24 @@ export class UndiciTransport implements AttemptTransport {
     this.dispatcher = agent ?? (this.pool as Pool);
   }
 
-  send({ path, headers, body, signal }: AttemptRequest): Promise<TransportAnswer> {
+  send(request: AttemptRequest): Promise<TransportAnswer> {
+    return this.exchange('POST', request, request.body);
+  }
+
+  cancel(request: CancelAttempt): Promise<TransportAnswer> {
+    return this.exchange('DELETE', request, null);
+  }
+
+  private exchange(
+    method: 'POST' | 'DELETE',
+    { path, headers, signal }: AttemptRequest | CancelAttempt,
+    body: Buffer | null,
+  ): Promise<TransportAnswer> {
     return new Promise((resolve, reject) => {
       const exchange = new Exchange(signal, resolve, reject);
       const { origin, path: base } = this.host;
       try {
-        this.dispatcher.dispatch(
-          { origin, method: 'POST', path: `${base}${path}`, headers: { ...headers }, body },
-          exchange,
-        );
+        this.dispatcher.dispatch({ origin, method, path: `${base}${path}`, headers: { ...headers }, body }, exchange);
       } catch (error) {
         exchange.fail(reasonOf(error), error);
       }
