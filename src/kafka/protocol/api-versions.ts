@@ -60,6 +60,11 @@ export function negotiate(apis: BrokerApis): RequestVersions {
   return { produce: highestCommon(apis, PRODUCE), initProducerId: highestCommon(apis, INIT_PRODUCER_ID) };
 }
 
+/** @throws {KafkaRequestError} UNSUPPORTED_BROKER if the broker does not accept this version of the request */
+export function requireVersion(apis: BrokerApis, name: string, key: number, version: number): void {
+  highestCommon(apis, { name, key, min: version, max: version });
+}
+
 function highestCommon(apis: BrokerApis, own: Api): number {
   const offered = apis.get(own.key);
   if (offered === undefined) throw unsupported(`a broker without ${own.name} requests`);

@@ -1,5 +1,6 @@
 import { isIP } from 'node:net';
 import type { Connection, ConnectionOptions } from '@platformatic/kafka';
+import { onAbort } from '../../common/async/index.js';
 import { API_VERSIONS_KEY, negotiate, readBrokerApis, type BrokerApis, type RequestVersions } from './api-versions.js';
 import { bearerOptions } from './bearer-authentication.js';
 import type { KafkaClient } from './kafka-client.loader.js';
@@ -20,6 +21,7 @@ export type Exchange<T> = (
   connection: Connection,
   callback: (error: Error | null, response?: T) => void,
   versions: RequestVersions,
+  apis: BrokerApis,
 ) => void;
 
 /** A connection that is ready for requests. */
@@ -27,6 +29,7 @@ interface Channel {
   readonly connection: Connection;
   /** Negotiated per connection, because the brokers differ during an upgrade. */
   readonly versions: RequestVersions;
+  readonly apis: BrokerApis;
   /** Monotonic time from which it takes no new request. */
   readonly retireAtMs: number;
 }
@@ -52,15 +55,20 @@ export class BrokerConnections {
     private readonly settings: ConnectionSettings,
   ) {}
 
-  /** @throws {KafkaRequestError} */
-  async request<T>(address: BrokerAddress, timeoutMs: number, exchange: Exchange<T>): Promise<T> {
+  /**
+   * @param signal closes the request's connection, which is the only way to end a request that the broker holds
+   * @throws {KafkaRequestError}
+   */
+  async request<T>(address: BrokerAddress, timeoutMs: number, exchange: Exchange<T>, signal?: AbortSignal): Promise<T> {
     const endpoint = `${address.host}:${address.port}`;
     const channel = this.takeIdle(endpoint) ?? (await this.connect(address, endpoint));
-    const { connection, versions } = channel;
+    const { connection, versions, apis } = channel;
+    const stopWatching = signal && onAbort(signal, () => this.drop(connection));
     let isUsable = false;
     try {
+      if (signal?.aborted) throw closed();
       const response = await this.responseOf<T>(endpoint, timeoutMs, (callback) =>
-        exchange(connection, callback, versions),
+        exchange(connection, callback, versions, apis),
       );
       isUsable = true;
       return response;
@@ -69,6 +77,7 @@ export class BrokerConnections {
       isUsable = error instanceof KafkaRequestError && error.failure === KafkaRequestFailure.BROKER_ERROR;
       throw error;
     } finally {
+      stopWatching?.();
       if (isUsable && !this.isClosed && connection.isConnected()) this.keep(endpoint, channel);
       else this.drop(connection);
     }
@@ -124,7 +133,8 @@ export class BrokerConnections {
     this.all.add(connection);
     try {
       await connection.connect(host, port);
-      return { connection, versions: negotiate(await this.apisOf(connection, endpoint)), retireAtMs };
+      const apis = await this.apisOf(connection, endpoint);
+      return { connection, versions: negotiate(apis), apis, retireAtMs };
     } catch (error) {
       this.drop(connection);
       if (this.isClosed) throw closed();
@@ -167,11 +177,16 @@ export class BrokerConnections {
           ),
         );
       }, timeoutMs);
-      send((error, response) => {
+      try {
+        send((error, response) => {
+          clearTimeout(timer);
+          if (error === null || error === undefined) resolve(response as T);
+          else reject(this.isClosed ? closed({ cause: error }, true) : requestFailure(error, endpoint));
+        });
+      } catch (error) {
         clearTimeout(timer);
-        if (error === null || error === undefined) resolve(response as T);
-        else reject(this.isClosed ? closed({ cause: error }, true) : requestFailure(error, endpoint));
-      });
+        throw error;
+      }
     });
   }
 

@@ -94,6 +94,14 @@ export interface KafkaRecord {
   readonly timestampMs: number;
 }
 
+/** A record with any bytes, as other clients may write it. A null value is a tombstone. */
+export interface RawKafkaRecord {
+  readonly key: string | Buffer | null;
+  readonly value: Buffer | null;
+  readonly headers: readonly (readonly [name: string, value: string | Buffer | null])[];
+  readonly timestampMs: number;
+}
+
 export interface ProduceRequest {
   /** A broker id from the latest metadata. */
   readonly leaderId: number;

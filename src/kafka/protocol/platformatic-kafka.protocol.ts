@@ -1,4 +1,5 @@
 import type { ConnectionOptions, metadataV12 } from '@platformatic/kafka';
+import { requireVersion } from './api-versions.js';
 import { BrokerConnections, type Exchange } from './broker-connections.js';
 import { clusterMetadata, topicConfig, TOPIC_CONFIG_KEYS } from './cluster-responses.js';
 import type { Compression } from './compression.js';
@@ -6,7 +7,6 @@ import { loadKafkaClient, type KafkaClient } from './kafka-client.loader.js';
 import type {
   BrokerAddress,
   ClusterMetadata,
-  KafkaProtocol,
   ProduceAnswer,
   ProducerSession,
   ProduceRequest,
@@ -14,8 +14,10 @@ import type {
   TopicConfig,
 } from './kafka-protocol.port.js';
 import { KafkaRequestError, KafkaRequestFailure } from './kafka-request.error.js';
+import type { KafkaRequest, KafkaTransport, SendOptions } from './kafka-transport.port.js';
 import { PRODUCE_API_KEY, readProduceAnswer, writeProduceRequest } from './produce-request.js';
 import { compressBatch } from './record-batch.codec.js';
+import { WireReader, WireWriter } from './wire.js';
 
 export interface KafkaProtocolOptions {
   /** Brokers used to discover the cluster. */
@@ -55,7 +57,7 @@ const SHARED_FAILURES: ReadonlySet<KafkaRequestFailure> = new Set([
  * Implements the protocol on the low-level API (connections and single requests) of `@platformatic/kafka` 1.35 and
  * 2.12.
  */
-export class PlatformaticKafkaProtocol implements KafkaProtocol {
+export class PlatformaticKafkaProtocol implements KafkaTransport {
   private brokers: ReadonlyMap<number, BrokerAddress> = new Map();
   /** The broker that responded last. It is tried first. */
   private lastResponder: BrokerAddress | undefined;
@@ -144,17 +146,38 @@ export class PlatformaticKafkaProtocol implements KafkaProtocol {
     );
   }
 
+  send<T>(request: KafkaRequest<T>, { to, holdMs = 0, signal }: SendOptions = {}): Promise<T> {
+    const { name, key, version } = request;
+    const body = request.write(new WireWriter()).toBuffer();
+    const exchange: Exchange<T> = (connection, callback, _versions, apis) => {
+      requireVersion(apis, name, key, version);
+      connection.send<T>(
+        key,
+        version,
+        () => this.client.Writer.create().append(body),
+        (_correlationId, _apiKey, _apiVersion, reader) => request.read(new WireReader(reader.buffer.buffer)),
+        false,
+        false,
+        callback,
+      );
+    };
+    const timeoutMs = this.options.requestTimeoutMs + holdMs;
+    return to === undefined
+      ? this.requestAny(exchange, timeoutMs)
+      : this.connections.request(to, timeoutMs, exchange, signal);
+  }
+
   close(): Promise<void> {
     this.connections.close();
     return Promise.resolve();
   }
 
   /** Tries each broker once, in turn, until one responds. */
-  private async requestAny<T>(exchange: Exchange<T>): Promise<T> {
+  private async requestAny<T>(exchange: Exchange<T>, timeoutMs = this.options.requestTimeoutMs): Promise<T> {
     const errors: KafkaRequestError[] = [];
     for (const address of this.candidates()) {
       try {
-        const result = await this.connections.request(address, this.options.requestTimeoutMs, exchange);
+        const result = await this.connections.request(address, timeoutMs, exchange);
         this.lastResponder = address;
         return result;
       } catch (error) {

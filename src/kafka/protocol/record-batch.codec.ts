@@ -1,6 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import { COMPRESSIONS, type Compression } from './compression.js';
-import type { KafkaRecord, ProducerSession } from './kafka-protocol.port.js';
+import type { ProducerSession, RawKafkaRecord } from './kafka-protocol.port.js';
 
 /*
  * Kafka's record batch format (magic 2). A length or CRC covers the bytes after it. Only the records are compressed.
@@ -33,6 +33,22 @@ const COUNT_AT = 57;
 
 const MAGIC = 2;
 
+/** The positions that a reader of batches needs. */
+export const BATCH_LAYOUT = {
+  LENGTH_AT,
+  LEADER_EPOCH_AT,
+  MAGIC_AT,
+  CRC_AT,
+  CHECKED_FROM,
+  ATTRIBUTES_AT,
+  LAST_OFFSET_DELTA_AT,
+  BASE_TIMESTAMP_AT,
+  MAX_TIMESTAMP_AT,
+  PRODUCER_ID_AT,
+  COUNT_AT,
+  MAGIC,
+} as const;
+
 /**
  * Most names, ids and keys are short ASCII strings, which are faster to copy in JavaScript than through a native call.
  */
@@ -48,13 +64,11 @@ export interface EncodedRecord {
   readonly content: Buffer;
 }
 
-export function encodeRecord({ key, value, headers, timestampMs }: KafkaRecord): EncodedRecord {
+export function encodeRecord({ key, value, headers, timestampMs }: RawKafkaRecord): EncodedRecord {
   const content = Buffer.allocUnsafe(contentBytes(key, value, headers));
-  const valueAt = key === null ? writeVarint(content, 0, -1) : writeText(content, 0, key);
-  let at = writeVarint(content, valueAt, value.length);
-  value.copy(content, at);
-  at = writeVarint(content, at + value.length, headers.length);
-  for (const [name, text] of headers) at = writeText(content, writeText(content, at, name), text);
+  const valueAt = writeField(content, 0, key);
+  let at = writeVarint(content, writeField(content, valueAt, value), headers.length);
+  for (const [name, field] of headers) at = writeField(content, writeText(content, at, name), field);
   return {
     key: key === null ? null : content.subarray(valueAt - Buffer.byteLength(key), valueAt),
     timestampMs,
@@ -124,16 +138,25 @@ export function compressBatch(batch: Buffer, compression: Compression, compress:
   return compressed;
 }
 
-function contentBytes(key: string | null, value: Buffer, headers: KafkaRecord['headers']): number {
-  let bytes = key === null ? varintBytes(-1) : textBytes(key);
-  bytes += varintBytes(value.length) + value.length + varintBytes(headers.length);
-  for (const [name, text] of headers) bytes += textBytes(name) + textBytes(text);
+type Field = string | Buffer | null;
+
+function contentBytes(key: Field, value: Field, headers: RawKafkaRecord['headers']): number {
+  let bytes = fieldBytes(key) + fieldBytes(value) + varintBytes(headers.length);
+  for (const [name, field] of headers) bytes += fieldBytes(name) + fieldBytes(field);
   return bytes;
 }
 
-function textBytes(text: string): number {
-  const bytes = Buffer.byteLength(text);
+function fieldBytes(field: Field): number {
+  if (field === null) return varintBytes(-1);
+  const bytes = Buffer.byteLength(field);
   return varintBytes(bytes) + bytes;
+}
+
+function writeField(into: Buffer, start: number, field: Field): number {
+  if (field === null) return writeVarint(into, start, -1);
+  if (typeof field === 'string') return writeText(into, start, field);
+  const at = writeVarint(into, start, field.length);
+  return at + field.copy(into, at);
 }
 
 /** @returns the position of the next record */

@@ -1,0 +1,1 @@
+export { createTopic, deleteRecords, deleteTopic, type NewTopic } from './topic-administration.js';

@@ -1,0 +1,81 @@
+import { readPartitions, writePartitions, type KafkaRequest, type TopicPartition } from '../protocol/index.js';
+import type { FetchPosition, Isolation } from './fetched-record.js';
+import type { AbortedTransaction } from './record-batch.decoder.js';
+
+/** Identifies a client, as opposed to a follower. */
+const NO_REPLICA = -1;
+const NO_EPOCH = -1;
+const THROTTLE_TIME_BYTES = 4;
+
+export interface PartitionFetch extends FetchPosition {
+  readonly maxBytes: number;
+}
+
+export interface FetchedPartition extends TopicPartition {
+  readonly errorCode: number;
+  readonly highWatermark: number;
+  readonly lastStableOffset: number;
+  readonly logStartOffset: number;
+  readonly aborted: readonly AbortedTransaction[];
+  readonly batches: Buffer;
+}
+
+/** Version 10 is the first that may return zstd. No fetch session is used. */
+export function fetchRequest(
+  partitions: readonly PartitionFetch[],
+  { isolation, maxWaitMs, maxBytes }: { isolation: Isolation; maxWaitMs: number; maxBytes: number },
+): KafkaRequest<{ readonly errorCode: number; readonly partitions: readonly FetchedPartition[] }> {
+  return {
+    name: 'Fetch',
+    key: 1,
+    version: 10,
+    write: (body) => {
+      // The minimum is one byte. Session 0 with epoch -1 is a full fetch.
+      body.int32(NO_REPLICA).int32(maxWaitMs).int32(1).int32(maxBytes).int8(levelOf(isolation)).int32(0).int32(-1);
+      // The log start offset (-1) is for followers, and the empty array at the end is for sessions.
+      writePartitions(body, partitions, (one) => body.int32(NO_EPOCH).int64(one.offset).int64(-1).int32(one.maxBytes));
+      return body.int32(0);
+    },
+    read: (body) => ({
+      errorCode: body.skip(THROTTLE_TIME_BYTES).int16(),
+      // After the session id.
+      partitions: readPartitions(body.skip(4), () => ({
+        errorCode: body.int16(),
+        highWatermark: body.int64(),
+        lastStableOffset: body.int64(),
+        logStartOffset: body.int64(),
+        aborted: body.array(() => ({ producerId: body.bigInt64(), firstOffset: body.int64() })),
+        batches: body.bytes(),
+      })),
+    }),
+  };
+}
+
+/** @param timestamp epoch milliseconds, -1 for the end or -2 for the start */
+export function listOffsetsRequest(
+  partitions: readonly TopicPartition[],
+  timestamp: number,
+  isolation: Isolation,
+): KafkaRequest<readonly (TopicPartition & { readonly errorCode: number; readonly offset: number })[]> {
+  return {
+    name: 'ListOffsets',
+    key: 2,
+    version: 5,
+    write: (body) =>
+      writePartitions(body.int32(NO_REPLICA).int8(levelOf(isolation)), partitions, () =>
+        body.int32(NO_EPOCH).int64(timestamp),
+      ),
+    read: (body) =>
+      readPartitions(body.skip(THROTTLE_TIME_BYTES), () => {
+        const errorCode = body.int16();
+        // The offset is between the record's timestamp and the leader epoch.
+        const offset = body.skip(8).int64();
+        body.skip(4);
+        return { errorCode, offset };
+      }),
+  };
+}
+
+function levelOf(isolation: Isolation): number {
+  return isolation === 'read_committed' ? 1 : 0;
+}

@@ -1,0 +1,148 @@
+import { onAbort } from '../../common/async/index.js';
+import {
+  brokerError,
+  KafkaCode,
+  partitionKey,
+  type BrokerAddress,
+  type KafkaTransport,
+  type TopicPartition,
+} from '../protocol/index.js';
+import { endOffsetOf, FetchQueue, type FetchQueueSettings, type PendingFetch } from './fetch-queue.js';
+import { listOffsetsRequest } from './fetch.requests.js';
+import type { FetchPosition, FetchResult, Isolation } from './fetched-record.js';
+import { decodeBatches } from './record-batch.decoder.js';
+import { TopicLeaders } from './topic-leaders.js';
+
+export interface KafkaReaderOptions {
+  /** `read_committed` by default. */
+  readonly isolation?: Isolation | undefined;
+  /** How long a broker holds a fetch that waits. Default 500. */
+  readonly maxWaitMs?: number | undefined;
+  /** Limit on one batch after decompression. Default 64 MiB. */
+  readonly maxDecompressedBytes?: number | undefined;
+}
+
+export interface FetchOptions {
+  /** Whether to wait up to `maxWaitMs` at the end of the partition. Default true. */
+  readonly wait?: boolean | undefined;
+  /** Limit on the bytes fetched. A larger first batch is still returned. Default 1 MiB. */
+  readonly maxBytes?: number | undefined;
+  /** Rejects the fetch with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A time is in epoch milliseconds. */
+export type OffsetQuery = 'earliest' | 'latest' | number;
+
+const MIB = 1024 * 1024;
+const TIMESTAMPS = { latest: -1, earliest: -2 } as const;
+
+/**
+ * Reads partitions from their leaders. It keeps no position and prefetches nothing, so a caller pauses a partition by
+ * not fetching it. Each call is one attempt. After a failure, the next call looks the leader up again.
+ */
+export class KafkaReader {
+  readonly leaders: TopicLeaders;
+  private readonly queues = new Map<string, FetchQueue>();
+  private readonly closed = new AbortController();
+  private readonly settings: FetchQueueSettings;
+  private readonly maxDecompressedBytes: number;
+
+  constructor(
+    private readonly transport: KafkaTransport,
+    { isolation = 'read_committed', maxWaitMs = 500, maxDecompressedBytes = 64 * MIB }: KafkaReaderOptions = {},
+  ) {
+    this.leaders = new TopicLeaders(transport);
+    this.settings = { isolation, maxWaitMs, maxResponseBytes: 16 * MIB };
+    this.maxDecompressedBytes = maxDecompressedBytes;
+  }
+
+  /**
+   * Returns the records from an offset, which may be none. Concurrent calls share requests.
+   * @throws {KafkaRequestError} with `errorCode` OFFSET_OUT_OF_RANGE if the log does not have the offset
+   */
+  async fetch(position: FetchPosition, options: FetchOptions = {}): Promise<FetchResult> {
+    const leader = await this.leaders.leaderOf(position);
+    options.signal?.throwIfAborted();
+    return this.enqueue(leader, position, options);
+  }
+
+  /**
+   * For a time, returns the first offset whose record is that recent, or the end if there is none.
+   * @throws {KafkaRequestError}
+   */
+  async offsetOf(target: TopicPartition, query: OffsetQuery): Promise<number> {
+    const timestamp = typeof query === 'number' ? Math.max(0, Math.ceil(query)) : TIMESTAMPS[query];
+    // The end is read first, so that a record that arrives between the two requests is not skipped.
+    const end = typeof query === 'number' ? await this.offsetOf(target, 'latest') : -1;
+    const to = await this.leaders.leaderOf(target);
+    try {
+      const [found] = await this.transport.send(listOffsetsRequest([target], timestamp, this.settings.isolation), {
+        to,
+      });
+      if (found?.errorCode === KafkaCode.NONE) return found.offset < 0 ? end : found.offset;
+      const code = found?.errorCode ?? KafkaCode.UNKNOWN_TOPIC_OR_PARTITION;
+      throw brokerError(`list the offsets of ${partitionKey(target)}`, code);
+    } catch (error) {
+      this.leaders.forget(target.topic);
+      throw error;
+    }
+  }
+
+  /** Fails the fetches in flight and all later ones. The transport stays open. */
+  close(): void {
+    this.closed.abort();
+  }
+
+  private enqueue(leader: BrokerAddress, position: FetchPosition, options: FetchOptions): Promise<FetchResult> {
+    const { topic, partition, offset } = position;
+    const { wait = true, maxBytes = MIB, signal } = options;
+    return new Promise((resolve, reject) => {
+      const settle = (): void => {
+        pending.isSettled = true;
+        stopWatching?.();
+      };
+      const stopWatching =
+        signal &&
+        onAbort(signal, () => {
+          settle();
+          reject(signal.reason);
+        });
+      const pending: PendingFetch = {
+        topic,
+        partition,
+        offset,
+        maxBytes,
+        waits: wait,
+        isSettled: false,
+        fail: (error) => {
+          this.leaders.forget(topic);
+          settle();
+          reject(error);
+        },
+        accept: (response, isFirst) => {
+          if (pending.isSettled) return true;
+          if (response.errorCode !== KafkaCode.NONE) {
+            pending.fail(brokerError(`fetch ${partitionKey(position)} at offset ${offset}`, response.errorCode));
+            return true;
+          }
+          const endOffset = endOffsetOf(response, this.settings.isolation);
+          const decoded = decodeBatches(response.batches, offset, response.aborted, this.maxDecompressedBytes);
+          if (decoded.nextOffset === offset && offset < endOffset && !decoded.unreadable && !isFirst) return false;
+          settle();
+          resolve({ ...decoded, logStartOffset: response.logStartOffset, endOffset });
+          return true;
+        },
+      };
+      this.queueOf(leader).add(pending);
+    });
+  }
+
+  private queueOf(broker: BrokerAddress): FetchQueue {
+    const endpoint = `${broker.host}:${broker.port}`;
+    const queue =
+      this.queues.get(endpoint) ?? new FetchQueue(this.transport, broker, this.settings, this.closed.signal);
+    this.queues.set(endpoint, queue);
+    return queue;
+  }
+}

@@ -1,0 +1,52 @@
+import {
+  brokerError,
+  KafkaCode,
+  partitionKey,
+  type BrokerAddress,
+  type ClusterMetadata,
+  type KafkaProtocol,
+  type TopicPartition,
+} from '../protocol/index.js';
+
+/** Remembers where partitions are led, until a request fails there. Concurrent look-ups share one request. */
+export class TopicLeaders {
+  private readonly known = new Map<string, Promise<ClusterMetadata>>();
+  private next: { readonly topics: string[]; readonly response: Promise<ClusterMetadata> } | undefined;
+
+  constructor(private readonly protocol: Pick<KafkaProtocol, 'metadata'>) {}
+
+  /** @throws {KafkaRequestError} also if the partition does not exist or has no leader */
+  async leaderOf(target: TopicPartition): Promise<BrokerAddress> {
+    const { topic, partition } = target;
+    try {
+      const { topics, brokers } = await (this.known.get(topic) ?? this.lookUp(topic));
+      const found = topics.get(topic);
+      const leaderId = found?.partitions[partition]?.leaderId;
+      const leader = leaderId === undefined ? undefined : brokers.get(leaderId);
+      if (leader !== undefined) return leader;
+      const code = leaderId === undefined ? KafkaCode.UNKNOWN_TOPIC_OR_PARTITION : KafkaCode.LEADER_NOT_AVAILABLE;
+      throw brokerError(`find the leader of ${partitionKey(target)}`, found?.errorCode || code);
+    } catch (error) {
+      this.forget(topic);
+      throw error;
+    }
+  }
+
+  forget(topic: string): void {
+    this.known.delete(topic);
+  }
+
+  private lookUp(topic: string): Promise<ClusterMetadata> {
+    if (this.next === undefined) {
+      const topics: string[] = [];
+      const response = new Promise((resolve) => setImmediate(resolve)).then(() => {
+        this.next = undefined;
+        return this.protocol.metadata([...new Set(topics)]);
+      });
+      this.next = { topics, response };
+    }
+    this.next.topics.push(topic);
+    this.known.set(topic, this.next.response);
+    return this.next.response;
+  }
+}

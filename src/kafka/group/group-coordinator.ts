@@ -1,0 +1,98 @@
+import {
+  brokerError,
+  KafkaCode,
+  partitionKey,
+  type BrokerAddress,
+  type KafkaRequest,
+  type KafkaRequestError,
+  type KafkaTransport,
+  type SendOptions,
+  type TopicPartition,
+} from '../protocol/index.js';
+import {
+  deleteGroupRequest,
+  describeGroupRequest,
+  findCoordinatorRequest,
+  offsetCommitRequest,
+  offsetDeleteRequest,
+  offsetFetchRequest,
+  type Coded,
+  type CommittedOffset,
+  type GroupDescription,
+} from './group.requests.js';
+
+const MOVED: ReadonlySet<number> = new Set([KafkaCode.NOT_COORDINATOR, KafkaCode.COORDINATOR_NOT_AVAILABLE]);
+
+/**
+ * The requests about one group that need no membership. Each is one attempt and throws {@link KafkaRequestError}. After
+ * a failure, the next one looks the coordinator up again.
+ */
+export class GroupCoordinator {
+  private address: Promise<BrokerAddress> | undefined;
+
+  constructor(
+    private readonly transport: KafkaTransport,
+    readonly groupId: string,
+  ) {}
+
+  /** Returns the offsets of the given partitions, or of all. A partition without an offset is left out. */
+  async committed(partitions?: readonly TopicPartition[]): Promise<readonly CommittedOffset[]> {
+    const { errorCode, offsets } = await this.send(offsetFetchRequest(this.groupId, partitions));
+    this.check('read the offsets', errorCode);
+    for (const one of offsets) this.check(`read the offset of ${partitionKey(one)}`, one.errorCode);
+    return offsets
+      .filter(({ offset }) => offset >= 0)
+      .map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }));
+  }
+
+  /** Sets offsets from outside the group. Kafka returns UNKNOWN_MEMBER_ID while the group has members. */
+  async commitWhileEmpty(offsets: readonly CommittedOffset[]): Promise<void> {
+    const identity = { groupId: this.groupId, generationId: -1, memberId: '' };
+    for (const one of await this.send(offsetCommitRequest(identity, offsets)))
+      this.check(`set the offset of ${partitionKey(one)}`, one.errorCode);
+  }
+
+  async describe(): Promise<GroupDescription> {
+    const { errorCode, ...description } = await this.send(describeGroupRequest(this.groupId));
+    this.check('list the members', errorCode);
+    return description;
+  }
+
+  async deleteOffsets(partitions: readonly TopicPartition[]): Promise<void> {
+    const { errorCode } = await this.send(offsetDeleteRequest(this.groupId, partitions));
+    if (errorCode !== KafkaCode.GROUP_ID_NOT_FOUND) this.check('delete offsets', errorCode);
+  }
+
+  /** Deletes the group with its offsets. Kafka returns NON_EMPTY_GROUP while it has members. */
+  async delete(): Promise<void> {
+    const { errorCode } = await this.send(deleteGroupRequest(this.groupId));
+    if (errorCode !== KafkaCode.GROUP_ID_NOT_FOUND) this.check('delete the state', errorCode);
+  }
+
+  /** Sends a request to the coordinator. Error codes in the response are left to the caller. */
+  async send<T extends Coded | readonly Coded[]>(request: KafkaRequest<T>, options?: SendOptions): Promise<T> {
+    const address = (this.address ??= this.find());
+    let isCurrent = false;
+    try {
+      const response = await this.transport.send(request, { ...options, to: await address });
+      isCurrent = !([response].flat() as Coded[]).some(({ errorCode }) => MOVED.has(errorCode));
+      return response;
+    } finally {
+      if (!isCurrent && this.address === address) this.address = undefined;
+    }
+  }
+
+  errorOf(action: string, errorCode: number): KafkaRequestError {
+    return brokerError(`${action} of group ${this.groupId}`, errorCode);
+  }
+
+  private check(action: string, errorCode: number): void {
+    if (errorCode !== KafkaCode.NONE) throw this.errorOf(action, errorCode);
+  }
+
+  private async find(): Promise<BrokerAddress> {
+    const { errorCode, host, port } = await this.transport.send(findCoordinatorRequest(this.groupId));
+    this.check('find the coordinator', errorCode);
+    return { host, port };
+  }
+}
