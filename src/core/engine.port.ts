@@ -55,6 +55,11 @@ export interface Engine {
    * @throws {InvalidValueError} if the name is invalid, or this node has offered and not left
    */
   lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership>;
+  /**
+   * Makes everything that any node has finished visible here: new topics, the offsets and usage of all topics, and the
+   * control store. Every request to the admin API calls it, so overlapping calls should share their work.
+   */
+  refresh(): Promise<void>;
   /** The live nodes, including this one, and what each holds. */
   nodes(): Promise<readonly EngineNode[]>;
   /**
@@ -74,7 +79,7 @@ export interface Engine {
 
 /** A running broker. */
 export interface EngineNode {
-  /** Unique among the live nodes. */
+  /** Unique among the live nodes, and constant while the node runs. */
   readonly id: string;
   readonly host: string;
   readonly startedAtMs: number;

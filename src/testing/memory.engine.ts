@@ -29,6 +29,7 @@ interface MemoryEngineFaults extends MemoryLogFaults {
   create?: (topic: string) => void | Promise<void>;
   forget?: (dispatcher: string) => void | Promise<void>;
   checkpoints?: () => void | Promise<void>;
+  refreshAll?: () => void | Promise<void>;
   nodes?: () => void | Promise<void>;
   close?: () => void | Promise<void>;
 }
@@ -165,6 +166,12 @@ export class MemoryEngine implements Engine {
     this.candidacies.set(role, candidate);
     election.join(candidate);
     return { leave: async () => this.resign(role, candidate) };
+  }
+
+  async refresh(): Promise<void> {
+    await this.faults.refreshAll?.();
+    await this.control.refresh();
+    for (const log of this.logs.values()) log.seeAll();
   }
 
   async nodes(): Promise<readonly EngineNode[]> {

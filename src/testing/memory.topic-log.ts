@@ -119,6 +119,11 @@ export class MemoryTopicLog implements TopicLog {
 
   async refresh(): Promise<void> {
     await this.node.faults.refresh?.(this.topic);
+    this.seeAll();
+  }
+
+  /** Like {@link refresh}, without its fault hook. */
+  seeAll(): void {
     if (this.nextOffset < this.payloads.length) this.#catchUp();
   }
 

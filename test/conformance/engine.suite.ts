@@ -518,6 +518,18 @@ export function describeEngine(subject: EngineUnderTest): void {
         );
       });
 
+      it('shows everything that the other node has finished after a refresh', async () => {
+        const seen = new Map<string, TopicLog>();
+        peer.onTopic((each) => seen.set(each.topic, each));
+        await (await engine.create('u')).append(payloads(0, 2));
+        await log.append(payloads(0, 3));
+        await log.trim(3);
+        await engine.control.put('pause/d', true);
+        await peer.refresh();
+        expect([seen.get('u')?.nextOffset, peerLog.firstOffset, peerLog.nextOffset]).toEqual([2, 3, 3]);
+        expect(peer.control.get('pause/d')?.value).toBe(true);
+      });
+
       it('signals the appends of the other node', async () => {
         let end = 0;
         peerLog.onArrival(() => (end = peerLog.nextOffset));

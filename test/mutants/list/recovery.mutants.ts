@@ -1,6 +1,6 @@
 import type { Mutant } from '../mutant.js';
 
-const ENGINE = 'src/broker/storage/file-engine.ts';
+const RECOVERY = 'src/broker/storage/directory-recovery.ts';
 const INSPECTION = 'src/broker/storage/recovery/segment.inspection.ts';
 const TOPIC_INSPECTION = 'src/broker/storage/recovery/topic.inspection.ts';
 const REPAIR = 'src/broker/storage/recovery/topic.repair.ts';
@@ -67,13 +67,13 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   {
     name: 'no repair is applied',
     seenIn,
-    edits: [{ file: ENGINE, find: 'await repair.apply(step);', replace: '' }],
+    edits: [{ file: RECOVERY, find: 'await repair.apply(step);', replace: '' }],
   },
   {
     name: 'a failed repair is ignored',
     edits: [
       {
-        file: ENGINE,
+        file: RECOVERY,
         find: "if (step.kind !== 'create' || !(error instanceof FileError) || !error.isDiskFull) throw error;",
         replace: "if (step.kind !== 'create') continue;",
       },
@@ -271,7 +271,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     name: 'startup forgets a topic without messages',
     edits: [
       {
-        file: ENGINE,
+        file: RECOVERY,
         find: 'findings.segments.length > 0 || findings.hasCheckpointsDirectory ?',
         replace: 'findings.segments.length > 0 ?',
       },

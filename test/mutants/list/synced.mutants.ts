@@ -1,6 +1,6 @@
 import type { Mutant } from '../mutant.js';
 
-const ENGINE = 'src/broker/storage/file-engine.ts';
+const RECOVERY = 'src/broker/storage/directory-recovery.ts';
 const LOG = 'src/broker/storage/file-topic-log.ts';
 const SYNC = 'src/broker/storage/recovery/topic.sync.ts';
 const SYNCED = 'src/broker/storage/recovery/synced-topics.ts';
@@ -46,7 +46,7 @@ export const SYNCED_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: ENGINE,
+        file: RECOVERY,
         find: '    const { hasCheckpointsDirectory } = findings;\n',
         replace: `    const { hasCheckpointsDirectory } = findings;
     const extent = last ?? { count: 0, endPosition: 0 };

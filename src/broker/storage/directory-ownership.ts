@@ -1,0 +1,122 @@
+import type { LoggerService } from '@nestjs/common';
+import { WaitEnd, type Clock } from '../../common/async/index.js';
+import {
+  DataDirectoryLock,
+  DataDirectoryLockedError,
+  ensureDirectory,
+  FileError,
+  type FileSystem,
+} from '../../common/file-system/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
+
+const LOCK_POLL_MS = 50;
+const OWNERSHIP_CHECK_MS = 1_000;
+
+/** One broker's hold on its data directory, from startup to shutdown. */
+export class DirectoryOwnership {
+  private lock: DataDirectoryLock | undefined;
+  private ownership: { readonly checkedAtMs: number; readonly isLost: boolean } = { checkedAtMs: 0, isLost: false };
+
+  constructor(
+    private readonly deps: { readonly fileSystem: FileSystem; readonly logger: LoggerService },
+    private readonly clock: Clock,
+    private readonly rootDir: string,
+    private readonly lockWaitMs: number,
+  ) {}
+
+  /**
+   * Creates the directory if needed, locks it and runs the startup. If that fails, the lock is withdrawn.
+   * @throws {DataDirectoryLockedError} another broker holds the directory
+   */
+  async take(startup: () => Promise<void>): Promise<void> {
+    await this.ensureRootDirectory();
+    const lock = await this.acquireLock().catch((error: unknown) => {
+      throw error instanceof FileError ? lockError(error) : error;
+    });
+    try {
+      await startup();
+    } catch (error) {
+      await lock.withdraw();
+      throw error;
+    }
+    this.lock = lock;
+    await lock.sign();
+  }
+
+  /** @param lastWrite runs only if the directory still belongs to this broker */
+  async release(lastWrite: () => Promise<void>): Promise<void> {
+    const { lock } = this;
+    this.lock = undefined;
+    if (lock === undefined) return;
+    if (!this.ownership.isLost && (await lock.isHeld())) await lastWrite();
+    await lock.release();
+  }
+
+  /**
+   * Removing the lock file or moving the data directory lets another broker in. This broker cannot know what the other
+   * wrote, so it stops writing for good. The check costs two system calls and runs at most once a second. The loss is
+   * logged here, once, because responses to producers contain no paths.
+   * @param maxAgeMs maximum age of the cached result
+   * @throws {MmmqError} LOCKED, or CLOSED after a clean shutdown
+   */
+  async assertOwned(maxAgeMs = OWNERSHIP_CHECK_MS): Promise<void> {
+    const { lock, ownership } = this;
+    if (lock === undefined) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopped');
+    const nowMs = this.clock.now();
+    const sinceCheckMs = nowMs - ownership.checkedAtMs;
+    // Also check if the clock moved backwards.
+    if (!ownership.isLost && (sinceCheckMs >= maxAgeMs || sinceCheckMs < 0)) {
+      this.ownership = { checkedAtMs: nowMs, isLost: false };
+      const isLost = !(await lock.isHeld());
+      // A concurrent check may have detected the loss already.
+      if (isLost && !this.ownership.isLost) {
+        this.ownership = { checkedAtMs: nowMs, isLost };
+        this.deps.logger.error(this.lostLockMessage);
+      }
+    }
+    if (this.ownership.isLost) throw new MmmqError(ErrorCode.LOCKED, this.lostLockMessage);
+  }
+
+  private async acquireLock(): Promise<DataDirectoryLock> {
+    const endMs = this.clock.monotonicMs() + this.lockWaitMs;
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        return await DataDirectoryLock.acquire(this.deps.fileSystem, this.rootDir);
+      } catch (error) {
+        if (!(error instanceof DataDirectoryLockedError) || this.clock.monotonicMs() >= endMs) throw error;
+        if (isFirst)
+          this.deps.logger.warn(`the data directory ${this.rootDir} is in use; waiting up to ${this.lockWaitMs} ms`);
+        await this.clock.sleep(LOCK_POLL_MS, new WaitEnd());
+      }
+    }
+  }
+
+  private get lostLockMessage(): string {
+    return (
+      `the lock file of the data directory ${this.rootDir} was removed, or the directory was moved, while ` +
+      'this broker was running: another broker may have written there, so this one has stopped writing; ' +
+      'stop both, then start one'
+    );
+  }
+
+  private async ensureRootDirectory(): Promise<void> {
+    try {
+      await ensureDirectory(this.deps.fileSystem, this.rootDir);
+    } catch (error) {
+      if (!(error instanceof FileError)) throw error;
+      throw new MmmqError(
+        error.code,
+        `the data directory ${this.rootDir} cannot be used (${error.message}): set mmmq.broker.storage.root-dir ` +
+          '(embedded: storage.rootDir of BrokerModule) to a directory that this process can write to or create',
+        { cause: error },
+      );
+    }
+  }
+}
+
+function lockError(error: FileError): MmmqError {
+  const remedy = `make ${error.path} writable for this process, or move it elsewhere if it is not a regular file`;
+  return new MmmqError(error.code, `cannot lock the data directory (${error.message}): ${remedy}`, {
+    cause: error,
+  });
+}
