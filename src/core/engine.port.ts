@@ -110,7 +110,7 @@ export interface TopicLog {
    * Appends in order. The calls of one node never overlap. Never throws: the outcome reports what was stored.
    * @param payloads non-empty, each at most slightly over 8 MiB; they must not change until the promise resolves
    */
-  append(payloads: readonly Payload[], idCheck?: IdCheck): Promise<AppendOutcome>;
+  append(payloads: readonly Payload[], idCheck?: IdCheck, options?: AppendOptions): Promise<AppendOutcome>;
   /**
    * Reads from an offset without locking, never past `nextOffset`.
    * @returns consecutive entries from `offset`: at least one if `offset < nextOffset`, otherwise none
@@ -137,6 +137,11 @@ export interface TopicLog {
   committed(dispatcher: string): Promise<number>;
   /** Like {@link Claim.commit} with no state, for callers without a claim. Nothing fences it. */
   commit(dispatcher: string, nextOffset: number): Promise<void>;
+}
+
+export interface AppendOptions {
+  /** Set for messages in an internal log. Like those of a topic, they must not use the space reserved for operators. */
+  readonly isPublish?: boolean;
 }
 
 export interface LogUsage {

@@ -16,6 +16,7 @@ export {
   CHECKPOINT_STATE_MAX_BYTES,
   ENGINE,
   ID_CHECK_MAX_DISTANCE,
+  type AppendOptions,
   type AppendOutcome,
   type Checkpoint,
   type Claim,

@@ -10,7 +10,9 @@ import {
   isInternalLog,
   MmmqError,
   shellWord,
+  type AppendOptions,
   type AppendOutcome,
+  type IdCheck,
   type LogEntry,
   type LogUsage,
   type Payload,
@@ -151,13 +153,13 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     this.diskFullMessage = undefined;
   }
 
-  append(payloads: readonly Payload[]): Promise<AppendOutcome> {
-    const outcome = this.appendAll(payloads);
+  append(payloads: readonly Payload[], _idCheck?: IdCheck, options?: AppendOptions): Promise<AppendOutcome> {
+    const outcome = this.appendAll(payloads, options?.isPublish === true);
     this.appending = outcome;
     return outcome;
   }
 
-  private async appendAll(payloads: readonly Payload[]): Promise<AppendOutcome> {
+  private async appendAll(payloads: readonly Payload[], isPublish: boolean): Promise<AppendOutcome> {
     const { assertOwned, reserve } = this.deps;
     const first = this.nextOffset;
     let failure: MmmqError | undefined;
@@ -165,7 +167,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
       if (this.rolling !== undefined) await this.rolling;
       await this.preallocating;
       this.assertAppending();
-      if (mayUseReserve(this.topic)) {
+      if (!isPublish && mayUseReserve(this.topic)) {
         await assertOwned();
         await reserve.use(() =>
           this.withAppendPermit(() => this.chain.append(payloads.slice(this.nextOffset - first))),

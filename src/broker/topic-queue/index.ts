@@ -1,3 +1,4 @@
+export { VOIDED } from './append-queue.js';
 export { IdempotencyMemory } from './idempotency-memory.js';
 export { IDEMPOTENCY_LIMITS, type IdempotencyLimits } from './idempotency-window.js';
 export { TopicQueueServiceState } from './topic-queue-service.state.js';

@@ -142,6 +142,15 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     return { topic, offset: await (topicQueue === undefined ? this.appendFirst(message) : topicQueue.append(message)) };
   }
 
+  /**
+   * Finds or creates the topic, and throws like {@link append}.
+   * @internal
+   */
+  async open(topic: string): Promise<TopicQueue> {
+    this.assertServing();
+    return this.writable(topic) ?? this.create(topic);
+  }
+
   /** The engine reports a topic before its creation resolves. A message must not overtake those that wait for that. */
   private writable(topic: string): TopicQueue | undefined {
     return this.creations.size > 0 && this.creations.has(topic) ? undefined : this.byTopic.get(topic);

@@ -133,11 +133,37 @@ export class TopicQueue {
    * @throws {MmmqError} DISK_FULL, APPEND_FAILED, TOPIC_REFUSING, LOCKED or CLOSED; IO if the first copy cannot be read
    */
   append(message: Message): Promise<number> {
-    if (this.#state !== TopicQueueState.OPEN) {
-      const reason = `topic ${this.topic} accepts no more messages: the broker is stopping; retry later`;
-      return Promise.reject(new MmmqError(ErrorCode.CLOSED, reason));
-    }
+    if (this.#state !== TopicQueueState.OPEN) return Promise.reject(this.#closedError());
+    if (message.delay !== undefined) return Promise.reject(delayedError(message));
     return message.id === undefined ? this.#appendQueue.enqueue(message) : this.#appendOnce(message, message.id);
+  }
+
+  /**
+   * Stores delayed messages that are due. Their ids are not looked up, because they are already acknowledged.
+   * @param checkedTo see {@link IdCheck}
+   * @returns for each message its offset, or why it was not stored, which may be {@link VOIDED}
+   * @internal
+   */
+  async appendDue(messages: readonly Message[], checkedTo: number): Promise<readonly QueuedAppendOutcome[]> {
+    if (this.#state !== TopicQueueState.OPEN) throw this.#closedError();
+    return this.#appendQueue.enqueueAll(messages, checkedTo);
+  }
+
+  /**
+   * Looks for the message's id in the idempotency window, up to {@link nextOffset}.
+   * @internal
+   */
+  async firstCopyOf({ id, idFingerprint }: Message): Promise<FirstCopy | undefined> {
+    while (!this.#window.isLoaded) await this.#window.load();
+    if (this.#window.isBehind) await this.#window.catchUp();
+    while (!this.#window.isLoaded) await this.#window.load();
+    const offset = this.#window.find(idFingerprint);
+    return offset === undefined || id === undefined ? undefined : this.#window.firstCopy(offset, id);
+  }
+
+  #closedError(): MmmqError {
+    const reason = `topic ${this.topic} accepts no more messages: the broker is stopping; retry later`;
+    return new MmmqError(ErrorCode.CLOSED, reason);
   }
 
   /**
@@ -182,6 +208,7 @@ export class TopicQueue {
     let end = first;
     for (; end < messages.length; end += 1) {
       const message = messages[end] as Message;
+      if (message.delay !== undefined) break;
       if (message.idFingerprint === undefined) continue;
       if (duplicates.outcomeOf(message) !== undefined) break;
       if (
@@ -351,6 +378,11 @@ export class TopicQueue {
     if (this.#state !== from) throw new Error(`topic queue ${this.topic} cannot become ${next}: it is ${this.#state}`);
     this.#state = next;
   }
+}
+
+function delayedError({ delay }: Message): PublishRefusedError {
+  const field = delay?.deliverAt === undefined ? 'delayMs' : 'deliverAt';
+  return new PublishRefusedError(400, field, 'a topic queue cannot delay a message; pass it to DelayService.hold');
 }
 
 function isVoided(outcome: QueuedAppendOutcome): boolean {
