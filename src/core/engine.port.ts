@@ -181,7 +181,10 @@ export interface IdCheck {
  */
 export interface AppendOutcome {
   readonly offsets: readonly number[];
-  /** The indexes of payloads that failed the {@link IdCheck}. Their entries are void: look the id up again. */
+  /**
+   * The indexes of payloads that failed the {@link IdCheck}: look the id up again. Each is stored as a void entry or
+   * not at all, so its place in `offsets` means nothing.
+   */
   readonly voided?: ReadonlySet<number>;
   readonly failure?: MmmqError;
 }

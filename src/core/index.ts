@@ -11,6 +11,7 @@ export type { ConsumerClient, ConsumerReply, ConsumerRequest } from './consumer-
 export { KafkaTarget, LOCAL_TARGET, type DeliveryTarget } from './delivery-target.js';
 export { dispatcherNameProblem } from './dispatcher-name.js';
 export { assertCheckpoint, fencedError } from './checkpoint.js';
+export { controlChangeOf, isControlKey } from './control-change.js';
 export type { ControlEntry, ControlStore, PutOptions } from './control-store.port.js';
 export {
   CHECKPOINT_STATE_MAX_BYTES,

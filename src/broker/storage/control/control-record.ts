@@ -1,4 +1,4 @@
-import { errorMessage, InvalidValueError, MESSAGE_MAX_BYTES } from '../../../core/index.js';
+import { isControlKey } from '../../../core/index.js';
 
 /** A record of the control log. */
 export type ControlRecord =
@@ -9,23 +9,6 @@ export type ControlRecord =
 
 const FORMAT = 1;
 const SNAPSHOT_KIND = '@snapshot';
-const KEY = /^[^@/][^/]*\/./s;
-
-/** @throws {InvalidValueError} if the key or the value cannot be stored */
-export function changeOf(key: string, value: unknown): { readonly key: string; readonly json: string | undefined } {
-  if (!KEY.test(key)) throw new InvalidValueError('control key', key, 'it must have the form <kind>/<name>');
-  if (value === undefined) return { key, json: undefined };
-  let json: string | undefined;
-  try {
-    json = JSON.stringify(value);
-  } catch (error) {
-    throw new InvalidValueError('control entry', key, `its value is not JSON: ${errorMessage(error)}`);
-  }
-  if (json === undefined) throw new InvalidValueError('control entry', key, 'its value is not JSON');
-  if (Buffer.byteLength(json) + Buffer.byteLength(JSON.stringify(key)) > MESSAGE_MAX_BYTES)
-    throw new InvalidValueError('control entry', key, `it must have at most ${MESSAGE_MAX_BYTES} bytes`);
-  return { key, json };
-}
 
 export function encodeRecord(record: ControlRecord): Buffer {
   if (record.key === undefined)
@@ -48,7 +31,7 @@ export function decodeRecord(payload: Buffer): ControlRecord | undefined {
   if (v !== FORMAT || typeof kind !== 'string' || typeof name !== 'string') return undefined;
   if (kind === SNAPSHOT_KIND) return name === 'end' && isOffset(from) ? { snapshotFrom: from } : undefined;
   const key = `${kind}/${name}`;
-  if (!KEY.test(key) || (version !== undefined && !isOffset(version))) return undefined;
+  if (!isControlKey(key) || (version !== undefined && !isOffset(version))) return undefined;
   if (value === undefined) return deleted === true ? { key, json: undefined } : undefined;
   return deleted === undefined ? { key, json: JSON.stringify(value), version } : undefined;
 }

@@ -2,6 +2,7 @@ import type { LoggerService } from '@nestjs/common';
 import { Listeners } from '../../../common/async/index.js';
 import {
   conflictError,
+  controlChangeOf,
   ErrorCode,
   errorMessage,
   MmmqError,
@@ -12,7 +13,7 @@ import {
   type PutOptions,
   type TopicLog,
 } from '../../../core/index.js';
-import { changeOf, decodeRecord, encodeRecord, type ControlRecord } from './control-record.js';
+import { decodeRecord, encodeRecord, type ControlRecord } from './control-record.js';
 
 export const CONTROL_LOG = '@control';
 
@@ -110,7 +111,7 @@ export class LogControlStore implements ControlStore {
   put(key: string, value: unknown, { ifVersion }: PutOptions = {}): Promise<number> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopped');
-      this.waiting.push({ key, record: changeOf(key, value), ifVersion, resolve, reject });
+      this.waiting.push({ key, record: controlChangeOf(key, value), ifVersion, resolve, reject });
       this.writing ??= this.write();
     });
   }
