@@ -9,6 +9,7 @@ import {
   DispatcherSupervisor,
 } from '../../src/broker/dispatcher/index.js';
 import { DispatchersService } from '../../src/broker/management/dispatchers/index.js';
+import { TrimLock } from '../../src/broker/management/retention/trim-lock.js';
 import { Secrets, type DispatcherDefinition } from '../../src/broker/settings/index.js';
 import { TopicQueueModule, TopicQueueService } from '../../src/broker/topic-queue/index.js';
 import { ENGINE, type Engine } from '../../src/core/index.js';
@@ -52,7 +53,7 @@ export class ControlledBroker {
     const references = Object.fromEntries(Object.keys(secrets).map((name) => [name, `env:${name}`]));
     const module = await Test.createTestingModule({
       imports: [topicQueues, DispatcherCoreModule.register(topicQueues), DispatcherModule.forRoot(dispatchers)],
-      providers: [DispatchersService],
+      providers: [DispatchersService, TrimLock],
     })
       .overrideProvider(AllowedHosts)
       .useValue(new AllowedHosts(allowedHosts, lookUp))

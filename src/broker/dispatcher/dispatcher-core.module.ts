@@ -7,7 +7,7 @@ import {
   type OperationsSettings,
   type WithSecrets,
 } from '../settings/index.js';
-import { AllowedHosts, DispatcherSupervisor } from './control/index.js';
+import { AllowedHosts, DispatcherSupervisor, NodeReports } from './control/index.js';
 import { DispatcherRegistry } from './dispatcher.registry.js';
 
 const allowedHosts: FactoryProvider<AllowedHosts> = {
@@ -30,8 +30,8 @@ export class DispatcherCoreModule {
     return {
       module: DispatcherCoreModule,
       imports: [DiscoveryModule, topicQueueModule],
-      providers: [DispatcherRegistry, DispatcherSupervisor, allowedHosts, secrets],
-      exports: [DispatcherRegistry, DispatcherSupervisor, AllowedHosts],
+      providers: [DispatcherRegistry, DispatcherSupervisor, NodeReports, allowedHosts, secrets],
+      exports: [DispatcherRegistry, DispatcherSupervisor, NodeReports, AllowedHosts],
     };
   }
 }

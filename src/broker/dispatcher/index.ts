@@ -3,7 +3,15 @@ export { batchVerdictsOf } from './batch-verdicts.js';
 export { jsonOf, maxBatchResponseBytes } from './batch.sender.js';
 export { HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-client/index.js';
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
-export { AllowedHosts, DispatcherSupervisor, NameLocks, offsetsAt, type DispatcherRecords } from './control/index.js';
+export {
+  AllowedHosts,
+  DispatcherSupervisor,
+  NameLocks,
+  NodeReports,
+  offsetsAt,
+  type ClusterView,
+  type DispatcherRecords,
+} from './control/index.js';
 export { DispatcherCoreModule } from './dispatcher-core.module.js';
 export { DispatcherGroup } from './dispatcher-group.js';
 export { WorkerState } from './dispatcher-worker.state.js';

@@ -6,6 +6,7 @@ import { JobsService } from './jobs/index.js';
 import { OverviewService } from './overview/overview.service.js';
 import { HoldersService } from './retention/holders.service.js';
 import { RetentionService } from './retention/retention.service.js';
+import { TrimLock } from './retention/trim-lock.js';
 import { TopicsService } from './topics/topics.service.js';
 
 const SERVICES: Provider[] = [
@@ -14,6 +15,7 @@ const SERVICES: Provider[] = [
   DeadLettersService,
   JobsService,
   HoldersService,
+  TrimLock,
   RetentionService,
   TopicsService,
   OverviewService,

@@ -1,5 +1,6 @@
 import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
 import { Authenticator, authProviders } from '../auth/index.js';
+import { DispatcherSupervisor } from '../dispatcher/index.js';
 import { AuditService } from '../management/index.js';
 import { OPERATIONS_SETTINGS } from '../settings/index.js';
 import {
@@ -39,9 +40,9 @@ export class OperationsCoreModule {
   static register(settings: Provider, imports: ModuleMetadata['imports'], isGuarded: boolean): DynamicModule {
     const endpoint: Provider = {
       provide: AdminEndpoint,
-      inject: [Authenticator, AuditService],
-      useFactory: (authenticator: Authenticator, audit: AuditService) =>
-        new AdminEndpoint(authenticator, audit, isGuarded),
+      inject: [Authenticator, AuditService, DispatcherSupervisor],
+      useFactory: (authenticator: Authenticator, audit: AuditService, supervisor: DispatcherSupervisor) =>
+        new AdminEndpoint(authenticator, audit, supervisor, isGuarded),
     };
     return {
       module: OperationsCoreModule,

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import type { ControlEntry, ControlStore } from '../../../core/index.js';
+import { conflictError, isConflict, type ControlEntry, type ControlStore } from '../../../core/index.js';
 import type { DispatcherDefinition } from '../../settings/index.js';
 import type { Move, Orders } from '../orders.js';
 
@@ -28,6 +28,8 @@ type Offsets = ReadonlyMap<string, number>;
  * | `skip/<name>/<topic>` | The offset to skip. Deleted once the checkpoint has passed it. |
  * | `retry/<name>` | Each put ends the backoffs on every node. |
  * | `forget/<name>` | Everything about the dispatcher must be deleted. This record goes last. |
+ *
+ * Other nodes write them too. A method that throws CONFLICT has lost a race: check the request again and repeat it.
  */
 export class DispatcherRecords {
   constructor(private readonly store: ControlStore) {}
@@ -68,6 +70,11 @@ export class DispatcherRecords {
     return this.moveIdOf(name) !== undefined;
   }
 
+  /** Undefined unless the dispatcher is paused. */
+  pauseVersionOf(name: string): number | undefined {
+    return this.store.get(`pause/${name}`)?.version;
+  }
+
   hasAny(name: string): boolean {
     return this.keysOf(name).length > 0;
   }
@@ -91,16 +98,24 @@ export class DispatcherRecords {
    */
   async create(definition: DispatcherDefinition, start: Offsets | undefined): Promise<void> {
     const { name } = definition;
+    const key = `dispatcher/${name}`;
+    if (this.store.get(key) !== undefined) throw conflictError(key);
     // Left by an earlier dispatcher of this name. A seek is kept with the checkpoints that it belongs to.
-    await this.delete(start === undefined ? [`pause/${name}`] : this.keysOf(name));
-    const moveId = start === undefined || start.size === 0 ? undefined : await this.putParts(name, start);
-    await this.store.put(`dispatcher/${name}`, { definition, moveId } satisfies DefinitionRecord);
+    const leftovers = start === undefined ? [`pause/${name}`] : this.keysOf(name);
+    // These may instead belong to another node's create, so only the winner deletes them.
+    const parts = leftovers.filter((each) => each.startsWith('move-part/'));
+    await this.delete(leftovers.filter((each) => !each.startsWith('move-part/')));
+    const put = (moveId?: string): Promise<number> =>
+      this.store.put(key, { definition, moveId } satisfies DefinitionRecord, { ifVersion: 0 });
+    await (start === undefined || start.size === 0 ? put() : this.withParts(name, start, put));
+    await this.delete(parts);
   }
 
-  async change(definition: DispatcherDefinition): Promise<void> {
+  /** @param ifVersion the version that the new definition was checked against */
+  async change(definition: DispatcherDefinition, ifVersion: number): Promise<void> {
     const key = `dispatcher/${definition.name}`;
     const previous = this.store.get(key)?.value as DefinitionRecord | undefined;
-    await this.store.put(key, { definition, moveId: previous?.moveId } satisfies DefinitionRecord);
+    await this.store.put(key, { definition, moveId: previous?.moveId } satisfies DefinitionRecord, { ifVersion });
   }
 
   /** The definition goes first, so that a crash cannot resume the dispatcher. */
@@ -124,17 +139,27 @@ export class DispatcherRecords {
 
   async finishSkip(name: string, topic: string, offset: number): Promise<void> {
     const key = `skip/${name}/${topic}`;
-    if (this.store.get(key)?.value === offset) await this.store.put(key, undefined);
+    if (this.store.get(key)?.value === offset) await this.delete([key]);
   }
 
   /** Records a move atomically. It takes over the other topics of an unfinished one. */
   async requestMove(name: string, offsets: Offsets): Promise<void> {
     // After a move backwards, an old skip would apply again.
     await this.delete(Array.from(offsets.keys(), (topic) => `skip/${name}/${topic}`));
-    const obsolete = this.keysBelow(`move-part/${name}/`);
-    const id = await this.putParts(name, new Map([...(this.moveOf(name)?.offsets ?? []), ...offsets]));
-    await this.store.put(`move/${name}`, { id });
-    await this.delete(obsolete);
+    await this.replaceMove(name, new Map([...(this.moveOf(name)?.offsets ?? []), ...offsets]));
+  }
+
+  /** Records the first move of a dispatcher, unless another node has. */
+  async requestStart(name: string, offsets: Offsets): Promise<void> {
+    if (!this.hasMoved(name)) await this.replaceMove(name, offsets).catch(ignoreConflict);
+  }
+
+  /** Changes the offsets of the unfinished move, unless another node changes the move first. */
+  async correctMove(name: string, correct: (topic: string, offset: number) => number): Promise<void> {
+    const offsets = [...(this.moveOf(name)?.offsets ?? [])];
+    if (offsets.every(([topic, offset]) => correct(topic, offset) === offset)) return;
+    const corrected = new Map(offsets.map(([topic, offset]) => [topic, correct(topic, offset)]));
+    await this.replaceMove(name, corrected).catch(ignoreConflict);
   }
 
   /** Deletes only keys with the move's id, so a slow node cannot finish a later move by mistake. */
@@ -165,14 +190,28 @@ export class DispatcherRecords {
     return { id, offsets: new Map(parts.flatMap(({ value }) => value as [string, number][])) };
   }
 
-  private async putParts(name: string, offsets: Offsets): Promise<string> {
+  private async replaceMove(name: string, offsets: Offsets): Promise<void> {
+    const key = `move/${name}`;
+    const ifVersion = this.store.get(key)?.version ?? 0;
+    const obsolete = this.keysBelow(`move-part/${name}/`);
+    await this.withParts(name, offsets, (id) => this.store.put(key, { id }, { ifVersion }));
+    await this.delete(obsolete);
+  }
+
+  /** Writes the parts of a move, then the record that names them. */
+  private async withParts(name: string, offsets: Offsets, record: (id: string) => Promise<number>): Promise<void> {
     const id = randomUUID();
     const pairs = [...offsets];
     for (let first = 0; first < pairs.length; first += MAX_TOPICS_PER_PART) {
       const key = `move-part/${name}/${id}/${first / MAX_TOPICS_PER_PART}`;
       await this.store.put(key, pairs.slice(first, first + MAX_TOPICS_PER_PART));
     }
-    return id;
+    try {
+      await record(id);
+    } catch (error) {
+      if (isConflict(error)) await this.finishMove(name, id);
+      throw error;
+    }
   }
 
   /** All existing keys of the dispatcher, except `forget`. */
@@ -193,8 +232,15 @@ export class DispatcherRecords {
     return this.keysBelow(`${kind}/`).map((key) => key.slice(kind.length + 1));
   }
 
+  /** Deletes the versions that this node has seen. What another node has written since then counts as later. */
   private async delete(keys: readonly string[]): Promise<void> {
-    const existing = keys.filter((key) => this.store.get(key) !== undefined);
-    await Promise.all(existing.map((key) => this.store.put(key, undefined)));
+    const entries = keys.flatMap((key) => this.store.get(key) ?? []);
+    await Promise.all(
+      entries.map(({ key, version }) => this.store.put(key, undefined, { ifVersion: version }).catch(ignoreConflict)),
+    );
   }
+}
+
+function ignoreConflict(error: unknown): void {
+  if (!isConflict(error)) throw error;
 }

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { OnEvent } from '@nestjs/event-emitter';
 import { backoffMs, systemClock, WaitEnd } from '../../../common/async/index.js';
-import { ENGINE, errorMessage, TopicPattern, type Engine } from '../../../core/index.js';
+import { ENGINE, errorMessage, TopicPattern, type Claim, type Engine } from '../../../core/index.js';
 import {
   accessOf,
   dispatcherSettings,
@@ -17,12 +17,17 @@ import type { DispatcherRuntime } from '../dispatcher.runtime.js';
 import { AllowedHostConsumerClient } from './allowed-host.consumer-client.js';
 import { AllowedHosts } from './allowed-hosts.js';
 import { DispatcherRecords } from './dispatcher-records.js';
+import { DispatcherReports } from './dispatcher-reports.js';
 import { NameLocks } from './name-locks.js';
+import { NodeReports } from './node-reports.js';
 import { OrderFinisher } from './order-finisher.js';
 import { offsetsAt, startPosition } from './positions.js';
 
 /** Other nodes need up to 6 s to stop a dispatcher and release its claims. These tries span about 8 s. */
 const FORGET_RETRIES = { tries: 12, backoff: { initialMs: 20, maxMs: 1500 } };
+
+/** A changed dispatcher restarts within milliseconds, unless its consumer hangs. */
+const CATCH_UP_MS = 1_000;
 
 interface RunTimeDispatcher {
   readonly dispatcher: Dispatcher;
@@ -40,6 +45,7 @@ interface RunTimeDispatcher {
 @Injectable()
 export class DispatcherSupervisor {
   readonly records: DispatcherRecords;
+  readonly reports: DispatcherReports;
   private readonly finisher: OrderFinisher;
   private readonly locks = new NameLocks();
   private readonly stopping = new WaitEnd();
@@ -56,9 +62,11 @@ export class DispatcherSupervisor {
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(AllowedHosts) private readonly allowedHosts: AllowedHosts,
     @Inject(Secrets) readonly secrets: Secrets,
+    @Inject(NodeReports) private readonly nodeReports: NodeReports,
   ) {
     this.records = new DispatcherRecords(engine.control);
-    this.finisher = new OrderFinisher(engine, topicQueues, this.records, systemClock);
+    this.reports = new DispatcherReports(nodeReports, () => this.all);
+    this.finisher = new OrderFinisher(engine, topicQueues, this.records, this.reports, systemClock);
   }
 
   /** The declared dispatchers, then the run-time ones. */
@@ -77,18 +85,22 @@ export class DispatcherSupervisor {
   }
 
   /** Call it before the topic queues are announced, so that nothing is delivered before the records are read. */
-  async start(declared: readonly Dispatcher[], runtime: DispatcherRuntime): Promise<void> {
+  async start(declared: readonly Dispatcher[], given: DispatcherRuntime): Promise<void> {
     const { records } = this;
+    const runtime = this.withCurrentOrders(given);
     for (const dispatcher of declared) dispatcher.attach(runtime, this.secrets);
     this.runtime = runtime;
     this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
     this.all = declared;
+    await this.engine.refresh();
     for (const name of records.namesToForget) {
       if (this.declared.has(name.toLowerCase())) await this.forget(name);
       // No dispatcher needs this to finish, so a failure must not block the start. It is retried below.
       else await this.forget(name, 1).catch(() => undefined);
     }
     for (const { definedAs } of declared) await this.recordStart(definedAs);
+    const names = (): string[] => [...declared.map((dispatcher) => dispatcher.name), ...records.definedNames];
+    for (const name of names()) await this.limitMove(name);
     const syncLater = (name: string): void =>
       void this.sync(name).catch((error: unknown) => this.logFailure(name, error));
     const subscriptions = [
@@ -96,10 +108,23 @@ export class DispatcherSupervisor {
       records.onRetry((name, topic) => this.find(name)?.currentRun?.nudge(topic)),
     ];
     for (const unsubscribe of subscriptions) this.stopping.addEventListener('abort', unsubscribe);
-    for (const name of [...declared.map((dispatcher) => dispatcher.name), ...records.definedNames])
-      if (!records.mustForget(name)) await this.sync(name);
+    for (const name of names()) if (!records.mustForget(name)) await this.sync(name);
     for (const name of records.namesToForget) syncLater(name);
     for (const name of records.definedNames) this.warnIfShadowed(name);
+    this.nodeReports.start();
+  }
+
+  /**
+   * Makes what any node has finished visible here, and lets the dispatchers follow it.
+   * @throws {MmmqError} IO if the engine is unreachable
+   */
+  async refresh(): Promise<void> {
+    await this.engine.refresh();
+    const following = this.locks.pending();
+    if (following === undefined) return;
+    const ended = new WaitEnd();
+    void following.then(() => ended.end());
+    await systemClock.sleep(CATCH_UP_MS, ended);
   }
 
   /** Makes this node follow the dispatcher's current records. Idempotent. */
@@ -137,6 +162,7 @@ export class DispatcherSupervisor {
   async stop(): Promise<void> {
     this.stopping.end();
     this.finisher.stop();
+    this.nodeReports.stop();
     await Promise.all([
       ...Array.from(this.declared.values(), (dispatcher) => dispatcher.stop()),
       ...Array.from(this.runTime.values(), stopRunTime),
@@ -148,12 +174,62 @@ export class DispatcherSupervisor {
     if (start === 'first' || this.records.hasMoved(name)) return;
     const offsets = await this.startOffsets(settings);
     if (offsets === undefined) logger.log(`dispatcher ${name} has run before, so "start: ${start}" does not apply`);
-    await this.records.requestMove(name, offsets ?? new Map());
+    await this.records.requestStart(name, offsets ?? new Map());
+  }
+
+  /**
+   * A restore or a repair may have shortened a topic. Its checkpoint would stop at the end, and could never reach the
+   * move's offset once new messages arrive, because nothing is delivered during a move.
+   */
+  private async limitMove(name: string): Promise<void> {
+    const { move } = this.records.ordersOf(name);
+    if (move === undefined) return;
+    const { topicQueues } = this;
+    try {
+      await this.engine.refresh();
+      // The offsets may not be current for a move that another node has recorded during the refresh.
+      if (this.records.ordersOf(name).move?.id !== move.id) return;
+      await this.records.correctMove(name, (topic, offset) =>
+        Math.min(offset, topicQueues.topicQueue(topic)?.nextOffset ?? 0),
+      );
+    } catch (error) {
+      this.logFailure(name, error);
+    }
+  }
+
+  /** A node that takes over a topic must not send on stale orders, or apply a seek that has already finished. */
+  private withCurrentOrders(runtime: DispatcherRuntime): DispatcherRuntime {
+    const { topicQueues } = runtime;
+    const guarded = (name: string, claim: Claim): Claim => ({
+      log: claim.log,
+      revoked: claim.revoked,
+      isHeld: () => claim.isHeld(),
+      commit: (checkpoint) => claim.commit(checkpoint),
+      release: () => claim.release(),
+      load: async () => {
+        await this.engine.control.refresh();
+        const dispatcher = this.find(name);
+        if (dispatcher !== undefined && this.locks.pending() !== undefined) this.follow(dispatcher);
+        return await claim.load();
+      },
+    });
+    return {
+      ...runtime,
+      topicQueues: {
+        append: (message) => topicQueues.append(message),
+        join: (name, patterns, onClaim) =>
+          topicQueues.join(name, patterns, (claim, topicQueue) =>
+            onClaim(claim.log.isShared ? guarded(name, claim) : claim, topicQueue),
+          ),
+      },
+    };
   }
 
   private follow(dispatcher: Dispatcher): void {
     const run = dispatcher.currentRun;
     run?.follow(this.records.ordersOf(dispatcher.name, run.orders.move));
+    const pauseVersion = this.records.pauseVersionOf(dispatcher.name);
+    if (run !== undefined && pauseVersion !== undefined) void this.reports.confirmPause(run, pauseVersion);
     this.finisher.watch(dispatcher);
   }
 
@@ -201,8 +277,9 @@ export class DispatcherSupervisor {
   private async forget(name: string, tries: number = FORGET_RETRIES.tries): Promise<void> {
     for (let run = 1; this.records.mustForget(name); run += 1) {
       try {
-        await this.engine.forget(name);
         // If another node has finished meanwhile, the name may be in use again.
+        await this.engine.control.refresh();
+        if (this.records.mustForget(name)) await this.engine.forget(name);
         if (this.records.mustForget(name)) await this.records.finishForget(name);
       } catch (error) {
         if (run === tries || this.stopping.aborted) throw error;

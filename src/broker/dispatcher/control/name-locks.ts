@@ -2,6 +2,11 @@
 export class NameLocks {
   private readonly tails = new Map<string, Promise<unknown>>();
 
+  /** Resolves when the tasks that were started so far have ended. Undefined if there are none. */
+  pending(): Promise<unknown> | undefined {
+    return this.tails.size === 0 ? undefined : Promise.all(this.tails.values());
+  }
+
   async run<T>(name: string, task: () => Promise<T>): Promise<T> {
     const key = name.toLowerCase();
     const result = (this.tails.get(key) ?? Promise.resolve()).then(task);

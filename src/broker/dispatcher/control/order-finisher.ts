@@ -4,6 +4,7 @@ import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import type { Dispatcher } from '../dispatcher.js';
 import { logger } from '../dispatcher.logger.js';
 import type { DispatcherRecords } from './dispatcher-records.js';
+import type { DispatcherReports } from './dispatcher-reports.js';
 
 const POLLING: Backoff = { initialMs: 2, maxMs: 500 };
 
@@ -24,6 +25,7 @@ export class OrderFinisher {
     private readonly engine: Pick<Engine, 'checkpoints'>,
     private readonly topicQueues: Pick<TopicQueueService, 'topicQueue'>,
     private readonly records: DispatcherRecords,
+    private readonly reports: Pick<DispatcherReports, 'haveMoved'>,
     private readonly clock: Clock,
   ) {}
 
@@ -66,7 +68,12 @@ export class OrderFinisher {
     const { move, skips } = run.orders;
     const targets = this.targetsOf(dispatcher, move?.offsets ?? new Map());
     // The checkpoints alone prove too little: an attempt may be in flight, or a killed process may not have synced.
-    const isApplied = targets.every(({ topicQueue }) => run.hasMoved(topicQueue.topic));
+    const isApplied =
+      move !== undefined &&
+      targets.every(({ topicQueue }) => run.hasMoved(topicQueue.topic)) &&
+      (await this.reports.haveMoved(name, move.id));
+    // This node may not have seen the messages up to the offset yet.
+    for (const { topicQueue, offset } of targets) if (offset > topicQueue.nextOffset) await topicQueue.refresh();
     const checkpoints = new Map<string, number>();
     for (const { dispatcher: owner, topic, nextOffset, isInvalid } of await this.engine.checkpoints())
       if (owner === name && isInvalid !== true) checkpoints.set(topic, nextOffset);
@@ -75,7 +82,7 @@ export class OrderFinisher {
       const checkpoint = checkpoints.get(topicQueue.topic);
       return checkpoint !== undefined && within(topicQueue, checkpoint) === within(topicQueue, offset);
     };
-    if (move !== undefined && isApplied && targets.every(isReached)) await this.records.finishMove(name, move.id);
+    if (isApplied && targets.every(isReached)) await this.records.finishMove(name, move.id);
     for (const [topic, offset] of skips) {
       const isPassed = (checkpoints.get(topic) ?? 0) > offset;
       if (isPassed || !dispatcher.matches(topic)) await this.records.finishSkip(name, topic, offset);

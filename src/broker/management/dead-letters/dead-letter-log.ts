@@ -51,6 +51,10 @@ export class DeadLetterLog {
     return this.topicQueues.topicQueue(this.topic);
   }
 
+  async refresh(): Promise<void> {
+    await this.queue?.refresh();
+  }
+
   countOpen(from = 0, to = this.nextOffset): number {
     return this.states.countOpen(Math.max(from, this.firstOffset), to);
   }
@@ -66,9 +70,10 @@ export class DeadLetterLog {
   }
 
   /** Makes the states durable, without those of offsets that the topic does not have. */
-  saveStates(): Promise<void> {
+  async saveStates(): Promise<void> {
+    await this.refresh();
     this.states.keepOnly(this.firstOffset, this.nextOffset);
-    return this.states.save();
+    await this.states.save();
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { DeadLetterState } from '../../../admin-api/index.js';
 import { Semaphore } from '../../../common/async/index.js';
-import { ErrorCode, MmmqError, type ControlStore } from '../../../core/index.js';
+import { ErrorCode, isConflict, MmmqError, type ControlEntry, type ControlStore } from '../../../core/index.js';
 
 /** Offsets from the first number up to the second, exclusive. */
 export type OffsetRange = readonly [from: number, to: number];
@@ -15,9 +15,20 @@ const STATES: readonly DeadLetterState[] = ['open', 'redriven', 'discarded'];
 const STORED_STATES = 'ord';
 const OPEN = 0;
 
+/** Sets the states of a range within a chunk. */
+interface Edit {
+  readonly value: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** A version of a control entry, with this node's unsaved edits applied. */
 interface Chunk {
   readonly states: Uint8Array;
   resolved: number;
+  /** 0 if there is no entry. */
+  readonly version: number;
+  edits: Edit[];
 }
 
 /**
@@ -26,10 +37,11 @@ interface Chunk {
  * The key `dead-letters/<dispatcher>/<n>` holds the states of the nth 4,096 offsets as runs. `"r3o1d20"` means three
  * redriven letters, one open and twenty discarded. A million resolved letters take 245 keys of a few bytes each, and no
  * value exceeds 8 KiB.
+ *
+ * Reads follow the control store. A save is a compare-and-set, so it keeps what another node has saved.
  */
 export class LetterStates {
   private readonly chunks = new Map<number, Chunk>();
-  private readonly unsaved = new Set<number>();
   private readonly prefix: string;
   private readonly saving = new Semaphore(1);
 
@@ -39,12 +51,11 @@ export class LetterStates {
     dispatcher: string,
   ) {
     this.prefix = `${LETTER_STATES_PREFIX}${dispatcher}/`;
-    for (const { key, value } of control.entries(this.prefix))
-      this.chunks.set(Number(key.slice(this.prefix.length)), decoded(key, value));
+    for (const index of this.indexes) this.chunk(index);
   }
 
   stateOf(offset: number): DeadLetterState {
-    return STATES[this.chunks.get(chunkOf(offset))?.states[offset % CHUNK_OFFSETS] ?? OPEN] as DeadLetterState;
+    return STATES[this.chunk(chunkOf(offset))?.states[offset % CHUNK_OFFSETS] ?? OPEN] as DeadLetterState;
   }
 
   /** The first offset from `from` on that has the state, or `to` if there is none below it. */
@@ -52,7 +63,7 @@ export class LetterStates {
     const wanted = STATES.indexOf(state);
     for (let offset = from; offset < to;) {
       const start = chunkOf(offset) * CHUNK_OFFSETS;
-      const chunk = this.chunks.get(chunkOf(offset));
+      const chunk = this.chunk(chunkOf(offset));
       if (chunk === undefined && wanted === OPEN) return offset;
       const index = chunk?.states.indexOf(wanted, offset - start) ?? -1;
       if (index >= 0) return Math.min(start + index, to);
@@ -65,7 +76,7 @@ export class LetterStates {
     if (from >= to) return 0;
     let open = to - from;
     for (let index = chunkOf(from); index * CHUNK_OFFSETS < to; index += 1) {
-      const chunk = this.chunks.get(index);
+      const chunk = this.chunk(index);
       if (chunk === undefined) continue;
       const start = index * CHUNK_OFFSETS;
       const part = chunk.states.subarray(Math.max(0, from - start), to - start);
@@ -78,15 +89,11 @@ export class LetterStates {
   set(state: DeadLetterState, ranges: readonly OffsetRange[]): void {
     const value = STATES.indexOf(state);
     for (const [from, to] of ranges) {
-      for (let offset = from; offset < to; offset += 1) {
-        const index = chunkOf(offset);
-        const chunk = this.chunks.get(index) ?? { states: new Uint8Array(CHUNK_OFFSETS), resolved: 0 };
-        const old = chunk.states[offset % CHUNK_OFFSETS];
-        if (old === value) continue;
-        chunk.states[offset % CHUNK_OFFSETS] = value;
-        chunk.resolved += Number(value !== OPEN) - Number(old !== OPEN);
-        this.chunks.set(index, chunk);
-        this.unsaved.add(index);
+      for (let index = chunkOf(from); index * CHUNK_OFFSETS < to; index += 1) {
+        const start = index * CHUNK_OFFSETS;
+        const chunk = this.chunk(index) ?? emptyChunk();
+        apply({ value, from: Math.max(0, from - start), to: Math.min(CHUNK_OFFSETS, to - start) }, chunk);
+        if (chunk.edits.length > 0) this.chunks.set(index, chunk);
       }
     }
   }
@@ -96,34 +103,67 @@ export class LetterStates {
    * repair or restore, and their states would hide the new letters that reuse them.
    */
   keepOnly(first: number, next: number): void {
-    for (const index of this.chunks.keys()) {
+    for (const index of this.indexes) {
       const start = index * CHUNK_OFFSETS;
       const end = start + CHUNK_OFFSETS;
-      if (Math.min(end, next) <= Math.max(start, first)) {
-        this.chunks.delete(index);
-        this.unsaved.add(index);
-      } else if (end > next) this.set('open', [[next, end]]);
+      if (Math.min(end, next) <= Math.max(start, first)) this.set('open', [[start, end]]);
+      else if (end > next) this.set('open', [[next, end]]);
     }
   }
 
   /** Resolves when all earlier changes are durable. It can be retried. */
   save(): Promise<void> {
     return this.saving.run(async () => {
-      const indexes = [...this.unsaved];
-      this.unsaved.clear();
-      try {
-        await Promise.all(indexes.map((index) => this.put(index)));
-      } catch (error) {
-        for (const index of indexes) this.unsaved.add(index);
-        throw error;
-      }
+      const edited = [...this.chunks].filter(([, { edits }]) => edits.length > 0);
+      await Promise.all(edited.map(([index]) => this.put(index)));
     });
   }
 
-  private put(index: number): Promise<number> {
-    const chunk = this.chunks.get(index);
-    return this.control.put(`${this.prefix}${index}`, chunk && encoded(chunk));
+  private get indexes(): ReadonlySet<number> {
+    const stored = this.control.entries(this.prefix).map(({ key }) => Number(key.slice(this.prefix.length)));
+    return new Set([...stored, ...this.chunks.keys()]);
   }
+
+  /** Undefined if all its offsets are open. Edits that a newer entry already contains are dropped. */
+  private chunk(index: number): Chunk | undefined {
+    const known = this.chunks.get(index);
+    const entry = this.control.get(`${this.prefix}${index}`);
+    if ((known?.version ?? 0) === (entry?.version ?? 0)) return known;
+    const chunk = entry === undefined ? emptyChunk() : decoded(entry);
+    for (const edit of known?.edits ?? []) apply(edit, chunk);
+    if (entry === undefined && chunk.edits.length === 0) this.chunks.delete(index);
+    else this.chunks.set(index, chunk);
+    return this.chunks.get(index);
+  }
+
+  private async put(index: number): Promise<void> {
+    for (let chunk = this.chunk(index); chunk !== undefined && chunk.edits.length > 0; chunk = this.chunk(index)) {
+      const saved = new Set(chunk.edits);
+      try {
+        const value = chunk.resolved === 0 ? undefined : encoded(chunk);
+        await this.control.put(`${this.prefix}${index}`, value, { ifVersion: chunk.version });
+      } catch (error) {
+        if (isConflict(error)) continue;
+        throw error;
+      }
+      const current = this.chunks.get(index);
+      if (current !== undefined) current.edits = current.edits.filter((edit) => !saved.has(edit));
+      return;
+    }
+  }
+}
+
+function emptyChunk(): Chunk {
+  return { states: new Uint8Array(CHUNK_OFFSETS), resolved: 0, version: 0, edits: [] };
+}
+
+/** Records the edit as unsaved, unless it changes nothing. */
+function apply(edit: Edit, chunk: Chunk): void {
+  const part = chunk.states.subarray(edit.from, edit.to);
+  if (part.every((state) => state === edit.value)) return;
+  chunk.resolved += (edit.value === OPEN ? 0 : part.length) - countResolved(part);
+  part.fill(edit.value);
+  chunk.edits.push(edit);
 }
 
 export function chunkOf(offset: number): number {
@@ -146,7 +186,7 @@ function encoded({ states }: Chunk): string {
   return text;
 }
 
-function decoded(key: string, value: unknown): Chunk {
+function decoded({ key, value, version }: ControlEntry): Chunk {
   const states = new Uint8Array(CHUNK_OFFSETS);
   let end = 0;
   for (const [run] of String(value).matchAll(/[ord]\d+/g)) {
@@ -154,6 +194,6 @@ function decoded(key: string, value: unknown): Chunk {
     end += Number(run.slice(1));
     states.fill(STORED_STATES.indexOf(run.charAt(0)), start, end);
   }
-  if (end === CHUNK_OFFSETS) return { states, resolved: countResolved(states) };
+  if (end === CHUNK_OFFSETS) return { states, resolved: countResolved(states), version, edits: [] };
   throw new MmmqError(ErrorCode.CORRUPT, `the control record ${key} is invalid; a newer version may have written it`);
 }

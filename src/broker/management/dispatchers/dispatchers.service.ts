@@ -10,7 +10,15 @@ import {
   type SkipRequest,
 } from '../../../admin-api/index.js';
 import { systemClock, WaitEnd } from '../../../common/async/index.js';
-import { deadLetterTopic, ENGINE, ErrorCode, MmmqError, OperationError, type Engine } from '../../../core/index.js';
+import {
+  deadLetterTopic,
+  ENGINE,
+  ErrorCode,
+  isConflict,
+  MmmqError,
+  OperationError,
+  type Engine,
+} from '../../../core/index.js';
 import {
   AllowedHosts,
   DispatcherSupervisor,
@@ -23,16 +31,22 @@ import {
 } from '../../dispatcher/index.js';
 import { accessOf, type DispatcherSettings } from '../../settings/index.js';
 import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
+import { TrimLock } from '../retention/trim-lock.js';
 import { assertValidName, settingsOf } from './dispatcher-request.js';
 import { DispatcherViews } from './dispatcher-views.js';
 import { withStoredValues } from './hidden-values.js';
 
 /** How long a seek or a skip waits for the workers. It is longer than an attempt's default timeout. */
 const FINISH_WITHIN_MS = 40_000;
+/** How often a pause looks whether the other nodes have confirmed it. */
+const CONFIRMATION_POLL_MS = 50;
+/** Each conflict means that another node's request has succeeded. */
+const MAX_TRIES = 10;
 
 /**
  * What operators can see of dispatchers and do to them. An action checks the request, writes a durable record, and
- * waits until the {@link DispatcherSupervisor} has followed it. The actions on one dispatcher run one at a time.
+ * waits until the {@link DispatcherSupervisor} has followed it. The actions on one dispatcher run one at a time on each
+ * node. One that loses a race with another node is checked again and repeated.
  *
  * Every method throws {@link OperationError} 404 for an unknown dispatcher or topic.
  */
@@ -48,6 +62,7 @@ export class DispatchersService implements OnModuleDestroy {
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
     @Inject(AllowedHosts) private readonly allowedHosts: AllowedHosts,
+    @Inject(TrimLock) private readonly trimLock: TrimLock,
   ) {
     this.records = supervisor.records;
     this.views = new DispatcherViews(engine, topicQueues, supervisor, systemClock);
@@ -74,10 +89,10 @@ export class DispatchersService implements OnModuleDestroy {
       if (stored === undefined) await this.assertNoCaseClash(name);
       const settings = withStoredValues(requested, stored?.definition);
       await this.assertUsable(settings);
-      if (stored === undefined) await this.records.create(settings, await this.supervisor.startOffsets(settings));
+      if (stored === undefined) await this.create(settings);
       // A change restarts the dispatcher, which a repeated request should not do.
       else if (!isDeepStrictEqual(stored.definition, JSON.parse(JSON.stringify(settings))))
-        await this.records.change(settings);
+        await this.records.change(settings, stored.version);
       return stored === undefined;
     });
     // The caller reads the start positions next. If they take too long, the dispatcher exists all the same.
@@ -102,10 +117,14 @@ export class DispatchersService implements OnModuleDestroy {
     });
   }
 
-  /** Returns when no attempt is in flight on this node. */
+  /**
+   * Returns when no attempt is in flight on any node.
+   * @throws {MmmqError} IO if the pause is recorded but another node has not confirmed it in time
+   */
   async pause(name: string): Promise<void> {
     await this.act(name, () => this.records.setPaused(this.dispatcherOf(name).name, true));
     await this.supervisor.find(name)?.currentRun?.paused();
+    await this.pausedElsewhere(name);
   }
 
   resume(name: string): Promise<void> {
@@ -154,7 +173,7 @@ export class DispatchersService implements OnModuleDestroy {
     await this.act(name, async () => {
       const dispatcher = this.dispatcherOf(name);
       if (!dispatcher.isPaused) throw new OperationError(409, `dispatcher ${name} is running: pause it before a seek`);
-      await this.records.requestMove(name, await this.offsetsOf(dispatcher, request));
+      await this.trimLock.run(async () => this.records.requestMove(name, await this.offsetsOf(dispatcher, request)));
     });
     await this.assertCarriedOut(name, 'seek', ({ move }) => move === undefined);
   }
@@ -168,11 +187,44 @@ export class DispatchersService implements OnModuleDestroy {
   private act<T>(name: string, action: () => Promise<T>): Promise<T> {
     return this.locks.run(name, async () => {
       if (this.stopping.aborted) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later');
-      await this.supervisor.sync(name);
-      const result = await action();
-      await this.supervisor.sync(name);
-      return result;
+      for (let run = 1; ; run += 1) {
+        await this.engine.refresh();
+        await this.supervisor.sync(name);
+        try {
+          const result = await action();
+          await this.supervisor.sync(name);
+          return result;
+        } catch (error) {
+          if (!isConflict(error) || run === MAX_TRIES) throw error;
+        }
+      }
     });
+  }
+
+  /** Two nodes can add names that differ only in case. Every node runs the earlier one, so the later one withdraws. */
+  private async create(settings: DispatcherSettings): Promise<void> {
+    const { name } = settings;
+    await this.records.create(settings, await this.supervisor.startOffsets(settings));
+    await this.engine.control.refresh();
+    const first = this.records.definedNames.find((each) => each.toLowerCase() === name.toLowerCase()) ?? name;
+    if (first === name) return;
+    await this.records.requestForget(name);
+    await this.records.finishForget(name);
+    throw caseClash(name, first);
+  }
+
+  private async pausedElsewhere(name: string): Promise<void> {
+    const endMs = systemClock.monotonicMs() + FINISH_WITHIN_MS + (this.supervisor.find(name)?.timeoutMs ?? 0);
+    for (;;) {
+      const version = this.records.pauseVersionOf(name);
+      const nodes = version === undefined ? [] : await this.supervisor.reports.notPaused(name, version);
+      if (nodes.length === 0) return;
+      if (this.stopping.aborted || systemClock.monotonicMs() >= endMs) {
+        const problem = `the pause is recorded, but an attempt may still be in flight on ${nodes.join(', ')}`;
+        throw new MmmqError(ErrorCode.IO, `${problem}; repeat the request to wait for it`);
+      }
+      await systemClock.sleep(CONFIRMATION_POLL_MS, this.stopping);
+    }
   }
 
   private async assertCarriedOut(name: string, action: string, isDone: (orders: Orders) => boolean): Promise<void> {

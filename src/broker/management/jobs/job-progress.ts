@@ -2,15 +2,19 @@ import type { Clock } from '../../../common/async/index.js';
 import type { ControlStore } from '../../../core/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
 import { JOBS_PREFIX, type JobRecord } from './job.record.js';
+import type { StoredJob } from './job.store.js';
 
 /**
  * A job's cursor and counts, and their durable record.
  *
  * The record is the write-ahead log of the letter states. One put moves the cursor and names the letters that it
  * resolves, so a crash cannot separate the two. The states are saved before the next put replaces those names, and
- * startup applies the names again.
+ * every node applies the names of each record that it reads.
  */
 export class JobProgress {
+  /** The last durable record. */
+  record: JobRecord;
+  private version: number;
   /** The first unfinished offset, which may be ahead of the record. */
   cursor: number;
   private delivered = 0;
@@ -18,14 +22,14 @@ export class JobProgress {
   private resolved: [from: number, to: number][] = [];
 
   constructor(
-    /** The last durable record. */
-    public record: JobRecord,
+    { record, version }: StoredJob,
     private readonly log: DeadLetterLog,
     private readonly control: ControlStore,
     private readonly clock: Clock,
   ) {
+    this.record = record;
+    this.version = version;
     this.cursor = record.cursor;
-    this.applyResolved();
   }
 
   get hasChanged(): boolean {
@@ -50,7 +54,10 @@ export class JobProgress {
     this.cursor = offset + count;
   }
 
-  /** It can be retried. If it resolves letters, the caller must hold the log's lock. */
+  /**
+   * It can be retried. If it resolves letters, the caller must hold the log's lock.
+   * @throws {MmmqError} CONFLICT, which is final, if the stored record is no longer the one that this class knows
+   */
   async commit(state: JobRecord['state'] = 'running'): Promise<void> {
     const { record, cursor, log } = this;
     if (record.kind !== 'replay') await log.saveStates();
@@ -70,12 +77,12 @@ export class JobProgress {
       lettersFrom: log.nextOffset,
       resolved: this.resolved,
     };
-    await this.control.put(`${JOBS_PREFIX}${record.id}`, next);
+    this.version = await this.control.put(`${JOBS_PREFIX}${record.id}`, next, { ifVersion: this.version });
     this.record = next;
     this.delivered = 0;
     this.failed = 0;
     this.resolved = [];
-    this.applyResolved();
+    applyResolved(next, log);
   }
 
   /** Undefined if only reading the letters could tell. */
@@ -95,8 +102,8 @@ export class JobProgress {
     if (last?.[1] === offset) last[1] = offset + 1;
     else this.resolved.push([offset, offset + 1]);
   }
+}
 
-  private applyResolved(): void {
-    this.log.states.set(this.record.kind === 'discard' ? 'discarded' : 'redriven', this.record.resolved);
-  }
+export function applyResolved({ kind, resolved }: JobRecord, log: DeadLetterLog): void {
+  log.states.set(kind === 'discard' ? 'discarded' : 'redriven', resolved);
 }

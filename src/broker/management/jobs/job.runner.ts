@@ -1,23 +1,25 @@
 import { setImmediate } from 'node:timers/promises';
 import { Logger } from '@nestjs/common';
-import type { JobView } from '../../../admin-api/index.js';
 import { backoffMs, Semaphore, untilAborted, WaitEnd, type Backoff, type Clock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
-import { errorMessage, isDeadLetterTopic, type ControlStore } from '../../../core/index.js';
+import { errorMessage, isConflict, isDeadLetterTopic, type ControlStore } from '../../../core/index.js';
 import { deadLetterOf, type DeadLetter } from '../../../message/index.js';
 import { exhaustionOf, type DispatcherRegistry, type Verdicts } from '../../dispatcher/index.js';
 import type { TopicQueueService } from '../../topic-queue/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
 import { readLetters, readMessages, type JobItem, type JobItems, type JobMessage } from './job-items.js';
 import { JobProgress } from './job-progress.js';
-import { viewOf, type JobRecord } from './job.record.js';
+import type { JobRecord } from './job.record.js';
 import { JobSender } from './job.sender.js';
+import type { StoredJob } from './job.store.js';
 
 export interface JobRuntime {
   readonly control: ControlStore;
   readonly topicQueues: Pick<TopicQueueService, 'topicQueue' | 'append'>;
   readonly registry: Pick<DispatcherRegistry, 'get'>;
   readonly clock: Clock;
+  /** Whether this node may still run jobs. */
+  readonly isLeader: () => boolean;
 }
 
 /** The most messages that a crash repeats, unless the dispatcher's batches are larger. */
@@ -51,6 +53,8 @@ interface Head {
  * one, and after a restart it first looks for a letter of its own that the record does not count.
  */
 export class JobRunner {
+  /** Why the job is waiting. */
+  problem: string | undefined;
   private readonly logger = new SafeLogger(new Logger('Jobs'));
   private readonly progress: JobProgress;
   private readonly lock: Semaphore;
@@ -64,19 +68,18 @@ export class JobRunner {
   private isCancelled = false;
   private sender: JobSender | undefined;
   private head: Head | undefined;
-  private problem: string | undefined;
   /** On the monotonic clock. */
   private retryAtMs = 0;
   private rateAtMs: number;
 
   constructor(
-    record: JobRecord,
+    job: StoredJob,
     private readonly log: DeadLetterLog,
     private readonly runtime: JobRuntime,
   ) {
-    this.progress = new JobProgress(record, log, runtime.control, runtime.clock);
+    this.progress = new JobProgress(job, log, runtime.control, runtime.clock);
     // A replay resolves no letters, so it does not have to take turns.
-    this.lock = record.kind === 'replay' ? new Semaphore(1) : log.lock;
+    this.lock = job.record.kind === 'replay' ? new Semaphore(1) : log.lock;
     this.rateAtMs = runtime.clock.monotonicMs();
   }
 
@@ -84,13 +87,9 @@ export class JobRunner {
     return this.progress.record;
   }
 
-  get view(): JobView {
-    return viewOf(this.record, this.record.state === 'running' ? this.problem : undefined);
-  }
-
   /**
    * Runs the job until it ends or the broker stops. Call once. Never rejects.
-   * @param isResumed whether an earlier process ran the job. It then queues for the lock synchronously, so all jobs
+   * @param isResumed whether an earlier runner had the job. It then queues for the lock synchronously, so all jobs
    *   that are resumed together recover before any of them sends.
    */
   async run(isResumed: boolean): Promise<void> {
@@ -102,7 +101,7 @@ export class JobRunner {
       const isDone = this.record.cursor >= this.record.end;
       if (isDone || this.isCancelled) await this.finish(isDone ? 'done' : 'cancelled');
     } catch (error) {
-      this.logger.warn(`${this.logPrefix}: stopped (${errorMessage(error)}); it continues after the next startup`);
+      this.logger.warn(`${this.logPrefix}: stopped (${errorMessage(error)}); it continues from its saved progress`);
     } finally {
       this.finished.end();
     }
@@ -113,8 +112,7 @@ export class JobRunner {
    * @throws if storage fails; the job sends nothing more, and keeps trying to record that
    */
   cancel(): Promise<void> {
-    this.isCancelled = true;
-    void this.end();
+    this.requestCancel();
     return new Promise((resolve, reject) => {
       this.failureListeners.push(reject);
       if (this.finished.aborted) resolve();
@@ -122,7 +120,12 @@ export class JobRunner {
     });
   }
 
-  /** Leaves the job running for the next startup. Returns within 5 s even if the consumer or the disk hangs. */
+  requestCancel(): void {
+    if (!this.isCancelled) void this.end();
+    this.isCancelled = true;
+  }
+
+  /** Leaves the job running for the next leader. Returns within 5 s even if the consumer or the disk hangs. */
   async stop(): Promise<void> {
     this.stopping.end();
     await this.end();
@@ -147,6 +150,7 @@ export class JobRunner {
   private async findOwnLetter(): Promise<number | undefined> {
     const { id, lettersFrom, cursor } = this.record;
     let found: number | undefined;
+    await this.log.refresh();
     const scan = { from: lettersFrom, to: this.log.nextOffset, budget: { bytes: Number.POSITIVE_INFINITY } };
     await this.log.scan(scan, (_offset, letter) => {
       const item = letter?.job === id ? (letter.redriveOf ?? letter.offset) : -1;
@@ -161,6 +165,8 @@ export class JobRunner {
     const { clock, registry } = this.runtime;
     // Without this, a job on an engine without I/O would never let other work run.
     await setImmediate();
+    if (!this.runtime.isLeader()) this.ending.end();
+    if (this.ending.aborted) return false;
     if (this.record.kind === 'discard') return this.isDue();
     const dispatcher = registry.get(this.record.dispatcher);
     if (dispatcher === undefined) {
@@ -270,7 +276,7 @@ export class JobRunner {
     const waitMs = this.rateAtMs - clock.monotonicMs();
     if (waitMs > RATE_SLACK_MS) return false;
     if (waitMs > 0) await clock.sleep(waitMs, this.ending);
-    if (this.ending.aborted || this.sender?.dispatcher.isPaused === true) return false;
+    if (this.ending.aborted || !this.runtime.isLeader() || this.sender?.dispatcher.isPaused === true) return false;
     if (perSecond !== undefined)
       this.rateAtMs = Math.max(this.rateAtMs, clock.monotonicMs() - RATE_SLACK_MS) + 1000 / perSecond;
     return true;
@@ -314,7 +320,8 @@ export class JobRunner {
     const { topic, offset, payload: message } = item.message as JobMessage;
     // As in live delivery, a rejected dead letter gets no dead letter of its own.
     if (isDeadLetterTopic(topic)) return this.progress.fail(item.offset);
-    if (this.progress.hasChanged) await this.commit();
+    // The commit also fails if another node has taken over the job, which then writes the letter.
+    if (this.progress.hasChanged || !this.runtime.isLeader()) await this.commit();
     const { id: job, kind, dispatcher } = this.record;
     const redriveOf = kind === 'redrive' ? item.offset : undefined;
     const letter = deadLetterOf({ ...rejection, dispatcher, topic, offset, job, redriveOf, message });
@@ -338,7 +345,7 @@ export class JobRunner {
 
   /**
    * Retries a storage operation until it succeeds. The lock stays taken, because the letters are not resolved yet.
-   * @throws the operation's error on shutdown
+   * @throws the operation's error on shutdown, or if another runner has changed the record
    */
   private async retry<T>(failure: string, action: (isRetry: boolean) => Promise<T>): Promise<T> {
     for (let run = 1; ; run += 1) {
@@ -347,6 +354,7 @@ export class JobRunner {
         if (run > 1) this.problem = undefined;
         return result;
       } catch (error) {
+        if (isConflict(error)) throw error;
         for (const reject of this.failureListeners.splice(0)) reject(error);
         this.report(run, `${failure} (${errorMessage(error)})`);
         await this.runtime.clock.sleep(backoffMs(run, STORAGE_BACKOFF), this.stopping);

@@ -19,7 +19,8 @@ import { ENGINE, ErrorCode, MmmqError, TopicPattern, type Engine } from '../../.
 import { messageOf } from '../../../message/index.js';
 import { Dispatcher, type DispatcherOptions } from '../../dispatcher/index.js';
 import { DispatchersService } from '../dispatchers/index.js';
-import { MAX_FINISHED_JOBS, MAX_RUNNING_JOBS } from './jobs.service.js';
+import { MAX_FINISHED_JOBS } from './job.store.js';
+import { MAX_RUNNING_JOBS } from './jobs.service.js';
 
 const ALL = { all: true } as const;
 const REJECT = '{"acknowledgement":"NACK","retry":false,"reason":"still no"}';

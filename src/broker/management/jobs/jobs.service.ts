@@ -16,23 +16,38 @@ import type {
   RedriveRequest,
   ReplayRequest,
 } from '../../../admin-api/index.js';
-import { Semaphore, systemClock, type Clock } from '../../../common/async/index.js';
+import { Semaphore, systemClock, WaitEnd, type Clock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
-import { ENGINE, ErrorCode, errorMessage, MmmqError, OperationError, type Engine } from '../../../core/index.js';
-import { DispatcherRegistry, type Dispatcher } from '../../dispatcher/index.js';
+import {
+  ENGINE,
+  ErrorCode,
+  errorMessage,
+  MmmqError,
+  OperationError,
+  type Engine,
+  type Leadership,
+} from '../../../core/index.js';
+import { DispatcherRegistry, NodeReports, type Dispatcher } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { check, checkedPage, DeadLetterLogs, DeadLettersService } from '../dead-letters/index.js';
+import { TrimLock } from '../retention/trim-lock.js';
+import { Role } from '../role.js';
+import { JobLeader } from './job.leader.js';
 import { checkedRate, checkedReason, checkedReplay, checkedSelection, planLetters, planReplay } from './job-plans.js';
-import { JOBS_PREFIX, viewOf, type JobPlan, type JobRecord } from './job.record.js';
-import { JobRunner } from './job.runner.js';
+import { applyResolved } from './job-progress.js';
+import { viewOf, type JobPlan, type JobRecord } from './job.record.js';
+import { JobStore } from './job.store.js';
 
 export const MAX_RUNNING_JOBS = 100;
-/** Older finished jobs are deleted, and their idempotency keys with them. */
-export const MAX_FINISHED_JOBS = 1000;
+/** How long a cancellation waits for the node that runs the job. It is longer than a takeover. */
+const CANCEL_WITHIN_MS = 40_000;
+/** The name of the role, and of the section of the leader's report that has the problems of its jobs by id. */
+const JOBS = 'jobs';
 const MAX_KEY_LENGTH = 255;
 
 /**
  * Redrives, discards and replays. A job is durable before its request is answered, and continues after a restart.
+ * Any node makes, shows and cancels jobs, and the node with the role `jobs` runs them.
  *
  * Methods that make a job throw `OperationError`: 400 for an invalid request, 404 for an unknown dispatcher or topic,
  * 409 if too many jobs are running, and 422 if the idempotency key was used for a different request.
@@ -40,16 +55,12 @@ const MAX_KEY_LENGTH = 255;
 @Injectable()
 export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new SafeLogger(new Logger('Jobs'));
-  private readonly running = new Map<string, JobRunner>();
-  /** In the order in which they ended. */
-  private readonly finished = new Map<string, JobRecord>();
-  /** Jobs are made one at a time, so that concurrent requests with one key make one job. */
+  private readonly store: JobStore;
+  private readonly role: Role;
+  /** Jobs are made one at a time, so that the limit holds and each gets its own sequence number. */
   private readonly creating = new Semaphore(1);
-  /** The jobs that wait for the application's bootstrap. Undefined after it. */
-  private waiting: JobRunner[] | undefined = [];
-  private unconfirmedKey: string | undefined;
-  private sequence = 0;
-  private isStopping = false;
+  private readonly stopping = new WaitEnd();
+  private leader: JobLeader | undefined;
 
   /** @internal */
   constructor(
@@ -58,7 +69,17 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
     @Inject(DispatcherRegistry) private readonly registry: DispatcherRegistry,
     @Inject(DeadLetterLogs) private readonly logs: DeadLetterLogs,
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
-  ) {}
+    @Inject(NodeReports) private readonly reports: NodeReports,
+    @Inject(TrimLock) private readonly trimLock: TrimLock,
+  ) {
+    this.role = new Role(engine, JOBS, this.logger);
+    this.store = new JobStore(
+      engine.control,
+      (record) => applyResolved(record, logs.of(record.dispatcher)),
+      (error) => this.logger.error(`cannot follow a job (${errorMessage(error)})`),
+    );
+    reports.add(JOBS, () => this.ownProblems());
+  }
 
   /** @internal overridden in tests */
   protected get clock(): Clock {
@@ -92,64 +113,61 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
   async replay(dispatcher: string, request: ReplayRequest, idempotencyKey?: string): Promise<JobView> {
     const replay = checkedReplay(request);
     const { topic, perSecond } = replay;
-    return await this.create('replay', dispatcher, replay, idempotencyKey, async () => {
+    const plan = async (): Promise<JobPlan> => {
       const isMatch = this.dispatcher(dispatcher).matches(topic);
       const queue = this.topicQueues.topicQueue(topic);
       if (queue === undefined) throw new OperationError(404, `there is no topic ${topic}`, 'topic');
       check(isMatch, 'topic', `must match a pattern of the dispatcher ${dispatcher}`);
+      await queue.refresh();
       return { ...(await planReplay(queue, replay)), perSecond };
-    });
+    };
+    return await this.trimLock.run(() => this.create('replay', dispatcher, replay, idempotencyKey, plan));
   }
 
   /** Newest first. */
   list(query: PageQuery = {}): Page<JobView> {
     const { limit, cursor = Number.POSITIVE_INFINITY } = checkedPage(query);
-    const rest = this.records()
-      .filter(({ sequence }) => sequence < cursor)
-      .toSorted((a, b) => b.sequence - a.sequence);
-    const page = rest.slice(0, limit);
-    return { items: page.map(({ id }) => this.get(id)), next: rest.length > limit ? `${page.at(-1)?.sequence}` : null };
+    const rest = this.store.all.filter(({ sequence }) => sequence < cursor).toSorted((a, b) => b.sequence - a.sequence);
+    // Two nodes can give one number to two jobs. They stay on one page, or the cursor would skip one.
+    const last = rest[limit - 1]?.sequence ?? 0;
+    const page = rest.filter(({ sequence }) => sequence >= last);
+    return { items: page.map(({ id }) => this.get(id)), next: rest.length > page.length ? `${last}` : null };
   }
 
   /** @throws {OperationError} 404 */
   get(id: string): JobView {
-    const record = this.finished.get(id);
-    const view = record === undefined ? this.running.get(id)?.view : viewOf(record);
-    if (view === undefined) throw new OperationError(404, `there is no job ${JSON.stringify(id)}`);
-    return view;
+    const record = this.store.get(id)?.record;
+    if (record === undefined) throw new OperationError(404, `there is no job ${JSON.stringify(id)}`);
+    if (record.state !== 'running') return viewOf(record);
+    return viewOf(record, (this.ownProblems() ?? this.reports.latest<Record<string, string>>(JOBS))?.[id]);
   }
 
   /**
    * Ends a job, and keeps what it has done. A job that has already ended is returned unchanged.
    * @throws {OperationError} 404
+   * @throws {MmmqError} IO if the cancellation is recorded but not finished in time
    */
   async cancel(id: string): Promise<JobView> {
-    const runner = this.running.get(id);
-    if (runner === undefined) return this.get(id);
-    const cancelled = runner.cancel();
-    // Before the bootstrap, the job is not running yet and the caller may be what the bootstrap waits for.
-    this.startWaiting();
-    await cancelled;
-    if (runner.record.state === 'running') throw stoppingError();
-    return runner.view;
+    const isRunning = (): boolean => this.get(id).state === 'running';
+    // Before the bootstrap no job runs, and the caller may be what the bootstrap waits for.
+    this.offerToLead();
+    if (isRunning()) await this.leader?.runners.get(id)?.cancel();
+    if (isRunning() && !this.stopping.aborted) await this.cancelElsewhere(id);
+    if (!isRunning()) return this.get(id);
+    if (this.stopping.aborted) throw stoppingError();
+    throw new MmmqError(ErrorCode.IO, `the cancellation is recorded but not finished yet; look at job ${id} later`);
   }
 
   /** The running replays of the topic. Open dead letters hold their own topic. */
   holders(topic: string): readonly Holder[] {
-    return [...this.running.values()]
-      .map(({ record }) => record)
+    return this.store.running
       .filter((record) => record.kind === 'replay' && record.topic === topic && record.cursor < record.end)
       .map(({ id, cursor }) => ({ kind: 'job', name: id, offset: cursor }));
   }
 
   /** Loads the jobs and brings the letter states up to date, before dispatchers or retention run. */
   async onModuleInit(): Promise<void> {
-    const records = this.engine.control.entries(JOBS_PREFIX).map(({ value }) => value as JobRecord);
-    for (const record of records.toSorted((a, b) => (a.endedAt ?? 0) - (b.endedAt ?? 0) || a.sequence - b.sequence)) {
-      this.sequence = Math.max(this.sequence, record.sequence);
-      if (record.state === 'running') this.add(record);
-      else this.finished.set(record.id, record);
-    }
+    this.store.open();
     // Usually this writes nothing. If it fails, the next commit of a job writes it.
     await Promise.all(this.logs.withStates().map((log) => log.saveStates())).catch((error: unknown) =>
       this.logger.warn(`cannot save the states of dead letters (${errorMessage(error)})`),
@@ -157,12 +175,46 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
   }
 
   onApplicationBootstrap(): void {
-    this.startWaiting();
+    this.offerToLead();
   }
 
   async onModuleDestroy(): Promise<void> {
-    this.isStopping = true;
-    if (this.waiting === undefined) await Promise.all(Array.from(this.running.values(), (runner) => runner.stop()));
+    this.stopping.end();
+    await this.leader?.stop();
+    await this.role.leave();
+  }
+
+  private offerToLead(): void {
+    this.role.offer((leadership) => this.lead(leadership));
+  }
+
+  private lead(leadership: Leadership): void {
+    if (this.stopping.aborted) return;
+    const { engine, store, logs, topicQueues, registry, clock } = this;
+    const runtime = { control: engine.control, topicQueues, registry, clock };
+    void this.leader?.stop();
+    this.leader = new JobLeader(leadership, { engine, store, logs, runtime });
+    this.leader.start();
+  }
+
+  /** Undefined unless this node runs jobs. */
+  private ownProblems(): Record<string, string | undefined> | undefined {
+    const runners = [...(this.leader?.runners ?? [])];
+    return runners.length === 0 ? undefined : Object.fromEntries(runners.map(([id, { problem }]) => [id, problem]));
+  }
+
+  private async cancelElsewhere(id: string): Promise<void> {
+    await this.store.requestCancel(id);
+    const ended = new WaitEnd();
+    const endIfDone = (): void => {
+      if (this.stopping.aborted || this.store.get(id)?.record.state !== 'running') ended.end();
+    };
+    const unsubscribe = this.store.onChange(endIfDone);
+    this.stopping.addEventListener('abort', endIfDone);
+    endIfDone();
+    await this.clock.sleep(CANCEL_WITHIN_MS, ended);
+    this.stopping.removeEventListener('abort', endIfDone);
+    unsubscribe();
   }
 
   private async create(
@@ -175,19 +227,24 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
     const isKey = key === undefined || (key.length >= 1 && key.length <= MAX_KEY_LENGTH);
     check(isKey, 'Idempotency-Key', `must have 1 to ${MAX_KEY_LENGTH} characters`);
     const idempotency = key === undefined ? undefined : { key: hash(key), request: hash([kind, dispatcher, request]) };
+    // Requests with one key compete for one id, on whichever nodes they arrive.
+    const id = (idempotency ? Buffer.from(idempotency.key, 'base64url') : randomBytes(8)).toString('hex', 0, 8);
+    const repeated = (earlier: JobRecord | undefined): JobView => {
+      if (earlier === undefined || earlier.idempotency?.request === idempotency?.request)
+        return this.get(earlier?.id ?? id);
+      const message = `this Idempotency-Key was used for a different request, in job ${earlier.id}`;
+      throw new OperationError(422, message, 'Idempotency-Key');
+    };
     return await this.creating.run(async () => {
-      const earlier = idempotency && this.records().find((record) => record.idempotency?.key === idempotency.key);
-      if (earlier !== undefined) {
-        if (earlier.idempotency?.request === idempotency?.request) return this.get(earlier.id);
-        const message = `this Idempotency-Key was used for a different request, in job ${earlier.id}`;
-        throw new OperationError(422, message, 'Idempotency-Key');
-      }
-      if (this.running.size >= MAX_RUNNING_JOBS)
+      const { all, running } = this.store;
+      const earlier = idempotency && all.find((record) => record.idempotency?.key === idempotency.key);
+      if (earlier !== undefined) return repeated(earlier);
+      if (running.length >= MAX_RUNNING_JOBS)
         throw new OperationError(409, `${MAX_RUNNING_JOBS} jobs are running; wait for one to end, or cancel one`);
       const record: JobRecord = {
         ...(await plan()),
-        id: randomBytes(8).toString('hex'),
-        sequence: (this.sequence += 1),
+        id,
+        sequence: Math.max(0, ...all.map(({ sequence }) => sequence)) + 1,
         kind,
         dispatcher,
         state: 'running',
@@ -198,59 +255,9 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
         lettersFrom: this.logs.of(dispatcher).nextOffset,
         resolved: [],
       };
-      if (this.isStopping) throw stoppingError();
-      await this.store(record);
-      return this.add(record).view;
+      if (this.stopping.aborted) throw stoppingError();
+      return (await this.store.add(record)) ? viewOf(record) : repeated(this.store.get(id)?.record);
     });
-  }
-
-  /** A restart may find a record whose put failed. Deleting it first keeps a repeated request from making two jobs. */
-  private async store(record: JobRecord): Promise<void> {
-    const { control } = this.engine;
-    if (this.unconfirmedKey !== undefined) await control.put(this.unconfirmedKey, undefined);
-    this.unconfirmedKey = `${JOBS_PREFIX}${record.id}`;
-    await control.put(this.unconfirmedKey, record);
-    this.unconfirmedKey = undefined;
-  }
-
-  private add(record: JobRecord): JobRunner {
-    const { engine, topicQueues, registry, clock } = this;
-    const runtime = { control: engine.control, topicQueues, registry, clock };
-    const runner = new JobRunner(record, this.logs.of(record.dispatcher), runtime);
-    if (this.isStopping) return runner;
-    this.running.set(record.id, runner);
-    if (this.waiting === undefined) void this.run(runner, false);
-    else this.waiting.push(runner);
-    return runner;
-  }
-
-  private startWaiting(): void {
-    const { waiting = [] } = this;
-    this.waiting = undefined;
-    for (const runner of waiting) void this.run(runner, true);
-  }
-
-  /** One process runs all jobs. With several nodes on one engine, this is where a node must claim the job. */
-  private async run(runner: JobRunner, isResumed: boolean): Promise<void> {
-    await runner.run(isResumed);
-    const { record } = runner;
-    if (record.state === 'running') return;
-    this.running.delete(record.id);
-    this.finished.set(record.id, record);
-    if (!this.isStopping) await this.prune();
-  }
-
-  private async prune(): Promise<void> {
-    const old = [...this.finished.keys()].slice(0, -MAX_FINISHED_JOBS);
-    for (const id of old) this.finished.delete(id);
-    // After a failure, the next startup loads them again and a later job deletes them.
-    await Promise.all(old.map((id) => this.engine.control.put(`${JOBS_PREFIX}${id}`, undefined))).catch(
-      (error: unknown) => this.logger.warn(`cannot delete old jobs (${errorMessage(error)})`),
-    );
-  }
-
-  private records(): readonly JobRecord[] {
-    return [...Array.from(this.running.values(), ({ record }) => record), ...this.finished.values()];
   }
 
   private dispatcher(name: string): Dispatcher {

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Holder, TopicPosition } from '../../../admin-api/index.js';
 import { ENGINE, type Engine } from '../../../core/index.js';
-import { DispatcherRegistry } from '../../dispatcher/index.js';
+import { DispatcherRegistry, type Dispatcher } from '../../dispatcher/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
 import { JobsService } from '../jobs/index.js';
@@ -21,14 +21,15 @@ export class HoldersService {
    * typing error in its name or patterns, which must not cost any data.
    */
   async positions({ topic, firstOffset }: TopicQueue): Promise<readonly TopicPosition[]> {
+    const dispatchers = (): readonly Dispatcher[] => this.registry.dispatchers.filter((each) => each.matches(topic));
+    const seeks = (): [string, number | undefined][] =>
+      dispatchers().map(({ name, currentRun }) => [name, currentRun?.orders.move?.offsets.get(topic)]);
+    // A seek is recorded before the checkpoint moves. It may begin or finish while the checkpoints are read.
+    const seeksBefore = seeks();
     const stored = new Map((await this.engine.checkpoints(topic)).map((each) => [each.dispatcher, each.nextOffset]));
-    const matching = this.registry.dispatchers.filter((dispatcher) => dispatcher.matches(topic));
-    for (const { name, currentRun } of matching) {
-      // A seek is recorded before the checkpoint moves, and a crash may come in between.
-      const sought = currentRun?.orders.move?.offsets.get(topic);
+    for (const [name, sought] of [...seeksBefore, ...seeks()])
       if (sought !== undefined) stored.set(name, Math.min(sought, stored.get(name) ?? sought));
-    }
-    const defined = new Set(matching.map(({ name }) => name));
+    const defined = new Set(dispatchers().map(({ name }) => name));
     return [...new Set([...defined, ...stored.keys()])].sort().map((dispatcher) => ({
       dispatcher,
       nextOffset: Math.max(firstOffset, stored.get(dispatcher) ?? firstOffset),

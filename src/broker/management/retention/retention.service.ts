@@ -3,18 +3,30 @@ import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleD
 import type { Holder, PurgeRequest, RetentionView, TrimResult } from '../../../admin-api/index.js';
 import { Semaphore, systemClock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
-import { errorMessage, OperationError, TopicPattern } from '../../../core/index.js';
+import {
+  ENGINE,
+  errorMessage,
+  OperationError,
+  TopicPattern,
+  type Engine,
+  type Leadership,
+} from '../../../core/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
 import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
+import { Role } from '../role.js';
 import { existingTopic } from '../topics/existing-topic.js';
 import { HoldersService } from './holders.service.js';
 import { firstKept, firstNeededForIds, firstWithinLimits } from './retention.policy.js';
+import { TrimLock } from './trim-lock.js';
 
 const NOTHING: TrimResult = { topics: 0, messages: 0, bytes: 0, undelivered: 0, failed: 0 };
 /** A sweep that reads nothing from disk must still let publishes through. */
 const TOPICS_PER_YIELD = 100;
 
-/** Deletes old messages by the retention policies, and purges topics. */
+/**
+ * Deletes old messages by the retention policies, and purges topics. Every node sweeps, so that each can say what holds
+ * a topic back. In a scheduled sweep only the node with the role `retention` deletes.
+ */
 @Injectable()
 export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy {
   /** Totals since startup, including purges. */
@@ -30,6 +42,8 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   private readonly trimming = new Semaphore(1);
   /** Topics whose last trim failed. Files below their first offset may remain, and only another trim removes them. */
   private readonly unfinished = new Set<string>();
+  private readonly role: Role;
+  private leadership: Leadership | undefined;
   private timer: NodeJS.Timeout | undefined;
   private isStopped = false;
 
@@ -37,20 +51,32 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     @Inject(BROKER_SETTINGS) { retention }: BrokerSettings,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(HoldersService) private readonly holders: HoldersService,
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(TrimLock) private readonly trimLock: TrimLock,
   ) {
+    this.role = new Role(engine, 'retention', this.logger);
     this.settings = retention;
     this.policies = retention.policies.map((policy) => ({ patterns: policy.patterns.map(TopicPattern.of), policy }));
   }
 
   /** All dispatchers and jobs are known by now, so the first sweep sees every holder. */
   onApplicationBootstrap(): void {
-    if (this.policies.length > 0) this.schedule(0);
+    if (this.policies.length === 0) return;
+    this.role.offer((leadership) => {
+      this.leadership = leadership;
+      // A trim needs no handover: the trim lock keeps it apart from the next leader's.
+      leadership.revoked.addEventListener('abort', () => leadership.release());
+      if (leadership.revoked.aborted) leadership.release();
+      if (this.timer !== undefined) this.schedule(0);
+    });
+    this.schedule(0);
   }
 
   async onModuleDestroy(): Promise<void> {
     this.isStopped = true;
     clearTimeout(this.timer);
     await this.trimming.run(async () => undefined);
+    await this.role.leave();
   }
 
   /** The first policy that matches the topic. */
@@ -59,7 +85,12 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   }
 
   /** Applies the policies to all topics. A topic that fails is logged and counted, and does not stop the others. */
-  async run(): Promise<TrimResult> {
+  run(): Promise<TrimResult> {
+    return this.sweep(() => true);
+  }
+
+  private async sweep(mayDelete: () => boolean): Promise<TrimResult> {
+    await this.engine.refresh();
     let total = NOTHING;
     for (const [index, topicQueue] of this.topicQueues.topicQueues().entries()) {
       if (index % TOPICS_PER_YIELD === 0) await setImmediate();
@@ -67,7 +98,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
       const policy = this.policyOf(topicQueue.topic);
       if (policy === undefined) continue;
       try {
-        total = sumOf(total, await this.trimming.run(() => this.apply(policy, topicQueue)));
+        total = sumOf(total, await this.trimming.run(() => this.apply(policy, topicQueue, mayDelete)));
       } catch (error) {
         if (total.failed === 0) this.logger.error(`cannot trim topic ${topicQueue.topic}: ${errorMessage(error)}`);
         total = sumOf(total, { ...NOTHING, failed: 1 });
@@ -101,11 +132,22 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
 
   private schedule(delayMs: number): void {
     if (this.isStopped) return;
-    const sweep = (): void => void this.run().finally(() => this.schedule(this.settings.checkIntervalMs));
-    this.timer = setTimeout(sweep, delayMs).unref();
+    clearTimeout(this.timer);
+    this.timer = setTimeout(() => void this.sweepOnSchedule(), delayMs).unref();
   }
 
-  private async apply(policy: RetentionView, topicQueue: TopicQueue): Promise<TrimResult> {
+  private async sweepOnSchedule(): Promise<void> {
+    const { leadership } = this;
+    this.timer = undefined;
+    try {
+      await this.sweep(() => leadership?.isHeld() === true);
+    } catch (error) {
+      this.logger.error(`cannot apply the retention policies: ${errorMessage(error)}`);
+    }
+    this.schedule(leadership === this.leadership ? this.settings.checkIntervalMs : 0);
+  }
+
+  private async apply(policy: RetentionView, topicQueue: TopicQueue, mayDelete: () => boolean): Promise<TrimResult> {
     if (this.isStopped) return NOTHING;
     if (this.unfinished.has(topicQueue.topic)) await this.trim(topicQueue, topicQueue.firstOffset, []);
     const { firstOffset, nextOffset } = topicQueue;
@@ -115,10 +157,15 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     if (withinLimits === firstOffset && !policy.delivered) return NOTHING;
     // The search for ids reads the disk, which a topic that is held or has no dispatcher would pay for in every sweep.
     if ((await this.kept(topicQueue, policy, withinLimits)).offset <= firstOffset) return NOTHING;
-    const neededForIds = await firstNeededForIds(topicQueue, nowMs - this.settings.idGraceMs);
-    // Read again, so that a seek or a replay that began during the reads above still holds its messages.
-    const { offset, holders } = await this.kept(topicQueue, policy, withinLimits);
-    return this.trim(topicQueue, Math.min(offset, neededForIds), holders);
+    if (!mayDelete()) return NOTHING;
+    const neededForIds = await firstNeededForIds(topicQueue, nowMs - this.settings.idGraceMs, nowMs);
+    if (neededForIds <= firstOffset) return NOTHING;
+    return this.trimLock.run(async () => {
+      await topicQueue.refresh();
+      // Read again, so that a seek or a replay that began during the reads above still holds its messages.
+      const { offset, holders } = await this.kept(topicQueue, policy, withinLimits);
+      return this.trim(topicQueue, Math.min(offset, neededForIds), holders);
+    });
   }
 
   /** The first offset that the holders and the policy keep. Also updates {@link heldByUnused}. */

@@ -5,6 +5,7 @@ import { type HttpAnswer, type PlatformResponse, respond, responseOf } from '../
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { type AdminScope, errorStack } from '../../../core/index.js';
 import { type Authenticator, Principal } from '../../auth/index.js';
+import type { DispatcherSupervisor } from '../../dispatcher/index.js';
 import type { AuditService } from '../../management/index.js';
 import { AdminExchange } from './admin.exchange.js';
 import { assertLoopbackHost, assertSameOrigin } from './browser-checks.js';
@@ -32,6 +33,7 @@ export class AdminEndpoint {
   constructor(
     private readonly authenticator: Authenticator,
     private readonly audit: AuditService,
+    private readonly supervisor: Pick<DispatcherSupervisor, 'refresh'>,
     private readonly isGuarded: boolean,
   ) {}
 
@@ -43,6 +45,8 @@ export class AdminEndpoint {
   /** @param work returns the JSON of the response, or nothing for 204 */
   json(response: PlatformResponse, scope: RequiredScope, work: (exchange: AdminExchange) => unknown): Promise<void> {
     return this.respond(response, scope, async (exchange) => {
+      // The previous request may have gone to another node. A sign-in must also work during an outage.
+      if (scope !== 'any') await this.supervisor.refresh();
       const result = await work(exchange);
       return result === undefined
         ? { status: 204, body: '' }

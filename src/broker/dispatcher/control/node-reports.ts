@@ -1,0 +1,113 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { systemClock, WaitEnd } from '../../../common/async/index.js';
+import { ENGINE, type Engine, type EngineNode, type TopicLog } from '../../../core/index.js';
+
+const PREFIX = 'report/';
+const REPORT_EVERY_MS = 1_000;
+const CLEAN_EVERY_MS = 10_000;
+
+type Report = Readonly<Record<string, unknown>>;
+
+export interface ReportingNode<Section> {
+  readonly node: EngineNode;
+  /** Undefined until the node has reported it. */
+  readonly section: Section | undefined;
+}
+
+/**
+ * Tells the other nodes what only this one knows, such as why a delivery is stuck. Nodes never talk to each other, so
+ * each keeps the control entry `report/<node>` current. It is written only when it changes, and never if no other node
+ * can share the logs.
+ */
+@Injectable()
+export class NodeReports {
+  private readonly sections = new Map<string, () => unknown>();
+  private readonly stopping = new WaitEnd();
+  private pause = new WaitEnd();
+  private anyLog: TopicLog | undefined;
+  private isReporting = false;
+  private selfId: string | undefined;
+  private cleanedAtMs = -Infinity;
+
+  constructor(@Inject(ENGINE) private readonly engine: Engine) {}
+
+  /** False without topics too, when there is nothing to report. */
+  get isShared(): boolean {
+    return this.anyLog?.isShared === true;
+  }
+
+  /** @param describe returns a small JSON value */
+  add(section: string, describe: () => unknown): void {
+    this.sections.set(section, describe);
+  }
+
+  /** Call it once the engine is open. */
+  start(): void {
+    const begin = (): void => {
+      if (this.isReporting || !this.isShared) return;
+      this.isReporting = true;
+      void this.reportUntilStopped();
+    };
+    const onTopic = (log: TopicLog): void => {
+      this.anyLog ??= log;
+      begin();
+    };
+    for (const unsubscribe of [this.engine.onTopic(onTopic), this.engine.control.onChange(begin)])
+      this.stopping.addEventListener('abort', unsubscribe);
+  }
+
+  stop(): void {
+    this.stopping.end();
+    this.pause.end();
+  }
+
+  /** Reports now, because another node is waiting. */
+  hurry(): void {
+    this.pause.end();
+  }
+
+  /** The live nodes, with the sections of the others. Empty if the logs are not shared. */
+  async nodes<Section>(section: string): Promise<readonly ReportingNode<Section>[]> {
+    if (!this.isShared) return [];
+    return (await this.engine.nodes()).map((node) => {
+      const report = node.isSelf ? undefined : (this.engine.control.get(PREFIX + node.id)?.value as Report | undefined);
+      return { node, section: report?.[section] as Section | undefined };
+    });
+  }
+
+  /** The section of the node that reported it last. That node may have died since. */
+  latest<Section>(section: string): Section | undefined {
+    if (!this.isShared) return undefined;
+    const sections = this.engine.control.entries(PREFIX).map(({ value }) => (value as Report)[section]);
+    return sections.findLast((each) => each !== undefined) as Section | undefined;
+  }
+
+  private async reportUntilStopped(): Promise<void> {
+    while (!this.stopping.aborted) {
+      this.pause = new WaitEnd();
+      // The engine reports its own outage, and the next round tries again.
+      await this.report().catch(() => undefined);
+      await systemClock.sleep(REPORT_EVERY_MS, this.pause);
+    }
+  }
+
+  private async report(): Promise<void> {
+    const { control } = this.engine;
+    if (this.selfId === undefined || systemClock.monotonicMs() - this.cleanedAtMs >= CLEAN_EVERY_MS) await this.clean();
+    if (this.selfId === undefined || this.stopping.aborted) return;
+    const key = PREFIX + this.selfId;
+    const report = Object.fromEntries(Array.from(this.sections, ([name, describe]) => [name, describe()]));
+    if (JSON.stringify(report) !== JSON.stringify(control.get(key)?.value)) await control.put(key, report);
+  }
+
+  /** Deletes the reports of nodes that have gone. A node that was only cut off writes its report again. */
+  private async clean(): Promise<void> {
+    const { control } = this.engine;
+    const reports = control.entries(PREFIX);
+    const nodes = await this.engine.nodes();
+    this.selfId = nodes.find(({ isSelf }) => isSelf)?.id;
+    this.cleanedAtMs = systemClock.monotonicMs();
+    const gone = reports.filter(({ key }) => !nodes.some(({ id }) => PREFIX + id === key));
+    await Promise.allSettled(gone.map(({ key, version }) => control.put(key, undefined, { ifVersion: version })));
+  }
+}

@@ -1,0 +1,112 @@
+import { Logger } from '@nestjs/common';
+import { backoffMs, WaitEnd, type Backoff } from '../../../common/async/index.js';
+import { SafeLogger } from '../../../common/telemetry/index.js';
+import { errorMessage, type Engine, type Leadership } from '../../../core/index.js';
+import type { DeadLetterLogs } from '../dead-letters/index.js';
+import { JobRunner, type JobRuntime } from './job.runner.js';
+import type { JobStore } from './job.store.js';
+
+const BACKOFF: Backoff = { initialMs: 100, maxMs: 5_000 };
+
+export interface JobLeaderDependencies {
+  readonly engine: Pick<Engine, 'refresh'>;
+  readonly store: JobStore;
+  readonly logs: DeadLetterLogs;
+  readonly runtime: Omit<JobRuntime, 'isLeader'>;
+}
+
+/**
+ * Runs all jobs, for as long as this node has the role. A job's commits are conditional on its record's version, and
+ * resuming it is a commit. So a leader that was frozen cannot undo the progress of the next one.
+ */
+export class JobLeader {
+  readonly runners = new Map<string, JobRunner>();
+  private readonly logger = new SafeLogger(new Logger('Jobs'));
+  private readonly stopping = new WaitEnd();
+  /** The jobs that may have run before. */
+  private readonly started = new Set<string>();
+  private isStarting = false;
+  private isFirstStart = true;
+
+  constructor(
+    private readonly leadership: Leadership,
+    private readonly deps: JobLeaderDependencies,
+  ) {}
+
+  start(): void {
+    const { leadership } = this;
+    const unsubscribe = this.deps.store.onChange((id) => this.follow(id));
+    this.stopping.addEventListener('abort', unsubscribe);
+    const resign = (): void => void this.stop().then(() => leadership.release());
+    leadership.revoked.addEventListener('abort', resign);
+    if (leadership.revoked.aborted) resign();
+    else void this.startJobs();
+  }
+
+  /** Leaves the jobs running for the next leader. */
+  async stop(): Promise<void> {
+    this.stopping.end();
+    await Promise.all(Array.from(this.runners.values(), (runner) => runner.stop()));
+  }
+
+  private get isActive(): boolean {
+    return !this.stopping.aborted && this.leadership.isHeld();
+  }
+
+  private get waiting(): readonly string[] {
+    return this.deps.store.running.map(({ id }) => id).filter((id) => !this.runners.has(id));
+  }
+
+  private follow(id: string): void {
+    const runner = this.runners.get(id);
+    if (runner === undefined) void this.startJobs();
+    else if (this.deps.store.mustCancel(id)) runner.requestCancel();
+  }
+
+  /** Never throws. Refreshes first: a job that ends beyond the offsets that this node has seen would skip the rest. */
+  private async startJobs(): Promise<void> {
+    if (this.isStarting) return;
+    this.isStarting = true;
+    const { engine, store, runtime } = this.deps;
+    for (let run = 1; !this.stopping.aborted && (this.isFirstStart || this.waiting.length > 0); run += 1) {
+      try {
+        const { waiting } = this;
+        await engine.refresh();
+        if (this.isActive) {
+          if (this.isFirstStart) for (const { id } of store.running) this.started.add(id);
+          this.isFirstStart = false;
+          for (const id of waiting) void this.run(id);
+          run = 0;
+          continue;
+        }
+      } catch (error) {
+        if (run === 1) this.logger.warn(`cannot start the jobs (${errorMessage(error)}); retrying`);
+      }
+      await runtime.clock.sleep(backoffMs(run, BACKOFF), this.stopping);
+    }
+    this.isStarting = false;
+  }
+
+  /** Never throws. */
+  private async run(id: string): Promise<void> {
+    const { store, logs, runtime } = this.deps;
+    const job = store.get(id);
+    if (job?.record.state !== 'running') return;
+    const isLeader = (): boolean => this.leadership.isHeld();
+    const runner = new JobRunner(job, logs.of(job.record.dispatcher), { ...runtime, isLeader });
+    const isResumed = this.started.has(id);
+    this.started.add(id);
+    this.runners.set(id, runner);
+    if (store.mustCancel(id)) runner.requestCancel();
+    await runner.run(isResumed);
+    // Its record was changed by a former leader, or by a put of its own that had reported a failure.
+    const isInterrupted = runner.record.state === 'running';
+    if (isInterrupted) await runtime.clock.sleep(BACKOFF.initialMs, this.stopping);
+    else this.started.delete(id);
+    this.runners.delete(id);
+    if (isInterrupted) return await this.startJobs();
+    if (this.stopping.aborted) return;
+    // After a failure, the end of a later job deletes them.
+    await store.prune().catch((error: unknown) => this.logger.warn(`cannot delete old jobs (${errorMessage(error)})`));
+  }
+}
