@@ -40,7 +40,7 @@ export class TestingTopicQueueService extends TopicQueueService {
     this.emitter.on(TOPIC_QUEUE_INITIALIZED, listener);
   }
 
-  protected override get clock(): Clock {
+  override get clock(): Clock {
     return this.testingClock;
   }
 }

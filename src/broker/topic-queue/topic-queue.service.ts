@@ -82,7 +82,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
    * Supplies message timestamps.
    * @internal overridden in tests
    */
-  protected get clock(): Clock {
+  get clock(): Clock {
     return systemClock;
   }
 
