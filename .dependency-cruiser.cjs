@@ -19,7 +19,8 @@ const ALLOWED = {
   'disk-queue': COMMON,
   contracts: CLIENT,
   publication: [...CLIENT, 'contracts'],
-  broker: [...CLIENT, 'admin-api'],
+  engines: [...CLIENT, 'kafka'],
+  broker: [...CLIENT, 'admin-api', 'engines'],
   consumer: [...CLIENT, 'contracts'],
   producer: [...CLIENT, 'disk-queue'],
   outbox: [...PUBLISHER, 'producer'],
@@ -39,6 +40,7 @@ const ALLOWED_FILES = { server: ['^src/app\\.'], cli: ['^src/(main|server/thread
 const ALLOWED_IN_BROKER = {
   settings: [],
   storage: ['settings'],
+  engine: ['settings'],
   'topic-queue': ['settings'],
   dispatcher: ['settings', 'topic-queue'],
   auth: ['settings'],
@@ -110,6 +112,12 @@ module.exports = {
       { path: '^src/', pathNot: ['^src/kafka/protocol/'] },
       { path: '(^|/)@platformatic/kafka(/|$)' },
     ),
+    rule(
+      'only-the-engine-selection-imports-engines',
+      { path: '^src/broker/', pathNot: ['^src/broker/engine/'] },
+      { path: '^src/engines/' },
+    ),
+    rule('engines-load-on-demand', { path: '^src/broker/' }, { path: '^src/engines/', dynamic: false }),
     rule('core-imports-no-package', { path: '^src/core/' }, { path: '(^|/)node_modules/' }),
     rule(
       'the-engine-port-hides-files',

@@ -14,6 +14,7 @@ import { distinctModule } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { DispatcherCoreModule, DispatcherRegistry } from './dispatcher/index.js';
+import { loadSharedEngine } from './engine/index.js';
 import { ManagementModule } from './management/index.js';
 import {
   messagesControllerAt,
@@ -143,7 +144,7 @@ function brokerOf(
  * @internal
  */
 export function brokerOn(settings: DynamicModule, path: string | undefined): DynamicModule {
-  const storage = StorageModule.register(settings);
+  const storage = StorageModule.register(settings, async (broker) => (await loadSharedEngine(broker))?.engine());
   const topicQueues = TopicQueueModule.register(storage, settings);
   const dispatchers = DispatcherCoreModule.register(topicQueues);
   const management = ManagementModule.register([settings, storage, topicQueues, dispatchers]);

@@ -53,3 +53,17 @@ export {
 } from './topic.js';
 export { ExactUrl } from './exact-url.js';
 export { SIGNING_SECRET_RULE, signingKeyOf, webhookIdOf, webhookSignatureOf } from './webhook-signature.js';
+export type {
+  MigratedCheckpoint,
+  MigratedLog,
+  MigratedState,
+  MigrationSource,
+  MigrationTarget,
+} from './migration-target.port.js';
+export {
+  BROKER_SCHEMA,
+  BROKER_SCHEMA_RULE,
+  brokerSchemaProblem,
+  postgresAddress,
+  postgresUrlProblem,
+} from './postgres-names.js';

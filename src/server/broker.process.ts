@@ -6,7 +6,7 @@ import type { Server } from 'node:http';
 import { Server as HttpsServer } from 'node:https';
 import { setFlagsFromString } from 'node:v8';
 import { AppModule } from '../app.module.js';
-import { settingsConfiguration } from '../broker/settings/index.js';
+import { settingsConfiguration, type BrokerSettings } from '../broker/settings/index.js';
 import { FILE_SYSTEM } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import type { NodeFileSystem } from '../common/file-system/index.js';
@@ -82,7 +82,7 @@ export async function runBroker(signals: StopSignals): Promise<void> {
       await listenForOperators(admin, adminPort as number, adminHost);
       announce(`the console is at ${urlOf(adminServer)}/console/ and the admin API at /admin/v1`);
     }
-    announce(`mmmq is ready on ${urlOf(server)} with the data directory ${settings.broker.storage.rootDir}`);
+    announce(`mmmq is ready on ${urlOf(server)} with ${storeOf(settings.broker)}`);
   } catch (error) {
     exitWithError(error);
   }
@@ -178,4 +178,8 @@ function messageOf(error: unknown): string {
     );
   }
   return error.stack ?? error.message;
+}
+
+function storeOf({ engine, storage }: BrokerSettings): string {
+  return engine === 'file' ? `the data directory ${storage.rootDir}` : `the ${engine} engine`;
 }

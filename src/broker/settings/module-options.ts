@@ -1,3 +1,4 @@
+import type { SettingProblem } from './invalid-settings.error.js';
 import type { AdminSettings, AuthSettings, OperationsSettings } from './operations.settings.js';
 import { Secrets } from './secrets.js';
 import { dataDirectory, operationsIn } from './setting-paths.js';
@@ -8,6 +9,7 @@ import type {
   DispatcherBatch,
   DispatcherSettings,
   MmmqSettings,
+  PostgresSettings,
   RetentionPolicy,
   RetentionSettings,
 } from './settings.js';
@@ -21,7 +23,11 @@ export type RetentionPolicyDefinition = Pick<RetentionPolicy, 'patterns'> &
   DeepPartial<Omit<RetentionPolicy, 'patterns'>>;
 
 /** Options of `BrokerModule.forRoot`: `{ storage: { rootDir: './data' }, segment: { maxBytes: 64 * MiB } }`. */
-export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention'>> & {
+export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'postgres'>> & {
+  /** Required by the `postgres` engine: `{ url: 'postgres://…' }`. */
+  readonly postgres?: DeepPartial<PostgresSettings> | undefined;
+  /** The connection of the `kafka` engine, with the keys of `mmmq.kafka` in camel case. */
+  readonly kafka?: object | undefined;
   readonly retention?:
     | (DeepPartial<Omit<RetentionSettings, 'policies'>> & {
         readonly policies?: readonly RetentionPolicyDefinition[] | undefined;
@@ -31,8 +37,8 @@ export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention'>> & {
   readonly secrets?: Readonly<Record<string, string>> | undefined;
 };
 
-/** Broker settings, with the secrets that were read for them. */
-export type WithSecrets = BrokerSettings & { readonly secrets?: Secrets };
+/** Broker settings, with the secrets that were read for them and, on the `kafka` engine, its connection. */
+export type WithSecrets = BrokerSettings & { readonly secrets?: Secrets; readonly kafka?: object };
 
 /** The settings of a dispatcher that adapt it to an HTTP endpoint, and select what it sends. */
 export type EndpointOptions = Pick<
@@ -61,15 +67,29 @@ export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'u
  * @throws {InvalidSettingsError} with keys such as `segment.maxBytes`
  */
 export function brokerSettings(options: BrokerOptions, origin: string): WithSecrets {
-  // Anything but an object with secrets goes to validation as it is. Validation skips undefined values.
+  // These two are not part of `mmmq.broker`. Anything but an object with one of them goes to validation as it is.
   const secrets = options?.secrets;
-  const { broker } = validated(
-    { broker: secrets === undefined ? options : { ...options, secrets: undefined } },
-    origin,
-    2,
-  );
+  const kafka = options?.kafka ?? undefined;
+  const own =
+    secrets === undefined && kafka === undefined ? options : { ...options, secrets: undefined, kafka: undefined };
+  const { broker } = validated({ broker: own }, origin, 2);
+  assertValid(kafkaProblems(broker, kafka, origin));
   const storage = { ...broker.storage, rootDir: dataDirectory(process.cwd(), broker.storage.rootDir) };
-  return { ...broker, storage, ...(secrets !== undefined && { secrets: secretsOf(secrets, origin) }) };
+  return {
+    ...broker,
+    storage,
+    ...(secrets !== undefined && { secrets: secretsOf(secrets, origin) }),
+    ...(kafka !== undefined && { kafka }),
+  };
+}
+
+/** The engine validates the content of the connection. */
+function kafkaProblems({ engine }: BrokerSettings, kafka: unknown, origin: string): SettingProblem[] {
+  if (engine !== 'kafka' && kafka !== undefined)
+    return [{ key: 'kafka', rule: `must not be set while engine is "${engine}"; remove it, or use "kafka"`, origin }];
+  if (engine === 'kafka' && typeof kafka !== 'object')
+    return [{ key: 'kafka', rule: 'must be the options of the connection, because engine is "kafka"', origin }];
+  return [];
 }
 
 /** The standalone broker has read its secrets already, because they may come from `.env`. */

@@ -10,6 +10,12 @@ export function suggestsSecret(text: string): boolean {
   return SECRET_NAME.test(text);
 }
 
+/** Whether a value is or contains a database URL, which may have a password. Its key may be misspelled. */
+export function holdsCredentials(value: unknown): boolean {
+  if (typeof value === 'string') return /postgres(ql)?:\/\//i.test(value);
+  return typeof value === 'object' && value !== null && Object.values(value).some(holdsCredentials);
+}
+
 /** Removes whatever looks like an mmmq token or a JWT. */
 export function withoutTokens(text: string): string {
   return text.replace(TOKEN, HIDDEN);

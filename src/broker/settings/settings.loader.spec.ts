@@ -61,6 +61,7 @@ function dispatcher(fields: string): string {
 const defaults = {
   server: { host: '127.0.0.1', port: 8080, maxConnections: 10_000 },
   broker: {
+    engine: 'file',
     segment: { maxBytes: 67108864 },
     message: { maxBytes: 1048576 },
     batch: { maxMessages: 10000, maxBytes: 16777216 },
@@ -121,6 +122,7 @@ mmmq:
     expect(settings).toEqual({
       server: { host: '0.0.0.0', port: 0, maxConnections: 50 },
       broker: {
+        engine: 'file',
         storage: { rootDir: '/srv/messages', reserveBytes: 0 },
         segment: { maxBytes: 1 },
         message: { maxBytes: 8388608 },
@@ -206,6 +208,7 @@ describe('the environment', () => {
     expect(settings).toMatchObject({
       server: { host: '::', port: 9090, maxConnections: 7 },
       broker: {
+        engine: 'file',
         storage: { rootDir: join(cwd, 'elsewhere') },
         segment: { maxBytes: 3 },
         message: { maxBytes: 4 },
@@ -445,7 +448,7 @@ describe('an unknown key', () => {
     [
       'that later versions may have',
       'mmmq: { broker: { cache: { max-bytes: 5 } } }',
-      'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of storage, segment, message, batch, ' +
+      'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of engine, postgres, storage, segment, message, batch, ' +
         'pending, topics, retention',
     ],
     [

@@ -4,7 +4,7 @@ import { suggestionFor } from './closest-name.js';
 import { accessOf } from './endpoint-access.js';
 import type { SettingProblem } from './invalid-settings.error.js';
 import { Placeholders } from './placeholders.js';
-import { HIDDEN, suggestsSecret } from './secret-values.js';
+import { HIDDEN, holdsCredentials, suggestsSecret } from './secret-values.js';
 import { Secrets } from './secrets.js';
 import { isServiceVariable } from './service-variables.js';
 import { absolutePath, dataDirectory, holdsTopics, operationsIn, serverIn, warnIfLeftBehind } from './setting-paths.js';
@@ -85,7 +85,12 @@ export function loadSettings({ cwd, env }: SettingsSources): Settings {
   if (variables.has(variable) && env[variable] === undefined) warnIfLeftBehind(resolve(cwd, fileRootDir), rootDir);
   return {
     server: serverIn(cwd, server),
-    broker: { ...broker, storage: { ...broker.storage, rootDir }, ...(secrets && { secrets }) },
+    broker: {
+      ...broker,
+      storage: { ...broker.storage, rootDir },
+      ...(secrets && { secrets }),
+      ...(broker.engine === 'kafka' && { kafka }),
+    },
     dispatchers,
     operations: operationsIn(cwd, mmmq),
     log,
@@ -125,7 +130,14 @@ function interpret(
 }
 
 /** Applies only to the settings file. An embedded broker configures Kafka in a separate module. */
-function clusterProblems({ dispatchers, kafka }: MmmqSettings, origin: (path: TreePath) => string): SettingProblem[] {
+function clusterProblems(
+  { broker, dispatchers, kafka }: MmmqSettings,
+  origin: (path: TreePath) => string,
+): SettingProblem[] {
+  if (kafka === undefined && broker.engine === 'kafka') {
+    const rule = 'is missing; mmmq.broker.engine = "kafka" needs the cluster (docs/reference/kafka-options.md)';
+    return [{ key: 'mmmq.kafka', rule, origin: origin(['mmmq', 'broker', 'engine']) }];
+  }
   const index = kafka === undefined ? dispatchers.findIndex(({ target }) => target !== undefined) : -1;
   if (index < 0) return [];
   const rule =
@@ -175,7 +187,7 @@ function unknownVariables(variables: Variables): SettingProblem[] {
     .filter(([name]) => name.startsWith(VARIABLE_PREFIX) && !known.includes(name) && !CLIENT_VARIABLES.includes(name))
     .map(([key, { value, origin }]) => ({
       key,
-      value: suggestsSecret(key) ? HIDDEN : formatValue(value, kebabCase),
+      value: suggestsSecret(key) || holdsCredentials(value) ? HIDDEN : formatValue(value, kebabCase),
       rule: `is unknown; expected one of ${known.join(', ')}${suggestionFor(key, known)}`,
       origin,
     }));

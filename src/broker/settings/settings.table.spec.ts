@@ -21,6 +21,12 @@ describe('the settings table', () => {
     expect(Object.fromEntries([...SETTING_ROWS].map(([path, row]) => [path, row.default]))).toEqual({
       'server.host': '127.0.0.1',
       'server.port': 8080,
+      'mmmq.broker.engine': 'file',
+      'mmmq.broker.postgres.schema': 'mmmq_broker',
+      'mmmq.broker.postgres.max-connections': 10,
+      'mmmq.broker.postgres.timeout-ms': 5000,
+      'mmmq.broker.postgres.lease-ms': 10_000,
+      'mmmq.broker.postgres.poll-interval-ms': 50,
       'mmmq.dispatchers[].answer': 'verdict',
       'mmmq.dispatchers[].body': 'message',
       'mmmq.dispatchers[].proxy': false,

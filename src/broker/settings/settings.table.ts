@@ -1,9 +1,13 @@
 import {
+  BROKER_SCHEMA,
+  BROKER_SCHEMA_RULE,
+  brokerSchemaProblem,
   dispatcherNameProblem,
   ExactUrl,
   Host,
   KafkaTarget,
   MESSAGE_MAX_BYTES,
+  postgresUrlProblem,
   scopeProblem,
   tokenNameProblem,
 } from '../../core/index.js';
@@ -83,6 +87,49 @@ export const SETTINGS = {
     meaning: 'PEM file with the private key, without a passphrase',
     variables: ['SERVER_TLS_KEY_FILE'],
     example: '/etc/mmmq/tls/tls.key',
+  },
+  'mmmq.broker.engine': {
+    default: 'file',
+    rule: oneOf('file', 'postgres', 'kafka'),
+    meaning: 'Where messages are stored; several nodes can share postgres or kafka',
+    variables: ['MMMQ_BROKER_ENGINE'],
+  },
+  'mmmq.broker.postgres.url': {
+    default: undefined,
+    rule: text('a postgres:// URL', postgresUrlProblem),
+    meaning: 'Database of the postgres engine',
+    variables: ['MMMQ_BROKER_POSTGRES_URL'],
+    example: 'postgres://mmmq@localhost:5432/shop',
+  },
+  'mmmq.broker.postgres.schema': {
+    default: BROKER_SCHEMA,
+    rule: text(BROKER_SCHEMA_RULE, brokerSchemaProblem),
+    meaning: 'Schema that the engine creates and owns; nodes with the same schema form one broker',
+    variables: ['MMMQ_BROKER_POSTGRES_SCHEMA'],
+  },
+  'mmmq.broker.postgres.max-connections': {
+    default: 10,
+    rule: integer(3, 1000),
+    meaning: 'Maximum database connections of one node',
+    variables: ['MMMQ_BROKER_POSTGRES_MAX_CONNECTIONS'],
+  },
+  'mmmq.broker.postgres.timeout-ms': {
+    default: 5000,
+    rule: integer(100, 600_000),
+    meaning: 'Timeout of a database call in milliseconds, plus one second per MiB that it transfers',
+    variables: ['MMMQ_BROKER_POSTGRES_TIMEOUT_MS'],
+  },
+  'mmmq.broker.postgres.lease-ms': {
+    default: 10_000,
+    rule: integer(1000, 600_000),
+    meaning: 'Time in milliseconds after which other nodes take over the work of a node that has died',
+    variables: ['MMMQ_BROKER_POSTGRES_LEASE_MS'],
+  },
+  'mmmq.broker.postgres.poll-interval-ms': {
+    default: 50,
+    rule: integer(1, 10_000),
+    meaning: 'Time in milliseconds between two checks for what other nodes have stored',
+    variables: ['MMMQ_BROKER_POSTGRES_POLL_INTERVAL_MS'],
   },
   'mmmq.broker.storage.root-dir': {
     default: './data',

@@ -34,6 +34,32 @@ export class ServerSettings {
   readonly tls?: TlsSettings | undefined;
 }
 
+export class PostgresSettings {
+  /** `postgres://user:password@host:5432/database` */
+  @Checked('mmmq.broker.postgres.url')
+  readonly url!: string;
+
+  /** The schema that the engine creates and owns. Default `mmmq_broker`. */
+  @Checked('mmmq.broker.postgres.schema')
+  readonly schema: string = SETTINGS['mmmq.broker.postgres.schema'].default;
+
+  /** Maximum connections of one node. Default 10, at least 3. */
+  @Checked('mmmq.broker.postgres.max-connections')
+  readonly maxConnections: number = SETTINGS['mmmq.broker.postgres.max-connections'].default;
+
+  /** Timeout of a database call in milliseconds, plus one second per MiB that it transfers. Default 5000. */
+  @Checked('mmmq.broker.postgres.timeout-ms')
+  readonly timeoutMs: number = SETTINGS['mmmq.broker.postgres.timeout-ms'].default;
+
+  /** Milliseconds after which other nodes take over the work of a node that has died. Default 10000. */
+  @Checked('mmmq.broker.postgres.lease-ms')
+  readonly leaseMs: number = SETTINGS['mmmq.broker.postgres.lease-ms'].default;
+
+  /** Milliseconds between two checks for what other nodes have stored. Default 50. */
+  @Checked('mmmq.broker.postgres.poll-interval-ms')
+  readonly pollIntervalMs: number = SETTINGS['mmmq.broker.postgres.poll-interval-ms'].default;
+}
+
 export class StorageSettings {
   /** The data directory. A relative path is resolved against the working directory. Default `./data`. */
   @Checked('mmmq.broker.storage.root-dir')
@@ -125,6 +151,14 @@ export class RetentionSettings {
 }
 
 export class BrokerSettings {
+  /** Where messages are stored. Several nodes can share `postgres` or `kafka`. Default `file`. */
+  @Checked('mmmq.broker.engine')
+  readonly engine: 'file' | 'postgres' | 'kafka' = SETTINGS['mmmq.broker.engine'].default;
+
+  /** Required by the `postgres` engine, and invalid with any other. */
+  @OptionalGroup(() => PostgresSettings)
+  readonly postgres?: PostgresSettings | undefined;
+
   @Group(() => StorageSettings)
   readonly storage: StorageSettings = new StorageSettings();
 

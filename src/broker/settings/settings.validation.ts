@@ -2,7 +2,7 @@ import { plainToInstance } from 'class-transformer';
 import { validateSync, type ValidationError } from 'class-validator';
 import { suggestionFor } from './closest-name.js';
 import { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
-import { HIDDEN, suggestsSecret } from './secret-values.js';
+import { HIDDEN, holdsCredentials, suggestsSecret } from './secret-values.js';
 import { unitsHint } from './setting-text.js';
 import {
   kebabCase,
@@ -21,7 +21,19 @@ import { isLoopback } from './value-problems.js';
 const POLICIES = propertyPath('mmmq.broker.retention.policies');
 const TOKENS = propertyPath('mmmq.auth.tokens');
 const JWT = propertyPath('mmmq.auth.jwt');
+const ENGINE = propertyPath('mmmq.broker.engine');
+const POSTGRES_URL = propertyPath('mmmq.broker.postgres.url');
 const ADMIN_HOST = propertyPath('mmmq.admin.host');
+
+/**
+ * The settings and groups that apply to one engine only. Any other engine rejects them, unless they have their default.
+ * The data directory is not listed, because `mmmq migrate` reads it with the settings of the new engine.
+ */
+const ENGINE_OF: Readonly<Record<string, BrokerSettings['engine']>> = {
+  'mmmq.broker.storage.reserve-bytes': 'file',
+  'mmmq.broker.segment.max-bytes': 'file',
+  'mmmq.broker.postgres': 'postgres',
+};
 
 /** Settings of a dispatcher that apply only to HTTPS. */
 const TLS_ONLY = ['caSecret', 'proxy'];
@@ -130,6 +142,7 @@ export class SettingsValidation {
     const dispatchers = document.mmmq?.dispatchers;
     const list = Array.isArray(dispatchers) ? (dispatchers as readonly (Loose<DispatcherSettings> | null)[]) : [];
     return [
+      ...this.engineProblems(),
       ...this.pendingProblems(document.mmmq?.broker),
       ...list.flatMap((dispatcher, index) => [
         ...this.targetProblems(dispatcher, index),
@@ -140,6 +153,21 @@ export class SettingsValidation {
       ...this.policyProblems(),
       ...this.accessProblems(),
     ];
+  }
+
+  private engineProblems(): SettingProblem[] {
+    const engine = valueAt(this.document, ENGINE);
+    if (engine !== 'file' && engine !== 'postgres' && engine !== 'kafka') return [];
+    const choice = `${this.nameOf(ENGINE)} is "${engine}"`;
+    const problems = Object.entries(ENGINE_OF).flatMap(([setting, owner]) => {
+      const path = propertyPath(setting);
+      const value = valueAt(this.document, path);
+      if (owner === engine || value === undefined || value === SETTING_ROWS.get(setting)?.default) return [];
+      return [this.given(path, `must not be set while ${choice}; remove it, or use the engine "${owner}"`)];
+    });
+    if (engine === 'postgres' && valueAt(this.document, POSTGRES_URL.slice(0, -1)) === undefined)
+      problems.push(this.given(POSTGRES_URL, `must be a postgres:// URL, because ${choice}`));
+    return problems;
   }
 
   private pendingProblems(broker: Loose<BrokerSettings> | undefined): SettingProblem[] {
@@ -293,6 +321,7 @@ export function assertValid(problems: readonly SettingProblem[]): void {
 /** Names, scopes and rates are public. Anything else near authentication may be a pasted secret. */
 function maySpillSecret(path: TreePath, value: unknown, formatted: string): boolean {
   if (/^mmmq\.auth\.(tokens\[\]\.(name|scopes)|.*\.rate\.(per-second|burst)$)/.test(settingPath(path))) return false;
+  if (/^mmmq\.broker\.postgres(\.url)?$/.test(settingPath(path)) || holdsCredentials(value)) return true;
   // A request header or the query of a URL may be a credential, also under a misspelled key.
   if (path[1] === 'dispatchers' && /header|\bur[li]\b|:\/\/.*\?/i.test(`${path.join('.')} ${formatted}`)) return true;
   return suggestsSecret(keyOf(path, kebabCase)) || (typeof value === 'object' && suggestsSecret(formatted));

@@ -1,7 +1,7 @@
 import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import { NodeFileSystem, OpenFiles, type FileSystem } from '../../common/file-system/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { ENGINE } from '../../core/index.js';
+import { ENGINE, type Engine } from '../../core/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { CheckpointStore } from './checkpoint/index.js';
 import { FileEngine } from './file-engine.js';
@@ -19,8 +19,14 @@ export const LOCK_WAIT_MS = Symbol('mmmq.lock-wait-ms');
  */
 @Module({})
 export class StorageModule {
-  /** @param settings the module that exports {@link BROKER_SETTINGS} */
-  static register(settings: DynamicModule): DynamicModule {
+  /**
+   * @param settings the module that exports {@link BROKER_SETTINGS}
+   * @param otherEngine returns the engine to provide instead of the file engine, if the settings select one
+   */
+  static register(
+    settings: DynamicModule,
+    otherEngine?: (settings: BrokerSettings) => Promise<Engine | undefined>,
+  ): DynamicModule {
     return {
       module: StorageModule,
       imports: [settings],
@@ -44,14 +50,15 @@ export class StorageModule {
         },
         {
           provide: ENGINE,
-          useFactory: (
-            { storage, segment }: BrokerSettings,
+          useFactory: async (
+            broker: BrokerSettings,
             files: OpenFiles,
             segments: SegmentStore,
             offsetIndexes: OffsetIndexStore,
             checkpoints: CheckpointStore,
             lockWaitMs: number | undefined,
           ) =>
+            (await otherEngine?.(broker)) ??
             new FileEngine(
               {
                 fileSystem: files.fileSystem,
@@ -62,9 +69,9 @@ export class StorageModule {
                 logger: new SafeLogger(new Logger('Storage')),
               },
               {
-                rootDir: storage.rootDir,
-                reserveBytes: storage.reserveBytes,
-                segmentMaxBytes: segment.maxBytes,
+                rootDir: broker.storage.rootDir,
+                reserveBytes: broker.storage.reserveBytes,
+                segmentMaxBytes: broker.segment.maxBytes,
                 lockWaitMs,
               },
             ),

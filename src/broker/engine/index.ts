@@ -1,0 +1,1 @@
+export { loadSharedEngine, type SharedEngine } from './shared-engine.js';

@@ -1,0 +1,23 @@
+import { type Engine, ErrorCode, type MigrationTarget, MmmqError } from '../../core/index.js';
+import type { WithSecrets } from '../settings/index.js';
+
+/** An engine that several nodes share. Neither method connects. */
+export interface SharedEngine {
+  engine(): Engine;
+  migrationTarget(): MigrationTarget;
+}
+
+/**
+ * Loads the code of the selected engine. The imports are dynamic, so that a broker on files loads no client.
+ * @returns undefined for the file engine
+ */
+export async function loadSharedEngine(settings: WithSecrets): Promise<SharedEngine | undefined> {
+  switch (settings.engine) {
+    case 'postgres':
+      throw new MmmqError(ErrorCode.INVALID_SETTINGS, 'this build has no PostgreSQL engine');
+    case 'kafka':
+      throw new MmmqError(ErrorCode.INVALID_SETTINGS, 'this build has no Kafka engine');
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,69 @@
+import type { ControlEntry } from './control-store.port.js';
+import type { Checkpoint, LogEntry, ReadLimits } from './engine.port.js';
+
+/**
+ * The store of an engine, as `mmmq migrate` fills it from a data directory. The command can be killed between any two
+ * calls or during one, and then starts again with {@link begin}. No node serves the copy before {@link finish}.
+ *
+ * Every method throws an `MmmqError` that says what to do, and that contains no secret.
+ */
+export interface MigrationTarget {
+  /** Names the store for an operator, without secrets: `PostgreSQL at db:5432/shop, schema mmmq_broker`. */
+  readonly description: string;
+  /**
+   * Connects, checks that the logs fit the engine, and durably reserves the store for this source.
+   * @returns `finished` if {@link finish} has completed for this source; only `close` is called then
+   * @throws {MmmqError} if the store has other data or running nodes, or is reserved for another source
+   */
+  begin(source: MigrationSource): Promise<'unfinished' | 'finished'>;
+  /** Finds the copy of a topic or an internal log, or creates an empty one that starts at `firstOffset`. */
+  log(name: string, firstOffset: number): Promise<MigratedLog>;
+  /** Deletes the copy of a log, because the source has changed since an earlier run. Idempotent. */
+  discard(name: string): Promise<void>;
+  /** The names of the logs that have a copy. */
+  logNames(): Promise<readonly string[]>;
+  /** Durably replaces all checkpoints and control entries. It is called after every log is copied. */
+  writeState(state: MigratedState): Promise<void>;
+  /** Reads back what {@link writeState} stored, in any order. */
+  readState(): Promise<MigratedState>;
+  /** Lets nodes serve the copy. Idempotent. */
+  finish(): Promise<void>;
+  /** Idempotent. */
+  close(): Promise<void>;
+}
+
+export interface MigrationSource {
+  /** Identifies the data directory. It is the same in every run. */
+  readonly id: string;
+  /** All topics and internal logs, except the file engine's control log. */
+  readonly logs: readonly string[];
+  /** The dispatchers that have a checkpoint. */
+  readonly dispatchers: readonly string[];
+}
+
+export interface MigratedLog {
+  /** As stored. It differs from the requested one if the source was trimmed since an earlier run. */
+  readonly firstOffset: number;
+  /** The offset at which the copy continues. */
+  readonly nextOffset: number;
+  /**
+   * Durably stores entries at exactly their offsets, which continue at `nextOffset`. A corrupt entry is stored as a
+   * placeholder that reads as corrupt. An empty payload is valid.
+   */
+  append(entries: readonly LogEntry[]): Promise<void>;
+  /** Like `TopicLog.read`, and always from the store. */
+  read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]>;
+}
+
+export interface MigratedState {
+  readonly checkpoints: readonly MigratedCheckpoint[];
+  /** Each entry keeps its version, because checkpoints refer to versions. */
+  readonly control: readonly ControlEntry[];
+  /** The highest version ever given, also to a deleted entry. Every later put must get a higher one. */
+  readonly controlVersion: number;
+}
+
+export interface MigratedCheckpoint extends Checkpoint {
+  readonly dispatcher: string;
+  readonly topic: string;
+}

@@ -1,0 +1,31 @@
+/** The default schema of the PostgreSQL engine. */
+export const BROKER_SCHEMA = 'mmmq_broker';
+
+export const BROKER_SCHEMA_RULE = 'up to 63 of a-z, 0-9 and "_", not starting with a digit or "pg_"';
+
+/** A valid name needs no escaping in SQL. */
+export function brokerSchemaProblem(name: string): string | undefined {
+  return /^(?!pg_)[a-z_][a-z\d_]{0,62}$/.test(name) ? undefined : `must be ${BROKER_SCHEMA_RULE}`;
+}
+
+/** The rule never quotes the URL, which may contain a password. */
+export function postgresUrlProblem(url: string): string | undefined {
+  const afterHost = /^postgres(?:ql)?:\/\/[^/?#]*(.*)$/.exec(url)?.[1];
+  if (afterHost === undefined) return 'must be a URL such as postgres://user:password@host:5432/database';
+  // Otherwise a part of the password would be read as the host or the database, and appear in error messages.
+  if (/[@#\s]/.test(afterHost) || /%(?![\da-f]{2})/i.test(url) || parsed(url) === undefined)
+    return 'must be a valid URL with one host; percent-encode "/", "?", "#", "@" and "%" in the password';
+  return undefined;
+}
+
+/** The host, port and database of a valid URL, without the user, the password and other parameters. */
+export function postgresAddress(url: string): string {
+  const { host, pathname, searchParams } = parsed(url) as URL;
+  return `${searchParams.get('host') ?? (host || 'localhost')}${pathname}`;
+}
+
+/** The URL of a Unix socket may have a user and no host, which `URL` rejects. */
+function parsed(url: string): URL | undefined {
+  const withHost = url.replace('@/', '@localhost/');
+  return URL.canParse(withHost) ? new URL(withHost) : undefined;
+}
