@@ -13,8 +13,11 @@ export interface SharedEngine {
  */
 export async function loadSharedEngine(settings: WithSecrets): Promise<SharedEngine | undefined> {
   switch (settings.engine) {
-    case 'postgres':
-      throw new MmmqError(ErrorCode.INVALID_SETTINGS, 'this build has no PostgreSQL engine');
+    case 'postgres': {
+      const { PostgresEngine, PostgresMigrationTarget } = await import('../../engines/postgres/index.js');
+      const options = settings.postgres as NonNullable<typeof settings.postgres>;
+      return { engine: () => new PostgresEngine(options), migrationTarget: () => new PostgresMigrationTarget(options) };
+    }
     case 'kafka':
       throw new MmmqError(ErrorCode.INVALID_SETTINGS, 'this build has no Kafka engine');
     default:

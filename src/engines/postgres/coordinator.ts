@@ -1,0 +1,187 @@
+import { errorMessage, InvalidValueError, type Membership } from '../../core/index.js';
+import { textArray } from './array-values.js';
+import type { Member } from './assignment.js';
+import type { Database, EngineLogger } from './database.js';
+import type { Group } from './group.js';
+import type { Lease } from './lease.js';
+import { Loop } from './loop.js';
+import type { Row, Value } from './pipeline.js';
+import type { PostgresTopicLog } from './postgres.topic-log.js';
+import { Session } from './session.js';
+
+const RETRY_MS = 250;
+const CHECK_MS = 1000;
+/** How long a holder has to release a revoked lease. A dispatcher gives its attempts 5 s. */
+const RELEASE_WAIT_MS = 10_000;
+const CLAIMS_PER_CALL = 1000;
+
+/** Makes the rows of `claims` that this node owns match what is assigned to it. Nodes never talk to each other. */
+export class Coordinator {
+  readonly session: Session;
+  private readonly groups = new Map<string, Group>();
+  private readonly loop = new Loop(() => this.reconcile(), RETRY_MS);
+  /** By dispatcher, as of the last survey. */
+  private members = new Map<string, Member[]>();
+  private readonly revoked = new Set<Lease>();
+  /** The epochs of rows that this node owns and does not use. */
+  private readonly unused = new Set<string>();
+  private round = 0;
+  private needsSurvey = true;
+  /** Set when a missing claim may have become available. */
+  private mayAcquire = true;
+
+  /** @param topics grows as topics are created */
+  constructor(
+    private readonly database: Database,
+    private readonly topics: readonly PostgresTopicLog[],
+    private readonly logger: EngineLogger,
+  ) {
+    this.session = new Session(database, () => {
+      if (this.session.id === undefined) for (const group of this.groups.values()) fenceAll(group);
+      this.claimsChanged();
+    });
+  }
+
+  async start(): Promise<void> {
+    await this.session.start();
+    this.loop.start();
+  }
+
+  /** Resolves after the first attempt to get claims. If that fails, later attempts follow. */
+  async join(group: Group): Promise<Membership> {
+    if (this.groups.has(group.name)) throw new InvalidValueError('name', group.name, 'this node has already joined');
+    this.groups.set(group.name, group);
+    await this.settle();
+    return { leave: () => this.leave(group) };
+  }
+
+  topicsAdded(): void {
+    this.mayAcquire = true;
+    this.loop.wake();
+  }
+
+  claimsChanged(): void {
+    this.needsSurvey = true;
+    this.loop.wake();
+  }
+
+  async close(): Promise<void> {
+    const groups = [...this.groups.values()];
+    this.groups.clear();
+    for (const group of groups) fenceAll(group);
+    await this.loop.stop();
+    await this.session.close();
+  }
+
+  private async leave(group: Group): Promise<void> {
+    if (this.groups.get(group.name) !== group) return;
+    this.groups.delete(group.name);
+    fenceAll(group);
+    await this.settle();
+  }
+
+  private async settle(): Promise<void> {
+    this.claimsChanged();
+    if (this.database.outage === undefined && this.session.isLive) await this.loop.next().catch(() => undefined);
+  }
+
+  private async reconcile(): Promise<number> {
+    const session = this.session.id;
+    if (session === undefined) return CHECK_MS;
+    try {
+      if (this.needsSurvey) await this.survey(session);
+      for (const group of this.groups.values()) {
+        for (const lease of group.update(this.session.node, this.members.get(group.name) ?? [], this.topics)) {
+          this.revoked.add(lease);
+          lease.revoke();
+        }
+      }
+      for (const lease of this.revoked)
+        if (performance.now() - (lease.revokedAtMs ?? 0) > RELEASE_WAIT_MS) lease.fence();
+      await this.releaseUnused(session);
+      if (this.mayAcquire) {
+        this.mayAcquire = false;
+        for (const group of this.groups.values()) await this.acquire(session, group);
+      }
+    } catch (error) {
+      // The failed call may have committed.
+      this.needsSurvey = true;
+      throw error;
+    }
+    return CHECK_MS;
+  }
+
+  private async survey(session: string): Promise<void> {
+    this.needsSurvey = false;
+    this.round += 1;
+    const joined = Object.fromEntries(Array.from(this.groups.values(), ({ name, patterns }) => [name, patterns]));
+    const rows = await this.call('SELECT * FROM survey($1, $2, $3)', [session, this.round, JSON.stringify(joined)]);
+    if (this.session.id !== session) return;
+    // The node's own row is gone.
+    if (rows.length === 0) this.session.end();
+    this.members = membersOf(rows.filter(([, memberships]) => memberships !== null));
+    const owned = new Set(rows.flatMap(([, , , epoch]) => epoch ?? []));
+    for (const { leases } of this.groups.values())
+      for (const lease of leases.values()) if (!owned.delete(lease.grant.epoch)) lease.fence();
+    this.unused.clear();
+    for (const epoch of owned) this.unused.add(epoch);
+    this.mayAcquire = true;
+  }
+
+  private async releaseUnused(session: string): Promise<void> {
+    for (const epochs of chunksOf([...this.unused])) {
+      await this.call('SELECT release($1, $2)', [session, textArray(epochs)]);
+      for (const epoch of epochs) this.unused.delete(epoch);
+      this.mayAcquire = true;
+    }
+  }
+
+  private async acquire(session: string, group: Group): Promise<void> {
+    for (const ids of chunksOf([...group.missing])) {
+      const values = [session, this.round, group.name, textArray(ids)];
+      for (const [id, epoch] of await this.call('SELECT * FROM acquire($1, $2, $3, $4)', values)) {
+        if (this.session.id === session && this.groups.get(group.name) === group)
+          this.grant(group, Number(id), epoch as string);
+        else this.claimsChanged();
+      }
+    }
+  }
+
+  private grant(group: Group, id: number, epoch: string): void {
+    const onEnd = (isDeclined: boolean): void => {
+      group.leaseEnded(id, isDeclined);
+      this.revoked.delete(lease);
+      this.unused.add(epoch);
+      this.loop.wake();
+    };
+    const { lease, handOver } = group.leaseOf({ epoch, session: this.session, onEnd }, group.assigned.get(id));
+    group.missing.delete(id);
+    group.leases.set(id, lease);
+    try {
+      handOver();
+    } catch (error) {
+      this.logger.error(`${group.name} cannot use its claim: ${errorMessage(error)}`);
+    }
+  }
+
+  private call(text: string, values: readonly Value[]): Promise<Row[]> {
+    return this.database.query(text, values, { isUrgent: true });
+  }
+}
+
+function fenceAll({ leases }: Group): void {
+  for (const lease of leases.values()) lease.fence();
+}
+
+function membersOf(nodes: readonly Row[]): Map<string, Member[]> {
+  const members = new Map<string, Member[]>();
+  for (const [node, memberships] of nodes.toSorted(([a], [b]) => (String(a) < String(b) ? -1 : 1))) {
+    for (const [name, patterns] of Object.entries(JSON.parse(memberships as string) as Record<string, string[]>))
+      members.set(name, [...(members.get(name) ?? []), { node: node as string, patterns }]);
+  }
+  return members;
+}
+
+function* chunksOf<T>(items: readonly T[]): Generator<T[]> {
+  for (let from = 0; from < items.length; from += CLAIMS_PER_CALL) yield items.slice(from, from + CLAIMS_PER_CALL);
+}

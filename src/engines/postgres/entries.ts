@@ -1,0 +1,65 @@
+import { crc32c } from '@node-rs/crc32';
+import type { LogEntry, Payload, ReadLimits } from '../../core/index.js';
+import { byteaArray, textArray } from './array-values.js';
+import type { Database } from './database.js';
+import type { Statement } from './pipeline.js';
+
+/** Limits of one read, whatever the caller allows. */
+const MAX_READ = { maxCount: 10_000, maxBytes: 16 * 1024 * 1024 };
+
+export interface NewEntries {
+  readonly payloads: readonly Payload[];
+  readonly ids?: readonly (string | undefined)[] | undefined;
+  readonly checkedTo?: number | undefined;
+  /** The rows of `staged` that the entries replace. */
+  readonly staged?: readonly (string | undefined)[] | undefined;
+  /** Whether the payload is the reason why a migrated entry was corrupt. Such an entry has no checksum. */
+  readonly isPlaceholder?: (index: number) => boolean;
+}
+
+/** The statement returns the first offset, the position after the last entry and the void entries, counted from 1. */
+export function appendStatement(
+  topicId: number,
+  { payloads, ids, checkedTo, staged, isPlaceholder }: NewEntries,
+): Statement & { readonly bytes: number } {
+  const { value, elements } = byteaArray(payloads);
+  const checksums = elements.map((bytes, index) => (isPlaceholder?.(index) ? undefined : checksumOf(bytes as Buffer)));
+  const idBytes = ids?.some((id) => id !== undefined)
+    ? byteaArray(ids.map((id) => (id === undefined ? undefined : Buffer.from(id)))).value
+    : null;
+  return {
+    text: 'SELECT * FROM append($1, $2, $3, $4, $5, $6)',
+    values: [topicId, value, textArray(checksums), idBytes, checkedTo ?? null, staged ? textArray(staged) : null],
+    bytes: value.length,
+  };
+}
+
+/** @returns consecutive entries from `from` and before `to`, or none if there is no row at `from` */
+export async function readEntries(
+  database: Database,
+  topicId: number,
+  from: number,
+  to: number,
+  limits: ReadLimits,
+): Promise<LogEntry[]> {
+  const end = Math.min(to, from + Math.max(1, Math.min(limits.maxCount, MAX_READ.maxCount)));
+  const maxBytes = Math.floor(Math.min(limits.maxBytes, MAX_READ.maxBytes));
+  const rows = await database.query('SELECT * FROM read_entries($1, $2, $3, $4)', [topicId, from, end, maxBytes], {
+    bytes: maxBytes,
+  });
+  const entries: LogEntry[] = [];
+  for (const [offsetText, checksum, hex] of rows) {
+    const offset = Number(offsetText);
+    if (offset !== from + entries.length) break;
+    const payload = Buffer.from(hex as string, 'hex');
+    if (checksum === null) entries.push({ offset, corruption: payload.toString() });
+    else if (Number(checksum) === checksumOf(payload)) entries.push({ offset, payload });
+    else entries.push({ offset, corruption: 'checksum mismatch' });
+  }
+  return entries;
+}
+
+/** Signed, to fit an `integer`. */
+function checksumOf(bytes: Buffer): number {
+  return crc32c(bytes) | 0;
+}

@@ -1,0 +1,3 @@
+export { PostgresEngine } from './postgres.engine.js';
+export { PostgresMigrationTarget } from './postgres.migration-target.js';
+export type { PostgresOptions } from './postgres.options.js';

@@ -1,0 +1,86 @@
+import { WaitEnd } from '../../common/async/index.js';
+import { assertCheckpoint, type Checkpoint, type Claim, fencedError, type Leadership } from '../../core/index.js';
+import type { Database } from './database.js';
+import type { PostgresTopicLog } from './postgres.topic-log.js';
+import type { Session } from './session.js';
+
+/** An acquired row of `claims`. */
+export interface Grant {
+  readonly epoch: string;
+  readonly session: Session;
+  /** Called once, when the lease ends. It is declined if the holder released it without a revocation. */
+  readonly onEnd: (isDeclined: boolean) => void;
+}
+
+/** The right to a role or a topic, until it is released, taken away, or the node's session ends. */
+export class Lease implements Leadership {
+  readonly revoked: WaitEnd;
+  /** On the monotonic clock. */
+  revokedAtMs: number | undefined;
+  private isEnded = false;
+
+  constructor(
+    readonly grant: Grant,
+    reason?: Error,
+  ) {
+    this.revoked = new WaitEnd(reason);
+  }
+
+  isHeld(): boolean {
+    return !this.isEnded && this.grant.session.isLive;
+  }
+
+  release(): void {
+    this.end(!this.revoked.aborted && this.isHeld());
+  }
+
+  /** Asks the holder to commit and release. */
+  revoke(): void {
+    this.revokedAtMs ??= performance.now();
+    this.revoked.end();
+  }
+
+  /** Ends the lease without waiting for the holder. */
+  fence(): void {
+    this.end(false);
+    this.revoked.end();
+  }
+
+  private end(isDeclined: boolean): void {
+    if (this.isEnded) return;
+    this.isEnded = true;
+    this.grant.onEnd(isDeclined);
+  }
+}
+
+export class PostgresClaim extends Lease implements Claim {
+  private revision = 0;
+
+  constructor(
+    grant: Grant,
+    private readonly dispatcher: string,
+    readonly log: PostgresTopicLog,
+    private readonly database: Database,
+  ) {
+    super(grant, fencedError(dispatcher, log.topic));
+  }
+
+  async load(): Promise<Checkpoint> {
+    return (this.isHeld() ? await this.log.load(this.dispatcher, this.grant.epoch) : undefined) ?? this.fenced();
+  }
+
+  async commit(checkpoint: Checkpoint): Promise<void> {
+    assertCheckpoint(checkpoint);
+    if (!this.isHeld()) this.fenced();
+    this.revision += 1;
+    const { nextOffset, state = null } = checkpoint;
+    const values = [this.log.id, this.dispatcher, this.grant.epoch, this.revision, nextOffset, state];
+    const [row] = await this.database.query('SELECT commit_checkpoint($1, $2, $3, $4, $5, $6)', values);
+    if (row?.[0] !== 't') this.fenced();
+  }
+
+  private fenced(): never {
+    this.fence();
+    throw this.revoked.reason;
+  }
+}

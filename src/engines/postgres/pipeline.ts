@@ -1,0 +1,62 @@
+import type { Client, Connection, Submittable } from 'pg';
+
+/** A Buffer is sent in binary format, and anything else as text. */
+export type Value = string | number | Buffer | null;
+
+export interface Statement {
+  readonly text: string;
+  readonly values?: readonly Value[];
+}
+
+/** Columns as the server's text, so that the application's type parsers have no effect. */
+export type Row = readonly (string | null)[];
+
+/**
+ * Runs statements as one transaction in one round trip. The server never waits for this process while it holds a lock,
+ * so a frozen node blocks no other. The statements are unnamed, as a pooler in transaction mode requires.
+ *
+ * After a failure the transaction is still open, so close the connection.
+ * @returns the rows of the last statement, once the transaction has committed
+ */
+export function transact(client: Client, statements: readonly Statement[]): Promise<Row[]> {
+  return new Promise((resolve, reject) => void client.query(new Pipeline(statements, resolve, reject)));
+}
+
+/** The functions rely on a new snapshot after each lock, whatever the database's default level is. */
+const BEGIN: Statement = { text: 'BEGIN ISOLATION LEVEL READ COMMITTED' };
+const COMMIT: Statement = { text: 'COMMIT' };
+
+/** The `pg` client calls these methods as the server's messages arrive. */
+class Pipeline implements Submittable {
+  private readonly rows: Row[] = [];
+  private completed = 0;
+
+  constructor(
+    private readonly statements: readonly Statement[],
+    private readonly resolve: (rows: Row[]) => void,
+    readonly handleError: (error: unknown) => void,
+  ) {}
+
+  submit(connection: Connection): void {
+    connection.stream.cork();
+    for (const { text, values = [] } of [BEGIN, ...this.statements, COMMIT]) {
+      connection.parse({ name: '', text, types: [] }, true);
+      connection.bind({ values: values.map((value) => (typeof value === 'number' ? String(value) : value)) }, true);
+      connection.execute({}, true);
+    }
+    connection.sync();
+    connection.stream.uncork();
+  }
+
+  handleDataRow({ fields }: { readonly fields: Row }): void {
+    if (this.completed === this.statements.length) this.rows.push(fields);
+  }
+
+  handleCommandComplete(): void {
+    this.completed += 1;
+  }
+
+  handleReadyForQuery(): void {
+    this.resolve(this.rows);
+  }
+}

@@ -1,0 +1,205 @@
+import { Logger } from '@nestjs/common';
+import { Listeners } from '../../common/async/index.js';
+import { SafeLogger } from '../../common/telemetry/index.js';
+import {
+  type Claim,
+  type ControlStore,
+  dispatcherNameProblem,
+  type Engine,
+  type EngineNode,
+  type EngineProblem,
+  errorMessage,
+  InvalidValueError,
+  isInternalLog,
+  type Leadership,
+  type Membership,
+  type StoredCheckpoint,
+  type TopicLog,
+  TopicPattern,
+  topicProblem,
+} from '../../core/index.js';
+import { PublishRefusedError } from '../../message/index.js';
+import { ChangeFeed } from './change-feed.js';
+import { Coordinator } from './coordinator.js';
+import { Database, type EngineLogger } from './database.js';
+import { Group, ROLE_PREFIX } from './group.js';
+import { Lease, PostgresClaim } from './lease.js';
+import type { PostgresOptions } from './postgres.options.js';
+import type { PostgresTopicLog } from './postgres.topic-log.js';
+import { prepareSchema, unusable } from './schema/index.js';
+
+/** The engine on PostgreSQL. Any number of nodes share one schema. docs/internals/postgres-engine.md explains it. */
+export class PostgresEngine implements Engine {
+  private readonly database: Database;
+  private readonly feed: ChangeFeed;
+  private readonly coordinator: Coordinator;
+  private readonly topicListeners: Listeners<[TopicLog]>;
+  private isOpen = false;
+  private closing: Promise<void> | undefined;
+
+  constructor(
+    options: PostgresOptions,
+    private readonly logger: EngineLogger = new SafeLogger(new Logger('PostgresEngine')),
+  ) {
+    this.topicListeners = new Listeners((error) => logger.error(`a topic listener failed: ${errorMessage(error)}`));
+    this.database = new Database(options, logger);
+    this.feed = new ChangeFeed(this.database, logger, {
+      topicsAdded: (logs) => {
+        if (this.isOpen) for (const log of logs) this.topicListeners.emit(log);
+        this.coordinator.topicsAdded();
+      },
+      claimsChanged: () => this.coordinator.claimsChanged(),
+      messagesStaged: () => undefined,
+      serverChanged: () => this.coordinator.session.end(),
+    });
+    this.coordinator = new Coordinator(this.database, this.feed.topics, logger);
+  }
+
+  get control(): ControlStore {
+    return this.feed.control;
+  }
+
+  async open(): Promise<readonly TopicLog[]> {
+    const { database } = this;
+    const { schema } = database.options;
+    try {
+      await prepareSchema(database, this.logger);
+      const [row] = await database.query('SELECT is_importing FROM cluster');
+      if (row?.[0] === 't')
+        throw unusable(database, `has an unfinished migration in schema ${schema}; run "mmmq migrate" again`);
+      // A migration cannot start once the node is registered.
+      await this.coordinator.start();
+      await this.feed.start();
+    } catch (error) {
+      // Nest runs no shutdown hook after a failed startup.
+      await this.close();
+      throw error;
+    }
+    const logs = this.sortedTopics();
+    this.isOpen = true;
+    for (const log of logs) this.topicListeners.emit(log);
+    this.logger.log(`node ${this.coordinator.session.node} uses schema ${schema} of ${database.name}`);
+    return logs;
+  }
+
+  onTopic(listener: (log: TopicLog) => void): () => void {
+    if (this.isOpen) for (const log of this.sortedTopics()) this.topicListeners.call(listener, log);
+    return this.topicListeners.add(listener);
+  }
+
+  refresh(): Promise<void> {
+    return this.feed.refresh();
+  }
+
+  async create(topic: string): Promise<TopicLog> {
+    const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
+    if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
+    if (!this.feed.logs.has(topic)) {
+      const [row] = await this.database.query('SELECT create_topic($1)', [topic]);
+      await this.feed.refresh();
+      if (row?.[0] !== topic) {
+        const rule = 'topics must not differ only in case; publish to that topic';
+        throw new PublishRefusedError(409, 'topic', `topic ${row?.[0]} already exists and ${rule}`);
+      }
+    }
+    return this.feed.logs.get(topic) as TopicLog;
+  }
+
+  async internalLog(name: string): Promise<TopicLog | undefined> {
+    if (!isInternalLog(name)) return undefined;
+    if (!this.feed.logs.has(name)) await this.feed.refresh();
+    return this.feed.logs.get(name);
+  }
+
+  async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
+    assertName('dispatcher name', dispatcher);
+    for (const pattern of patterns) TopicPattern.of(pattern);
+    return this.coordinator.join(
+      new Group(dispatcher, patterns, (grant, log) => {
+        const lease = new PostgresClaim(grant, dispatcher, log as PostgresTopicLog, this.database);
+        return { lease, handOver: () => onClaim(lease) };
+      }),
+    );
+  }
+
+  async lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
+    assertName('role', role);
+    return this.coordinator.join(
+      new Group(ROLE_PREFIX + role, [], (grant) => {
+        const lease = new Lease(grant);
+        return { lease, handOver: () => onLead(lease) };
+      }),
+    );
+  }
+
+  async nodes(): Promise<readonly EngineNode[]> {
+    const rows = await this.database.query(
+      `SELECT name, host, started_at_ms, (
+        SELECT json_agg(json_build_array(name, (SELECT name FROM topics WHERE id = topic_id)) ORDER BY name, topic_id)
+        FROM claims WHERE owner = session)
+      FROM nodes WHERE expires_at > now() ORDER BY started_at_ms, name`,
+    );
+    return rows.map(([id, host, startedAtMs, json]) => {
+      const held = JSON.parse(json ?? '[]') as [string, string | null][];
+      return {
+        id: id as string,
+        host: host as string,
+        startedAtMs: Number(startedAtMs),
+        isSelf: id === this.coordinator.session.node,
+        roles: held.flatMap(([name, topic]) => (topic === null ? name.slice(ROLE_PREFIX.length) : [])),
+        claims: held.flatMap(([dispatcher, topic]) => (topic === null ? [] : { dispatcher, topic })),
+      };
+    });
+  }
+
+  async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+    const rows = await this.database.query(
+      `SELECT name, (SELECT name FROM topics WHERE id = topic_id), next_offset FROM claims WHERE next_offset IS NOT NULL
+      ${topic === undefined ? '' : 'AND topic_id = (SELECT id FROM topics WHERE name = $1)'}`,
+      topic === undefined ? [] : [topic],
+    );
+    const found = rows.map(([dispatcher, name, offset]) => ({
+      dispatcher: dispatcher as string,
+      topic: name as string,
+      nextOffset: Number(offset),
+    }));
+    // Callers compare a checkpoint with the end of its log.
+    if (found.some((each) => each.nextOffset > (this.feed.logs.get(each.topic)?.nextOffset ?? -1)))
+      await this.feed.refresh();
+    return found;
+  }
+
+  async forget(dispatcher: string, topic?: string): Promise<void> {
+    await this.database.query('SELECT forget($1, $2)', [dispatcher, topic ?? null]);
+  }
+
+  /** SQL has no function for the free space of the server's disk. */
+  async freeBytes(): Promise<number | undefined> {
+    return undefined;
+  }
+
+  async problems(): Promise<readonly EngineProblem[]> {
+    const reason = this.database.outage;
+    return reason === undefined ? [] : [{ reason }];
+  }
+
+  close(): Promise<void> {
+    return (this.closing ??= this.shutDown());
+  }
+
+  private async shutDown(): Promise<void> {
+    await this.feed.control.close();
+    await this.coordinator.close();
+    // The database is marked as closed first, so that no call starts that would wait for the feed.
+    await Promise.all([this.database.close(), this.feed.stop()]);
+  }
+
+  private sortedTopics(): PostgresTopicLog[] {
+    return this.feed.topics.toSorted((a, b) => (a.topic < b.topic ? -1 : 1));
+  }
+}
+
+function assertName(what: string, name: string): void {
+  const problem = dispatcherNameProblem(name);
+  if (problem !== undefined) throw new InvalidValueError(what, name, problem);
+}

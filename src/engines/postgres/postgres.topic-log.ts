@@ -1,0 +1,190 @@
+import { Listeners } from '../../common/async/index.js';
+import {
+  type AppendOutcome,
+  assertCheckpoint,
+  type Checkpoint,
+  ErrorCode,
+  errorMessage,
+  type IdCheck,
+  type LogEntry,
+  type LogUsage,
+  MmmqError,
+  type Payload,
+  type ReadLimits,
+  type TopicLog,
+} from '../../core/index.js';
+import { offsetAt } from '../../message/index.js';
+import { type Database, type EngineLogger, writeFailure } from './database.js';
+import { appendStatement, readEntries } from './entries.js';
+import type { Row } from './pipeline.js';
+
+/** What all logs of a node share. */
+export interface LogContext {
+  readonly database: Database;
+  readonly logger: EngineLogger;
+  /** Brings all logs up to date. */
+  refresh(): Promise<void>;
+  /** By topic and message id, the rows of `staged` that this node is publishing. */
+  readonly staged: Map<string, Map<string, string>>;
+}
+
+/** One end of a log. The position is the size of all entries before the offset. */
+export interface Mark {
+  readonly offset: number;
+  readonly position: number;
+}
+
+/** The most that one transaction deletes. */
+const TRIM_STEP = { count: 10_000, bytes: 32 * 1024 * 1024 };
+const ORIGIN: Mark = { offset: 0, position: 0 };
+
+/** A node's view of one topic. The rows of the topic are only ever added at the end and deleted at the start. */
+export class PostgresTopicLog implements TopicLog {
+  readonly isShared: boolean = true;
+  private first = ORIGIN;
+  private next = ORIGIN;
+  private arrivals: Listeners<[]> | undefined;
+
+  constructor(
+    readonly id: number,
+    readonly topic: string,
+    private readonly context: LogContext,
+  ) {}
+
+  get firstOffset(): number {
+    return this.first.offset;
+  }
+
+  get nextOffset(): number {
+    return this.next.offset;
+  }
+
+  get usage(): LogUsage {
+    const bytes = this.next.position - this.first.position;
+    return { bytes, segments: Math.min(1, bytes) };
+  }
+
+  /**
+   * Takes the ends from a response. Responses can overtake each other, so an end never moves back.
+   * @returns whether the log has grown
+   */
+  advance(first: Mark, next: Mark): boolean {
+    if (first.offset > this.first.offset) this.first = first;
+    if (next.offset <= this.next.offset) return false;
+    this.next = next;
+    this.arrivals?.emit();
+    return true;
+  }
+
+  refresh(): Promise<void> {
+    return this.context.refresh();
+  }
+
+  /** A payload that fails the id check is not stored, so the log has no void entries. */
+  async append(payloads: readonly Payload[], idCheck?: IdCheck): Promise<AppendOutcome> {
+    try {
+      const voided = new Set<number>();
+      const seen = new Set<string>();
+      const sent: number[] = [];
+      const ids: (string | undefined)[] = [];
+      for (let index = 0; index < payloads.length; index += 1) {
+        const id = idCheck?.idOf(index);
+        if (id !== undefined && seen.size === seen.add(id).size) voided.add(index);
+        else [sent[sent.length], ids[ids.length]] = [index, id];
+      }
+      const staged = this.context.staged.get(this.topic);
+      const statement = appendStatement(this.id, {
+        payloads: sent.map((index) => payloads[index] as Payload),
+        ids,
+        checkedTo: idCheck?.checkedTo,
+        staged: staged && ids.map((id) => (id === undefined ? undefined : staged.get(id))),
+      });
+      const [[start, position, raced]] = (await this.context.database.transaction([statement], statement)) as [Row];
+      for (const place of raced?.match(/\d+/g) ?? []) voided.add(sent[Number(place) - 1] as number);
+      let offset = Number(start);
+      const offsets = payloads.map((_, index) => (voided.has(index) ? -1 : offset++));
+      this.advance(ORIGIN, { offset, position: Number(position) });
+      return voided.size === 0 ? { offsets } : { offsets, voided };
+    } catch (error) {
+      return { offsets: [], failure: writeFailure(error) };
+    }
+  }
+
+  async read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
+    this.assertNotTrimmed(offset);
+    if (offset >= this.nextOffset) return [];
+    const entries = await readEntries(this.context.database, this.id, offset, this.nextOffset, limits);
+    if (entries.length > 0) return entries;
+    await this.refresh();
+    this.assertNotTrimmed(offset);
+    return [{ offset, corruption: 'its row is missing from the table messages' }];
+  }
+
+  async tailOffset(maxCount: number, maxBytes: number): Promise<number> {
+    const { offset, position } = this.next;
+    const low = Math.max(this.firstOffset, offset - maxCount);
+    if (this.usage.bytes <= maxBytes) return low;
+    const values = [this.id, low, offset, position - Math.floor(maxBytes)];
+    const [row] = await this.context.database.query('SELECT offset_of($1, $2, $3, $4)', values);
+    return Number(row?.[0]);
+  }
+
+  offsetAt(timeMs: number): Promise<number> {
+    return offsetAt(this, timeMs);
+  }
+
+  async trim(offset: number): Promise<number> {
+    const { count, bytes } = TRIM_STEP;
+    const end = Math.min(offset, this.nextOffset);
+    let deleted = 0;
+    while (this.firstOffset < end) {
+      const [[first, position, freed]] = (await this.context.database.query(
+        'SELECT * FROM trim_log($1, $2, $3, $4)',
+        [this.id, end, count, bytes],
+        { bytes },
+      )) as [Row];
+      const mark = { offset: Number(first), position: Number(position) };
+      // Another node may have trimmed past the end that this one has seen.
+      this.advance(mark, mark);
+      deleted += Number(freed);
+    }
+    return deleted;
+  }
+
+  onArrival(listener: () => void): () => void {
+    this.arrivals ??= new Listeners((error) =>
+      this.context.logger.error(`a listener of topic ${this.topic} failed: ${errorMessage(error)}`),
+    );
+    return this.arrivals.add(listener);
+  }
+
+  async committed(dispatcher: string): Promise<number> {
+    return ((await this.load(dispatcher, null)) as Checkpoint).nextOffset;
+  }
+
+  async commit(dispatcher: string, nextOffset: number): Promise<void> {
+    assertCheckpoint({ nextOffset });
+    await this.context.database.query(
+      `INSERT INTO claims (topic_id, name, next_offset) VALUES ($1, $2, $3)
+      ON CONFLICT (topic_id, name) DO UPDATE SET next_offset = $3, state = NULL`,
+      [this.id, dispatcher, nextOffset],
+    );
+  }
+
+  /** @returns undefined if the claim with this epoch has ended */
+  async load(dispatcher: string, epoch: string | null): Promise<Checkpoint | undefined> {
+    const values = [this.id, dispatcher, epoch];
+    const [row] = await this.context.database.query('SELECT * FROM load_checkpoint($1, $2, $3)', values);
+    if (row === undefined) return undefined;
+    const [offset, state] = row;
+    const nextOffset = Number(offset);
+    if (nextOffset > this.nextOffset) await this.refresh();
+    return typeof state === 'string' ? { nextOffset, state: Buffer.from(state, 'hex') } : { nextOffset };
+  }
+
+  private assertNotTrimmed(offset: number): void {
+    if (offset >= this.firstOffset) return;
+    const reason = `offset ${offset} of topic ${this.topic} was deleted; the first offset is ${this.firstOffset}`;
+    throw new MmmqError(ErrorCode.TRIMMED, reason);
+  }
+}

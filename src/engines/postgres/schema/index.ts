@@ -1,0 +1,1 @@
+export { prepareSchema, unusable } from './prepare-schema.js';

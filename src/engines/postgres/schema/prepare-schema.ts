@@ -1,0 +1,100 @@
+import { serverErrorOf } from '../../../common/postgres/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../../core/index.js';
+import type { Database, EngineLogger } from '../database.js';
+import type { Row } from '../pipeline.js';
+import { settingName } from '../postgres.options.js';
+import { CLAIMS } from './0001-claims.sql.js';
+import { LOGS } from './0001-logs.sql.js';
+
+const MIGRATIONS: readonly string[] = [LOGS + CLAIMS];
+const MIN_SERVER_VERSION = 130_000;
+/** Extends the timeout by a minute, because a node may wait for another one's migration. */
+const MIGRATION_BYTES = 60 * 1024 * 1024;
+const TABLES = ['cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
+const INSUFFICIENT_PRIVILEGE = '42501';
+const NAME_TAKEN = ['42P07', '42710', '42723'];
+
+/** A catalog query sees a table that another node has just created, unlike `to_regclass`, which uses a cache. */
+const hasVersionTable = (schema: string): string => `EXISTS (
+  SELECT FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+  WHERE nspname = '${schema}' AND relname = 'broker_version')`;
+
+/**
+ * Checks the server, and creates or migrates the schema. A current schema needs no right to create anything.
+ * @throws {MmmqError} with the remedy
+ */
+export async function prepareSchema(database: Database, logger: EngineLogger): Promise<void> {
+  const { schema } = database.options;
+  const [[version, isReadOnly, encoding, fsync, user, name, exists]] = (await database
+    .query(
+      `SELECT current_setting('server_version_num'), current_setting('transaction_read_only'),
+        current_setting('server_encoding'), current_setting('fsync'), quote_ident(current_user),
+        quote_ident(current_database()), ${hasVersionTable(schema)}`,
+    )
+    .catch((error: unknown) => {
+      const remedy = `check ${settingName('url')}, and that the server is running and accepts this user`;
+      throw new MmmqError(ErrorCode.IO, `${errorMessage(error)}; ${remedy}`, { cause: error });
+    })) as [Row];
+  if (Number(version) < MIN_SERVER_VERSION) throw unusable(database, 'is too old; use PostgreSQL 13 or later');
+  if (isReadOnly === 'on') throw unusable(database, `is read-only; set ${settingName('url')} to the primary server`);
+  if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
+    throw unusable(database, `has the encoding ${encoding}; use a database with the encoding UTF8`);
+  if (fsync === 'off') logger.warn(`${database.name} has fsync off, so a power loss can lose acknowledged messages`);
+
+  const create = `GRANT CREATE ON DATABASE ${name} TO ${user}, or CREATE SCHEMA "${schema}" AUTHORIZATION ${user}`;
+  const use =
+    `GRANT USAGE ON SCHEMA "${schema}" TO ${user}; GRANT ALL ON ALL TABLES IN SCHEMA "${schema}" TO ${user}; ` +
+    `GRANT USAGE ON ALL SEQUENCES IN SCHEMA "${schema}" TO ${user}`;
+  const denied = (grant: string): MmmqError =>
+    unusable(database, `denies ${user} a permission for schema ${schema}; as an administrator, run: ${grant}`);
+  try {
+    if (exists !== 't' || (await versionOf(database)) < MIGRATIONS.length) await migrate(database);
+    const found = await versionOf(database);
+    if (found > MIGRATIONS.length) {
+      const problem = `has version ${found} of schema ${schema}, but this mmmq knows only up to ${MIGRATIONS.length}`;
+      throw unusable(database, `${problem}; run the newer version of mmmq that migrated it`);
+    }
+    if (!(await hasPrivileges(database))) throw denied(use);
+  } catch (error) {
+    const { sqlState = '' } = serverErrorOf(error);
+    if (sqlState === INSUFFICIENT_PRIVILEGE) throw denied(exists === 't' ? use : create);
+    if (!NAME_TAKEN.includes(sqlState)) throw error;
+    throw unusable(database, `has other objects in schema ${schema}; set ${settingName('schema')} to an unused name`);
+  }
+}
+
+export function unusable(database: Database, problem: string): MmmqError {
+  return new MmmqError(ErrorCode.INVALID_SETTINGS, `${database.name} ${problem}`);
+}
+
+async function versionOf(database: Database): Promise<number> {
+  const [row] = await database.query(`SELECT max(version) FROM "${database.options.schema}".broker_version`);
+  return Number(row?.[0]);
+}
+
+async function hasPrivileges(database: Database): Promise<boolean> {
+  const [row] = await database.query(
+    `SELECT bool_and(has_table_privilege(name, privilege)) AND has_sequence_privilege('epochs', 'USAGE')
+    FROM unnest($1::text[]) name, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege`,
+    [`{${TABLES.join(',')}}`],
+  );
+  return row?.[0] === 't';
+}
+
+/** One transaction under an advisory lock, so nodes can start together and a kill leaves nothing half done. */
+async function migrate(database: Database): Promise<void> {
+  const { schema } = database.options;
+  const steps = MIGRATIONS.map(
+    (sql, index) => `IF NOT EXISTS (SELECT FROM broker_version WHERE version >= ${index + 1}) THEN
+      EXECUTE $migration$${sql}$migration$;
+      INSERT INTO broker_version VALUES (${index + 1});
+    END IF;`,
+  );
+  const text = `DO $do$ BEGIN
+    PERFORM pg_advisory_xact_lock(hashtextextended('mmmq broker schema ${schema}', 0));
+    IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = '${schema}') THEN CREATE SCHEMA "${schema}"; END IF;
+    IF NOT ${hasVersionTable(schema)} THEN CREATE TABLE "${schema}".broker_version (version integer PRIMARY KEY); END IF;
+    ${steps.join('\n')}
+  END $do$`;
+  await database.query(text, [], { bytes: MIGRATION_BYTES });
+}

@@ -1,0 +1,43 @@
+import { afterAll, beforeAll } from '@jest/globals';
+import type { Engine } from '../../src/core/index.js';
+import type { PostgresClaim } from '../../src/engines/postgres/lease.js';
+import { newSchemaName, postgresEngine, postgresOptions, sql } from '../support/postgres-engine.js';
+import { PostgresServer } from '../support/postgres-server.js';
+import { describeEngine } from './engine.suite.js';
+
+let server: PostgresServer;
+let url: string;
+
+beforeAll(async () => {
+  server = await PostgresServer.start();
+  url = await server.createDatabase();
+});
+afterAll(() => server.stop());
+
+describeEngine({
+  name: 'PostgreSQL',
+  isShared: true,
+  async newStore() {
+    const schema = newSchemaName();
+    const claims: PostgresClaim[] = [];
+    const start = (): Engine => {
+      const engine = postgresEngine(postgresOptions(url, schema));
+      const join = engine.join.bind(engine);
+      engine.join = (dispatcher, patterns, onClaim) =>
+        join(dispatcher, patterns, (claim) => {
+          claims.push(claim as PostgresClaim);
+          onClaim(claim);
+        });
+      return engine;
+    };
+    return {
+      start,
+      peer: start,
+      revoke: () => claims.find((claim) => claim.isHeld())?.revoke(),
+      fence: async () => {
+        await sql(url, `UPDATE ${schema}.claims SET owner = NULL, epoch = NULL`);
+        await sql(url, `UPDATE ${schema}.cluster SET claims_version = claims_version + 1`);
+      },
+    };
+  },
+});
