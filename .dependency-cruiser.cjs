@@ -43,10 +43,11 @@ const ALLOWED_IN_BROKER = {
   engine: ['settings'],
   'topic-queue': ['settings'],
   dispatcher: ['settings', 'topic-queue'],
+  delay: ['settings', 'topic-queue'],
   auth: ['settings'],
-  publish: ['settings', 'auth', 'topic-queue', 'dispatcher'],
-  management: ['settings', 'topic-queue', 'dispatcher'],
-  operations: ['settings', 'auth', 'topic-queue', 'dispatcher', 'publish', 'management'],
+  publish: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher'],
+  management: ['settings', 'topic-queue', 'delay', 'dispatcher'],
+  operations: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher', 'publish', 'management'],
 };
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
@@ -121,7 +122,7 @@ module.exports = {
     rule('core-imports-no-package', { path: '^src/core/' }, { path: '(^|/)node_modules/' }),
     rule(
       'the-engine-port-hides-files',
-      { path: '^src/(broker/(topic-queue|dispatcher|publish|management|operations)|consumer|kafka)/' },
+      { path: '^src/(broker/(topic-queue|delay|dispatcher|publish|management|operations)|consumer|kafka)/' },
       { path: '^src/common/file-system/' },
     ),
     // Crash tests can simulate only the I/O that goes through the FileSystem port.

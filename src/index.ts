@@ -18,6 +18,8 @@ export {
   type ConsumerRequest,
 } from './core/index.js';
 export type { Backoff } from './common/async/index.js';
+export { DelayService, type DelayReceipt } from './broker/delay/index.js';
+export type { DelayedList, DelayedMessage, DelayedQuery } from './admin-api/index.js';
 export {
   Dispatcher,
   DispatcherModule,
@@ -36,6 +38,7 @@ export {
 export {
   messageOf,
   PublishRefusedError,
+  type Delay,
   type Message,
   type MessageDraft,
   type RefusalStatus,

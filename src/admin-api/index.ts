@@ -1,4 +1,5 @@
 /** The requests and responses of `/admin/v1`, shared by the broker, the CLI and the console. */
+export type * from './delayed.js';
 export type * from './dispatchers.js';
 export * from './header.js';
 export type * from './jobs.js';

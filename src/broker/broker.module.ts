@@ -13,6 +13,7 @@ import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.
 import { distinctModule } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
+import { DelayModule } from './delay/index.js';
 import { DispatcherCoreModule, DispatcherRegistry } from './dispatcher/index.js';
 import { loadSharedEngine } from './engine/index.js';
 import { ManagementModule } from './management/index.js';
@@ -147,13 +148,14 @@ export function brokerOn(settings: DynamicModule, path: string | undefined): Dyn
   const storage = StorageModule.register(settings, async (broker) => (await loadSharedEngine(broker))?.engine());
   const topicQueues = TopicQueueModule.register(storage, settings);
   const dispatchers = DispatcherCoreModule.register(topicQueues);
-  const management = ManagementModule.register([settings, storage, topicQueues, dispatchers]);
+  const delays = DelayModule.register([settings, storage, topicQueues]);
+  const management = ManagementModule.register([settings, storage, topicQueues, delays, dispatchers]);
   return {
     module: BrokerModule,
     global: true,
-    imports: [settings, storage, topicQueues, dispatchers, management],
+    imports: [settings, storage, topicQueues, delays, dispatchers, management],
     controllers: path === undefined ? [] : [messagesControllerAt(path)],
     providers: [PublishBodyReader, ...(path === undefined ? [] : routeProviders(path)), openFilesCheck],
-    exports: [settings, storage, topicQueues, dispatchers, management, PublishBodyReader],
+    exports: [settings, storage, topicQueues, delays, dispatchers, management, PublishBodyReader],
   };
 }

@@ -45,6 +45,7 @@ export { shellWord } from './shell-word.js';
 export { TopicPattern } from './topic-pattern.js';
 export {
   DEAD_LETTER_PREFIX,
+  DELAY_LOG,
   deadLetterTopic,
   isDeadLetterTopic,
   isInternalLog,

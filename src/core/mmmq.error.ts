@@ -10,6 +10,8 @@ export const ErrorCode = {
   DISK_FULL: 'MMMQ_DISK_FULL',
   /** The message would exceed the broker's topic limit and is not stored. A retry succeeds once the limit is raised. */
   TOO_MANY_TOPICS: 'MMMQ_TOO_MANY_TOPICS',
+  /** Too many delayed messages are pending, and this one is not stored. A retry succeeds once there are fewer. */
+  TOO_MANY_DELAYED: 'MMMQ_TOO_MANY_DELAYED',
   /** The append failed. The message may or may not be present after a restart. */
   APPEND_FAILED: 'MMMQ_APPEND_FAILED',
   /** The topic currently rejects appends. Reads still work. */

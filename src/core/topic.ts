@@ -4,6 +4,9 @@ export const MAX_TOPIC_LENGTH = 200;
 /** Reserved for the broker: `dlq.<name>` holds the dead letters of the dispatcher `<name>`. */
 export const DEAD_LETTER_PREFIX = 'dlq.';
 
+/** The internal log in which delayed messages wait. */
+export const DELAY_LOG = '@delay';
+
 const OUTSIDE_ALPHABET = /[^A-Za-z0-9._-]/;
 const INTERNAL_LOG = /^@[a-z]{1,32}$/;
 

@@ -1,4 +1,5 @@
 import {
+  type CancelRequest,
   type ProducerTransport,
   type TransportAnswer,
   TransportError,
@@ -17,6 +18,11 @@ export class InProcessTransport implements ProducerTransport {
   send({ path, headers, body, signal }: TransportRequest): Promise<TransportAnswer> {
     if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
     return this.whilePublishing(this.endpoint.publish({ isBatch: path === '/messages/batch', headers, body }));
+  }
+
+  cancel({ path, signal }: CancelRequest): Promise<TransportAnswer> {
+    if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
+    return this.whilePublishing(this.endpoint.cancel(path));
   }
 
   async close(): Promise<void> {}

@@ -1,4 +1,5 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { DelayService } from '../broker/delay/index.js';
 import { MessagesController, PublishBodyReader } from '../broker/publish/index.js';
 import type { BrokerSettings } from '../broker/settings/index.js';
 import type { TopicQueueService } from '../broker/topic-queue/index.js';
@@ -9,6 +10,7 @@ import {
   rejectionResponse,
   type RequestBody,
 } from '../common/http/index.js';
+import { PublishRefusedError } from '../message/index.js';
 
 /** An in-process publish request. */
 interface PublishRequest {
@@ -24,19 +26,35 @@ interface PublishResponse {
   readonly body: Buffer;
 }
 
+const WITHOUT_DELAYS = {
+  hold: () => Promise.reject(new PublishRefusedError(400, 'deliverAt', 'this broker cannot delay messages')),
+  cancel: () => Promise.resolve(false),
+};
+
 /** Calls the broker's controller without an HTTP server, so responses match the real broker's byte for byte. */
 export class PublishEndpoint {
   private readonly controller: MessagesController;
 
-  constructor(topicQueues: TopicQueueService, settings: BrokerSettings) {
-    this.controller = new MessagesController(topicQueues, new BodiesInMemory(settings));
+  constructor(
+    topicQueues: TopicQueueService,
+    settings: BrokerSettings,
+    delays: Pick<DelayService, 'hold' | 'cancel'> = WITHOUT_DELAYS,
+  ) {
+    this.controller = new MessagesController(topicQueues, new BodiesInMemory(settings), delays);
   }
 
   publish({ isBatch, headers, body }: PublishRequest): Promise<PublishResponse> {
+    return this.call(isBatch ? 'publishBatch' : 'publish', { headers, rawHeaders: [], bodyInMemory: body });
+  }
+
+  /** @param url has `topic` and `id` in its query */
+  cancel(url: string): Promise<PublishResponse> {
+    return this.call('cancel', { url, headers: {} });
+  }
+
+  private call(route: 'publish' | 'publishBatch' | 'cancel', request: object): Promise<PublishResponse> {
     return new Promise((resolve, reject) => {
-      const request = { headers, rawHeaders: [], bodyInMemory: body };
       const response = new ResponseInMemory(resolve);
-      const route = isBatch ? 'publishBatch' : 'publish';
       this.controller[route](request as unknown as IncomingMessage, response as unknown as ServerResponse).catch(
         reject,
       );

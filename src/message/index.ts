@@ -3,6 +3,7 @@ export { ATTRIBUTE_PREFIX, EVENT_BATCH_TYPE, STRUCTURED_TYPE } from './cloud-eve
 export { messageOfEvent, readBinaryEvent, readStructuredEvent } from './cloud-event.reader.js';
 export { deadLetterOf, type DeadLetter } from './dead-letter.js';
 export { readDeadLetter, type StoredDeadLetter } from './dead-letter.reader.js';
+export { heldMessageOf, isStoredCopyOf } from './held-message.js';
 export { fingerprintOf } from './id-fingerprint.js';
 export { headerNameProblem, idProblem } from './field-rules.js';
 export { describeLoss } from './lossy-content.js';

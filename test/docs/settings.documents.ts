@@ -112,6 +112,11 @@ ids are reloaded from the log. The response is the same.
 With many topics, also [enlarge the thread pool](../guides/standalone.md#tune-for-many-topics).`,
   },
   {
+    heading: 'Delay',
+    keys: /^mmmq\.broker\.delay\./,
+    notes: 'Lowering a limit does not affect the messages that are already pending.',
+  },
+  {
     heading: 'Retention',
     keys: /^mmmq\.broker\.retention\./,
     notes: `\`policies\` is a list, empty by default, so every message is kept. A policy needs \`patterns\` and at

@@ -1,5 +1,7 @@
 import type { HttpAnswer } from '../../common/http/index.js';
 import { acknowledgementsOf } from '../../core/index.js';
+import type { DelayReceipt } from '../delay/index.js';
+import { receiptJsonOf } from './delayed-requests.js';
 
 /** Messages stored at consecutive offsets of one topic. */
 interface OffsetRange {
@@ -23,6 +25,11 @@ export class BatchResponse {
     }
     this.flushRange();
     this.range = { topic, firstOffset: offset, count: 1 };
+  }
+
+  addDelayed(receipt: DelayReceipt): void {
+    this.flushRange();
+    this.add(receiptJsonOf(receipt));
   }
 
   /** @param failure the response that the message would get if published alone */

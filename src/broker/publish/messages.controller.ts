@@ -1,19 +1,18 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
-import { Controller, Inject, Logger, Post, Req, Res, type Type, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Delete, Inject, Logger, Post, Req, Res, type Type, VERSION_NEUTRAL } from '@nestjs/common';
 import {
   respond,
   BATCH_PATH,
   type HttpAnswer,
   type PlatformRequest,
   type PlatformResponse,
-  rejectionResponse,
   requestOf,
   responseOf,
 } from '../../common/http/index.js';
 import type { Span } from '../../common/json/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { Acknowledgement, acknowledgementOf, ErrorCode, errorStack, MmmqError } from '../../core/index.js';
+import { acknowledgementOf } from '../../core/index.js';
 import {
   type BatchParser,
   Message,
@@ -23,32 +22,21 @@ import {
   PublishRefusedError,
   readStructuredEvent,
 } from '../../message/index.js';
-import { AuthError, type Principal } from '../auth/index.js';
+import type { Principal } from '../auth/index.js';
+import { type DelayReceipt, DelayService } from '../delay/index.js';
 import { TopicQueueService, TopicQueueServiceState } from '../topic-queue/index.js';
-import { authResponse } from './auth-response.js';
 import { BatchResponse } from './batch-response.js';
+import { cancelResponse, cancelTargetOf, DELAYED_PATH, receiptJsonOf } from './delayed-requests.js';
 import { hasEventFormat, readSingle } from './event-requests.js';
+import { failureResponse } from './failure-response.js';
 import { PublishBodyReader } from './publish-body.reader.js';
 import { publishHeadersOf } from './publish-headers.js';
 import { PUBLISH_PATH } from './publish-path.js';
 import { batchErrorTypeOf, inStoreSpan } from './store-span.js';
 
 type SpanReader = Pick<PublishReader, 'read'>;
-
-/** Reasons sent to producers for broker-side failures. Paths appear only in the log and `GET /health/ready`. */
-const REASONS: Partial<Record<ErrorCode, string>> = {
-  [ErrorCode.DISK_FULL]: "the broker's disk is full; retry later",
-  [ErrorCode.TOO_MANY_TOPICS]: 'the broker has reached mmmq.broker.topics.max-count; retry after the limit is raised',
-  [ErrorCode.APPEND_FAILED]: "the broker's disk failed and the message may or may not be stored; retry with an id",
-  [ErrorCode.TOPIC_REFUSING]:
-    'the topic rejects messages until its files are reopened after a failed append; retry later',
-  [ErrorCode.IO]: "the broker's disk failed; retry with an id",
-  [ErrorCode.LOCKED]: "another process may have taken over the broker's data directory; see the broker's log",
-  [ErrorCode.CLOSED]: 'the broker is starting or stopping; retry later',
-};
-
-/** Status 507: a storage limit was reached and the message is definitely not stored. */
-const INSUFFICIENT_STORAGE: ReadonlySet<ErrorCode> = new Set([ErrorCode.DISK_FULL, ErrorCode.TOO_MANY_TOPICS]);
+/** The offset of a stored message, or the receipt of a delayed one. */
+type Outcome = PromiseSettledResult<number | DelayReceipt>;
 
 /** Rejecting a message is much slower than accepting one, so a batch yields after this many rejections. */
 const REJECTIONS_PER_YIELD = 250;
@@ -71,7 +59,8 @@ const REJECTIONS_PER_YIELD = 250;
  * 400 [{"acknowledgement":"ACK",…},{"status":400,"acknowledgement":"NACK","field":"content","reason":"…"}]
  * ```
  *
- * Both routes also take CloudEvents, which are converted to ordinary messages.
+ * Both routes also take CloudEvents, which are converted to ordinary messages. A delayed message is acknowledged with
+ * `id` and `deliverAt` instead of `offset`, and `DELETE /messages/delayed` cancels it.
  *
  * The body is read as raw bytes and the response is written directly, because a parser, DTO or serializer would alter
  * them. Guards apply as usual; interceptors and filters cannot change the response.
@@ -83,6 +72,7 @@ export class MessagesController {
   constructor(
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(PublishBodyReader) private readonly bodies: PublishBodyReader,
+    @Inject(DelayService) private readonly delays: Pick<DelayService, 'hold' | 'cancel'>,
   ) {}
 
   @Post()
@@ -98,10 +88,14 @@ export class MessagesController {
       const message = readSingle(request, body.received.bytes, headers, this.bodies.single.maxBytes);
       principal.assertMayPublish(message.topic);
       principal.countMessages(1);
+      if (message.delay !== undefined) {
+        const receipt = await inStoreSpan(headers, message.topic, () => this.delays.hold(message));
+        return this.send(response, { status: 200, body: receiptJsonOf(receipt) });
+      }
       const { topic, offset } = await inStoreSpan(headers, message.topic, () => this.topicQueues.append(message));
       this.send(response, { status: 200, body: acknowledgementOf(topic, offset) });
     } catch (error) {
-      this.send(response, this.failureResponse(error));
+      this.send(response, failureResponse(error, this.logger));
     } finally {
       body.release();
     }
@@ -121,9 +115,24 @@ export class MessagesController {
     try {
       this.send(response, await this.storeBatch(request, body.received, principal));
     } catch (error) {
-      this.send(response, this.failureResponse(error));
+      this.send(response, failureResponse(error, this.logger));
     } finally {
       body.release();
+    }
+  }
+
+  @Delete(DELAYED_PATH)
+  async cancel(@Req() platformRequest: PlatformRequest, @Res() platformResponse: PlatformResponse): Promise<void> {
+    const [request, response] = [requestOf(platformRequest), responseOf(platformResponse)];
+    const principal = await this.bodies.principalOf(request, response);
+    if (principal === undefined) return;
+    try {
+      const { topic, id } = cancelTargetOf(request.url ?? '');
+      principal.assertMayPublish(topic);
+      principal.countMessages(1);
+      this.send(response, cancelResponse(await this.delays.cancel(topic, id)));
+    } catch (error) {
+      this.send(response, failureResponse(error, this.logger));
     }
   }
 
@@ -154,7 +163,7 @@ export class MessagesController {
     }
     principal.countMessages(read.length - rejected);
     const valid = read.filter((message) => message instanceof Message);
-    const outcomes = await inStoreSpan(headers, undefined, () => this.topicQueues.appendAll(valid), batchErrorTypeOf);
+    const outcomes = await inStoreSpan(headers, undefined, () => this.storeAll(valid), batchErrorTypeOf);
     const results = new BatchResponse();
     let next = 0;
     for (const message of read) {
@@ -162,12 +171,23 @@ export class MessagesController {
         results.addFailed(message);
         continue;
       }
-      const outcome = outcomes[next] as PromiseSettledResult<number>;
+      const outcome = outcomes[next] as Outcome;
       next += 1;
-      if (outcome.status === 'fulfilled') results.addStored(message.topic, outcome.value);
-      else results.addFailed(this.failureResponse(outcome.reason));
+      if (outcome.status === 'rejected') results.addFailed(failureResponse(outcome.reason, this.logger));
+      else if (typeof outcome.value === 'number') results.addStored(message.topic, outcome.value);
+      else results.addDelayed(outcome.value);
     }
     return results.response;
+  }
+
+  private async storeAll(messages: readonly Message[]): Promise<readonly Outcome[]> {
+    if (!messages.some(isDelayed)) return this.topicQueues.appendAll(messages);
+    const [stored, held] = await Promise.all([
+      this.topicQueues.appendAll(messages.filter((message) => !isDelayed(message))),
+      Promise.allSettled(messages.filter(isDelayed).map((message) => this.delays.hold(message))),
+    ]);
+    const [nextStored, nextHeld] = [stored.values(), held.values()];
+    return messages.map((message) => (isDelayed(message) ? nextHeld : nextStored).next().value as Outcome);
   }
 
   private eventReader(bytes: Buffer, headers: PublishHeaders): SpanReader {
@@ -188,7 +208,7 @@ export class MessagesController {
       principal.assertMayPublish(message.topic);
       return message;
     } catch (error) {
-      return this.failureResponse(error);
+      return failureResponse(error, this.logger);
     }
   }
 
@@ -196,16 +216,6 @@ export class MessagesController {
     // During shutdown, clients should reconnect elsewhere.
     const isStopping = this.topicQueues.state !== TopicQueueServiceState.SERVING;
     respond(response, isStopping ? { ...result, headers: { ...result.headers, connection: 'close' } } : result);
-  }
-
-  private failureResponse(error: unknown): HttpAnswer {
-    if (error instanceof PublishRefusedError) return rejectionResponse(error);
-    if (error instanceof AuthError) return authResponse(error);
-    const reason = error instanceof MmmqError ? REASONS[error.code] : undefined;
-    if (error instanceof MmmqError && reason !== undefined)
-      return notStored(INSUFFICIENT_STORAGE.has(error.code) ? 507 : 503, reason);
-    this.logger.error('a publish failed unexpectedly', errorStack(error));
-    return notStored(503, 'the broker failed unexpectedly; see its log');
   }
 }
 
@@ -217,6 +227,6 @@ export function messagesControllerAt(path: string): Type<MessagesController> {
   return BrokerMessagesController;
 }
 
-function notStored(status: 503 | 507, reason: string): HttpAnswer {
-  return { status, body: JSON.stringify({ acknowledgement: Acknowledgement.NACK, reason }) };
+function isDelayed({ delay }: Message): boolean {
+  return delay !== undefined;
 }

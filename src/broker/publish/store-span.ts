@@ -12,6 +12,6 @@ export function inStoreSpan<Result>(
   return parent === undefined ? store() : inMessageSpan({ name: 'store', parent, topic, errorTypeOf }, store);
 }
 
-export function batchErrorTypeOf(outcomes: readonly PromiseSettledResult<number>[]): string | undefined {
+export function batchErrorTypeOf(outcomes: readonly PromiseSettledResult<unknown>[]): string | undefined {
   return outcomes.some(({ status }) => status === 'rejected') ? 'not_stored' : undefined;
 }

@@ -67,6 +67,7 @@ const defaults = {
     batch: { maxMessages: 10000, maxBytes: 16777216 },
     pending: { maxBytes: 67108864 },
     topics: { maxCount: 100_000, maxIds: 12_000_000 },
+    delay: { maxMs: 31_622_400_000, maxPending: 5_000_000, compactBytes: 16_777_216 },
     retention: { checkIntervalMs: 60_000, idGraceMs: 3_600_000, policies: [] },
   },
   dispatchers: [],
@@ -129,6 +130,7 @@ mmmq:
         batch: { maxMessages: 1, maxBytes: 8388608 },
         pending: { maxBytes: 8388608 },
         topics: { maxCount: 3, maxIds: 4_000_000 },
+        delay: { maxMs: 31_622_400_000, maxPending: 5_000_000, compactBytes: 16_777_216 },
         retention: defaults.broker.retention,
       },
       operations: defaults.operations,
@@ -449,7 +451,7 @@ describe('an unknown key', () => {
       'that later versions may have',
       'mmmq: { broker: { cache: { max-bytes: 5 } } }',
       'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of engine, postgres, storage, segment, message, batch, ' +
-        'pending, topics, retention',
+        'pending, topics, delay, retention',
     ],
     [
       'in a dispatcher',

@@ -186,6 +186,24 @@ export const SETTINGS = {
     meaning: 'Maximum message ids cached for all topics, at 24 to 48 bytes each; others are reloaded from the log',
     variables: ['MMMQ_BROKER_TOPICS_MAX_IDS'],
   },
+  'mmmq.broker.delay.max-ms': {
+    default: 366 * DAY_MS,
+    rule: integer(0, MAX_AGE_MS),
+    meaning: 'Longest delay of a message in milliseconds; a longer one is rejected with 400',
+    variables: ['MMMQ_BROKER_DELAY_MAX_MS'],
+  },
+  'mmmq.broker.delay.max-pending': {
+    default: 5_000_000,
+    rule: integer(0, 100_000_000),
+    meaning: 'Maximum pending delayed messages, at about 50 bytes of memory each; a further one is rejected with 507',
+    variables: ['MMMQ_BROKER_DELAY_MAX_PENDING'],
+  },
+  'mmmq.broker.delay.compact-bytes': {
+    default: 16 * 1024 * 1024,
+    rule: integer(1024, TIB),
+    meaning: 'Bytes of finished messages from which the delay log is compacted, once they are half of it',
+    variables: ['MMMQ_BROKER_DELAY_COMPACT_BYTES'],
+  },
   'mmmq.broker.retention.check-interval-ms': {
     default: 60_000,
     rule: integer(1, MAX_TIMER_MS),

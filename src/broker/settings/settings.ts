@@ -111,6 +111,20 @@ export class TopicsSettings {
   readonly maxIds: number = SETTINGS['mmmq.broker.topics.max-ids'].default;
 }
 
+export class DelaySettings {
+  /** The longest delay in milliseconds. A longer one is rejected with 400. Default 366 days. */
+  @Checked('mmmq.broker.delay.max-ms')
+  readonly maxMs: number = SETTINGS['mmmq.broker.delay.max-ms'].default;
+
+  /** Maximum number of pending delayed messages. A further one is rejected with 507. Default 5,000,000. */
+  @Checked('mmmq.broker.delay.max-pending')
+  readonly maxPending: number = SETTINGS['mmmq.broker.delay.max-pending'].default;
+
+  /** Bytes of released and cancelled messages from which the delay log is compacted. Default 16 MiB. */
+  @Checked('mmmq.broker.delay.compact-bytes')
+  readonly compactBytes: number = SETTINGS['mmmq.broker.delay.compact-bytes'].default;
+}
+
 /** Needs at least one of `maxAgeMs`, `maxBytes` and `delivered: true`. Each is enough to delete a segment. */
 export class RetentionPolicy {
   /** Topic patterns, at least one. */
@@ -176,6 +190,9 @@ export class BrokerSettings {
 
   @Group(() => TopicsSettings)
   readonly topics: TopicsSettings = new TopicsSettings();
+
+  @Group(() => DelaySettings)
+  readonly delay: DelaySettings = new DelaySettings();
 
   @Group(() => RetentionSettings)
   readonly retention: RetentionSettings = new RetentionSettings();

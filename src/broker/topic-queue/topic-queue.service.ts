@@ -79,7 +79,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   }
 
   /**
-   * Supplies message timestamps.
+   * Supplies message timestamps, and decides when delayed messages are due.
    * @internal overridden in tests
    */
   get clock(): Clock {

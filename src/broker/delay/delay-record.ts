@@ -1,0 +1,79 @@
+import { ErrorCode, MmmqError, type Payload } from '../../core/index.js';
+
+/** Names a pending message within its topic: the offset of its `hold` record, and its id. */
+export type HoldName = readonly [seq: number, id: string];
+
+interface MessageFields {
+  readonly topic: string;
+  readonly id: string;
+  readonly deliverAt: number;
+}
+
+/** A copy of a pending message, made so that the log can be trimmed. `from` is set if its release has begun. */
+export interface MoveRecord extends MessageFields {
+  readonly kind: 'move';
+  readonly seq: number;
+  /** The offset of the `compact` record. */
+  readonly round: number;
+  readonly from?: number | undefined;
+}
+
+/** The records that contain a message. */
+export type MessageRecord = ({ readonly kind: 'hold' } & MessageFields) | MoveRecord;
+
+/** The records that change pending messages. `from` is the topic's next offset before a release. */
+export type ChangeRecord = { readonly topic: string; readonly holds: readonly HoldName[] } & (
+  { readonly kind: 'cancel' | 'done' } | { readonly kind: 'release'; readonly from: number }
+);
+
+/** A record of the `@delay` log, without its message. docs/internals/delays.md describes the format. */
+export type DelayRecord =
+  MessageRecord | ChangeRecord | { readonly kind: 'compact' } | { readonly kind: 'compacted'; readonly round: number };
+
+export interface EncodedRecord {
+  readonly record: DelayRecord;
+  readonly payload: Payload;
+}
+
+const KINDS: ReadonlySet<unknown> = new Set(['hold', 'move', 'cancel', 'release', 'done', 'compact', 'compacted']);
+/** The last field. No topic or id contains a quote, so its first occurrence is the right one. */
+const MESSAGE_FIELD = ',"message":';
+const MESSAGE_FIELD_BYTES = Buffer.from(MESSAGE_FIELD);
+const CLOSING_BRACE = 0x7d;
+
+/** @param message the JSON object of a `hold` or `move` record */
+export function encodeRecord(record: DelayRecord, message?: Payload): EncodedRecord {
+  const json = `{"v":1,${JSON.stringify(record).slice(1)}`;
+  if (message === undefined) return { record, payload: Buffer.from(json) };
+  const head = json.slice(0, -1) + MESSAGE_FIELD;
+  const length = head.length + message.length + 1;
+  const copy = (target: Buffer, start: number): void => {
+    target.write(head, start, 'latin1');
+    message.copy(target, start + head.length);
+    target[start + length - 1] = CLOSING_BRACE;
+  };
+  return { record, payload: { length, copy } };
+}
+
+/**
+ * Parses the fields before the message.
+ * @throws {MmmqError} CORRUPT if another version wrote the record. Skipping it could undo a cancellation.
+ */
+export function decodeRecord(payload: Buffer, offset: number): DelayRecord {
+  const end = payload.indexOf(MESSAGE_FIELD_BYTES);
+  let cause: unknown;
+  try {
+    const json = end === -1 ? payload.toString('latin1') : `${payload.toString('latin1', 0, end)}}`;
+    const record = JSON.parse(json) as DelayRecord & { readonly v: unknown };
+    if (record.v === 1 && KINDS.has(record.kind)) return record;
+  } catch (error) {
+    cause = error;
+  }
+  const reason = `offset ${offset} of @delay has an unknown format; run the version of mmmq that wrote it`;
+  throw new MmmqError(ErrorCode.CORRUPT, reason, { cause });
+}
+
+/** A view of the message in a `hold` or `move` record. */
+export function messageIn(payload: Buffer): Buffer {
+  return payload.subarray(payload.indexOf(MESSAGE_FIELD_BYTES) + MESSAGE_FIELD_BYTES.length, -1);
+}

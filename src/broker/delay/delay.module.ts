@@ -1,0 +1,11 @@
+import { type DynamicModule, Module } from '@nestjs/common';
+import { DelayService } from './delay.service.js';
+
+/** Provides delayed messages. Only `BrokerModule` imports this module. */
+@Module({})
+export class DelayModule {
+  /** @param imports the modules that export the settings, the engine and the topic queues */
+  static register(imports: readonly DynamicModule[]): DynamicModule {
+    return { module: DelayModule, imports: [...imports], providers: [DelayService], exports: [DelayService] };
+  }
+}

@@ -1,0 +1,3 @@
+export { DelayModule } from './delay.module.js';
+export { DelayService } from './delay.service.js';
+export type { DelayReceipt } from './hold-queue.js';

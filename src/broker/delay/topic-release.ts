@@ -1,0 +1,90 @@
+import { ErrorCode, type Leadership, MmmqError } from '../../core/index.js';
+import { heldMessageOf, isStoredCopyOf, readStored } from '../../message/index.js';
+import { type TopicQueue, type TopicQueueService, VOIDED } from '../topic-queue/index.js';
+import { type DelayJournal, type Held, READ_LIMITS } from './delay-journal.js';
+import type { HoldName } from './delay-record.js';
+import { withinBytes } from './pending-index.js';
+
+const MAX_MESSAGES = 1000;
+const MAX_BYTES = 1024 * 1024;
+
+export interface ReleaseDependencies {
+  readonly journal: DelayJournal;
+  readonly topicQueues: Pick<TopicQueueService, 'open'>;
+  readonly leadership: Leadership;
+}
+
+/**
+ * Moves the next due messages of a topic into it, each exactly once:
+ *
+ * 1. A `release` record names them and the topic's next offset. From here on they cannot be cancelled.
+ * 2. The topic is searched from that offset, and the messages that it lacks are appended.
+ * 3. A `done` record ends them.
+ *
+ * Any step may be repeated, by any leader. If two leaders append the same message, the engine voids the second entry.
+ */
+export async function releaseNext(deps: ReleaseDependencies, topic: string, nowMs: number): Promise<void> {
+  const { journal, topicQueues } = deps;
+  const due = await journal.read(({ index }) => withinBytes(index.earliest(topic, MAX_MESSAGES, nowMs), MAX_BYTES));
+  if (due.length === 0) return;
+  const topicQueue = await topicQueues.open(topic);
+  await topicQueue.refresh();
+  const waiting = due.filter(({ from }) => from === undefined);
+  // A release that is still failing must not make more messages impossible to cancel.
+  const selected = waiting.length === due.length ? due : due.filter(({ from }) => from !== undefined);
+  if (selected === due)
+    await journal.write({ kind: 'release', topic, from: topicQueue.nextOffset, holds: namesOf(due) });
+  let searchFrom = Infinity;
+  // The log has decided: a cancellation or another leader's release may have come first.
+  const releasing = selected.filter(({ id, seq }) => {
+    const from = journal.state.index.get(topic, id, seq)?.from;
+    searchFrom = Math.min(searchFrom, from ?? Infinity);
+    return from !== undefined;
+  });
+  if (releasing.length === 0) return;
+  await appendMissing(topicQueue, releasing, searchFrom, deps.leadership);
+  await journal.write({ kind: 'done', topic, holds: namesOf(releasing) });
+}
+
+async function appendMissing(
+  topicQueue: TopicQueue,
+  releasing: readonly Held[],
+  from: number,
+  leadership: Leadership,
+): Promise<void> {
+  for (let [missing, searchFrom] = [releasing, from]; ;) {
+    const checkedTo = topicQueue.nextOffset;
+    missing = await notStored(topicQueue, missing, searchFrom, checkedTo);
+    if (missing.length === 0) return;
+    if (!leadership.isHeld()) throw new MmmqError(ErrorCode.FENCED, 'another node now releases delayed messages');
+    const messages = missing.map(({ topic, id, message }) => heldMessageOf(topic, id, message));
+    const outcomes = await topicQueue.appendDue(messages, checkedTo);
+    for (const outcome of outcomes)
+      if (outcome.status === 'rejected' && outcome.reason !== VOIDED) throw outcome.reason;
+    // The entry that made one void may be an ordinary message with the same id, so the search decides.
+    missing = missing.filter((_, index) => outcomes[index]?.status === 'rejected');
+    if (missing.length === 0) return;
+    searchFrom = checkedTo;
+    await topicQueue.refresh();
+  }
+}
+
+async function notStored(topicQueue: TopicQueue, held: readonly Held[], from: number, end: number): Promise<Held[]> {
+  const missing = new Set(held);
+  const byId = new Map<string | undefined, Held[]>();
+  for (const each of held) byId.set(each.id, [...(byId.get(each.id) ?? []), each]);
+  for (let next = Math.max(from, topicQueue.firstOffset); next < end && missing.size > 0;) {
+    const entries = await topicQueue.read(next, READ_LIMITS);
+    next += entries.length;
+    for (const { payload } of entries) {
+      if (payload === undefined) continue;
+      for (const each of byId.get(readStored(payload)?.id) ?? [])
+        if (isStoredCopyOf(each.message, payload)) missing.delete(each);
+    }
+  }
+  return [...missing];
+}
+
+function namesOf(held: readonly Held[]): HoldName[] {
+  return held.map(({ seq, id }) => [seq, id]);
+}

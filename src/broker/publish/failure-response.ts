@@ -1,0 +1,40 @@
+import type { LoggerService } from '@nestjs/common';
+import { type HttpAnswer, rejectionResponse } from '../../common/http/index.js';
+import { Acknowledgement, ErrorCode, errorStack, MmmqError } from '../../core/index.js';
+import { PublishRefusedError } from '../../message/index.js';
+import { AuthError } from '../auth/index.js';
+import { authResponse } from './auth-response.js';
+
+/** Reasons sent to producers for broker-side failures. Paths appear only in the log and `GET /health/ready`. */
+const REASONS: Partial<Record<ErrorCode, string>> = {
+  [ErrorCode.DISK_FULL]: "the broker's disk is full; retry later",
+  [ErrorCode.TOO_MANY_TOPICS]: 'the broker has reached mmmq.broker.topics.max-count; retry after the limit is raised',
+  [ErrorCode.TOO_MANY_DELAYED]: 'the broker has reached mmmq.broker.delay.max-pending; retry later',
+  [ErrorCode.APPEND_FAILED]: "the broker's disk failed and the message may or may not be stored; retry with an id",
+  [ErrorCode.TOPIC_REFUSING]:
+    'the topic rejects messages until its files are reopened after a failed append; retry later',
+  [ErrorCode.IO]: "the broker's disk failed; retry with an id",
+  [ErrorCode.LOCKED]: "another process may have taken over the broker's data directory; see the broker's log",
+  [ErrorCode.CLOSED]: 'the broker is starting or stopping; retry later',
+};
+
+/** Status 507: a storage limit was reached and the message is definitely not stored. */
+const INSUFFICIENT_STORAGE: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.DISK_FULL,
+  ErrorCode.TOO_MANY_TOPICS,
+  ErrorCode.TOO_MANY_DELAYED,
+]);
+
+export function failureResponse(error: unknown, logger: LoggerService): HttpAnswer {
+  if (error instanceof PublishRefusedError) return rejectionResponse(error);
+  if (error instanceof AuthError) return authResponse(error);
+  const reason = error instanceof MmmqError ? REASONS[error.code] : undefined;
+  if (error instanceof MmmqError && reason !== undefined)
+    return notStored(INSUFFICIENT_STORAGE.has(error.code) ? 507 : 503, reason);
+  logger.error('a publish failed unexpectedly', errorStack(error));
+  return notStored(503, 'the broker failed unexpectedly; see its log');
+}
+
+function notStored(status: 503 | 507, reason: string): HttpAnswer {
+  return { status, body: JSON.stringify({ acknowledgement: Acknowledgement.NACK, reason }) };
+}
