@@ -117,7 +117,9 @@ export class Database {
   /** The settings last for one transaction, because a pooler gives the session to other clients afterwards. */
   private prelude(timeoutMs: number, incarnation?: string): Statement {
     const { schema } = this.options;
-    const guard = `CASE WHEN ${incarnationText(`"${schema}".`)} <> '${incarnation}' THEN "${schema}".fail('${RESTARTED}') END`;
+    // The same expression as in the function `changes`.
+    const current = `concat(extract(epoch FROM pg_postmaster_start_time()), '/', '"${schema}".cluster'::regclass::oid)`;
+    const guard = `CASE WHEN ${current} <> '${incarnation}' THEN "${schema}".fail('${RESTARTED}') END`;
     return {
       text: `SELECT pg_catalog.set_config('search_path', '"${schema}", pg_temp', true),
         pg_catalog.set_config('statement_timeout', '${timeoutMs}', true), ${FIXED_SETTINGS}
@@ -141,11 +143,6 @@ const FIXED_SETTINGS = [
   "pg_catalog.set_config('plan_cache_mode', 'force_generic_plan', true)",
   ...['enable_seqscan', 'enable_bitmapscan', 'jit'].map((name) => `pg_catalog.set_config('${name}', 'off', true)`),
 ].join(', ');
-
-/** An expression whose value changes with a restart, a failover, and a restore of the schema. */
-export function incarnationText(schemaPrefix: string): string {
-  return `concat(extract(epoch FROM pg_postmaster_start_time()), '/', '${schemaPrefix}cluster'::regclass::oid)`;
-}
 
 /** Converts the error of a call that writes, which may have committed although it failed. */
 export function writeFailure(error: unknown): MmmqError {

@@ -61,16 +61,18 @@ export class PostgresMigrationTarget implements MigrationTarget {
       },
     ]);
     const [id, first, next] = (row as Row).map(Number) as [number, number, number];
-    const log = {
+    let end = next;
+    return {
       firstOffset: first,
-      nextOffset: next,
-      append: async (entries: readonly LogEntry[]): Promise<void> => {
-        await this.append(id, entries);
-        log.nextOffset += entries.length;
+      get nextOffset(): number {
+        return end;
       },
-      read: (offset, limits) => readEntries(this.database, id, offset, log.nextOffset, limits),
-    } satisfies MigratedLog;
-    return log;
+      append: async (entries) => {
+        await this.append(id, entries);
+        end += entries.length;
+      },
+      read: (offset, limits) => readEntries(this.database, id, offset, end, limits),
+    };
   }
 
   async discard(name: string): Promise<void> {

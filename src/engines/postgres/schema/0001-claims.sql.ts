@@ -44,7 +44,8 @@ BEGIN
     RAISE EXCEPTION 'mmmq migrate has not finished filling this schema';
   END IF;
   PERFORM remove_nodes(p_name);
-  INSERT INTO nodes VALUES (p_session, p_name, p_host, p_started_at_ms, clock_timestamp() + p_lease_ms * interval '1ms');
+  INSERT INTO nodes
+  VALUES (p_session, p_name, p_host, p_started_at_ms, clock_timestamp() + p_lease_ms * interval '1ms');
   RETURN true;
 END $f$;
 

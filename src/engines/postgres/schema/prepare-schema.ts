@@ -93,7 +93,9 @@ async function migrate(database: Database): Promise<void> {
   const text = `DO $do$ BEGIN
     PERFORM pg_advisory_xact_lock(hashtextextended('mmmq broker schema ${schema}', 0));
     IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = '${schema}') THEN CREATE SCHEMA "${schema}"; END IF;
-    IF NOT ${hasVersionTable(schema)} THEN CREATE TABLE "${schema}".broker_version (version integer PRIMARY KEY); END IF;
+    IF NOT ${hasVersionTable(schema)} THEN
+      CREATE TABLE "${schema}".broker_version (version integer PRIMARY KEY);
+    END IF;
     ${steps.join('\n')}
   END $do$`;
   await database.query(text, [], { bytes: MIGRATION_BYTES });
