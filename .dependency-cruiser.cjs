@@ -47,7 +47,8 @@ const ALLOWED_IN_BROKER = {
   auth: ['settings'],
   publish: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher'],
   management: ['settings', 'topic-queue', 'delay', 'dispatcher'],
-  operations: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher', 'publish', 'management'],
+  schedules: ['settings', 'topic-queue', 'management'],
+  operations: ['settings', 'auth', 'schedules', 'topic-queue', 'delay', 'dispatcher', 'publish', 'management'],
 };
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */

@@ -174,6 +174,31 @@ mmmq:
   # # Secrets that dispatchers refer to by name; they are read at startup.
   # # Must be names, each with env:<variable> or file:<path>.
   # secrets: {crm-token: env:CRM_TOKEN, crm-signing: file:/run/secrets/crm-signing}
+  # schedules:
+  #   # Name of the schedule, and part of the id of its messages; must be unique, ignoring case.
+  #   # Must be up to 64 letters, digits, ".", "_" and "-".
+  #   - name: daily-report
+  #     # When to publish; quote an expression that starts with *.
+  #     # Must be a cron expression with five fields, or six with seconds first.
+  #     cron: 0 9 * * MON-FRI
+  #     # Time zone of the cron expression.
+  #     # Must be an IANA time zone, such as Europe/Berlin.
+  #     timezone: UTC
+  #     # Topic to publish to.
+  #     # Must be a topic.
+  #     topic: report.due
+  #     # Content of each message; by default an empty object.
+  #     # Must be a JSON value.
+  #     content: {kind: daily}
+  #     # # Ordering key of each message.
+  #     # # Must be a key of 1 to 256 bytes.
+  #     # key: reports
+  #     # # Headers of each message.
+  #     # # Must be header names, each with text.
+  #     # headers: {region: eu}
+  #     # What to publish after downtime: one message for the last missed time, or none.
+  #     # Must be last or skip.
+  #     missed: last
 
   # The Kafka cluster, used only if a dispatcher has a target. See docs/reference/kafka-options.md.
   # kafka:

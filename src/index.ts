@@ -57,6 +57,7 @@ export {
   type EndpointOptions,
   type OperationsOptions,
   type RetentionPolicyDefinition,
+  type ScheduleDefinition,
   type SettingProblem,
 } from './broker/settings/index.js';
 export {

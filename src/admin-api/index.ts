@@ -6,5 +6,6 @@ export type * from './jobs.js';
 export type * from './overview.js';
 export * from './page.js';
 export type * from './problem.js';
+export type * from './schedules.js';
 export type * from './topics.js';
 export { endpointFacts } from './endpoint-facts.js';

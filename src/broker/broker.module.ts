@@ -25,6 +25,7 @@ import {
   PublishRouteClaim,
   RouteCollisionCheck,
 } from './publish/index.js';
+import { SchedulesModule } from './schedules/index.js';
 import { BROKER_SETTINGS, type BrokerOptions, type BrokerSettings, brokerSettings } from './settings/index.js';
 import { MAX_FILES_IN_USE, StorageModule } from './storage/index.js';
 import { TopicQueueModule } from './topic-queue/index.js';
@@ -150,12 +151,13 @@ export function brokerOn(settings: DynamicModule, path: string | undefined): Dyn
   const dispatchers = DispatcherCoreModule.register(topicQueues);
   const delays = DelayModule.register([settings, storage, topicQueues]);
   const management = ManagementModule.register([settings, storage, topicQueues, delays, dispatchers]);
+  const schedules = SchedulesModule.register([settings, storage, topicQueues]);
   return {
     module: BrokerModule,
     global: true,
-    imports: [settings, storage, topicQueues, delays, dispatchers, management],
+    imports: [settings, storage, topicQueues, delays, dispatchers, management, schedules],
     controllers: path === undefined ? [] : [messagesControllerAt(path)],
     providers: [PublishBodyReader, ...(path === undefined ? [] : routeProviders(path)), openFilesCheck],
-    exports: [settings, storage, topicQueues, delays, dispatchers, management, PublishBodyReader],
+    exports: [settings, storage, topicQueues, delays, dispatchers, management, schedules, PublishBodyReader],
   };
 }

@@ -145,6 +145,12 @@ as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` and exactly one o
     notes: 'Only the settings can define a secret. See [Webhooks](../guides/webhooks.md#headers-and-secrets).',
   },
   {
+    heading: 'Schedules',
+    keys: /^mmmq\.schedules\[\]\./,
+    notes: `\`mmmq.schedules\` is a list, empty by default. Each item needs \`name\`, \`cron\` and \`topic\`. See
+[Schedules](../guides/schedules.md).`,
+  },
+  {
     heading: 'Dispatchers',
     keys: /^mmmq\.dispatchers\[\]\./,
     notes: `\`mmmq.dispatchers\` is a list, empty by default, and has no environment variables. Each item needs

@@ -161,13 +161,18 @@ describe('the admin API', () => {
     await until(async () => (await ok('GET /overview')).lag === 0);
     await ok('DELETE /dispatchers/extra');
     await ok('DELETE /topics/a/checkpoints/extra');
+    const yearly = { cron: '0 9 29 2 *', topic: 'tick', content: { note: 'secret-for-no-log' } };
+    expect((await call('PUT /schedules/s', yearly)).status).toBe(201);
+    expect((await call('PUT /schedules/s', { ...yearly, timezone: 'Asia/Seoul' })).status).toBe(200);
+    expect((await ok('GET /schedules')).items).toMatchObject([{ name: 's', source: 'api', lastAt: null }]);
+    await ok('DELETE /schedules/s');
     expect(await ok('POST /retention/run')).toMatchObject({ messages: 0 });
     expect(await ok('POST /topics/a/purge', { confirm: 'a' })).toMatchObject({ messages: 3 });
     expect((await call('GET /topics/a/messages?from=0')).status).toBe(410);
 
     const audit = await ok('GET /audit');
     expect(audit.items[0]).toMatchObject({ actor: 'admin', act: 'topic.purge', target: 'a', result: 'ok' });
-    expect(audit.items).toHaveLength(19);
+    expect(audit.items).toHaveLength(22);
     expect([...called].sort()).toEqual(OPERATIONS.map(({ route }) => route).sort());
     expect(JSON.stringify([audit, logged])).not.toContain('secret-for');
   });
@@ -208,6 +213,10 @@ describe('the admin API', () => {
       ['PUT /dispatchers/x', { host: 'http://user:hunter2@127.0.0.1', patterns: ['a'] }, 400, 'host'],
       ['PUT /dispatchers/x', { host: 'http://127.0.0.2', patterns: ['a'] }, 403, 'host'],
       ['PUT /dispatchers/d', { host: consumer.url, patterns: ['a'] }, 409, 'name'],
+      ['PUT /schedules/s', { cron: '0 0 30 2 *', topic: 'a' }, 400, 'cron'],
+      ['PUT /schedules/s', { cron: '0 0 * * *', topic: 'a', timezone: 'Nowhere' }, 400, 'timezone'],
+      ['PUT /schedules/a:b', { cron: '0 0 * * *', topic: 'a' }, 400, 'name'],
+      ['DELETE /schedules/s', undefined, 404, 'name'],
       ['DELETE /dispatchers/x?forget=yes', undefined, 400, 'forget'],
       ['POST /dispatchers/d/pause', [], 400, undefined],
       ['POST /dispatchers/d/seek', { to: { offset: 1.5 } }, 400, 'to.offset'],

@@ -6,3 +6,4 @@ export { ManagementModule } from './management.module.js';
 export { OverviewService } from './overview/overview.service.js';
 export { RetentionService } from './retention/retention.service.js';
 export { TopicsService } from './topics/topics.service.js';
+export { Role } from './role.js';

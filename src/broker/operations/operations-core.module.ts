@@ -9,6 +9,7 @@ import {
   BrokerController,
   DispatchersController,
   JobsController,
+  SchedulesController,
   TopicsController,
 } from './admin/index.js';
 import { ConsoleController } from './console/index.js';
@@ -21,6 +22,7 @@ export const PROTECTED_CONTROLLERS: readonly Type[] = [
   TopicsController,
   DispatchersController,
   JobsController,
+  SchedulesController,
   ScrapeController,
 ];
 

@@ -1,13 +1,16 @@
+export { CronTimes } from './cron.js';
 export { accessOf, type EndpointAccess, type HttpProxy, type Route } from './endpoint-access.js';
 export { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 export {
   brokerSettings,
   dispatcherSettings,
   operationsSettings,
+  scheduleSettings,
   type BrokerOptions,
   type DispatcherDefinition,
   type EndpointOptions,
   type OperationsOptions,
+  type ScheduleDefinition,
   type WithSecrets,
   type RetentionPolicyDefinition,
 } from './module-options.js';
@@ -20,6 +23,7 @@ export {
   type RateSettings,
   type TokenSettings,
 } from './operations.settings.js';
+export type { ScheduleSettings } from './schedule.settings.js';
 export { HIDDEN } from './secret-values.js';
 export { Secrets } from './secrets.js';
 export { settingsConfiguration } from './settings.configuration.js';

@@ -1,5 +1,6 @@
 import type { SettingProblem } from './invalid-settings.error.js';
 import type { AdminSettings, AuthSettings, OperationsSettings } from './operations.settings.js';
+import { FixedSchedules, type ScheduleSettings } from './schedule.settings.js';
 import { Secrets } from './secrets.js';
 import { dataDirectory, operationsIn } from './setting-paths.js';
 import { camelCase, treeOf } from './settings-tree.js';
@@ -22,6 +23,10 @@ export type DeepPartial<T> = { readonly [K in keyof T]?: (T[K] extends object ? 
 export type RetentionPolicyDefinition = Pick<RetentionPolicy, 'patterns'> &
   DeepPartial<Omit<RetentionPolicy, 'patterns'>>;
 
+/** One cron schedule: name, cron expression, topic and optional settings. */
+export type ScheduleDefinition = Pick<ScheduleSettings, 'name' | 'cron' | 'topic' | 'key' | 'headers'> &
+  DeepPartial<Pick<ScheduleSettings, 'timezone' | 'content' | 'missed'>>;
+
 /** Options of `BrokerModule.forRoot`: `{ storage: { rootDir: './data' }, segment: { maxBytes: 64 * MiB } }`. */
 export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'postgres'>> & {
   /** Required by the `postgres` engine: `{ url: 'postgres://…' }`. */
@@ -35,10 +40,16 @@ export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'post
     | undefined;
   /** Secrets that dispatchers refer to by name: `{ token: 'env:CRM_TOKEN', ca: 'file:/etc/crm/ca.pem' }`. */
   readonly secrets?: Readonly<Record<string, string>> | undefined;
+  /** Messages to publish at fixed times: `[{ name: 'report', cron: '0 9 * * *', topic: 'report.due' }]`. */
+  readonly schedules?: readonly ScheduleDefinition[] | undefined;
 };
 
-/** Broker settings, with the secrets that were read for them and, on the `kafka` engine, its connection. */
-export type WithSecrets = BrokerSettings & { readonly secrets?: Secrets; readonly kafka?: object };
+/** Broker settings, with their secrets and schedules and, on the `kafka` engine, its connection. */
+export type WithSecrets = BrokerSettings & {
+  readonly secrets?: Secrets;
+  readonly schedules?: FixedSchedules;
+  readonly kafka?: object;
+};
 
 /** The settings of a dispatcher that adapt it to an HTTP endpoint, and select what it sends. */
 export type EndpointOptions = Pick<
@@ -67,11 +78,12 @@ export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'u
  * @throws {InvalidSettingsError} with keys such as `segment.maxBytes`
  */
 export function brokerSettings(options: BrokerOptions, origin: string): WithSecrets {
-  // These two are not part of `mmmq.broker`. Anything but an object with one of them goes to validation as it is.
-  const secrets = options?.secrets;
+  // These three are not part of `mmmq.broker`. Anything but an object with one of them goes to validation as it is.
+  const [secrets, schedules] = [options?.secrets, options?.schedules];
   const kafka = options?.kafka ?? undefined;
-  const own =
-    secrets === undefined && kafka === undefined ? options : { ...options, secrets: undefined, kafka: undefined };
+  const own = [secrets, schedules, kafka].every((each) => each === undefined)
+    ? options
+    : { ...options, secrets: undefined, schedules: undefined, kafka: undefined };
   const { broker } = validated({ broker: own }, origin, 2);
   assertValid(kafkaProblems(broker, kafka, origin));
   const storage = { ...broker.storage, rootDir: dataDirectory(process.cwd(), broker.storage.rootDir) };
@@ -79,6 +91,7 @@ export function brokerSettings(options: BrokerOptions, origin: string): WithSecr
     ...broker,
     storage,
     ...(secrets !== undefined && { secrets: secretsOf(secrets, origin) }),
+    ...(schedules !== undefined && { schedules: schedulesOf(schedules, origin) }),
     ...(kafka !== undefined && { kafka }),
   };
 }
@@ -90,6 +103,24 @@ function kafkaProblems({ engine }: BrokerSettings, kafka: unknown, origin: strin
   if (engine === 'kafka' && typeof kafka !== 'object')
     return [{ key: 'kafka', rule: 'must be the options of the connection, because engine is "kafka"', origin }];
   return [];
+}
+
+/** The standalone broker has validated its schedules already. */
+function schedulesOf(schedules: readonly ScheduleDefinition[] | FixedSchedules, origin: string): FixedSchedules {
+  return schedules instanceof FixedSchedules
+    ? schedules
+    : new FixedSchedules('code', scheduleSettings(schedules, origin));
+}
+
+/**
+ * Validates schedules by the rules of the settings file and applies the defaults.
+ * @throws {InvalidSettingsError} with keys such as `schedules[0].cron`
+ */
+export function scheduleSettings(
+  definitions: readonly ScheduleDefinition[],
+  origin: string,
+): readonly ScheduleSettings[] {
+  return validated({ schedules: definitions }, origin, 1).schedules;
 }
 
 /** The standalone broker has read its secrets already, because they may come from `.env`. */

@@ -18,6 +18,15 @@ export function Optional(): PropertyDecorator {
   };
 }
 
+/** Data that is not settings. Null counts as an empty object. */
+export function Verbatim(): PropertyDecorator {
+  return (target, property) => {
+    // A primitive type stops class-transformer from walking the value, where a key named `constructor` breaks it.
+    Type(() => Boolean)(target, property);
+    Transform(({ obj, key }: { obj: Record<string, unknown>; key: string }) => obj[key] ?? {})(target, property);
+  };
+}
+
 /** A group of settings. Null (a bare `segment:` in YAML) means all defaults. */
 export function Group(type: () => new () => object): PropertyDecorator {
   return (target, property) => {

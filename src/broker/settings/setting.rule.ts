@@ -2,7 +2,7 @@ import { IsArray, IsBoolean, IsInt, IsString, Max, Min, ValidateBy } from 'class
 
 /** A validation rule: its description and the class-validator decorators that enforce it. */
 export interface SettingRule {
-  readonly kind: 'integer' | 'boolean' | 'text' | 'list' | 'map';
+  readonly kind: 'integer' | 'boolean' | 'text' | 'list' | 'map' | 'data';
   /** Completes "must be …". */
   readonly description: string;
   readonly decorators: readonly PropertyDecorator[];
@@ -70,6 +70,11 @@ export function map(
     return entries.map(([name, item]) => problem(name, item)).find((found) => found !== undefined);
   };
   return { kind: 'map', description, decorators: [Has(check)] };
+}
+
+/** A value of any type. */
+export function data(description: string, problem: (value: unknown) => string | undefined): SettingRule {
+  return { kind: 'data', description, decorators: [Has(problem)] };
 }
 
 /** Creates a decorator from a check that returns its own error message. */

@@ -1,3 +1,5 @@
+import { describeLoss } from '../../message/index.js';
+
 /*
  * Settings arrive as trees with kebab-case keys (YAML) or camel-case keys (code). They are copied to camel case, so
  * that the same classes validate both. The copy is plain data: no key reaches a prototype, and no getter, function or
@@ -43,8 +45,23 @@ export function treeOf(given: unknown, keyStyle: KeyStyle, ancestors: readonly o
   if (Array.isArray(given)) return given.map((item) => treeOf(item, keyStyle, within));
   const entries = Object.entries(given).filter(([, value]) => value !== undefined);
   return Object.fromEntries(
-    entries.map(([key, value]) => [keyStyle.property(key), treeOf(value, MAPS.has(key) ? VERBATIM : keyStyle, within)]),
+    entries.map(([key, value]) => [
+      keyStyle.property(key),
+      key === 'content' && keyStyle !== VERBATIM
+        ? contentOf(value)
+        : treeOf(value, MAPS.has(key) ? VERBATIM : keyStyle, within),
+    ]),
   );
+}
+
+/** The content of a schedule's message keeps its keys, and is serialized as in a publish. */
+function contentOf(given: unknown): unknown {
+  try {
+    if (describeLoss(given) === undefined) return JSON.parse(JSON.stringify(given));
+  } catch {
+    // Reported below.
+  }
+  return Symbol('a value that JSON cannot represent');
 }
 
 /** Sets a value, creating missing groups. A non-group on the path is left for validation to report. */

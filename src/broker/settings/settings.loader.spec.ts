@@ -429,7 +429,8 @@ describe('an unknown key', () => {
     [
       'in a group',
       'mmmq: { borker: {} }',
-      'mmmq.borker = {}: is unknown; expected one of broker, admin, auth, metrics, log, secrets, dispatchers, kafka; ' +
+      'mmmq.borker = {}: is unknown; expected one of broker, admin, auth, metrics, log, secrets, ' +
+        'schedules, dispatchers, kafka; ' +
         'did you mean broker?',
     ],
     [

@@ -4,6 +4,7 @@ import { suggestionFor } from './closest-name.js';
 import { accessOf } from './endpoint-access.js';
 import type { SettingProblem } from './invalid-settings.error.js';
 import { Placeholders } from './placeholders.js';
+import { FixedSchedules } from './schedule.settings.js';
 import { HIDDEN, holdsCredentials, suggestsSecret } from './secret-values.js';
 import { Secrets } from './secrets.js';
 import { isServiceVariable } from './service-variables.js';
@@ -90,6 +91,7 @@ export function loadSettings({ cwd, env }: SettingsSources): Settings {
       storage: { ...broker.storage, rootDir },
       ...(secrets && { secrets }),
       ...(broker.engine === 'kafka' && { kafka }),
+      ...(mmmq.schedules.length > 0 && { schedules: new FixedSchedules('settings', mmmq.schedules) }),
     },
     dispatchers,
     operations: operationsIn(cwd, mmmq),

@@ -50,6 +50,8 @@ describe('the settings table', () => {
       'mmmq.admin.host': '127.0.0.1',
       'mmmq.admin.audit-max-age-ms': 366 * 24 * 3_600_000,
       'mmmq.log.format': 'text',
+      'mmmq.schedules[].timezone': 'UTC',
+      'mmmq.schedules[].missed': 'last',
       'mmmq.dispatchers[].start': 'first',
       'mmmq.dispatchers[].name': undefined,
       'mmmq.dispatchers[].host': undefined,

@@ -1,5 +1,6 @@
 import { IsObject } from 'class-validator';
 import { OperationsSettings } from './operations.settings.js';
+import { ScheduleSettings } from './schedule.settings.js';
 import { Checked, Group, Groups, Optional, OptionalGroup } from './setting.decorators.js';
 import { SETTINGS } from './settings.table.js';
 
@@ -328,6 +329,9 @@ export class MmmqSettings extends OperationsSettings {
   @Optional()
   @Checked('mmmq.secrets')
   readonly secrets?: Readonly<Record<string, string>> | undefined;
+
+  @Groups(() => ScheduleSettings)
+  readonly schedules: readonly ScheduleSettings[] = [];
 
   @Groups(() => DispatcherSettings)
   readonly dispatchers: readonly DispatcherSettings[] = [];

@@ -150,6 +150,7 @@ export class SettingsValidation {
         ...this.backoffProblems(dispatcher, index),
       ]),
       ...this.duplicateProblems(['mmmq', 'dispatchers'], 'name'),
+      ...this.duplicateProblems(['mmmq', 'schedules'], 'name'),
       ...this.policyProblems(),
       ...this.accessProblems(),
     ];

@@ -450,6 +450,27 @@ describe('the connection', () => {
 });
 
 // Last, because it looks at the requests of the tests above.
+describe('mmmq schedules', () => {
+  const put = (...more: string[]) => ['schedules', 'put', 'report', '--topic', 'report.due', ...more];
+
+  it('adds, lists and deletes a schedule', async () => {
+    const options = ['--timezone', 'Asia/Seoul', '--content', '{"a":1}', '-H', 'x=y', '--missed', 'skip'];
+    expect(await ok(put('--cron', '0 9 29 2 *', ...options))).toMatch(/^Saved report\. .* \d{4}-02-29T00:00:00Z\.$/m);
+    expect(await ok('schedules list')).toMatch(/^report +0 9 29 2 \* +Asia\/Seoul +report\.due +api +- +\d{4}-/m);
+    expect((await json('schedules list')).items).toMatchObject([
+      { content: { a: 1 }, headers: { x: 'y' }, missed: 'skip' },
+    ]);
+    expect(await run('schedules delete report')).toEqual(failure(2, 'Add --yes'));
+    await ok('schedules delete report --yes');
+    expect(await run('schedules delete report --yes')).toEqual(failure(5, 'no schedule named report'));
+  });
+
+  it('names an invalid value', async () => {
+    expect(await run(put('--cron', '0 9'))).toEqual(failure(2, 'cron: must have five fields'));
+    expect(await run(put('--cron', '0 9 * * *', '--content', 'text'))).toEqual(failure(2, '--content must be'));
+  });
+});
+
 it('has a command for every route of the OpenAPI document', async () => {
   const document = await readFile(join(import.meta.dirname, '../../../docs/reference/openapi.json'), 'utf8');
   const routes = Object.entries<object>(JSON.parse(document).paths).flatMap(([path, methods]) =>

@@ -8,6 +8,7 @@ import { addDispatcherCommands } from './dispatchers.commands.js';
 import { addJobCommands } from './jobs.commands.js';
 import { addMessagesCommand } from './messages.command.js';
 import { addPublishCommand } from './publish.command.js';
+import { addScheduleCommands } from './schedules.commands.js';
 import type { Shell } from './shell.js';
 import { addTailCommand } from './tail.command.js';
 import { addTopicCommands } from './topics.commands.js';
@@ -29,4 +30,5 @@ export function addAdminCommands(
   addDispatcherCommands(program, commands);
   addDeadLetterCommands(program, commands);
   addJobCommands(program, commands);
+  addScheduleCommands(program, commands);
 }

@@ -8,6 +8,7 @@ import {
   RetentionService,
   TopicsService,
 } from '../../management/index.js';
+import { SchedulesService } from '../../schedules/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 
@@ -27,6 +28,7 @@ export class AdminServices {
     @Inject(DispatchersService) readonly dispatchers: DispatchersService,
     @Inject(DeadLettersService) readonly deadLetters: DeadLettersService,
     @Inject(JobsService) readonly jobs: JobsService,
+    @Inject(SchedulesService) readonly schedules: SchedulesService,
     @Inject(AuditService) readonly audit: AuditService,
     @Inject(TopicQueueService) readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) readonly settings: BrokerSettings,

@@ -1,0 +1,46 @@
+import { Controller, Delete, Get, Inject, Param, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { pageByName } from '../../../admin-api/index.js';
+import type { PlatformResponse } from '../../../common/http/index.js';
+import { scheduleOfRequest } from '../../schedules/index.js';
+import { AdminEndpoint } from './admin.endpoint.js';
+import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import { PAGE_QUERY } from './requests.js';
+
+/** Cron schedules. */
+@Controller({ path: `${ADMIN_PATH}/schedules`, version: VERSION_NEUTRAL })
+export class SchedulesController {
+  constructor(
+    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
+    @Inject(AdminServices) private readonly services: AdminServices,
+  ) {}
+
+  @Get()
+  list(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', async (exchange) => {
+      const query = exchange.query(PAGE_QUERY);
+      await this.services.schedules.refresh();
+      return pageByName(this.services.schedules.all(), ({ name }) => name, query);
+    });
+  }
+
+  @Put(':name')
+  put(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    const { schedules } = this.services;
+    return this.endpoint.json(response, 'admin', async (exchange) => {
+      const settings = await exchange.body((body) => scheduleOfRequest(name, body));
+      // The audit log holds no part of a message.
+      const { cron, timezone, topic, missed } = settings;
+      const action = { act: 'schedule.put', target: name, parameters: { cron, timezone, topic, missed } };
+      const { isCreated } = await exchange.audited(action, () => schedules.put(settings));
+      if (isCreated) exchange.status = 201;
+      return schedules.get(name);
+    });
+  }
+
+  @Delete(':name')
+  remove(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'admin', (exchange) =>
+      exchange.audited({ act: 'schedule.remove', target: name }, () => this.services.schedules.remove(name)),
+    );
+  }
+}

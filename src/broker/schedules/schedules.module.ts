@@ -1,0 +1,16 @@
+import { type DynamicModule, Module } from '@nestjs/common';
+import { SchedulesService } from './schedules.service.js';
+
+/** Runs the cron schedules. Only `BrokerModule` imports this module. */
+@Module({})
+export class SchedulesModule {
+  /** @param imports the modules that export the settings, the engine and the topic queues */
+  static register(imports: readonly DynamicModule[]): DynamicModule {
+    return {
+      module: SchedulesModule,
+      imports: [...imports],
+      providers: [SchedulesService],
+      exports: [SchedulesService],
+    };
+  }
+}

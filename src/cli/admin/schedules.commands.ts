@@ -1,0 +1,75 @@
+import { type Command, Option } from 'commander';
+import type { ScheduleRequest, ScheduleView } from '../../admin-api/index.js';
+import { header, repeated } from './arguments.js';
+import { route } from './broker.client.js';
+import { type Commands, confirm, type Context, YES } from './command-context.js';
+import { CommandError } from './command.error.js';
+import { instant } from './human.js';
+import { paged, type PageOptions, printList } from './paged-list.js';
+import type { Column } from './table.js';
+
+interface PutOptions extends Omit<ScheduleRequest, 'content' | 'headers'> {
+  readonly content?: string;
+  readonly header?: readonly (readonly [string, string])[];
+}
+
+const COLUMNS: readonly Column<ScheduleView>[] = [
+  { title: 'NAME', of: ({ name }) => name },
+  { title: 'CRON', of: ({ cron }) => cron },
+  { title: 'ZONE', of: ({ timezone }) => timezone },
+  { title: 'TOPIC', of: ({ topic }) => topic },
+  { title: 'SOURCE', of: ({ source }) => source },
+  { title: 'LAST', of: ({ lastAt }) => instant(lastAt ?? undefined) },
+  { title: 'NEXT', of: ({ nextAt }) => instant(nextAt ?? undefined) },
+  { title: 'PROBLEM', kind: 'text', of: ({ problem }) => problem },
+];
+
+/** Adds `schedules list`, `put` and `delete`. */
+export function addScheduleCommands(program: Command, commands: Commands): void {
+  const schedules = program.command('schedules').description('list and change cron schedules');
+  const listing = schedules.command('list').description('list schedules with their last and next times');
+  commands.define(paged(listing), (context: Context<PageOptions>) =>
+    printList(context, { path: 'schedules', columns: COLUMNS, noun: 'schedules' }),
+  );
+  const putting = schedules
+    .command('put <name>')
+    .description('add a schedule, or replace all its settings; it survives restarts')
+    .requiredOption('--cron <expression>', "five fields, or six with seconds first, in quotes: '0 9 * * MON-FRI'")
+    .requiredOption('--topic <topic>', 'the topic to publish to')
+    .option('--timezone <zone>', 'an IANA time zone such as Europe/Berlin (default: UTC)')
+    .option('--content <json>', 'the content of each message (default: {})')
+    .option('--key <key>', 'the ordering key')
+    .option('-H, --header <name=value>', 'a header of each message; may be repeated', repeated(header))
+    .addOption(
+      new Option('--missed <policy>', 'what to publish after downtime (default: last)').choices(['last', 'skip']),
+    );
+  commands.define(putting, put);
+  const deleting = schedules
+    .command('delete <name>')
+    .description('delete an added schedule')
+    .option(...YES);
+  commands.define(deleting, remove);
+}
+
+async function put({ client, output, options }: Context<PutOptions>, name: string): Promise<void> {
+  const { cron, topic, timezone, key, missed } = options;
+  const [content, headers] = [contentOf(options.content), options.header && Object.fromEntries(options.header)];
+  const body: ScheduleRequest = { cron, topic, timezone, content, key, headers, missed };
+  const view = await client.call<ScheduleView>('PUT', route`schedules/${name}`, { body });
+  await output.result(view, () => [`Saved ${name}. Its next time is ${instant(view.nextAt ?? undefined) ?? 'never'}.`]);
+}
+
+function contentOf(json: string | undefined): unknown {
+  try {
+    return json === undefined ? undefined : JSON.parse(json);
+  } catch {
+    throw new CommandError(`--content must be one JSON value, such as '{"kind":"daily"}' or '"text"'`);
+  }
+}
+
+async function remove(context: Context, name: string): Promise<void> {
+  const path = route`schedules/${name}`;
+  await confirm(context, async () => `This deletes the schedule ${name}, which then publishes no more messages`);
+  await context.client.call('DELETE', path);
+  await context.output.result({ name }, () => [`Deleted ${name}.`]);
+}
