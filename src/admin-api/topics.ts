@@ -98,10 +98,17 @@ export interface PublishRequest {
   readonly id?: string | undefined;
   readonly key?: string | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** Delays the message until this time, in epoch milliseconds or RFC 3339. */
+  readonly deliverAt?: number | string | undefined;
+  readonly delayMs?: number | undefined;
+  readonly ttlMs?: number | undefined;
 }
 
 export interface PublishResponse {
   readonly acknowledgement: 'ACK';
   readonly topic: string;
-  readonly offset: number;
+  /** A delayed message has `id` and `deliverAt` instead. */
+  readonly offset?: number | undefined;
+  readonly id?: string | undefined;
+  readonly deliverAt?: number | undefined;
 }

@@ -32,6 +32,8 @@ const ROUTES = [
     'Publish one message',
     { body: 'PublishRequest', response: 'PublishResponse' },
   ],
+  ['GET /delayed', 'read', 'List the earliest delayed messages', { query: 'DelayedQuery', response: 'DelayedList' }],
+  ['DELETE /delayed', 'operate', 'Cancel a delayed message', { query: 'CancelDelayedQuery', statuses: [204] }],
   ['GET /dispatchers', 'read', 'List dispatchers by name', { query: 'PageQuery', response: 'DispatcherView[]' }],
   [`GET ${D}`, 'read', 'Describe a dispatcher and its topics', { query: 'PageQuery', response: DETAIL }],
   [
@@ -115,6 +117,7 @@ function operationOf([route, scope, summary, { query, body, response, statuses =
   const inQuery = Object.entries(schemas[query]?.properties ?? {}).map(([name, { description, ...schema }]) => ({
     name,
     in: 'query',
+    ...(schemas[query].required?.includes(name) && { required: true }),
     description,
     schema,
   }));

@@ -155,6 +155,11 @@ describe('the admin API', () => {
     expect(await ok('POST /dispatchers/d/seek', { topic: 'a', to: { offset: 1 } })).toMatchObject({ lag: 2 });
     expect(await ok('POST /dispatchers/d/resume')).toMatchObject({ paused: false });
 
+    const { id, deliverAt } = await ok('POST /messages', { topic: 'a', content: 1, delayMs: 3_600_000 });
+    expect(await ok('GET /delayed?topic=a')).toMatchObject({ pending: 1, items: [{ id, deliverAt }] });
+    await ok(`DELETE /delayed?topic=a&id=${id}`);
+    expect((await call(`DELETE /delayed?topic=a&id=${id}`)).status).toBe(404);
+
     const extra = { host: consumer.url, patterns: ['a'] };
     expect((await call('PUT /dispatchers/extra', extra)).status).toBe(201);
     expect((await call('PUT /dispatchers/extra', { ...extra, maxResends: 9 })).status).toBe(200);
@@ -172,7 +177,7 @@ describe('the admin API', () => {
 
     const audit = await ok('GET /audit');
     expect(audit.items[0]).toMatchObject({ actor: 'admin', act: 'topic.purge', target: 'a', result: 'ok' });
-    expect(audit.items).toHaveLength(22);
+    expect(audit.items).toHaveLength(25);
     expect([...called].sort()).toEqual(OPERATIONS.map(({ route }) => route).sort());
     expect(JSON.stringify([audit, logged])).not.toContain('secret-for');
   });
@@ -201,6 +206,7 @@ describe('the admin API', () => {
       ['GET /topics?limit=1001', undefined, 400, 'limit'],
       ['GET /topics?limit=1&limit=2', undefined, 400, 'limit'],
       ['GET /topics?serch=a', undefined, 400, 'serch'],
+      ['DELETE /delayed?topic=a', undefined, 400, 'id'],
       ['GET /topics/@audit', undefined, 404, 'topic'],
       ['GET /topics/a/messages?since=2030-02-30T00:00:00Z', undefined, 400, 'since'],
       ['GET /topics/a/messages?since=2030-01-01T00:00:00', undefined, 400, 'since'],

@@ -7,6 +7,7 @@ import {
   AdminEndpoint,
   AdminServices,
   BrokerController,
+  DelayedController,
   DispatchersController,
   JobsController,
   SchedulesController,
@@ -20,6 +21,7 @@ import { MetricsExporter, ScrapeController } from './metrics/index.js';
 export const PROTECTED_CONTROLLERS: readonly Type[] = [
   BrokerController,
   TopicsController,
+  DelayedController,
   DispatchersController,
   JobsController,
   SchedulesController,

@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { DelayService } from '../../delay/index.js';
 import {
   DeadLettersService,
   DispatchersService,
@@ -29,6 +30,7 @@ export class AdminServices {
     @Inject(DeadLettersService) readonly deadLetters: DeadLettersService,
     @Inject(JobsService) readonly jobs: JobsService,
     @Inject(SchedulesService) readonly schedules: SchedulesService,
+    @Inject(DelayService) readonly delays: DelayService,
     @Inject(AuditService) readonly audit: AuditService,
     @Inject(TopicQueueService) readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) readonly settings: BrokerSettings,

@@ -2,6 +2,7 @@ export { AdminEndpoint } from './admin.endpoint.js';
 export { ADMIN_PATH, AdminServices } from './admin.services.js';
 export { AdminBodyClaim } from './body.claim.js';
 export { BrokerController } from './broker.controller.js';
+export { DelayedController } from './delayed.controller.js';
 export { DispatchersController } from './dispatchers.controller.js';
 export { JobsController } from './jobs.controller.js';
 export { problemResponse } from './problem.js';

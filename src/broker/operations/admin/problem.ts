@@ -5,6 +5,8 @@ import { ErrorCode, MmmqError, OperationError } from '../../../core/index.js';
 import { PublishRefusedError } from '../../../message/index.js';
 import { AuthError } from '../../auth/index.js';
 
+const FULL = new Set<ErrorCode>([ErrorCode.DISK_FULL, ErrorCode.TOO_MANY_TOPICS, ErrorCode.TOO_MANY_DELAYED]);
+
 export function problemResponse(
   status: number,
   detail: string,
@@ -22,6 +24,5 @@ export function problemResponseOf(error: unknown): HttpAnswer | undefined {
   if (error instanceof OperationError || error instanceof PublishRefusedError)
     return problemResponse(error.status, error.message, error.field);
   if (!(error instanceof MmmqError)) return undefined;
-  const isFull = error.code === ErrorCode.DISK_FULL || error.code === ErrorCode.TOO_MANY_TOPICS;
-  return problemResponse(isFull ? 507 : 503, error.message);
+  return problemResponse(FULL.has(error.code) ? 507 : 503, error.message);
 }

@@ -76,8 +76,8 @@ export class TopicsController {
       const message = readPublish(bytes, publishHeadersOf(exchange.request));
       exchange.caller.assertMayPublish(message.topic);
       exchange.caller.countMessages(1);
-      const stored = await exchange.audited({ act: 'message.publish', target: message.topic }, () =>
-        this.services.topicQueues.append(message),
+      const stored = await exchange.audited<object>({ act: 'message.publish', target: message.topic }, () =>
+        message.delay === undefined ? this.services.topicQueues.append(message) : this.services.delays.hold(message),
       );
       return { acknowledgement: Acknowledgement.ACK, ...stored };
     });

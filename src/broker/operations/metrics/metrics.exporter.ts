@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { DispatcherView } from '../../../admin-api/index.js';
 import { loadPromClient } from '../../../common/telemetry/index.js';
 import { ENGINE, type Engine, isDeadLetterTopic } from '../../../core/index.js';
+import { DelayService } from '../../delay/index.js';
 import { DispatcherRegistry } from '../../dispatcher/index.js';
 import { DeadLettersService, DispatchersService, RetentionService } from '../../management/index.js';
 import { PublishBodyReader } from '../../publish/index.js';
@@ -40,6 +41,7 @@ export class MetricsExporter {
     @Inject(DispatchersService) private readonly dispatchers: DispatchersService,
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
     @Inject(RetentionService) private readonly retention: RetentionService,
+    @Inject(DelayService) private readonly delays: DelayService,
   ) {
     this.labels = new TopicLabels(metrics.topics);
   }
@@ -79,6 +81,7 @@ export class MetricsExporter {
     await this.open();
     const instruments = await (this.opening as Promise<Instruments>);
     await this.copyStorage(instruments);
+    this.copyDelays(instruments);
     const { deliveries, lag, lagSeconds, paused, stuck, deadLettersOpen } = instruments;
     const views = await this.dispatchers.all();
     // Also drops the series of removed dispatchers.
@@ -110,6 +113,12 @@ export class MetricsExporter {
     deletedUndelivered.inc(this.retention.deletedUndelivered);
     problems.set((await this.topicQueues.problems()).length);
     freeBytes.set((await this.engine.freeBytes()) ?? Number.NaN);
+  }
+
+  private copyDelays({ delayedPending, delayedLate }: Instruments): void {
+    const { isLoading, pending, nextDueAt = Infinity } = this.delays;
+    delayedPending.set(isLoading ? Number.NaN : pending);
+    delayedLate.set(Math.max(0, this.topicQueues.clock.now() - nextDueAt) / 1000);
   }
 
   private async lagByLabel({ name, lag }: DispatcherView): Promise<ReadonlyMap<string, number>> {
