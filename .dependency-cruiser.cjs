@@ -25,6 +25,7 @@ const ALLOWED = {
   producer: [...CLIENT, 'disk-queue'],
   outbox: [...PUBLISHER, 'producer'],
   kafka: PUBLISHER,
+  'kafka-consumer': [...PUBLISHER, 'consumer', 'kafka'],
   'in-process': [...CLIENT, 'broker', 'consumer', 'producer'],
   local: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
   testing: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
@@ -53,6 +54,9 @@ const ALLOWED_IN_BROKER = {
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS = '^src/(broker/storage/offline|contracts/files)/index\\.ts$';
+
+/** These are built from the folders of `kafka`, each through its own index. */
+const KAFKA_CLIENTS = '^src/(kafka-consumer|engines/kafka)/';
 
 /** A spec may import any file, for example to run on the real engine. */
 const SPEC = '\\.spec\\.ts$';
@@ -98,7 +102,7 @@ module.exports = {
     ...foldersWithIndex.map((folder) =>
       rule(
         `${folder.slice('src/'.length).replaceAll('/', '-')}-is-imported-through-its-index`,
-        { path: '^src/', pathNot: [`^${folder}/`] },
+        { path: '^src/', pathNot: [`^${folder}/`, ...(folder === 'src/kafka' ? [KAFKA_CLIENTS] : [])] },
         { path: `^${folder}/`, pathNot: [`^${folder}/index\\.ts$`, TOOL_ENTRY_POINTS] },
       ),
     ),

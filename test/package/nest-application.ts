@@ -20,6 +20,7 @@ export const MAIN_OUTPUT = {
   rows: [{ one: 1 }],
   contracts: true,
   kafka: 'KafkaModule',
+  kafkaConsumer: 'KafkaConsumerModule',
 };
 
 /** The test application, in the project that `nest new` generates. */

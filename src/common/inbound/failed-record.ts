@@ -9,10 +9,14 @@ export const FailureCode = {
   REJECTED: 'REJECTED',
   /** The inbox has the same id with other content. */
   COLLISION: 'COLLISION',
+  /** The record is older than what the inbox has purged, so it may be a duplicate. */
+  EXPIRED: 'EXPIRED',
   /** The listener kept throwing `RetryLater`, or its database stayed unavailable. */
   RETRIES_EXHAUSTED: 'RETRIES_EXHAUSTED',
   /** The listener kept throwing another error, or kept exceeding its deadline. */
   LISTENER_FAILED: 'LISTENER_FAILED',
+  /** Only in a hold: the partition no longer has the offset. Skipping continues at its first remaining record. */
+  OFFSET_OUT_OF_RANGE: 'OFFSET_OUT_OF_RANGE',
 } as const;
 export type FailureCode = (typeof FailureCode)[keyof typeof FailureCode];
 
@@ -39,7 +43,10 @@ export const FailureHeader = {
   LAST_AT: 'mmmq-failure-last-at',
   /** SHA-256 of the original value, in hexadecimal. */
   SHA256: 'mmmq-failure-sha256',
-  /** `RAW`, or `SANITIZED` if the key, the value and the producer's headers are omitted. Only `RAW` can be replayed. */
+  /**
+   * `RAW`; `SANITIZED` if the key, the value and the producer's headers are omitted; or `BATCH` if the value is a whole
+   * record batch that cannot be decoded. Only `RAW` can be replayed.
+   */
   CONTENT: 'mmmq-failure-content',
   /** Only in a retry topic: the record is not delivered before this time. */
   RETRY_AT: 'mmmq-failure-retry-at',

@@ -24,6 +24,16 @@ export interface ReplayRecord<Message> {
   readonly contractId: string | undefined;
   /** SHA-256 of the original value, in hexadecimal. */
   readonly documentSha256: string;
+  /** For a dead letter: why it is one, and the position of the original record. */
+  readonly failure?:
+    | {
+        readonly code: string;
+        readonly reason: string;
+        readonly topic: string;
+        readonly partition: number;
+        readonly offset: string;
+      }
+    | undefined;
   /** What the listener executor takes. Undefined for a sanitized dead letter or a record that cannot be decoded. */
   readonly message: Message | undefined;
 }

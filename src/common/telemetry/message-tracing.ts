@@ -19,6 +19,8 @@ export interface MessageStep<Result> {
   /** Undefined for a published batch, which may have several. */
   readonly topic: string | undefined;
   readonly dispatcher?: string | undefined;
+  /** What carried the message. `mmmq` by default. */
+  readonly system?: string | undefined;
   /** Classifies a result that is a failure. */
   readonly errorTypeOf?: ((result: Result) => string | undefined) | undefined;
 }
@@ -38,9 +40,9 @@ export function isTraced(traceparent: unknown): boolean {
 
 /** Runs the work in a span. The work starts synchronously, so calls keep their order. */
 export async function inMessageSpan<Result>(step: MessageStep<Result>, work: () => Promise<Result>): Promise<Result> {
-  const { name, parent, topic, dispatcher, errorTypeOf } = step;
+  const { name, parent, topic, dispatcher, system = 'mmmq', errorTypeOf } = step;
   const span = tracing.begin(topic === undefined ? name : `${name} ${topic}`, STEPS[name].kind, parent, {
-    'messaging.system': 'mmmq',
+    'messaging.system': system,
     'messaging.operation.name': name,
     'messaging.operation.type': STEPS[name].type,
     ...(topic && { 'messaging.destination.name': topic }),

@@ -109,5 +109,5 @@ function clientProblem({ clientVersion, nodeMajor }: InstalledVersions, { record
 }
 
 function notQualified(problem: string): MmmqError {
-  return new MmmqError(ErrorCode.KAFKA_NOT_QUALIFIED, `cannot start the Kafka publisher: ${problem}`);
+  return new MmmqError(ErrorCode.KAFKA_NOT_QUALIFIED, `cannot start the Kafka client: ${problem}`);
 }

@@ -2,6 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { ContractCatalogue } from 'mmmq/contracts';
 import { DiskQueue } from 'mmmq/disk-queue';
 import { KafkaModule } from 'mmmq/kafka';
+import { KafkaConsumerModule } from 'mmmq/kafka-consumer';
 import { OutboxDatabase } from 'mmmq/outbox';
 import { TestingBroker } from 'mmmq/testing';
 
@@ -32,5 +33,5 @@ export async function useOtherSubpaths(): Promise<Record<string, unknown>> {
   await database.close();
 
   const contracts = (await ContractCatalogue.compile({})) instanceof ContractCatalogue;
-  return { depth, offset, rows, contracts, kafka: KafkaModule.name };
+  return { depth, offset, rows, contracts, kafka: KafkaModule.name, kafkaConsumer: KafkaConsumerModule.name };
 }

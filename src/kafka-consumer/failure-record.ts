@@ -1,0 +1,100 @@
+import { FailureCode, FailureHeader } from '../common/inbound/index.js';
+import type { RawKafkaRecord } from '../kafka/protocol/index.js';
+import { RecordHeader } from '../kafka/publisher/index.js';
+import { BridgeHeader, FAILURE_HEADERS, sha256Of, type Defect, type InboundRecord } from './inbound-record.js';
+import type { SubscriptionSettings } from './kafka-consumer.settings.js';
+
+/** The final result of a record in one topic. */
+export interface Failure extends Defect {
+  /** Listener calls in all topics so far. */
+  readonly attempts: number;
+  readonly firstAtMs: number;
+  readonly lastAtMs: number;
+  /** Set if the record continues in the next retry topic. */
+  readonly isRetried?: boolean;
+}
+
+export interface FailureRecordOptions {
+  readonly subscription: Pick<SubscriptionSettings, 'id' | 'idHeader'>;
+  readonly id: string;
+  readonly isSanitized: boolean;
+  readonly retryAtMs?: number | undefined;
+}
+
+const MAX_REASON_LENGTH = 1000;
+const MAX_IDENTITY_LENGTH = 256;
+const IDENTITY_HEADERS = [
+  RecordHeader.ID,
+  RecordHeader.CONTRACT_ID,
+  RecordHeader.PAYLOAD_VERSION,
+  BridgeHeader.TOPIC,
+  BridgeHeader.ID,
+];
+
+/** @param retryTopic the topic that the record goes to, unless it is the dead-letter topic */
+export function failureIdOf(
+  { origin }: InboundRecord,
+  clusterId: string,
+  subscription: string,
+  retryTopic = '',
+): string {
+  return sha256Of(
+    JSON.stringify([clusterId, origin.topicId, origin.partition, origin.offset, subscription, retryTopic]),
+  );
+}
+
+/** The reason as it may be stored. A listener's error may quote the content, so `SANITIZED` omits it. */
+export function storedReasonOf(
+  { code, reason }: Defect,
+  { isBatch = false }: InboundRecord,
+  { deadLetterContent }: Pick<SubscriptionSettings, 'deadLetterContent'>,
+): string {
+  if (deadLetterContent === 'SANITIZED' && code !== FailureCode.OVERSIZED && !isBatch)
+    return "see the application's log";
+  return reason.slice(0, MAX_REASON_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, ' ');
+}
+
+/**
+ * Builds a dead letter or a retry record. Earlier failure headers are replaced, so headers never accumulate. The
+ * timestamp is the time of the failure, because Kafka measures retention from it.
+ */
+export function failureRecordOf(
+  inbound: InboundRecord,
+  failure: Failure,
+  options: FailureRecordOptions,
+): RawKafkaRecord {
+  const { record, origin, isBatch = false } = inbound;
+  const { subscription, id, isSanitized, retryAtMs } = options;
+  const kept = isSanitized
+    ? identityHeadersOf(inbound, subscription.idHeader)
+    : record.headers.filter(([name]) => !FAILURE_HEADERS.has(name));
+  const intact = isBatch ? 'BATCH' : 'RAW';
+  const added = {
+    [FailureHeader.ID]: id,
+    [FailureHeader.SUBSCRIPTION]: subscription.id,
+    [FailureHeader.TOPIC]: origin.topic,
+    [FailureHeader.TOPIC_ID]: origin.topicId,
+    [FailureHeader.PARTITION]: origin.partition,
+    [FailureHeader.OFFSET]: origin.offset,
+    [FailureHeader.TIMESTAMP]: origin.timestampMs,
+    [FailureHeader.CODE]: failure.code,
+    [FailureHeader.REASON]: failure.reason,
+    [FailureHeader.ATTEMPTS]: failure.attempts,
+    [FailureHeader.FIRST_AT]: failure.firstAtMs,
+    [FailureHeader.LAST_AT]: failure.lastAtMs,
+    [FailureHeader.SHA256]: sha256Of(record.value),
+    [FailureHeader.CONTENT]: isSanitized ? 'SANITIZED' : intact,
+    ...(retryAtMs === undefined ? {} : { [FailureHeader.RETRY_AT]: retryAtMs }),
+  };
+  return {
+    key: isSanitized ? null : record.key,
+    value: isSanitized ? Buffer.alloc(0) : record.value,
+    headers: [...kept, ...Object.entries(added).map(([name, value]) => [name, String(value)] as const)],
+    timestampMs: failure.lastAtMs,
+  };
+}
+
+function identityHeadersOf({ headers }: InboundRecord, idHeader: string): RawKafkaRecord['headers'] {
+  const names = new Set([...IDENTITY_HEADERS, idHeader]);
+  return [...headers].filter(([name, value]) => names.has(name) && value.length <= MAX_IDENTITY_LENGTH);
+}

@@ -1,0 +1,67 @@
+import { expect, it } from '@jest/globals';
+import { recordAt, subscriptionOf } from '../../test/support/model-partition.js';
+import type { InboundMessage } from '../consumer/index.js';
+import { bridgedRecordOf } from '../kafka/bridge/bridged-record.js';
+import type { FetchedRecord } from '../kafka/fetch/index.js';
+import { messageOf, readRecord } from './inbound-record.js';
+
+const SOURCE = { clusterId: 'cluster', topic: 'orders', topicId: 'T', partition: 3 };
+const TRACEPARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
+
+function read(record: FetchedRecord, idHeader?: string): InboundMessage {
+  const subscription = subscriptionOf({ idHeader });
+  return messageOf(readRecord(record, SOURCE, subscription), subscription, 1, new AbortController().signal);
+}
+
+function bridged(stored: object, kafkaOffset: number): FetchedRecord {
+  const { key, value, headers } = bridgedRecordOf(Buffer.from(JSON.stringify(stored)), {
+    topic: 'order.created',
+    offset: 7,
+  });
+  return { ...recordAt(kafkaOffset, value, Object.fromEntries(headers)), key: Buffer.from(key ?? '') };
+}
+
+it("restores a bridged message as the broker's dispatcher would deliver it", () => {
+  const fields = { id: 'm-1', key: 'k', timestamp: 5, headers: { id: 'own' }, traceparent: TRACEPARENT };
+  const { context, content, accompanying } = read(bridged({ topic: 'order.created', content: { a: 1 }, ...fields }, 0));
+  expect(context).toMatchObject({ ...fields, topic: 'order.created', transport: 'kafka', partition: 3, offset: 0 });
+  expect([Object.keys(context.headers), content.toString(), accompanying]).toEqual([['id'], '{"a":1}', undefined]);
+});
+
+it('gives both copies of a bridged message without an id the same id, and no key', () => {
+  const contexts = [0, 1].map(
+    (offset) => read(bridged({ topic: 'order.created', content: 1, timestamp: 5 }, offset)).context,
+  );
+  expect(contexts).toMatchObject([0, 1].map(() => ({ id: 'mmmq:7:5', key: undefined })));
+});
+
+it('has the headers and the key of an event checked against its envelope', () => {
+  const headers = { id: 'e-1', 'contract-id': 'order.placed', 'payload-version': '2' };
+  const { context, accompanying } = read(recordAt(0, '{}', headers), 'ce_id');
+  expect([context.id, accompanying]).toEqual([
+    'e-1',
+    { eventId: 'e-1', contractId: 'order.placed', payloadVersion: '2', partitionKey: 'key' },
+  ]);
+});
+
+it.each([
+  [{ id: 'a' }, undefined, 'a'],
+  [{ id: 'a', ce_id: 'b' }, 'ce_id', 'b'],
+  [{ id: '' }, undefined, 'kafka:T:3:4'],
+  [{ 'mmmq-failure-offset': '1' }, undefined, 'kafka:T:3:4'],
+])('identifies a plain record with the headers %j and idHeader %s as %s', (headers, idHeader, id) => {
+  expect(read(recordAt(4, '{}', headers), idHeader).context.id).toBe(id);
+});
+
+it('omits a key and headers that are not text, an invalid trace context and a missing timestamp', () => {
+  const binary = Buffer.from([0xff]);
+  const headers = [
+    ['a', binary],
+    ['b', null],
+    ['__proto__', Buffer.from('x')],
+    ['traceparent', Buffer.from('no')],
+  ] as const;
+  const { context } = read({ ...recordAt(0), timestampMs: -1, key: binary, headers });
+  expect(context).toMatchObject({ key: undefined, timestamp: undefined, traceparent: undefined });
+  expect(Object.entries(context.headers)).toEqual([['__proto__', 'x']]);
+});

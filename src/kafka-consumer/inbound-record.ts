@@ -1,0 +1,194 @@
+import { isUtf8 } from 'node:buffer';
+import { createHash } from 'node:crypto';
+import { FailureCode, FailureHeader } from '../common/inbound/index.js';
+import type { InboundMessage } from '../consumer/index.js';
+import type { FetchedRecord, UnreadableBatch } from '../kafka/fetch/index.js';
+import { RecordHeader } from '../kafka/publisher/index.js';
+import { traceContextOf } from '../message/index.js';
+import type { SubscriptionSettings } from './kafka-consumer.settings.js';
+import type { SourcePartition } from './partition-position.js';
+
+/** Where a record was first read. A retry topic or a dead letter does not change it. */
+export interface Origin extends Omit<SourcePartition, 'clusterId'> {
+  readonly offset: number;
+  readonly timestampMs: number;
+}
+
+/** Why a record cannot be passed to a listener. */
+export interface Defect {
+  readonly code: FailureCode;
+  readonly reason: string;
+}
+
+/** A record with what is known of its history. */
+export interface InboundRecord {
+  readonly record: FetchedRecord;
+  /** The offset after it. */
+  readonly nextOffset: number;
+  readonly origin: Origin;
+  /** The last value of each header that is UTF-8 text. */
+  readonly headers: ReadonlyMap<string, string>;
+  /** Listener calls before it reached this topic. */
+  readonly earlierAttempts: number;
+  readonly firstFailedAtMs?: number | undefined;
+  readonly retryAtMs?: number | undefined;
+  readonly defect?: Defect | undefined;
+  /** The value is a whole batch that cannot be decoded. */
+  readonly isBatch?: boolean;
+}
+
+type ReadingSettings = Pick<SubscriptionSettings, 'id' | 'idHeader' | 'maxRecordBytes'>;
+
+/** The headers that the Kafka bridge adds to a broker's message. */
+export const BridgeHeader = {
+  TOPIC: 'mmmq-topic',
+  OFFSET: 'mmmq-offset',
+  ID: 'mmmq-message-id',
+  TIMESTAMP: 'mmmq-timestamp',
+  REDRIVE: 'mmmq-redrive',
+  REPLAY: 'mmmq-replay',
+} as const;
+
+export const FAILURE_HEADERS: ReadonlySet<string> = new Set(Object.values(FailureHeader));
+/** Headers that become fields of the context. All others are the producer's. */
+const RESERVED: ReadonlySet<string> = new Set([
+  ...FAILURE_HEADERS,
+  ...Object.values(BridgeHeader),
+  RecordHeader.TRACEPARENT,
+  RecordHeader.TRACESTATE,
+]);
+const MAX_HEADERS = 256;
+const INTEGER = /^-?\d{1,15}$/;
+
+/** Reads a record of the subscription's own topic. Failure headers are not trusted there: any producer can set them. */
+export function readRecord(record: FetchedRecord, source: SourcePartition, settings: ReadingSettings): InboundRecord {
+  const { topic, topicId, partition } = source;
+  const { offset, timestampMs } = record;
+  const headers = new Map<string, string>();
+  for (const [name, value] of record.headers) if (value !== null && isUtf8(value)) headers.set(name, value.toString());
+  const origin = { topic, topicId, partition, offset, timestampMs };
+  return { record, nextOffset: offset + 1, origin, headers, earlierAttempts: 0, defect: defectOf(record, settings) };
+}
+
+/** Reads a record of a retry or dead-letter topic. */
+export function readFailedRecord(
+  record: FetchedRecord,
+  source: SourcePartition,
+  settings: ReadingSettings,
+): InboundRecord {
+  const read = readRecord(record, source, settings);
+  const { headers } = read;
+  const [topic, topicId] = [headers.get(FailureHeader.TOPIC), headers.get(FailureHeader.TOPIC_ID)];
+  const [partition, offset, timestampMs, attempts, firstFailedAtMs, retryAtMs] = (
+    ['PARTITION', 'OFFSET', 'TIMESTAMP', 'ATTEMPTS', 'FIRST_AT', 'RETRY_AT'] as const
+  ).map((name) => integerOf(headers.get(FailureHeader[name])));
+  const isOwn = headers.get(FailureHeader.SUBSCRIPTION) === settings.id;
+  if (!isOwn || !topic || !topicId || partition === undefined || offset === undefined || timestampMs === undefined) {
+    const reason = `the record was not written to ${source.topic} by the subscription ${settings.id}`;
+    return { ...read, defect: { code: FailureCode.INVALID, reason } };
+  }
+  const origin = { topic, topicId, partition, offset, timestampMs };
+  return { ...read, origin, earlierAttempts: attempts ?? 0, firstFailedAtMs, retryAtMs };
+}
+
+/** Represents a batch that cannot be decoded as one record, so that it becomes one dead letter. */
+export function readUnreadable(
+  batch: UnreadableBatch,
+  offset: number,
+  source: SourcePartition,
+  settings: ReadingSettings,
+): InboundRecord {
+  const record = { offset, timestampMs: -1, key: null, value: batch.bytes, headers: [] };
+  const nextOffset = Math.max(batch.nextOffset, offset + 1);
+  const defect = {
+    code: batch.kind === 'TOO_LARGE' ? FailureCode.OVERSIZED : FailureCode.INVALID,
+    reason: `the batch at offsets ${offset} to ${nextOffset - 1} cannot be read: ${batch.reason}`,
+  };
+  return { ...readRecord(record, source, settings), nextOffset, defect, isBatch: true };
+}
+
+/** Converts a contract event, a bridged message or any other record. The record must have no defect. */
+export function messageOf(
+  inbound: InboundRecord,
+  settings: ReadingSettings,
+  attempt: number,
+  signal: AbortSignal,
+): InboundMessage {
+  const { record, origin, headers } = inbound;
+  const bridgedTopic = headers.get(BridgeHeader.TOPIC);
+  const key = record.key !== null && isUtf8(record.key) ? record.key.toString() : undefined;
+  const trace = traceContextOf(headers.get(RecordHeader.TRACEPARENT), headers.get(RecordHeader.TRACESTATE));
+  const ownHeaders = Object.create(null) as Record<string, string>;
+  for (const [name, value] of headers) if (!RESERVED.has(name)) ownHeaders[name] = value;
+  const context = {
+    transport: 'kafka',
+    topic: bridgedTopic ?? origin.topic,
+    partition: origin.partition,
+    offset: origin.offset,
+    attempt,
+    dispatcher: settings.id,
+    id: idOf(inbound, settings),
+    // The bridge uses the topic as the key of a message that has none.
+    key: key === bridgedTopic ? undefined : key,
+    headers: ownHeaders,
+    timestamp: timestampOf(inbound),
+    traceparent: trace?.traceparent,
+    tracestate: trace?.tracestate,
+    redrive: headers.get(BridgeHeader.REDRIVE),
+    replay: headers.get(BridgeHeader.REPLAY),
+    signal,
+  } as const;
+  const contractId = bridgedTopic === undefined ? headers.get(RecordHeader.CONTRACT_ID) : undefined;
+  const accompanying =
+    contractId === undefined
+      ? undefined
+      : {
+          contractId,
+          eventId: headers.get(RecordHeader.ID),
+          payloadVersion: headers.get(RecordHeader.PAYLOAD_VERSION),
+          partitionKey: key,
+        };
+  return { context, content: record.value as Buffer, accompanying };
+}
+
+/** The producer's id. A record without one is identified by its position, which no redelivery or retry changes. */
+export function idOf({ headers, origin }: InboundRecord, { idHeader }: ReadingSettings): string {
+  const bridgedOffset = headers.has(BridgeHeader.TOPIC) ? headers.get(BridgeHeader.OFFSET) : undefined;
+  // The bridge may write a message twice, at two Kafka offsets. The append time tells apart a topic that was recreated.
+  if (bridgedOffset !== undefined)
+    return headers.get(BridgeHeader.ID) ?? `mmmq:${bridgedOffset}:${headers.get(BridgeHeader.TIMESTAMP) ?? ''}`;
+  const given = headers.get(headers.has(RecordHeader.CONTRACT_ID) ? RecordHeader.ID : idHeader);
+  return given || `kafka:${origin.topicId}:${origin.partition}:${origin.offset}`;
+}
+
+export function timestampOf({ headers, origin }: InboundRecord): number | undefined {
+  return integerOf(headers.get(BridgeHeader.TIMESTAMP)) ?? (origin.timestampMs < 0 ? undefined : origin.timestampMs);
+}
+
+export function sha256Of(bytes: Buffer | string | null): string {
+  return createHash('sha256')
+    .update(bytes ?? '')
+    .digest('hex');
+}
+
+/** Failure headers do not count, or a record could outgrow the limits on its way through the retry topics. */
+function defectOf({ key, value, headers }: FetchedRecord, { maxRecordBytes }: ReadingSettings): Defect | undefined {
+  let [bytes, count] = [(key?.length ?? 0) + (value?.length ?? 0), 0];
+  for (const [name, text] of headers) {
+    if (FAILURE_HEADERS.has(name)) continue;
+    bytes += name.length + (text?.length ?? 0);
+    count += 1;
+  }
+  if (bytes > maxRecordBytes)
+    return {
+      code: FailureCode.OVERSIZED,
+      reason: `the record has ${bytes} bytes; maxRecordBytes is ${maxRecordBytes}`,
+    };
+  if (count > MAX_HEADERS)
+    return { code: FailureCode.OVERSIZED, reason: `the record has ${count} headers; the limit is ${MAX_HEADERS}` };
+  return value === null ? { code: FailureCode.INVALID, reason: 'the record has no value' } : undefined;
+}
+
+function integerOf(text: string | undefined): number | undefined {
+  return text !== undefined && INTEGER.test(text) ? Number(text) : undefined;
+}

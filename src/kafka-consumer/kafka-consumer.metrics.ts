@@ -1,0 +1,99 @@
+import type { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { FailureCode } from '../common/inbound/index.js';
+import { loadPromClient, type MetricsRegistry } from '../common/telemetry/index.js';
+import { ConsumerState, type ConsumerStatus, type SubscriptionStatus } from './consumer-status.js';
+import type { KafkaConsumerObserver } from './kafka-consumer.observer.js';
+
+type PromClient = typeof import('prom-client');
+type EventOf<Name extends keyof KafkaConsumerObserver> = Parameters<NonNullable<KafkaConsumerObserver[Name]>>[0];
+
+const PREFIX = 'messaging_kafka_consumer_';
+const SECONDS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60];
+
+/** Label values come from fixed lists and the options, never from ids, keys or error messages. */
+export class KafkaConsumerMetrics implements KafkaConsumerObserver {
+  private readonly records: Counter;
+  private readonly listenerSeconds: Histogram;
+  private readonly commits: Counter;
+  private readonly writes: Counter;
+  private readonly assignments: Counter;
+
+  private constructor({ Counter, Gauge, Histogram }: PromClient, registry: Registry, statusOf: () => ConsumerStatus) {
+    const common = (
+      name: string,
+      help: string,
+      labels: readonly string[],
+    ): { name: string; help: string; labelNames: string[]; registers: Registry[] } => ({
+      name: `${PREFIX}${name}`,
+      help,
+      labelNames: ['subscription', ...labels],
+      registers: [registry],
+    });
+    const gauge = (
+      name: string,
+      help: string,
+      labels: readonly string[],
+      fill: (into: Gauge, from: SubscriptionStatus) => void,
+    ): Gauge =>
+      new Gauge({
+        ...common(name, help, labels),
+        collect() {
+          this.reset();
+          for (const subscription of statusOf().subscriptions) fill(this, subscription);
+        },
+      });
+    this.records = new Counter(common('records_total', 'Records by result', ['result', 'code']));
+    this.listenerSeconds = new Histogram({
+      ...common('listener_seconds', 'Duration of listener calls', ['outcome']),
+      buckets: SECONDS,
+    });
+    this.commits = new Counter(common('commits_total', 'Offset commits by result', ['result']));
+    this.writes = new Counter(common('writes_total', 'Writes of dead letters and retry records', ['outcome']));
+    this.assignments = new Counter(common('assignments_total', 'Rebalances completed by this member', []));
+    gauge('ready', '1 if the subscription is READY or DEGRADED', [], (into, { id, state }) =>
+      into.set({ subscription: id }, state === ConsumerState.READY || state === ConsumerState.DEGRADED ? 1 : 0),
+    );
+    gauge('lag', 'Offsets that are not finished yet', ['topic', 'partition'], (into, { id, partitions }) => {
+      for (const { topic, partition, lag } of partitions)
+        if (lag !== undefined) into.set({ subscription: id, topic, partition }, lag);
+    });
+    gauge(
+      'problems',
+      'Stopped or held partitions, and problems of the subscription',
+      ['code'],
+      (into, { id, problem, partitions }) => {
+        for (const each of [problem, ...partitions.map((partition) => partition.problem)])
+          if (each !== undefined) into.inc({ subscription: id, code: each.code });
+      },
+    );
+    // Prometheus sees no increase in a series that first appears with the value 1.
+    for (const { id } of statusOf().subscriptions)
+      for (const code of Object.values(FailureCode))
+        if (code !== FailureCode.OFFSET_OUT_OF_RANGE)
+          this.records.inc({ subscription: id, result: 'dead_lettered', code }, 0);
+  }
+
+  static async open(registry: MetricsRegistry, statusOf: () => ConsumerStatus): Promise<KafkaConsumerMetrics> {
+    return new KafkaConsumerMetrics(await loadPromClient<PromClient>(), registry as Registry, statusOf);
+  }
+
+  called({ subscription, outcome, durationMs }: EventOf<'called'>): void {
+    this.listenerSeconds.observe({ subscription, outcome }, durationMs / 1000);
+  }
+
+  finished({ subscription, result, code }: EventOf<'finished'>): void {
+    this.records.inc({ subscription, result, code: code ?? 'none' });
+  }
+
+  committed(labels: EventOf<'committed'>): void {
+    this.commits.inc(labels);
+  }
+
+  written(labels: EventOf<'written'>): void {
+    this.writes.inc(labels);
+  }
+
+  assigned(labels: EventOf<'assigned'>): void {
+    this.assignments.inc(labels);
+  }
+}

@@ -1,0 +1,107 @@
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
+import { Test } from '@nestjs/testing';
+import { describe, expect, it } from '@jest/globals';
+import { recordingLogger } from '../../test/support/disk-queue.js';
+import { until } from '../../test/support/until.js';
+import { consumerStatusOf, subscriptionStatusOf, type ProblemCode } from './consumer-status.js';
+import {
+  KafkaConsumer,
+  KafkaConsumerHealthIndicator,
+  KafkaConsumerModule,
+  type KafkaConsumerOptions,
+} from './index.js';
+
+const SUBSCRIPTION = { id: 'billing', topic: 'orders' };
+const RETRY = { topic: 'retry', delayMs: 1 };
+
+function optionsOf(changes: object = {}, subscription: object = {}): KafkaConsumerOptions {
+  const subscriptions = [{ ...SUBSCRIPTION, ...subscription }];
+  return { bootstrapServers: ['localhost:1'], securityProfile: 'local-plaintext-v1', subscriptions, ...changes };
+}
+
+describe('the options', () => {
+  it.each([
+    [{ subscriptions: [] }, {}, 'subscriptions of KafkaConsumerModule'],
+    [{ groupId: 'a' }, {}, /groupId .*is unknown/],
+    [{ securityProfile: undefined }, {}, 'securityProfile'],
+    [{ bootstrapServers: ['kafka.example:9092'] }, {}, 'must be a loopback host'],
+    [{ concurrency: 0 }, {}, 'concurrency'],
+    [{ holds: null }, {}, 'must be a hold store'],
+    [{ metrics: {} }, {}, 'prom-client registry'],
+    [{ subscriptions: [SUBSCRIPTION, SUBSCRIPTION] }, {}, /subscriptions\[1\]\.id .*already used/],
+    [{ subscriptions: [SUBSCRIPTION, { id: 'b', topic: 'b', groupId: 'billing' }] }, {}, /groupId .*already used/],
+    [{}, { id: undefined }, 'subscriptions[0].id'],
+    [{}, { topic: 'order.*' }, 'must be a Kafka topic name'],
+    [{}, { startAt: 'earliest' }, 'must be one of EARLIEST, LATEST, COMMITTED'],
+    [{}, { deadLetterTopic: 'orders' }, 'must not be a topic that the subscription consumes'],
+    [{}, { retry: { initialDelayMs: 60_000 } }, 'must be at least initialDelayMs'],
+    [{}, { retryTopics: [{ topic: 'retry' }] }, 'retryTopics[0].delayMs'],
+    [{}, { retryTopics: [RETRY, RETRY] }, 'no other step or subscription'],
+    [{}, { retryTopics: [RETRY], ordering: 'STRICT' }, 'they reorder records'],
+  ])('%j with the subscription %j are rejected', (changes, subscription, message) => {
+    expect(() => KafkaConsumerModule.forRoot(optionsOf(changes, subscription))).toThrow(message);
+  });
+});
+
+describe('startup', () => {
+  it.each([
+    [{}, { ordering: 'STRICT' }, 'needs a hold store; import InboxModule'],
+    [{}, { onListenerFailure: 'HOLD' }, 'needs a hold store; import InboxModule'],
+    [
+      { securityProfile: 'kafka-tls-server-auth-v1', credentials: { ca: 'env:MMMQ_NO_SUCH_CA' } },
+      {},
+      'MMMQ_NO_SUCH_CA',
+    ],
+  ])('fails with %j and the subscription %j', async (changes, subscription, message) => {
+    const imports = [KafkaConsumerModule.forRoot(optionsOf(changes, subscription))];
+    await expect((await Test.createTestingModule({ imports }).compile()).init()).rejects.toThrow(message);
+  });
+
+  it('fails if the module is imported without options', async () => {
+    await expect(Test.createTestingModule({ imports: [KafkaConsumerModule] }).compile()).rejects.toThrow('forRoot');
+  });
+
+  it('succeeds while Kafka is down, and readiness says why', async () => {
+    const server = createServer((socket) => socket.destroy());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const bootstrapServers = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
+    const useFactory = (): KafkaConsumerOptions => optionsOf({ bootstrapServers, logger: recordingLogger().logger });
+    const app = await (
+      await Test.createTestingModule({ imports: [KafkaConsumerModule.forRootAsync({ useFactory })] }).compile()
+    ).init();
+    try {
+      await until(() => app.get(KafkaConsumer).status.state === 'NOT_READY');
+      expect(await app.get(KafkaConsumerHealthIndicator).isReady()).toEqual({
+        kafkaConsumer: {
+          status: 'down',
+          state: 'NOT_READY',
+          reasons: [expect.stringMatching(/^billing: KAFKA_FAILED: no broker responded/)],
+        },
+      });
+    } finally {
+      await app.close();
+      server.close();
+    }
+    expect(app.get(KafkaConsumer).status.state).toBe('CLOSED');
+  });
+});
+
+it.each<[boolean, boolean, ProblemCode[], string]>([
+  [true, false, [], 'STARTING'],
+  [true, true, [], 'READY'],
+  [true, true, ['HELD'], 'DEGRADED'],
+  [true, true, ['HELD', 'WRITE_FAILED'], 'NOT_READY'],
+  [true, true, ['OFFSET_OUT_OF_RANGE'], 'NOT_READY'],
+  [false, true, ['WRITE_FAILED'], 'DEGRADED'],
+])('required %s, joined %s and the problems %j are %s', (required, hasJoined, codes, state) => {
+  const partitions = codes.map((code, partition) => ({
+    topic: 'orders',
+    partition,
+    position: 0,
+    lag: 0,
+    problem: { code, reason: '' },
+  }));
+  const subscription = subscriptionStatusOf({ id: 'billing', required }, hasJoined, undefined, partitions);
+  expect(consumerStatusOf([subscription], false).state).toBe(state);
+});

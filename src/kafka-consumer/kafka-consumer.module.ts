@@ -1,0 +1,119 @@
+import {
+  Inject,
+  Module,
+  Optional,
+  type DynamicModule,
+  type FactoryProvider,
+  type ModuleMetadata,
+  type OnApplicationBootstrap,
+} from '@nestjs/common';
+import { ModulesContainer } from '@nestjs/core';
+import { HOLD_STORE, REPLAY_SOURCE, type HoldStore } from '../common/inbound/index.js';
+import { distinctModule } from '../common/options/index.js';
+import { executorModule, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import { KafkaConsumerHealthIndicator } from './kafka-consumer.health-indicator.js';
+import { KafkaConsumerMetrics } from './kafka-consumer.metrics.js';
+import type { KafkaConsumerOptions } from './kafka-consumer.options.js';
+import { kafkaConsumerSettings, rules, type KafkaConsumerSettings } from './kafka-consumer.settings.js';
+import { KafkaConsumer } from './kafka.consumer.js';
+import { KafkaReplaySource } from './kafka.replay-source.js';
+
+/** Options of `KafkaConsumerModule.forRootAsync`. */
+export interface KafkaConsumerModuleAsyncOptions
+  extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider<KafkaConsumerOptions>, 'inject' | 'useFactory'> {}
+
+const OPTIONS = Symbol('mmmq.kafka-consumer.options');
+const SETTINGS = Symbol('mmmq.kafka-consumer.settings');
+const STARTER = Symbol('mmmq.kafka-consumer.starter');
+
+/**
+ * Passes Kafka records to the `@MessageListener` methods of all providers and controllers:
+ *
+ *     KafkaConsumerModule.forRoot({
+ *       bootstrapServers,
+ *       securityProfile,
+ *       subscriptions: [{ id: 'billing', topic: 'orders' }],
+ *     })
+ *
+ * It exports {@link KafkaConsumer} and {@link KafkaConsumerHealthIndicator}. It does not need `ConsumerModule`.
+ */
+@Module({})
+export class KafkaConsumerModule {
+  /** @internal */
+  constructor(@Optional() @Inject(OPTIONS) options: KafkaConsumerOptions | undefined) {
+    if (options !== undefined) return;
+    throw new MmmqError(
+      ErrorCode.INVALID_SETTINGS,
+      'KafkaConsumerModule was imported without options; import KafkaConsumerModule.forRoot({ … }) instead',
+    );
+  }
+
+  /** @throws {InvalidValueError} if an option is invalid */
+  static forRoot(options: KafkaConsumerOptions): DynamicModule {
+    kafkaConsumerSettings(options);
+    return KafkaConsumerModule.forRootAsync({ useFactory: () => options });
+  }
+
+  /** Like {@link forRoot}, with options from a factory. */
+  static forRootAsync(options: KafkaConsumerModuleAsyncOptions): DynamicModule {
+    rules.object('', options, ['imports', 'inject', 'useFactory']);
+    const { imports = [], inject = [], useFactory } = options;
+    if (typeof useFactory !== 'function') throw rules.invalid('useFactory', undefined, 'must be a function');
+    return distinctModule({
+      module: KafkaConsumerModule,
+      global: true,
+      imports: [...imports, executorModule([], { useFactory: () => ({}) }, 'KafkaConsumerModule')],
+      providers: [{ provide: OPTIONS, inject, useFactory }, ...PROVIDERS, KafkaConsumerHealthIndicator],
+      exports: [KafkaConsumer, KafkaConsumerHealthIndicator],
+    });
+  }
+}
+
+const PROVIDERS: readonly FactoryProvider[] = [
+  {
+    provide: SETTINGS,
+    inject: [OPTIONS],
+    useFactory: (options: KafkaConsumerOptions) => kafkaConsumerSettings(options),
+  },
+  {
+    provide: KafkaConsumer,
+    inject: [SETTINGS, OPTIONS],
+    useFactory: (settings: KafkaConsumerSettings, { logger }: KafkaConsumerOptions) =>
+      new KafkaConsumer(settings, logger),
+  },
+  { provide: STOP_FIRST, inject: [KafkaConsumer], useFactory: (consumer: KafkaConsumer) => () => consumer.close() },
+  {
+    provide: REPLAY_SOURCE,
+    inject: [SETTINGS, KafkaConsumer],
+    useFactory: ({ subscriptions }: KafkaConsumerSettings, consumer: KafkaConsumer) =>
+      new KafkaReplaySource(subscriptions, () => consumer.session),
+  },
+  { provide: STARTER, inject: [OPTIONS, KafkaConsumer, MessageExecutor, ModulesContainer], useFactory: starterOf },
+];
+
+async function starterOf(
+  { metrics, holds }: KafkaConsumerOptions,
+  consumer: KafkaConsumer,
+  executor: MessageExecutor,
+  modules: ModulesContainer,
+): Promise<OnApplicationBootstrap> {
+  const observer = metrics && (await KafkaConsumerMetrics.open(metrics.registry, () => consumer.status));
+  return {
+    async onApplicationBootstrap() {
+      executor.start();
+      await consumer.start({
+        execute: (message) => executor.execute(message),
+        holds: holds ?? holdStoreIn(modules),
+        observer,
+      });
+    },
+  };
+}
+
+function holdStoreIn(modules: ModulesContainer): HoldStore | undefined {
+  const stores = [...modules.values()].map(
+    (module) => module.providers.get(HOLD_STORE)?.instance as HoldStore | undefined,
+  );
+  return stores.find((store) => store !== undefined && store !== null);
+}

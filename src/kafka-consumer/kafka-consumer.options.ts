@@ -1,0 +1,90 @@
+import type { LoggerService } from '@nestjs/common';
+import type { HoldStore } from '../common/inbound/index.js';
+import type { MetricsRegistry } from '../common/telemetry/index.js';
+import type { KafkaConnectionOptions } from '../kafka/settings/index.js';
+
+/** Options of `KafkaConsumerModule.forRoot`. Numbers are integers. Names ending in `Ms` are milliseconds. */
+export interface KafkaConsumerOptions extends KafkaConnectionOptions {
+  readonly subscriptions: readonly KafkaSubscription[];
+  /** Maximum listener calls at a time, over all partitions: 1 to 10,000; 8 by default. */
+  readonly concurrency?: number | undefined;
+  /** How long the group waits for a silent member: 1000 to 1,800,000; 30,000 by default. */
+  readonly sessionTimeoutMs?: number | undefined;
+  /** How long shutdown or a rebalance waits for listeners before it aborts them: 0 to 240,000; 10,000 by default. */
+  readonly drainTimeoutMs?: number | undefined;
+  /** Timeout for one request to a broker: 1000 to 300,000; 10,000 by default. */
+  readonly requestTimeoutMs?: number | undefined;
+  /** Time between checks of a held or stopped partition, and of the topics: 10 to 600,000; 5000 by default. */
+  readonly checkIntervalMs?: number | undefined;
+  /** A batch that decompresses to more is dead-lettered: 1024 to 1 GiB; 64 MiB by default. */
+  readonly maxBatchBytes?: number | undefined;
+  /** Stores holds. By default it is the store of `InboxModule`, if the application has that module. */
+  readonly holds?: HoldStore | undefined;
+  /** `prom-client` registry for metrics. No metrics by default. */
+  readonly metrics?: { readonly registry: MetricsRegistry } | undefined;
+  /** Nest's logger by default. */
+  readonly logger?: LoggerService | undefined;
+}
+
+/** One topic, read by one consumer group. No topic is ever created. */
+export interface KafkaSubscription {
+  /** Names the subscription in holds, dead letters and metrics, and selects the listeners with this `name`. */
+  readonly id: string;
+  readonly topic: string;
+  /** The consumer group. `id` by default. */
+  readonly groupId?: string | undefined;
+  /** Where a partition without a committed offset starts. `COMMITTED` stops it instead. `EARLIEST` by default. */
+  readonly startAt?: 'EARLIEST' | 'LATEST' | 'COMMITTED' | undefined;
+  /**
+   * After a dead letter, `REORDER_TOLERANT` (the default) continues with the next record. `STRICT` holds the partition
+   * until an operator decides, and needs a hold store.
+   */
+  readonly ordering?: 'REORDER_TOLERANT' | 'STRICT' | undefined;
+  /** `<topic>.<id>.dlt` by default. */
+  readonly deadLetterTopic?: string | undefined;
+  /** `SANITIZED` omits the key, the value, the headers and the error's message. `RAW` by default. */
+  readonly deadLetterContent?: 'RAW' | 'SANITIZED' | undefined;
+  /**
+   * What follows when a listener keeps throwing an error other than `Reject` or `RetryLater`. The default is `HOLD` if
+   * there is a hold store and no retry topic, and `DEAD_LETTER` otherwise.
+   */
+  readonly onListenerFailure?: 'HOLD' | 'DEAD_LETTER' | undefined;
+  /** What happens to a record that no listener matches. `DEAD_LETTER` by default. */
+  readonly noListener?: 'DEAD_LETTER' | 'SKIP' | undefined;
+  /** The header with the id of a plain record. `id` by default. */
+  readonly idHeader?: string | undefined;
+  readonly retry?: KafkaRetryOptions | undefined;
+  /** Up to 10 topics that a failing record moves through, so that its partition continues. Not with `STRICT`. */
+  readonly retryTopics?: readonly KafkaRetryTopic[] | undefined;
+  /** Time after which a listener's signal aborts: 1 to 86,400,000; 30,000 by default. */
+  readonly listenerTimeoutMs?: number | undefined;
+  /** A larger record (key, value and headers) is dead-lettered: 1024 to 32 MiB; 2 MiB by default. */
+  readonly maxRecordBytes?: number | undefined;
+  /** Bytes fetched per partition at a time. A larger batch is still read: 1024 to 64 MiB; 256 KiB by default. */
+  readonly fetchBytes?: number | undefined;
+  /**
+   * A partition waits for its offset commit after this many records, so a crash repeats at most this many: 1 to
+   * 100,000; 1 by default. Higher values are faster.
+   */
+  readonly maxUncommitted?: number | undefined;
+  /** If false, the subscription's problems do not affect readiness. True by default. */
+  readonly required?: boolean | undefined;
+}
+
+/** Retries that keep the record's partition waiting. */
+export interface KafkaRetryOptions {
+  /** Calls that may end in an unexpected error: 1 to 1000; 3 by default. `RetryLater` does not count. */
+  readonly maxAttempts?: number | undefined;
+  /** The first delay, which doubles with each failure: 1 to 600,000; 200 by default. */
+  readonly initialDelayMs?: number | undefined;
+  /** The longest delay, also for `RetryLater`: `initialDelayMs` to 3,600,000; 30,000 by default. */
+  readonly maxDelayMs?: number | undefined;
+  /** Time from the first failure after which the next one is final: 0 to 86,400,000; 300,000 by default. */
+  readonly maxElapsedMs?: number | undefined;
+}
+
+export interface KafkaRetryTopic {
+  readonly topic: string;
+  /** How long a record waits in the topic: 0 to 86,400,000. */
+  readonly delayMs: number;
+}

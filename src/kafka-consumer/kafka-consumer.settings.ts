@@ -1,0 +1,199 @@
+import { isObject, OptionRules } from '../common/options/index.js';
+import { dispatcherNameProblem } from '../core/index.js';
+import { CONNECTION_OPTION_NAMES, connectionSettings, type ConnectionSettings } from '../kafka/settings/index.js';
+import type {
+  KafkaConsumerOptions,
+  KafkaRetryOptions,
+  KafkaRetryTopic,
+  KafkaSubscription,
+} from './kafka-consumer.options.js';
+
+type Filled<Options> = { readonly [Name in keyof Options]-?: Exclude<Options[Name], undefined> };
+
+export interface SubscriptionSettings extends Filled<Omit<KafkaSubscription, 'retry' | 'onListenerFailure'>> {
+  readonly retry: Filled<KafkaRetryOptions>;
+  /** The default depends on the hold store, which is known only at startup. */
+  readonly onListenerFailure: KafkaSubscription['onListenerFailure'];
+}
+
+/** Validated options with defaults applied. */
+export interface KafkaConsumerSettings extends Readonly<Record<keyof typeof CONSUMER_RULES, number>> {
+  readonly connection: ConnectionSettings;
+  readonly subscriptions: readonly SubscriptionSettings[];
+}
+
+export const rules = new OptionRules('KafkaConsumerModule');
+
+const KIB = 1024;
+const MIB = KIB * KIB;
+const DAY_MS = 86_400_000;
+const MAX_RETRY_TOPICS = 10;
+const TOPIC = /^(?!\.\.?$)[A-Za-z0-9._-]{1,249}$/;
+const PRINTABLE = /^[\x21-\x7e]{1,200}$/;
+
+const CONSUMER_RULES = {
+  concurrency: { min: 1, max: 10_000, byDefault: 8 },
+  sessionTimeoutMs: { min: 1000, max: 1_800_000, byDefault: 30_000 },
+  drainTimeoutMs: { min: 0, max: 240_000, byDefault: 10_000 },
+  requestTimeoutMs: { min: 1000, max: 300_000, byDefault: 10_000 },
+  checkIntervalMs: { min: 10, max: 600_000, byDefault: 5000 },
+  maxBatchBytes: { min: KIB, max: 1024 * MIB, byDefault: 64 * MIB },
+} as const;
+const SUBSCRIPTION_RULES = {
+  listenerTimeoutMs: { min: 1, max: DAY_MS, byDefault: 30_000 },
+  maxRecordBytes: { min: KIB, max: 32 * MIB, byDefault: 2 * MIB },
+  fetchBytes: { min: KIB, max: 64 * MIB, byDefault: 256 * KIB },
+  maxUncommitted: { min: 1, max: 100_000, byDefault: 1 },
+} as const;
+const RETRY_RULES = {
+  maxAttempts: { min: 1, max: 1000, byDefault: 3 },
+  initialDelayMs: { min: 1, max: 600_000, byDefault: 200 },
+  maxDelayMs: { min: 1, max: 3_600_000, byDefault: 30_000 },
+  maxElapsedMs: { min: 0, max: DAY_MS, byDefault: 300_000 },
+} as const;
+const CHOICES = {
+  startAt: ['EARLIEST', 'LATEST', 'COMMITTED'],
+  ordering: ['REORDER_TOLERANT', 'STRICT'],
+  deadLetterContent: ['RAW', 'SANITIZED'],
+  onListenerFailure: ['HOLD', 'DEAD_LETTER'],
+  noListener: ['DEAD_LETTER', 'SKIP'],
+  required: [true, false],
+} as const;
+const OPTION_NAMES = [
+  ...CONNECTION_OPTION_NAMES,
+  'subscriptions',
+  ...Object.keys(CONSUMER_RULES),
+  'holds',
+  'metrics',
+  'logger',
+];
+const SUBSCRIPTION_NAMES = [
+  'id',
+  'topic',
+  'groupId',
+  'deadLetterTopic',
+  'idHeader',
+  'retry',
+  'retryTopics',
+  ...Object.keys(CHOICES),
+  ...Object.keys(SUBSCRIPTION_RULES),
+];
+
+/** @throws {InvalidValueError} if an option is invalid */
+export function kafkaConsumerSettings(
+  options: KafkaConsumerOptions,
+  env: NodeJS.ProcessEnv = process.env,
+): KafkaConsumerSettings {
+  rules.object('', options, OPTION_NAMES);
+  const { subscriptions: given, holds, metrics } = options;
+  if (!Array.isArray(given) || given.length === 0)
+    throw rules.invalid(
+      'subscriptions',
+      undefined,
+      "must be a non-empty array, such as [{ id: 'billing', topic: 'orders' }]",
+    );
+  if (holds !== undefined && (typeof holds?.find !== 'function' || typeof holds.hold !== 'function'))
+    throw rules.invalid('holds', undefined, 'must be a hold store, with the methods find and hold');
+  if (metrics !== undefined && !isObject(metrics?.registry))
+    throw rules.invalid('metrics', undefined, 'must be { registry } with a prom-client registry');
+  const subscriptions = given.map((each: KafkaSubscription, index) => subscriptionOf(each, `subscriptions[${index}]`));
+  checkDistinct(subscriptions);
+  return {
+    ...rules.integers('', options, CONSUMER_RULES),
+    connection: connectionSettings(options, env),
+    subscriptions,
+  };
+}
+
+/** The topics that a subscription consumes: its own, then its retry topics. */
+export function consumedTopicsOf({ topic, retryTopics }: SubscriptionSettings): readonly string[] {
+  return [topic, ...retryTopics.map((each) => each.topic)];
+}
+
+function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSettings {
+  rules.object(at, options, SUBSCRIPTION_NAMES);
+  const { id, topic, groupId = id, idHeader = 'id', startAt = 'EARLIEST', ordering = 'REORDER_TOLERANT' } = options;
+  const { deadLetterContent = 'RAW', noListener = 'DEAD_LETTER', required = true, onListenerFailure } = options;
+  const idProblem = typeof id === 'string' ? dispatcherNameProblem(id) : 'must be a string';
+  if (idProblem !== undefined) throw rules.invalid(`${at}.id`, id, idProblem);
+  for (const [name, value] of Object.entries({ groupId, idHeader }))
+    if (typeof value !== 'string' || !PRINTABLE.test(value))
+      throw rules.invalid(`${at}.${name}`, value, 'must be 1 to 200 printable ASCII characters without spaces');
+  for (const [name, known] of Object.entries<readonly unknown[]>(CHOICES)) {
+    const value = options[name as keyof typeof CHOICES];
+    if (value !== undefined && !known.includes(value))
+      throw rules.invalid(`${at}.${name}`, value, `must be one of ${known.join(', ')}`);
+  }
+  const retryTopics = retryTopicsOf(options.retryTopics ?? [], `${at}.retryTopics`);
+  if (ordering === 'STRICT' && retryTopics.length > 0)
+    throw rules.invalid(
+      `${at}.retryTopics`,
+      undefined,
+      'cannot be used with STRICT ordering, because they reorder records',
+    );
+  return {
+    id,
+    topic: topicOf(topic, `${at}.topic`),
+    groupId,
+    idHeader,
+    startAt,
+    ordering,
+    deadLetterTopic: topicOf(options.deadLetterTopic ?? `${topic}.${id}.dlt`, `${at}.deadLetterTopic`),
+    deadLetterContent,
+    onListenerFailure,
+    noListener,
+    required,
+    retry: retryOf(options.retry ?? {}, `${at}.retry`),
+    retryTopics,
+    ...rules.integers(at, options, SUBSCRIPTION_RULES),
+  };
+}
+
+function topicOf(topic: string, at: string): string {
+  if (typeof topic === 'string' && TOPIC.test(topic)) return topic;
+  throw rules.invalid(at, topic, 'must be a Kafka topic name: 1 to 249 letters, digits, dots, hyphens and underscores');
+}
+
+function retryOf(options: KafkaRetryOptions, at: string): SubscriptionSettings['retry'] {
+  rules.object(at, options, Object.keys(RETRY_RULES));
+  const retry = rules.integers(at, options, RETRY_RULES);
+  if (retry.maxDelayMs < retry.initialDelayMs)
+    throw rules.invalid(
+      `${at}.maxDelayMs`,
+      retry.maxDelayMs,
+      `must be at least initialDelayMs (${retry.initialDelayMs})`,
+    );
+  return retry;
+}
+
+function retryTopicsOf(options: readonly KafkaRetryTopic[], at: string): readonly KafkaRetryTopic[] {
+  if (!Array.isArray(options) || options.length > MAX_RETRY_TOPICS)
+    throw rules.invalid(at, undefined, `must be an array of at most ${MAX_RETRY_TOPICS} { topic, delayMs }`);
+  return options.map((each: KafkaRetryTopic, index) => {
+    rules.object(`${at}[${index}]`, each, ['topic', 'delayMs']);
+    return {
+      topic: topicOf(each.topic, `${at}[${index}].topic`),
+      delayMs: rules.integer(`${at}[${index}].delayMs`, each.delayMs, { min: 0, max: DAY_MS, byDefault: Number.NaN }),
+    };
+  });
+}
+
+function checkDistinct(subscriptions: readonly SubscriptionSettings[]): void {
+  const retryTopics = subscriptions.flatMap((each) => each.retryTopics.map(({ topic }) => topic));
+  for (const [index, subscription] of subscriptions.entries()) {
+    const at = `subscriptions[${index}]`;
+    for (const name of ['id', 'groupId'] as const)
+      if (subscriptions.slice(0, index).some((other) => other[name] === subscription[name]))
+        throw rules.invalid(`${at}.${name}`, subscription[name], 'is already used by another subscription');
+    const { deadLetterTopic, topic } = subscription;
+    if (consumedTopicsOf(subscription).includes(deadLetterTopic))
+      throw rules.invalid(
+        `${at}.deadLetterTopic`,
+        deadLetterTopic,
+        'must not be a topic that the subscription consumes',
+      );
+    for (const { topic: retryTopic } of subscription.retryTopics)
+      if (retryTopic === topic || retryTopics.filter((each) => each === retryTopic).length > 1)
+        throw rules.invalid(`${at}.retryTopics`, retryTopic, 'must be topics that no other step or subscription uses');
+  }
+}

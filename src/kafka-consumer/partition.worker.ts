@@ -1,0 +1,247 @@
+import { setImmediate } from 'node:timers/promises';
+import { untilAborted } from '../common/async/index.js';
+import { FailureCode, type HoldStore } from '../common/inbound/index.js';
+import { errorMessage, errorStack } from '../core/index.js';
+import type { FetchResult, KafkaReader } from '../kafka/fetch/index.js';
+import type { CommittedOffset } from '../kafka/group/index.js';
+import { KafkaCode, kafkaCodeOf, partitionKey } from '../kafka/protocol/index.js';
+import { ProblemCode, ProblemError, type PartitionStatus } from './consumer-status.js';
+import { FailureRouter, type RouterDependencies } from './failure.router.js';
+import { readFailedRecord, readRecord, readUnreadable, sha256Of, type InboundRecord } from './inbound-record.js';
+import type { RecordResult } from './kafka-consumer.observer.js';
+import { consumedTopicsOf } from './kafka-consumer.settings.js';
+import { PartitionHold } from './partition-hold.js';
+import { isOfEarlierTopic, PartitionPosition, type SourcePartition } from './partition-position.js';
+import { PartitionRun, RevokedError, type Ownership, type PartitionRunDependencies } from './partition-run.js';
+import { RecordAttempts, type AttemptDependencies } from './record.attempts.js';
+
+export interface WorkerDependencies extends AttemptDependencies, RouterDependencies, PartitionRunDependencies {
+  readonly reader: Pick<KafkaReader, 'fetch' | 'offsetOf'>;
+  readonly holds: HoldStore | undefined;
+  /** Checks that the topics are still the ones that were assigned, and revokes the assignment if not. */
+  readonly checkTopics: () => Promise<void>;
+}
+
+export interface PartitionAssignment {
+  readonly source: SourcePartition;
+  readonly ownership: Ownership;
+  readonly cancelled: AbortSignal;
+  readonly committed: CommittedOffset | undefined;
+  /** The work of an earlier generation on this partition, if a listener of it has not returned yet. */
+  readonly predecessor: Promise<unknown> | undefined;
+}
+
+/** Listeners that never wait would otherwise keep heartbeats from being sent. */
+const MAX_BUSY_MS = 10;
+
+/**
+ * Consumes one partition for one generation: fetch, then one record at a time, then commit. It fetches only when it has
+ * no record left, which is the back-pressure.
+ */
+export class PartitionWorker {
+  private readonly run: PartitionRun;
+  private readonly source: SourcePartition;
+  /** 0 for the subscription's topic, and from 1 for its retry topics. */
+  private readonly stage: number;
+  private readonly hold: PartitionHold | undefined;
+  private readonly attempts: RecordAttempts;
+  private readonly failures: FailureRouter;
+  private position: PartitionPosition | undefined;
+  private endOffset: number | undefined;
+
+  constructor(
+    private readonly assignment: PartitionAssignment,
+    private readonly deps: WorkerDependencies,
+  ) {
+    const { source, ownership, cancelled } = assignment;
+    const { subscription, holds } = deps;
+    this.source = source;
+    this.stage = consumedTopicsOf(subscription).indexOf(source.topic);
+    this.run = new PartitionRun(`subscription ${subscription.id}, ${partitionKey(source)}`, ownership, cancelled, deps);
+    this.hold = holds && new PartitionHold(holds, subscription.id, source, this.run, deps.checkIntervalMs);
+    const nextTopic = subscription.retryTopics[this.stage];
+    this.attempts = new RecordAttempts(this.run, nextTopic !== undefined, deps);
+    this.failures = new FailureRouter(this.run, { clusterId: source.clusterId, hold: this.hold, nextTopic }, deps);
+  }
+
+  get status(): PartitionStatus {
+    const { topic, partition } = this.source;
+    const position = this.position?.offset;
+    const lag =
+      position === undefined || this.endOffset === undefined ? undefined : Math.max(0, this.endOffset - position);
+    return { topic, partition, position, lag, problem: this.run.problem };
+  }
+
+  /** Keeps the lag of a partition current while it is not fetched. A failure leaves the last value. */
+  async refreshLag(): Promise<void> {
+    if (this.status.lag === 0 && this.run.problem === undefined) return;
+    this.endOffset = await this.deps.reader.offsetOf(this.source, 'latest').catch(() => this.endOffset);
+  }
+
+  /** Resolves after the revocation, when nothing is in flight and the finished records are committed. Never rejects. */
+  async work(): Promise<void> {
+    try {
+      await this.awaitPredecessor();
+      const position = await this.start();
+      await this.hold?.restore();
+      for (;;) await this.consumeFetch(position);
+    } catch (error) {
+      if (!(error instanceof RevokedError)) {
+        this.run.report(ProblemCode.INTERNAL_ERROR, errorMessage(error));
+        this.deps.logger.error(errorStack(error));
+        return;
+      }
+    }
+    // If this fails, the next owner repeats the records.
+    await this.position?.commit().catch(() => undefined);
+  }
+
+  private async awaitPredecessor(): Promise<void> {
+    const { predecessor } = this.assignment;
+    if (predecessor === undefined) return;
+    this.run.report(ProblemCode.LISTENER_STUCK, 'a listener call from before the rebalance has not returned');
+    await this.run.untilRevoked((signal) => untilAborted(predecessor, signal));
+    this.run.checkOwned();
+    this.run.resolve();
+  }
+
+  private async start(): Promise<PartitionPosition> {
+    const { source, run, deps } = this;
+    const { committed: found } = this.assignment;
+    const committed = isOfEarlierTopic(found?.metadata, source) ? undefined : found?.offset;
+    const offset = committed ?? (await run.persist(ProblemCode.KAFKA_FAILED, () => this.firstOffset()));
+    this.position = new PartitionPosition(offset, committed, source, run, deps);
+    // Without this commit, a restart would choose the start again and could pass over records.
+    await this.position.commit();
+    return this.position;
+  }
+
+  private firstOffset(): Promise<number> {
+    const startAt = this.stage === 0 ? this.deps.subscription.startAt : 'EARLIEST';
+    if (startAt !== 'COMMITTED')
+      return this.deps.reader.offsetOf(this.source, startAt === 'LATEST' ? 'latest' : 'earliest');
+    throw new ProblemError(
+      ProblemCode.NO_COMMITTED_OFFSET,
+      'the group has no offset and startAt is COMMITTED; stop the group and set one with kafka-consumer-groups.sh',
+    );
+  }
+
+  private async consumeFetch(position: PartitionPosition): Promise<void> {
+    const { source, deps } = this;
+    const fetched = await this.run.persist(ProblemCode.KAFKA_FAILED, () => this.fetch(position.offset));
+    if ('firstOffset' in fetched) return await this.crossGap(position, fetched);
+    const read = this.stage === 0 ? readRecord : readFailedRecord;
+    let yieldAtMs = deps.clock.monotonicMs() + MAX_BUSY_MS;
+    for (const record of fetched.records) {
+      await this.consume(read(record, source, deps.subscription), position);
+      if (deps.clock.monotonicMs() < yieldAtMs) continue;
+      await setImmediate();
+      yieldAtMs = deps.clock.monotonicMs() + MAX_BUSY_MS;
+    }
+    position.offset = fetched.nextOffset;
+    const { unreadable } = fetched;
+    // A damaged batch is fetched again, as the first one.
+    if (unreadable !== undefined && unreadable.kind !== 'CHECKSUM')
+      await this.consume(readUnreadable(unreadable, position.offset, source, deps.subscription), position);
+    await position.commit();
+  }
+
+  private async fetch(offset: number): Promise<FetchResult | Gap> {
+    const { source, run, deps } = this;
+    run.checkOwned();
+    let fetched: FetchResult;
+    try {
+      const options = { maxBytes: deps.subscription.fetchBytes, signal: run.ownership.revoked };
+      fetched = await deps.reader.fetch({ topic: source.topic, partition: source.partition, offset }, options);
+    } catch (error) {
+      run.checkOwned();
+      // A recreated topic fails a fetch at least once, and its records must not be read from the old position.
+      await deps.checkTopics();
+      run.checkOwned();
+      if (kafkaCodeOf(error) === KafkaCode.OFFSET_OUT_OF_RANGE) return await this.gapAt(offset);
+      throw error;
+    }
+    this.endOffset = fetched.endOffset;
+    if (fetched.unreadable?.kind !== 'CHECKSUM' || fetched.nextOffset > offset) return fetched;
+    throw new ProblemError(
+      ProblemCode.CORRUPT_BATCH,
+      `the batch at offset ${offset} does not match its checksum; move the partition's leadership to another replica`,
+    );
+  }
+
+  private async gapAt(offset: number): Promise<Gap> {
+    const { reader } = this.deps;
+    const [firstOffset, end] = await Promise.all([
+      reader.offsetOf(this.source, 'earliest'),
+      reader.offsetOf(this.source, 'latest'),
+    ]);
+    const what =
+      offset < firstOffset
+        ? `offsets ${offset} to ${firstOffset - 1} were deleted before they were consumed`
+        : `the position ${offset} is past the end ${end}, so the log was truncated`;
+    if (this.hold !== undefined)
+      return { firstOffset, reason: `${what}; skipping the hold continues at the first remaining record` };
+    throw new ProblemError(
+      ProblemCode.OFFSET_OUT_OF_RANGE,
+      `${what}; stop the group and set its offset with kafka-consumer-groups.sh`,
+    );
+  }
+
+  /** Only an operator's decision moves the position over records that are gone. */
+  private async crossGap(position: PartitionPosition, { firstOffset, reason }: Gap): Promise<void> {
+    const hold = this.hold as PartitionHold;
+    if (hold.skips(position.offset, true)) {
+      this.deps.logger.warn(
+        `${this.run.name}: moved from offset ${position.offset} to ${firstOffset}, as an operator decided`,
+      );
+      position.offset = firstOffset;
+      return await position.commit();
+    }
+    const code = FailureCode.OFFSET_OUT_OF_RANGE;
+    const unknown = { eventId: undefined, documentSha256: sha256Of(null), attempts: 0, deadLetterId: undefined };
+    await hold.place({ offset: BigInt(position.offset), code, reason, ...unknown });
+    await hold.awaitDecision();
+  }
+
+  private async consume(inbound: InboundRecord, position: PartitionPosition): Promise<void> {
+    this.run.checkOwned();
+    const commit = (): Promise<void> => position.commit();
+    if (inbound.retryAtMs !== undefined) await this.awaitRetryTime(inbound.retryAtMs, commit);
+    for (;;) {
+      if (this.hold?.skips(inbound.record.offset, false) === true) {
+        this.count('skipped');
+        break;
+      }
+      const handled = await this.attempts.handle(inbound, commit);
+      if (typeof handled === 'string') {
+        this.count(handled);
+        break;
+      }
+      await commit();
+      const result = await this.failures.route(inbound, handled);
+      this.count(result, handled.code);
+      if (result !== 'held') break;
+      await this.hold?.awaitDecision();
+    }
+    if (position.finish(inbound.nextOffset)) await commit();
+  }
+
+  /** The wait is limited to the topic's delay, in case the writer's clock was ahead. */
+  private async awaitRetryTime(retryAtMs: number, commit: () => Promise<void>): Promise<void> {
+    const { clock, subscription } = this.deps;
+    const waitMs = Math.min(retryAtMs - clock.now(), subscription.retryTopics[this.stage - 1]?.delayMs ?? 0);
+    if (waitMs <= 0) return;
+    await commit();
+    await this.run.sleep(waitMs);
+  }
+
+  private count(result: RecordResult, code?: FailureCode): void {
+    this.deps.observer.emit('finished', { subscription: this.deps.subscription.id, result, code });
+  }
+}
+
+/** The partition does not have the position's offset. */
+interface Gap {
+  readonly firstOffset: number;
+  readonly reason: string;
+}
