@@ -8,6 +8,7 @@ import {
   type Provider,
 } from '@nestjs/common';
 import { brokerOn } from '../broker/broker.module.js';
+import { DelayService } from '../broker/delay/index.js';
 import { DispatcherGroup } from '../broker/dispatcher/index.js';
 import { publishPathOf } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
@@ -127,7 +128,7 @@ function localOf(
       ProducerModule.forRootAsync({
         global: true,
         imports: [settings],
-        inject: [LOCAL_SETTINGS, TopicQueueService],
+        inject: [LOCAL_SETTINGS, TopicQueueService, DelayService],
         useFactory: producerOptions,
       }),
       { module: LocalLifecycleModule, imports: [settings, consumer], providers: [client, dispatchers] },
@@ -135,11 +136,16 @@ function localOf(
   };
 }
 
-function producerOptions({ broker, producer }: LocalSettings, topicQueues: TopicQueueService): ProducerOptions {
+function producerOptions(
+  { broker, producer }: LocalSettings,
+  topicQueues: TopicQueueService,
+  delays: DelayService,
+): ProducerOptions {
   return {
     ...producer,
     broker: BROKER_URL,
-    transport: new InProcessTransport(new PublishEndpoint(topicQueues, broker)),
+    transport: new InProcessTransport(new PublishEndpoint(topicQueues, broker, delays)),
+    clock: topicQueues.clock,
     batch: {
       maxMessages: Math.min(BATCH.maxMessages, broker.batch.maxMessages),
       maxBytes: Math.min(BATCH.maxBytes, broker.batch.maxBytes),

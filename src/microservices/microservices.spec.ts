@@ -181,6 +181,18 @@ describe('a microservice with a broker', () => {
       expect(handled).toMatchObject([{ data: { id: 7 }, context: { ...fields, topic: 'order.record', offset: 0 } }]);
     });
 
+    it('gives a handler a delayed record when it is due, and not a cancelled one', async () => {
+      const emit = (id: string, delayMs: number) =>
+        lastValueFrom(client.emit('order.later', new MmmqRecord(id, { id, delayMs, ttlMs: 3_600_000 })));
+      await emit('never', 3_600_000);
+      expect(await client.unwrap().cancel('order.later', 'never')).toMatchObject({ outcome: 'cancelled' });
+      expect(await client.unwrap().cancel('order.later', 'never')).toMatchObject({ outcome: 'not-pending' });
+      const { outcome, deliverAt } = await emit('soon', 50);
+      await until(() => handled.length === 1);
+      expect([outcome, handled[0]?.data]).toEqual(['delayed', 'soon']);
+      expect(handled[0]?.context.timestamp).toBeGreaterThanOrEqual(deliverAt);
+    });
+
     it('gets a failing message again, which then becomes a dead letter with the reason', async () => {
       act = () => Promise.reject(new Error('no stock'));
       client.emit('order.failing', 1);

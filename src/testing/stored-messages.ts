@@ -10,6 +10,15 @@ export interface TestingMessage {
   readonly headers?: Readonly<Record<string, string>>;
   /** Epoch milliseconds on the test clock. */
   readonly timestamp: number;
+  /** Set if the message was delayed. */
+  readonly deliverAt?: number;
+  readonly ttlMs?: number;
+}
+
+/** A message that waits for its time. */
+export interface TestingDelayedMessage extends Omit<TestingMessage, 'offset' | 'timestamp'> {
+  readonly id: string;
+  readonly deliverAt: number;
 }
 
 /** A message that a dispatcher gave up on. */

@@ -1,20 +1,36 @@
 import { setImmediate } from 'node:timers/promises';
 import type { INestApplicationContext } from '@nestjs/common';
 import type { TestingModule, TestingModuleBuilder } from '@nestjs/testing';
+import { DelayService } from '../broker/delay/index.js';
 import { Dispatcher, type Subscription, WorkerState } from '../broker/dispatcher/index.js';
-import { brokerSettings } from '../broker/settings/index.js';
-import type { Backoff } from '../common/async/index.js';
+import { SchedulesService } from '../broker/schedules/index.js';
+import { brokerSettings, type ScheduleDefinition } from '../broker/settings/index.js';
+import { type Backoff, systemClock } from '../common/async/index.js';
 import { ConsumerEndpoint } from '../consumer/index.js';
 import { DEAD_LETTER_PREFIX, ErrorCode, Host, MmmqError, TopicPattern } from '../core/index.js';
 import { InProcessTransport, PublishEndpoint } from '../in-process/index.js';
 import { messageOf } from '../message/index.js';
-import { Producer, type ProducerTransport } from '../producer/index.js';
+import { type DelayOptions, Producer, type ProducerTransport } from '../producer/index.js';
 import { type ConsumerFault, ConsumerFaults, type FaultOptions } from './consumer-fault.js';
-import { deadLetterIn, type TestingDeadLetter, type TestingMessage, testingMessageOf } from './stored-messages.js';
+import {
+  deadLetterIn,
+  type TestingDeadLetter,
+  type TestingDelayedMessage,
+  type TestingMessage,
+  testingMessageOf,
+} from './stored-messages.js';
 import type { TestingDelivery } from './testing-delivery.js';
 import { TestingClock } from './testing.clock.js';
 import { TestingConsumerClient } from './testing.consumer-client.js';
 import { TestingTopicQueueService } from './testing.topic-queue.service.js';
+import { advanceInSteps, TimedMessages } from './timed-messages.js';
+
+export interface TestingBrokerOptions {
+  /** Default: a clock that starts at the real time. */
+  readonly clock?: TestingClock | undefined;
+  /** As in `BrokerModule.forRoot`. */
+  readonly schedules?: readonly ScheduleDefinition[] | undefined;
+}
 
 /** A dispatcher of a {@link TestingBroker}, with the defaults of a real one. */
 export interface TestingDispatcher {
@@ -34,7 +50,10 @@ export interface TestingProduceOptions {
   readonly id?: string | undefined;
   readonly key?: string | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly ttlMs?: number | undefined;
 }
+
+type Delay = { readonly deliverAt: NonNullable<DelayOptions['deliverAt']> } | { readonly delayMs: number };
 
 export interface DrainOptions {
   /** `drain` throws if a message still has no verdict after this many attempts. At least 1, default 100. */
@@ -47,6 +66,8 @@ const HOST = Host.of('http://consumer.test');
 const BROKER = 'http://broker.test';
 /** Clock steps after which a dispatcher stops even if a listener hangs. */
 const STOP_STEPS_MS = [5_000, 1_000];
+/** A schedule can publish faster than a failing listener makes dead letters. */
+const MAX_SCHEDULED_IN_DRAIN = 200;
 
 /** A dispatcher and the application it delivers to. */
 interface Attached {
@@ -69,28 +90,41 @@ interface Attached {
  *     await broker.close();
  */
 export class TestingBroker {
-  /** Drives timestamps and waits. It only moves in {@link drain} or through `advance(ms)`. */
-  readonly clock = new TestingClock();
-  private readonly topicQueues = new TestingTopicQueueService(this.clock);
+  /** Drives timestamps, waits, delays and schedules. It moves in {@link drain} and {@link advance}. */
+  readonly clock: TestingClock;
   /**
    * For a manually created producer: `Producer.open({ broker: 'http://broker.test', transport: broker.transport })`.
    */
-  readonly transport: ProducerTransport = new InProcessTransport(
-    new PublishEndpoint(this.topicQueues, brokerSettings({}, 'TestingBroker')),
-    (publish) => this.whilePublishing(publish),
-  );
+  readonly transport: ProducerTransport;
+  private readonly topicQueues: TestingTopicQueueService;
+  private readonly timed: TimedMessages;
   private readonly faults = new ConsumerFaults();
   private readonly attached: Attached[] = [];
   /** Dispatchers whose application is not initialized yet. They start at the first operation after it is. */
   private notStarted: Attached[] = [];
   private readonly publishing = new Set<Promise<unknown>>();
   private delivered: TestingDelivery[] = [];
+  private isClosed = false;
 
-  private constructor() {}
+  private constructor({ clock = new TestingClock(), schedules }: TestingBrokerOptions) {
+    const settings = brokerSettings({ schedules }, 'TestingBroker');
+    const topicQueues = new TestingTopicQueueService(clock);
+    const delays = new DelayService(topicQueues.memory, topicQueues, settings);
+    this.clock = clock;
+    this.topicQueues = topicQueues;
+    this.timed = new TimedMessages(delays, new SchedulesService(topicQueues.memory, topicQueues, settings));
+    this.transport = new InProcessTransport(new PublishEndpoint(topicQueues, settings, delays), (publish) =>
+      this.whilePublishing(publish),
+    );
+  }
 
-  static async start(): Promise<TestingBroker> {
-    const broker = new TestingBroker();
+  /** @throws {InvalidSettingsError} if a schedule is invalid */
+  static async start(options: TestingBrokerOptions = {}): Promise<TestingBroker> {
+    const broker = new TestingBroker(options);
     await broker.topicQueues.start();
+    await broker.timed.delays.onApplicationBootstrap();
+    broker.timed.schedules.onApplicationBootstrap();
+    await broker.timed.publishDue();
     return broker;
   }
 
@@ -115,6 +149,16 @@ export class TestingBroker {
     return this.payloadsOf(topic).map((payload, offset) => testingMessageOf(payload, offset));
   }
 
+  /** The delayed messages that are not released or cancelled, earliest first. At most 1,000. */
+  async delayed(topic?: string): Promise<readonly TestingDelayedMessage[]> {
+    const { items } = await this.timed.delays.list({ topic, limit: 1000 });
+    return items.map(({ message, id, deliverAt }) => ({
+      ...(JSON.parse(message) as TestingDelayedMessage),
+      id,
+      deliverAt,
+    }));
+  }
+
   /**
    * Compiles an application's testing module and connects it to this broker instead of the network. Its `Producer`
    * publishes here, and its `ConsumerModule` receives messages once initialized. Several applications can share one
@@ -123,9 +167,11 @@ export class TestingBroker {
    * @throws {MmmqError} if dispatchers are given for an application without a `ConsumerModule`
    */
   async compile(builder: TestingModuleBuilder, dispatchers?: readonly TestingDispatcher[]): Promise<TestingModule> {
+    // A producer turns `delayMs` into a time, so it needs the broker's.
+    const clock = { ...systemClock, now: (): number => this.clock.now() };
     const module = await builder
       .overrideProvider(Producer)
-      .useFactory({ factory: () => Producer.open({ broker: BROKER, transport: this.transport }) })
+      .useFactory({ factory: () => Producer.open({ broker: BROKER, transport: this.transport, clock }) })
       .compile();
     const endpoint = endpointOf(module);
     if (endpoint !== undefined) this.attach(endpoint, dispatchers ?? EVERYTHING);
@@ -138,17 +184,38 @@ export class TestingBroker {
     return module;
   }
 
+  /** Publishes a delayed message. It reaches its topic when the clock does. */
+  produce(
+    topic: string,
+    content: unknown,
+    options: TestingProduceOptions & Delay,
+  ): Promise<{ topic: string; id: string; deliverAt: number }>;
   /**
    * Publishes a message as a producer would.
    * @returns the topic and offset once it is stored; delivery continues in the background
    * @throws {PublishRefusedError} if the broker rejects it
    */
-  async produce(
-    topic: string,
-    content: unknown,
-    options: TestingProduceOptions = {},
-  ): Promise<{ topic: string; offset: number }> {
-    return await this.whilePublishing(this.topicQueues.append(messageOf({ topic, content, ...options })));
+  produce(topic: string, content: unknown, options?: TestingProduceOptions): Promise<{ topic: string; offset: number }>;
+  async produce(topic: string, content: unknown, options: TestingProduceOptions & DelayOptions = {}): Promise<object> {
+    const message = messageOf({ topic, content, ...options });
+    const stored = message.delay === undefined ? this.topicQueues.append(message) : this.timed.delays.hold(message);
+    return await this.whilePublishing<object>(stored);
+  }
+
+  /** @returns false if the delayed message is not pending */
+  cancel(topic: string, id: string): Promise<boolean> {
+    return this.timed.delays.cancel(topic, id);
+  }
+
+  /**
+   * Lets time pass. The clock stops at each retry, delayed message and schedule on the way, and the broker settles
+   * there. Unlike `clock.advance(ms)`, this skips nothing.
+   */
+  advance(ms: number): Promise<void> {
+    return advanceInSteps(this.clock, ms, async () => {
+      await this.settle();
+      return Math.min(this.timed.nextDueAt, this.backingOff.length > 0 ? this.clock.nextWakeAt : Infinity);
+    });
   }
 
   /** Makes upcoming requests to consumers fail. Multiple faults apply in order. */
@@ -158,7 +225,8 @@ export class TestingBroker {
 
   /**
    * Waits until every message is delivered or dead-lettered. Backoffs take no real time: whenever nothing else can run,
-   * the clock jumps to the end of the shortest wait. Waits inside listeners still take real time.
+   * the clock jumps to the end of the shortest wait. Waits inside listeners still take real time. Delayed
+   * messages that are not due by then stay pending.
    * @throws {MmmqError} if a message has no verdict after `maxAttempts`
    */
   async drain({ maxAttempts = 100 }: DrainOptions = {}): Promise<void> {
@@ -171,14 +239,17 @@ export class TestingBroker {
           'call app.init() or module.init() first',
       );
     }
-    for (;;) {
+    for (let scheduled = 0; ;) {
       await this.settle();
-      const waiting = this.attached.flatMap(({ dispatcher }) =>
-        dispatcher.subscriptions
-          .filter(({ state }) => state === WorkerState.BACKING_OFF)
-          .map((subscription) => ({ name: dispatcher.name, ...subscription })),
-      );
+      const waiting = this.backingOff;
       if (waiting.length === 0) return;
+      if ((this.timed.schedules.nextDueAt ?? Infinity) <= this.clock.nextWakeAt) scheduled += 1;
+      if (scheduled > MAX_SCHEDULED_IN_DRAIN) {
+        throw new MmmqError(
+          ErrorCode.INVALID_VALUE,
+          `drain does not end: schedules were due ${MAX_SCHEDULED_IN_DRAIN} times during retries; use advance(ms)`,
+        );
+      }
       for (const subscription of waiting) this.checkAttemptLimit(subscription, maxAttempts);
       this.clock.advanceToNext();
     }
@@ -189,12 +260,16 @@ export class TestingBroker {
     this.startReadyDispatchers();
     do {
       await Promise.allSettled([...this.publishing, ...this.attached.map(({ client }) => client.settled())]);
+      await this.timed.publishDue();
       await setImmediate();
     } while (this.isBusy);
   }
 
   /** Stops all deliveries. Call it after closing the applications. */
   async close(): Promise<void> {
+    this.isClosed = true;
+    await this.timed.schedules.onModuleDestroy();
+    await this.timed.delays.onModuleDestroy();
     let isStopped = false;
     const stopped = Promise.all(this.attached.map(({ dispatcher }) => dispatcher.stop())).finally(
       () => (isStopped = true),
@@ -247,8 +322,19 @@ export class TestingBroker {
     }
   }
 
+  private get backingOff(): readonly (Subscription & { readonly name: string })[] {
+    return this.attached.flatMap(({ dispatcher }) =>
+      dispatcher.subscriptions
+        .filter(({ state }) => state === WorkerState.BACKING_OFF)
+        .map((subscription) => ({ name: dispatcher.name, ...subscription })),
+    );
+  }
+
   private get isBusy(): boolean {
     if (this.publishing.size > 0) return true;
+    // A listener may have published it with no delay.
+    if (!this.isClosed && (this.timed.delays.nextDueAt ?? Infinity) <= this.clock.now())
+      return this.timed.delays.problems.length === 0;
     return this.attached.some(
       ({ dispatcher, client }) =>
         !client.isIdle || dispatcher.subscriptions.some(({ state }) => state === WorkerState.DRAINING),

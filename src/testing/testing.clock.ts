@@ -29,6 +29,14 @@ export class TestingClock implements Clock {
     return this.waits.size;
   }
 
+  /**
+   * The end of the shortest wait. Infinity if there is none.
+   * @internal
+   */
+  get nextWakeAt(): number {
+    return Math.min(...Array.from(this.waits, (wait) => wait.untilMs));
+  }
+
   sleep(ms: number, signal: WaitSignal): Promise<void> {
     if (signal.aborted) return Promise.resolve();
     return new Promise((resolve) => {
@@ -55,7 +63,7 @@ export class TestingClock implements Clock {
    * @returns false if there is no pending wait
    */
   advanceToNext(): boolean {
-    const untilMs = Math.min(...Array.from(this.waits, (wait) => wait.untilMs));
+    const untilMs = this.nextWakeAt;
     if (untilMs === Number.POSITIVE_INFINITY) return false;
     this.advance(Math.max(0, untilMs - this.nowMs));
     return true;

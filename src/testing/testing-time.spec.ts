@@ -1,0 +1,111 @@
+import { afterEach, describe, expect, it } from '@jest/globals';
+import { Injectable } from '@nestjs/common';
+import { Test, type TestingModule } from '@nestjs/testing';
+import { SILENT } from '../../test/support/broker-application.js';
+import { ConsumerModule, type MessageContext, MessageListener } from '../consumer/index.js';
+import { LocalModule } from '../local/index.js';
+import { Producer, ProducerModule } from '../producer/index.js';
+import { advanceClock, TestingBroker, TestingClock, untilDelivered, withMemoryStorage } from './index.js';
+
+const [HOUR, DAY] = [3_600_000, 86_400_000];
+const START = Date.parse('2001-01-01T00:00:00Z');
+const DAILY = { name: 'daily', cron: '0 9 * * *', topic: 'report', content: 'report' };
+
+@Injectable()
+class Listener {
+  /** Each content, and the hour after the start at which it reached its topic. */
+  readonly handled: string[] = [];
+  act: (content: unknown) => unknown = () => undefined;
+
+  @MessageListener('*')
+  async on(content: unknown, { timestamp }: MessageContext): Promise<void> {
+    this.handled.push(`${String(content)} ${(timestamp - START) / HOUR}`);
+    await this.act(content);
+  }
+}
+
+let broker: TestingBroker | undefined;
+let app: TestingModule;
+
+afterEach(async () => {
+  await app.close();
+  await broker?.close();
+  broker = undefined;
+});
+
+async function onTestingBroker(schedules = [DAILY]) {
+  broker = await TestingBroker.start({ clock: new TestingClock(START), schedules });
+  const imports = [ConsumerModule.forRoot(), ProducerModule.forRoot({ broker: 'http://broker.test' })];
+  app = await broker.compile(Test.createTestingModule({ imports, providers: [Listener] }).setLogger(SILENT));
+  await app.init();
+  return { advance: (ms: number) => broker.advance(ms), drain: () => broker.drain() };
+}
+
+async function onLocalModule(clock: TestingClock | null = new TestingClock(START)) {
+  const imports = [LocalModule.forRoot({ schedules: [DAILY] })];
+  const builder = Test.createTestingModule({ imports, providers: [Listener] }).setLogger(SILENT);
+  app = await (await withMemoryStorage(builder, { clock: clock ?? undefined }).compile()).init();
+  return { advance: (ms: number) => advanceClock(app, ms), drain: () => untilDelivered(app) };
+}
+
+describe.each([
+  ['TestingBroker', onTestingBroker],
+  ['withMemoryStorage', onLocalModule],
+])('the clock of %s', (_name, open) => {
+  it('releases a delayed message at its time, unless it is cancelled', async () => {
+    const { advance, drain } = await open();
+    const [producer, { handled }] = [app.get(Producer), app.get(Listener)];
+    expect(await producer.produce('a', 'kept', { delayMs: HOUR })).toMatchObject({ deliverAt: START + HOUR });
+    await producer.produce('a', 'cancelled', { id: 'c', deliverAt: new Date(START + HOUR) });
+    await drain();
+    await advance(HOUR - 1);
+    expect([handled, (await producer.cancel('a', 'c')).outcome]).toEqual([[], 'cancelled']);
+    await advance(1);
+    expect(handled).toEqual(['kept 1']);
+  });
+
+  it('stops at every schedule and at delays that listeners add on the way', async () => {
+    const { advance } = await open();
+    const [producer, listener] = [app.get(Producer), app.get(Listener)];
+    listener.act = (content) =>
+      content === 'mail' ||
+      producer.produce('a', content === 'report' ? 'check' : 'mail', { delayMs: content === 'report' ? HOUR : 0 });
+    await advance(2 * DAY);
+    expect(listener.handled).toEqual(['report 9', 'check 10', 'mail 10', 'report 33', 'check 34', 'mail 34']);
+  });
+});
+
+describe('TestingBroker', () => {
+  it('lists, cancels and releases the delayed messages that a test produces', async () => {
+    await onTestingBroker([]);
+    const { id } = await broker.produce('a', 1, { deliverAt: '2001-01-02T00:00:00Z' });
+    await broker.produce('a', 2, { id: 'two', delayMs: HOUR, ttlMs: 5 });
+    expect(await broker.delayed()).toMatchObject([{ id: 'two', content: 2, deliverAt: START + HOUR }, { id }]);
+    expect([await broker.cancel('a', 'two'), await broker.cancel('a', 'two')]).toEqual([true, false]);
+    broker.clock.advance(DAY);
+    await broker.drain();
+    expect([await broker.delayed(), app.get(Listener).handled]).toEqual([[], ['1 24']]);
+  });
+
+  it('makes the retries that fall into advance, and no later ones', async () => {
+    await onTestingBroker();
+    app.get(Listener).act = () => Promise.reject(new Error('no'));
+    await broker.produce('a', 1);
+    await broker.advance(3000);
+    expect(broker.deliveries.map(({ attempt }) => attempt)).toEqual([1, 2, 3]);
+  });
+
+  it('ends a drain that a schedule would keep going', async () => {
+    await onTestingBroker([{ ...DAILY, cron: '* * * * * *' }]);
+    app.get(Listener).act = () => Promise.reject(new Error('no'));
+    await broker.advance(1000);
+    await expect(broker.drain()).rejects.toThrow('use advance(ms)');
+  });
+});
+
+describe('advanceClock', () => {
+  it('says how to get a test clock', async () => {
+    const { advance } = await onLocalModule(null);
+    await expect(advance(1)).rejects.toThrow('withMemoryStorage(builder, { clock');
+  });
+});
