@@ -20,6 +20,29 @@ server:
   #   key-file: /etc/mmmq/tls/tls.key
 mmmq:
   broker:
+    # Where messages are stored; several nodes can share postgres or kafka.
+    # Must be file or postgres or kafka. Set by MMMQ_BROKER_ENGINE.
+    engine: file
+    # postgres:
+    #   # Database of the postgres engine.
+    #   # Must be a postgres:// URL. Set by MMMQ_BROKER_POSTGRES_URL.
+    #   url: postgres://mmmq@localhost:5432/shop
+    #   # Schema that the engine creates and owns; nodes with the same schema form one broker.
+    #   # Must be up to 63 of a-z, 0-9 and "_", not starting with a digit or "pg_". Set by
+    #   # MMMQ_BROKER_POSTGRES_SCHEMA.
+    #   schema: mmmq_broker
+    #   # Maximum database connections of one node.
+    #   # Must be an integer from 3 to 1000. Set by MMMQ_BROKER_POSTGRES_MAX_CONNECTIONS.
+    #   max-connections: 10
+    #   # Timeout of a database call in milliseconds, plus one second per MiB that it transfers.
+    #   # Must be an integer from 100 to 600000. Set by MMMQ_BROKER_POSTGRES_TIMEOUT_MS.
+    #   timeout-ms: 5000
+    #   # Time in milliseconds after which other nodes take over the work of a node that has died.
+    #   # Must be an integer from 1000 to 600000. Set by MMMQ_BROKER_POSTGRES_LEASE_MS.
+    #   lease-ms: 10000
+    #   # Time in milliseconds between two checks for what other nodes have stored.
+    #   # Must be an integer from 1 to 10000. Set by MMMQ_BROKER_POSTGRES_POLL_INTERVAL_MS.
+    #   poll-interval-ms: 50
     storage:
       # Data directory, with one subdirectory per topic; a relative path starts at the working directory.
       # Must be a non-blank path without control characters. Set by MMMQ_BROKER_STORAGE_ROOT_DIR.
@@ -54,6 +77,17 @@ mmmq:
       # Maximum message ids cached for all topics, at 24 to 48 bytes each; others are reloaded from the log.
       # Must be an integer from 1000000 to 1000000000. Set by MMMQ_BROKER_TOPICS_MAX_IDS.
       max-ids: 12000000
+    delay:
+      # Longest delay of a message in milliseconds; a longer one is rejected with 400.
+      # Must be an integer from 0 to 3162240000000. Set by MMMQ_BROKER_DELAY_MAX_MS.
+      max-ms: 31622400000
+      # Maximum pending delayed messages, at about 50 bytes of memory each; a further one is rejected with
+      # 507.
+      # Must be an integer from 0 to 100000000. Set by MMMQ_BROKER_DELAY_MAX_PENDING.
+      max-pending: 5000000
+      # Bytes of finished messages from which the delay log is compacted, once they are half of it.
+      # Must be an integer from 1024 to 1099511627776. Set by MMMQ_BROKER_DELAY_COMPACT_BYTES.
+      compact-bytes: 16777216
     retention:
       # Time between two retention sweeps in milliseconds.
       # Must be an integer from 1 to 2147483647. Set by MMMQ_BROKER_RETENTION_CHECK_INTERVAL_MS.

@@ -17,7 +17,7 @@ type Row = typeof SETTING_ROWS extends ReadonlyMap<string, infer R> ? R : never;
 const COMMENT_WIDTH = 102;
 
 /** Lists, and groups whose presence changes behaviour. */
-const OPTIONAL_GROUP = /(\[\]|\.tls|\.jwt|\.rate|\[\]\.batch|\[\]\.filter)$/;
+const OPTIONAL_GROUP = /(\[\]|\.postgres|\.tls|\.jwt|\.rate|\[\]\.batch|\[\]\.filter)$/;
 
 const SETTINGS_FILE_HEAD = `# Settings of the standalone mmmq broker, with their defaults. Every line is optional.
 # Environment variables and a .env file in the working directory override this file.
@@ -89,6 +89,13 @@ it and logs a warning.
 
 const REFERENCE_SECTIONS = [
   { heading: 'Server', keys: /^server\./, notes: 'If both `SERVER_PORT` and `PORT` are set, `SERVER_PORT` wins.' },
+  {
+    heading: 'Engine',
+    keys: /^mmmq\.broker\.(engine$|postgres\.)/,
+    notes: `The \`postgres\` group needs \`url\` and \`engine: postgres\`. With another engine than \`file\`,
+\`storage.reserve-bytes\` and \`segment.max-bytes\` must keep their defaults, and the data directory must not hold topics
+that were not migrated.`,
+  },
   {
     heading: 'Storage',
     keys: /^mmmq\.broker\.(storage|segment)\./,
@@ -208,15 +215,15 @@ export function renderSettingsFile(): string {
 
 /** Renders .env.example, with every variable commented out. */
 export function renderEnvExample(): string {
-  const variables = [...SETTING_ROWS.values()].filter((row) => row.variables.length > 0);
-  return ENV_EXAMPLE_HEAD + variables.map((row) => `\n${envLines(row).join('\n')}\n`).join('');
+  const variables = [...SETTING_ROWS].filter(([, row]) => row.variables.length > 0);
+  return ENV_EXAMPLE_HEAD + variables.map(([path, row]) => `\n${envLines(path, row).join('\n')}\n`).join('');
 }
 
-function envLines(row: Row): string[] {
+function envLines(path: string, row: Row): string[] {
+  // A variable of an optional group turns the group on, even with its default.
+  const isExample = row.default === undefined || OPTIONAL_GROUP.test(path.slice(0, path.lastIndexOf('.')));
   const assignment = `${row.variables[0]}=${String(row.default ?? row.example)}`;
-  return [...describe(row), row.default === undefined ? `Example: ${assignment}` : assignment].map(
-    (line) => `# ${line}`,
-  );
+  return [...describe(row), isExample ? `Example: ${assignment}` : assignment].map((line) => `# ${line}`);
 }
 
 function renderGroups(rows: readonly (readonly [string, Row])[]): string[] {

@@ -88,12 +88,14 @@ describe('broker options', () => {
     [{ segment: () => 5 }, '- segment = a function: must be a group of settings (BrokerModule.forRoot)'],
     [
       { toString: () => 'x' },
-      '- "toString" = a function: is unknown; expected one of engine, postgres, storage, segment, message, batch, pending, ' +
+      '- "toString" = a function: is unknown; expected one of engine, postgres, storage, ' +
+        'segment, message, batch, pending, ' +
         'topics, delay, retention (BrokerModule.forRoot)',
     ],
     [
       JSON.parse('{"__proto__":{"segment":5}}'),
-      '- "__proto__" = {"segment":5}: is unknown; expected one of engine, postgres, storage, segment, message, batch, pending, ' +
+      '- "__proto__" = {"segment":5}: is unknown; expected one of engine, postgres, storage, ' +
+        'segment, message, batch, pending, ' +
         'topics, delay, retention (BrokerModule.forRoot)',
     ],
   ])('are rejected with their actual value: %p', (options, problem) => {
