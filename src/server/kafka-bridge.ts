@@ -17,7 +17,9 @@ export class KafkaBridge {
     const registry = await brokerMetrics.registry();
     const metrics = registry && (await KafkaMetrics.open(registry));
     try {
-      const publisher = await KafkaPublisher.open(kafka as unknown as KafkaOptions, { observer: metrics });
+      // The `engine` group belongs to the Kafka engine, which shares the connection options.
+      const { engine: _engine, ...options } = kafka as KafkaOptions & { readonly engine?: unknown };
+      const publisher = await KafkaPublisher.open(options, { observer: metrics });
       metrics?.watch(publisher);
       return new KafkaBridge(publisher, new KafkaConsumerClient(publisher));
     } catch (error) {

@@ -1,4 +1,4 @@
-import { type Engine, ErrorCode, type MigrationTarget, MmmqError } from '../../core/index.js';
+import type { Engine, MigrationTarget } from '../../core/index.js';
 import type { WithSecrets } from '../settings/index.js';
 
 /** An engine that several nodes share. Neither method connects. */
@@ -18,8 +18,11 @@ export async function loadSharedEngine(settings: WithSecrets): Promise<SharedEng
       const options = settings.postgres as NonNullable<typeof settings.postgres>;
       return { engine: () => new PostgresEngine(options), migrationTarget: () => new PostgresMigrationTarget(options) };
     }
-    case 'kafka':
-      throw new MmmqError(ErrorCode.INVALID_SETTINGS, 'this build has no Kafka engine');
+    case 'kafka': {
+      const { KafkaEngine, kafkaEngineSettings, KafkaMigrationTarget } = await import('../../engines/kafka/index.js');
+      const options = kafkaEngineSettings(settings.kafka);
+      return { engine: () => new KafkaEngine(options), migrationTarget: () => new KafkaMigrationTarget(options) };
+    }
     default:
       return undefined;
   }

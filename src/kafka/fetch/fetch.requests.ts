@@ -51,12 +51,17 @@ export function fetchRequest(
   };
 }
 
+export interface ListedOffset extends TopicPartition {
+  readonly errorCode: number;
+  readonly offset: number;
+}
+
 /** @param timestamp epoch milliseconds, -1 for the end or -2 for the start */
 export function listOffsetsRequest(
   partitions: readonly TopicPartition[],
   timestamp: number,
   isolation: Isolation,
-): KafkaRequest<readonly (TopicPartition & { readonly errorCode: number; readonly offset: number })[]> {
+): KafkaRequest<readonly ListedOffset[]> {
   return {
     name: 'ListOffsets',
     key: 2,

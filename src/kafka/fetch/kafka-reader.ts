@@ -1,4 +1,4 @@
-import { onAbort } from '../../common/async/index.js';
+import { Coalescer, onAbort } from '../../common/async/index.js';
 import {
   brokerError,
   KafkaCode,
@@ -8,7 +8,7 @@ import {
   type TopicPartition,
 } from '../protocol/index.js';
 import { endOffsetOf, FetchQueue, type FetchQueueSettings, type PendingFetch } from './fetch-queue.js';
-import { listOffsetsRequest } from './fetch.requests.js';
+import { listOffsetsRequest, type ListedOffset } from './fetch.requests.js';
 import type { FetchPosition, FetchResult, Isolation } from './fetched-record.js';
 import { decodeBatches } from './record-batch.decoder.js';
 import { TopicLeaders } from './topic-leaders.js';
@@ -44,6 +44,7 @@ const TIMESTAMPS = { latest: -1, earliest: -2 } as const;
 export class KafkaReader {
   readonly leaders: TopicLeaders;
   private readonly queues = new Map<string, FetchQueue>();
+  private readonly listings = new Map<string, Coalescer<TopicPartition, ReadonlyMap<string, ListedOffset>>>();
   private readonly closed = new AbortController();
   private readonly settings: FetchQueueSettings;
   private readonly maxDecompressedBytes: number;
@@ -77,9 +78,7 @@ export class KafkaReader {
     const end = typeof query === 'number' ? await this.offsetOf(target, 'latest') : -1;
     const to = await this.leaders.leaderOf(target);
     try {
-      const [found] = await this.transport.send(listOffsetsRequest([target], timestamp, this.settings.isolation), {
-        to,
-      });
+      const found = (await this.listingOf(to, timestamp).run(target)).get(partitionKey(target));
       if (found?.errorCode === KafkaCode.NONE) return found.offset < 0 ? end : found.offset;
       const code = found?.errorCode ?? KafkaCode.UNKNOWN_TOPIC_OR_PARTITION;
       throw brokerError(`list the offsets of ${partitionKey(target)}`, code);
@@ -136,6 +135,25 @@ export class KafkaReader {
       };
       this.queueOf(leader).add(pending);
     });
+  }
+
+  /** Queries for the start or the end share a request per broker. */
+  private listingOf(
+    to: BrokerAddress,
+    timestamp: number,
+  ): Coalescer<TopicPartition, ReadonlyMap<string, ListedOffset>> {
+    const key = `${to.host}:${to.port} ${timestamp}`;
+    const listing =
+      this.listings.get(key) ??
+      new Coalescer(async (targets: readonly TopicPartition[]) => {
+        const distinct = [...new Map(targets.map((target) => [partitionKey(target), target])).values()];
+        const listed = await this.transport.send(listOffsetsRequest(distinct, timestamp, this.settings.isolation), {
+          to,
+        });
+        return new Map(listed.map((one) => [partitionKey(one), one]));
+      });
+    if (timestamp < 0) this.listings.set(key, listing);
+    return listing;
   }
 
   private queueOf(broker: BrokerAddress): FetchQueue {

@@ -8,6 +8,12 @@ import {
   type TopicPartition,
 } from '../protocol/index.js';
 
+export interface PartitionLeader extends BrokerAddress {
+  readonly nodeId: number;
+  /** Changes when the topic is recreated. */
+  readonly topicId: string;
+}
+
 /** Remembers where partitions are led, until a request fails there. Concurrent look-ups share one request. */
 export class TopicLeaders {
   private readonly known = new Map<string, Promise<ClusterMetadata>>();
@@ -16,14 +22,15 @@ export class TopicLeaders {
   constructor(private readonly protocol: Pick<KafkaProtocol, 'metadata'>) {}
 
   /** @throws {KafkaRequestError} also if the partition does not exist or has no leader */
-  async leaderOf(target: TopicPartition): Promise<BrokerAddress> {
+  async leaderOf(target: TopicPartition): Promise<PartitionLeader> {
     const { topic, partition } = target;
     try {
       const { topics, brokers } = await (this.known.get(topic) ?? this.lookUp(topic));
       const found = topics.get(topic);
       const leaderId = found?.partitions[partition]?.leaderId;
       const leader = leaderId === undefined ? undefined : brokers.get(leaderId);
-      if (leader !== undefined) return leader;
+      if (found !== undefined && leaderId !== undefined && leader !== undefined)
+        return { ...leader, nodeId: leaderId, topicId: found.topicId };
       const code = leaderId === undefined ? KafkaCode.UNKNOWN_TOPIC_OR_PARTITION : KafkaCode.LEADER_NOT_AVAILABLE;
       throw brokerError(`find the leader of ${partitionKey(target)}`, found?.errorCode || code);
     } catch (error) {

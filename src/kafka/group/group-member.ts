@@ -61,6 +61,11 @@ export class GroupMember {
     return this.current;
   }
 
+  /** Whether Kafka has accepted this member's permissions and settings. It may still be waiting for other members. */
+  get isAdmitted(): boolean {
+    return this.memberId !== '';
+  }
+
   /** Joins in the background. */
   start(): void {
     this.running ??= this.run();

@@ -1,0 +1,158 @@
+import { Coalescer } from '../../../common/async/index.js';
+import {
+  assertCheckpoint,
+  isConflict,
+  type Checkpoint,
+  type StoredCheckpoint,
+  type TopicLog,
+} from '../../../core/index.js';
+import { GroupCoordinator, type CommittedOffset, type Generation } from '../../../kafka/group/index.js';
+import type { ClusterClient } from '../cluster/cluster-client.js';
+import type { ControlLog } from '../control/control-log.js';
+import {
+  CHECKPOINT_PREFIX,
+  checkpointEntryOf,
+  checkpointKey,
+  checkpointOf,
+  checkpointOwner,
+  type CheckpointEntry,
+} from '../control/engine-entries.js';
+
+/** The commits of one group, by Kafka topic. */
+type Commits = ReadonlyMap<string, CommittedOffset>;
+
+/**
+ * A checkpoint is an entry in the control log, overlaid by the last commit of the dispatcher's Kafka group.
+ *
+ * Kafka fences commits, but it expires them when a group stays empty, and it lets nobody outside a live group change
+ * them. So a commit counts only if it names the entry's epoch, and the holder copies it to the entry from time to time.
+ */
+export class CheckpointStore {
+  private readonly readers = new Map<string, Coalescer<readonly string[], Commits>>();
+
+  constructor(
+    private readonly client: ClusterClient,
+    private readonly control: ControlLog,
+  ) {}
+
+  /** Creates the checkpoint if it is missing. */
+  async load(dispatcher: string, log: TopicLog): Promise<Checkpoint> {
+    await Promise.all([this.control.refresh(), log.refresh()]);
+    const entry = await this.entryOf(dispatcher, log);
+    const commits = await this.commitsOf(dispatcher, [log.topic]);
+    return checkpointOf(this.overlay(entry, log.topic, commits));
+  }
+
+  /** One attempt. Kafka rejects it if the generation has ended. */
+  async commit(generation: Generation, dispatcher: string, log: TopicLog, checkpoint: Checkpoint): Promise<void> {
+    const entry = await this.entryOf(dispatcher, log);
+    const { epoch, nextOffset, state } = checkpointEntryOf(checkpoint, entry.epoch);
+    const metadata = state === undefined ? epoch : `${epoch}:${state}`;
+    await generation.commit({
+      topic: this.client.names.topicOf(log.topic),
+      partition: 0,
+      offset: nextOffset,
+      metadata,
+    });
+    // A copy that is ahead would undo a seek once the commit has expired.
+    if (nextOffset < entry.nextOffset) await this.copy(dispatcher, log.topic, { epoch, nextOffset, state });
+  }
+
+  /** Replaces the checkpoint from outside the group. */
+  async set(dispatcher: string, topic: string, checkpoint: Checkpoint): Promise<void> {
+    assertCheckpoint(checkpoint);
+    await this.control.put({ key: checkpointKey(dispatcher, topic), value: checkpointEntryOf(checkpoint) });
+  }
+
+  async list(topic?: string): Promise<StoredCheckpoint[]> {
+    await this.control.refresh();
+    const owners = this.ownersOf(CHECKPOINT_PREFIX).filter((owner) => topic === undefined || owner.topic === topic);
+    const dispatchers = new Set(owners.map(({ dispatcher }) => dispatcher));
+    const lists = Array.from(dispatchers, async (dispatcher) => {
+      const topics = owners.filter((owner) => owner.dispatcher === dispatcher).map((owner) => owner.topic);
+      const current = await this.currentOf(dispatcher, topics);
+      return Array.from(current, ([name, { nextOffset }]) => ({ dispatcher, topic: name, nextOffset }));
+    });
+    return (await Promise.all(lists)).flat();
+  }
+
+  /** Kafka keeps the commits until they expire, but they no longer count. */
+  async forget(dispatcher: string, topic?: string): Promise<void> {
+    await this.control.refresh();
+    const owners = this.ownersOf(checkpointKey(dispatcher, '')).filter((each) => (topic ?? each.topic) === each.topic);
+    await Promise.all(owners.map((each) => this.control.put({ key: checkpointKey(dispatcher, each.topic) })));
+  }
+
+  /** Copies a dispatcher's commits in these topics to the control log, where they do not expire. */
+  async preserve(dispatcher: string, topics: readonly string[]): Promise<void> {
+    if (topics.length === 0) return;
+    const current = await this.currentOf(dispatcher, topics);
+    await Promise.all(Array.from(current, ([topic, entry]) => this.copy(dispatcher, topic, entry)));
+  }
+
+  private ownersOf(prefix: string): { readonly dispatcher: string; readonly topic: string }[] {
+    return this.control.entries(prefix).map(({ key }) => checkpointOwner(key));
+  }
+
+  private stored(dispatcher: string, topic: string): CheckpointEntry | undefined {
+    return this.control.get(checkpointKey(dispatcher, topic))?.value as CheckpointEntry | undefined;
+  }
+
+  private async entryOf(dispatcher: string, { topic, firstOffset }: TopicLog): Promise<CheckpointEntry> {
+    for (;;) {
+      const entry = this.stored(dispatcher, topic);
+      if (entry !== undefined) return entry;
+      await this.putIf(checkpointKey(dispatcher, topic), checkpointEntryOf({ nextOffset: firstOffset }), 0);
+    }
+  }
+
+  private async copy(dispatcher: string, topic: string, current: CheckpointEntry): Promise<void> {
+    const key = checkpointKey(dispatcher, topic);
+    const entry = this.stored(dispatcher, topic);
+    if (entry?.epoch !== current.epoch) return;
+    if (entry.nextOffset === current.nextOffset && entry.state === current.state) return;
+    await this.putIf(key, current, this.control.get(key)?.version);
+  }
+
+  /** After a conflict the other writer's entry counts. */
+  private async putIf(key: string, value: CheckpointEntry, ifVersion: number | undefined): Promise<void> {
+    await this.control.put({ key, value, ifVersion }).catch((error: unknown) => {
+      if (!isConflict(error)) throw error;
+    });
+  }
+
+  /** The checkpoints that exist, by topic. */
+  private async currentOf(dispatcher: string, topics: readonly string[]): Promise<Map<string, CheckpointEntry>> {
+    const commits = await this.commitsOf(dispatcher, topics);
+    const current = new Map<string, CheckpointEntry>();
+    for (const topic of topics) {
+      const entry = this.stored(dispatcher, topic);
+      if (entry !== undefined) current.set(topic, this.overlay(entry, topic, commits));
+    }
+    return current;
+  }
+
+  private overlay(entry: CheckpointEntry, topic: string, commits: Commits): CheckpointEntry {
+    const commit = commits.get(this.client.names.topicOf(topic));
+    const [epoch, state] = commit?.metadata?.split(':') ?? [];
+    return commit !== undefined && epoch === entry.epoch ? { epoch, nextOffset: commit.offset, state } : entry;
+  }
+
+  private commitsOf(dispatcher: string, topics: readonly string[]): Promise<Commits> {
+    const { client } = this;
+    let reader = this.readers.get(dispatcher);
+    if (reader === undefined) {
+      const coordinator = new GroupCoordinator(client.transport, client.names.dispatcherGroup(dispatcher));
+      reader = new Coalescer(async (lists) => {
+        const wanted = Array.from(new Set(lists.flat()), (name) => ({
+          topic: client.names.topicOf(name),
+          partition: 0,
+        }));
+        const commits = await client.call(() => coordinator.committed(wanted));
+        return new Map(commits.map((commit) => [commit.topic, commit]));
+      });
+      this.readers.set(dispatcher, reader);
+    }
+    return reader.run(topics);
+  }
+}

@@ -1,0 +1,227 @@
+import { Logger, type LoggerService } from '@nestjs/common';
+import { Coalescer, Listeners, systemClock, WaitEnd } from '../../common/async/index.js';
+import { SafeLogger } from '../../common/telemetry/index.js';
+import {
+  ErrorCode,
+  errorStack,
+  isInternalLog,
+  MmmqError,
+  type Claim,
+  type ControlStore,
+  type Engine,
+  type EngineNode,
+  type EngineProblem,
+  type Leadership,
+  type Membership,
+  type StoredCheckpoint,
+  type TopicLog,
+} from '../../core/index.js';
+import { ClusterClient, REQUEST_TIMEOUT_MS } from './cluster/cluster-client.js';
+import type { KafkaEngineSettings } from './cluster/kafka-engine.settings.js';
+import { TopicProvisioner } from './cluster/topic-provisioner.js';
+import { ControlLog } from './control/control-log.js';
+import { MIGRATION_KEY, type MigrationEntry } from './control/engine-entries.js';
+import { KafkaControlStore } from './control/kafka.control-store.js';
+import { CheckpointStore } from './group/checkpoint-store.js';
+import { Memberships } from './group/memberships.js';
+import { TopicCatalog } from './log/topic-catalog.js';
+
+/** Tests shorten these. */
+export interface KafkaEngineTuning {
+  readonly logger?: LoggerService;
+  /** How often the topics are checked and their offsets read. */
+  readonly sweepIntervalMs?: number;
+  readonly minBytesBetweenSnapshots?: number;
+}
+
+interface Opened {
+  readonly log: ControlLog;
+  readonly store: KafkaControlStore;
+  readonly checkpoints: CheckpointStore;
+  readonly catalog: TopicCatalog;
+  readonly memberships: Memberships;
+}
+
+const PROBE_INTERVAL_MS = 1000;
+const SWEEP_INTERVAL_MS = 5000;
+/** The most that is repeated if all nodes die and stay down until Kafka expires their commits. */
+const PRESERVE_INTERVAL_MS = 600_000;
+/** Kafka may be unreachable, and a shutdown must end. */
+const CLOSE_LIMIT_MS = 2 * REQUEST_TIMEOUT_MS;
+
+/**
+ * The engine port on a Kafka cluster. The nodes never talk to each other: the order of a partition decides between
+ * writers, and a group decides who delivers. docs/internals/kafka-engine.md describes the formats.
+ */
+export class KafkaEngine implements Engine {
+  private readonly client: ClusterClient;
+  private readonly topicListeners: Listeners<[log: TopicLog]>;
+  private readonly stopping = new WaitEnd();
+  private opened: Opened | undefined;
+  private isServing = false;
+  private closing: Promise<void> | undefined;
+  private readonly refreshes = new Coalescer<void, void>(async () => {
+    await this.parts.log.refresh();
+    await this.parts.catalog.poll();
+  });
+
+  constructor(
+    settings: KafkaEngineSettings,
+    private readonly tuning: KafkaEngineTuning = {},
+  ) {
+    const { logger = new SafeLogger(new Logger(KafkaEngine.name)) } = tuning;
+    this.client = new ClusterClient(settings, logger);
+    this.topicListeners = new Listeners((error) => logger.error('a topic listener failed', errorStack(error)));
+  }
+
+  get control(): ControlStore {
+    return this.parts.store;
+  }
+
+  private get parts(): Opened {
+    if (this.opened === undefined) throw new MmmqError(ErrorCode.CLOSED, 'the Kafka engine is not open');
+    return this.opened;
+  }
+
+  async open(): Promise<readonly TopicLog[]> {
+    try {
+      await this.start();
+    } catch (error) {
+      await this.close();
+      if (!(error instanceof MmmqError)) throw error;
+      throw new MmmqError(error.code, `cannot start the Kafka engine: ${error.message}`, { cause: error });
+    }
+    const { log, catalog, memberships } = this.parts;
+    const { sweepIntervalMs = SWEEP_INTERVAL_MS } = this.tuning;
+    const { topics } = catalog;
+    this.isServing = true;
+    catalog.additions.add((added) => {
+      this.topicListeners.emit(added);
+      memberships.onTopic(added);
+    });
+    for (const topic of topics) this.topicListeners.emit(topic);
+    void log.follow();
+    void this.repeat('check the cluster', PROBE_INTERVAL_MS, () => this.client.probe());
+    void this.repeat('check the topics', sweepIntervalMs, () => catalog.check().then(() => catalog.poll()));
+    void this.repeat('shorten the control topic', sweepIntervalMs, () => log.compact());
+    void this.repeat('copy the checkpoints', PRESERVE_INTERVAL_MS, () => memberships.preserveCheckpoints());
+    return topics;
+  }
+
+  onTopic(listener: (log: TopicLog) => void): () => void {
+    const known = this.isServing ? this.parts.catalog.topics : [];
+    const unsubscribe = this.topicListeners.add(listener);
+    for (const log of known) this.topicListeners.call(listener, log);
+    return unsubscribe;
+  }
+
+  async create(topic: string): Promise<TopicLog> {
+    if (this.closing !== undefined)
+      throw new MmmqError(ErrorCode.CLOSED, `cannot create topic ${topic}: the broker is stopping`);
+    return this.parts.catalog.create(topic);
+  }
+
+  async internalLog(name: string): Promise<TopicLog | undefined> {
+    if (!isInternalLog(name)) return undefined;
+    const { log, catalog } = this.parts;
+    if (!catalog.logs.has(name)) await log.refresh();
+    const found = catalog.logs.get(name);
+    // A log that another node has announced starts without bounds.
+    if (found?.nextOffset === found?.view.base) await found?.refresh();
+    return found;
+  }
+
+  async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
+    return this.parts.memberships.join(dispatcher, patterns, onClaim);
+  }
+
+  async lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
+    return this.parts.memberships.lead(role, onLead);
+  }
+
+  nodes(): Promise<readonly EngineNode[]> {
+    return this.parts.memberships.nodes();
+  }
+
+  refresh(): Promise<void> {
+    const { problem } = this.client;
+    return problem === undefined ? this.refreshes.run() : Promise.reject(new MmmqError(ErrorCode.IO, problem));
+  }
+
+  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+    return this.parts.checkpoints.list(topic);
+  }
+
+  forget(dispatcher: string, topic?: string): Promise<void> {
+    return this.parts.checkpoints.forget(dispatcher, topic);
+  }
+
+  freeBytes(): Promise<undefined> {
+    return Promise.resolve(undefined);
+  }
+
+  async problems(): Promise<readonly EngineProblem[]> {
+    if (this.opened === undefined) return [];
+    const { log, catalog, memberships } = this.opened;
+    const reason = this.client.problem ?? log.partition.loss ?? log.problem;
+    if (reason !== undefined) return [{ reason }];
+    const ofTopics = [...catalog.logs.values()].flatMap(({ topic, problem }) =>
+      problem ? [{ topic, reason: problem }] : [],
+    );
+    return [...memberships.problems(), ...ofTopics];
+  }
+
+  close(): Promise<void> {
+    return (this.closing ??= this.stop());
+  }
+
+  private async start(): Promise<void> {
+    const { client } = this;
+    await client.open();
+    const provisioner = new TopicProvisioner(client);
+    const log = new ControlLog(client, await provisioner.provideControlTopic(), this.tuning.minBytesBetweenSnapshots);
+    await log.refresh();
+    const checkpoints = new CheckpointStore(client, log);
+    const catalog = new TopicCatalog(client, provisioner, log, checkpoints);
+    const memberships = new Memberships(client, catalog, checkpoints);
+    this.opened = { log, store: new KafkaControlStore(log), checkpoints, catalog, memberships };
+    await memberships.open();
+    // This changes nothing. It fails startup if the node may not write, and it reads the log to its end.
+    await log.put({ key: '@node/started' });
+    if ((log.get(MIGRATION_KEY)?.value as MigrationEntry | undefined)?.isFinished === false) {
+      const reason = `namespace ${client.names.namespace} holds an unfinished migration; run "mmmq migrate" again`;
+      throw new MmmqError(ErrorCode.LOCKED, reason);
+    }
+    await catalog.open();
+  }
+
+  private async stop(): Promise<void> {
+    this.stopping.end();
+    if (this.opened !== undefined) {
+      const { log, store, catalog, memberships } = this.opened;
+      store.close();
+      const logs = [...catalog.logs.values()];
+      const finished = Promise.all([memberships.close(), log.idle(), ...logs.map((each) => each.close())]);
+      const waitEnd = new WaitEnd();
+      await Promise.race([finished, systemClock.sleep(CLOSE_LIMIT_MS, waitEnd)]);
+      waitEnd.end();
+    }
+    await this.client.close();
+  }
+
+  /** A failure is logged when it begins. The intervals vary, so that the nodes do not all write a snapshot. */
+  private async repeat(action: string, intervalMs: number, task: () => Promise<void>): Promise<void> {
+    for (let isFailing = false; ;) {
+      await systemClock.sleep(intervalMs * (0.75 + Math.random() / 2), this.stopping);
+      if (this.stopping.aborted) return;
+      try {
+        await task();
+        isFailing = false;
+      } catch (error) {
+        const isReported = isFailing || this.stopping.aborted || this.client.outage !== undefined;
+        if (!isReported) this.client.logger.warn(`cannot ${action}: ${this.client.textOf(error)}; retrying`);
+        isFailing = true;
+      }
+    }
+  }
+}
