@@ -11,6 +11,7 @@ import { findChromium } from './find-chromium.mjs';
 import { describeJourney } from './journey.suite.js';
 import { describeKeyboard } from './keyboard.suite.js';
 import { describeMessages } from './messages.suite.js';
+import { describeScheduled } from './scheduled.suite.js';
 import { describeScreens } from './screens.suite.js';
 import type { Stage } from './stage.js';
 
@@ -41,3 +42,4 @@ describeEmbedded(stage);
 describeMessages(stage);
 describeActions(stage);
 describeJourney(stage);
+describeScheduled(stage);

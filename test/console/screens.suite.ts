@@ -10,6 +10,8 @@ const EMPTY = [
   ['messages', '#/messages', 'No topics yet'],
   ['dispatchers', '#/dispatchers', 'No dispatchers yet'],
   ['dead letters', '#/dead-letters', 'No open dead letters'],
+  ['delayed messages', '#/scheduled', 'No delayed messages'],
+  ['schedules', '#/scheduled/schedules', 'No schedules yet'],
   ['jobs', '#/activity', 'No jobs yet'],
   ['audit log', '#/activity/audit', 'Nothing recorded yet'],
 ];

@@ -13,8 +13,8 @@ export class CronTimes {
 
   /** @throws if {@link cronProblem} finds a problem in the syntax */
   constructor(expression: string, timezone: string) {
-    // Without a function, croner starts no timer.
-    this.cron = new Cron(expression.trim(), { timezone });
+    // Without a function, croner starts no timer. A fixed offset avoids its slow time zone arithmetic.
+    this.cron = new Cron(expression.trim(), timezone === 'UTC' ? { utcOffset: 0 } : { timezone });
   }
 
   /** The first due time after `afterMs`. Infinity if there is none. */

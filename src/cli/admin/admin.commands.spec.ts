@@ -450,6 +450,44 @@ describe('the connection', () => {
 });
 
 // Last, because it looks at the requests of the tests above.
+describe('mmmq delayed', () => {
+  it('lists and cancels what publish has delayed', async () => {
+    expect(await ok('publish later 1.0 --id one --delay 2h --ttl 1m')).toMatch(/^Delayed one for later until \d{4}-/);
+    const soon = Date.now() + 3_600_000;
+    await ok(`publish later --ndjson --id line --deliver-at ${new Date(soon).toISOString()}`, { input: ['1\n2\n'] });
+    expect(await ok('delayed list --topic later --limit 1')).toMatch(
+      /^3 delayed messages in later; 1 shown\.$.*line-1/ms,
+    );
+    expect((await json('delayed list --id line-2')).items).toMatchObject([{ deliverAt: soon }]);
+    expect((await json('delayed list --id one')).items[0].message).toMatch(/"ttlMs":60000.*"content":1\.0/);
+    expect(await run('delayed cancel later one')).toEqual(failure(2, 'Add --yes'));
+    await ok('delayed cancel later one --yes');
+    expect(await run('delayed cancel later one --yes')).toMatchObject({ code: 5 });
+  });
+
+  it.each([
+    ['later 1 --deliver-at 2h', 'RFC 3339'],
+    ['later 1 --delay 1s --deliver-at 2030-01-01T00:00:00Z', 'cannot be used with'],
+    ['later 1 --delay 400d', 'delay.max-ms'],
+    ['--ndjson --delay 1s', 'need a topic'],
+  ])('rejects publish %s', async (args, note) => {
+    expect(await run(`publish ${args}`, { input: ['1'] })).toEqual(failure(2, note));
+  });
+
+  it.each(['publish a 1 --delay 1h', 'publish a --ndjson --delay 1h'])(
+    'fails if the broker ignores %s',
+    async (args) => {
+      const stored = '{"acknowledgement":"ACK","topic":"a","offset":0}';
+      const old = createServer(({ url }, response) =>
+        answer(response, 200, url === '/messages' ? stored : `[${stored}]`),
+      );
+      expect(await run(args, { input: ['1\n'], env: { MMMQ_URL: await serve(old) } })).toEqual(
+        failure(2, 'ignored the delay'),
+      );
+    },
+  );
+});
+
 describe('mmmq schedules', () => {
   const put = (...more: string[]) => ['schedules', 'put', 'report', '--topic', 'report.due', ...more];
 

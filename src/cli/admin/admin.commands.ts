@@ -4,6 +4,7 @@ import type { Terminal } from '../terminal.js';
 import { addBrokerCommands } from './broker.commands.js';
 import { Commands } from './command-context.js';
 import { addDeadLetterCommands } from './dead-letters.commands.js';
+import { addDelayedCommands } from './delayed.commands.js';
 import { addDispatcherCommands } from './dispatchers.commands.js';
 import { addJobCommands } from './jobs.commands.js';
 import { addMessagesCommand } from './messages.command.js';
@@ -30,5 +31,6 @@ export function addAdminCommands(
   addDispatcherCommands(program, commands);
   addDeadLetterCommands(program, commands);
   addJobCommands(program, commands);
+  addDelayedCommands(program, commands);
   addScheduleCommands(program, commands);
 }

@@ -38,6 +38,13 @@ export function time(text: string, nowMs: number): number {
   );
 }
 
+/** Like {@link time}, without ages: for a future time, `2h` would mean the opposite of what the user expects. */
+export function absoluteTime(text: string): number {
+  const epochMs = integerOf(text);
+  if (epochMs !== undefined && epochMs >= MIN_EPOCH_MS) return epochMs;
+  return epochMsOf(text) ?? reject('It must be an RFC 3339 time such as 2030-01-31T09:00:00Z, or epoch milliseconds.');
+}
+
 /** For an option that may be repeated. */
 export function repeated<T>(parse: (text: string) => T): (text: string, earlier?: readonly T[]) => readonly T[] {
   return (text, earlier = []) => [...earlier, parse(text)];

@@ -1,12 +1,14 @@
 import { type Command, Option } from 'commander';
+import type { PublishResponse } from '../../admin-api/index.js';
 import { Acknowledgement, topicProblem } from '../../core/index.js';
 import type { ExitCode } from '../exit-code.js';
 import { ADMIN_PORT, PUBLISH_PORT } from './address.js';
-import { header, positive, repeated } from './arguments.js';
+import { absoluteTime, duration, header, positive, repeated } from './arguments.js';
 import type { Commands, Context } from './command-context.js';
 import { CommandError } from './command.error.js';
+import { instant } from './human.js';
 import { openInput, readInput } from './input.js';
-import { bodyOf } from './publish.body.js';
+import { assertDelayed, bodyOf } from './publish.body.js';
 import { LinePublisher, type LineOptions } from './publish.lines.js';
 import { sendPublish } from './publish.request.js';
 
@@ -27,6 +29,13 @@ export function addPublishCommand(program: Command, commands: Commands): void {
     .option('--id <id>', 'the idempotency key; with --ndjson, each message gets <id>-<line number>')
     .option('--key <key>', 'the ordering key')
     .option('-H, --header <name=value>', 'a header of the message; may be repeated', repeated(header))
+    .option('--delay <duration>', 'deliver after this long, such as 90s or 2h', duration)
+    .addOption(
+      new Option('--deliver-at <time>', 'deliver at this time: RFC 3339 or epoch milliseconds')
+        .argParser(absoluteTime)
+        .conflicts('delay'),
+    )
+    .option('--ttl <duration>', 'expire the message if it is not delivered this long after it is due', duration)
     .option('--ndjson', 'publish each line as one message, in batches')
     .option('--batch <count>', 'with --ndjson, the most messages in one request', positive, 1000)
     .addOption(new Option('--admin', 'publish through the admin API (MMMQ_ADMIN_URL)').conflicts('ndjson'));
@@ -52,6 +61,8 @@ async function publish(
   if (ndjson === true) {
     if (topic === undefined && (id ?? key ?? text ?? options.header) !== undefined)
       throw new CommandError('--id, --key, --header and --text need a topic; a whole message has its own fields');
+    if (topic === undefined && (options.delay ?? options.deliverAt ?? options.ttl) !== undefined)
+      throw new CommandError('--delay, --deliver-at and --ttl need a topic; a whole message has its own fields');
     return new LinePublisher(context, topic).publish(await openInput(shell, file ?? '-'));
   }
   if (topic === undefined) throw new CommandError('give a topic, or --ndjson for whole messages');
@@ -59,9 +70,15 @@ async function publish(
   return publishOne(context, bodyOf(topic, bytes, options));
 }
 
-async function publishOne(context: Context, body: Buffer): Promise<void> {
+async function publishOne(context: Context<PublishOptions>, body: Buffer): Promise<void> {
   const response = await sendPublish(context, 'messages', 'application/json', body);
-  const receipt = response.body as { acknowledgement?: string; topic: string; offset: number } | undefined;
+  const receipt = response.body as Partial<PublishResponse> | undefined;
   if (receipt?.acknowledgement !== Acknowledgement.ACK) throw context.client.errorOf(response);
-  await context.output.result(receipt, () => [`Published to ${receipt.topic} at offset ${receipt.offset}.`]);
+  assertDelayed(context.options, receipt);
+  const { topic, offset, id, deliverAt } = receipt;
+  await context.output.result(receipt, () => [
+    deliverAt === undefined
+      ? `Published to ${topic} at offset ${offset}.`
+      : `Delayed ${id} for ${topic} until ${instant(deliverAt)}.`,
+  ]);
 }

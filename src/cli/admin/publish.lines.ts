@@ -4,7 +4,7 @@ import type { Context } from './command-context.js';
 import { CommandError } from './command.error.js';
 import { amount, counted } from './human.js';
 import { type Line, linesOf } from './input.js';
-import { bodyOf, type BodyOptions } from './publish.body.js';
+import { assertDelayed, bodyOf, type BodyOptions } from './publish.body.js';
 import { sendPublish } from './publish.request.js';
 import { detailOf } from './response.errors.js';
 import type { Input } from './shell.js';
@@ -16,6 +16,7 @@ export interface LineOptions extends BodyOptions {
 interface Result {
   readonly acknowledgement?: string;
   readonly status?: number;
+  readonly deliverAt?: number;
 }
 
 const LINE_END = Buffer.from('\n');
@@ -88,6 +89,8 @@ export class LinePublisher {
     if (Array.isArray(response.body) && response.body.length === messages.length) {
       const results = response.body as readonly Result[];
       const outage = this.record(messages, results);
+      const stored = results.find(({ acknowledgement }) => acknowledgement === Acknowledgement.ACK);
+      if (stored !== undefined) assertDelayed(this.context.options, stored);
       if (outage?.status !== undefined)
         throw this.context.client.errorOf({ status: outage.status, headers: {}, body: outage });
     } else if (response.status !== 413) {

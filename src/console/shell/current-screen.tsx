@@ -6,6 +6,7 @@ import { DispatcherScreen } from '../screens/dispatchers/dispatcher-screen.js';
 import { DispatchersScreen } from '../screens/dispatchers/dispatchers-screen.js';
 import { MessagesScreen } from '../screens/messages/messages-screen.js';
 import { OverviewScreen } from '../screens/overview/overview-screen.js';
+import { ScheduledScreen } from '../screens/scheduled/scheduled-screen.js';
 import { TopicScreen } from '../screens/topics/topic-screen.js';
 import { TopicsScreen } from '../screens/topics/topics-screen.js';
 import { links, useRoute } from '../state/route.js';
@@ -27,6 +28,8 @@ export function CurrentScreen(): VNode {
       return name === undefined ? <DispatchersScreen /> : <DispatcherScreen name={name} />;
     case 'dead-letters':
       return name === undefined ? <DeadLetterGroupsScreen /> : <DeadLettersScreen dispatcher={name} />;
+    case 'scheduled':
+      return <ScheduledScreen showsSchedules={name === 'schedules'} />;
     case 'activity':
       return <ActivityScreen showsAudit={name === 'audit'} />;
     default:

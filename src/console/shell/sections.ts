@@ -6,5 +6,6 @@ export const SECTIONS: readonly { readonly screen: string; readonly title: strin
   { screen: 'messages', title: 'Messages', icon: 'messages' },
   { screen: 'dispatchers', title: 'Dispatchers', icon: 'dispatchers' },
   { screen: 'dead-letters', title: 'Dead letters', icon: 'deadLetters' },
+  { screen: 'scheduled', title: 'Scheduled', icon: 'scheduled' },
   { screen: 'activity', title: 'Activity', icon: 'activity' },
 ];

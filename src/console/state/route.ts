@@ -41,6 +41,8 @@ export const links = {
   dispatcher: (name: string): string => `#/dispatchers/${encodeURIComponent(name)}`,
   deadLetters: (name?: string, more?: Parameters): string =>
     withQuery(name === undefined ? '#/dead-letters' : `#/dead-letters/${encodeURIComponent(name)}`, more),
+  delayed: (topic?: string, id?: string): string => withQuery('#/scheduled', { topic, id }),
+  schedules: '#/scheduled/schedules',
   activity: '#/activity',
   audit: '#/activity/audit',
 };

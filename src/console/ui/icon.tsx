@@ -9,6 +9,7 @@ const PATHS = {
   messages: 'M5 5h14a2 2 0 0 1 2 2v10a2 2 0 0 1-2 2H5a2 2 0 0 1-2-2V7a2 2 0 0 1 2-2zM3.5 7.5 12 13l8.5-5.5',
   dispatchers: 'M20.5 3.5 3.5 10l7 3.5 3.5 7zM10.5 13.5l10-10',
   deadLetters: 'M3 4.5h18v4H3zM5 8.5v11h14v-11M10 12l4 4M14 12l-4 4',
+  scheduled: `${CIRCLE}M12 7v5l3.5 2`,
   activity: 'M3 12h4l3-7.5 4 15 3-7.5h4',
   search: 'M4 11a7 7 0 1 0 14 0 7 7 0 1 0-14 0M16 16l4.5 4.5',
   error: `${CIRCLE}M12 7.5V13M12 16.4v.1`,

@@ -1,0 +1,120 @@
+import type { VNode } from 'preact';
+import type { Page, ScheduleView } from '../../../admin-api/index.js';
+import { path, send } from '../../api/client.js';
+import { useGet } from '../../api/use-load.js';
+import { useRoute } from '../../state/route.js';
+import { Button } from '../../ui/button.js';
+import { Card } from '../../ui/card.js';
+import { Empty } from '../../ui/empty.js';
+import { FormDialog } from '../../ui/form-dialog.js';
+import { dialog } from '../../ui/modal.js';
+import { Notice } from '../../ui/notice.js';
+import { PAGE_SIZE, Pager } from '../../ui/pager.js';
+import { type Column, Table } from '../../ui/table.js';
+import { Time } from '../../ui/time.js';
+import { toast } from '../../ui/toasts.js';
+import { WhenLoaded } from '../../ui/when-loaded.js';
+import { ScheduleDialog } from './schedule-dialog.js';
+
+const FIXED = {
+  settings: 'This schedule is defined in the settings. Change it there.',
+  code: 'This schedule is defined in code. Change it there.',
+  api: undefined,
+};
+
+const COLUMNS: readonly Column<ScheduleView>[] = [
+  {
+    title: 'Schedule',
+    cell: ({ name, topic }) => (
+      <>
+        <strong>{name}</strong>
+        <div class="muted">to {topic}</div>
+      </>
+    ),
+  },
+  {
+    title: 'When',
+    cell: ({ cron, timezone }) => (
+      <>
+        <span class="mono">{cron}</span>
+        <div class="muted">{timezone}</div>
+      </>
+    ),
+  },
+  {
+    title: 'Last',
+    kind: 'number',
+    isOptional: true,
+    cell: ({ lastAt }) => <Time at={lastAt ?? undefined} isRelative />,
+  },
+  { title: 'Next', kind: 'number', cell: ({ nextAt }) => <Time at={nextAt ?? undefined} isRelative /> },
+  {
+    title: 'Actions',
+    kind: 'actions',
+    cell: (schedule) => (
+      <div class="actions">
+        <Button
+          isSmall
+          scope="admin"
+          unavailable={FIXED[schedule.source]}
+          onClick={() => dialog.set(<ScheduleDialog schedule={schedule} />)}
+        >
+          Edit
+        </Button>
+        <Button
+          isSmall
+          scope="admin"
+          unavailable={FIXED[schedule.source]}
+          onClick={() => dialog.set(<DeleteDialog schedule={schedule} />)}
+        >
+          Delete
+        </Button>
+      </div>
+    ),
+  },
+];
+
+export function Schedules(): VNode {
+  const empty = (
+    <Empty icon="scheduled" title="No schedules yet">
+      A schedule publishes a message at the times of a cron expression.
+    </Empty>
+  );
+  return (
+    <WhenLoaded
+      loaded={useGet<Page<ScheduleView>>('schedules', { cursor: useRoute().query['cursor'], limit: PAGE_SIZE })}
+    >
+      {({ items, next }) => (
+        <>
+          {items.map(
+            ({ name, problem }) =>
+              problem !== undefined && <Notice key={name} kind="warning">{`${name} is overdue: ${problem}`}</Notice>,
+          )}
+          <Card>
+            <Table
+              isStacked
+              label="Schedules"
+              columns={COLUMNS}
+              rows={items}
+              keyOf={({ name }) => name}
+              empty={empty}
+            />
+            <Pager next={next} />
+          </Card>
+        </>
+      )}
+    </WhenLoaded>
+  );
+}
+
+function DeleteDialog({ schedule: { name, topic } }: { readonly schedule: ScheduleView }): VNode {
+  const remove = async (): Promise<void> => {
+    await send('DELETE', path`schedules/${name}`);
+    toast(`Deleted ${name}.`);
+  };
+  return (
+    <FormDialog title={`Delete ${name}?`} submit="Delete schedule" isDestructive onSubmit={remove}>
+      <p>It publishes no more messages to {topic}. Those that it has published stay there.</p>
+    </FormDialog>
+  );
+}
