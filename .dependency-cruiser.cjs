@@ -22,6 +22,7 @@ const ALLOWED = {
   engines: [...CLIENT, 'kafka'],
   broker: [...CLIENT, 'admin-api', 'engines'],
   consumer: [...CLIENT, 'contracts'],
+  inbox: [...COMMON, 'consumer'],
   producer: [...CLIENT, 'disk-queue'],
   outbox: [...PUBLISHER, 'producer'],
   kafka: PUBLISHER,
@@ -31,7 +32,7 @@ const ALLOWED = {
   testing: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
   microservices: [...CLIENT, 'consumer', 'producer'],
   server: [...CLIENT, 'broker', 'express', 'kafka'],
-  cli: [...CLIENT, 'admin-api', 'broker', 'contracts', 'outbox'],
+  cli: [...CLIENT, 'admin-api', 'broker', 'contracts', 'outbox', 'inbox'],
 };
 
 /** The standalone process starts the root module, and `mmmq start` starts that process. */

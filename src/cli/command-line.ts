@@ -9,6 +9,7 @@ import { contractsCommand } from './contracts/index.js';
 import { dumpCommand, type DumpOptions } from './dump.command.js';
 import { ExitCode } from './exit-code.js';
 import { escapeControls } from './format-lines.js';
+import { addInboxCommands } from './inbox/index.js';
 import { DEFAULT_SETTINGS_FILE, initCommand } from './init.command.js';
 import { addOutboxCommands } from './outbox.commands.js';
 import { repairCommand, type RepairOptions } from './repair.command.js';
@@ -58,7 +59,7 @@ function createProgram(
     .description(
       'Run and operate an mmmq broker, verify and repair the data directory of a stopped one, ' +
         'generate and check event contracts, ' +
-        'and inspect and manage an outbox.',
+        'and inspect and manage an outbox and an inbox.',
     )
     .version(packageVersion(), '-v, --version', 'print the version of mmmq')
     .addHelpText('after', EXIT_CODES)
@@ -122,6 +123,7 @@ function createProgram(
 
   addTokenCommands(program, terminal);
   addOutboxCommands(program, terminal, setExitCode);
+  addInboxCommands(program, terminal, shell, setExitCode);
   addCompletionCommand(program, terminal);
   addAdminCommands(program, terminal, shell, setExitCode);
   return program;

@@ -4,6 +4,7 @@ import { whenAvailable } from './database-wait.js';
 import { isolatedClientClass } from './isolated-client.js';
 import type { MigrateOptions } from './migrate.options.js';
 import { missingGrant } from './missing-grant.js';
+import { loadPg } from './pg.loader.js';
 import { checkedSchemaName, quotedName } from './schema-name.js';
 import { applyText, BEGIN, sessionSettings } from './session-settings.js';
 
@@ -37,6 +38,7 @@ export async function migrateSchema(
 ): Promise<readonly string[]> {
   const { subject } = set;
   checkedSchemaName(`the ${subject} schema`, schema);
+  loadPg(subject);
   const PgClient = isolatedClientClass();
   const runner = await loadRunner(subject);
   const dir = set.directory();

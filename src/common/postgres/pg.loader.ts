@@ -5,11 +5,12 @@ type Pg = typeof import('pg');
 
 /**
  * Loads the driver on first use, so a disabled outbox does not need it.
+ * @param subject what needs it, for the message
  * @throws {MmmqError} if `pg` is not installed
  */
-export function loadPg(): Pg {
+export function loadPg(subject = 'outbox'): Pg {
   // require() instead of import() keeps opening the database synchronous.
   return requirePg((error) => {
-    throw missingPackage('the outbox needs pg', 'npm install pg@8', error);
+    throw missingPackage(`the ${subject} needs pg`, 'npm install pg@8', error);
   }) as Pg;
 }

@@ -42,7 +42,7 @@ interface Generated {
  * Generates the client from the installed packages. The generator needs no engine, so the environment stops it from
  * downloading one. The output goes under node_modules, where its imports resolve.
  */
-async function generate(url: string): Promise<Generated> {
+export async function generate(url: string): Promise<Generated> {
   const directory = await mkdtemp(join(NODE_MODULES, '.mmmq-test-prisma-'));
   const [output, schema] = [join(directory, 'client'), join(directory, 'schema.prisma')];
   await writeFile(schema, PRISMA_SCHEMA.replace('OUTPUT', output));
@@ -64,7 +64,7 @@ async function generate(url: string): Promise<Generated> {
   return { client: new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) }), directory };
 }
 
-async function close({ client, directory }: Generated): Promise<void> {
+export async function close({ client, directory }: Generated): Promise<void> {
   await client.$disconnect();
   await rm(directory, { recursive: true });
 }

@@ -1,0 +1,74 @@
+import type { Command } from 'commander';
+import { loadPg } from '../../common/postgres/index.js';
+import { MmmqError } from '../../core/index.js';
+import type { InboxDatabase } from '../../inbox/index.js';
+import { CommandError, type Shell } from '../admin/index.js';
+import { ExitCode } from '../exit-code.js';
+import { formatJson } from '../format-lines.js';
+import type { Terminal } from '../terminal.js';
+
+export type InboxExports = typeof import('../../inbox/index.js');
+
+export interface DatabaseTarget {
+  readonly database?: string | undefined;
+  readonly schema: string;
+}
+
+/** What the `inbox` commands share. */
+export class InboxCommandContext {
+  constructor(
+    private readonly parent: Command,
+    readonly terminal: Terminal,
+    readonly shell: Shell,
+    private readonly setExitCode: (outcome: ExitCode) => void,
+  ) {}
+
+  command(name: string, description: string): Command {
+    return this.parent
+      .command(name)
+      .description(description)
+      .option('--database <url>', 'PostgreSQL connection URL (default: DATABASE_URL)')
+      .option('--schema <name>', 'schema that holds the inbox tables', 'mmmq_inbox');
+  }
+
+  /** Loads the inbox only now, because the other commands do not need it. Reports a database error in one line. */
+  async run(target: DatabaseTarget, work: (url: string, inbox: InboxExports) => Promise<ExitCode>): Promise<void> {
+    const url = target.database ?? this.shell.env['DATABASE_URL'];
+    if (url === undefined || url === '')
+      throw new CommandError(
+        'no database specified; pass --database postgresql://user:password@host:5432/database or set DATABASE_URL',
+      );
+    const inbox = await import('../../inbox/index.js');
+    try {
+      this.setExitCode(await work(url, inbox));
+    } catch (error) {
+      if (error instanceof MmmqError || error instanceof CommandError) throw error;
+      throw new CommandError(`the database request failed: ${inbox.databaseProblem(error)}`);
+    }
+  }
+
+  withDatabase(
+    target: DatabaseTarget,
+    work: (database: InboxDatabase, inbox: InboxExports) => Promise<ExitCode>,
+  ): Promise<void> {
+    return this.run(target, async (connectionString, inbox) => {
+      const schema = inbox.checkedSchema(target.schema);
+      const limits = { max: 1, connectionTimeoutMillis: 10_000, query_timeout: 60_000 };
+      const pool = new (loadPg('inbox').Pool)({ connectionString, application_name: 'mmmq-inbox-tool', ...limits });
+      pool.on('error', () => undefined);
+      try {
+        const database = new inbox.InboxDatabase(inbox.pgTransactions(pool), schema);
+        await database.check();
+        return await work(database, inbox);
+      } finally {
+        await pool.end();
+      }
+    });
+  }
+
+  /** Prints one JSON object per line. */
+  async printAll(rows: readonly object[]): Promise<ExitCode> {
+    await this.terminal.print(rows.map((row) => formatJson(row)).join(''));
+    return ExitCode.OK;
+  }
+}

@@ -1,0 +1,1 @@
+export { addInboxCommands } from './inbox.commands.js';

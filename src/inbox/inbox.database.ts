@@ -1,0 +1,99 @@
+import { serverErrorOf } from '../common/postgres/index.js';
+import { ErrorCode, errorMessage, InvalidValueError, MmmqError } from '../core/index.js';
+import type { InboxQuery, InboxTransactions } from './transactions/index.js';
+
+export const DEFAULT_SCHEMA = 'mmmq_inbox';
+
+/** The files in `migrations/`. They are listed so that the check at startup works in a bundle. */
+export const MIGRATION_NAMES: readonly string[] = ['0001_inbox', '0002_holds_and_replays'];
+
+/** Stricter than PostgreSQL, because some libraries read `?` and `$` as parameters even between quotes. */
+const SCHEMA_NAME = /^(?!pg_)\w{1,63}$/;
+const MISSING_STATES: ReadonlySet<string | undefined> = new Set(['3F000', '42P01']);
+const NO_PRIVILEGE = '42501';
+
+/** The inbox tables are missing, out of date or not accessible. */
+export class InboxDatabaseError extends MmmqError {
+  constructor(message: string, options?: ErrorOptions) {
+    super(ErrorCode.INBOX_DATABASE, message, options);
+  }
+}
+
+/**
+ * A template tag that runs a SELECT, or a change with RETURNING. Each value is bound as text, so cast it as needed.
+ * Names that begin with `inbox_` get the schema. Rows are read as JSON, which no library's type parsers alter.
+ */
+export type Sql = <Row = unknown>(
+  strings: TemplateStringsArray,
+  ...values: readonly (string | number | bigint | boolean | undefined)[]
+) => Promise<Row[]>;
+
+/** @throws {InvalidValueError} if the name cannot be the inbox's schema */
+export function checkedSchema(name: string): string {
+  if (typeof name === 'string' && SCHEMA_NAME.test(name)) return name;
+  throw new InvalidValueError(
+    'the inbox schema',
+    name,
+    'must be 1 to 63 letters, digits or "_", not starting with pg_',
+  );
+}
+
+/** The message of the driver. A library's wrapper may quote the statement and its values. */
+export function databaseProblem(error: unknown): string {
+  const { cause } = (error ?? {}) as { readonly cause?: unknown };
+  if (cause instanceof Error && !(error instanceof MmmqError)) return databaseProblem(cause);
+  return errorMessage(error) || String((error as { readonly code?: unknown }).code);
+}
+
+/** The inbox tables, reached through the application's own connections. No state outlives a transaction. */
+export class InboxDatabase {
+  private readonly texts = new WeakMap<TemplateStringsArray, string>();
+
+  constructor(
+    private readonly transactions: InboxTransactions,
+    readonly schema: string,
+  ) {}
+
+  /** Runs one statement in a transaction of its own. */
+  readonly sql: Sql = <Row>(...statement: Parameters<Sql>) => this.transaction((sql) => sql<Row>(...statement));
+
+  transaction<Result>(work: (sql: Sql, transaction: unknown) => Promise<Result>, last?: string): Promise<Result> {
+    return this.transactions.run((transaction, query) => work(this.sqlOf(query), transaction), last);
+  }
+
+  /** @throws {InboxDatabaseError} if a migration is missing; any other error means that the check could not be made */
+  async check(): Promise<void> {
+    const migrate = `run "mmmq inbox migrate${this.schema === DEFAULT_SCHEMA ? '' : ` --schema ${this.schema}`}"`;
+    const applied = await this.sql<{ name: string }>`SELECT name FROM inbox_migration`.catch((cause: unknown) => {
+      const { sqlState } = serverErrorOf(cause);
+      if (MISSING_STATES.has(sqlState))
+        throw new InboxDatabaseError(`the database has no inbox in schema ${this.schema}; ${migrate}`, { cause });
+      if (sqlState !== NO_PRIVILEGE) throw cause;
+      const grant = 'grant the role USAGE on the schema, and SELECT, INSERT, UPDATE and DELETE on its tables';
+      throw new InboxDatabaseError(`the inbox in schema ${this.schema} is not accessible; ${grant}`, { cause });
+    });
+    const missing = MIGRATION_NAMES.find((name) => !applied.some((row) => row.name === name));
+    if (missing !== undefined) throw new InboxDatabaseError(`the inbox lacks the migration ${missing}; ${migrate}`);
+  }
+
+  private sqlOf(query: InboxQuery): Sql {
+    return async <Row>(...[strings, ...values]: Parameters<Sql>) => {
+      const bound = values.map((value) => (value === undefined ? null : String(value)));
+      const result = await query(this.textOf(strings), bound);
+      const rows = (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as { json: string }[];
+      return rows.map(({ json }) => JSON.parse(json) as Row);
+    };
+  }
+
+  private textOf(strings: TemplateStringsArray): string {
+    let text = this.texts.get(strings);
+    if (text === undefined) {
+      const statement = strings
+        .reduce((before, part, index) => `${before}$${index}::text${part}`)
+        .replaceAll(/\binbox_/g, `"${this.schema}".inbox_`);
+      text = `WITH result AS (${statement}) SELECT pg_catalog.row_to_json(result)::text AS json FROM result`;
+      this.texts.set(strings, text);
+    }
+    return text;
+  }
+}

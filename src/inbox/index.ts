@@ -1,0 +1,27 @@
+export type { MigrateOptions } from '../common/postgres/index.js';
+export type { InboxContext, ListenerInboxOptions } from '../consumer/index.js';
+export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
+export { InboxDatabaseError } from './inbox.database.js';
+export { InboxHealthIndicator } from './inbox.health-indicator.js';
+export { InboxModule, type InboxModuleAsyncOptions } from './inbox.module.js';
+export type { InboxOptions } from './inbox.options.js';
+export { migrateInbox } from './migrate.js';
+export {
+  drizzleTransactions,
+  knexTransactions,
+  mikroOrmTransactions,
+  pgTransactions,
+  prismaTransactions,
+  typeOrmTransactions,
+  type InboxQuery,
+  type InboxTransactions,
+  type MikroOrmSource,
+  type PgPool,
+  type PrismaSource,
+  type TransactionSource,
+} from './transactions/index.js';
+
+/** @internal */
+export { checkedSchema, databaseProblem, InboxDatabase } from './inbox.database.js';
+/** @internal */
+export { HoldDecisions, ReplayStore, type Replay, type ReplayRequest, type ReplaySelection } from './operator/index.js';

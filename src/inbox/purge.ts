@@ -1,0 +1,44 @@
+import type { InboxDatabase } from './inbox.database.js';
+
+const BATCH_ROWS = 2000;
+
+/**
+ * Deletes a consumer's rows that are older than the horizon, in short transactions. Each records the time of its newest
+ * message, so that the claim can tell a purged message from a new one. Several processes may purge concurrently.
+ * @returns the number of deleted rows
+ */
+export async function purge(
+  database: InboxDatabase,
+  consumer: string,
+  horizonMs: number,
+  signal: AbortSignal,
+): Promise<number> {
+  let total = 0;
+  for (let deleted = BATCH_ROWS; deleted === BATCH_ROWS && !signal.aborted; total += deleted)
+    deleted = await purgeBatch(database, consumer, horizonMs);
+  return total;
+}
+
+function purgeBatch(database: InboxDatabase, consumer: string, horizonMs: number): Promise<number> {
+  return database.transaction(async (sql) => {
+    // A running replay postpones the purge. Otherwise its oldest messages would expire before it reaches them.
+    const rows = await sql<{ generation: number; created_at: string | null }>`
+      DELETE FROM inbox_consumption WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM inbox_consumption
+        WHERE consumer_id = ${consumer}
+          AND greatest(applied_at, created_at) < now() - ${horizonMs}::float8 * interval '1 millisecond'
+          AND NOT EXISTS (SELECT FROM inbox_replay WHERE state = 'RUNNING' AND NOT is_dry_run AND lease_until > now())
+        ORDER BY greatest(applied_at, created_at) LIMIT ${BATCH_ROWS}::integer FOR UPDATE SKIP LOCKED))
+      RETURNING effect_generation AS generation, created_at`;
+    if (rows.length === 0) return 0;
+    await sql`
+      INSERT INTO inbox_horizon AS horizon
+      SELECT ${consumer}, generation, max(created_at)
+      FROM json_to_recordset(${JSON.stringify(rows)}::json) AS purged (generation integer, created_at timestamptz)
+      GROUP BY generation ORDER BY generation
+      ON CONFLICT (consumer_id, effect_generation)
+      DO UPDATE SET purged_through = greatest(horizon.purged_through, excluded.purged_through)
+      RETURNING true`;
+    return rows.length;
+  });
+}

@@ -1,0 +1,20 @@
+/**
+ * Runs one statement in the transaction.
+ * @param text SQL with the parameters `$1`, `$2`, …, each used once and in order
+ * @returns the rows, or an object with `rows`
+ */
+export type InboxQuery = (text: string, values: readonly (string | null)[]) => Promise<unknown>;
+
+/** Opens transactions of the application's database library. Create one with an adapter such as `pgTransactions`. */
+export interface InboxTransactions {
+  /**
+   * Commits if `work` resolves, and rolls back if it rejects. An error of the database must carry its SQLSTATE, on the
+   * error or on one of its causes.
+   * @param work gets the library's own handle, which the listener receives
+   * @param lastStatement SQL without parameters to run after `work`; if it fails, nothing is committed
+   */
+  run<Result>(
+    work: (transaction: unknown, query: InboxQuery) => Promise<Result>,
+    lastStatement?: string,
+  ): Promise<Result>;
+}

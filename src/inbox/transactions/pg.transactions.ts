@@ -1,0 +1,38 @@
+import type { InboxTransactions } from './inbox-transactions.port.js';
+
+/** A `Pool` of `pg`. */
+export interface PgPool {
+  connect(): Promise<{
+    query(text: string, values?: unknown[]): Promise<unknown>;
+    release(destroy?: boolean): void;
+    on(event: 'error', listener: () => void): unknown;
+    off(event: 'error', listener: () => void): unknown;
+  }>;
+}
+
+/** The next query reports the failure. Without a listener, a lost connection would end the process. */
+export function ignoreConnectionError(): void {}
+
+/** The listener receives a `PoolClient` between BEGIN and COMMIT. */
+export function pgTransactions(pool: PgPool): InboxTransactions {
+  return {
+    async run(work, lastStatement) {
+      const client = await pool.connect();
+      client.on('error', ignoreConnectionError);
+      let isBroken = false;
+      try {
+        await client.query('BEGIN');
+        const result = await work(client, (text, values) => client.query(text, [...values]));
+        // One round trip. The server skips the COMMIT if the statement before it fails.
+        await client.query(lastStatement === undefined ? 'COMMIT' : `${lastStatement}; COMMIT`);
+        return result;
+      } catch (error) {
+        await client.query('ROLLBACK').catch(() => (isBroken = true));
+        throw error;
+      } finally {
+        if (!isBroken) client.off('error', ignoreConnectionError);
+        client.release(isBroken);
+      }
+    },
+  };
+}

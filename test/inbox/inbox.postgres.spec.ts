@@ -1,0 +1,304 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import type { INestApplicationContext, Type } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
+import type { Client } from 'pg';
+import { Registry } from 'prom-client';
+import { ConsumerModule, MessageListener, Reject, RetryLater } from '../../src/consumer/index.js';
+import { ContractCatalogue, ContractsModule, EventEncoder } from '../../src/contracts/index.js';
+import { MIGRATION_NAMES } from '../../src/inbox/inbox.database.js';
+import { InboxHealthIndicator, InboxModule, type InboxOptions, pgTransactions } from '../../src/inbox/index.js';
+import { LocalModule } from '../../src/local/index.js';
+import { Producer } from '../../src/producer/index.js';
+import { TestingBroker } from '../../src/testing/index.js';
+import { SILENT } from '../support/broker-application.js';
+import { freePort } from '../support/free-port.js';
+import { Gate } from '../support/gate.js';
+import { ORDERS_BINDING, orderPlaced } from '../support/order-contract.js';
+import { PostgresServer } from '../support/postgres-server.js';
+import { mmmq } from '../support/recording-terminal.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+import { until } from '../support/until.js';
+import {
+  ACK,
+  deadLetter,
+  deliver,
+  type Handler,
+  inboxApplication,
+  listenerOf,
+  ordersIn,
+  resent,
+  shopDatabase,
+} from './support/inbox-application.js';
+import { type Library, pgLibrary } from './support/libraries.js';
+
+const DAY_MS = 86_400_000;
+const contract = orderPlaced();
+const newDirectory = temporaryDirectories();
+
+let server: PostgresServer;
+let url: string;
+let client: Client;
+let library: Library;
+const apps: INestApplicationContext[] = [];
+
+beforeAll(async () => {
+  server = await PostgresServer.start();
+  ({ url, client } = await shopDatabase(server));
+});
+afterAll(async () => {
+  await client.end();
+  await server.stop();
+});
+beforeEach(async () => {
+  await client.query('TRUNCATE shop_order, mmmq_inbox.inbox_consumption, mmmq_inbox.inbox_horizon');
+  library = pgLibrary(url);
+});
+afterEach(async () => {
+  for (const app of apps.splice(0)) await app.close();
+  await library.close();
+});
+
+const save: Handler = (_, { id, transaction }) => library.save(transaction, id ?? 'event');
+const plain = (handler = save, inbox: string | object = 'shop'): Type =>
+  listenerOf(MessageListener('**', { inbox: inbox as string }), handler);
+
+async function start(listener: Type, options: Partial<InboxOptions> = {}, imports = [ConsumerModule.forRoot()]) {
+  const all = { transactions: library.transactions, ...options };
+  const app = await inboxApplication(all, { imports, providers: [listener] });
+  apps.push(app);
+  return app;
+}
+
+async function envelopeOf(details: { tenantId?: string; occurredAt?: Date } = {}): Promise<{ content: unknown }> {
+  const tenancy = details.tenantId === undefined ? 'DISABLED' : 'ACTIVE';
+  const catalogue = await ContractCatalogue.compile({ produces: [contract], bindings: [ORDERS_BINDING], tenancy });
+  const { envelope } = new EventEncoder(catalogue).encode({
+    contract,
+    eventId: 'e-1',
+    aggregate: { type: 'order', id: '1', sequence: 1 },
+    correlationId: 'c',
+    payload: { orderId: '1', quantity: 2, placedOn: '2026-11-30' },
+    ...details,
+  });
+  return { content: JSON.parse(envelope.toString()) as unknown };
+}
+
+const remembered = async (): Promise<unknown[]> =>
+  (await client.query('SELECT event_id FROM mmmq_inbox.inbox_consumption ORDER BY 1')).rows.map((row) => row.event_id);
+
+describe('the identity of a message', () => {
+  it('is the same for an event in any topic, and differs between tenants', async () => {
+    const imports = [ConsumerModule.forRoot(), ContractsModule.forRoot({ tenancy: 'ACTIVE' })];
+    const app = await start(listenerOf(MessageListener(contract, { inbox: 'shop' }), save), {}, imports);
+    const event = await envelopeOf({ tenantId: 'one' });
+    expect([await deliver(app, event, 'orders'), await deliver(app, event, 'moved')]).toEqual([ACK, ACK]);
+    expect(await ordersIn(client)).toHaveLength(1);
+    expect(await deliver(app, await envelopeOf({ tenantId: 'two' }))).toEqual(ACK);
+    expect(await ordersIn(client)).toHaveLength(2);
+  });
+
+  it('includes the topic of a plain message, which needs an id', async () => {
+    const app = await start(plain());
+    await deliver(app, { id: '7' }, 'order.created');
+    await deliver(app, { id: '7' }, 'order.paid');
+    expect(await deliver(app, {})).toEqual(deadLetter(expect.stringContaining('has no id')));
+    expect(await ordersIn(client)).toEqual(['7', '7']);
+  });
+
+  it('is new for another consumer or generation, and collides for another effect version', async () => {
+    const deliverAs = async (inbox: string | object) => deliver(await start(plain(save, inbox)), { id: 'a' });
+    for (const inbox of ['shop', 'mail', { consumer: 'shop', effectGeneration: 1 }, { consumer: 'shop' }])
+      expect(await deliverAs(inbox)).toEqual(ACK);
+    expect(await deliverAs({ consumer: 'shop', effectVersion: 2 })).toEqual(
+      deadLetter(expect.stringContaining('effectVersion')),
+    );
+    expect(await ordersIn(client)).toHaveLength(3);
+  });
+});
+
+describe('a transaction', () => {
+  it("rolls back on Reject and RetryLater, and passes on the listener's verdict", async () => {
+    const errors = [new Reject('no', { cause: { code: '08006' } }), new RetryLater(0, 'later')];
+    const app = await start(
+      plain(async (content, context) => {
+        await save(content, context);
+        throw errors.shift();
+      }),
+    );
+    expect(await deliver(app, { id: 'a' })).toEqual(deadLetter('no'));
+    expect(await deliver(app, { id: 'a' })).toMatchObject({ status: 503, reason: 'later' });
+    expect([await ordersIn(client), await remembered()]).toEqual([[], []]);
+  });
+
+  it('runs again after a deadlock', async () => {
+    const bothLocked = new Gate();
+    let locked = 0;
+    const app = await start(
+      plain(async (content, context) => {
+        const [first, second] = context.id === 'a' ? [1, 2] : [2, 1];
+        await library.run(
+          context.transaction,
+          `SET LOCAL deadlock_timeout = 20; SELECT pg_advisory_xact_lock(${first})`,
+        );
+        if (++locked === 2) bothLocked.open();
+        await bothLocked.opened;
+        await library.run(context.transaction, `SELECT pg_advisory_xact_lock(${second})`);
+        await save(content, context);
+      }),
+    );
+    expect(await Promise.all(['a', 'b'].map((id) => deliver(app, { id })))).toEqual([ACK, ACK]);
+    expect(locked).toBeGreaterThan(2);
+    expect(await ordersIn(client)).toEqual(['a', 'b']);
+  });
+
+  it('uses a resend if a deferred constraint fails its commit', async () => {
+    const text = 'CREATE TEMP TABLE t (n int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO t VALUES (1), (1)';
+    const app = await start(plain((_, { transaction }) => library.run(transaction, text)));
+    expect(await deliver(app, { id: 'a' })).toEqual(resent(expect.stringContaining('duplicate key')));
+  });
+
+  it('is ended when its listener hangs, so that another process can apply the message', async () => {
+    const [started, thawed] = [new Gate(), new Gate()];
+    const hanging = plain(async (content, context) => {
+      await save(content, context);
+      started.open();
+      await thawed.opened;
+    });
+    const late = deliver(await start(hanging, { idleTimeoutMs: 1000 }), { id: 'a' });
+    await Promise.race([started.opened, late]);
+    const other = await start(plain());
+    await until(async () => ((await deliver(other, { id: 'a' })) as typeof ACK).status === 200);
+    thawed.open();
+    expect(await late).toMatchObject({ status: 503 });
+    expect(await ordersIn(client)).toEqual(['a']);
+  });
+});
+
+describe('the horizon', () => {
+  const age = (id: string): Promise<unknown> =>
+    client.query(
+      `UPDATE mmmq_inbox.inbox_consumption SET applied_at = now() - interval '31 days' WHERE event_id = $1`,
+      [id],
+    );
+
+  it("purges only its own consumers' old rows, and rejects a purged message instead of applying it again", async () => {
+    const registry = new Registry();
+    const app = await start(plain(), { purgeIntervalMs: 10, metrics: { registry } });
+    const old = { id: 'old', timestamp: Date.now() - 40 * DAY_MS };
+    await deliver(app, old);
+    await deliver(app, { id: 'late', timestamp: old.timestamp });
+    await deliver(await start(plain(() => undefined, 'mail')), old);
+    await age('old');
+    await until(async () => (await registry.metrics()).includes('inbox_purged_total{consumer="shop"} 1'));
+
+    expect(await deliver(app, old)).toEqual(
+      deadLetter(expect.stringContaining('older than what the inbox has purged')),
+    );
+    expect(await remembered()).toEqual(['late', 'old']);
+    expect(await deliver(app, { id: 'late', timestamp: old.timestamp })).toEqual(ACK);
+    expect(await deliver(app, { id: 'newer', timestamp: old.timestamp + 1 })).toEqual(ACK);
+    expect(await ordersIn(client)).toEqual(['late', 'newer', 'old']);
+    for (const [outcome, count] of Object.entries({ applied: 3, duplicate: 1, expired: 1 }))
+      expect(await registry.metrics()).toContain(`inbox_messages_total{consumer="shop",outcome="${outcome}"} ${count}`);
+  });
+
+  it('is respected by a REPEATABLE READ transaction whose snapshot is older than the purge', async () => {
+    const old = { id: 'old', timestamp: Date.now() - 40 * DAY_MS };
+    await deliver(await start(plain(), { purgeIntervalMs: 10 }), old);
+    const run: InboxOptions['transactions']['run'] = (work, last) =>
+      library.transactions.run(async (transaction, query) => {
+        await query('SET TRANSACTION ISOLATION LEVEL REPEATABLE READ', []);
+        await query('SELECT 1', []);
+        if (last !== undefined) await age('old').then(() => until(async () => (await remembered()).length === 0));
+        return work(transaction, query);
+      }, last);
+    const app = await start(plain(), { transactions: { run } });
+    expect(await deliver(app, old)).toEqual(deadLetter(expect.stringContaining('purged')));
+    expect(await ordersIn(client)).toEqual(['old']);
+  });
+
+  it("must cover the time in which a contract's events may be published again", async () => {
+    const listener = listenerOf(MessageListener(contract, { inbox: 'shop' }), save);
+    await expect(start(listener, { dedupeHorizonMs: DAY_MS - 1 })).rejects.toThrow('raise the option dedupeHorizonMs');
+  });
+});
+
+describe('in one process', () => {
+  it('applies a message once with LocalModule', async () => {
+    const local = async () => [LocalModule.forRoot({ storage: { rootDir: await newDirectory() } })];
+    // A second data directory has forgotten the id, so its broker delivers the message again.
+    for (const last of ['b', 'c']) {
+      const producer = (await start(plain(), {}, await local())).get(Producer);
+      await producer.produce('orders', {}, { id: 'a' });
+      await producer.produce('orders', {}, { id: last });
+      await until(async () => (await ordersIn(client)).includes(last));
+    }
+    expect(await ordersIn(client)).toEqual(['a', 'b', 'c']);
+  });
+
+  it('applies an event once with TestingBroker', async () => {
+    const broker = await TestingBroker.start();
+    const imports = [ConsumerModule.forRoot(), InboxModule.forRoot({ transactions: library.transactions })];
+    const providers = [listenerOf(MessageListener(contract, { inbox: 'shop' }), save)];
+    apps.push(await (await broker.compile(Test.createTestingModule({ imports, providers }).setLogger(SILENT))).init());
+    const { content } = await envelopeOf();
+    await broker.produce('orders', content);
+    await broker.produce('orders', content);
+    await broker.drain();
+    await broker.close();
+    expect(broker.deliveries.map(({ verdict }) => verdict)).toEqual(['ack', 'ack']);
+    expect(await ordersIn(client)).toEqual(['event']);
+  });
+});
+
+describe('startup', () => {
+  it('fails until "mmmq inbox migrate" has created the tables', async () => {
+    await expect(start(plain(), { schema: 'Other' })).rejects.toThrow('run "mmmq inbox migrate --schema Other"');
+    const migrate = () => mmmq(['inbox', 'migrate', '--database', url, '--schema', 'Other']);
+    expect((await migrate()).output).toBe(MIGRATION_NAMES.map((name) => `done ${name}\n`).join(''));
+    expect(await migrate()).toMatchObject({ code: 0, output: 'no pending migrations\n' });
+    const app = await start(plain(), { schema: 'Other' });
+    expect(await deliver(app, { id: 'a' })).toEqual(ACK);
+    expect(await app.get(InboxHealthIndicator).check()).toEqual({ inbox: { status: 'up' } });
+  });
+
+  it('checks for every migration file', () => {
+    const files = readdirSync(join(import.meta.dirname, '../../src/inbox/migrations'));
+    expect(MIGRATION_NAMES.map((name) => `${name}.ts`)).toEqual(files.sort());
+  });
+
+  it('names the grants that a role lacks, and works with them', async () => {
+    const role = await server.createRole(url);
+    await library.close();
+    library = pgLibrary(role.url);
+    await expect(start(plain())).rejects.toThrow('grant the role USAGE on the schema');
+    await client.query(`GRANT USAGE ON SCHEMA mmmq_inbox TO ${role.name};
+      GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA mmmq_inbox, public TO ${role.name}`);
+    expect(await deliver(await start(plain()), { id: 'a' })).toEqual(ACK);
+  });
+
+  it('goes on without the database, which leaves readiness down and messages waiting', async () => {
+    await library.close();
+    library = pgLibrary(`postgresql://nobody@127.0.0.1:${await freePort()}/none`);
+    const app = await start(plain());
+    expect(await deliver(app, { id: 'a' })).toMatchObject({
+      status: 503,
+      reason: expect.stringContaining('ECONNREFUSED'),
+    });
+    expect(await app.get(InboxHealthIndicator).check()).toEqual({
+      inbox: { status: 'down', reason: 'the database is unavailable' },
+    });
+  });
+
+  it.each<[object, string]>([
+    [{ transactions: {} }, 'must come from an adapter'],
+    [{ schema: 'a?b' }, 'the inbox schema "a?b"'],
+    [{ dedupeHorizonMs: 30 }, 'dedupeHorizonMs'],
+    [{ metrics: {} }, 'must be { registry }'],
+    [{ horizon: 1 }, 'is unknown'],
+  ])('rejects the options %j', (options, message) => {
+    expect(() => InboxModule.forRoot({ transactions: pgTransactions({} as never), ...options })).toThrow(message);
+  });
+});

@@ -1,0 +1,120 @@
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import type { INestApplicationContext } from '@nestjs/common';
+import type { Client } from 'pg';
+import { HOLD_STORE, type HoldStore } from '../../src/common/inbound/index.js';
+import { MessageListener } from '../../src/consumer/index.js';
+import { LocalPgBouncer } from '../postgres/local-pgbouncer.js';
+import { PostgresServer } from '../support/postgres-server.js';
+import { until } from '../support/until.js';
+import {
+  ACK,
+  deadLetter,
+  deliver,
+  inboxApplication,
+  listenerOf,
+  ordersIn,
+  resent,
+  shopDatabase,
+} from './support/inbox-application.js';
+import { LIBRARIES, type Library } from './support/libraries.js';
+
+let server: PostgresServer;
+let url: string;
+let client: Client;
+beforeAll(async () => {
+  server = await PostgresServer.start();
+  ({ url, client } = await shopDatabase(server));
+});
+afterAll(async () => {
+  await client.end();
+  await server.stop();
+});
+
+const SETUPS = [...Object.keys(LIBRARIES).map((name) => [name, 'directly']), ['pg', 'through PgBouncer']];
+
+describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
+  let pooler: LocalPgBouncer | undefined;
+  let library: Library;
+  let app: INestApplicationContext;
+  let calls: number;
+  /** What the listener does after it has saved the order. */
+  let afterSave: (transaction: never) => unknown;
+
+  beforeAll(async () => {
+    if (route !== 'directly') pooler = await LocalPgBouncer.start(url, 'transaction', 4);
+    library = await (LIBRARIES[name] as (typeof LIBRARIES)[string])(pooler?.url ?? url);
+    const listener = listenerOf(MessageListener('orders', { inbox: 'shop' }), async (_, { id, transaction }) => {
+      calls += 1;
+      await library.save(transaction, id as string);
+      await afterSave(transaction);
+    });
+    app = await inboxApplication({ transactions: library.transactions }, { providers: [listener] });
+  });
+  afterAll(async () => {
+    await app.close();
+    await library.close();
+    await pooler?.stop();
+  });
+  beforeEach(async () => {
+    [calls, afterSave] = [0, () => undefined];
+    await client.query('TRUNCATE shop_order, mmmq_inbox.inbox_consumption, mmmq_inbox.inbox_hold');
+  });
+
+  async function expectAppliedByRedelivery(): Promise<void> {
+    expect(await ordersIn(client)).toEqual([]);
+    afterSave = () => undefined;
+    expect(await deliver(app, { id: 'a' })).toEqual(ACK);
+    expect(await ordersIn(client)).toEqual(['a']);
+  }
+
+  it('acknowledges duplicates without calling the listener, also concurrent ones', async () => {
+    expect(await Promise.all([1, 2, 3].map(() => deliver(app, { id: 'a' })))).toEqual([ACK, ACK, ACK]);
+    expect(await deliver(app, { id: 'a' })).toEqual(ACK);
+    expect([calls, await ordersIn(client)]).toEqual([1, ['a']]);
+  });
+
+  it('rejects the same id with other content', async () => {
+    await deliver(app, { id: 'a', content: 1 });
+    expect(await deliver(app, { id: 'a', content: 2 })).toEqual(deadLetter(expect.stringContaining('other content')));
+    expect(calls).toBe(1);
+  });
+
+  it('rolls back the effect and the inbox row if the listener throws', async () => {
+    afterSave = () => Promise.reject(new Error('out of tea'));
+    expect(await deliver(app, { id: 'a' })).toEqual(resent('out of tea'));
+    await expectAppliedByRedelivery();
+  });
+
+  it('does not acknowledge a listener that swallows a SQL error', async () => {
+    afterSave = (transaction) => library.run(transaction, 'SELECT 1 / 0').catch(() => undefined);
+    expect(await deliver(app, { id: 'a' })).toEqual(resent(expect.stringContaining('PostgreSQL rolled back')));
+    await expectAppliedByRedelivery();
+  });
+
+  it('does not acknowledge a listener that rolls back by itself', async () => {
+    afterSave = (transaction) => library.run(transaction, 'ROLLBACK');
+    expect(await deliver(app, { id: 'a' })).toEqual(resent(expect.stringContaining('ended its transaction')));
+    await expectAppliedByRedelivery();
+  });
+
+  it('survives the loss of its connection, and has the message sent again without using a resend', async () => {
+    const open = `FROM pg_stat_activity WHERE datname = current_database() AND state = 'idle in transaction'`;
+    afterSave = async () => {
+      await client.query(`SELECT pg_terminate_backend(pid) ${open}`);
+      await until(async () => (await client.query(`SELECT ${open}`)).rowCount === 0);
+    };
+    expect(await deliver(app, { id: 'a' })).toMatchObject({ status: 503 });
+    await expectAppliedByRedelivery();
+  });
+
+  it('stores holds', async () => {
+    const scope = { subscription: 'shop', clusterId: 'c', topic: 'orders', topicId: 't' };
+    const hold = { partition: 1, offset: 2n ** 62n, code: 'REJECTED', reason: 'why? $1' } as const;
+    const store = app.get<HoldStore>(HOLD_STORE);
+    await store.hold(
+      { ...scope, ...hold, eventId: undefined, documentSha256: '', attempts: 1, deadLetterId: undefined },
+      0,
+    );
+    expect(await store.find(scope)).toEqual([{ ...hold, state: 'HOLD', version: 1 }]);
+  });
+});
