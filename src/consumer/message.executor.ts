@@ -67,9 +67,9 @@ export class MessageExecutor {
     }
     if (listener === undefined) return this.withoutListener(context, contractId);
     const work = (): Promise<Result> => this.callOnce(listener, message, event);
-    const { topic, dispatcher } = context;
+    const { topic, dispatcher, transport: system } = context;
     const result = await (isTraced(context.traceparent)
-      ? inMessageSpan({ name: 'process', parent: context, topic, dispatcher, errorTypeOf }, work)
+      ? inMessageSpan({ name: 'process', parent: context, system, topic, dispatcher, errorTypeOf }, work)
       : work());
     return { ...result, ...known };
   }

@@ -13,7 +13,7 @@ const RENEWAL_MS = 2000;
 const DRY_RUN_BATCH = 500;
 const BACKOFF = { initialMs: 200, maxMs: 10_000 };
 
-type SourceRecord = ReplayRecord<InboundMessage> & { readonly failure?: { readonly code: string } | undefined };
+type SourceRecord = ReplayRecord<InboundMessage>;
 type Result = Pick<ReplayedRecord, 'outcome' | 'reason'>;
 
 export interface ReplayDependencies {
