@@ -239,6 +239,28 @@ mmmq:
   #     # Where a new dispatcher starts in the topics that already exist.
   #     # Must be first, end, or an RFC 3339 time with an offset.
   #     start: first
+  #     # # What is delivered in order: each topic, the messages of each key in a topic, or nothing.
+  #     # # Must be topic or key or none.
+  #     # order: topic
+  #     # # Maximum attempts in flight over all topics; by default 128 in topic order, otherwise 16.
+  #     # # Must be an integer from 1 to 1024.
+  #     # concurrency: 128
+  #     # # Maximum unfinished keys per topic, unless the order is topic; a message without a key counts as one.
+  #     # # Must be an integer from 1 to 2048, at least the concurrency.
+  #     # window: 1024
+  #     # rate:
+  #     #   # Maximum messages sent per second, resends included; without "rate" there is no limit.
+  #     #   # Must be a number from 0.001 to 1000000.
+  #     #   per-second: 100
+  #     #   # Messages that may be sent without a wait after an idle period.
+  #     #   # Must be an integer from 1 to 1000000, at least the messages of a batch.
+  #     #   burst: 1
+  #     # # Time to live in milliseconds, unless a message has a shorter one; an expired message is not sent.
+  #     # # Must be an integer from 1 to 9007199254740991.
+  #     # ttl-ms: 86400000
+  #     # # What becomes of a message whose time to live has ended.
+  #     # # Must be dead-letter or drop.
+  #     # expired: dead-letter
   #     # Timeout of one attempt in milliseconds, from connect to the last byte of the response.
   #     # Must be an integer from 1 to 2147483647.
   #     timeout-ms: 30000

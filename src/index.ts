@@ -52,9 +52,12 @@ export {
 export {
   InvalidSettingsError,
   type BrokerOptions,
+  type ConcurrencyOptions,
   type DispatcherBatch,
   type DispatcherDefinition,
+  type DispatcherRate,
   type EndpointOptions,
+  type ExpiryOptions,
   type OperationsOptions,
   type RetentionPolicyDefinition,
   type ScheduleDefinition,

@@ -10,6 +10,14 @@ export interface DispatcherRequest {
   readonly target?: string | undefined;
   readonly patterns: readonly string[];
   readonly start?: StartPosition | undefined;
+  /** What is delivered in order: each topic, the messages of each key in a topic, or nothing. */
+  readonly order?: 'topic' | 'key' | 'none' | undefined;
+  /** The limit of attempts in flight on each node. */
+  readonly concurrency?: number | undefined;
+  readonly window?: number | undefined;
+  readonly rate?: { readonly perSecond: number; readonly burst?: number | undefined } | undefined;
+  readonly ttlMs?: number | undefined;
+  readonly expired?: 'dead-letter' | 'drop' | undefined;
   readonly timeoutMs?: number | undefined;
   readonly maxResends?: number | undefined;
   readonly maxAttempts?: number | undefined;
@@ -38,6 +46,7 @@ export interface DeliveryCounters {
   readonly improper: number;
   readonly lostToRetention: number;
   readonly filtered: number;
+  readonly expired: number;
 }
 
 export interface DeliveryProblem {
@@ -74,11 +83,14 @@ export interface DispatcherDetail extends DispatcherView {
 
 export interface SubscriptionView {
   readonly topic: string;
-  readonly state: 'idle' | 'draining' | 'backingOff' | 'paused' | 'stopped';
+  /** `window-full`: so many keys are stuck that the topic's other messages wait too. */
+  readonly state: 'idle' | 'draining' | 'backingOff' | 'window-full' | 'paused' | 'stopped';
+  /** The first unfinished offset. */
   readonly nextOffset: number;
   readonly lag: number;
   readonly oldestAgeMs: number;
   readonly lastProblem?: DeliveryProblem | undefined;
+  /** The first 100, by offset. In topic order there is at most one. */
   readonly stuck: readonly StuckMessage[];
 }
 
@@ -88,6 +100,8 @@ export interface StuckMessage {
   readonly attempts: number;
   /** Absent while an attempt is in flight or the dispatcher is paused. */
   readonly nextTryAt?: number | undefined;
+  /** Absent if it is the topic's `lastProblem`. */
+  readonly problem?: DeliveryProblem | undefined;
 }
 
 export interface RetryRequest {
@@ -97,7 +111,7 @@ export interface RetryRequest {
 
 export interface SkipRequest {
   readonly topic: string;
-  /** Must be the next offset to deliver, so that a repeated request skips nothing more. */
+  /** Must be the next offset of the topic or of a key, so that a repeated request skips nothing more. */
   readonly offset: number;
 }
 

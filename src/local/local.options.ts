@@ -1,11 +1,17 @@
-import { type BrokerOptions, type BrokerSettings, brokerSettings } from '../broker/settings/index.js';
+import {
+  type BrokerOptions,
+  type BrokerSettings,
+  brokerSettings,
+  type ConcurrencyOptions,
+  type ExpiryOptions,
+} from '../broker/settings/index.js';
 import type { Backoff } from '../common/async/index.js';
 import { type IntegerRule, isObject, OptionRules } from '../common/options/index.js';
 import type { Deduplication } from '../consumer/index.js';
 import type { LossyContent } from '../producer/index.js';
 
 /** How messages are delivered to listeners. The options and defaults are those of a dispatcher. */
-export interface LocalDeliveryOptions {
+export interface LocalDeliveryOptions extends ConcurrencyOptions, ExpiryOptions {
   /** How long a listener may take before its signal aborts and the message is delivered again. Default 30,000. */
   readonly timeoutMs?: number | undefined;
   /** Resends after a listener throws, before the message becomes a dead letter. Default 3. */
@@ -20,7 +26,7 @@ export interface LocalDeliveryOptions {
 
 /** The options of `ConsumerModule` that apply in process. */
 export interface LocalConsumerOptions {
-  /** Maximum concurrent deliveries over all listeners. 1 to 10,000, default 32. */
+  /** Maximum concurrent deliveries over all listeners, 1 to 10,000. Default 32, unless a listener sets its own. */
   readonly concurrency?: number | undefined;
   /** Best-effort protection against calling a listener twice for one message. Default none. */
   readonly deduplication?: Deduplication | undefined;
@@ -67,7 +73,20 @@ export const LOCAL_SETTINGS = Symbol('mmmq.local.settings');
 
 /** The default outlasts a graceful shutdown, which gives listeners 6 s and the producer 5 s. */
 const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
-const DELIVERY = ['timeoutMs', 'maxResends', 'backoff', 'batch', 'start'];
+const DELIVERY = [
+  'timeoutMs',
+  'maxResends',
+  'backoff',
+  'batch',
+  'start',
+  'order',
+  'concurrency',
+  'window',
+  'rate',
+  'ttlMs',
+  'expired',
+];
+const MAX_SHARED_CONCURRENCY = 10_000;
 const CONSUMER = ['concurrency', 'deduplication', 'globalEnhancers'];
 const PRODUCER = ['timeoutMs', 'deadlineMs', 'pendingMaxBytes', 'lossyContent'];
 
@@ -85,11 +104,13 @@ export function localSettings(options: LocalOptions, origin: string): LocalSetti
   for (const [name, own] of Object.entries(listeners)) rules.object(`listeners.${name}`, own, DELIVERY);
   rules.object('consumer', consumer, CONSUMER);
   rules.object('producer', producer, PRODUCER);
+  // The shared default would silently cap a listener's own concurrency.
+  const hasOwnLimit = [delivery, ...Object.values(listeners)].some(({ concurrency }) => concurrency !== undefined);
   return {
     broker: brokerSettings(broker, origin),
     delivery,
     listeners: new Map(Object.entries(listeners)),
-    consumer,
+    consumer: hasOwnLimit ? { ...consumer, concurrency: consumer.concurrency ?? MAX_SHARED_CONCURRENCY } : consumer,
     producer,
     lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT),
   };

@@ -4,7 +4,12 @@ import type { TestingModule, TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
 import { Dispatcher, type Subscription, WorkerState } from '../broker/dispatcher/index.js';
 import { SchedulesService } from '../broker/schedules/index.js';
-import { brokerSettings, type ScheduleDefinition } from '../broker/settings/index.js';
+import {
+  brokerSettings,
+  type ConcurrencyOptions,
+  type ExpiryOptions,
+  type ScheduleDefinition,
+} from '../broker/settings/index.js';
 import { type Backoff, systemClock } from '../common/async/index.js';
 import { ConsumerEndpoint } from '../consumer/index.js';
 import { DEAD_LETTER_PREFIX, ErrorCode, Host, MmmqError, TopicPattern } from '../core/index.js';
@@ -33,7 +38,7 @@ export interface TestingBrokerOptions {
 }
 
 /** A dispatcher of a {@link TestingBroker}, with the defaults of a real one. */
-export interface TestingDispatcher {
+export interface TestingDispatcher extends ConcurrencyOptions, ExpiryOptions {
   readonly name: string;
   readonly patterns: readonly string[];
   /** Timeout of one attempt, in milliseconds on the broker's clock. Default 30,000. */
@@ -68,6 +73,9 @@ const BROKER = 'http://broker.test';
 const STOP_STEPS_MS = [5_000, 1_000];
 /** A schedule can publish faster than a failing listener makes dead letters. */
 const MAX_SCHEDULED_IN_DRAIN = 200;
+
+/** The turns of the event loop from a response to the next request, at most. */
+const COMMIT_TURNS = 3;
 
 /** A dispatcher and the application it delivers to. */
 interface Attached {
@@ -242,7 +250,7 @@ export class TestingBroker {
     for (let scheduled = 0; ;) {
       await this.settle();
       const waiting = this.backingOff;
-      if (waiting.length === 0) return;
+      if (waiting.length === 0 && !this.attached.some(isPaced)) return;
       if ((this.timed.schedules.nextDueAt ?? Infinity) <= this.clock.nextWakeAt) scheduled += 1;
       if (scheduled > MAX_SCHEDULED_IN_DRAIN) {
         throw new MmmqError(
@@ -262,6 +270,8 @@ export class TestingBroker {
       await Promise.allSettled([...this.publishing, ...this.attached.map(({ client }) => client.settled())]);
       await this.timed.publishDue();
       await setImmediate();
+      // While requests wait for the clock, the states do not show whether a commit is still to come.
+      if (this.attached.some(isPaced)) for (let turn = 0; turn < COMMIT_TURNS; turn += 1) await setImmediate();
     } while (this.isBusy);
   }
 
@@ -336,8 +346,9 @@ export class TestingBroker {
     if (!this.isClosed && (this.timed.delays.nextDueAt ?? Infinity) <= this.clock.now())
       return this.timed.delays.problems.length === 0;
     return this.attached.some(
-      ({ dispatcher, client }) =>
-        !client.isIdle || dispatcher.subscriptions.some(({ state }) => state === WorkerState.DRAINING),
+      (attached) =>
+        !attached.client.isIdle ||
+        (!isPaced(attached) && attached.dispatcher.subscriptions.some(({ state }) => state === WorkerState.DRAINING)),
     );
   }
 
@@ -359,6 +370,10 @@ export class TestingBroker {
   private payloadsOf(topic: string): readonly Buffer[] {
     return this.topicQueues.memory.logs.get(topic)?.payloads ?? [];
   }
+}
+
+function isPaced({ dispatcher }: Attached): boolean {
+  return dispatcher.currentRun?.isPaced ?? false;
 }
 
 function endpointOf(module: INestApplicationContext): ConsumerEndpoint | undefined {

@@ -26,6 +26,7 @@ const PROGRAMS: [string, string][] = [
   ['README.md', 'mailing order 7'],
   [guide('one-application'), 'billing order 7'],
   [guide('from-bullmq'), 'welcome mail for user 7, attempt 1'],
+  [guide('per-key-concurrency'), 'slow account, step 2'],
   [guide('producer'), 'spooled order.created'],
   [guide('testing'), 'ack, reject'],
   [guide('disk-queue'), '{"id":1} 1'],

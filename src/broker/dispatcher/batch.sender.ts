@@ -5,6 +5,7 @@ import type { BatchBudget } from './batch-budget.js';
 import { BatchSize } from './batch-size.js';
 import { batchVerdictsOf } from './batch-verdicts.js';
 import { batchHeaders } from './delivery-headers.js';
+import { expiresAtIn } from './expiry.js';
 import { MAX_RESPONSE_BYTES } from './message.sender.js';
 import {
   Sender,
@@ -26,8 +27,8 @@ const CLOSING = Buffer.from(']');
 
 /**
  * Sends consecutive messages in one `POST {host}/messages/batch`, as a JSON array of their stored bytes. It never waits
- * for more messages. A batch ends before a corrupt, void or filtered entry, at the end of a segment, or before the
- * body would exceed `maxBytes`; the first message is always sent. {@link BatchSize} shrinks batches that fail.
+ * for more messages. A batch ends before a corrupt, void, filtered or expired entry, at the end of a segment, or before
+ * the body would exceed `maxBytes`; the first message is always sent. {@link BatchSize} shrinks batches that fail.
  *
  * Only the body in flight is held in memory, within the dispatcher's {@link BatchBudget}.
  */
@@ -65,14 +66,19 @@ export class BatchSender extends Sender {
     const entries = await this.readBatch(offset);
     const [first] = entries;
     if (first.payload === undefined) return first;
-    const { headerFilter } = this.deps.dispatcher;
+    const { headerFilter, ttlMs } = this.deps.dispatcher;
     const filtered = headerFilter?.countLeading(entries, true) ?? 0;
     if (filtered > 0) return { offset, filtered };
     const wanted = headerFilter === undefined ? entries : entries.slice(0, headerFilter.countLeading(entries, false));
-    const { body, count } = arrayOf(wanted, this.reservedBytes, this.deps.topicQueue.checkedFrom);
+    const nowMs = this.deps.runtime.clock.now();
+    const expiries = wanted.map(({ payload }) => (payload === undefined ? Infinity : expiresAtIn(payload, ttlMs)));
+    const live = countLeading(expiries, (expiresAt) => expiresAt > nowMs);
+    if (live === 0) return { offset, expired: countLeading(expiries, (expiresAt) => expiresAt <= nowMs) };
+    const { body, count } = arrayOf(wanted.slice(0, live), this.reservedBytes, this.deps.topicQueue.checkedFrom);
     this.shrinkReservation(body.length);
     const maxAnswerBytes = maxBatchResponseBytes(count);
-    return { path: this.path, headers: batchHeaders(count), body, count, maxAnswerBytes };
+    const expiresAt = Math.min(...expiries.slice(0, count));
+    return { path: this.path, headers: batchHeaders(count), body, count, maxAnswerBytes, expiresAt };
   }
 
   protected verdictsOf(reply: ConsumerReply, count: number): Verdicts {
@@ -99,6 +105,11 @@ export class BatchSender extends Sender {
     this.budget.release(this.reservedBytes - kept);
     this.reservedBytes = kept;
   }
+}
+
+function countLeading(values: readonly number[], test: (value: number) => boolean): number {
+  const index = values.findIndex((value) => !test(value));
+  return index < 0 ? values.length : index;
 }
 
 export function maxBatchResponseBytes(count: number): number {

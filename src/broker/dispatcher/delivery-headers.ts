@@ -1,4 +1,4 @@
-import { readStored } from '../../message/index.js';
+import { readStored, type StoredMessage } from '../../message/index.js';
 
 /** Identifies one send of a message, or of the first message of a batch. */
 export interface Delivery {
@@ -26,8 +26,12 @@ export function deliveryHeaders(delivery: Delivery): Record<string, string> {
  * @param payload the stored message
  */
 export function messageHeaders(payload: Buffer): Record<string, string> {
+  return headersOfStored(readStored(payload));
+}
+
+/** Like {@link messageHeaders}, for a message that is already parsed. */
+export function headersOfStored(message: StoredMessage | undefined): Record<string, string> {
   const headers: Record<string, string> = {};
-  const message = readStored(payload);
   if (message?.id !== undefined) headers['mmmq-message-id'] = message.id;
   if (message?.key !== undefined) headers['mmmq-key'] = percentEncoded(message.key);
   for (const [name, value] of message?.headers ?? []) headers[`mmmq-header-${name}`] = percentEncoded(value);

@@ -8,15 +8,18 @@ import {
   type Membership,
   type TopicPattern,
 } from '../../core/index.js';
-import { DispatcherWorker, STOP_GRACE_MS } from './dispatcher-worker.js';
+import { DispatcherWorker } from './dispatcher-worker.js';
 import { logger } from './dispatcher.logger.js';
 import type { DispatcherRuntime } from './dispatcher.runtime.js';
+import { LaneWorker } from './lanes/lane-worker.js';
 import { MeteredClient } from './metered-client.js';
 import type { Orders } from './orders.js';
+import { Pacer } from './pacer.js';
 import { postSafely } from './sender.js';
 import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
 import type { Assignment, WorkerOptions } from './topic-delivery.js';
-import { newWorkerGroup } from './worker-group.js';
+import { STOP_GRACE_MS, type TopicWorker } from './topic-worker.js';
+import { concurrencyOf, newWorkerGroup, type WorkerGroup } from './worker-group.js';
 
 /** A request outside the live order. */
 export type SideRequest = Pick<ConsumerRequest, 'path' | 'headers' | 'body' | 'maxAnswerBytes'>;
@@ -26,13 +29,13 @@ export type SideRequest = Pick<ConsumerRequest, 'path' | 'headers' | 'body' | 'm
  * claimed. The two arrive in either order.
  */
 export class DispatcherRun {
-  private readonly group = newWorkerGroup((topic) => this.retire(topic));
+  private readonly group: WorkerGroup;
   private readonly stopping = new WaitEnd();
   private readonly client: ConsumerClient;
   private readonly topicQueues = new Map<string, Assignment['topicQueue']>();
   /** Claims that wait for their topic's announcement, or for the end of its previous worker. */
   private readonly waitingClaims = new Map<string, Claim>();
-  private readonly running = new Map<string, DispatcherWorker>();
+  private readonly running = new Map<string, TopicWorker>();
   /** The totals of workers that have ended. */
   private readonly retired = newCounters();
   private readonly sideRequests = new Set<Promise<ConsumerReply>>();
@@ -44,11 +47,16 @@ export class DispatcherRun {
     client: ConsumerClient,
     private readonly runtime: DispatcherRuntime,
   ) {
+    const { order = 'topic', rate, backoff } = dispatcher;
+    // In topic order each topic probes the consumer for itself.
+    const outageBackoff = order === 'topic' ? undefined : backoff;
+    const pacer = (rate ?? outageBackoff) && new Pacer({ rate, outageBackoff }, runtime);
+    this.group = newWorkerGroup((topic) => this.retire(topic), concurrencyOf(dispatcher), pacer);
     this.client = new MeteredClient(client, dispatcher.name, this.group.activity, runtime);
   }
 
   /** By topic. Topics that another node delivers have no worker here. */
-  get workers(): ReadonlyMap<string, DispatcherWorker> {
+  get workers(): ReadonlyMap<string, TopicWorker> {
     return this.running;
   }
 
@@ -63,6 +71,11 @@ export class DispatcherRun {
 
   get inFlight(): number {
     return this.group.activity.inFlight;
+  }
+
+  /** Whether a request waits for the rate limit, or for the next probe of an unreachable consumer. */
+  get isPaced(): boolean {
+    return this.group.pacer?.isWaiting ?? false;
   }
 
   /** The totals of all topics. */
@@ -90,7 +103,9 @@ export class DispatcherRun {
     const previous = this.group.orders;
     this.group.orders = orders;
     if (orders.isPaused !== previous.isPaused || orders.move?.id !== previous.move?.id) this.nudge();
-    for (const [topic, offset] of orders.skips) if (previous.skips.get(topic) !== offset) this.nudge(topic);
+    for (const [topic, offset] of orders.skips)
+      if (previous.skips.get(topic) !== offset) this.running.get(topic)?.nudge(offset);
+    this.group.pacer?.interrupt();
     this.group.activity.wakeWaiters();
   }
 
@@ -101,6 +116,7 @@ export class DispatcherRun {
 
   /** Ends the backoff of one topic, or of all. */
   nudge(topic?: string): void {
+    if (this.isSending) this.group.pacer?.probeNow();
     if (topic !== undefined) this.running.get(topic)?.nudge();
     else for (const worker of this.running.values()) worker.nudge();
   }
@@ -115,12 +131,16 @@ export class DispatcherRun {
     if ((await permits.acquireUpTo(1, { signal })) === 0) return { kind: 'failure', reason: 'cancelled' };
     activity.enter();
     try {
+      await this.pace(Number(request.headers['mmmq-count'] ?? 1), signal);
+      if (signal.aborted) return { kind: 'failure', reason: 'cancelled' };
       if (!this.isSending)
         return { kind: 'failure', reason: `the dispatcher is ${this.orders.isPaused ? 'paused' : 'stopped'}` };
       const { host, timeoutMs } = this.dispatcher;
       const reply = postSafely(this.client, { ...request, host, timeoutMs, signal: aborting.signal });
       this.sideRequests.add(reply);
-      return await reply.finally(() => this.sideRequests.delete(reply));
+      const ended = await reply.finally(() => this.sideRequests.delete(reply));
+      this.group.pacer?.report(ended);
+      return ended;
     } finally {
       activity.leave();
       permits.release();
@@ -130,6 +150,7 @@ export class DispatcherRun {
   /** Leaves the engine last, so that attempts in flight can still commit. Never throws. */
   async stop(): Promise<void> {
     this.stopping.end();
+    this.group.pacer?.interrupt();
     this.group.activity.wakeWaiters();
     await Promise.all([...Array.from(this.running.values(), (worker) => worker.stop()), this.endSideRequests()]);
     try {
@@ -137,6 +158,13 @@ export class DispatcherRun {
     } catch (error) {
       logger.warn(`dispatcher ${this.dispatcher.name}: cannot release its topics (${errorMessage(error)})`);
     }
+  }
+
+  /** Returns early if the dispatcher stops sending, or the signal aborts. */
+  private async pace(count: number, signal: WaitSignal): Promise<void> {
+    const { pacer } = this.group;
+    if (pacer === undefined) return;
+    while (this.isSending && !signal.aborted) if (await pacer.take(count, signal)) return;
   }
 
   /** They get the same grace period as the workers' attempts. */
@@ -177,7 +205,12 @@ export class DispatcherRun {
     const topicQueue = this.topicQueues.get(topic);
     if (claim === undefined || topicQueue === undefined || this.running.has(topic) || this.stopping.aborted) return;
     this.waitingClaims.delete(topic);
-    const worker = new DispatcherWorker(this.dispatcher, { topicQueue, claim }, this.client, this.runtime, this.group);
+    const { dispatcher, client, runtime, group } = this;
+    const { order = 'topic' } = dispatcher;
+    const worker =
+      order === 'topic'
+        ? new DispatcherWorker(dispatcher, { topicQueue, claim }, client, runtime, group)
+        : new LaneWorker({ dispatcher, topicQueue, claim, client, runtime, group }, order);
     this.running.set(topic, worker);
     worker.start();
   }

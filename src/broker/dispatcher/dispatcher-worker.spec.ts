@@ -270,6 +270,7 @@ describe('DispatcherWorker', () => {
         deadLettered: 1,
         passed: 0,
         filtered: 0,
+        expired: 0,
         skippedCorrupt: 0,
         nacked: 4,
         improper: 0,

@@ -1,6 +1,5 @@
 import { Inject, Injectable, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
-import { systemClock } from '../../common/async/index.js';
 import {
   DEAD_LETTER_PREFIX,
   deadLetterTopic,
@@ -66,7 +65,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
     for (const { name } of found) assertNoDeadLetterCaseClash(name, deadLetterTopics);
     await this.supervisor.start(found, {
       topicQueues: this.topicQueues,
-      clock: systemClock,
+      clock: this.topicQueues.clock,
       random: Math.random,
       onAttempt: (dispatcher, seconds) => {
         for (const listener of this.attemptListeners) listener(dispatcher, seconds);

@@ -18,10 +18,13 @@ import {
   dispatcherSettings,
   InvalidSettingsError,
   Secrets,
+  type ConcurrencyOptions,
   type DispatcherBatch,
   type DispatcherDefinition,
+  type DispatcherRate,
   type DispatcherSettings,
   type EndpointOptions,
+  type ExpiryOptions,
 } from '../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/index.js';
 import { RoutedConsumerClient } from './consumer-client/index.js';
@@ -31,6 +34,7 @@ import type { DispatcherRuntime } from './dispatcher.runtime.js';
 import { EndpointClient } from './endpoint-client.js';
 import { HeaderFilter } from './header-filter.js';
 import type { Subscription } from './subscription.js';
+import { concurrencyOf } from './worker-group.js';
 
 /**
  * Where a dispatcher is defined: in the standalone broker's settings, in an application, or through the admin API.
@@ -39,7 +43,7 @@ import type { Subscription } from './subscription.js';
 export type DispatcherSource = 'settings' | 'code' | 'api';
 
 /** Optional settings of a `Dispatcher`. */
-export interface DispatcherOptions extends EndpointOptions {
+export interface DispatcherOptions extends EndpointOptions, ConcurrencyOptions, ExpiryOptions {
   /** Timeout of one attempt in milliseconds, from connect to the last byte of the response. Default 30000. */
   readonly timeoutMs?: number | undefined;
   /** Resends after a NACK before the message becomes a dead letter. Default 3. */
@@ -63,7 +67,7 @@ export interface DispatcherOptions extends EndpointOptions {
 }
 
 /**
- * Delivers the messages of all matching topics to one consumer, in order per topic and at least once.
+ * Delivers the messages of all matching topics to one consumer, at least once and by default in order per topic.
  *
  * Declare it as a provider in any module of an application that imports `BrokerModule`:
  *
@@ -85,6 +89,13 @@ export class Dispatcher implements OnApplicationBootstrap {
   readonly batch: DispatcherBatch | undefined;
   /** Undefined if a message without a valid response is retried indefinitely. */
   readonly maxAttempts: number | undefined;
+  readonly order: NonNullable<DispatcherSettings['order']>;
+  /** The limit of attempts in flight, over all topics. */
+  readonly concurrency: number;
+  readonly window: number | undefined;
+  readonly rate: DispatcherRate | undefined;
+  readonly ttlMs: number | undefined;
+  readonly expired: DispatcherSettings['expired'];
 
   /** @internal */
   readonly headerFilter: HeaderFilter | undefined;
@@ -111,7 +122,9 @@ export class Dispatcher implements OnApplicationBootstrap {
   constructor(name: string, host: DeliveryTarget, patterns: readonly TopicPattern[], options: DispatcherOptions = {}) {
     const { timeoutMs, maxResends, backoff, batch, start, client, source = 'code' } = options;
     const { maxAttempts, answer, body, headers, signingSecrets, caSecret, proxy, filter } = options;
-    const delivery = { timeoutMs, maxResends, maxAttempts, backoff, batch, start, filter };
+    const { order, concurrency, window, rate, ttlMs, expired } = options;
+    const flow = { order, concurrency, window, rate, ttlMs, expired };
+    const delivery = { timeoutMs, maxResends, maxAttempts, backoff, batch, start, filter, ...flow };
     const endpoint = { ...placeOf(host), answer, body, headers, signingSecrets, caSecret, proxy };
     const definition = { name, patterns: patterns.map(String), ...delivery, ...endpoint };
     const [settings] = dispatcherSettings([definition], `new Dispatcher(${JSON.stringify(name)})`);
@@ -124,6 +137,12 @@ export class Dispatcher implements OnApplicationBootstrap {
     this.backoff = settings.backoff;
     this.batch = settings.batch;
     this.maxAttempts = settings.maxAttempts;
+    this.order = settings.order ?? 'topic';
+    this.concurrency = concurrencyOf(settings);
+    this.window = settings.window;
+    this.rate = settings.rate;
+    this.ttlMs = settings.ttlMs;
+    this.expired = settings.expired;
     this.headerFilter = settings.filter && new HeaderFilter(settings.filter);
     this.definedAs = host === LOCAL_TARGET ? { ...settings, host: undefined, target: String(host) } : settings;
     this.definedIn = source;

@@ -34,4 +34,3 @@ export {
   type WorkerStatus,
 } from './subscription.js';
 export { verdictOf, type Verdict, type Verdicts } from './verdict.js';
-export { MAX_CONCURRENT_ATTEMPTS } from './worker-group.js';

@@ -1,5 +1,7 @@
 import type { LogEntry, ReadLimits, ConsumerReply } from '../../core/index.js';
-import { messageHeaders } from './delivery-headers.js';
+import { readStored } from '../../message/index.js';
+import { headersOfStored } from './delivery-headers.js';
+import { expiresAtOf } from './expiry.js';
 import { Sender, type UnsendableEntry, type DeliveryRequest } from './sender.js';
 import { verdictOf, type Verdicts } from './verdict.js';
 
@@ -28,6 +30,11 @@ export class MessageSender extends Sender {
     return this.held[0] as LogEntry;
   }
 
+  /** Supplies the next message, so that it is not read. */
+  hold(entry: LogEntry): void {
+    this.held = [entry];
+  }
+
   releaseMessages(): void {
     this.held = [];
     this.last = undefined;
@@ -38,15 +45,19 @@ export class MessageSender extends Sender {
     this.last = offset;
     if (entry.payload === undefined) return entry;
     const { payload } = entry;
-    const { headerFilter } = this.deps.dispatcher;
+    const { headerFilter, ttlMs } = this.deps.dispatcher;
     const filtered = headerFilter?.countLeading(this.held.slice(this.held.indexOf(entry)), true) ?? 0;
     if (filtered > 0) return { offset, filtered };
+    const message = readStored(payload);
+    const expiresAt = expiresAtOf(message, ttlMs);
+    if (expiresAt < Infinity && this.deps.runtime.clock.now() >= expiresAt) return { offset, expired: 1 };
     return {
       path: this.path,
-      headers: messageHeaders(payload),
+      headers: headersOfStored(message),
       body: payload,
       count: 1,
       maxAnswerBytes: MAX_RESPONSE_BYTES,
+      expiresAt,
     };
   }
 

@@ -25,7 +25,10 @@ export interface RetryingWorker {
   /** Whether an order is waiting, so that the worker must not sleep after a failed attempt. */
   readonly hasOrder: boolean;
   readonly logPrefix: string;
+  /** Whether failures are not logged. */
+  readonly isQuiet?: boolean;
   setBackingOff(isBackingOff: boolean): void;
+  onProblem?(): void;
 }
 
 /** Waits between a worker's tries, and remembers why. */
@@ -87,6 +90,7 @@ export class Retrier {
   private note({ problem, response }: Retry): void {
     this.problem = { reason: problem, atMs: this.runtime.clock.now(), response };
     this.isStuck = true;
+    this.worker.onProblem?.();
   }
 
   /**
@@ -108,7 +112,8 @@ export class Retrier {
       run === 1 ||
       run % LOG_EVERY_FAILURES === 0 ||
       backoffMs(run, backoff, { jitter: 0 }) > backoffMs(run - 1, backoff, { jitter: 0 });
-    if (shouldLog) logger[level](`${worker.logPrefix}: ${problem}; next try in ${Math.round(waitMs)} ms`);
+    if (shouldLog && worker.isQuiet !== true)
+      logger[level](`${worker.logPrefix}: ${problem}; next try in ${Math.round(waitMs)} ms`);
 
     this.wait = new WaitEnd();
     this.nextTryAt = clock.now() + waitMs;

@@ -12,6 +12,7 @@ import type { TopicQueue } from '../topic-queue/index.js';
 import { deliveryHeaders } from './delivery-headers.js';
 import type { HeaderFilter } from './header-filter.js';
 import { isHalted } from './orders.js';
+import type { Pacer } from './pacer.js';
 import { SendCounts } from './send-counts.js';
 import { ClaimEnded, Stopped, Superseded } from './stopped.js';
 import type { ConsumerResponse, Verdicts } from './verdict.js';
@@ -22,6 +23,7 @@ export interface SenderDependencies {
     readonly name: string;
     readonly host: DeliveryTarget;
     readonly timeoutMs: number;
+    readonly ttlMs?: number | undefined;
     readonly headerFilter?: HeaderFilter | undefined;
   };
   readonly topicQueue: Pick<TopicQueue, 'topic' | 'read' | 'checkedFrom'>;
@@ -29,14 +31,17 @@ export interface SenderDependencies {
   readonly claim: Pick<Claim, 'isHeld'>;
   readonly runtime: { readonly clock: Clock };
   /** Aborted when shutdown starts. Nothing is sent after that. */
-  readonly stopping: Pick<WaitSignal, 'aborted'>;
-  readonly group: Pick<WorkerGroup, 'aborting' | 'orders'>;
+  readonly stopping: WaitSignal;
+  readonly group: Pick<WorkerGroup, 'aborting' | 'orders' | 'pacer'>;
 }
 
 /** A corrupt or void entry, or the first of `filtered` consecutive messages that the filter excludes. */
-export type UnsendableEntry =
+export type PassedEntry =
   | (LogEntry & { readonly payload?: undefined; readonly filtered?: undefined })
   | { readonly offset: number; readonly filtered: number };
+
+/** An entry that is not sent. `expired` counts the consecutive messages whose time to live has ended. */
+export type UnsendableEntry = PassedEntry | { readonly offset: number; readonly expired: number };
 
 /** One request with `count` messages. */
 export interface DeliveryRequest {
@@ -47,6 +52,8 @@ export interface DeliveryRequest {
   readonly body: Buffer;
   readonly count: number;
   readonly maxAnswerBytes: number;
+  /** When the first of the messages expires, in epoch milliseconds. */
+  readonly expiresAt: number;
 }
 
 /** The result of a send: verdicts on `count` messages, or the entry that prevented it. */
@@ -76,7 +83,7 @@ export abstract class Sender {
   /**
    * Sends one request, starting at the first uncommitted message.
    * @throws {Stopped} on shutdown, or if the claim has ended
-   * @throws {Superseded} if the dispatcher is paused
+   * @throws {Superseded} if the dispatcher is paused, or a wait for the pacer was interrupted
    * @throws {Error} if the message cannot be read; the caller should retry
    */
   async send(offset: number): Promise<SendResult> {
@@ -85,9 +92,12 @@ export abstract class Sender {
     const request = await this.buildRequest(offset);
     this.assertMaySend();
     if ('offset' in request) return { unsendable: request };
+    const { pacer } = this.deps.group;
+    if (pacer?.isOpen === false) await this.waitFor(pacer, request);
     if (!this.deps.claim.isHeld()) throw new ClaimEnded();
     const { count } = request;
     const reply = await this.post(request, offset, this.sends.add(offset, count));
+    pacer?.report(reply);
     return { count, verdicts: this.verdictsOf(reply, count), response: reply.kind === 'answer' ? reply : undefined };
   }
 
@@ -112,6 +122,13 @@ export abstract class Sender {
     const [first, ...others] = await this.deps.topicQueue.read(offset, limits);
     if (first?.offset !== offset) throw new Error(`requested offset ${offset} but got ${first?.offset ?? 'nothing'}`);
     return [first, ...others];
+  }
+
+  private async waitFor(pacer: Pacer, { count, expiresAt }: DeliveryRequest): Promise<void> {
+    const { stopping, runtime } = this.deps;
+    const maySend = await pacer.take(count, stopping, () => runtime.clock.now() >= expiresAt);
+    this.assertMaySend();
+    if (!maySend) throw new Superseded();
   }
 
   private assertMaySend(): void {

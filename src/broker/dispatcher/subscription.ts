@@ -19,13 +19,15 @@ export interface WorkerCounters {
   lostToRetention: number;
   /** Messages that the filter excluded. */
   filtered: number;
+  /** Messages whose time to live had ended. Those that became dead letters also count as `deadLettered`. */
+  expired: number;
 }
 
 /** A snapshot of a dispatcher's subscription to one topic. */
 export interface Subscription {
   readonly topic: string;
   readonly state: WorkerState;
-  /** The next offset to deliver. Undefined until the checkpoint has been read or created. */
+  /** The first unfinished offset. Undefined until the checkpoint has been read or created. */
   readonly nextOffset: number | undefined;
   readonly counters: Readonly<WorkerCounters>;
   /** The last cause of a backoff, at epoch milliseconds `atMs`. Check `state` to see whether it still applies. */
@@ -41,12 +43,27 @@ export interface Problem {
   readonly response?: ResponseExcerpt | undefined;
 }
 
+/** A message from its first failure until it is finished. */
+export interface StuckHead {
+  readonly offset: number;
+  /** Known only with `order: key`. */
+  readonly key?: string | undefined;
+  readonly attempts: number;
+  /** Set while it waits. */
+  readonly nextTryAt: number | undefined;
+  /** Omitted if it is the worker's own. */
+  readonly problem?: Problem | undefined;
+}
+
 /** A worker's state, for operators. */
 export interface WorkerStatus {
-  readonly state: WorkerState;
+  /** `window-full`: so many lanes are stuck that no other message is read. */
+  readonly state: WorkerState | 'window-full';
   readonly problem: Problem | undefined;
-  /** Set from a failure until the worker moves on. `nextTryAt` is set while it waits. */
-  readonly stuck: { readonly attempts: number; readonly nextTryAt: number | undefined } | undefined;
+  /** In offset order. */
+  readonly stuck: readonly StuckHead[];
+  /** With lanes: the durable checkpoint, and the number of finished messages after it. */
+  readonly progress?: { readonly nextOffset: number; readonly finishedAhead: number } | undefined;
 }
 
 export function newCounters(): WorkerCounters {
@@ -59,6 +76,7 @@ export function newCounters(): WorkerCounters {
     improper: 0,
     lostToRetention: 0,
     filtered: 0,
+    expired: 0,
   };
 }
 
@@ -71,4 +89,5 @@ export function addCounters(total: WorkerCounters, counters: Readonly<WorkerCoun
   total.improper += counters.improper;
   total.lostToRetention += counters.lostToRetention;
   total.filtered += counters.filtered;
+  total.expired += counters.expired;
 }

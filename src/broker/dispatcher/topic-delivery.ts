@@ -1,5 +1,11 @@
 import type { WaitSignal } from '../../common/async/index.js';
-import { isDeadLetterTopic, isTrimmed, type Claim, type DeliveryTarget } from '../../core/index.js';
+import {
+  isDeadLetterTopic,
+  isTrimmed,
+  type Claim,
+  type ConsumerClient,
+  type DeliveryTarget,
+} from '../../core/index.js';
 import { deadLetterOf, type DeadLetter } from '../../message/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
@@ -8,16 +14,27 @@ import type { WorkerRuntime } from './dispatcher.runtime.js';
 import type { HeaderFilter } from './header-filter.js';
 import { exhaustionOf } from './max-attempts.js';
 import type { Retrier, Retry } from './retrier.js';
-import type { Sender, SendResult, UnsendableEntry } from './sender.js';
+import type { PassedEntry, Sender, SendResult, UnsendableEntry } from './sender.js';
 import { ClaimEnded, Stopped, Superseded } from './stopped.js';
-import { newCounters } from './subscription.js';
+import { newCounters, type WorkerCounters } from './subscription.js';
 import type { ConsumerResponse, InvalidResponseVerdict, NackVerdict } from './verdict.js';
 import type { WorkerGroup } from './worker-group.js';
 
 /** The settings of the worker's dispatcher. */
 export interface WorkerOptions extends Pick<
   DispatcherSettings,
-  'name' | 'timeoutMs' | 'maxResends' | 'maxAttempts' | 'backoff' | 'batch'
+  | 'name'
+  | 'timeoutMs'
+  | 'maxResends'
+  | 'maxAttempts'
+  | 'backoff'
+  | 'batch'
+  | 'order'
+  | 'concurrency'
+  | 'window'
+  | 'rate'
+  | 'ttlMs'
+  | 'expired'
 > {
   readonly host: DeliveryTarget;
   readonly headerFilter?: HeaderFilter | undefined;
@@ -31,13 +48,22 @@ export interface Assignment {
 
 export interface DeliveryDependencies extends Assignment {
   readonly dispatcher: WorkerOptions;
+  readonly client: ConsumerClient;
   readonly runtime: WorkerRuntime;
   readonly group: WorkerGroup;
   readonly stopping: WaitSignal;
 }
 
 /** The counter for the entries that a commit passes. Undefined if they are not counted. */
-type Outcome = 'delivered' | 'deadLettered' | 'passed' | 'skippedCorrupt' | 'lostToRetention' | 'filtered' | undefined;
+type Outcome = Exclude<keyof WorkerCounters, 'nacked' | 'improper'> | undefined;
+
+/** Makes a {@link TopicDelivery} deliver the head of one lane. Its caller holds the permit. */
+export interface AsLane {
+  readonly offset: number;
+  readonly counters: WorkerCounters;
+  /** Replaces the commit of the checkpoint. */
+  commit(): Promise<void>;
+}
 
 /** Why a message is given up. `cause` is written by the broker and is safe to log. */
 interface Rejection extends Pick<DeadLetter, 'attempts' | 'reason' | 'answer'> {
@@ -45,6 +71,7 @@ interface Rejection extends Pick<DeadLetter, 'attempts' | 'reason' | 'answer'> {
 }
 
 const SKIPPED = 'skipped by an operator';
+const EXPIRED = 'expired';
 
 /**
  * The steps that move a dispatcher's checkpoint in one topic, in topic order. The worker chooses the next step.
@@ -54,7 +81,7 @@ const SKIPPED = 'skipped by an operator';
  * send but never skips a message.
  */
 export class TopicDelivery {
-  readonly counters = newCounters();
+  readonly counters: WorkerCounters;
   /** Undefined until {@link load} has succeeded. */
   nextOffset: number | undefined;
   /** NACKs received for the message at `nextOffset`. */
@@ -66,7 +93,11 @@ export class TopicDelivery {
     private readonly deps: DeliveryDependencies,
     private readonly sender: Sender,
     private readonly retrier: Retrier,
-  ) {}
+    private readonly lane?: AsLane,
+  ) {
+    this.counters = lane?.counters ?? newCounters();
+    this.nextOffset = lane?.offset;
+  }
 
   /** Reads the checkpoint, or creates it. */
   async load(): Promise<void> {
@@ -82,7 +113,7 @@ export class TopicDelivery {
   async attempt(offset: number): Promise<Retry | undefined> {
     const sent = await this.send(offset);
     if (sent.unsendable !== undefined) {
-      await this.commit(offset + (sent.unsendable.filtered ?? 1), this.outcomeOf(sent.unsendable));
+      await this.passUnsendable(sent.unsendable);
       return undefined;
     }
     const { count, verdicts, response } = sent;
@@ -96,10 +127,10 @@ export class TopicDelivery {
   }
 
   /** Gives up on the next message without another attempt. */
-  async skip(offset: number): Promise<void> {
+  async skip(offset: number, cause: string = SKIPPED): Promise<void> {
     const response = this.retrier.problem?.response;
     const answer = response && { status: response.status, body: Buffer.from(response.body) };
-    await this.giveUp(offset, { attempts: this.sender.attemptsOf(offset), cause: SKIPPED, reason: SKIPPED, answer });
+    await this.giveUp(offset, { attempts: this.sender.attemptsOf(offset), cause, reason: cause, answer });
   }
 
   /**
@@ -125,7 +156,16 @@ export class TopicDelivery {
     );
   }
 
+  private async passUnsendable(entry: UnsendableEntry): Promise<void> {
+    const { offset } = entry;
+    if (!('expired' in entry)) return await this.commit(offset + (entry.filtered ?? 1), this.outcomeOf(entry));
+    if (this.deps.dispatcher.expired === 'drop') return await this.commit(offset + entry.expired, 'expired');
+    await this.skip(offset, EXPIRED);
+    this.counters.expired += 1;
+  }
+
   private send(offset: number): Promise<SendResult> {
+    if (this.lane !== undefined) return this.sender.send(offset);
     const { group, stopping } = this.deps;
     return this.retrier.forever('reading failed', async () => {
       if (!group.permits.hasFree) this.sender.releaseMessages();
@@ -145,20 +185,18 @@ export class TopicDelivery {
   }
 
   private async commit(nextOffset: number, outcome: Outcome): Promise<void> {
-    await this.retrier.forever('the commit failed', () => this.deps.claim.commit({ nextOffset }));
+    await this.retrier.forever(
+      'the commit failed',
+      () => this.lane?.commit() ?? this.deps.claim.commit({ nextOffset }),
+    );
     if (outcome !== undefined) this.counters[outcome] += nextOffset - (this.nextOffset ?? 0);
     this.nextOffset = nextOffset;
     this.nacks = 0;
     this.retrier.succeeded();
   }
 
-  /** A void entry is a duplicate that the engine has cancelled, so nothing is lost. */
-  private outcomeOf(entry: UnsendableEntry): Outcome {
-    if (entry.filtered !== undefined) return 'filtered';
-    const { offset, corruption, isVoid } = entry;
-    if (isVoid === true) return undefined;
-    logger.error(`${this.logPrefix(offset)}: corrupt entry skipped (${corruption})`);
-    return 'skippedCorrupt';
+  private outcomeOf(entry: PassedEntry): Outcome {
+    return outcomeOfUnsendable(entry, this.deps.dispatcher.name, this.deps.topicQueue.topic);
   }
 
   private noteValidResponse(offset: number): void {
@@ -255,4 +293,13 @@ export class TopicDelivery {
   private logPrefix(offset: number): string {
     return logPrefix(this.deps.dispatcher.name, this.deps.topicQueue.topic, offset);
   }
+}
+
+/** Logs a corrupt entry. A void entry is a duplicate that the engine has cancelled, so nothing is lost. */
+export function outcomeOfUnsendable(entry: PassedEntry, dispatcher: string, topic: string): Outcome {
+  if (entry.filtered !== undefined) return 'filtered';
+  const { offset, corruption, isVoid } = entry;
+  if (isVoid === true) return undefined;
+  logger.error(`${logPrefix(dispatcher, topic, offset)}: corrupt entry skipped (${corruption})`);
+  return 'skippedCorrupt';
 }

@@ -1,19 +1,30 @@
 import { setMaxListeners } from 'node:events';
 import { Semaphore } from '../../common/async/index.js';
+import type { DispatcherSettings } from '../settings/index.js';
 import { Activity } from './activity.js';
 import { BatchBudget } from './batch-budget.js';
+import type { WaitingBudget } from './lanes/lane-table.js';
 import { NO_ORDERS, type Orders } from './orders.js';
+import type { Pacer } from './pacer.js';
 import { ResponseExcerpts } from './response-excerpts.js';
 
 /**
- * Maximum attempts in flight per dispatcher, each on its own connection. Without a limit, a hanging consumer would hold
- * a connection for each of thousands of topics and leave no file descriptors for publishes.
+ * The default limit of attempts in flight per dispatcher, each on its own connection. Without a limit, a hanging
+ * consumer would hold a connection for each of thousands of topics and leave no file descriptors for publishes.
  */
-export const MAX_CONCURRENT_ATTEMPTS = 128;
+const MAX_CONCURRENT_ATTEMPTS = 128;
+/** Lower, because one busy topic is enough to reach it. */
+const DEFAULT_LANE_CONCURRENCY = 16;
+const MAX_WAITING_OFFSETS = 100_000;
 
 /** What all workers of a dispatcher share. */
 export interface WorkerGroup {
   readonly permits: Semaphore;
+  /** A lane needs one of these too, from its second attempt on. */
+  readonly resendPermits: Semaphore;
+  /** Undefined if requests never wait for it. */
+  readonly pacer: Pacer | undefined;
+  readonly waitingBudget: WaitingBudget;
   readonly batchBudget: BatchBudget;
   /** Aborted when the shutdown grace period ends. Shared, because each controller takes almost 1 KB. */
   readonly aborting: AbortController;
@@ -25,12 +36,27 @@ export interface WorkerGroup {
   readonly onClaimLost: (topic: string) => void;
 }
 
-export function newWorkerGroup(onClaimLost: WorkerGroup['onClaimLost'] = () => undefined): WorkerGroup {
+/** The attempts in flight that a dispatcher allows, over all its topics. */
+export function concurrencyOf({
+  order = 'topic',
+  concurrency,
+}: Pick<DispatcherSettings, 'order' | 'concurrency'>): number {
+  return concurrency ?? (order === 'topic' ? MAX_CONCURRENT_ATTEMPTS : DEFAULT_LANE_CONCURRENCY);
+}
+
+export function newWorkerGroup(
+  onClaimLost: WorkerGroup['onClaimLost'] = () => undefined,
+  concurrency: number = MAX_CONCURRENT_ATTEMPTS,
+  pacer?: Pacer,
+): WorkerGroup {
   const aborting = new AbortController();
   // Every attempt in flight may add a listener, and Node.js warns of a leak above ten.
-  setMaxListeners(MAX_CONCURRENT_ATTEMPTS, aborting.signal);
+  setMaxListeners(Math.max(concurrency, MAX_CONCURRENT_ATTEMPTS), aborting.signal);
   return {
-    permits: new Semaphore(MAX_CONCURRENT_ATTEMPTS),
+    permits: new Semaphore(concurrency),
+    resendPermits: new Semaphore(Math.ceil(concurrency / 2)),
+    pacer,
+    waitingBudget: { free: MAX_WAITING_OFFSETS },
     batchBudget: new BatchBudget(),
     aborting,
     activity: new Activity(),

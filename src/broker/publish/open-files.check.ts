@@ -1,6 +1,6 @@
 import { Logger, type OnApplicationBootstrap } from '@nestjs/common';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { MAX_CONCURRENT_ATTEMPTS, type DispatcherRegistry } from '../dispatcher/index.js';
+import type { DispatcherRegistry } from '../dispatcher/index.js';
 
 /** Node.js, libraries, log output, the lock and the listening socket use about 30. */
 const PROCESS_HANDLES = 64;
@@ -23,13 +23,13 @@ export class OpenFilesCheck implements OnApplicationBootstrap {
 
   onApplicationBootstrap(): void {
     const { limit, idleFiles, filesInUse } = this.usage;
-    const { length } = this.registry.dispatchers;
-    const needed = PROCESS_HANDLES + filesInUse + idleFiles + length * MAX_CONCURRENT_ATTEMPTS;
+    const connections = this.registry.dispatchers.reduce((sum, { concurrency }) => sum + concurrency, 0);
+    const needed = PROCESS_HANDLES + filesInUse + idleFiles + connections;
     if (limit === undefined || limit >= needed) return;
     this.logger.warn(
       `the open file limit is ${limit}, but this process may need ${needed}: ${filesInUse} files in use, ` +
-        `${idleFiles} idle, ${length * MAX_CONCURRENT_ATTEMPTS} connections to consumers ` +
-        `(${MAX_CONCURRENT_ATTEMPTS} for each dispatcher), ${PROCESS_HANDLES} for the process itself, ` +
+        `${idleFiles} idle, ${connections} connections to consumers ` +
+        `(the concurrency of each dispatcher), ${PROCESS_HANDLES} for the process itself, ` +
         'and one more for each producer; raise the limit (ulimit -n)',
     );
   }

@@ -8,6 +8,7 @@ import type {
   BackoffSettings,
   BrokerSettings,
   DispatcherBatch,
+  DispatcherRate,
   DispatcherSettings,
   MmmqSettings,
   PostgresSettings,
@@ -57,6 +58,15 @@ export type EndpointOptions = Pick<
   'maxAttempts' | 'answer' | 'body' | 'headers' | 'signingSecrets' | 'caSecret' | 'proxy' | 'filter'
 >;
 
+/** The settings of a dispatcher that say how many messages it sends concurrently, and how fast. */
+export interface ConcurrencyOptions extends Pick<DispatcherSettings, 'order' | 'concurrency' | 'window'> {
+  /** Limits the messages sent per second, resends included. Default: no limit. */
+  readonly rate?: (Pick<DispatcherRate, 'perSecond'> & DeepPartial<DispatcherRate>) | undefined;
+}
+
+/** The settings of a dispatcher for the time to live. */
+export type ExpiryOptions = Pick<DispatcherSettings, 'ttlMs' | 'expired'>;
+
 /** The settings among the options of `OperationsModule.forRoot`. */
 export interface OperationsOptions {
   readonly admin?: { readonly [K in keyof AdminSettings]?: AdminSettings[K] | undefined } | undefined;
@@ -67,6 +77,8 @@ export interface OperationsOptions {
 /** One dispatcher of `DispatcherModule.forRoot`: name, host, URL or target, patterns and optional settings. */
 export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'url' | 'target' | 'patterns'> &
   EndpointOptions &
+  ConcurrencyOptions &
+  ExpiryOptions &
   DeepPartial<Pick<DispatcherSettings, 'start' | 'timeoutMs' | 'maxResends'>> & {
     readonly backoff?: DeepPartial<BackoffSettings> | undefined;
     readonly batch?: (Pick<DispatcherBatch, 'maxMessages'> & DeepPartial<DispatcherBatch>) | undefined;

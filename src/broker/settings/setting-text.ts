@@ -15,6 +15,7 @@ const MILLISECONDS: ReadonlyMap<string, number> = new Map(
 const BOOLEANS: ReadonlyMap<string, boolean> = new Map(Object.entries({ true: true, false: false }));
 
 const INTEGER = /^(0|[1-9]\d*)$/;
+const DECIMAL = /^\d+(\.\d+)?$/;
 const WITH_UNIT = /^(\d+)(?:\.(\d{1,6}))? ?([A-Za-z]+)$/;
 
 /** The Kafka options are not in the settings table, so their names tell their types. */
@@ -25,6 +26,7 @@ export function settingIn(text: string, path: TreePath): unknown {
   const kind = kindAt(path);
   if (kind === 'list') return text === '' ? [] : text.split(',').map((item) => item.trim());
   if (kind === 'boolean') return BOOLEANS.get(text) ?? text;
+  if (kind === 'decimal') return DECIMAL.test(text) ? Number(text) : text;
   if (kind !== 'integer') return text;
   return INTEGER.test(text) ? Number(text) : (quantityIn(text, String(path.at(-1))) ?? text);
 }

@@ -1,8 +1,8 @@
-import { IsArray, IsBoolean, IsInt, IsString, Max, Min, ValidateBy } from 'class-validator';
+import { IsArray, IsBoolean, IsInt, IsNumber, IsString, Max, Min, ValidateBy } from 'class-validator';
 
 /** A validation rule: its description and the class-validator decorators that enforce it. */
 export interface SettingRule {
-  readonly kind: 'integer' | 'boolean' | 'text' | 'list' | 'map' | 'data';
+  readonly kind: 'integer' | 'decimal' | 'boolean' | 'text' | 'list' | 'map' | 'data';
   /** Completes "must be …". */
   readonly description: string;
   readonly decorators: readonly PropertyDecorator[];
@@ -19,6 +19,13 @@ export function integer(min: number, max: number, also: string = ''): SettingRul
     description,
     decorators: [IsInt({ message }), Min(min, { message }), Max(max, { message })],
   };
+}
+
+export function decimal(min: number, max: number): SettingRule {
+  const description = `a number from ${min} to ${max}`;
+  const message = `must be ${description}`;
+  const decorators = [IsNumber({}, { message }), Min(min, { message }), Max(max, { message })];
+  return { kind: 'decimal', description, decorators };
 }
 
 /** @param problem returns the part of the rule that a string breaks, if any */

@@ -14,7 +14,7 @@ import {
 import { cronProblem, timezoneProblem } from './cron.js';
 import { filterHeaderProblem, requestHeaderProblem, secretNameProblem, secretProblem } from './endpoint-problems.js';
 import { messageProblem, scheduleNameProblem } from './schedule-problems.js';
-import { boolean, data, integer, map, oneOf, text, textList, type SettingRule } from './setting.rule.js';
+import { boolean, data, decimal, integer, map, oneOf, text, textList, type SettingRule } from './setting.rule.js';
 import {
   addressProblem,
   allowedHostProblem,
@@ -486,6 +486,56 @@ export const SETTINGS = {
     rule: text('first, end, or an RFC 3339 time with an offset', startProblem),
     meaning: 'Where a new dispatcher starts in the topics that already exist',
     variables: [],
+  },
+  'mmmq.dispatchers[].order': {
+    default: 'topic',
+    rule: oneOf('topic', 'key', 'none'),
+    meaning: 'What is delivered in order: each topic, the messages of each key in a topic, or nothing',
+    variables: [],
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].concurrency': {
+    default: undefined,
+    rule: integer(1, 1024),
+    meaning: 'Maximum attempts in flight over all topics; by default 128 in topic order, otherwise 16',
+    variables: [],
+    example: 128,
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].window': {
+    default: 1024,
+    rule: integer(1, 2048, ', at least the concurrency'),
+    meaning: 'Maximum unfinished keys per topic, unless the order is topic; a message without a key counts as one',
+    variables: [],
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].rate.per-second': {
+    default: undefined,
+    rule: decimal(0.001, 1_000_000),
+    meaning: 'Maximum messages sent per second, resends included; without "rate" there is no limit',
+    variables: [],
+    example: 100,
+  },
+  'mmmq.dispatchers[].rate.burst': {
+    default: 1,
+    rule: integer(1, 1_000_000, ', at least the messages of a batch'),
+    meaning: 'Messages that may be sent without a wait after an idle period',
+    variables: [],
+  },
+  'mmmq.dispatchers[].ttl-ms': {
+    default: undefined,
+    rule: integer(1, Number.MAX_SAFE_INTEGER),
+    meaning: 'Time to live in milliseconds, unless a message has a shorter one; an expired message is not sent',
+    variables: [],
+    example: 86_400_000,
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].expired': {
+    default: 'dead-letter',
+    rule: oneOf('dead-letter', 'drop'),
+    meaning: 'What becomes of a message whose time to live has ended',
+    variables: [],
+    isOptIn: true,
   },
   'mmmq.dispatchers[].timeout-ms': {
     default: 30_000,

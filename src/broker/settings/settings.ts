@@ -225,6 +225,21 @@ export class DispatcherBatchSettings implements DispatcherBatch {
   readonly maxBytes: number = SETTINGS['mmmq.dispatchers[].batch.max-bytes'].default;
 }
 
+/** A limit on the messages that a dispatcher sends: at most `burst + t × perSecond` in any t seconds. */
+export interface DispatcherRate {
+  readonly perSecond: number;
+  /** Default 1. With batches it must be at least their `maxMessages`. */
+  readonly burst: number;
+}
+
+export class DispatcherRateSettings implements DispatcherRate {
+  @Checked('mmmq.dispatchers[].rate.per-second')
+  readonly perSecond!: number;
+
+  @Checked('mmmq.dispatchers[].rate.burst')
+  readonly burst: number = SETTINGS['mmmq.dispatchers[].rate.burst'].default;
+}
+
 export class FilterSettings {
   @Checked('mmmq.dispatchers[].filter.headers')
   readonly headers!: Readonly<Record<string, readonly string[]>>;
@@ -257,6 +272,35 @@ export class DispatcherSettings {
   /** Where a new dispatcher starts in existing topics: `first` (the default), `end` or an RFC 3339 time. */
   @Checked('mmmq.dispatchers[].start')
   readonly start: string = SETTINGS['mmmq.dispatchers[].start'].default;
+
+  /** What is delivered in order: each topic (the default), the messages of each key in a topic, or nothing. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].order')
+  readonly order?: 'topic' | 'key' | 'none' | undefined;
+
+  /** Maximum attempts in flight over all topics. Default 128 in topic order, otherwise 16. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].concurrency')
+  readonly concurrency?: number | undefined;
+
+  /** Maximum unfinished keys per topic. When so many are stuck, the topic stalls. Default 1024. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].window')
+  readonly window?: number | undefined;
+
+  /** If omitted, there is no rate limit. */
+  @OptionalGroup(() => DispatcherRateSettings)
+  readonly rate?: DispatcherRate | undefined;
+
+  /** Time to live in milliseconds, unless a message has a shorter one. Default: none. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].ttl-ms')
+  readonly ttlMs?: number | undefined;
+
+  /** What becomes of a message whose time to live has ended. Default `dead-letter`. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].expired')
+  readonly expired?: 'dead-letter' | 'drop' | undefined;
 
   /** Timeout of one attempt in milliseconds, from connect to the last byte of the response. Default 30000. */
   @Checked('mmmq.dispatchers[].timeout-ms')

@@ -44,6 +44,8 @@ const CONFLICTS: readonly (readonly [string, string])[] = [
   // A batch needs a verdict for each message, and only whole messages carry their ids and keys.
   ['answer', 'batch'],
   ['body', 'batch'],
+  // A batch has consecutive offsets.
+  ['order', 'batch'],
   ...['url', 'answer', 'body', 'headers', 'signingSecrets', ...TLS_ONLY].map((http) => [http, 'target'] as const),
 ];
 
@@ -148,6 +150,7 @@ export class SettingsValidation {
         ...this.targetProblems(dispatcher, index),
         ...this.eventHeaderProblems(dispatcher, index),
         ...this.backoffProblems(dispatcher, index),
+        ...this.flowProblems(dispatcher, index),
       ]),
       ...this.duplicateProblems(['mmmq', 'dispatchers'], 'name'),
       ...this.duplicateProblems(['mmmq', 'schedules'], 'name'),
@@ -213,6 +216,19 @@ export class SettingsValidation {
     const max = { path: [...backoff, 'maxMs'], value: dispatcher?.backoff?.maxMs };
     const initial = { path: [...backoff, 'initialMs'], value: dispatcher?.backoff?.initialMs };
     return this.atLeast(max, initial);
+  }
+
+  private flowProblems(dispatcher: Loose<DispatcherSettings> | null, index: number): SettingProblem[] {
+    const at = (...path: string[]): { path: TreePath; value: unknown } => ({
+      path: ['mmmq', 'dispatchers', index, ...path],
+      value: valueAt(dispatcher, path),
+    });
+    const [window, order] = [at('window'), at('order')];
+    const burstProblems = this.atLeast(at('rate', 'burst'), at('batch', 'maxMessages'));
+    if ((order.value ?? 'topic') !== 'topic') return [...burstProblems, ...this.atLeast(window, at('concurrency'))];
+    if (window.value === undefined || window.value === SETTING_ROWS.get(settingPath(window.path))?.default)
+      return burstProblems;
+    return [...burstProblems, this.given(window.path, `needs ${this.nameOf(order.path)} to be key or none`)];
   }
 
   private atLeast(

@@ -6,9 +6,10 @@ import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, YES } from './command-context.js';
 import { CommandError, hasExitCode } from './command.error.js';
 import { type EndpointFlags, endpointSettings, withEndpointFlags, withRemovalFlags } from './dispatcher.endpoint.js';
+import { type FlowFlags, flowSettings, withFlowFlags, withFlowRemovalFlags } from './dispatcher.flow.js';
 import { counted } from './human.js';
 
-interface SettingOptions extends EndpointFlags {
+interface SettingOptions extends EndpointFlags, FlowFlags {
   readonly pattern?: readonly string[];
   readonly start?: string;
   readonly timeout?: number;
@@ -38,7 +39,10 @@ export function addDefinitionCommands(dispatchers: Command, commands: Commands):
     .description('change the given settings of an added dispatcher, and keep the others')
     .option(...HOST)
     .option(...PATTERN);
-  commands.define(withRemovalFlags(withSettings(setting)).option('--no-batch', 'send each message alone'), set);
+  commands.define(
+    withFlowRemovalFlags(withRemovalFlags(withSettings(setting))).option('--no-batch', 'send each message alone'),
+    set,
+  );
   const removing = dispatchers
     .command('remove <name>')
     .description('remove an added dispatcher')
@@ -48,7 +52,7 @@ export function addDefinitionCommands(dispatchers: Command, commands: Commands):
 }
 
 function withSettings(command: Command): Command {
-  return withEndpointFlags(command)
+  return withFlowFlags(withEndpointFlags(command))
     .option('--timeout <duration>', 'the time limit of one attempt, such as 30s', duration)
     .option('--max-resends <count>', 'resends after a NACK, before the message becomes a dead letter', count)
     .option('--backoff-initial <duration>', 'the first wait before a retry', duration)
@@ -85,6 +89,7 @@ function put(
   const body: DispatcherRequest = {
     ...old,
     ...endpointSettings(options, old),
+    ...flowSettings(options, old),
     patterns: options.pattern ?? old.patterns,
     start: options.start ?? old.start,
     timeoutMs: options.timeout ?? old.timeoutMs,

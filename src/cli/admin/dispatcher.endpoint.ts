@@ -69,7 +69,7 @@ export function endpointSettings(flags: EndpointFlags, old: DispatcherRequest): 
   };
 }
 
-function changed<T>(given: T | false | undefined, old: T | undefined): T | undefined {
+export function changed<T>(given: T | false | undefined, old: T | undefined): T | undefined {
   return given === false ? undefined : (given ?? old);
 }
 

@@ -3,6 +3,7 @@ import {
   type DeliveryProblem,
   type DispatcherDetail,
   type DispatcherView,
+  type StuckMessage,
   type SubscriptionView,
 } from '../../admin-api/index.js';
 import { shellWord } from '../../core/index.js';
@@ -28,6 +29,14 @@ export const DISPATCHER_LIST_COLUMNS: readonly Column<DispatcherView>[] = [
   { title: 'PATTERNS', kind: 'text', of: ({ settings }) => settings.patterns.join(', ') },
 ];
 
+const STUCK_COLUMNS: readonly Column<StuckMessage & { readonly topic: string }>[] = [
+  { title: 'STUCK IN', of: ({ topic }) => topic },
+  { title: 'OFFSET', kind: 'number', of: ({ offset }) => offset },
+  { title: 'KEY', kind: 'text', of: ({ key }) => key },
+  { title: 'ATTEMPTS', kind: 'number', of: ({ attempts }) => attempts },
+  { title: 'PROBLEM', kind: 'text', of: ({ problem }) => problem?.reason },
+];
+
 const SOURCES = { settings: 'the settings', code: "the application's code", api: 'the admin API' } as const;
 
 export async function detailLines(output: Output, detail: DispatcherDetail): Promise<string[]> {
@@ -40,6 +49,9 @@ export async function detailLines(output: Output, detail: DispatcherDetail): Pro
     ...LAG_COLUMNS,
     { title: 'PROBLEM', kind: 'text', of: stuckText },
   ];
+  const stuckKeys = topics.items.flatMap(({ topic, stuck }) =>
+    stuck.length > 1 ? stuck.map((message) => ({ topic, ...message })) : [],
+  );
   const totals = Object.entries(counters)
     .filter(([name, total]) => total > 0 || name === 'delivered')
     .map(([name, total]) => `${amount(total)} ${counterLabel(name)}`);
@@ -65,6 +77,7 @@ export async function detailLines(output: Output, detail: DispatcherDetail): Pro
       ['Response', answerText(lastProblem?.answer)],
     ]),
     ...(await output.section(columns, topics.items)),
+    ...(await output.section(STUCK_COLUMNS, stuckKeys)),
     ...(topics.next === null ? [] : [`There are more topics: add --cursor ${shellWord(topics.next)}.`]),
   ];
 }
@@ -79,7 +92,7 @@ function stateOf({ blocked, paused, stuckTopics }: DispatcherView): string {
   return stuckTopics > 0 ? 'stuck' : 'running';
 }
 
-function stuckText({ stuck: [message], lastProblem }: SubscriptionView, nowMs: number): string | undefined {
+function stuckText({ stuck: [message, ...others], lastProblem }: SubscriptionView, nowMs: number): string | undefined {
   if (message === undefined) return undefined;
   const { offset, key, attempts, nextTryAt } = message;
   const facts = [
@@ -87,7 +100,8 @@ function stuckText({ stuck: [message], lastProblem }: SubscriptionView, nowMs: n
     key !== undefined && `key ${key}`,
     counted(attempts, 'attempt'),
     nextTryAt !== undefined && `next in ${age(nextTryAt - nowMs)}`,
-    lastProblem?.reason,
+    (message.problem ?? lastProblem)?.reason,
+    others.length > 0 && `and ${others.length} more`,
   ];
   return facts.filter(Boolean).join(', ');
 }

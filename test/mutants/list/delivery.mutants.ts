@@ -152,7 +152,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: 'src/broker/dispatcher/dispatcher-worker.ts',
+        file: 'src/broker/dispatcher/topic-worker.ts',
         find: 'topicQueue.onArrival(() => this.wake());',
         replace: 'topicQueue.onArrival(() => undefined);',
       },

@@ -27,6 +27,13 @@ export function isBrokersOwn(reason: string): boolean {
   );
 }
 
+const NO_CONNECTION = /\((?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|PROXY_STATUS_\d+)\)$|^TLS /;
+
+/** Whether the attempt failed before the consumer saw the message, so that any other message would fail too. */
+export function isUnreachable(reason: string): boolean {
+  return NO_CONNECTION.test(reason) || isBrokersOwn(reason);
+}
+
 /** Descriptions by error code (Node.js, its HTTP parser, undici), or by error name if there is no code. */
 const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
   [HOST_NOT_ALLOWED, 'no address of the host is in mmmq.admin.allowed-hosts'],

@@ -1,4 +1,4 @@
-export { FailureReason, HOST_NOT_ALLOWED, isBrokersOwn } from './failure-reason.js';
+export { FailureReason, HOST_NOT_ALLOWED, isBrokersOwn, isUnreachable } from './failure-reason.js';
 export { HttpServiceConsumerClient } from './http-service.consumer-client.js';
 export { UndiciConsumerClient } from './undici.consumer-client.js';
 export { RoutedConsumerClient } from './routed.consumer-client.js';

@@ -84,7 +84,8 @@ export class OrderFinisher {
     };
     if (isApplied && targets.every(isReached)) await this.records.finishMove(name, move.id);
     for (const [topic, offset] of skips) {
-      const isPassed = (checkpoints.get(topic) ?? 0) > offset;
+      // A lane's message can be finished while another lane holds the checkpoint back.
+      const isPassed = (checkpoints.get(topic) ?? 0) > offset || run.workers.get(topic)?.hasFinished(offset) === true;
       if (isPassed || !dispatcher.matches(topic)) await this.records.finishSkip(name, topic, offset);
     }
   }

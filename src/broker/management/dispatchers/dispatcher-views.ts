@@ -22,6 +22,8 @@ import { withHiddenValues } from './hidden-values.js';
 
 /** Topics examined between two turns of the event loop. */
 const TOPICS_PER_TURN = 2000;
+/** The stuck messages that the view of a topic lists. */
+const MAX_STUCK = 100;
 
 /** A dispatcher's position in one topic. */
 interface Row extends WantedHead {
@@ -80,9 +82,11 @@ export class DispatcherViews {
         const { topic, firstOffset, nextOffset } = topicQueue;
         if (!dispatcher.matches(topic)) continue;
         const offset = Math.max(checkpoints.get(dispatcher.name)?.get(topic) ?? 0, firstOffset);
-        const lag = Math.max(0, nextOffset - offset);
+        const status = dispatcher.currentRun?.workers.get(topic)?.status;
+        const finishedAhead = status?.progress?.nextOffset === offset ? status.progress.finishedAhead : 0;
+        const lag = Math.max(0, nextOffset - offset - finishedAhead);
         if (lag === 0) cache.delete(topic);
-        rows.push({ topicQueue, offset, cache, lag, status: dispatcher.currentRun?.workers.get(topic)?.status });
+        rows.push({ topicQueue, offset, cache, lag, status });
       }
       tables.set(dispatcher, rows);
     }
@@ -114,6 +118,7 @@ export class DispatcherViews {
 
 function subscriptionOf(row: Row, isPaused: boolean, nowMs: number): SubscriptionView {
   const { topicQueue, offset, lag, status } = row;
+  const stuck = lag === 0 ? [] : (status?.stuck.slice(0, MAX_STUCK) ?? []);
   const elsewhere = lag > 0 ? 'draining' : 'idle';
   return {
     topic: topicQueue.topic,
@@ -122,7 +127,11 @@ function subscriptionOf(row: Row, isPaused: boolean, nowMs: number): Subscriptio
     lag,
     oldestAgeMs: ageOf(row, nowMs),
     lastProblem: status?.problem && problemOf(status.problem),
-    stuck: status?.stuck === undefined || lag === 0 ? [] : [{ key: headOf(row)?.key, offset, ...status.stuck }],
+    stuck: stuck.map(({ problem, ...head }) => ({
+      ...head,
+      key: head.key ?? (head.offset === offset ? headOf(row)?.key : undefined),
+      problem: problem && problemOf(problem),
+    })),
   };
 }
 
@@ -155,7 +164,7 @@ function ageOf(row: Row, nowMs: number): number {
 }
 
 function isStuck({ status }: Row): boolean {
-  return status?.stuck !== undefined;
+  return status !== undefined && status.stuck.length > 0;
 }
 
 function problemTime({ status }: Row): number {

@@ -145,7 +145,7 @@ export class DispatchersService implements OnModuleDestroy {
   }
 
   /**
-   * Makes a dead letter of a topic's next message. An attempt in flight ends first, and may still deliver it.
+   * Makes a dead letter of the next message of a topic or key. An attempt in flight may still deliver it.
    * @throws {OperationError} 409 unless the offset is the next one to deliver
    * @throws {MmmqError} IO if the skip is recorded but not finished in time
    */
@@ -157,8 +157,12 @@ export class DispatchersService implements OnModuleDestroy {
       const checkpoint = (await this.engine.checkpoints(topic)).find(({ dispatcher }) => dispatcher === name);
       const head = Math.max(checkpoint?.nextOffset ?? 0, firstOffset);
       if (head >= nextOffset) throw new OperationError(409, `no message of ${topic} waits for ${name}`, 'offset');
-      if (head !== offset)
-        throw new OperationError(409, `only the next message can be skipped, which is at offset ${head}`, 'offset');
+      const { order, currentRun } = this.dispatcherOf(name);
+      if (head !== offset && currentRun?.workers.get(topic)?.isOpenHead(offset) !== true) {
+        const others = order === 'topic' ? '' : ', or a message that is listed as stuck';
+        const message = `only the next message can be skipped, which is at offset ${head}${others}`;
+        throw new OperationError(409, message, 'offset');
+      }
       await this.records.requestSkip(name, topic, offset);
     });
     await this.assertCarriedOut(name, 'skip', ({ skips }) => skips.get(topic) !== offset);

@@ -21,6 +21,7 @@ const OUTCOMES = {
   skippedCorrupt: 'corrupt',
   lostToRetention: 'lost_to_retention',
   filtered: 'filtered',
+  expired: 'expired',
 } as const;
 
 /** Measures the broker for Prometheus. It does nothing until it is opened. */

@@ -12,6 +12,12 @@ const STARTS = [
   ['end', 'With new messages only'],
 ] as const;
 
+const ORDERS = [
+  ['topic', 'Each topic, one message at a time'],
+  ['key', 'Each key, different keys concurrently'],
+  ['none', 'No order, all messages concurrently'],
+] as const;
+
 const HOST_RULE = 'The host must be in mmmq.admin.allowed-hosts.';
 
 /** Adds a dispatcher, or changes the given one. */
@@ -26,6 +32,10 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
     maxAttempts: String(old?.maxAttempts ?? ''),
     patterns: old?.patterns.join(', ') ?? '',
     start: old?.start ?? 'first',
+    order: String(old?.order ?? 'topic'),
+    concurrency: String(old?.concurrency ?? ''),
+    'rate.perSecond': String(old?.rate?.perSecond ?? ''),
+    ttlMs: String(old?.ttlMs ?? ''),
     timeoutMs: String(old?.timeoutMs ?? ''),
     maxResends: String(old?.maxResends ?? ''),
     'backoff.initialMs': String(old?.backoff?.initialMs ?? ''),
@@ -41,6 +51,8 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
       throw new ApiError(409, `A dispatcher named ${name} already exists.`, 'name');
     }
     const maxMessages = optionalNumber(form['batch.maxMessages']);
+    const perSecond = optionalNumber(form['rate.perSecond']);
+    const order = form.order === 'key' || form.order === 'none' ? form.order : undefined;
     const request: DispatcherRequest = {
       // PUT replaces every setting, also those that the form does not show.
       ...old,
@@ -48,6 +60,13 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
       maxAttempts: optionalNumber(form.maxAttempts),
       patterns: form.patterns.split(/[\s,]+/).filter(Boolean),
       start: form.start,
+      order,
+      concurrency: optionalNumber(form.concurrency),
+      window: order && old?.window,
+      // A batch takes one token per message.
+      rate:
+        perSecond === undefined ? undefined : { perSecond, burst: Math.max(old?.rate?.burst ?? 1, maxMessages ?? 1) },
+      ttlMs: optionalNumber(form.ttlMs),
       timeoutMs: optionalNumber(form.timeoutMs),
       maxResends: optionalNumber(form.maxResends),
       backoff: { initialMs: optionalNumber(form['backoff.initialMs']), maxMs: optionalNumber(form['backoff.maxMs']) },
@@ -82,7 +101,11 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
         {...bind('patterns')}
       />
       {!dispatcher && <Field label="Start" options={STARTS} {...bind('start')} />}
+      <Field label="Order" options={ORDERS} {...bind('order')} />
       <div class="field-row">
+        <Field label="Concurrency" type="number" placeholder="Default" {...bind('concurrency')} />
+        <Field label="Messages per second" placeholder="No limit" {...bind('rate.perSecond')} />
+        <Field label="Time to live (ms)" type="number" placeholder="None" {...bind('ttlMs')} />
         <Field label="Timeout (ms)" type="number" placeholder="Default" {...bind('timeoutMs')} />
         <Field label="Resends after a NACK" type="number" placeholder="Default" {...bind('maxResends')} />
         <Field label="Attempts in total" type="number" placeholder="No limit" {...bind('maxAttempts')} />

@@ -47,6 +47,7 @@ export function Settings({
             items={[
               ['Delivered', count(counters.delivered)],
               ['Filtered out', count(counters.filtered)],
+              ['Expired', count(counters.expired)],
               ['NACKs', count(counters.nacked)],
               ['Invalid or no response', count(counters.improper)],
               ['Dead letters written', count(counters.deadLettered)],

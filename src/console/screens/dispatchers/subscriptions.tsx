@@ -15,6 +15,7 @@ const STATES: Record<SubscriptionView['state'], readonly [Tone, string]> = {
   idle: ['good', 'Up to date'],
   draining: ['accent', 'Delivering'],
   backingOff: ['danger', 'Retrying'],
+  'window-full': ['danger', 'Stalled: too many stuck keys'],
   paused: ['warning', 'Paused'],
   stopped: ['neutral', 'Stopped'],
 };
@@ -45,7 +46,7 @@ type StuckRow = StuckMessage & { readonly topic: string; readonly reason: string
 export function Subscriptions({ dispatcher }: { readonly dispatcher: DispatcherDetail }): VNode {
   const { items, next } = dispatcher.topics;
   const stuckRows = items.flatMap(({ topic, stuck, lastProblem }) =>
-    stuck.map((message): StuckRow => ({ ...message, topic, reason: lastProblem?.reason ?? '' })),
+    stuck.map((message): StuckRow => ({ ...message, topic, reason: (message.problem ?? lastProblem)?.reason ?? '' })),
   );
   const stuckColumns: Column<StuckRow>[] = [
     {

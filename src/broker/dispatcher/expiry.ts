@@ -1,0 +1,18 @@
+import { readStored, type StoredMessage } from '../../message/index.js';
+
+const TTL_FIELD = Buffer.from('"ttlMs"');
+
+/**
+ * When a message's time to live ends, in epoch milliseconds. Infinity if it has none.
+ * @param dispatcherTtlMs applies unless the message's own is shorter
+ */
+export function expiresAtOf(message: StoredMessage | undefined, dispatcherTtlMs: number | undefined): number {
+  const startMs = message?.deliverAt ?? message?.timestamp ?? Infinity;
+  return startMs + Math.min(message?.ttlMs ?? Infinity, dispatcherTtlMs ?? Infinity);
+}
+
+/** Like {@link expiresAtOf}. It parses the message only if it may have a time to live, which keeps batches fast. */
+export function expiresAtIn(payload: Buffer, dispatcherTtlMs: number | undefined): number {
+  if (dispatcherTtlMs === undefined && !payload.includes(TTL_FIELD)) return Infinity;
+  return expiresAtOf(readStored(payload), dispatcherTtlMs);
+}

@@ -1,0 +1,65 @@
+import type { LogEntry } from '../../../core/index.js';
+import type { Assignment } from '../topic-delivery.js';
+
+const MIN_ENTRIES = 1;
+const MAX_ENTRIES = 512;
+const MAX_READ_BYTES = 256 * 1024;
+const MAX_HELD_BYTES = 1024 * 1024;
+const MAX_HELD_READS = 16;
+
+interface Read {
+  readonly from: number;
+  readonly entries: readonly LogEntry[];
+  readonly bytes: number;
+}
+
+/**
+ * Reads a topic for its lanes, and holds the latest reads so that a delivery rarely reads its message again. Reads grow
+ * while the topic keeps its turn, so thousands of topics that share a few permits do not each read far ahead.
+ */
+export class LaneReader {
+  /** Newest first. */
+  private reads: Read[] = [];
+  private maxCount = MIN_ENTRIES;
+
+  constructor(private readonly topicQueue: Assignment['topicQueue']) {}
+
+  /** The entry, if it is in memory. */
+  held(offset: number): LogEntry | undefined {
+    for (const { from, entries } of this.reads)
+      if (offset >= from && offset < from + entries.length) return entries[offset - from];
+    return undefined;
+  }
+
+  /** Reads one entry without keeping it. */
+  async readOne(offset: number): Promise<LogEntry> {
+    return (await this.read(offset, 1))[0] as LogEntry;
+  }
+
+  /** Reads at least the entry at `from`, and keeps the entries in memory. */
+  async readAhead(from: number): Promise<readonly LogEntry[]> {
+    const { maxCount } = this;
+    // After a failure, the entries before an unreadable one are still delivered.
+    this.maxCount = MIN_ENTRIES;
+    const entries = await this.read(from, maxCount);
+    this.maxCount = Math.min(MAX_ENTRIES, entries.length * 4);
+    const newest = { from, entries, bytes: entries.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0) };
+    let { bytes } = newest;
+    const kept = this.reads.filter((read, index) => (bytes += read.bytes) <= MAX_HELD_BYTES && index < MAX_HELD_READS);
+    this.reads = [newest, ...kept];
+    return entries;
+  }
+
+  /** Drops the entries in memory. */
+  clear(): void {
+    if (this.reads.length > 0) this.reads = [];
+    this.maxCount = MIN_ENTRIES;
+  }
+
+  private async read(offset: number, maxCount: number): Promise<readonly LogEntry[]> {
+    const entries = await this.topicQueue.read(offset, { maxCount, maxBytes: MAX_READ_BYTES });
+    const first = entries[0]?.offset;
+    if (first !== offset) throw new Error(`requested offset ${offset} but got ${first ?? 'nothing'}`);
+    return entries;
+  }
+}

@@ -1,0 +1,272 @@
+import { WaitEnd } from '../../../common/async/index.js';
+import { WorkerState } from '../dispatcher-worker.state.js';
+import { logger } from '../dispatcher.logger.js';
+import { isHalted } from '../orders.js';
+import { ClaimEnded, Stopped, Superseded } from '../stopped.js';
+import { newCounters, type Problem, type WorkerStatus } from '../subscription.js';
+import { TopicWorker, type WorkerDependencies } from '../topic-worker.js';
+import { GroupCommit } from './group-commit.js';
+import { LaneDelivery, type LaneOwner } from './lane-delivery.js';
+import { LaneScanner } from './lane-scanner.js';
+import type { LaneOrder } from './lane-state.js';
+import type { Lane, LaneTable, Progress } from './lane-table.js';
+
+/** A failing consumer may fail a thousand lanes of a topic in the same way. */
+const MAX_LOGGING_LANES = 10;
+
+/**
+ * Delivers one topic concurrently: in order per key, or in no order.
+ *
+ * One loop reads the log and starts a {@link LaneDelivery} for each lane that is ready. A lane sends nothing until its
+ * last verdict is durable, so a crash never repeats a message of a key after a later one.
+ */
+export class LaneWorker extends TopicWorker implements LaneOwner {
+  readonly counters = newCounters();
+  waits = new WaitEnd();
+
+  private readonly scanner: LaneScanner;
+  private readonly commits = new GroupCommit(() => this.writeCheckpoint());
+  /** The deliveries that have failed and are not finished, oldest first. */
+  private readonly stuck = new Map<Lane, LaneDelivery>();
+  private table: LaneTable | undefined;
+  private durable: Omit<Progress, 'state'> | undefined;
+  private lastFailed: LaneDelivery | undefined;
+  private isLooping = false;
+  /** The deliveries that have started and not ended. */
+  private running = 0;
+  /** How many of the loop and the deliveries are not in a backoff. */
+  private working = 0;
+  private ending: Promise<void> | undefined;
+  private onEnded: (() => void) | undefined;
+
+  constructor(deps: WorkerDependencies, order: LaneOrder) {
+    super(deps);
+    this.scanner = new LaneScanner(this.deps, order, this.counters);
+  }
+
+  get status(): WorkerStatus {
+    const { durable, state, retrier } = this;
+    const stuck = Array.from(this.stuck.values(), (delivery) => delivery.asStuck).sort((a, b) => a.offset - b.offset);
+    if (retrier.isStuck && stuck.length === 0)
+      stuck.push({ offset: durable?.nextOffset ?? 0, attempts: 0, nextTryAt: retrier.nextTryAt });
+    const isWindowFull = this.table?.isFull === true && state === WorkerState.BACKING_OFF;
+    return { state: isWindowFull ? 'window-full' : state, problem: this.problem, stuck, progress: durable };
+  }
+
+  isOpenHead(offset: number): boolean {
+    return this.table?.isOpenHead(offset) ?? false;
+  }
+
+  hasFinished(offset: number): boolean {
+    return this.table !== undefined && offset < this.table.next && !this.table.isOpenHead(offset);
+  }
+
+  nudge(offset?: number): void {
+    this.retrier.endWait();
+    for (const delivery of this.stuck.values())
+      if (offset === undefined || delivery.offset === offset) delivery.retrier.endWait();
+    const { waits } = this;
+    if (!this.isStopping) this.waits = new WaitEnd();
+    waits.end();
+    this.wake();
+  }
+
+  setBackingOff(isBackingOff: boolean): void {
+    this.addWorking(isBackingOff ? -1 : 1);
+  }
+
+  commitHead(lane: Lane): Promise<void> {
+    this.table?.finish(lane);
+    return this.commits.commit();
+  }
+
+  onStuck(delivery: LaneDelivery): boolean {
+    const isNew = !this.stuck.has(delivery.lane);
+    this.stuck.set(delivery.lane, delivery);
+    this.lastFailed = delivery;
+    return this.stuck.size <= MAX_LOGGING_LANES || (!isNew && !delivery.isQuiet);
+  }
+
+  protected get state(): WorkerState {
+    if (this.working > 0) return WorkerState.DRAINING;
+    if (this.isLooping || this.running > 0) return WorkerState.BACKING_OFF;
+    if (this.isStopping) return WorkerState.STOPPED;
+    return isHalted(this.deps.group.orders) ? WorkerState.PAUSED : WorkerState.IDLE;
+  }
+
+  protected get nextOffset(): number | undefined {
+    return this.durable?.nextOffset;
+  }
+
+  protected override get problem(): Problem | undefined {
+    const [own, ofLane] = [this.retrier.problem, this.lastFailed?.retrier.problem];
+    return (ofLane?.atMs ?? -1) >= (own?.atMs ?? 0) ? ofLane : own;
+  }
+
+  protected wake(): void {
+    if (this.isLooping || this.isStopping) return;
+    this.isLooping = true;
+    void this.loop();
+  }
+
+  protected ended(): Promise<void> {
+    if (this.state === WorkerState.STOPPED) return Promise.resolve();
+    return (this.ending ??= new Promise((resolve) => (this.onEnded = resolve)));
+  }
+
+  protected onStopping(): void {
+    this.nudge();
+    this.checkEnded();
+  }
+
+  private async loop(): Promise<void> {
+    this.addWorking(1);
+    try {
+      for (let step = this.nextStep(); step !== undefined; step = this.nextStep()) await step;
+    } catch (error) {
+      this.unwind(error);
+    } finally {
+      // There is no await since `nextStep` found nothing to do, so no message or order is missed.
+      this.isLooping = false;
+      this.addWorking(-1);
+    }
+  }
+
+  /** Starts every delivery that needs no wait, and then the next step. Returns undefined if there is nothing to do. */
+  private nextStep(): Promise<void> | undefined {
+    const { table } = this;
+    const { topicQueue, group } = this.deps;
+    if (this.isStopping) return undefined;
+    if (table === undefined) return this.load();
+    if (group.orders.move !== undefined) {
+      const target = this.pendingMove;
+      return target === undefined || this.running > 0 ? undefined : this.move(group.orders.move.id, target);
+    }
+    const skipped = group.orders.skips.size > 0 ? group.orders.skips.get(topicQueue.topic) : undefined;
+    if (skipped !== undefined) {
+      const lane = table.take(skipped);
+      if (lane !== undefined) this.launch(table, lane, 'skip');
+      const isUnread = skipped === table.next || table.searchFrom !== undefined;
+      if (group.orders.isPaused && isUnread && this.scanner.canRead(table)) return this.read(table, false);
+    }
+    if (!group.orders.isPaused) {
+      this.launchReady(table);
+      if (table.hasReady || this.scanner.canRead(table)) return this.read(table, true);
+    }
+    return table.hasSilentProgress ? this.commit() : undefined;
+  }
+
+  private launchReady(table: LaneTable): void {
+    const { permits } = this.deps.group;
+    while (permits.hasFree) {
+      if (!table.hasReady && table.searchFrom === undefined) this.scanner.scanHeld(table);
+      const lane = table.take();
+      if (lane === undefined) return;
+      permits.tryAcquire();
+      this.launch(table, lane, 'send');
+    }
+  }
+
+  /** Reads under a permit, which limits the memory of all topics. A lane that is then ready gets the permit. */
+  private async read(table: LaneTable, shouldSend: boolean): Promise<void> {
+    const { group } = this.deps;
+    await this.retrier.forever('reading failed', async () => {
+      if (shouldSend && isHalted(group.orders)) return;
+      if (!group.permits.hasFree && this.working === 1) this.scanner.reader.clear();
+      if ((await group.permits.acquireUpTo(1, { signal: this.waits })) === 0) return;
+      let lane: Lane | undefined;
+      try {
+        if (!shouldSend || !table.hasReady) await this.scanner.read(table);
+        if (shouldSend) lane = table.take();
+      } finally {
+        if (lane === undefined) group.permits.release();
+        else this.launch(table, lane, 'send');
+      }
+    });
+    this.retrier.succeeded();
+  }
+
+  private launch(table: LaneTable, lane: Lane, action: 'send' | 'skip'): void {
+    const delivery = this.stuck.get(lane) ?? new LaneDelivery(this.deps, this, this.scanner.reader, lane);
+    this.running += 1;
+    this.addWorking(1);
+    void this.deliver(table, lane, action === 'skip' ? delivery.skip() : delivery.run());
+  }
+
+  private async deliver(table: LaneTable, lane: Lane, work: Promise<void>): Promise<void> {
+    try {
+      await work.catch(ignoreSuperseded);
+      const { firstOffset } = this.deps.topicQueue;
+      if (!lane.isFinished && lane.head < firstOffset) table.dropBelow(lane, firstOffset);
+      if (lane.isFinished && this.stuck.size > 0) this.stuck.delete(lane);
+      table.release(lane);
+    } catch (error) {
+      this.unwind(error);
+    } finally {
+      this.running -= 1;
+      this.wake();
+      this.addWorking(-1);
+    }
+  }
+
+  private async load(): Promise<void> {
+    const { claim } = this.deps;
+    const checkpoint = await this.retrier.forever('cannot read or create the checkpoint', () => claim.load());
+    const restored = await this.retrier.forever('reading failed', () => this.scanner.restoredTable(checkpoint));
+    this.table = restored ?? this.scanner.emptyTable(checkpoint.nextOffset);
+    const { finishedAhead } = this.table.snapshot();
+    this.durable = { nextOffset: checkpoint.nextOffset, finishedAhead };
+    this.retrier.succeeded();
+    if (restored !== undefined || checkpoint.state === undefined) return;
+    logger.warn(`${this.logPrefix}: the stored progress does not match the order or the log; messages may be repeated`);
+    await this.commit();
+  }
+
+  /** Commits even an unchanged offset, because a killed process may have written it without a sync. */
+  private async move(id: string, offset: number): Promise<void> {
+    const { claim, topicQueue } = this.deps;
+    await this.retrier.forever('reading failed', () => claim.log.refresh());
+    this.table?.dispose();
+    this.stuck.clear();
+    this.table = this.scanner.emptyTable(Math.min(Math.max(offset, topicQueue.firstOffset), topicQueue.nextOffset));
+    await this.commit();
+    this.appliedMoveId = id;
+  }
+
+  private async commit(): Promise<void> {
+    await this.retrier.forever('the commit failed', () => this.commits.commit());
+    this.retrier.succeeded();
+  }
+
+  private async writeCheckpoint(): Promise<void> {
+    const { finishedAhead, ...checkpoint } = (this.table as LaneTable).snapshot();
+    await this.deps.claim.commit(checkpoint);
+    this.durable = { nextOffset: checkpoint.nextOffset, finishedAhead };
+  }
+
+  /** A closed log stops all lanes, like a shutdown. */
+  private unwind(error: unknown): void {
+    if (!(error instanceof Stopped)) throw error;
+    if (error instanceof ClaimEnded) this.loseClaim();
+    else this.end();
+  }
+
+  private addWorking(change: 1 | -1): void {
+    this.working += change;
+    if (change === 1 && this.working === 1) this.deps.group.activity.enter();
+    if (this.working > 0) return;
+    this.scanner.reader.clear();
+    this.deps.group.activity.leave();
+    this.checkEnded();
+  }
+
+  private checkEnded(): void {
+    if (this.state !== WorkerState.STOPPED) return;
+    this.table?.dispose();
+    this.onEnded?.();
+  }
+}
+
+function ignoreSuperseded(error: unknown): void {
+  if (!(error instanceof Superseded)) throw error;
+}

@@ -1,0 +1,145 @@
+import { WaitEnd } from '../../common/async/index.js';
+import { WorkerState } from './dispatcher-worker.state.js';
+import { logger, logPrefix } from './dispatcher.logger.js';
+import { isHalted } from './orders.js';
+import { Retrier, type RetryingWorker } from './retrier.js';
+import { Stopped } from './stopped.js';
+import type { Problem, Subscription, WorkerCounters, WorkerStatus } from './subscription.js';
+import type { DeliveryDependencies } from './topic-delivery.js';
+
+const STOPPED = new Stopped();
+
+/** How long shutdown waits for the attempts in flight and their commits. */
+export const STOP_GRACE_MS = 5_000;
+/** How long shutdown waits for an aborted attempt. */
+const ABORT_GRACE_MS = 1_000;
+
+export type WorkerDependencies = Omit<DeliveryDependencies, 'stopping'>;
+
+/**
+ * Delivers one topic to one dispatcher's consumer, for as long as it has the claim. This class starts and ends the
+ * work. A subclass has the order of delivery.
+ *
+ * A new message or order wakes the worker, which runs until the topic is drained and never polls.
+ */
+export abstract class TopicWorker implements RetryingWorker {
+  protected readonly deps: DeliveryDependencies;
+  protected readonly retrier: Retrier;
+  protected appliedMoveId: string | undefined;
+  /** Signalled on shutdown or when the claim is lost: waits end and no new message is sent. */
+  private readonly stopping = new WaitEnd(STOPPED);
+  private unsubscribe: (() => void) | undefined;
+
+  constructor({ dispatcher, topicQueue, claim, client, runtime, group }: WorkerDependencies) {
+    this.deps = { dispatcher, topicQueue, claim, client, runtime, group, stopping: this.stopping };
+    this.retrier = new Retrier(this, dispatcher.backoff, runtime);
+  }
+
+  abstract readonly counters: Readonly<WorkerCounters>;
+  abstract readonly status: WorkerStatus;
+  protected abstract readonly state: WorkerState;
+  /** The durable checkpoint. Undefined until it has been read or created. */
+  protected abstract readonly nextOffset: number | undefined;
+
+  get subscription(): Subscription {
+    const { problem } = this;
+    return {
+      topic: this.deps.topicQueue.topic,
+      state: this.state,
+      nextOffset: this.nextOffset,
+      counters: { ...this.counters },
+      lastProblem: problem && { reason: problem.reason, atMs: problem.atMs },
+    };
+  }
+
+  get isStopping(): boolean {
+    return this.stopping.aborted;
+  }
+
+  get hasOrder(): boolean {
+    return isHalted(this.deps.group.orders);
+  }
+
+  /** The offset that the dispatcher's current move sets for this topic, until the worker has committed it. */
+  get pendingMove(): number | undefined {
+    const { move } = this.deps.group.orders;
+    return move?.id === this.appliedMoveId ? undefined : move?.offsets.get(this.deps.topicQueue.topic);
+  }
+
+  get logPrefix(): string {
+    return logPrefix(this.deps.dispatcher.name, this.deps.topicQueue.topic, this.nextOffset);
+  }
+
+  /** Creates the checkpoint if needed, then delivers stored and new messages. Call once. */
+  start(): void {
+    const { topicQueue, claim } = this.deps;
+    this.unsubscribe = topicQueue.onArrival(() => this.wake());
+    // The listener is never removed: it goes with the claim, and a reference to it would cost memory for every topic.
+    claim.revoked.addEventListener('abort', () => this.loseClaim());
+    if (claim.revoked.aborted) this.loseClaim();
+    this.wake();
+  }
+
+  /** Ends the worker and releases its claim. An attempt in flight ends first, and commits unless it is fenced. */
+  loseClaim(): void {
+    if (this.isStopping) return;
+    this.end();
+    // Deferred, because the worker's own loop may be the caller and not have returned its promise yet.
+    void Promise.resolve()
+      .then(() => this.ended())
+      .then(() => this.deps.claim.release())
+      .then(() => this.deps.group.onClaimLost(this.deps.topicQueue.topic));
+  }
+
+  /**
+   * Ends waits immediately and gives attempts in flight 5 s to complete and commit before aborting them. Returns in
+   * bounded time even if the consumer or the disk hangs.
+   */
+  async stop(): Promise<void> {
+    this.end();
+    if (this.state === WorkerState.STOPPED || (await this.endedWithin(STOP_GRACE_MS))) return;
+    this.deps.group.aborting.abort();
+    if (await this.endedWithin(ABORT_GRACE_MS)) return;
+    logger.warn(`${this.logPrefix}: worker did not stop in time and was abandoned`);
+  }
+
+  /**
+   * Ends backoffs or a pause, so that the worker looks at its orders and tries again now.
+   * @param offset limits it to the backoff of this message
+   */
+  abstract nudge(offset?: number): void;
+
+  /** Whether the message is the next one of its topic or key, so that an operator may skip it. */
+  abstract isOpenHead(offset: number): boolean;
+
+  /** Whether a message that was an open head has a durable verdict, although the checkpoint may be before it. */
+  abstract hasFinished(offset: number): boolean;
+
+  abstract setBackingOff(isBackingOff: boolean): void;
+
+  protected abstract wake(): void;
+
+  /** Called when the worker begins to stop. It must end its waits. */
+  protected abstract onStopping(): void;
+
+  /** Resolves when a stopping worker has nothing in flight. */
+  protected abstract ended(): Promise<void> | undefined;
+
+  protected get problem(): Problem | undefined {
+    return this.retrier.problem;
+  }
+
+  protected end(): void {
+    this.unsubscribe?.();
+    this.unsubscribe = undefined;
+    this.stopping.end();
+    this.retrier.endWait();
+    this.onStopping();
+  }
+
+  private async endedWithin(ms: number): Promise<boolean> {
+    const ended = new WaitEnd();
+    await Promise.race([this.ended()?.then(() => ended.end()), this.deps.runtime.clock.sleep(ms, ended)]);
+    return ended.aborted;
+  }
+}
