@@ -1,3 +1,4 @@
+export { ConnectWorker } from './connect-worker.js';
 export { eventually } from './eventually.js';
 export { findOldestInstallation } from './find-installation.js';
 export { NotInstalledError } from './installation.js';

@@ -5,7 +5,7 @@ import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:f
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { javaArguments, NotInstalledError, type ClassOptions, type Installation } from './installation.js';
-import { kafkaClusterDirectory, wantedKafkaVersion } from './pom.js';
+import { DEBEZIUM_POM, kafkaClusterDirectory, wantedDebeziumVersion, wantedKafkaVersion } from './pom.js';
 
 const run = promisify(execFile);
 
@@ -14,6 +14,16 @@ const MAVEN_LIMIT_MS = 300_000;
 const ARCHIVE_FILE = 'classes.jsa';
 /** The jars are trusted, and nothing reads the JVM's performance counters. */
 const QUICK_START = ['-XX:+UnlockDiagnosticVMOptions', '-XX:-BytecodeVerificationRemote', '-XX:-UsePerfData'];
+
+const PROVIDED_BY_CONNECT = [
+  'kafka-clients',
+  'connect-api',
+  'slf4j-api',
+  'jakarta.ws.rs-api',
+  'lz4-java',
+  'snappy-java',
+  'zstd-jni',
+];
 
 /** Local Java and the Kafka jars resolved by Maven. */
 export class JarInstallation implements Installation {
@@ -124,32 +134,35 @@ async function findJava(): Promise<{ readonly java: string; readonly build: stri
   throw new NotInstalledError(`install Java ${LOWEST_JAVA} or newer to run Kafka (${instead})`);
 }
 
-async function fetchLibraries(version: string): Promise<string> {
-  const pom = join(kafkaClusterDirectory(), 'pom.xml');
-  return await cached(version, async (directory) => {
+function fetchLibraries(version: string): Promise<string> {
+  const remedy = ', or set MMMQ_KAFKA_LIBS to a directory with its jars';
+  return download(version, `Kafka ${version}`, 'pom.xml', [`-Dkafka.version=${version}`], remedy);
+}
+
+/**
+ * Downloads Debezium's PostgreSQL connector (about 7 MB) once, without the jars that a Connect worker provides.
+ * @returns the directory of the jars
+ * @throws {NotInstalledError} if Maven is missing or cannot reach a registry
+ */
+export async function fetchDebezium(): Promise<string> {
+  const version = await wantedDebeziumVersion();
+  const selection = ['-DincludeScope=runtime', `-DexcludeArtifactIds=${PROVIDED_BY_CONNECT.join()}`];
+  return await download(`debezium-${version}`, `Debezium ${version}`, DEBEZIUM_POM, selection);
+}
+
+async function download(name: string, what: string, pom: string, args: string[], remedy = ''): Promise<string> {
+  const project = ['-q', '-B', '-Dstyle.color=never', '-f', join(kafkaClusterDirectory(), pom)];
+  return await cached(name, async (directory) => {
     try {
-      await run(
-        'mvn',
-        [
-          '-q',
-          '-B',
-          '-Dstyle.color=never',
-          '-f',
-          pom,
-          `-Dkafka.version=${version}`,
-          'dependency:copy-dependencies',
-          `-DoutputDirectory=${directory}`,
-        ],
-        {
-          timeout: MAVEN_LIMIT_MS,
-        },
-      );
+      await run('mvn', [...project, ...args, 'dependency:copy-dependencies', `-DoutputDirectory=${directory}`], {
+        timeout: MAVEN_LIMIT_MS,
+      });
     } catch (error) {
       const { code, stdout = '' } = error as { readonly code?: unknown; readonly stdout?: string };
       throw new NotInstalledError(
         code === 'ENOENT'
-          ? `install Maven (mvn) to download Kafka ${version}, or set MMMQ_KAFKA_LIBS to a directory with its jars`
-          : `Maven could not download Kafka ${version}: ${stdout.split('\n', 1).join('')}`,
+          ? `install Maven (mvn) to download ${what}${remedy}`
+          : `Maven could not download ${what}: ${stdout.split('\n', 1).join('')}`,
         { cause: error },
       );
     }

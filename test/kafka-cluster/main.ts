@@ -1,9 +1,10 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { KafkaCluster, type NewTopic } from './index.js';
+import { ConnectWorker, KafkaCluster, type NewTopic } from './index.js';
 
 /** `npm run kafka` runs a real Kafka cluster until Ctrl-C. */
 
 const DEFAULT_PORT = 9_092;
+const DEFAULT_CONNECT_PORT = 8_083;
 const HIGHEST_PORT = 65_535;
 
 interface KafkaOptions {
@@ -11,6 +12,8 @@ interface KafkaOptions {
   readonly secure: boolean;
   readonly topic: readonly NewTopic[];
   readonly port: number;
+  readonly connect: boolean;
+  readonly connectPort: number;
 }
 
 function topicOf(text: string, before: readonly NewTopic[]): NewTopic[] {
@@ -25,7 +28,7 @@ function portOf(text: string): number {
   return port;
 }
 
-async function run({ nodes, secure, topic: topics, port }: KafkaOptions): Promise<void> {
+async function run({ nodes, secure, topic: topics, port, connect, connectPort }: KafkaOptions): Promise<void> {
   console.error(
     `starting Kafka with ${nodes === '1' ? 'one node' : `${nodes} nodes`}; ` +
       'the first run downloads about 54 MB of jars or the Kafka image',
@@ -51,6 +54,10 @@ async function run({ nodes, secure, topic: topics, port }: KafkaOptions): Promis
       console.log(`password           ${admin.password}`);
       console.log(`CA file            ${caFile}`);
     }
+    if (connect) {
+      const worker = await ConnectWorker.start(cluster, { port: connectPort });
+      console.log(`Kafka Connect      ${worker.url}`);
+    }
     console.log(`cluster id         ${cluster.clusterId}`);
     console.log(`bootstrap servers  ${cluster.bootstrapServers.join(',')}`);
     console.log('Press Ctrl-C to stop. All data is then deleted.');
@@ -73,6 +80,8 @@ const command = new Command('npm run kafka --')
   .option('--secure', 'enable TLS, SCRAM-SHA-512 and ACLs, with a generated CA and super user', false)
   .option('--topic <name:partitions>', 'topic to create; repeatable', topicOf, [])
   .option('--port <number>', 'port of the first node; the others use the following ports', portOf, DEFAULT_PORT)
+  .option('--connect', "also start Kafka Connect with Debezium's PostgreSQL connector; needs Maven", false)
+  .option('--connect-port <number>', "port of Connect's REST API", portOf, DEFAULT_CONNECT_PORT)
   .action(run);
 
 try {

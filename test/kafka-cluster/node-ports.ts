@@ -57,6 +57,16 @@ export async function findPorts(
   return found;
 }
 
+/**
+ * Returns the requested port, or any free one.
+ * @throws {Error} if the requested port is in use
+ */
+export async function findPort(requested?: number): Promise<number> {
+  const [ports] = await findPorts(1, false, requested);
+  if (ports === undefined) throw new Error('no port was found');
+  return ports.clients;
+}
+
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();

@@ -2,11 +2,21 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
+export const DEBEZIUM_POM = 'debezium.pom.xml';
+
 /** Returns the Kafka version specified in pom.xml. */
-export async function wantedKafkaVersion(): Promise<string> {
-  const pom = join(kafkaClusterDirectory(), 'pom.xml');
-  const version = /<kafka\.version>(.*?)</.exec(await readFile(pom, 'utf8'))?.[1];
-  if (version === undefined) throw new Error(`${pom} has no kafka.version`);
+export function wantedKafkaVersion(): Promise<string> {
+  return versionIn('pom.xml', 'kafka');
+}
+
+export function wantedDebeziumVersion(): Promise<string> {
+  return versionIn(DEBEZIUM_POM, 'debezium');
+}
+
+async function versionIn(file: string, product: string): Promise<string> {
+  const pom = join(kafkaClusterDirectory(), file);
+  const version = new RegExp(`<${product}\\.version>(.*?)<`).exec(await readFile(pom, 'utf8'))?.[1];
+  if (version === undefined) throw new Error(`${pom} has no ${product}.version`);
   return version;
 }
 
