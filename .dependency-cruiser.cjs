@@ -36,7 +36,10 @@ const ALLOWED = {
 };
 
 /** The standalone process starts the root module, and `mmmq start` starts that process. */
-const ALLOWED_FILES = { server: ['^src/app\\.'], cli: ['^src/(main|server/thread-pool)\\.ts$'] };
+const ALLOWED_FILES = {
+  server: ['^src/app\\.'],
+  cli: ['^src/(main|server/thread-pool|kafka/topic-reader/index)\\.ts$'],
+};
 
 /** What each folder of the broker may import. Only `broker.module.ts` chooses the storage engine. */
 const ALLOWED_IN_BROKER = {
@@ -54,7 +57,8 @@ const ALLOWED_IN_BROKER = {
 };
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
-const TOOL_ENTRY_POINTS = '^src/(broker/storage/offline|contracts/files)/index\\.ts$';
+const TOOL_ENTRY_POINTS =
+  '^src/(broker/storage/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
 /** These are built from the folders of `kafka`, each through its own index. */
 const KAFKA_CLIENTS = '^src/(kafka-consumer|engines/kafka)/';

@@ -122,7 +122,7 @@ function createProgram(
   program.addCommand(contracts);
 
   addTokenCommands(program, terminal);
-  addOutboxCommands(program, terminal, setExitCode);
+  addOutboxCommands(program, terminal, shell, setExitCode);
   addInboxCommands(program, terminal, shell, setExitCode);
   addCompletionCommand(program, terminal);
   addAdminCommands(program, terminal, shell, setExitCode);

@@ -1,20 +1,23 @@
 import { randomUUID } from 'node:crypto';
-import { InvalidArgumentError, type Command } from 'commander';
+import type { Command } from 'commander';
 import { ErrorCode, MmmqError } from '../core/index.js';
-import type { OutboxDatabase } from '../outbox/index.js';
+import type { Shell } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson } from './format-lines.js';
+import { addCdcCommands } from './outbox-cdc/index.js';
+import {
+  databaseCommand,
+  loadOutbox,
+  positiveInteger,
+  urlOf,
+  withDatabase,
+  type DatabaseTarget,
+} from './outbox-database.js';
 import type { Terminal } from './terminal.js';
-
-type OutboxExports = typeof import('../outbox/index.js');
-
-interface DatabaseTarget {
-  readonly database?: string | undefined;
-  readonly schema: string;
-}
 
 interface MigrateTarget extends DatabaseTarget {
   readonly waitMs?: number | undefined;
+  readonly cdc: boolean;
 }
 
 interface ListOptions extends DatabaseTarget {
@@ -40,28 +43,26 @@ interface DisposeOptions extends DatabaseTarget {
 
 const PAGE = 500;
 
-/** Adds `outbox migrate`, `list`, `show` and `dispose`. The outbox code is loaded only when one of them runs. */
+/** Adds `outbox migrate`, `list`, `show`, `dispose` and `cdc`. The outbox code is loaded only when one of them runs. */
 export function addOutboxCommands(
   program: Command,
   terminal: Terminal,
+  shell: Shell,
   setExitCode: (outcome: ExitCode) => void,
 ): void {
   const outbox = program
     .command('outbox')
-    .description('migrate the outbox tables, inspect pending deliveries and resolve stopped ones');
-  const command = (name: string, description: string): Command =>
-    outbox
-      .command(name)
-      .description(description)
-      .option('--database <url>', 'PostgreSQL connection URL (default: DATABASE_URL)')
-      .option('--schema <name>', 'schema that holds the outbox tables', 'mmmq_outbox');
+    .description('migrate the outbox tables, inspect and resolve deliveries, and switch between polling and CDC');
+  const command = (name: string, description: string): Command => databaseCommand(outbox, name, description);
 
   command('migrate', 'create or upgrade the outbox tables; safe to run concurrently')
     .option('--wait-ms <ms>', 'wait this long for a database that is unavailable', positiveInteger)
-    .action(async ({ database, schema, waitMs }: MigrateTarget) => {
+    .option('--cdc', 'also add what change data capture needs; polling continues until a cutover', false)
+    .action(async ({ database, schema, waitMs, cdc }: MigrateTarget) => {
       const { migrateOutbox } = await loadOutbox();
       const done = await migrateOutbox(urlOf(database), schema, {
         waitMs,
+        cdc,
         onWait: (message) => terminal.note(`mmmq: ${message}`),
       });
       await terminal.print(
@@ -105,6 +106,8 @@ export function addOutboxCommands(
     .action(async (eventId: string, disposition: string, options: DisposeOptions) =>
       setExitCode(await disposeCommand(terminal, eventId, disposition, options)),
     );
+
+  addCdcCommands(outbox, { terminal, shell, setExitCode });
 }
 
 async function listCommand(terminal: Terminal, { limit, ...options }: ListOptions): Promise<ExitCode> {
@@ -183,52 +186,4 @@ async function disposeCommand(
         return ExitCode.FINDINGS;
     }
   });
-}
-
-async function withDatabase(
-  target: DatabaseTarget,
-  work: (database: OutboxDatabase, outbox: OutboxExports) => Promise<ExitCode>,
-): Promise<ExitCode> {
-  const outbox = await loadOutbox();
-  const database = outbox.OutboxDatabase.open(
-    {
-      connectionString: urlOf(target.database),
-      schema: target.schema,
-      maxConnections: 4,
-      connectTimeoutMs: 5000,
-      lockTimeoutMs: 5000,
-      statementTimeoutMs: 30_000,
-      queryTimeoutMs: 35_000,
-      applicationName: 'mmmq-outbox-tool',
-    },
-    () => undefined,
-  );
-  try {
-    await outbox.openResource(database);
-    return await work(database, outbox);
-  } finally {
-    await database.close();
-  }
-}
-
-/** Loaded lazily, because the file commands do not need it. */
-async function loadOutbox(): Promise<OutboxExports> {
-  return import('../outbox/index.js');
-}
-
-function urlOf(database: string | undefined): string {
-  const url = database ?? process.env['DATABASE_URL'];
-  if (url === undefined || url === '')
-    throw new MmmqError(
-      ErrorCode.INVALID_VALUE,
-      'no database specified; pass --database postgresql://user:password@host:5432/database or set DATABASE_URL',
-    );
-  return url;
-}
-
-function positiveInteger(text: string): number {
-  const value = Number(text);
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value) || value < 1)
-    throw new InvalidArgumentError('must be a positive integer.');
-  return value;
 }

@@ -64,6 +64,8 @@ export const ErrorCode = {
   OUTBOX_DISABLED: 'MMMQ_OUTBOX_DISABLED',
   /** A database error failed the append and its transaction. The whole transaction can be retried. */
   OUTBOX_APPEND_FAILED: 'MMMQ_OUTBOX_APPEND_FAILED',
+  /** Change data capture cannot publish the event, or one of its procedures cannot continue. */
+  OUTBOX_CDC: 'MMMQ_OUTBOX_CDC',
   /** The inbox tables are missing, out of date or not accessible. Fix the deployment. */
   INBOX_DATABASE: 'MMMQ_INBOX_DATABASE',
   /** The contracts or their destination bindings are invalid, so the application fails to start. */

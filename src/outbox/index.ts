@@ -125,6 +125,7 @@ export type { FailureClassBackoff, RelayOptions, RetryBackoff } from './relay/in
 export {
   Activation,
   type BacklogOptions,
+  type CdcOptions,
   type OperatorOptions,
   type OutboxDatabaseOptions,
   type OutboxModuleOptions,

@@ -1,9 +1,17 @@
 import { OptionRules } from '../common/options/index.js';
-import { type MigrateOptions, migrateSchema, type MigrationSet, STARTUP_WAIT } from '../common/postgres/index.js';
+import {
+  type MigrateOptions as SchemaOptions,
+  migrateSchema,
+  type MigrationSet,
+  STARTUP_WAIT,
+} from '../common/postgres/index.js';
 import { OutboxDatabaseError } from './append/index.js';
-import { migrationsDirectory } from './migrations-directory.js';
+import { CDC_MIGRATION, migrationsDirectory } from './migrations-directory.js';
 
-export type { MigrateOptions };
+export interface MigrateOptions extends SchemaOptions {
+  /** Also applies the migration for change data capture. Polling continues until a cutover. False by default. */
+  readonly cdc?: boolean | undefined;
+}
 
 const OUTBOX: MigrationSet = {
   subject: 'outbox',
@@ -24,5 +32,6 @@ export async function migrateOutbox(
   options: MigrateOptions = {},
 ): Promise<readonly string[]> {
   const waitMs = new OptionRules('migrateOutbox').integer('waitMs', options.waitMs, STARTUP_WAIT);
-  return await migrateSchema(OUTBOX, connectionString, schema, { waitMs, onWait: options.onWait });
+  const set = { ...OUTBOX, skipped: options.cdc === true ? [] : [CDC_MIGRATION] };
+  return await migrateSchema(set, connectionString, schema, { waitMs, onWait: options.onWait });
 }

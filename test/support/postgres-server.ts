@@ -31,8 +31,8 @@ export class PostgresServer {
   }
 
   /** Always starts a temporary server, for operations such as {@link crash} that must not affect a shared one. */
-  static async startOwn(): Promise<PostgresServer> {
-    const server = await LocalPostgres.start({ settings: { max_connections: 200 } });
+  static async startOwn(settings: Readonly<Record<string, string | number>> = {}): Promise<PostgresServer> {
+    const server = await LocalPostgres.start({ settings: { max_connections: 200, ...settings } });
     return new PostgresServer(server.url, server);
   }
 

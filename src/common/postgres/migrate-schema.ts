@@ -22,6 +22,8 @@ export interface MigrationSet {
   /** Names the feature in messages: `outbox`. Its applied migrations are recorded in `<subject>_migration`. */
   readonly subject: string;
   directory(): string;
+  /** Names of migrations in the directory that this run leaves out. */
+  readonly skipped?: readonly string[];
   /** Creates the error for a missing privilege. */
   failure(message: string, options: ErrorOptions): Error;
 }
@@ -42,6 +44,7 @@ export async function migrateSchema(
   const PgClient = isolatedClientClass();
   const runner = await loadRunner(subject);
   const dir = set.directory();
+  const ignored = [NON_MIGRATION_FILE.source, ...(set.skipped ?? []).map((name) => `${name}\\..*`)];
   const connect = (): Promise<Client> => begun(new PgClient(configOf(subject, connectionString)), schema);
   const client = await whenAvailable(connect, { waitMs, onWait, subject });
   try {
@@ -50,7 +53,7 @@ export async function migrateSchema(
     const done = await runner({
       dbClient: withinTransaction(client),
       dir,
-      ignorePattern: `.*(?:${NON_MIGRATION_FILE.source})`,
+      ignorePattern: `.*(?:${ignored.join('|')})`,
       migrationsTable: `${subject}_migration`,
       // The option `schema` would set the search path of the session.
       migrationsSchema: schema,

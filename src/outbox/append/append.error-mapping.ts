@@ -1,6 +1,6 @@
 import { serverErrorOf } from '../../common/postgres/index.js';
 import type { ValidatedEvent } from '../../contracts/index.js';
-import { MmmqError } from '../../core/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
 import {
   AppendFailedError,
   DuplicateEventError,
@@ -20,6 +20,8 @@ const NO_TRANSACTION_BLOCK = '25P01';
 const OUTSIDE_TRANSACTION = 'MQ002';
 const OTHER_DATABASE = 'MQ003';
 const OTHER_EPOCH = 'MQ004';
+const ORDERED_UNDER_CDC = 'MQ005';
+const NO_CDC_ROUTE = 'MQ006';
 const UNIQUE_VIOLATION = '23505';
 const FAILED_TRANSACTION = '25P02';
 const READ_ONLY_TRANSACTION = '25006';
@@ -91,6 +93,20 @@ export async function toAppendError(
     case OTHER_EPOCH:
       return new OutboxDatabaseError(
         `cannot append event ${eventId}: the active publication epoch does not belong to the polling relay`,
+        cause,
+      );
+    case ORDERED_UNDER_CDC:
+      return new MmmqError(
+        ErrorCode.OUTBOX_CDC,
+        `cannot append event ${eventId}: ${event.contractId} needs aggregate order, which CDC does not keep; ` +
+          'set its ordering to NONE, or return to polling with "mmmq outbox cdc rollback"',
+        cause,
+      );
+    case NO_CDC_ROUTE:
+      return new MmmqError(
+        ErrorCode.OUTBOX_CDC,
+        `cannot append event ${eventId}: the connector has no route for destination ${event.logicalDestinationId}, ` +
+          `revision ${event.destinationBindingRevision}; add it with "mmmq outbox cdc route"`,
         cause,
       );
     case UNIQUE_VIOLATION:

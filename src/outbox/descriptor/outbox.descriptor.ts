@@ -50,6 +50,7 @@ export function describeOutbox({
   const { relay, hasRelay, retention, backlog, operator, database } = settings;
   const state = readiness.relayAsJudged();
   const provider = publisher?.describe();
+  const cdc = resource.hasCdc === true ? readiness.cdc() : undefined;
   return {
     expectedState: 'ACTIVE',
     runtimeState: hasRelay ? (RUNTIME_STATES.get(state['state']) ?? 'ACTIVE_NOT_READY') : 'APPENDING_ONLY',
@@ -73,8 +74,9 @@ export function describeOutbox({
       }),
     ),
     transactionResourceId: resource.resourceId,
-    publicationEpoch: resource.publicationEpoch,
-    dispatchAuthority: resource.dispatchAuthority,
+    publicationEpoch: cdc?.['epoch'] ?? resource.publicationEpoch,
+    dispatchAuthority: cdc?.['authority'] ?? resource.dispatchAuthority,
+    ...(cdc === undefined ? {} : { cdc }),
     settingsDigest: sha256(
       JSON.stringify([
         { ...database, connectionString: undefined },

@@ -24,4 +24,10 @@ export class OutboxHealthIndicator {
     const { isUp, ...details } = this.readiness.relay();
     return indicatorResult('outbox-relay', isUp, details);
   }
+
+  /** Up if the connector, its slot and its offsets are healthy, or if only polling is set up. */
+  async cdc(): Promise<IndicatorResult<'outbox-cdc'>> {
+    const { isUp, ...details } = this.readiness.cdc();
+    return indicatorResult('outbox-cdc', isUp, details);
+  }
 }

@@ -1,5 +1,6 @@
 import { DebouncedStatus, systemClock, type Clock } from '../../common/async/index.js';
 import type { BacklogSampler, WriteAdmission } from '../backlog/index.js';
+import type { CdcMonitor } from '../cdc/index.js';
 import type { OutboxDatabase, Statement } from '../database/index.js';
 
 export const OUTBOX_READINESS = Symbol('mmmq outbox readiness');
@@ -20,6 +21,8 @@ export interface ReadinessDependencies {
   readonly sampler: BacklogSampler;
   /** Returns undefined if this process has no relay. */
   readonly relay: () => RelayState | undefined;
+  /** Undefined without the CDC migration. */
+  readonly cdc?: Pick<CdcMonitor, 'status'> | undefined;
   readonly clock: Pick<Clock, 'now'>;
 }
 
@@ -102,6 +105,16 @@ export class OutboxReadiness {
     if (relay === undefined) return { isUp: this.work === undefined, ...this.inMaintenance(), state: 'NONE' };
     const { isUp, ...times } = this.relayStatus.state;
     return { isUp: isUp && this.work === undefined, ...times, ...this.inMaintenance(), ...relay };
+  }
+
+  /** The last inspection of change data capture. Up while it is healthy or only polling is set up. */
+  cdc(): ReadinessState {
+    if (this.deps === undefined) return DISABLED;
+    if (this.deps.cdc === undefined) return { isUp: true, state: 'INACTIVE' };
+    const { status } = this.deps.cdc;
+    if (status === undefined) return { isUp: false, state: 'UNKNOWN' };
+    // The messages name hosts and may quote a stack trace, and a health response is often public.
+    return { isUp: status.problems.length === 0, ...status, problems: status.problems.map(({ code }) => code) };
   }
 
   private inMaintenance(): { readonly maintenance?: Maintenance } {

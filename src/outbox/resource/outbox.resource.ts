@@ -2,7 +2,7 @@ import { serverErrorOf, type OutboxTransaction } from '../../common/postgres/ind
 import { errorMessage, shellWord } from '../../core/index.js';
 import { OutboxDatabaseError } from '../append/index.js';
 import { quotedName, type OutboxDatabase, type Statement } from '../database/index.js';
-import { MIGRATION_NAMES } from '../migrations-directory.js';
+import { CDC_MIGRATION, MIGRATION_NAMES } from '../migrations-directory.js';
 
 /** Identifies the outbox's database and its current publication authority. */
 export interface OutboxResource {
@@ -13,6 +13,8 @@ export interface OutboxResource {
   readonly publicationEpoch: string;
   readonly dispatchAuthority: string;
   readonly serverVersion: string;
+  /** Whether the migration for change data capture has been applied. */
+  readonly hasCdc?: boolean | undefined;
 }
 
 const migrationsStatement: Statement = {
@@ -38,12 +40,12 @@ const DIVISION_BY_ZERO = '22012';
 
 /**
  * Verifies the outbox database at startup.
- * @throws {OutboxDatabaseError} it is unreachable, is not migrated to this version, or its epoch belongs to another
- *   publisher
+ * @throws {OutboxDatabaseError} it is unreachable, is not migrated to this version, or has no usable epoch
  */
 export async function openResource(database: OutboxDatabase): Promise<OutboxResource> {
   const schema = JSON.stringify(database.schema);
-  const missing = await missingMigrations(database);
+  const applied = await appliedMigrations(database);
+  const missing = MIGRATION_NAMES.filter((name) => !applied.has(name));
   if (missing.length > 0)
     throw new OutboxDatabaseError(
       `the outbox in schema ${schema} is missing migrations (${missing.join(', ')}); ` +
@@ -54,7 +56,8 @@ export async function openResource(database: OutboxDatabase): Promise<OutboxReso
   );
   if (row === undefined)
     throw new OutboxDatabaseError(`the outbox in schema ${schema} has no identity; restore the row in outbox_resource`);
-  if (row.epoch === null || row.authority !== 'POLLING_V2')
+  const hasCdc = applied.has(CDC_MIGRATION);
+  if (row.epoch === null || row.authority === null || (row.authority !== 'POLLING_V2' && !hasCdc))
     throw new OutboxDatabaseError(
       `the active publication epoch of the outbox in schema ${schema} is ${row.authority ?? 'missing'}, ` +
         'expected POLLING_V2; an outbox must have only one publication authority',
@@ -65,15 +68,15 @@ export async function openResource(database: OutboxDatabase): Promise<OutboxReso
     publicationEpoch: row.epoch,
     dispatchAuthority: row.authority,
     serverVersion: row.version,
+    hasCdc,
   };
 }
 
-async function missingMigrations(database: OutboxDatabase): Promise<readonly string[]> {
+async function appliedMigrations(database: OutboxDatabase): Promise<ReadonlySet<string>> {
   try {
-    const done = new Set((await database.run<{ name: string }>(migrationsStatement)).map(({ name }) => name));
-    return MIGRATION_NAMES.filter((name) => !done.has(name));
+    return new Set((await database.run<{ name: string }>(migrationsStatement)).map(({ name }) => name));
   } catch (error) {
-    if (serverErrorOf(error).sqlState === NO_TABLE) return MIGRATION_NAMES;
+    if (serverErrorOf(error).sqlState === NO_TABLE) return new Set();
     throw new OutboxDatabaseError(
       `cannot use the outbox database: ${errorMessage(error)}; check the URL (database.connectionString or ` +
         '--database) and that the server is reachable; an application can wait for it with database.startupWaitMs',

@@ -10,7 +10,7 @@ export class RetentionLoop {
   private running: Promise<void> | undefined;
 
   constructor(
-    private readonly retention: Retention,
+    private readonly retentions: readonly Pick<Retention, 'run'>[],
     private readonly intervalMs: number,
     private readonly clock: Clock,
     private readonly on: { readonly deleted: (count: number) => void; readonly failed: (error: unknown) => void },
@@ -33,7 +33,7 @@ export class RetentionLoop {
       if (this.stop.signal.aborted) return;
       const startedAt = this.clock.monotonicMs();
       try {
-        this.on.deleted((await this.retention.run(this.stop.signal)).deletedEvents);
+        for (const retention of this.retentions) this.on.deleted((await retention.run(this.stop.signal)).deletedEvents);
       } catch (error) {
         this.on.failed(error);
       }

@@ -6,6 +6,7 @@ import { ErrorCode, MmmqError } from '../../core/index.js';
 import { type MessagePublisher, BestEffortPublisher, EventTracing } from '../../publication/index.js';
 import { Outbox, OutboxDisabledError } from '../append/index.js';
 import { BacklogSampler, WriteAdmission } from '../backlog/index.js';
+import { CdcMonitor, checkCdcContracts, emittedContracts, registerCdcMetrics } from '../cdc/index.js';
 import { OutboxDatabase, whenAvailable } from '../database/index.js';
 import { describeOutbox } from '../descriptor/index.js';
 import { OutboxMetrics } from '../metrics/index.js';
@@ -14,7 +15,7 @@ import { MmmqBrokerPublisher } from '../publisher/index.js';
 import { OutboxReadiness } from '../readiness/index.js';
 import { Relay, RelayLog } from '../relay/index.js';
 import { assertSameDatabase, openResource, type OutboxResource } from '../resource/index.js';
-import { Retention, RetentionLoop } from '../retention/index.js';
+import { CdcRetention, Retention, RetentionLoop } from '../retention/index.js';
 import type { OutboxModuleOptions, OutboxSettings } from '../settings/index.js';
 import { committedHashOf } from './committed-hash.js';
 import { checkContracts } from './contract.checks.js';
@@ -46,6 +47,7 @@ export class OutboxRuntime {
     private readonly publisher: MessagePublisher | undefined,
     private readonly metrics: OutboxMetrics | undefined,
     private readonly sampler: BacklogSampler,
+    private readonly cdc: CdcMonitor | undefined,
     private readonly logger: LoggerService,
     private readonly tracing: EventTracing,
     resource: OutboxResource,
@@ -81,7 +83,14 @@ export class OutboxRuntime {
             tracing,
           },
     );
-    this.readiness = new OutboxReadiness({ database, admission, sampler, relay: () => this.relay?.health(), clock });
+    this.readiness = new OutboxReadiness({
+      database,
+      admission,
+      sampler,
+      relay: () => this.relay?.health(),
+      cdc,
+      clock,
+    });
     const { operator } = settings;
     this.operations = operator && {
       authorizer: operator.authorizer,
@@ -119,12 +128,18 @@ export class OutboxRuntime {
       if (publisher !== undefined && publisher === options.publisher)
         publisher.checkBindings(deps.catalogue.destinationBindings);
       checkContracts(deps.catalogue, publisher, settings);
+      const contracts = emittedContracts(deps.catalogue, settings.hasRelay ? publisher?.providerId : undefined);
+      if (resource.dispatchAuthority === 'CDC') await checkCdcContracts(database, contracts);
+      const cdc = resource.hasCdc
+        ? new CdcMonitor({ database, contracts, settings: settings.cdc, clock: deps.clock, logger })
+        : undefined;
       const { sampleIntervalMs, whenFull, ...limits } = settings.backlog;
       const admission = new WriteAdmission(limits, whenFull);
       const sampler = new BacklogSampler(database, admission, sampleIntervalMs, deps.clock, (error) =>
         logger.warn(`cannot sample the outbox backlog: ${String(error)}`),
       );
       const metrics = options.metrics && (await OutboxMetrics.open(options.metrics.registry, () => sampler.snapshot));
+      if (options.metrics && cdc) await registerCdcMetrics(options.metrics.registry, () => cdc.status);
       const tracing = await EventTracing.open();
       return new OutboxRuntime(
         options,
@@ -133,6 +148,7 @@ export class OutboxRuntime {
         publisher,
         metrics,
         sampler,
+        cdc,
         logger,
         tracing,
         resource,
@@ -145,11 +161,12 @@ export class OutboxRuntime {
     }
   }
 
-  /** Starts the backlog sampler, the relay and retention. */
+  /** Starts the backlog sampler, the CDC monitor, the relay and retention. */
   async start(): Promise<void> {
     await this.sampler.start();
     // The first sample may take seconds. Anything started after stop() would never be stopped.
     if (this.isStopped) return;
+    this.cdc?.start();
     const { hasRelay, retention } = this.settings;
     if (hasRelay && this.publisher !== undefined) {
       const relay = Relay.start({
@@ -164,7 +181,11 @@ export class OutboxRuntime {
       this.relay = relay;
     }
     if (retention === undefined) return;
-    this.retention = new RetentionLoop(new Retention(this.database, retention), retention.intervalMs, this.clock, {
+    const runs = [
+      new Retention(this.database, retention),
+      ...(this.cdc ? [new CdcRetention(this.database, retention)] : []),
+    ];
+    this.retention = new RetentionLoop(runs, retention.intervalMs, this.clock, {
       deleted: (count) => this.metrics?.deleted(count),
       failed: (error) => this.logger.warn(`outbox retention failed and will run again: ${String(error)}`),
     });
@@ -175,7 +196,7 @@ export class OutboxRuntime {
   async stop(): Promise<void> {
     if (this.isStopped) return;
     this.isStopped = true;
-    await Promise.all([this.retention?.close(), this.sampler.close()]);
+    await Promise.all([this.retention?.close(), this.sampler.close(), this.cdc?.close()]);
     // A relay closes its publisher as part of its own shutdown.
     await (this.relay === undefined ? this.publisher?.close() : this.relay.stop());
   }

@@ -1,6 +1,7 @@
 export {
   Activation,
   type BacklogOptions,
+  type CdcOptions,
   type OperatorOptions,
   type OutboxDatabaseOptions,
   type OutboxModuleOptions,

@@ -76,6 +76,17 @@ export interface BacklogOptions {
   readonly sampleIntervalMs?: number | undefined;
 }
 
+/** How an instance monitors change data capture. A cutover needs none of these. */
+export interface CdcOptions {
+  /**
+   * Kafka Connect's REST API, with `user:password@` for basic authentication. By default the URL that the cutover used,
+   * without credentials.
+   */
+  readonly connectUrl?: string | undefined;
+  /** Time between inspections, in milliseconds: 100 to 60,000; 15,000 by default. */
+  readonly sampleIntervalMs?: number | undefined;
+}
+
 /** Options of `OutboxModule.forRoot`. */
 export interface OutboxModuleOptions {
   readonly activation: Activation;
@@ -93,6 +104,7 @@ export interface OutboxModuleOptions {
   /** With false, this process never deletes events. Retention runs only in a process with a relay. */
   readonly retention?: RetentionOptions | false | undefined;
   readonly backlog?: BacklogOptions | undefined;
+  readonly cdc?: CdcOptions | undefined;
   /**
    * An application connection, in a transaction or not. Queried once at startup to verify that it uses the outbox's
    * database.

@@ -1,5 +1,6 @@
 import { isObject, OptionRules } from '../../common/options/index.js';
 import { WhenFull } from '../backlog/index.js';
+import { ConnectClient, type CdcSettings } from '../cdc/index.js';
 import { checkedSchemaName, STARTUP_WAIT, type DatabaseOptions } from '../database/index.js';
 import type { OperatorAuthorizer } from '../operator/index.js';
 import { Relay, relaySettings, type RelaySettings } from '../relay/index.js';
@@ -8,6 +9,7 @@ import { connectionTargetOf, type ConnectionTarget } from './connection-target.j
 import {
   Activation,
   type BacklogOptions,
+  type CdcOptions,
   type OperatorOptions,
   type OutboxDatabaseOptions,
   type OutboxModuleOptions,
@@ -23,6 +25,7 @@ export interface OutboxSettings {
   readonly operator: OperatorSettings | undefined;
   readonly retention: RetentionSettings | undefined;
   readonly backlog: BacklogSettings;
+  readonly cdc: CdcSettings;
   readonly bestEffortMaximumInFlight: number;
 }
 
@@ -58,6 +61,8 @@ const RETENTION = {
   intervalMs: { min: 1000, max: DAY_MS, byDefault: 60_000 },
 };
 const SAMPLE = { min: 1000, max: HOUR_MS, byDefault: 15_000 };
+/** Instances announce their contracts at this interval, and an announcement counts for two minutes. */
+const CDC_SAMPLE = { min: 100, max: 60_000, byDefault: 15_000 };
 const REQUESTS = { min: 1, max: 6000, byDefault: 60 };
 const BEST_EFFORT = { min: 1, max: 10_000, byDefault: 64 };
 
@@ -69,6 +74,7 @@ const OPTION_NAMES = [
   'operator',
   'retention',
   'backlog',
+  'cdc',
   'applicationConnection',
   'bestEffortMaximumInFlight',
   'metrics',
@@ -119,6 +125,7 @@ export function outboxSettings(options: OutboxModuleOptions): OutboxSettings | u
     operator: operator === undefined || operator === false ? undefined : operatorOf(operator),
     retention: retention === false || !hasRelay ? undefined : retentionOf(retention ?? {}),
     backlog: backlogOf(options.backlog ?? {}),
+    cdc: cdcOf(options.cdc ?? {}),
     bestEffortMaximumInFlight: RULES.integer(
       'bestEffortMaximumInFlight',
       options.bestEffortMaximumInFlight,
@@ -218,6 +225,14 @@ function backlogOf(backlog: BacklogOptions): BacklogSettings {
     whenFull,
     sampleIntervalMs: RULES.integer('backlog.sampleIntervalMs', backlog.sampleIntervalMs, SAMPLE),
   };
+}
+
+function cdcOf(cdc: CdcOptions): CdcSettings {
+  RULES.object('cdc', cdc, ['connectUrl', 'sampleIntervalMs']);
+  const { connectUrl } = cdc;
+  if (connectUrl !== undefined && !ConnectClient.isUrl(connectUrl))
+    throw RULES.invalid('cdc.connectUrl', undefined, 'must be a URL like http://connect:8083');
+  return { connectUrl, sampleIntervalMs: RULES.integer('cdc.sampleIntervalMs', cdc.sampleIntervalMs, CDC_SAMPLE) };
 }
 
 function stringsOf(option: string, values: readonly string[] = []): readonly string[] {

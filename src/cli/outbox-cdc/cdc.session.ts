@@ -1,0 +1,122 @@
+import { buffer } from 'node:stream/consumers';
+import { serverErrorOf } from '../../common/postgres/index.js';
+import { ErrorCode, errorMessage, MmmqError, shellWord } from '../../core/index.js';
+import type { KafkaTopicReader } from '../../kafka/topic-reader/index.js';
+import type { CdcContext, TopicReader } from '../../outbox/cdc-tools/index.js';
+import { CommandError, type Shell } from '../admin/index.js';
+import { ExitCode } from '../exit-code.js';
+import { escapeControls } from '../format-lines.js';
+import { withDatabase, type DatabaseTarget } from '../outbox-database.js';
+import type { Terminal } from '../terminal.js';
+
+export type CdcTools = typeof import('../../outbox/cdc-tools/index.js');
+type KafkaOptions = Parameters<typeof KafkaTopicReader.open>[0];
+
+export interface CommandParts {
+  readonly terminal: Terminal;
+  readonly shell: Shell;
+  readonly setExitCode: (outcome: ExitCode) => void;
+}
+
+export interface SessionOptions extends DatabaseTarget {
+  readonly connect?: string | undefined;
+  readonly kafka?: string | undefined;
+  readonly kafkaConfig?: string | undefined;
+  readonly timeoutMs?: number | undefined;
+}
+
+export const DEFAULT_TIMEOUT_MS = 600_000;
+
+/** Opens the database for a command. Connect and Kafka must be specified only if the command uses them. */
+export function withSession(
+  { terminal, shell }: CommandParts,
+  options: SessionOptions,
+  work: (context: CdcContext, tools: CdcTools) => Promise<ExitCode>,
+): Promise<ExitCode> {
+  return withDatabase(options, (database, _outbox, resource) =>
+    shell.interruptible(async (signal) => {
+      if (resource.hasCdc !== true)
+        throw invalid(
+          `the outbox lacks the CDC migration; run "mmmq outbox migrate --cdc --schema ${shellWord(options.schema)}"`,
+        );
+      const tools = await import('../../outbox/cdc-tools/index.js');
+      const topics = lazyTopics(() => openKafka(shell, options, signal));
+      try {
+        const given = options.connect ?? (shell.env['KAFKA_CONNECT_URL'] || undefined);
+        const url = given ?? (await tools.openStream(database))?.connectUrl;
+        const context: CdcContext = {
+          database,
+          topics,
+          signal,
+          timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+          progress: (line) => terminal.note(escapeControls(line)),
+          get connect() {
+            if (url !== undefined) return new tools.ConnectClient(url);
+            throw invalid('no Kafka Connect specified; pass --connect http://host:8083 or set KAFKA_CONNECT_URL');
+          },
+        };
+        return await work(context, tools);
+      } catch (error) {
+        throw explained(error, signal, tools);
+      } finally {
+        await topics.close();
+      }
+    }),
+  );
+}
+
+function explained(error: unknown, signal: AbortSignal, { WaitTimeoutError }: CdcTools): unknown {
+  const again = 'run the command again to continue';
+  if (signal.aborted) return new CommandError(`interrupted; ${again}`, ExitCode.INTERRUPTED);
+  if (error instanceof WaitTimeoutError) return new CommandError(`${error.message}; ${again}`, ExitCode.FINDINGS);
+  if (error instanceof MmmqError) return new CommandError(error.message);
+  const { sqlState } = serverErrorOf(error);
+  if (sqlState === undefined) return error;
+  const remedy = sqlState === '42501' ? 'use the role that owns the outbox tables' : `fix the cause and ${again}`;
+  return new CommandError(`PostgreSQL reported: ${errorMessage(error)}; ${remedy}`);
+}
+
+function lazyTopics(open: () => Promise<KafkaTopicReader>): TopicReader & { close(): Promise<void> } {
+  let opened: Promise<KafkaTopicReader> | undefined;
+  const reader = (): Promise<KafkaTopicReader> => (opened ??= open());
+  return {
+    clusterId: async () => (await reader()).clusterId(),
+    partitionCount: async (topic) => (await reader()).partitionCount(topic),
+    offsetAt: async (...args) => (await reader()).offsetAt(...args),
+    read: async (...args) => (await reader()).read(...args),
+    // A failure to open has already been reported to the command.
+    close: async () => (await opened?.catch(() => undefined))?.close(),
+  };
+}
+
+async function openKafka(shell: Shell, options: SessionOptions, signal: AbortSignal): Promise<KafkaTopicReader> {
+  const file = options.kafkaConfig ?? (shell.env['MMMQ_KAFKA_CONFIG'] || undefined);
+  const fromFile = file === undefined ? {} : await readJson(shell, file);
+  const servers = options.kafka ?? (fromFile.bootstrapServers ? undefined : shell.env['KAFKA_BROKERS'] || undefined);
+  const bootstrapServers = servers?.split(',') ?? fromFile.bootstrapServers;
+  if (bootstrapServers === undefined)
+    throw invalid('no Kafka specified; pass --kafka host:port or --kafka-config <file>, or set KAFKA_BROKERS');
+  const { KafkaTopicReader: Reader } = await import('../../kafka/topic-reader/index.js');
+  return Reader.open({ securityProfile: 'local-plaintext-v1', ...fromFile, bootstrapServers }, signal);
+}
+
+/** The error quotes nothing from the file, in case it contains a secret. */
+async function readJson(shell: Shell, path: string): Promise<Partial<KafkaOptions>> {
+  const bytes = await shell
+    .open(path)
+    .then(({ chunks }) => buffer(chunks))
+    .catch((error: unknown) => {
+      throw invalid(`cannot read --kafka-config ${path}: ${errorMessage(error)}`);
+    });
+  try {
+    const value: unknown = JSON.parse(new TextDecoder().decode(bytes));
+    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value;
+  } catch {
+    // Reported below.
+  }
+  throw invalid(`${path} must be a JSON object in UTF-8 with bootstrapServers, securityProfile and credentials`);
+}
+
+function invalid(message: string): MmmqError {
+  return new MmmqError(ErrorCode.INVALID_VALUE, message);
+}

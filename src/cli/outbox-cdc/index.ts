@@ -1,0 +1,1 @@
+export { addCdcCommands } from './cdc.commands.js';

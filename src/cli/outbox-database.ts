@@ -1,0 +1,67 @@
+import { InvalidArgumentError, type Command } from 'commander';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import type { OutboxDatabase, OutboxResource } from '../outbox/index.js';
+import type { ExitCode } from './exit-code.js';
+
+type OutboxExports = typeof import('../outbox/index.js');
+
+export interface DatabaseTarget {
+  readonly database?: string | undefined;
+  readonly schema: string;
+}
+
+/** Adds a subcommand with the options of {@link DatabaseTarget}. */
+export function databaseCommand(parent: Command, name: string, description: string): Command {
+  return parent
+    .command(name)
+    .description(description)
+    .option('--database <url>', 'PostgreSQL connection URL (default: DATABASE_URL)')
+    .option('--schema <name>', 'schema that holds the outbox tables', 'mmmq_outbox');
+}
+
+export async function withDatabase(
+  target: DatabaseTarget,
+  work: (database: OutboxDatabase, outbox: OutboxExports, resource: OutboxResource) => Promise<ExitCode>,
+): Promise<ExitCode> {
+  const outbox = await loadOutbox();
+  const database = outbox.OutboxDatabase.open(
+    {
+      connectionString: urlOf(target.database),
+      schema: target.schema,
+      maxConnections: 4,
+      connectTimeoutMs: 5000,
+      lockTimeoutMs: 5000,
+      statementTimeoutMs: 30_000,
+      queryTimeoutMs: 35_000,
+      applicationName: 'mmmq-outbox-tool',
+    },
+    () => undefined,
+  );
+  try {
+    return await work(database, outbox, await outbox.openResource(database));
+  } finally {
+    await database.close();
+  }
+}
+
+/** Loaded lazily, because the file commands do not need it. */
+export async function loadOutbox(): Promise<OutboxExports> {
+  return import('../outbox/index.js');
+}
+
+export function urlOf(database: string | undefined): string {
+  const url = database ?? process.env['DATABASE_URL'];
+  if (url === undefined || url === '')
+    throw new MmmqError(
+      ErrorCode.INVALID_VALUE,
+      'no database specified; pass --database postgresql://user:password@host:5432/database or set DATABASE_URL',
+    );
+  return url;
+}
+
+export function positiveInteger(text: string): number {
+  const value = Number(text);
+  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value) || value < 1)
+    throw new InvalidArgumentError('must be a positive integer.');
+  return value;
+}

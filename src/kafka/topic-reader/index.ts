@@ -1,0 +1,1 @@
+export { KafkaTopicReader } from './kafka-topic.reader.js';

@@ -1,0 +1,100 @@
+import { backoffMs, systemClock } from '../../common/async/index.js';
+import { OptionRules } from '../../common/options/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { KafkaReader, type FetchResult } from '../fetch/index.js';
+import {
+  brokerError,
+  isRetriable,
+  KafkaCode,
+  PlatformaticKafkaProtocol,
+  type KafkaTransport,
+} from '../protocol/index.js';
+import { resolveSecurity } from '../security/index.js';
+import { CONNECTION_OPTION_NAMES, connectionSettings, type KafkaConnectionOptions } from '../settings/index.js';
+
+const REQUEST_TIMEOUT_MS = 30_000;
+/** About six seconds in all, which covers a leader election. */
+const ATTEMPTS = 7;
+const BACKOFF = { initialMs: 100, maxMs: 3000 };
+
+/** Reads topics for the command line, outside any consumer group. It retries transient failures briefly. */
+export class KafkaTopicReader {
+  private readonly reader: KafkaReader;
+
+  private constructor(
+    private readonly transport: KafkaTransport,
+    private readonly signal: AbortSignal,
+  ) {
+    this.reader = new KafkaReader(transport);
+  }
+
+  /** @throws {MmmqError} an option is invalid, a secret is unavailable, or the cluster is another one */
+  static async open(options: KafkaConnectionOptions, signal: AbortSignal): Promise<KafkaTopicReader> {
+    new OptionRules('Kafka').object('', options, CONNECTION_OPTION_NAMES);
+    const settings = connectionSettings(options);
+    const { bootstrapServers, clientId, connectTimeoutMs, clusterId: expected } = settings;
+    const { tls, sasl } = await resolveSecurity(settings);
+    const connection = {
+      bootstrapServers,
+      clientId,
+      connectTimeoutMs,
+      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      tls,
+      sasl,
+    };
+    const topics = new KafkaTopicReader(await PlatformaticKafkaProtocol.open(connection), signal);
+    try {
+      const found = await topics.clusterId();
+      if (expected === undefined || found === expected) return topics;
+      throw new MmmqError(ErrorCode.INVALID_SETTINGS, `the brokers belong to cluster ${found}, not ${expected}`);
+    } catch (error) {
+      await topics.close();
+      throw error;
+    }
+  }
+
+  clusterId(): Promise<string> {
+    return this.retrying(async () => (await this.transport.metadata([])).clusterId);
+  }
+
+  /** @returns undefined if the topic does not exist */
+  partitionCount(topic: string): Promise<number | undefined> {
+    return this.retrying(async () => {
+      const found = (await this.transport.metadata([topic])).topics.get(topic);
+      if (found === undefined || found.errorCode === KafkaCode.UNKNOWN_TOPIC_OR_PARTITION) return undefined;
+      if (found.errorCode !== KafkaCode.NONE) throw brokerError(`describe topic ${topic}`, found.errorCode);
+      return found.partitions.length;
+    });
+  }
+
+  offsetAt(topic: string, partition: number, time: number | 'latest'): Promise<number> {
+    return this.retrying(() => this.reader.offsetOf({ topic, partition }, time));
+  }
+
+  read(topic: string, partition: number, offset: number): Promise<FetchResult> {
+    return this.retrying(async () => {
+      const result = await this.reader.fetch({ topic, partition, offset }, { wait: false, signal: this.signal });
+      if (result.unreadable === undefined) return result;
+      const { baseOffset, reason } = result.unreadable;
+      throw new Error(`the batch at offset ${baseOffset} of ${topic}-${partition} is unreadable: ${reason}`);
+    });
+  }
+
+  async close(): Promise<void> {
+    this.reader.close();
+    await this.transport.close();
+  }
+
+  private async retrying<T>(request: () => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return await request();
+      } catch (error) {
+        this.signal.throwIfAborted();
+        if (attempt === ATTEMPTS || !isRetriable(error))
+          throw new MmmqError(ErrorCode.IO, `cannot read Kafka: ${errorMessage(error)}`, { cause: error });
+      }
+      await systemClock.sleep(backoffMs(attempt, BACKOFF), this.signal);
+    }
+  }
+}

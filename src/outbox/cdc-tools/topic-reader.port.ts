@@ -1,0 +1,25 @@
+export interface TopicRecord {
+  readonly offset: number;
+  readonly timestampMs: number;
+  readonly key: Buffer | null;
+  readonly value: Buffer | null;
+  readonly headers: readonly (readonly [name: string, value: Buffer | null])[];
+}
+
+export interface RecordBatch {
+  readonly records: readonly TopicRecord[];
+  readonly nextOffset: number;
+  /** The current end of the partition. */
+  readonly endOffset: number;
+}
+
+/** Reads Kafka topics outside any consumer group. */
+export interface TopicReader {
+  clusterId(): Promise<string | undefined>;
+  /** @returns undefined if the topic does not exist */
+  partitionCount(topic: string): Promise<number | undefined>;
+  /** Returns the first offset whose record is at least that recent, or the end if there is none. */
+  offsetAt(topic: string, partition: number, time: number | 'latest'): Promise<number>;
+  /** Does not wait for new records. */
+  read(topic: string, partition: number, offset: number): Promise<RecordBatch>;
+}

@@ -1,0 +1,77 @@
+import type { LoggerService } from '@nestjs/common';
+import type { Clock } from '../../common/async/index.js';
+import { errorMessage } from '../../core/index.js';
+import type { OutboxDatabase } from '../database/index.js';
+import { announce, type EmittedContract } from './cdc.contracts.js';
+import { inspectCdc, type CdcStatus } from './cdc.status.js';
+import { ConnectClient } from './connect.client.js';
+
+export interface CdcSettings {
+  /** Replaces the URL that the cutover stored. */
+  readonly connectUrl: string | undefined;
+  readonly sampleIntervalMs: number;
+}
+
+export interface CdcMonitorDependencies {
+  readonly database: Pick<OutboxDatabase, 'run' | 'schema'>;
+  readonly contracts: readonly EmittedContract[];
+  readonly settings: CdcSettings;
+  readonly clock: Clock;
+  readonly logger: LoggerService;
+}
+
+/** Announces this instance's contracts and inspects CDC periodically. It never changes who publishes. */
+export class CdcMonitor {
+  private last: CdcStatus | undefined;
+  private lastReport = '';
+  private readonly stop = new AbortController();
+  private running: Promise<void> | undefined;
+
+  constructor(private readonly deps: CdcMonitorDependencies) {}
+
+  /** Undefined before the first inspection and after a failed one. */
+  get status(): CdcStatus | undefined {
+    return this.last;
+  }
+
+  /** Does not wait for the first inspection, so a slow Connect cannot delay startup. */
+  start(): void {
+    this.running = this.loop();
+  }
+
+  async close(): Promise<void> {
+    this.stop.abort();
+    await this.running;
+  }
+
+  private async loop(): Promise<void> {
+    const { clock, settings } = this.deps;
+    while (!this.stop.signal.aborted) {
+      await this.sample();
+      await clock.sleep(settings.sampleIntervalMs, this.stop.signal);
+    }
+  }
+
+  private async sample(): Promise<void> {
+    const { database, contracts, settings } = this.deps;
+    try {
+      await announce(database, contracts);
+      this.last = await inspectCdc(database, (url) => new ConnectClient(settings.connectUrl ?? url, this.stop.signal));
+      const { state, problems } = this.last;
+      const details = problems.map(({ message, remedy }) => `${message}; ${remedy}`).join('. ');
+      this.report(problems.map(({ code }) => code).join(), `outbox CDC is ${state}: ${details}`);
+    } catch (error) {
+      this.last = undefined;
+      this.report('FAILED', `cannot inspect outbox CDC: ${errorMessage(error)}`);
+    }
+  }
+
+  /** Logs each set of problems once. */
+  private report(key: string, message: string): void {
+    if (key === this.lastReport || this.stop.signal.aborted) return;
+    this.lastReport = key;
+    if (key === '') this.deps.logger.log(`outbox CDC is ${this.last?.state}`);
+    else if (this.last?.state === 'DATA_GAP_SUSPECTED') this.deps.logger.error(message);
+    else this.deps.logger.warn(message);
+  }
+}

@@ -1,0 +1,239 @@
+import { setTimeout } from 'node:timers/promises';
+import type { INestApplication } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
+import { Pool } from 'pg';
+import { Registry } from 'prom-client';
+import { ContractsModule, type UntypedEventDraft } from '../../../src/contracts/index.js';
+import { KafkaModule, KafkaPublisher } from '../../../src/kafka/index.js';
+import { ConnectClient, type CdcStatus } from '../../../src/outbox/cdc/index.js';
+import {
+  migrateOutbox,
+  Outbox,
+  OutboxHealthIndicator,
+  OutboxModule,
+  pgTransaction,
+  type OutboxModuleOptions,
+} from '../../../src/outbox/index.js';
+import { eventually, type ConnectWorker, type KafkaCluster } from '../../kafka-cluster/index.js';
+import { SILENT } from '../../support/broker-application.js';
+import { orderPlaced, payloadVersion, schemaText } from '../../support/order-contract.js';
+import type { PostgresServer } from '../../support/postgres-server.js';
+import { mmmq, type CommandEnd } from '../../support/recording-terminal.js';
+import { WAIT_TIMEOUT_MS } from './kafka-path.js';
+
+export const PARTITIONS = 4;
+export const noteWritten = orderPlaced({
+  contractId: 'note.written',
+  logicalDestination: 'notes',
+  ordering: 'NONE',
+  maximumPayloadBytes: 120_000,
+  maximumEnvelopeBytes: 131_072,
+  producerVersions: [1],
+  readerVersions: [1],
+  versions: [payloadVersion(1, schemaText('note.written/v1', { text: { type: 'string', maxLength: 60_000 } }, []))],
+});
+
+const TRACEPARENT = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
+/** Each changes the record in another way. The last is stored out of line. */
+const VARIANTS: readonly Partial<UntypedEventDraft>[] = [
+  {},
+  { traceparent: TRACEPARENT },
+  { traceparent: TRACEPARENT, tracestate: 'shop=a1,other=2' },
+  { payload: { text: '주문 🫖 "\\ \n' } },
+  {
+    payload: {
+      text: Array.from({ length: 30_000 }, (_, i) => String.fromCodePoint(0xac00 + ((i * i) % 9973))).join(''),
+    },
+  },
+];
+
+export interface Servers {
+  readonly postgres: PostgresServer;
+  readonly cluster: KafkaCluster;
+  readonly worker: ConnectWorker;
+}
+
+/** An application with its own database and topics, and the command line of its operator. */
+export class CdcShop {
+  readonly committed: string[] = [];
+  readonly rolledBack: string[] = [];
+  readonly connect: ConnectClient;
+  readonly pool: Pool;
+  registry = new Registry();
+  private app: INestApplication | undefined;
+  private writers: Promise<void>[] = [];
+  private isWriting = false;
+  private count = 0;
+
+  private constructor(
+    private readonly servers: Servers,
+    /** Also the name of the event topic. */
+    readonly name: string,
+    readonly url: string,
+    private readonly connectorUrl: string,
+  ) {
+    this.pool = new Pool({ connectionString: url, options: '-c search_path=mmmq_outbox,public' });
+    this.connect = new ConnectClient(servers.worker.url);
+  }
+
+  static async open(servers: Servers, name: string): Promise<CdcShop> {
+    const { postgres, cluster } = servers;
+    const url = await postgres.createDatabase();
+    const role = await postgres.createRole(url);
+    await migrateOutbox(url, 'mmmq_outbox', { cdc: true });
+    const shop = new CdcShop(servers, name, url, role.url);
+    await shop.pool.query(`ALTER ROLE ${role.name} REPLICATION`);
+    await cluster.createTopic({ name, partitions: PARTITIONS });
+    await cluster.createTopic({ name: `__debezium-heartbeat.${name}` });
+    await shop.start();
+    return shop;
+  }
+
+  /** The name of the first cutover's connector and slot. */
+  get connector(): string {
+    return `${this.name}_1`;
+  }
+
+  get health(): OutboxHealthIndicator {
+    return this.running().get(OutboxHealthIndicator);
+  }
+
+  /** Starts or restarts the application. Its options do not mention CDC, apart from a shorter interval. */
+  async start({ topic = this.name, sampleIntervalMs = 1000 } = {}): Promise<void> {
+    await this.app?.close();
+    this.app = undefined;
+    this.registry = new Registry();
+    const { cluster } = this.servers;
+    const binding = { bindingRevision: topic, topic, maximumEnvelopeBytes: 131_072 };
+    const oneNode = { partitions: PARTITIONS, minimumReplicationFactor: 1, minimumInSyncReplicas: 1 };
+    const imports = [
+      ContractsModule.forRoot({ bindings: [{ logicalDestination: 'notes', ...binding }] }),
+      ContractsModule.forFeature([noteWritten]),
+      KafkaModule.forRoot({
+        clusterId: cluster.clusterId,
+        bootstrapServers: cluster.bootstrapServers,
+        securityProfile: 'local-plaintext-v1',
+        destinations: [{ logicalDestinationId: 'notes', ...binding, ...oneNode }],
+      }),
+      OutboxModule.forRootAsync({
+        inject: [KafkaPublisher],
+        useFactory: (publisher: KafkaPublisher): OutboxModuleOptions => ({
+          activation: 'ACTIVE',
+          database: { connectionString: this.url },
+          publisher,
+          relay: { pollIntervalMs: 100 },
+          operator: false,
+          cdc: { sampleIntervalMs },
+          metrics: { registry: this.registry },
+        }),
+      }),
+    ];
+    const before = await this.value<Date>('SELECT clock_timestamp()');
+    const module = await Test.createTestingModule({ imports, providers: [OutboxHealthIndicator] }).compile();
+    this.app = await module.createNestApplication({ logger: SILENT }).init();
+    await this.until('the instance has inspected CDC', async () => {
+      const isAnnounced = await this.value('SELECT max(seen_at) > $1 FROM outbox_cdc_contract', before);
+      return isAnnounced === true && (await this.health.cdc())['outbox-cdc']['state'] !== 'UNKNOWN';
+    });
+  }
+
+  /** Appends one event in its own transaction. */
+  async write({ commits = true, holdMs = 0 } = {}): Promise<string> {
+    const number = (this.count += 1);
+    const variant = VARIANTS[number % 25 === 4 ? 4 : number % 4];
+    const aggregate = { type: 'note', id: `n-${number % 7}` };
+    const draft = { contractId: 'note.written', aggregate, correlationId: 'c-1', payload: {}, ...variant };
+    const client = await this.pool.connect();
+    try {
+      await client.query('BEGIN');
+      const { eventId } = await this.running().get(Outbox).append(pgTransaction(client), draft);
+      await setTimeout(holdMs);
+      await client.query(commits ? 'COMMIT' : 'ROLLBACK');
+      (commits ? this.committed : this.rolledBack).push(eventId);
+      return eventId;
+    } finally {
+      client.release();
+    }
+  }
+
+  /** Two writers whose transactions overlap, so that one is open at almost any moment. Every fifth rolls back. */
+  startWriters(): void {
+    this.isWriting = true;
+    this.writers = [70, 110].map(async (holdMs) => {
+      for (let round = 1; this.isWriting; round += 1) await this.write({ commits: round % 5 !== 0, holdMs });
+    });
+    // stopWriters reports a failure.
+    for (const writer of this.writers) writer.catch(() => undefined);
+  }
+
+  /** @throws if any append failed */
+  async stopWriters(): Promise<void> {
+    this.isWriting = false;
+    await Promise.all(this.writers.splice(0));
+  }
+
+  async moreWrites(count: number): Promise<void> {
+    const wanted = this.committed.length + count;
+    await this.until(`${count} more events are committed`, async () => this.committed.length >= wanted);
+  }
+
+  /** The arguments of `mmmq outbox cdc <command>` with the options that the command takes. */
+  arguments(command: string, ...more: string[]): string[] {
+    const { cluster, worker } = this.servers;
+    const when = (commands: string, ...args: string[]): string[] => (commands.split(' ').includes(command) ? args : []);
+    const changing = 'shadow cutover rollback backfill route';
+    return [
+      'outbox',
+      'cdc',
+      command,
+      `--database=${this.url}`,
+      ...when('check shadow cutover', '--connect', worker.url),
+      ...when('config check shadow cutover', '--name', this.name, '--connector-database', this.connectorUrl),
+      ...when(`check verify ${changing}`, '--kafka', cluster.bootstrapServers.join()),
+      ...when(`verify ${changing}`, '--timeout-ms', `${WAIT_TIMEOUT_MS}`),
+      ...when(changing, '--operator', 'ops'),
+      ...when('backfill', '--reason', 'slot lost', '--change', 'INC-1'),
+      ...more,
+    ];
+  }
+
+  run(command: string, ...more: string[]): Promise<CommandEnd> {
+    return mmmq(this.arguments(command, ...more));
+  }
+
+  /** @returns standard output */
+  async succeed(command: string, ...more: string[]): Promise<string> {
+    const { code, output, notes } = await this.run(command, ...more);
+    if (code === 0) return output;
+    throw new Error(`${command} exited with ${code}:\n${notes}${output}\n${this.servers.worker.log.slice(-3000)}`);
+  }
+
+  async status(): Promise<CdcStatus> {
+    return JSON.parse((await this.run('status', '--json')).output) as CdcStatus;
+  }
+
+  /** The first column of the first row. */
+  async value<T = unknown>(text: string, ...values: unknown[]): Promise<T> {
+    return (await this.pool.query({ text, values, rowMode: 'array' })).rows[0]?.[0] as T;
+  }
+
+  until(what: string, condition: () => Promise<boolean>): Promise<void> {
+    return eventually(what, condition, WAIT_TIMEOUT_MS);
+  }
+
+  async relayIsIdle(): Promise<void> {
+    const text = `SELECT NOT EXISTS (SELECT FROM outbox_delivery WHERE state <> 'DELIVERY_RECORDED')`;
+    await this.until('the relay has published everything', () => this.value<boolean>(text));
+  }
+
+  async close(): Promise<void> {
+    await this.stopWriters().catch(() => undefined);
+    await this.app?.close();
+    await this.pool.end();
+  }
+
+  private running(): INestApplication {
+    if (this.app === undefined) throw new Error('the application is not running');
+    return this.app;
+  }
+}
