@@ -10,7 +10,6 @@ import {
   rejectionResponse,
   type RequestBody,
 } from '../common/http/index.js';
-import { PublishRefusedError } from '../message/index.js';
 
 /** An in-process publish request. */
 interface PublishRequest {
@@ -26,20 +25,11 @@ interface PublishResponse {
   readonly body: Buffer;
 }
 
-const WITHOUT_DELAYS = {
-  hold: () => Promise.reject(new PublishRefusedError(400, 'deliverAt', 'this broker cannot delay messages')),
-  cancel: () => Promise.resolve(false),
-};
-
 /** Calls the broker's controller without an HTTP server, so responses match the real broker's byte for byte. */
 export class PublishEndpoint {
   private readonly controller: MessagesController;
 
-  constructor(
-    topicQueues: TopicQueueService,
-    settings: BrokerSettings,
-    delays: Pick<DelayService, 'hold' | 'cancel'> = WITHOUT_DELAYS,
-  ) {
+  constructor(topicQueues: TopicQueueService, settings: BrokerSettings, delays: DelayService) {
     this.controller = new MessagesController(topicQueues, new BodiesInMemory(settings), delays);
   }
 

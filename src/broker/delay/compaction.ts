@@ -1,13 +1,27 @@
 import { setImmediate } from 'node:timers/promises';
 import type { WaitSignal } from '../../common/async/index.js';
-import type { LogEntry } from '../../core/index.js';
+import { ErrorCode, type LogEntry, MmmqError } from '../../core/index.js';
 import { type DelayJournal, READ_LIMITS } from './delay-journal.js';
 import { decodeRecord, type EncodedRecord, encodeRecord, messageIn } from './delay-record.js';
 import type { DelayState } from './delay-state.js';
 
+/** The additional fields of a `move` record, its entry header and its index position. */
+const MOVE_EXTRA_BYTES = 64;
+
 /** Whether at least half of the log is garbage. Each byte is thus copied once per byte freed, at most. */
 export function needsCompaction(state: DelayState, minBytes: number): boolean {
   return state.garbageBytes >= Math.max(minBytes, state.index.bytes);
+}
+
+/**
+ * A round that runs out of space frees nothing, and would leave a full disk to every topic.
+ * @throws {MmmqError} DISK_FULL
+ */
+export function assertSpaceForCopies({ index }: DelayState, freeBytes: number = Infinity): void {
+  const neededBytes = index.bytes + index.size * MOVE_EXTRA_BYTES;
+  if (neededBytes <= freeBytes) return;
+  const reason = `copying the pending messages needs ${neededBytes} bytes, but ${freeBytes} are free; add disk space`;
+  throw new MmmqError(ErrorCode.DISK_FULL, reason);
 }
 
 /**

@@ -129,7 +129,9 @@ describe('DelayService', () => {
     const seen = new Map<number, string>();
     let pair: string[] | undefined;
     for (let n = 0; pair === undefined; n += 1) {
-      const [id, hash] = [`id-${n}`, hashOf('t', `id-${n}`)];
+      // Consecutive numbers would collide much later.
+      const id = ((n * 2_654_435_761) % 2 ** 47).toString(36);
+      const hash = hashOf('t', id);
       if (seen.has(hash)) pair = [seen.get(hash), id];
       seen.set(hash, id);
     }
@@ -184,6 +186,18 @@ describe('DelayService', () => {
     expect([await node.released(), node.delays.pending]).toEqual([['a', 'b'], 0]);
   });
 
+  it('finds a released message that has left the idempotency window', async () => {
+    await node.hold('a', 10);
+    const { reached, resume } = pauseAt(engine, 'done');
+    clock.advance(10);
+    await reached;
+    await engine.logs.get('t').append(Array.from({ length: 10_001 }, () => Buffer.from('{}')));
+    await restart();
+    resume();
+    await node.delays.settled();
+    expect([engine.logs.get('t').nextOffset, node.delays.pending]).toEqual([10_002, 0]);
+  });
+
   it('does not take an ordinary message with the same id for the delayed one', async () => {
     await node.hold('a', 10);
     const { reached, resume } = pauseAt(engine, 'release');
@@ -219,6 +233,22 @@ describe('DelayService', () => {
     await restart();
     clock.advance(DAY_MS);
     expect((await node.released()).slice(99)).toEqual(['m99', 'distant']);
+  });
+
+  it('starts no compaction that the disk has no space for', async () => {
+    await restart({ compactBytes: 1024 });
+    engine.freeBytes = async () => 100;
+    await Promise.all([node.hold('distant', DAY_MS), node.hold('large', 0, { content: 'x'.repeat(2000) })]);
+    await node.delays.settled();
+    expect(node.delays.problems).toEqual([{ reason: expect.stringContaining('add disk space') }]);
+    engine.freeBytes = async () => 1000;
+    clock.advance(60_000);
+    await node.delays.settled();
+    expect([node.delays.problems, delayLog().firstOffset > 0]).toEqual([[], true]);
+  });
+
+  it('rejects a message that no log would take', async () => {
+    await expect(node.hold('a', 0, { content: 'x'.repeat(8_400_000) })).rejects.toMatchObject({ status: 413 });
   });
 
   it('skips a corrupt record, reports it and releases the others', async () => {

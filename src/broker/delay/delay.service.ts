@@ -261,10 +261,10 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
   }
 
   private lead(journal: DelayJournal, leadership: Leadership): void {
-    const { topicQueues, logger } = this;
+    const { engine, topicQueues, logger } = this;
     const { clock } = topicQueues;
     const { compactBytes } = this.settings.delay;
-    const releaser = new Releaser({ journal, topicQueues, leadership, clock, logger, compactBytes });
+    const releaser = new Releaser({ engine, journal, topicQueues, leadership, clock, logger, compactBytes });
     const end = (): void => {
       if (this.releaser === releaser) this.releaser = undefined;
       this.stepDown = Promise.all([this.stepDown, releaser.stop().then(() => leadership.release())]);

@@ -1,11 +1,12 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { ErrorCode, type IdCheck, MmmqError } from '../../core/index.js';
-import { type Message, PublishRefusedError, readStored } from '../../message/index.js';
+import { ErrorCode, type IdCheck, MESSAGE_MAX_BYTES, MmmqError } from '../../core/index.js';
+import { type Message, PublishRefusedError, readStored, type StoredMessage } from '../../message/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import { APPEND_MAX_BYTES, type DelayJournal } from './delay-journal.js';
 import { type EncodedRecord, encodeRecord } from './delay-record.js';
 import { keyOf } from './hold-table.js';
 import { withinBytes } from './pending-index.js';
+import { storedCopyOf } from './stored-copy.js';
 
 /** The result of storing a delayed message. */
 export interface DelayReceipt {
@@ -16,6 +17,9 @@ export interface DelayReceipt {
   readonly deliverAt: number;
 }
 
+/** Leaves space for the broker's fields. Only an in-process publish can exceed it. */
+const RECORD_MAX_BYTES = MESSAGE_MAX_BYTES + 4096;
+
 interface Request extends EncodedRecord {
   readonly message: Message;
   readonly topicQueue: TopicQueue;
@@ -23,11 +27,6 @@ interface Request extends EncodedRecord {
   readonly bytes: number;
   readonly resolve: (receipt: DelayReceipt) => void;
   readonly reject: (failure: unknown) => void;
-}
-
-interface FirstCopy {
-  readonly content: Buffer | undefined;
-  readonly deliverAt: number;
 }
 
 /**
@@ -46,6 +45,10 @@ export class HoldQueue {
   enqueue(message: Message, deliverAt: number, topicQueue: TopicQueue): Promise<DelayReceipt> {
     const receipt = { topic: message.topic, id: message.id ?? randomUUID(), deliverAt };
     const { record, payload } = encodeRecord({ kind: 'hold', ...receipt }, message.held(receipt.id, deliverAt));
+    if (payload.length > RECORD_MAX_BYTES) {
+      const rule = `the message is larger than ${MESSAGE_MAX_BYTES} bytes, the limit of a delayed message`;
+      return Promise.reject(new PublishRefusedError(413, undefined, rule));
+    }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ record, payload, bytes: payload.length, message, topicQueue, receipt, resolve, reject });
       this.#working ??= this.#work();
@@ -119,7 +122,7 @@ export class HoldQueue {
     if (first === undefined) {
       if (!refreshed.has(topicQueue)) await topicQueue.refresh();
       refreshed.add(topicQueue);
-      first = await storedCopy(message, topicQueue, receipt.deliverAt);
+      first = await storedCopyOf(message, topicQueue);
     }
     if (first === undefined) return false;
     if (first.content?.equals(message.content) !== true)
@@ -128,15 +131,15 @@ export class HoldQueue {
         'id',
         'this id was used for different content; use a new id for a new message',
       );
-    resolve({ ...receipt, deliverAt: first.deliverAt });
+    resolve({ ...receipt, deliverAt: first.deliverAt ?? first.timestamp ?? receipt.deliverAt });
     return true;
   }
 
-  async #pendingCopy({ topic, id }: DelayReceipt): Promise<FirstCopy | undefined> {
+  async #pendingCopy({ topic, id }: DelayReceipt): Promise<StoredMessage | undefined> {
     if (this.journal.state.index.candidates(topic, id).length === 0) return undefined;
     const candidates = await this.journal.readSynced(({ index }) => index.candidates(topic, id));
     const held = candidates.find((each) => each.topic === topic && each.id === id);
-    return held === undefined ? undefined : { content: readStored(held.message)?.content, deliverAt: held.deliverAt };
+    return held === undefined ? undefined : readStored(held.message);
   }
 
   #assertBelowLimit(accepted: number): void {
@@ -147,14 +150,6 @@ export class HoldQueue {
         'raise mmmq.broker.delay.max-pending (embedded: delay.maxPending)',
     );
   }
-}
-
-async function storedCopy(message: Message, topicQueue: TopicQueue, orAt: number): Promise<FirstCopy | undefined> {
-  const copy = await topicQueue.firstCopyOf(message);
-  if (copy === undefined) return undefined;
-  const [entry] = await topicQueue.read(copy.offset, { maxCount: 1, maxBytes: 1 });
-  const stored = entry?.payload === undefined ? undefined : readStored(entry.payload);
-  return { content: copy.content, deliverAt: stored?.deliverAt ?? stored?.timestamp ?? orAt };
 }
 
 /** All topics share the log, so the id of an entry covers both. A hash keeps it within the length of an id. */

@@ -1,10 +1,11 @@
 import type { LoggerService } from '@nestjs/common';
 import { backoffMs, type Clock, Semaphore, WaitEnd } from '../../common/async/index.js';
-import { type EngineProblem, errorMessage } from '../../core/index.js';
-import { compact, needsCompaction, trimCompacted } from './compaction.js';
+import { type Engine, type EngineProblem, errorMessage } from '../../core/index.js';
+import { assertSpaceForCopies, compact, needsCompaction, trimCompacted } from './compaction.js';
 import { type ReleaseDependencies, releaseNext } from './topic-release.js';
 
 export interface ReleaserDependencies extends ReleaseDependencies {
+  readonly engine: Pick<Engine, 'freeBytes'>;
   readonly clock: Clock;
   readonly logger: LoggerService;
   readonly compactBytes: number;
@@ -131,11 +132,14 @@ export class Releaser {
   }
 
   async #compact(): Promise<void> {
-    const { journal, compactBytes } = this.deps;
+    const { engine, journal, compactBytes } = this.deps;
     this.#hasTrimmed = false;
     await journal.sync();
     await trimCompacted(journal);
-    if (needsCompaction(journal.state, compactBytes)) await compact(journal, this.#stop);
+    if (needsCompaction(journal.state, compactBytes)) {
+      assertSpaceForCopies(journal.state, await engine.freeBytes());
+      await compact(journal, this.#stop);
+    }
     this.#hasTrimmed = true;
   }
 }

@@ -1,9 +1,10 @@
 import { ErrorCode, type Leadership, MmmqError } from '../../core/index.js';
-import { heldMessageOf, isStoredCopyOf, readStored } from '../../message/index.js';
+import { heldMessageOf, isStoredCopyOf, type Message, readStored } from '../../message/index.js';
 import { type TopicQueue, type TopicQueueService, VOIDED } from '../topic-queue/index.js';
 import { type DelayJournal, type Held, READ_LIMITS } from './delay-journal.js';
 import type { HoldName } from './delay-record.js';
 import { withinBytes } from './pending-index.js';
+import { storedCopyOf } from './stored-copy.js';
 
 const MAX_MESSAGES = 1000;
 const MAX_BYTES = 1024 * 1024;
@@ -52,12 +53,16 @@ async function appendMissing(
   from: number,
   leadership: Leadership,
 ): Promise<void> {
-  for (let [missing, searchFrom] = [releasing, from]; ;) {
+  let missing = releasing.map((held) => ({ held, message: heldMessageOf(held.topic, held.id, held.message) }));
+  for (let searchFrom = from; ;) {
     const checkedTo = topicQueue.nextOffset;
-    missing = await notStored(topicQueue, missing, searchFrom, checkedTo);
+    const stored = await storedOf(topicQueue, releasing, searchFrom, checkedTo);
+    for (const { held, message } of missing)
+      if (!stored.has(held) && (await isRepeat(message, topicQueue))) stored.add(held);
+    missing = missing.filter(({ held }) => !stored.has(held));
     if (missing.length === 0) return;
     if (!leadership.isHeld()) throw new MmmqError(ErrorCode.FENCED, 'another node now releases delayed messages');
-    const messages = missing.map(({ topic, id, message }) => heldMessageOf(topic, id, message));
+    const messages = missing.map(({ message }) => message);
     const outcomes = await topicQueue.appendDue(messages, checkedTo);
     for (const outcome of outcomes)
       if (outcome.status === 'rejected' && outcome.reason !== VOIDED) throw outcome.reason;
@@ -69,20 +74,30 @@ async function appendMissing(
   }
 }
 
-async function notStored(topicQueue: TopicQueue, held: readonly Held[], from: number, end: number): Promise<Held[]> {
-  const missing = new Set(held);
+/**
+ * Whether the same delayed message is already in the idempotency window. A live backup can hold it both as pending and
+ * as released. So can the log of a node that froze between its lookup and its `hold` record.
+ */
+async function isRepeat(message: Message, topicQueue: TopicQueue): Promise<boolean> {
+  const copy = await storedCopyOf(message, topicQueue);
+  return copy?.deliverAt !== undefined && copy.content?.equals(message.content) === true;
+}
+
+/** The messages that are among the topic's entries from `from` up to `end`. */
+async function storedOf(topicQueue: TopicQueue, held: readonly Held[], from: number, end: number): Promise<Set<Held>> {
+  const stored = new Set<Held>();
   const byId = new Map<string | undefined, Held[]>();
   for (const each of held) byId.set(each.id, [...(byId.get(each.id) ?? []), each]);
-  for (let next = Math.max(from, topicQueue.firstOffset); next < end && missing.size > 0;) {
+  for (let next = Math.max(from, topicQueue.firstOffset); next < end && stored.size < held.length;) {
     const entries = await topicQueue.read(next, READ_LIMITS);
     next += entries.length;
     for (const { payload } of entries) {
       if (payload === undefined) continue;
       for (const each of byId.get(readStored(payload)?.id) ?? [])
-        if (isStoredCopyOf(each.message, payload)) missing.delete(each);
+        if (isStoredCopyOf(each.message, payload)) stored.add(each);
     }
   }
-  return [...missing];
+  return stored;
 }
 
 function namesOf(held: readonly Held[]): HoldName[] {

@@ -72,7 +72,7 @@ export class MessagesController {
   constructor(
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(PublishBodyReader) private readonly bodies: PublishBodyReader,
-    @Inject(DelayService) private readonly delays: Pick<DelayService, 'hold' | 'cancel'>,
+    @Inject(DelayService) private readonly delays: DelayService,
   ) {}
 
   @Post()

@@ -7,7 +7,7 @@ import {
   withFile,
   type FileSystem,
 } from '../../../common/file-system/index.js';
-import { ErrorCode, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
+import { DELAY_LOG, ErrorCode, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
 import { CHECKPOINTS_DIRECTORY, decodeCheckpoint, parseCheckpointFileName } from '../checkpoint/index.js';
 import { CONTROL_LOG } from '../control/index.js';
 import { markerFileName } from '../segment/index.js';
@@ -18,6 +18,8 @@ import type { Progress } from './progress.js';
 import { sizeOfSegments } from './segment-sizes.js';
 import { verify, type VerificationReport } from './verification.js';
 
+/** The logs that refer to the content of topics. */
+const STATE_LOGS: readonly string[] = [CONTROL_LOG, DELAY_LOG];
 const COPY_CHUNK_BYTES = 1024 * 1024;
 /** Handles left for the target's files and for Node.js. */
 const SPARE_HANDLES = 128;
@@ -86,7 +88,8 @@ function assertStartable({ topics }: VerificationReport): void {
  * State is read before whatever it refers to, so it is never ahead of the copy:
  *
  * 1. Every segment is pinned, so that a trim cannot take a message that a checkpoint of step 3 still needs.
- * 2. The control log is copied. It refers to checkpoints and messages.
+ * 2. The control log and the delay log are copied. They refer to checkpoints and messages. A delayed message that is
+ *    released afterwards is still pending in the copy.
  * 3. The checkpoints are read. They refer to messages, and imply the dead letters of the messages they have passed.
  * 4. The topics and segments created meanwhile are pinned, and all logs are copied.
  */
@@ -105,12 +108,14 @@ class DirectoryCopy {
     const pairs = [...this.logs.values()].flatMap((log) => log.pairs);
     this.progress.begin(await sizeOfSegments(this.source.stores, pairs));
     try {
-      const control = this.logs.get(CONTROL_LOG);
-      if (control !== undefined) await this.copyLog(control, NO_CHECKPOINTS);
-      this.logs.delete(CONTROL_LOG);
+      for (const name of STATE_LOGS) {
+        const log = this.logs.get(name);
+        if (log !== undefined) await this.copyLog(log, NO_CHECKPOINTS);
+        this.logs.delete(name);
+      }
       const checkpoints = new Map<string, SavedCheckpoints>();
       for (const topic of this.logs.keys()) checkpoints.set(topic, await this.readCheckpoints(topic));
-      await this.pinAll(CONTROL_LOG);
+      await this.pinAll(STATE_LOGS);
       for (const log of this.logs.values()) await this.copyLog(log, checkpoints.get(log.topic) ?? NO_CHECKPOINTS);
     } finally {
       this.progress.end();
@@ -118,10 +123,10 @@ class DirectoryCopy {
   }
 
   /** Dead letters come last: a message that is trimmed before it is pinned may have become one. */
-  private async pinAll(except?: string): Promise<void> {
+  private async pinAll(except: readonly string[] = []): Promise<void> {
     for (const isDeadLetters of [false, true]) {
       for (const topic of (await this.source.list()).topics) {
-        if (topic === except || isDeadLetterTopic(topic) !== isDeadLetters) continue;
+        if (except.includes(topic) || isDeadLetterTopic(topic) !== isDeadLetters) continue;
         const log = this.logs.get(topic) ?? new PinnedLog(this.source, topic);
         if ((await log.pin()).isTopic) this.logs.set(topic, log);
       }
