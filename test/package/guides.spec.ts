@@ -18,6 +18,7 @@ const SERVERS: [string, RegExp][] = [
   [guide('dispatchers'), /^order\.created attempt 1: NACK$.*^order\.created attempt 2: ACK$/ms],
   [guide('webhooks'), /^\/hooks received \{"id":7\}$/m],
   [guide('microservices'), /^received order 7 from order\.created at offset 0$/m],
+  [guide('delayed-delivery'), /^reminder for cart 8$/m],
   [guide('schedules'), /^creating the status report$/m],
   [guide('dead-letters'), /^dead letter for order\.created at offset 0: no such customer$/m],
 ];
