@@ -1,6 +1,7 @@
 import type { Benchmark } from '../harness/benchmark.js';
 import { backlog } from './backlog.benchmark.js';
 import { batch } from './batch.benchmark.js';
+import { delayed } from './delayed.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { diskQueue } from './disk-queue.benchmark.js';
 import { latency } from './latency.benchmark.js';
@@ -25,4 +26,4 @@ export const DEFAULT_BENCHMARKS: readonly Benchmark[] = [
 ];
 
 /** All benchmarks, in the order in which they run. */
-export const BENCHMARKS: readonly Benchmark[] = [...DEFAULT_BENCHMARKS, outbox, operations, monitoring, soak];
+export const BENCHMARKS: readonly Benchmark[] = [...DEFAULT_BENCHMARKS, outbox, operations, monitoring, delayed, soak];

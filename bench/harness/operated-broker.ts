@@ -28,10 +28,15 @@ export async function startOperatedBroker(
     admin: { port: 0 },
     auth: { tokens: [{ name: 'bench', sha256, scopes: ['publish:bench.**', 'read'] }] },
   });
-  const adminUrl = ADMIN_URL.exec(server.startOutput)?.[1];
-  if (adminUrl === undefined) throw new Error(`the broker did not print its admin port: ${server.startOutput}`);
+  const adminUrl = adminUrlOf(server);
   const authorization = `Bearer ${token}`;
   return { server, authorization, get: (path) => bodyOf(`${adminUrl}${path}`, { headers: { authorization } }) };
+}
+
+export function adminUrlOf({ startOutput }: ServerProcess): string {
+  const url = ADMIN_URL.exec(startOutput)?.[1];
+  if (url === undefined) throw new Error(`the broker did not print its admin port: ${startOutput}`);
+  return url;
 }
 
 /** Makes a request and returns the response's body. Fails if the status is not 200. */

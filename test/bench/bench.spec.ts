@@ -9,7 +9,7 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 const BENCH = join(import.meta.dirname, '../../bench/dist/main.js');
 const BENCHMARKS = ['latency', 'publish', 'batch', 'delivery', 'backlog', 'stored', 'topics', 'disk-queue', 'outbox'];
 /** Not part of the run of all others, because their brokers would add half a minute. */
-const OPERATIONS = ['operations', 'monitoring', 'soak'];
+const OPERATIONS = ['operations', 'monitoring', 'delayed', 'soak'];
 const TIMEOUT_MS = 300_000;
 
 interface Results {
