@@ -1,14 +1,15 @@
-import { type DynamicModule, type INestApplication, Module, type Type } from '@nestjs/common';
+import { type DynamicModule, type INestApplication, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { BrokerModule, DispatcherModule } from 'mmmq';
+import { migrateInbox } from 'mmmq/inbox';
 import { migrateOutbox } from 'mmmq/outbox';
 import { Client } from 'pg';
 import { MailerModule } from './mailer.module.js';
 import { ShopModule } from './shop.module.js';
 
 /*
- * Runs three applications in one process: a shop with an outbox, the broker that it publishes to, and a mailer.
- * DATABASE_URL selects the PostgreSQL database.
+ * Runs three applications in one process: a shop with an outbox, the broker that it publishes to, and a mailer
+ * with an inbox. DATABASE_URL selects the PostgreSQL database.
  */
 
 @Module({})
@@ -24,7 +25,7 @@ class BrokerAppModule {
   }
 }
 
-async function listen(module: DynamicModule | Type): Promise<[INestApplication, string]> {
+async function listen(module: DynamicModule): Promise<[INestApplication, string]> {
   const app = await NestFactory.create(module, { logger: ['error', 'warn'], abortOnError: false });
   await app.listen(0, '127.0.0.1');
   return [app, await app.getUrl()];
@@ -34,14 +35,16 @@ const databaseUrl = process.env['DATABASE_URL'];
 if (databaseUrl === undefined) throw new Error('set DATABASE_URL to postgresql://user:password@host:5432/database');
 
 await migrateOutbox(databaseUrl, 'mmmq_outbox');
+await migrateInbox(databaseUrl);
 const client = new Client({ connectionString: databaseUrl });
 await client.connect();
 await client.query(
   'CREATE TABLE IF NOT EXISTS shop_order (id text PRIMARY KEY, version integer NOT NULL, item text NOT NULL)',
 );
+await client.query('CREATE TABLE IF NOT EXISTS shop_mail (order_id text NOT NULL, item text NOT NULL)');
 await client.end();
 
-const [mailer, mailerUrl] = await listen(MailerModule);
+const [mailer, mailerUrl] = await listen(MailerModule.of(databaseUrl));
 const [broker, brokerUrl] = await listen(BrokerAppModule.of('outbox-shop-data', mailerUrl));
 const [shop, shopUrl] = await listen(ShopModule.of(databaseUrl, brokerUrl));
 console.log(`order    curl -H 'content-type: application/json' -d '{"item":"tea"}' ${shopUrl}/orders`);

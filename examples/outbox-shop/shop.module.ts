@@ -3,6 +3,7 @@ import { BadRequestException, Body, Controller, type DynamicModule, Inject, Modu
 import { ContractsModule } from 'mmmq/contracts';
 import { Outbox, OutboxModule, pgTransaction } from 'mmmq/outbox';
 import { Pool } from 'pg';
+import { DatabaseModule } from './database.module.js';
 import { orderPlaced } from './order-placed.contract.js';
 
 /** Accepts orders. An order and its event are committed atomically. */
@@ -47,6 +48,7 @@ export class ShopModule {
     return {
       module: ShopModule,
       imports: [
+        DatabaseModule.of(databaseUrl),
         ContractsModule.forRoot({
           bindings: [{ logicalDestination: 'orders', topic: 'orders', maximumEnvelopeBytes: 65_536 }],
         }),
@@ -60,16 +62,6 @@ export class ShopModule {
         }),
       ],
       controllers: [OrdersController],
-      providers: [{ provide: Pool, useFactory: () => new Pool({ connectionString: databaseUrl }) }, PoolCloser],
     };
-  }
-}
-
-/** Closes the shop's connection pool at shutdown. */
-class PoolCloser {
-  constructor(@Inject(Pool) private readonly pool: Pool) {}
-
-  async onApplicationShutdown(): Promise<void> {
-    await this.pool.end();
   }
 }

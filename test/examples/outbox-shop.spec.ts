@@ -4,6 +4,7 @@ import { Client } from 'pg';
 import { nodeProcesses } from '../support/node-process.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { until } from '../support/until.js';
 
 const EXAMPLE = join(import.meta.dirname, '../../examples/dist/outbox-shop/main.js');
 const TIMEOUT_MS = 60_000;
@@ -21,7 +22,7 @@ describe('the outbox example', () => {
   });
 
   it(
-    'mails committed orders, even one from just before a kill, and none that were rolled back',
+    'mails committed orders once, even one from just before a kill, and none that were rolled back',
     async () => {
       const url = await server.createDatabase();
       const options = { cwd: await newDirectory(), env: { DATABASE_URL: url } };
@@ -44,14 +45,17 @@ describe('the outbox example', () => {
           `eligible_at = clock_timestamp() WHERE state = 'CLAIMED'`,
       );
       const { rows } = await client.query('SELECT item FROM shop_order ORDER BY item');
-      await client.end();
       expect(rows).toEqual([{ item: 'coffee' }, { item: 'tea' }]);
 
       const second = start(EXAMPLE, options);
       const [, again = ''] = await second.printed(/(http:\S+\/orders)\n/);
       await order(again, { item: 'milk' });
       await second.printed(/mailed {3}order \S+: milk\n/);
-      if (!first.output.includes(': coffee')) await second.printed(/mailed {3}order \S+: coffee\n/);
+      const mails = async (): Promise<string[]> =>
+        (await client.query<{ item: string }>('SELECT item FROM shop_mail ORDER BY item')).rows.map(({ item }) => item);
+      await until(async () => new Set(await mails()).size === 3);
+      expect(await mails()).toEqual(['coffee', 'milk', 'tea']);
+      await client.end();
       expect(`${first.output}${second.output}`).not.toContain('cake');
       expect(await second.end('SIGTERM')).toEqual({ code: 0, signal: null });
     },
