@@ -8,12 +8,26 @@ export { NoListener, type ConsumerOptions, type ConsumerRouteOptions } from './c
 export type { Deduplication } from './deduplication.port.js';
 export type { DeliveryHeaders } from './delivery.reader.js';
 export { InMemoryDeduplication, type InMemoryDeduplicationOptions } from './in-memory.deduplication.js';
-export type { EventOf } from '../contracts/index.js';
+export type {
+  AggregateReference,
+  AnyContract,
+  Contract,
+  ContractDescriptor,
+  EventOf,
+  OrderingRequirement,
+  PartitionKeyPolicy,
+  PayloadByVersion,
+  PayloadVersion,
+  ReadEvent,
+  RetiredVersion,
+  Sensitivity,
+} from '../contracts/index.js';
 export type { InboxContext, MessageContext } from './message-context.js';
 export {
   MessageListener,
   type EventListenerDecorator,
   type ListenerInboxOptions,
+  type ListenerPatterns,
   type MessageListenerOptions,
 } from './message-listener.decorator.js';
 export { Reject } from './reject.error.js';

@@ -5,7 +5,8 @@ import type { AnyContract, EventOf } from '../contracts/index.js';
 import { dispatcherNameProblem, InvalidValueError, LOCAL_TARGET, TopicPattern } from '../core/index.js';
 import type { InboxConsumer } from './inbox.port.js';
 
-type Patterns = string | TopicPattern | readonly (string | TopicPattern)[];
+/** One or more topic patterns. */
+export type ListenerPatterns = string | TopicPattern | readonly (string | TopicPattern)[];
 
 /** Identifies a listener's effect in the inbox. */
 export interface ListenerInboxOptions {
@@ -43,7 +44,7 @@ export interface MessageListenerOptions {
    */
   readonly inbox?: string | ListenerInboxOptions | undefined;
   /** With a contract: the topics to take its events from. By default they are taken from any topic. */
-  readonly topics?: Patterns | undefined;
+  readonly topics?: ListenerPatterns | undefined;
 }
 
 /** A decorator that accepts only a method whose first parameter can take the contract's events. */
@@ -102,7 +103,10 @@ const EFFECT = {
  * @param patterns one or more, in dispatcher syntax: `order.*`, `order.**`, `order-?`
  * @throws {InvalidValueError} at load time, for an invalid pattern or option or a static method
  */
-export function MessageListener(patterns: Patterns, options?: Omit<MessageListenerOptions, 'topics'>): MethodDecorator;
+export function MessageListener(
+  patterns: ListenerPatterns,
+  options?: Omit<MessageListenerOptions, 'topics'>,
+): MethodDecorator;
 /**
  * Registers a method as the listener for the events of a contract, from any transport:
  *
@@ -117,7 +121,7 @@ export function MessageListener<C extends AnyContract>(
   options?: Pick<MessageListenerOptions, 'name' | 'inbox' | 'topics'>,
 ): EventListenerDecorator<C>;
 export function MessageListener(
-  subject: Patterns | AnyContract,
+  subject: ListenerPatterns | AnyContract,
   options: MessageListenerOptions = {},
 ): MethodDecorator {
   const definition = definitionOf(subject, options);
@@ -160,11 +164,11 @@ export function definitionsOf(method: object): readonly ListenerDefinition[] {
   return (Reflect.getOwnMetadata(DEFINITIONS, method) as readonly ListenerDefinition[] | undefined) ?? [];
 }
 
-function definitionOf(subject: Patterns | AnyContract, given: MessageListenerOptions): ListenerDefinition {
+function definitionOf(subject: ListenerPatterns | AnyContract, given: MessageListenerOptions): ListenerDefinition {
   const isContract = isObject(subject) && 'contractId' in subject;
   const options = checked(given, isContract ? CONTRACT_OPTIONS : OPTIONS);
   const inbox = options.inbox === undefined ? undefined : inboxConsumerOf(options.inbox);
-  if (!isContract) return { patterns: patternsOf(subject as Patterns), options, inbox };
+  if (!isContract) return { patterns: patternsOf(subject as ListenerPatterns), options, inbox };
   const patterns = options.topics === undefined ? [] : patternsOf(options.topics);
   return { patterns, options, inbox, contract: subject as AnyContract };
 }
@@ -178,7 +182,7 @@ function inboxConsumerOf(given: string | ListenerInboxOptions): InboxConsumer {
   return { consumer, ...RULES.integers('inbox', inbox, EFFECT) };
 }
 
-function patternsOf(given: Patterns): readonly TopicPattern[] {
+function patternsOf(given: ListenerPatterns): readonly TopicPattern[] {
   const patterns = [given].flat().map((pattern) => TopicPattern.of(String(pattern)));
   if (patterns.length === 0) throw new InvalidValueError('the patterns of @MessageListener', '[]', 'must not be empty');
   return patterns;

@@ -1,5 +1,13 @@
-export type { MigrateOptions } from '../common/postgres/index.js';
-export type { InboxContext, ListenerInboxOptions } from '../consumer/index.js';
+export type {
+  DrizzleSql,
+  DrizzleTransaction,
+  KnexTransaction,
+  MigrateOptions,
+  MikroOrmEntityManager,
+  TypeOrmManager,
+} from '../common/postgres/index.js';
+export type { MetricsRegistry } from '../common/telemetry/index.js';
+export type { InboxContext, ListenerInboxOptions, MessageContext } from '../consumer/index.js';
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 export { InboxDatabaseError } from './inbox.database.js';
 export { InboxHealthIndicator } from './inbox.health-indicator.js';

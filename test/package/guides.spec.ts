@@ -38,7 +38,12 @@ const SCRIPTS: [string, number][] = [
   [guide('standalone'), 1],
   [guide('publishing'), 2],
 ];
-const COMPILED = [...[...SERVERS, ...PROGRAMS].map(([page]) => page), guide('consumer'), guide('outbox')];
+const COMPILED = [
+  ...[...SERVERS, ...PROGRAMS].map(([page]) => page),
+  guide('consumer'),
+  guide('inbox'),
+  guide('outbox'),
+];
 /** Run by test/kafka/guides.kafka.spec.ts. */
 const NEED_KAFKA = [guide('kafka'), guide('migrating-to-kafka')];
 
@@ -91,6 +96,18 @@ describe('the first example of a page', () => {
     });
     expect(await response.json()).toEqual({ acknowledgement: 'ACK' });
     await consumer.printed(/^received order 1 from order\.created at offset 0$/m);
+  });
+
+  it('works in the inbox guide', async () => {
+    const server = await PostgresServer.start();
+    try {
+      const env = { DATABASE_URL: await server.createDatabase() };
+      const program = start(programOf(guide('inbox')), { cwd: await newDirectory(), env });
+      expect(await program.printed(/^invoiced order 7$/m)).toHaveLength(1);
+      await program.end('SIGKILL');
+    } finally {
+      await server.stop();
+    }
   });
 
   it('works in the outbox guide', async () => {

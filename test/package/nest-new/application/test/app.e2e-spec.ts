@@ -7,6 +7,7 @@ import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { Test } from '@nestjs/testing';
 import { OperationsModule } from 'mmmq';
 import { BrokerExpressAdapter } from 'mmmq/express';
+import { migrateInbox } from 'mmmq/inbox';
 import { migrateOutbox } from 'mmmq/outbox';
 import { Producer, ProducerModule } from 'mmmq/producer';
 import request from 'supertest';
@@ -100,4 +101,5 @@ it('can use the other subpaths', async () => {
 it('can load an optional package that is an ES module', async () => {
   const schema = `outbox_${randomUUID().slice(0, 8)}`;
   expect(await migrateOutbox(process.env['DATABASE_URL'] ?? '', schema)).toContain('0001_outbox');
+  expect(await migrateInbox(process.env['DATABASE_URL'] ?? '', schema)).toContain('0001_inbox');
 });
