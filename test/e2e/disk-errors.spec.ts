@@ -160,9 +160,9 @@ describe.each([
         errno: 'EIO',
       });
 
-      expect(await publish('lost')).toEqual(rejected(503, /the broker's disk failed/));
+      expect(await publish('lost')).toEqual(rejected(503, /the broker's storage failed/));
       expect(await ready()).toMatchObject(notReady('order.created'));
-      expect(await publish('lost again')).toEqual(rejected(503, /the broker's disk failed/));
+      expect(await publish('lost again')).toEqual(rejected(503, /the broker's storage failed/));
       failing();
       await untilReady();
       delivery.open();

@@ -335,6 +335,19 @@ describe('DelayService on two nodes', () => {
     expect([(await slow) ?? fast, await node.released()]).toEqual([isCancelled, released]);
   });
 
+  it('does not cancel a message between its release record and its append', async () => {
+    await startPeer();
+    await peer.hold('a', 10);
+    const [cancelling, appending] = [pauseAt(peerEngine, 'cancel'), pauseAt(engine, 't')];
+    const isCancelled = peer.delays.cancel('t', 'a');
+    await cancelling.reached;
+    clock.advance(10);
+    await appending.reached;
+    cancelling.resume();
+    await isCancelled.finally(appending.resume);
+    expect([await isCancelled, await node.released()]).toEqual([false, ['a']]);
+  });
+
   it.each(['release', 't', 'done'])('releases once when a leader freezes before it appends %s', async (step) => {
     await startPeer();
     await node.hold('a', 10);

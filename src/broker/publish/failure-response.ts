@@ -10,10 +10,10 @@ const REASONS: Partial<Record<ErrorCode, string>> = {
   [ErrorCode.DISK_FULL]: "the broker's disk is full; retry later",
   [ErrorCode.TOO_MANY_TOPICS]: 'the broker has reached mmmq.broker.topics.max-count; retry after the limit is raised',
   [ErrorCode.TOO_MANY_DELAYED]: 'the broker has reached mmmq.broker.delay.max-pending; retry later',
-  [ErrorCode.APPEND_FAILED]: "the broker's disk failed and the message may or may not be stored; retry with an id",
+  [ErrorCode.APPEND_FAILED]: "the broker's storage failed and the message may or may not be stored; retry with an id",
   [ErrorCode.TOPIC_REFUSING]:
     'the topic rejects messages until its files are reopened after a failed append; retry later',
-  [ErrorCode.IO]: "the broker's disk failed; retry with an id",
+  [ErrorCode.IO]: "the broker's storage failed; retry with an id",
   [ErrorCode.LOCKED]: "another process may have taken over the broker's data directory; see the broker's log",
   [ErrorCode.CLOSED]: 'the broker is starting or stopping; retry later',
 };
