@@ -7,8 +7,11 @@ import type { ProducerTransport } from './transport/index.js';
 
 /** Producer options. Only `broker` is required. */
 export interface ProducerOptions {
-  /** The broker URL, such as `http://localhost:8080`. Include the path if the broker has a global prefix. */
-  readonly broker: string;
+  /**
+   * The broker URL, such as `http://localhost:8080`. Include the path if the broker has a global prefix. With a list of
+   * the nodes of one broker, the producer uses one of them and changes to the next when that one fails.
+   */
+  readonly broker: string | readonly string[];
   /** Timeout of one attempt, from connect to the last response byte. 1 to 3,600,000 ms, default 10,000. */
   readonly timeoutMs?: number | undefined;
   /** Timeout of a produce call, including all attempts and waits. 1 to 3,600,000 ms, default 30,000. */

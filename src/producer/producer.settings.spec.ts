@@ -10,8 +10,8 @@ const settingsOf = (options: object): unknown => producerSettings({ broker, ...o
 
 describe('producer options', () => {
   it('have defaults', () => {
-    const { host, ...settings } = producerSettings({ broker });
-    expect(host.url('/messages')).toBe('http://localhost:8080/api/messages');
+    const { hosts, ...settings } = producerSettings({ broker });
+    expect(hosts.map((host) => host.url('/messages'))).toEqual(['http://localhost:8080/api/messages']);
     expect(settings).toEqual({
       timeoutMs: 10_000,
       deadlineMs: 30_000,

@@ -10,7 +10,8 @@ const MIB = 1024 * 1024;
 
 /** Validated options with defaults applied. */
 export interface ProducerSettings {
-  readonly host: Host;
+  /** At least one. */
+  readonly hosts: readonly Host[];
   readonly timeoutMs: number;
   readonly deadlineMs: number;
   readonly backoff: Backoff;
@@ -95,7 +96,7 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
     NUMBERS,
   );
   return {
-    host: hostOf(options.broker),
+    hosts: hostsOf(options.broker),
     timeoutMs,
     deadlineMs,
     backoff,
@@ -115,7 +116,13 @@ function lossyContentOf({ lossyContent = 'warn' }: ProducerOptions): LossyConten
   throw RULES.invalid('lossyContent', lossyContent, "must be 'warn' or 'refuse'");
 }
 
-function hostOf(broker: string): Host {
+function hostsOf(broker: ProducerOptions['broker']): readonly Host[] {
+  if (!Array.isArray(broker)) return [hostOf(broker)];
+  if (broker.length === 0) throw RULES.invalid('broker', undefined, 'must have at least one URL');
+  return broker.map(hostOf);
+}
+
+function hostOf(broker: unknown): Host {
   if (typeof broker !== 'string')
     throw RULES.invalid('broker', broker, 'must be the URL of the broker, as in http://localhost:8080');
   try {

@@ -19,7 +19,14 @@ import type { CancelReceipt, DelayedReceipt, ProduceResult, Receipt } from './re
 import { Spool } from './spool/index.js';
 import type { DelayOptions } from './timing.js';
 import { TopicSendQueue, type SendQueueDependencies } from './topic-send-queue.js';
-import { BearerTransport, CallersTransport, UndiciTransport, type ProducerTransport } from './transport/index.js';
+import {
+  BearerTransport,
+  CallersTransport,
+  FailoverTransport,
+  type OwnTransport,
+  UndiciTransport,
+  type ProducerTransport,
+} from './transport/index.js';
 
 /** How long `close` waits for pending messages. Same as a dispatcher's grace period. */
 const CLOSE_GRACE_MS = 5000;
@@ -63,7 +70,7 @@ interface ProducerDependencies {
   readonly activeTrace: ActiveTrace;
   readonly contentCheck: ContentCheck;
   /** Set if the producer owns the transport and must close it. */
-  readonly transport: UndiciTransport | undefined;
+  readonly transport: OwnTransport | undefined;
   /** Limits messages that go directly to the spool and are not written yet. */
   readonly spoolBudget: ByteBudget;
 }
@@ -94,17 +101,8 @@ export class Producer {
     await loadMessageTracing();
     const logger: LoggerService = new SafeLogger(options.logger ?? new Logger('Producer'));
     const clock = options.clock ?? systemClock;
-    const { timeoutMs, deadlineMs, backoff, connections } = settings;
-    // One extra connection for the spool sender, which does not take a permit.
-    const ownTransport =
-      options.transport === undefined
-        ? new UndiciTransport(settings.host, {
-            connections: connections + 1,
-            connectTimeoutMs: timeoutMs,
-            agent: options.agent,
-            ca: options.ca,
-          })
-        : undefined;
+    const { deadlineMs, backoff, connections } = settings;
+    const ownTransport = options.transport === undefined ? transportOf(settings, options) : undefined;
     const transport = ownTransport ?? new CallersTransport(options.transport as ProducerTransport);
     const publisher = new Publisher(
       typeof options.token === 'function' ? new BearerTransport(transport, options.token) : transport,
@@ -303,4 +301,14 @@ export class Producer {
       await transport?.close();
     }
   }
+}
+
+function transportOf(
+  { hosts, connections, timeoutMs }: ProducerSettings,
+  { agent, ca }: ProducerOptions,
+): OwnTransport {
+  // One extra connection for the spool sender, which does not take a permit.
+  const options = { connections: connections + 1, connectTimeoutMs: timeoutMs, agent, ca };
+  const nodes = hosts.map((host) => new UndiciTransport(host, options));
+  return nodes.length === 1 ? (nodes[0] as OwnTransport) : new FailoverTransport(nodes);
 }

@@ -1,0 +1,59 @@
+import type { WaitSignal } from '../../common/async/index.js';
+import type { AttemptRequest, AttemptTransport, CancelAttempt } from './attempt-transport.port.js';
+import type { TransportAnswer } from './producer-transport.port.js';
+import { TransportError } from './transport.error.js';
+
+export interface OwnTransport extends AttemptTransport {
+  close(): Promise<void>;
+}
+
+/**
+ * Sends to one of several nodes, and changes to the next when that one fails. Staying with one node keeps a topic's ids
+ * in one window. Each producer starts at a random node, which spreads the load.
+ */
+export class FailoverTransport implements OwnTransport {
+  private current: number;
+
+  constructor(private readonly nodes: readonly OwnTransport[]) {
+    this.current = Math.floor(Math.random() * nodes.length);
+  }
+
+  send(request: AttemptRequest): Promise<TransportAnswer> {
+    return this.exchange((node) => node.send(request), request.signal);
+  }
+
+  cancel(request: CancelAttempt): Promise<TransportAnswer> {
+    return this.exchange((node) => node.cancel(request), request.signal);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.nodes.map((node) => node.close()));
+  }
+
+  /** Repeats only a request of which no byte was sent. Whether another repeat is safe is the producer's decision. */
+  private async exchange(
+    request: (node: OwnTransport) => Promise<TransportAnswer>,
+    signal: WaitSignal,
+  ): Promise<TransportAnswer> {
+    for (let tries = 1, index = this.current; ; tries += 1, index = this.after(index)) {
+      try {
+        const response = await request(this.nodes[index] as OwnTransport);
+        if (response.status >= 500 || response.status === 429) this.leave(index);
+        return response;
+      } catch (error) {
+        this.leave(index);
+        const isUnsent = error instanceof TransportError && !error.written;
+        if (!isUnsent || signal.aborted || tries === this.nodes.length) throw error;
+      }
+    }
+  }
+
+  /** Concurrent requests that fail on one node move the producer only once. */
+  private leave(index: number): void {
+    if (this.current === index) this.current = this.after(index);
+  }
+
+  private after(index: number): number {
+    return (index + 1) % this.nodes.length;
+  }
+}
