@@ -140,7 +140,8 @@ export class MmmqBrokerPublisher implements MessagePublisher {
 
   describe(): Readonly<Record<string, unknown>> {
     // The address may be as sensitive as the topic names, which the outbox descriptor also hashes.
-    const brokerSha256 = createHash('sha256').update(new URL(this.options.broker).origin).digest('hex');
+    const origins = [this.options.broker].flat().map((url) => new URL(url).origin);
+    const brokerSha256 = createHash('sha256').update(origins.sort().join()).digest('hex');
     return { providerId: this.providerId, providerGeneration: this.providerGeneration, brokerSha256, ...this.settings };
   }
 
