@@ -36,7 +36,7 @@ kind: StatefulSet
 metadata:
   name: mmmq
 spec:
-  # One broker owns one data directory. A second replica would be a separate broker.
+  # One broker owns one data directory. For several replicas, see kubernetes.cluster.yaml.
   replicas: 1
   serviceName: mmmq-admin
   selector:

@@ -21,6 +21,9 @@ it("the Dockerfile's steps give a broker that runs without root, is healthy and 
     await cp(join(REPOSITORY, name), join(context, name), { recursive: true });
   const image = await buildImage(join(REPOSITORY, 'deploy/Dockerfile'), context, dir);
 
+  const loadClients = ['--input-type=module', '-e', "await import('pg'); await import('@platformatic/kafka');"];
+  expect(spawnSync(process.execPath, loadClients, { cwd: image.cwd, encoding: 'utf8' })).toMatchObject({ status: 0 });
+
   const [uid, gid] = image.USER.split(':').map(Number);
   expect(uid).toBeGreaterThan(0);
   const canSwitch = process.getuid() === 0;

@@ -15,6 +15,11 @@ const compose = parse(read('compose.yaml')).services.mmmq;
 const unit = read('mmmq.service');
 const [configMap, , , statefulSet] = parseAllDocuments(read('kubernetes.yaml')).map((document) => document.toJS());
 const pod = statefulSet.spec.template.spec;
+const cluster = parse(read('compose.cluster.yaml'), { merge: true }).services;
+const nodes = [cluster['mmmq-1'], cluster['mmmq-2'], cluster['mmmq-3']];
+const [clusterConfig, , , deployment] = parseAllDocuments(read('kubernetes.cluster.yaml')).map((each) => each.toJS());
+const nodePod = deployment.spec.template.spec;
+const SECRET = { tokens: TOKENS, 'database-url': 'postgres://mmmq:secret@db/mmmq' };
 
 describe.each([
   {
@@ -35,7 +40,24 @@ describe.each([
     env: { [pod.containers[0].env[0].name]: TOKENS },
     file: configMap.data['mmmq.yaml'],
   },
-])('$name', ({ graceSeconds, env, file }) => {
+  {
+    name: 'compose.cluster.yaml',
+    engine: 'postgres',
+    graceSeconds: Number.parseInt(nodes[0].stop_grace_period),
+    env: {
+      ...JSON.parse(JSON.stringify(nodes[0].environment).replace(/\$\{POSTGRES_PASSWORD.*?\}/, 'secret')),
+      MMMQ_AUTH_TOKENS: TOKENS,
+    },
+    file: '',
+  },
+  {
+    name: 'kubernetes.cluster.yaml',
+    engine: 'postgres',
+    graceSeconds: nodePod.terminationGracePeriodSeconds - Number(nodePod.containers[0].lifecycle.preStop.exec.command[1]),
+    env: Object.fromEntries(nodePod.containers[0].env.map(({ name, valueFrom }) => [name, SECRET[valueFrom.secretKeyRef.key]])),
+    file: clusterConfig.data['mmmq.yaml'],
+  },
+])('$name', ({ engine = 'file', graceSeconds, env, file }) => {
   it('waits longer than the broker needs to stop', () => {
     expect(graceSeconds * 1000).toBeGreaterThan(STOP_DEADLINE_MS);
   });
@@ -43,8 +65,8 @@ describe.each([
   it('has valid settings that open the admin port', async () => {
     const cwd = await newDirectory();
     await writeFile(join(cwd, 'mmmq.yaml'), file);
-    const { operations } = loadSettings({ cwd, env: { ...env, MMMQ_CONFIG_FILE: 'mmmq.yaml' } });
-    expect(operations.admin.port).toBe(8090);
+    const { broker, operations } = loadSettings({ cwd, env: { ...env, MMMQ_CONFIG_FILE: 'mmmq.yaml' } });
+    expect([broker.engine ?? 'file', operations.admin.port]).toEqual([engine, 8090]);
   });
 });
 
@@ -53,4 +75,12 @@ it("the containers keep their data on the image's volume", () => {
   expect(compose.volumes).toContain(`data:${volume}`);
   const { name } = statefulSet.spec.volumeClaimTemplates[0].metadata;
   expect(pod.containers[0].volumeMounts).toContainEqual({ name, mountPath: volume });
+});
+
+it('the clusters have three identical nodes without a data volume', () => {
+  const [first, ...others] = nodes.map(({ ports: _ports, ...node }) => node);
+  expect([others, first.volumes]).toEqual([[first, first], undefined]);
+  expect(new Set(nodes.flatMap(({ ports }) => ports)).size).toBe(6);
+  expect(deployment).toMatchObject({ kind: 'Deployment', spec: { replicas: 3 } });
+  expect(nodePod.volumes).toEqual([{ name: 'config', configMap: { name: clusterConfig.metadata.name } }]);
 });
