@@ -1,4 +1,5 @@
 # Alerts for the mmmq broker. The thresholds are starting points. Each runbook is a page of the documentation.
+# The nodes of one broker share a job. Each reports the gauges of the whole broker, so "max by (job)" alerts once.
 groups:
   - name: mmmq-broker
     rules:
@@ -7,14 +8,14 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The broker does not respond. Publishes fail or wait in spools.
+          summary: A node does not respond. If it is the only one, publishes fail or wait in spools.
           runbook: docs/operations/troubleshooting.md#startup-and-shutdown
       - alert: MmmqRejectsPublishes
         expr: mmmq_storage_problems > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The disk is full or failing, so publishes are rejected.
+          summary: The disk is full or failing, or the engine is unreachable, so this node rejects publishes.
           runbook: docs/operations/troubleshooting.md#the-disk-is-full
       - alert: MmmqDiskFillsUp
         expr: predict_linear(mmmq_storage_free_bytes[6h], 86400) < 0
@@ -38,21 +39,21 @@ groups:
           summary: Syncs take over half a second, and every publish waits for one.
           runbook: docs/internals/durability.md
       - alert: MmmqConsumerStuck
-        expr: mmmq_stuck_topics > 0 and mmmq_dispatcher_paused == 0
+        expr: max by (job, dispatcher) (mmmq_stuck_topics) > 0 and max by (job, dispatcher) (mmmq_dispatcher_paused) == 0
         for: 10m
         labels: { severity: critical }
         annotations:
           summary: The consumer of {{ $labels.dispatcher }} keeps failing. Messages wait, and none is lost.
           runbook: docs/operations/troubleshooting.md#the-same-message-is-retried-forever
       - alert: MmmqLagging
-        expr: mmmq_lag_seconds > 600
+        expr: max by (job, dispatcher) (mmmq_lag_seconds) > 600
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.dispatcher }} is over ten minutes behind. It may be slow or paused.'
           runbook: docs/guides/dispatchers.md
       - alert: MmmqDeadLetters
-        expr: mmmq_dead_letters_open > 0
+        expr: max by (job, dispatcher) (mmmq_dead_letters_open) > 0
         for: 15m
         labels: { severity: warning }
         annotations:

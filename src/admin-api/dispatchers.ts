@@ -36,7 +36,7 @@ export interface DispatcherRequest {
   readonly batch?: { readonly maxMessages: number; readonly maxBytes?: number | undefined } | undefined;
 }
 
-/** Totals since the broker started. */
+/** Totals of the live nodes, since each started. */
 export interface DeliveryCounters {
   readonly delivered: number;
   readonly deadLettered: number;
@@ -83,6 +83,8 @@ export interface DispatcherDetail extends DispatcherView {
 
 export interface SubscriptionView {
   readonly topic: string;
+  /** The id of the node that delivers it. Absent on the file engine, and during a takeover. */
+  readonly node?: string | undefined;
   /** `window-full`: so many keys are stuck that the topic's other messages wait too. */
   readonly state: 'idle' | 'draining' | 'backingOff' | 'window-full' | 'paused' | 'stopped';
   /** The first unfinished offset. */

@@ -3,6 +3,7 @@ export type * from './delayed.js';
 export type * from './dispatchers.js';
 export * from './header.js';
 export type * from './jobs.js';
+export type * from './nodes.js';
 export type * from './overview.js';
 export * from './page.js';
 export type * from './problem.js';

@@ -1,6 +1,7 @@
 import { StringDecoder } from 'node:string_decoder';
 import { isJson, spanOf } from '../common/json/index.js';
 import { deadLetterTopic } from '../core/index.js';
+import { fingerprintOf } from './id-fingerprint.js';
 import { Message } from './message.js';
 import { MAX_CONTENT_DEPTH } from './publish.reader.js';
 
@@ -44,7 +45,7 @@ const MAX_STORED_DEPTH = MAX_CONTENT_DEPTH + 1;
  * embedded unchanged. If they are not JSON (another program wrote them), they are embedded as a string so that a dead
  * letter is always valid JSON.
  */
-export function deadLetterOf(letter: DeadLetter): Message {
+export function deadLetterOf(letter: DeadLetter, id?: string): Message {
   const { dispatcher, topic, offset, attempts, reason, answer, job, redriveOf, message } = letter;
   const ownTopic = deadLetterTopic(dispatcher);
   const fields = {
@@ -65,8 +66,9 @@ export function deadLetterOf(letter: DeadLetter): Message {
   const content = { start: opening.length, end: bytes.length - 1 };
   return new Message({
     topic: ownTopic,
-    id: undefined,
-    idFingerprint: undefined,
+    id,
+    addedId: id,
+    idFingerprint: id === undefined ? undefined : fingerprintOf(Buffer.from(id)),
     bytes,
     content,
     object: spanOf(bytes),

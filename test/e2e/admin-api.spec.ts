@@ -125,6 +125,7 @@ describe('the admin API', () => {
       deadLettersOpen: 3,
       problems: [{ kind: 'stuck', dispatcher: 'd', topic: 'stuck' }, { kind: 'dead-letters' }],
     });
+    expect((await ok('GET /nodes')).items).toMatchObject([{ isSelf: true, dispatchers: [{ name: 'd' }] }]);
     const page = await ok('GET /topics?limit=2');
     expect([...page.items, ...(await ok(`GET /topics?cursor=${page.next}`)).items].map(({ topic }) => topic)).toEqual([
       'a',

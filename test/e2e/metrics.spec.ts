@@ -67,6 +67,9 @@ describe('GET /metrics on the admin port', () => {
         'mmmq_stuck_topics{dispatcher="d"} 1',
         'mmmq_dead_letters_open{dispatcher="d"} 1',
         'mmmq_topics 4',
+        'mmmq_nodes 1',
+        'mmmq_node_topics{dispatcher="d"} 3',
+        'mmmq_node_role{role="jobs"} 1',
       ]),
     );
     expect(text).not.toMatch(/<|forged|"fine"/);
@@ -80,7 +83,7 @@ describe('GET /metrics on the admin port', () => {
         ...selected.flatMap(([, label, values]) =>
           values.split('|').map((value) => `${label}="${value.startsWith('$') ? '' : `${value}"`}`),
         ),
-      ].filter((part) => !part.startsWith('instance'));
+      ].filter((part) => !/^(instance|job)=/.test(part));
       for (const name of query.match(/\b(?:mmmq|process)_\w+/g)) {
         const series = text.match(new RegExp(`^${name}[ {].*`, 'gm'))?.join();
         expect({ query, missing: series && needed.filter((part) => !series.includes(part)) }).toEqual({
@@ -91,6 +94,15 @@ describe('GET /metrics on the admin port', () => {
     }
     const documented = read('docs/reference/metrics.md').match(/(?<=^\| `)mmmq_\w+/gm);
     expect(text.match(/(?<=^# TYPE )mmmq_\w+/gm).sort()).toEqual(documented.sort());
+  });
+
+  it('is queried so that a gauge of the whole broker counts once, however many nodes report it', async () => {
+    const gauges = [...read('docs/reference/metrics.md').matchAll(/^\| `(mmmq_\w+)` \| gauge/gm)]
+      .map(([, name]) => name)
+      .filter((name) => !/^mmmq_(node_|storage_problems)/.test(name));
+    const unguarded = new RegExp(`(?<!(?:max(?: by \\([^)]+\\) )?|predict_linear)\\()\\b(?:${gauges.join('|')})\\b`);
+    const queries = [...ALERTS, ...PANELS.flatMap(({ targets }) => targets)].map(({ expr }) => expr);
+    expect(['sum(mmmq_topics)', ...queries].filter((query) => unguarded.test(query))).toEqual(['sum(mmmq_topics)']);
   });
 
   it('has a page for every alert', () => {

@@ -12,6 +12,7 @@ export {
   type ClusterView,
   type DispatcherRecords,
 } from './control/index.js';
+export { writeDeadLetter } from './dead-letter.writer.js';
 export { DispatcherCoreModule } from './dispatcher-core.module.js';
 export { DispatcherGroup } from './dispatcher-group.js';
 export { WorkerState } from './dispatcher-worker.state.js';
@@ -27,6 +28,7 @@ export { exhaustionOf } from './max-attempts.js';
 export { MAX_RESPONSE_BYTES } from './message.sender.js';
 export type { Orders } from './orders.js';
 export {
+  addCounters,
   newCounters,
   type Problem,
   type Subscription,

@@ -12,6 +12,8 @@ export interface Orders {
   readonly move: Move | undefined;
   /** The offset to dead-letter unsent, by topic. It applies only while it is the next one to deliver. */
   readonly skips: ReadonlyMap<string, number>;
+  /** Changes whenever an operator makes the dispatcher go over messages again: by a seek, or by forgetting it. */
+  readonly pass?: string;
 }
 
 export const NO_ORDERS: Orders = { isPaused: false, move: undefined, skips: new Map() };

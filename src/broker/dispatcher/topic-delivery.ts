@@ -1,14 +1,16 @@
 import type { WaitSignal } from '../../common/async/index.js';
 import {
+  deadLetterTopic,
   isDeadLetterTopic,
   isTrimmed,
   type Claim,
   type ConsumerClient,
   type DeliveryTarget,
 } from '../../core/index.js';
-import { deadLetterOf, type DeadLetter } from '../../message/index.js';
+import type { DeadLetter } from '../../message/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
+import { writeDeadLetter } from './dead-letter.writer.js';
 import { logger, logPrefix } from './dispatcher.logger.js';
 import type { WorkerRuntime } from './dispatcher.runtime.js';
 import type { HeaderFilter } from './header-filter.js';
@@ -281,11 +283,12 @@ export class TopicDelivery {
     if (entry.payload === undefined) return this.outcomeOf(entry);
     if (!claim.isHeld()) throw new ClaimEnded();
     const message = entry.payload;
-    const deadLetter = deadLetterOf({ ...rejection, dispatcher: dispatcher.name, topic, offset, message });
-    const kept = await runtime.topicQueues.append(deadLetter);
+    const letter = { ...rejection, dispatcher: dispatcher.name, topic, offset, message };
+    const occasion = claim.log.isShared ? (group.orders.pass ?? '') : undefined;
+    const kept = await writeDeadLetter(runtime.topicQueues, letter, occasion);
     logger.error(
-      `${this.logPrefix(offset)}, attempt ${rejection.attempts}: ${cause}; dead letter at ${kept.topic}, ` +
-        `offset ${kept.offset}`,
+      `${this.logPrefix(offset)}, attempt ${rejection.attempts}: ${cause}; dead letter at ` +
+        `${deadLetterTopic(dispatcher.name)}, ${kept === undefined ? 'stored by another node' : `offset ${kept}`}`,
     );
     return 'deadLettered';
   }

@@ -3,6 +3,7 @@ import { AuditService } from './audit/audit.service.js';
 import { DeadLetterLogs, DeadLettersService } from './dead-letters/index.js';
 import { DispatchersService } from './dispatchers/index.js';
 import { JobsService } from './jobs/index.js';
+import { NodesService } from './overview/nodes.service.js';
 import { OverviewService } from './overview/overview.service.js';
 import { HoldersService } from './retention/holders.service.js';
 import { RetentionService } from './retention/retention.service.js';
@@ -19,6 +20,7 @@ const SERVICES: Provider[] = [
   RetentionService,
   TopicsService,
   OverviewService,
+  NodesService,
   AuditService,
 ];
 

@@ -112,6 +112,11 @@ export class TopicQueue {
     return this.log.usage;
   }
 
+  /** @internal see {@link TopicLog.isShared} */
+  get isShared(): boolean {
+    return this.log.isShared;
+  }
+
   /** The offset of the next message. */
   get nextOffset(): number {
     return this.log.nextOffset;

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { AuditEntry, Overview, Session } from '../../admin-api/index.js';
+import type { AuditEntry, NodeView, Overview, Session } from '../../admin-api/index.js';
 import { ExitCode } from '../exit-code.js';
 import type { Commands, Context } from './command-context.js';
 import { DISPATCHER_COLUMNS } from './dispatcher.views.js';
@@ -25,11 +25,28 @@ const AUDIT_COLUMNS: readonly Column<AuditEntry>[] = [
   { title: 'PARAMETERS', kind: 'text', of: ({ parameters }) => JSON.stringify(parameters) },
 ];
 
-/** Adds `status`, `whoami` and `audit`. */
+const NODE_COLUMNS: readonly Column<NodeView>[] = [
+  { title: 'NODE', of: ({ id }) => id },
+  { title: 'HOST', kind: 'text', of: ({ host }) => host },
+  { title: 'STARTED', of: ({ startedAt }) => instant(startedAt) },
+  { title: 'ROLES', kind: 'text', of: ({ roles }) => roles.join(', ') || undefined },
+  {
+    title: 'TOPICS',
+    kind: 'text',
+    of: ({ dispatchers }) =>
+      dispatchers.map(({ name, topics }) => `${name}: ${amount(topics)}`).join(', ') || undefined,
+  },
+];
+
+/** Adds `status`, `nodes`, `whoami` and `audit`. */
 export function addBrokerCommands(program: Command, commands: Commands): void {
   commands.define(
     program.command('status').description('show problems, totals and lag; exits with 1 if a problem is an error'),
     status,
+  );
+  commands.define(
+    paged(program.command('nodes').description('list the live nodes, and what each delivers')),
+    (context: Context<PageOptions>) => printList(context, { path: 'nodes', columns: NODE_COLUMNS, noun: 'nodes' }),
   );
   commands.define(program.command('whoami').description("show the token's name and scopes"), whoami);
   commands.define(

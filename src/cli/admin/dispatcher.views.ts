@@ -37,6 +37,8 @@ const STUCK_COLUMNS: readonly Column<StuckMessage & { readonly topic: string }>[
   { title: 'PROBLEM', kind: 'text', of: ({ problem }) => problem?.reason },
 ];
 
+const NODE_COLUMN: Column<SubscriptionView> = { title: 'NODE', of: ({ node }) => node };
+
 const SOURCES = { settings: 'the settings', code: "the application's code", api: 'the admin API' } as const;
 
 export async function detailLines(output: Output, detail: DispatcherDetail): Promise<string[]> {
@@ -45,6 +47,7 @@ export async function detailLines(output: Output, detail: DispatcherDetail): Pro
   const columns: readonly Column<SubscriptionView>[] = [
     { title: 'TOPIC', of: ({ topic }) => topic },
     { title: 'STATE', of: ({ state }) => (state === 'backingOff' ? 'stuck' : state) },
+    ...(topics.items.some(({ node }) => node !== undefined) ? [NODE_COLUMN] : []),
     { title: 'NEXT', kind: 'number', of: ({ nextOffset }) => nextOffset },
     ...LAG_COLUMNS,
     { title: 'PROBLEM', kind: 'text', of: stuckText },

@@ -8,6 +8,8 @@ const MAX_TOPICS_PER_PART = 1000;
 
 const KINDS: ReadonlySet<string> = new Set(['dispatcher', 'pause', 'move', 'move-part', 'skip', 'retry', 'forget']);
 
+const FORGOTTEN_KEY = 'forgotten/checkpoints';
+
 interface DefinitionRecord {
   readonly definition: DispatcherDefinition;
   /** The move to the start position. It is named here so that one put creates the dispatcher and its start. */
@@ -28,6 +30,7 @@ type Offsets = ReadonlyMap<string, number>;
  * | `skip/<name>/<topic>` | The offset to skip. Deleted once the checkpoint has passed it. |
  * | `retry/<name>` | Each put ends the backoffs on every node. |
  * | `forget/<name>` | Everything about the dispatcher must be deleted. This record goes last. |
+ * | `forgotten/checkpoints` | Put on shared logs before any checkpoint is forgotten. See {@link Orders.pass}. |
  *
  * Other nodes write them too. A method that throws CONFLICT has lost a race: check the request again and repeat it.
  */
@@ -89,7 +92,8 @@ export class DispatcherRecords {
     const skips = new Map(
       this.store.entries(prefix).map(({ key, value }) => [key.slice(prefix.length), Number(value)]),
     );
-    return { isPaused: this.store.get(`pause/${name}`) !== undefined, move: this.moveOf(name, known), skips };
+    const pass = `${this.moveIdOf(name)} ${this.store.get(FORGOTTEN_KEY)?.version}`;
+    return { isPaused: this.store.get(`pause/${name}`) !== undefined, move: this.moveOf(name, known), skips, pass };
   }
 
   /**
@@ -169,6 +173,10 @@ export class DispatcherRecords {
 
   async requestForget(name: string): Promise<void> {
     await this.store.put(`forget/${name}`, true);
+  }
+
+  async noteForgetting(): Promise<void> {
+    await this.store.put(FORGOTTEN_KEY, true);
   }
 
   async finishForget(name: string): Promise<void> {

@@ -5,7 +5,8 @@ import type { NodeReports } from './node-reports.js';
 
 const SECTION = 'dispatchers';
 /** For all dispatchers of a node together. It keeps a report far below the size limit of a control entry. */
-const MAX_STATUS_CHARACTERS = 128 * 1024;
+const MAX_STATUS_CHARACTERS = 64 * 1024;
+const MAX_STUCK = 20;
 
 /** What one node knows about one dispatcher. */
 export interface DispatcherReport {
@@ -16,17 +17,26 @@ export interface DispatcherReport {
   readonly moved: string | undefined;
   readonly inFlight: number;
   readonly counters: WorkerCounters;
-  readonly stuckTopics: number;
-  /** By topic: the stuck workers, as many as fit. */
+  /** By topic: the workers that are stuck or ahead of their checkpoint, as many as fit. */
   readonly statuses: readonly (readonly [string, WorkerStatus])[];
+  /** The number of stuck workers that did not fit. */
+  readonly unlistedStuck: number;
 }
 
 /** One dispatcher on all nodes. */
 export interface ClusterView {
-  /** The id of the node that delivers each topic. Empty if the logs are not shared. */
+  /** The id of the node that delivers each topic. */
   readonly owners: ReadonlyMap<string, string>;
-  /** Of the other nodes. */
+  /** Of the other nodes. They are up to about a second old. */
   readonly reports: readonly DispatcherReport[];
+  /** By topic, from the report of the node that delivers it. */
+  readonly statuses: ReadonlyMap<string, WorkerStatus>;
+}
+
+interface PartialView {
+  readonly owners: Map<string, string>;
+  readonly reports: DispatcherReport[];
+  readonly statuses: Map<string, WorkerStatus>;
 }
 
 /** Reports this node's dispatchers to the other nodes, and reads their reports. */
@@ -62,14 +72,21 @@ export class DispatcherReports {
     return (await this.unconfirmed(name, ({ moved }) => moved === id)).length === 0;
   }
 
-  /** By dispatcher name. */
-  async views(names: readonly string[]): Promise<ReadonlyMap<string, ClusterView>> {
-    const views = new Map(
-      names.map((name) => [name, { owners: new Map<string, string>(), reports: [] as DispatcherReport[] }]),
-    );
+  /** By dispatcher name. Empty if the logs are not shared. */
+  async views(): Promise<ReadonlyMap<string, ClusterView>> {
+    const views = new Map<string, PartialView>();
+    const viewOf = (name: string): PartialView => {
+      const view = views.get(name) ?? { owners: new Map(), reports: [], statuses: new Map() };
+      views.set(name, view);
+      return view;
+    };
     for (const { node, section = [] } of await this.reports.nodes<readonly DispatcherReport[]>(SECTION)) {
-      for (const { dispatcher, topic } of node.claims) views.get(dispatcher)?.owners.set(topic, node.id);
-      for (const report of section) views.get(report.name)?.reports.push(report);
+      for (const { dispatcher, topic } of node.claims) viewOf(dispatcher).owners.set(topic, node.id);
+      for (const report of section) {
+        const { owners, reports, statuses } = viewOf(report.name);
+        reports.push(report);
+        for (const [topic, status] of report.statuses) if (owners.get(topic) === node.id) statuses.set(topic, status);
+      }
     }
     return views;
   }
@@ -87,22 +104,29 @@ export class DispatcherReports {
   }
 
   private reportOf(name: string, run: DispatcherRun, budget: { characters: number }): DispatcherReport {
-    const statuses: [string, WorkerStatus][] = [];
-    let stuckTopics = 0;
+    const [stuck, ahead]: [[string, WorkerStatus][], [string, WorkerStatus][]] = [[], []];
     let moved = run.orders.move?.id;
     for (const [topic, { status, pendingMove }] of run.workers) {
       if (pendingMove !== undefined) moved = undefined;
-      if (!isStuck(status)) continue;
-      stuckTopics += 1;
-      if (budget.characters <= 0) continue;
-      budget.characters -= JSON.stringify([topic, status]).length;
-      statuses.push([topic, status]);
+      if (status.stuck.length > 0) stuck.push([topic, status]);
+      else if ((status.progress?.finishedAhead ?? 0) > 0) ahead.push([topic, status]);
     }
+    const statuses: [string, WorkerStatus][] = [];
+    for (const [topic, status] of [...stuck, ...ahead]) {
+      if (budget.characters <= 0) break;
+      statuses.push([topic, abridged(status)]);
+      budget.characters -= JSON.stringify(statuses.at(-1)).length;
+    }
+    const unlistedStuck = Math.max(0, stuck.length - statuses.length);
     const { inFlight, counters } = run;
-    return { name, pausedAt: this.pausedAt.get(run), moved, inFlight, counters, stuckTopics, statuses };
+    return { name, pausedAt: this.pausedAt.get(run), moved, inFlight, counters, statuses, unlistedStuck };
   }
 }
 
-function isStuck({ stuck }: WorkerStatus): boolean {
-  return stuck !== undefined;
+/** The topic's latest problem keeps its response. */
+function abridged(status: WorkerStatus): WorkerStatus {
+  const stuck = status.stuck
+    .slice(0, MAX_STUCK)
+    .map(({ problem, ...head }) => ({ ...head, problem: problem && { reason: problem.reason, atMs: problem.atMs } }));
+  return { ...status, stuck };
 }

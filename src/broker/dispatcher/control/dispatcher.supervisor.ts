@@ -152,6 +152,12 @@ export class DispatcherSupervisor {
     return await offsetsAt(startPosition(start), matching);
   }
 
+  /** Removes the checkpoints of a name that no dispatcher uses, in one topic or in all. */
+  async forgetCheckpoints(name: string, topic?: string): Promise<void> {
+    if (this.nodeReports.isShared) await this.records.noteForgetting();
+    await this.engine.forget(name, topic);
+  }
+
   /** Run-time dispatchers are not providers, so they get the event from here. */
   @OnEvent(TOPIC_QUEUE_INITIALIZED)
   onTopicQueueInitialized(event: TopicQueueInitialized): void {
@@ -279,7 +285,7 @@ export class DispatcherSupervisor {
       try {
         // If another node has finished meanwhile, the name may be in use again.
         await this.engine.control.refresh();
-        if (this.records.mustForget(name)) await this.engine.forget(name);
+        if (this.records.mustForget(name)) await this.forgetCheckpoints(name);
         if (this.records.mustForget(name)) await this.records.finishForget(name);
       } catch (error) {
         if (run === tries || this.stopping.aborted) throw error;

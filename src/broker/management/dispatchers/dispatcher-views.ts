@@ -10,7 +10,9 @@ import {
 import type { Clock } from '../../../common/async/index.js';
 import { OperationError, type Engine } from '../../../core/index.js';
 import {
+  addCounters,
   newCounters,
+  type ClusterView,
   type Dispatcher,
   type DispatcherSupervisor,
   type Problem,
@@ -29,11 +31,12 @@ const MAX_STUCK = 100;
 interface Row extends WantedHead {
   readonly topicQueue: TopicQueue;
   readonly lag: number;
-  /** Undefined if another node delivers the topic. */
+  /** Undefined if another node delivers the topic and has nothing to report. */
   readonly status: WorkerStatus | undefined;
+  readonly node: string | undefined;
 }
 
-/** Describes dispatchers. Lag comes from the engine's checkpoints, so it covers the topics of other nodes too. */
+/** Describes dispatchers. Lag comes from the engine's checkpoints, and the rest from the nodes' reports. */
 export class DispatcherViews {
   private readonly heads: HeadReader;
   private readonly caches = new WeakMap<Dispatcher, HeadCache>();
@@ -41,31 +44,37 @@ export class DispatcherViews {
   constructor(
     private readonly engine: Pick<Engine, 'checkpoints'>,
     private readonly topicQueues: Pick<TopicQueueService, 'topicQueues'>,
-    private readonly supervisor: Pick<DispatcherSupervisor, 'blockOf'>,
+    private readonly supervisor: Pick<DispatcherSupervisor, 'blockOf' | 'reports'>,
     private readonly clock: Clock,
   ) {
     this.heads = new HeadReader(clock);
   }
 
   async of(dispatchers: readonly Dispatcher[]): Promise<DispatcherView[]> {
-    const tables = await this.tablesOf(dispatchers);
+    const cluster = await this.supervisor.reports.views();
+    const tables = await this.tablesOf(dispatchers, cluster);
     await this.heads.read(unreadOf([...tables.values()].flat()));
-    return Array.from(tables, ([dispatcher, rows]) => this.viewOf(dispatcher, rows));
+    return Array.from(tables, ([dispatcher, rows]) => this.viewOf(dispatcher, rows, cluster.get(dispatcher.name)));
   }
 
   /** The order changes as lag does, so the cursor is a position in it. */
   async detailOf(dispatcher: Dispatcher, { limit = DEFAULT_PAGE_LIMIT, cursor }: PageQuery): Promise<DispatcherDetail> {
     if (cursor !== undefined && !/^\d{1,9}$/.test(cursor))
       throw new OperationError(400, 'cursor must be the "next" of the previous page', 'cursor');
-    const rows = ((await this.tablesOf([dispatcher])).get(dispatcher) ?? []).sort(byUrgency);
+    const cluster = await this.supervisor.reports.views();
+    const rows = ((await this.tablesOf([dispatcher], cluster)).get(dispatcher) ?? []).sort(byUrgency);
     const end = Number(cursor ?? 0) + limit;
     const page = rows.slice(end - limit, end);
     await this.heads.read([...unreadOf(page), ...unreadOf(rows)]);
     const items = page.map((row) => subscriptionOf(row, dispatcher.isPaused, this.clock.now()));
-    return { ...this.viewOf(dispatcher, rows), topics: { items, next: end < rows.length ? String(end) : null } };
+    const view = this.viewOf(dispatcher, rows, cluster.get(dispatcher.name));
+    return { ...view, topics: { items, next: end < rows.length ? String(end) : null } };
   }
 
-  private async tablesOf(dispatchers: readonly Dispatcher[]): Promise<Map<Dispatcher, Row[]>> {
+  private async tablesOf(
+    dispatchers: readonly Dispatcher[],
+    cluster: ReadonlyMap<string, ClusterView>,
+  ): Promise<Map<Dispatcher, Row[]>> {
     const checkpoints = new Map(dispatchers.map(({ name }) => [name, new Map<string, number>()]));
     for (const { dispatcher, topic, nextOffset } of await this.engine.checkpoints())
       checkpoints.get(dispatcher)?.set(topic, nextOffset);
@@ -74,6 +83,7 @@ export class DispatcherViews {
     let examined = 0;
     for (const dispatcher of dispatchers) {
       const rows: Row[] = [];
+      const { owners, statuses } = cluster.get(dispatcher.name) ?? {};
       const cache: HeadCache = this.caches.get(dispatcher) ?? new Map();
       this.caches.set(dispatcher, cache);
       for (const topicQueue of topicQueues) {
@@ -82,23 +92,27 @@ export class DispatcherViews {
         const { topic, firstOffset, nextOffset } = topicQueue;
         if (!dispatcher.matches(topic)) continue;
         const offset = Math.max(checkpoints.get(dispatcher.name)?.get(topic) ?? 0, firstOffset);
-        const status = dispatcher.currentRun?.workers.get(topic)?.status;
+        const status = dispatcher.currentRun?.workers.get(topic)?.status ?? unlessPassed(statuses?.get(topic), offset);
         const finishedAhead = status?.progress?.nextOffset === offset ? status.progress.finishedAhead : 0;
         const lag = Math.max(0, nextOffset - offset - finishedAhead);
         if (lag === 0) cache.delete(topic);
-        rows.push({ topicQueue, offset, cache, lag, status });
+        rows.push({ topicQueue, offset, cache, lag, status, node: owners?.get(topic) });
       }
       tables.set(dispatcher, rows);
     }
     return tables;
   }
 
-  private viewOf(dispatcher: Dispatcher, rows: readonly Row[]): DispatcherView {
+  private viewOf(dispatcher: Dispatcher, rows: readonly Row[], cluster: ClusterView | undefined): DispatcherView {
     const { name, ...settings } = withHiddenValues(dispatcher.definedAs);
     const nowMs = this.clock.now();
     const stuck = rows.filter(isStuck);
     const latest = stuck.reduce((a, b) => (problemTime(b) > problemTime(a as Row) ? b : a), stuck[0]);
     const problem = latest?.status?.problem;
+    const reports = cluster?.reports ?? [];
+    const counters = dispatcher.currentRun?.counters ?? newCounters();
+    // A node of an older version may lack a counter.
+    for (const report of reports) addCounters(counters, { ...newCounters(), ...report.counters });
     return {
       name,
       source: dispatcher.definedIn,
@@ -107,13 +121,20 @@ export class DispatcherViews {
       blocked: this.supervisor.blockOf(name),
       lag: rows.reduce((sum, { lag }) => sum + lag, 0),
       oldestAgeMs: rows.reduce((oldest, row) => Math.max(oldest, ageOf(row, nowMs)), 0),
-      inFlight: dispatcher.currentRun?.inFlight ?? 0,
-      counters: dispatcher.currentRun?.counters ?? newCounters(),
+      inFlight: reports.reduce((sum, { inFlight }) => sum + inFlight, dispatcher.currentRun?.inFlight ?? 0),
+      counters,
       topicCount: rows.length,
-      stuckTopics: stuck.length,
+      stuckTopics: reports.reduce((sum, { unlistedStuck }) => sum + unlistedStuck, stuck.length),
       lastProblem: latest && problem && { ...problemOf(problem), topic: latest.topicQueue.topic },
     };
   }
+}
+
+/** A report is older than the checkpoint, which may have passed its stuck messages since. */
+function unlessPassed(status: WorkerStatus | undefined, checkpoint: number): WorkerStatus | undefined {
+  if (status === undefined || status.stuck.every(({ offset }) => offset >= checkpoint)) return status;
+  const stuck = status.stuck.filter(({ offset }) => offset >= checkpoint);
+  return stuck.length === 0 ? undefined : { ...status, stuck };
 }
 
 function subscriptionOf(row: Row, isPaused: boolean, nowMs: number): SubscriptionView {
@@ -122,6 +143,7 @@ function subscriptionOf(row: Row, isPaused: boolean, nowMs: number): Subscriptio
   const elsewhere = lag > 0 ? 'draining' : 'idle';
   return {
     topic: topicQueue.topic,
+    node: row.node,
     state: status?.state ?? (isPaused ? 'paused' : elsewhere),
     nextOffset: offset,
     lag,

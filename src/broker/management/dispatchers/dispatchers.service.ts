@@ -157,8 +157,8 @@ export class DispatchersService implements OnModuleDestroy {
       const checkpoint = (await this.engine.checkpoints(topic)).find(({ dispatcher }) => dispatcher === name);
       const head = Math.max(checkpoint?.nextOffset ?? 0, firstOffset);
       if (head >= nextOffset) throw new OperationError(409, `no message of ${topic} waits for ${name}`, 'offset');
-      const { order, currentRun } = this.dispatcherOf(name);
-      if (head !== offset && currentRun?.workers.get(topic)?.isOpenHead(offset) !== true) {
+      const { order } = this.dispatcherOf(name);
+      if (head !== offset && (offset < head || !(await this.isOpenHead(name, topic, offset)))) {
         const others = order === 'topic' ? '' : ', or a message that is listed as stuck';
         const message = `only the next message can be skipped, which is at offset ${head}${others}`;
         throw new OperationError(409, message, 'offset');
@@ -215,6 +215,12 @@ export class DispatchersService implements OnModuleDestroy {
     await this.records.requestForget(name);
     await this.records.finishForget(name);
     throw caseClash(name, first);
+  }
+
+  private async isOpenHead(name: string, topic: string, offset: number): Promise<boolean> {
+    if (this.dispatcherOf(name).currentRun?.workers.get(topic)?.isOpenHead(offset) === true) return true;
+    const status = (await this.supervisor.reports.views()).get(name)?.statuses.get(topic);
+    return status?.stuck.some((head) => head.offset === offset) === true;
   }
 
   private async pausedElsewhere(name: string): Promise<void> {

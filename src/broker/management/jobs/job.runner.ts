@@ -3,8 +3,8 @@ import { Logger } from '@nestjs/common';
 import { backoffMs, Semaphore, untilAborted, WaitEnd, type Backoff, type Clock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { errorMessage, isConflict, isDeadLetterTopic, type ControlStore } from '../../../core/index.js';
-import { deadLetterOf, type DeadLetter } from '../../../message/index.js';
-import { exhaustionOf, type DispatcherRegistry, type Verdicts } from '../../dispatcher/index.js';
+import type { DeadLetter } from '../../../message/index.js';
+import { exhaustionOf, writeDeadLetter, type DispatcherRegistry, type Verdicts } from '../../dispatcher/index.js';
 import type { TopicQueueService } from '../../topic-queue/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
 import { readLetters, readMessages, type JobItem, type JobItems, type JobMessage } from './job-items.js';
@@ -322,12 +322,14 @@ export class JobRunner {
     if (isDeadLetterTopic(topic)) return this.progress.fail(item.offset);
     // The commit also fails if another node has taken over the job, which then writes the letter.
     if (this.progress.hasChanged || !this.runtime.isLeader()) await this.commit();
-    const { id: job, kind, dispatcher } = this.record;
+    const { id: job, kind, dispatcher, createdAt } = this.record;
     const redriveOf = kind === 'redrive' ? item.offset : undefined;
-    const letter = deadLetterOf({ ...rejection, dispatcher, topic, offset, job, redriveOf, message });
+    const letter = { ...rejection, dispatcher, topic, offset, job, redriveOf, message };
+    const { topicQueues } = this.runtime;
+    const occasion = topicQueues.topicQueue(this.record.topic)?.isShared === true ? `${createdAt}` : undefined;
     await this.retry('cannot write the dead letter', async (isRetry) => {
       // An append that reported a failure may have stored the letter.
-      if (!isRetry || (await this.findOwnLetter()) === undefined) await this.runtime.topicQueues.append(letter);
+      if (!isRetry || (await this.findOwnLetter()) === undefined) await writeDeadLetter(topicQueues, letter, occasion);
     });
     return this.progress.replace(item.offset);
   }

@@ -2,6 +2,7 @@ import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common'
 import type { Overview, OverviewProblem } from '../../../admin-api/index.js';
 import { systemClock } from '../../../common/async/index.js';
 import { ENGINE, type Engine, isDeadLetterTopic } from '../../../core/index.js';
+import { DelayService } from '../../delay/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
 import { DispatchersService } from '../dispatchers/index.js';
@@ -24,6 +25,7 @@ export class OverviewService implements OnApplicationBootstrap {
     @Inject(DispatchersService) private readonly dispatchers: DispatchersService,
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
     @Inject(RetentionService) private readonly retention: RetentionService,
+    @Inject(DelayService) private readonly delays: DelayService,
   ) {}
 
   onApplicationBootstrap(): void {
@@ -46,6 +48,9 @@ export class OverviewService implements OnApplicationBootstrap {
       ...storageProblems.map(({ topic, reason }): OverviewProblem => {
         const subject = topic === undefined ? 'The broker' : `Topic ${topic}`;
         return { kind: 'storage', severity: 'error', message: `${subject} rejects publishes: ${reason}`, topic };
+      }),
+      ...this.delays.problems.map(({ topic, reason }): OverviewProblem => {
+        return { kind: 'storage', severity: 'error', message: `The broker ${reason}`, topic };
       }),
       ...diskProblems(disk),
       ...dispatchers.flatMap(dispatcherProblems),

@@ -9,7 +9,8 @@ import {
   type TopicQuery,
   type TopicView,
 } from '../../../admin-api/index.js';
-import { ENGINE, type Engine, type EngineProblem, OperationError } from '../../../core/index.js';
+import { type EngineProblem, OperationError } from '../../../core/index.js';
+import { DispatcherSupervisor } from '../../dispatcher/index.js';
 import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import { HoldersService } from '../retention/holders.service.js';
 import { RetentionService } from '../retention/retention.service.js';
@@ -20,7 +21,7 @@ import { messageAt, searchMessages } from './message-search.js';
 @Injectable()
 export class TopicsService {
   constructor(
-    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(HoldersService) private readonly holders: HoldersService,
     @Inject(RetentionService) private readonly retention: RetentionService,
@@ -57,7 +58,7 @@ export class TopicsService {
       throw new OperationError(404, `topic ${topic} has no checkpoint of ${JSON.stringify(dispatcher)}`, 'dispatcher');
     if (position.isDefined)
       throw new OperationError(409, `dispatcher ${dispatcher} still delivers topic ${topic}`, 'dispatcher');
-    await this.engine.forget(dispatcher, topic);
+    await this.supervisor.forgetCheckpoints(dispatcher, topic);
     if (this.retention.heldByUnused.get(topic)?.name === dispatcher) this.retention.heldByUnused.delete(topic);
   }
 

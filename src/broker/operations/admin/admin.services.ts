@@ -5,6 +5,7 @@ import {
   DispatchersService,
   JobsService,
   AuditService,
+  NodesService,
   OverviewService,
   RetentionService,
   TopicsService,
@@ -24,6 +25,7 @@ export const ADMIN_PATH = 'admin/v1';
 export class AdminServices {
   constructor(
     @Inject(OverviewService) readonly overview: OverviewService,
+    @Inject(NodesService) readonly nodes: NodesService,
     @Inject(TopicsService) readonly topics: TopicsService,
     @Inject(RetentionService) readonly retention: RetentionService,
     @Inject(DispatchersService) readonly dispatchers: DispatchersService,

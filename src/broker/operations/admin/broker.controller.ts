@@ -1,5 +1,5 @@
 import { Controller, Get, Inject, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
-import type { Session } from '../../../admin-api/index.js';
+import { pageByName, type Session } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { AdminEndpoint } from './admin.endpoint.js';
 import { ADMIN_PATH, AdminServices } from './admin.services.js';
@@ -25,6 +25,13 @@ export class BrokerController {
   @Get('overview')
   overview(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', () => this.services.overview.get());
+  }
+
+  @Get('nodes')
+  nodes(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', async (exchange) =>
+      pageByName(await this.services.nodes.all(), ({ id }) => id, exchange.query(PAGE_QUERY)),
+    );
   }
 
   @Get('audit')

@@ -25,6 +25,9 @@ export class Instruments {
   readonly paused = this.gauge('dispatcher_paused', '1 if the dispatcher is paused.', 'dispatcher');
   readonly stuck = this.gauge('stuck_topics', 'Topics whose next message has failed.', 'dispatcher');
   readonly deadLettersOpen = this.gauge('dead_letters_open', 'Unresolved dead letters.', 'dispatcher');
+  readonly nodes = this.gauge('nodes', 'Live nodes of the broker.');
+  readonly nodeTopics = this.gauge('node_topics', 'Topics that this node delivers.', 'dispatcher');
+  readonly nodeRole = this.gauge('node_role', '1 for each role that this node has.', 'role');
 
   constructor(
     private readonly prom: PromClient,

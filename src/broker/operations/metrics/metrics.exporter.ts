@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { DispatcherView } from '../../../admin-api/index.js';
 import { loadPromClient } from '../../../common/telemetry/index.js';
-import { ENGINE, type Engine, isDeadLetterTopic } from '../../../core/index.js';
+import { ENGINE, type Engine, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
 import { DelayService } from '../../delay/index.js';
-import { DispatcherRegistry } from '../../dispatcher/index.js';
-import { DeadLettersService, DispatchersService, RetentionService } from '../../management/index.js';
+import { DispatcherRegistry, newCounters } from '../../dispatcher/index.js';
+import { DeadLettersService, DispatchersService, NodesService, RetentionService } from '../../management/index.js';
 import { PublishBodyReader } from '../../publish/index.js';
 import { OPERATIONS_SETTINGS, type OperationsSettings } from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
@@ -43,6 +43,7 @@ export class MetricsExporter {
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
     @Inject(RetentionService) private readonly retention: RetentionService,
     @Inject(DelayService) private readonly delays: DelayService,
+    @Inject(NodesService) private readonly nodes: NodesService,
   ) {
     this.labels = new TopicLabels(metrics.topics);
   }
@@ -81,24 +82,52 @@ export class MetricsExporter {
   private async collect(): Promise<string> {
     await this.open();
     const instruments = await (this.opening as Promise<Instruments>);
-    await this.copyStorage(instruments);
-    this.copyDelays(instruments);
-    const { deliveries, lag, lagSeconds, paused, stuck, deadLettersOpen } = instruments;
-    const views = await this.dispatchers.all();
+    const { lag, lagSeconds, paused, stuck, deadLettersOpen, nodes, nodeTopics, nodeRole } = instruments;
     // Also drops the series of removed dispatchers.
-    for (const each of [deliveries, lag, lagSeconds, paused, stuck, deadLettersOpen]) each.reset();
-    for (const view of views) {
-      const dispatcher = view.name;
+    const shared = [lag, lagSeconds, paused, stuck, deadLettersOpen, nodes, nodeTopics, nodeRole];
+    for (const each of shared) each.reset();
+    try {
+      await this.engine.refresh();
+      await this.copyDispatchers(instruments);
+      await this.copyNodes(instruments);
+    } catch (error) {
+      // An unreachable engine must not hide mmmq_storage_problems, which reports it.
+      if (!(error instanceof MmmqError)) throw error;
+    }
+    await this.copyStorage(instruments);
+    this.copyDeliveries(instruments);
+    this.copyDelays(instruments);
+    return instruments.registry.metrics();
+  }
+
+  /** Counters are those of this node, so that a sum over the nodes is the total. */
+  private copyDeliveries({ deliveries }: Instruments): void {
+    deliveries.reset();
+    for (const { name: dispatcher, currentRun } of this.registry.dispatchers) {
+      const counters = currentRun?.counters ?? newCounters();
       for (const [counter, outcome] of Object.entries(OUTCOMES))
-        deliveries.inc({ dispatcher, outcome }, view.counters[counter as keyof typeof OUTCOMES]);
+        deliveries.inc({ dispatcher, outcome }, counters[counter as keyof typeof OUTCOMES]);
+    }
+  }
+
+  private async copyDispatchers({ lag, lagSeconds, paused, stuck, deadLettersOpen }: Instruments): Promise<void> {
+    for (const view of await this.dispatchers.all()) {
+      const dispatcher = view.name;
       for (const [topic, count] of await this.lagByLabel(view)) lag.set({ dispatcher, ...labelOf(topic) }, count);
       lagSeconds.set({ dispatcher }, view.oldestAgeMs / 1000);
       paused.set({ dispatcher }, Number(view.paused));
       stuck.set({ dispatcher }, view.stuckTopics);
-      deadLettersOpen.set({ dispatcher }, 0);
     }
     for (const [dispatcher, count] of this.deadLetters.openCounts()) deadLettersOpen.set({ dispatcher }, count);
-    return instruments.registry.metrics();
+  }
+
+  private async copyNodes({ nodes, nodeTopics, nodeRole }: Instruments): Promise<void> {
+    const all = await this.nodes.all();
+    const self = all.find(({ isSelf }) => isSelf);
+    nodes.set(all.length);
+    for (const { name } of this.registry.dispatchers) nodeTopics.set({ dispatcher: name }, 0);
+    for (const { name, topics } of self?.dispatchers ?? []) nodeTopics.set({ dispatcher: name }, topics);
+    for (const role of self?.roles ?? []) nodeRole.set({ role }, 1);
   }
 
   private async copyStorage(instruments: Instruments): Promise<void> {

@@ -40,6 +40,13 @@ const TOPIC_COLUMNS: readonly Column<SubscriptionView>[] = [
   },
 ];
 
+const NODE_COLUMN: Column<SubscriptionView> = {
+  title: 'Node',
+  kind: 'narrow',
+  isOptional: true,
+  cell: ({ node }) => <span class="mono">{visible(node ?? '–')}</span>,
+};
+
 type StuckRow = StuckMessage & { readonly topic: string; readonly reason: string };
 
 /** A dispatcher's stuck messages, and its position in each topic. */
@@ -83,6 +90,7 @@ export function Subscriptions({ dispatcher }: { readonly dispatcher: DispatcherD
       ),
     },
   ];
+  const topicColumns = items.some(({ node }) => node !== undefined) ? [...TOPIC_COLUMNS, NODE_COLUMN] : TOPIC_COLUMNS;
   const noTopic = (
     <Empty icon="topics" title="No topic matches yet">
       The dispatcher starts to deliver when a message is published to a topic that matches its patterns.
@@ -102,7 +110,7 @@ export function Subscriptions({ dispatcher }: { readonly dispatcher: DispatcherD
         </Card>
       )}
       <Card title="Topics">
-        <Table label="Topics" columns={TOPIC_COLUMNS} rows={items} keyOf={({ topic }) => topic} empty={noTopic} />
+        <Table label="Topics" columns={topicColumns} rows={items} keyOf={({ topic }) => topic} empty={noTopic} />
         <Pager next={next} />
       </Card>
     </>

@@ -10,6 +10,7 @@ import { Card } from '../../ui/card.js';
 import { Screen } from '../../ui/screen.js';
 import { Stats } from '../../ui/stats.js';
 import { DispatchersTable } from '../dispatchers/dispatchers-table.js';
+import { Nodes } from './nodes.js';
 import { Problems } from './problems.js';
 
 const SHOWN_DISPATCHERS = 8;
@@ -57,6 +58,8 @@ export function OverviewScreen(): VNode {
       >
         <DispatchersTable dispatchers={dispatchers.slice(0, SHOWN_DISPATCHERS)} />
       </Card>
+      {/* An engine with a disk of its own has one node. */}
+      {overview.disk === null && <Nodes />}
     </Screen>
   );
 }

@@ -1,0 +1,45 @@
+import type { VNode } from 'preact';
+import type { NodeView, Page } from '../../../admin-api/index.js';
+import { useGet } from '../../api/use-load.js';
+import { count } from '../../format/numbers.js';
+import { visible } from '../../format/visible.js';
+import { Card } from '../../ui/card.js';
+import { Chips } from '../../ui/chips.js';
+import { type Column, Table } from '../../ui/table.js';
+import { Time } from '../../ui/time.js';
+import { WhenLoaded } from '../../ui/when-loaded.js';
+
+const COLUMNS: readonly Column<NodeView>[] = [
+  {
+    title: 'Node',
+    cell: ({ id, host }) => (
+      <>
+        <strong>{visible(id)}</strong>
+        <div class="hint">{visible(host)}</div>
+      </>
+    ),
+  },
+  {
+    title: 'Topics by dispatcher',
+    cell: ({ dispatchers }) => listOf(dispatchers.map(({ name, topics }) => `${name}: ${count(topics)}`)),
+  },
+  { title: 'Roles', cell: ({ roles }) => listOf(roles) },
+  { title: 'Started', isOptional: true, cell: ({ startedAt }) => <Time at={startedAt} isRelative /> },
+];
+
+/** The live nodes and the work of each. */
+export function Nodes(): VNode {
+  return (
+    <Card title="Nodes">
+      <WhenLoaded loaded={useGet<Page<NodeView>>('nodes')}>
+        {({ items }) => (
+          <Table isStacked label="Nodes" columns={COLUMNS} rows={items} keyOf={({ id }) => id} empty={null} />
+        )}
+      </WhenLoaded>
+    </Card>
+  );
+}
+
+function listOf(values: readonly string[]): VNode {
+  return values.length === 0 ? <span class="muted">–</span> : <Chips values={values} />;
+}
