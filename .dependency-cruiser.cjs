@@ -46,6 +46,8 @@ const ALLOWED_IN_BROKER = {
   settings: [],
   storage: ['settings'],
   engine: ['settings'],
+  migration: ['settings', 'storage', 'engine'],
+  transactions: ['settings', 'topic-queue', 'delay'],
   'topic-queue': ['settings'],
   dispatcher: ['settings', 'topic-queue'],
   delay: ['settings', 'topic-queue'],
@@ -58,7 +60,7 @@ const ALLOWED_IN_BROKER = {
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS =
-  '^src/(broker/storage/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
+  '^src/(broker/migration|broker/storage/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
 /** These are built from the folders of `kafka`, each through its own index. */
 const KAFKA_CLIENTS = '^src/(kafka-consumer|engines/kafka)/';
@@ -111,7 +113,11 @@ module.exports = {
         { path: `^${folder}/`, pathNot: [`^${folder}/index\\.ts$`, TOOL_ENTRY_POINTS] },
       ),
     ),
-    rule('only-the-cli-imports-tools', { path: '^src/', pathNot: ['^src/cli/'] }, { path: TOOL_ENTRY_POINTS }),
+    rule(
+      'only-the-cli-imports-tools',
+      { path: '^src/', pathNot: ['^src/(cli|broker/migration)/'] },
+      { path: TOOL_ENTRY_POINTS },
+    ),
     rule(
       'the-cli-works-without-a-running-broker',
       { path: '^src/cli/' },

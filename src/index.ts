@@ -71,3 +71,4 @@ export {
   TopicQueueState,
   type TopicQueue,
 } from './broker/topic-queue/index.js';
+export { TransactionalPublisher, type StagedReceipt } from './broker/transactions/index.js';

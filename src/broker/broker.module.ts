@@ -29,6 +29,7 @@ import { SchedulesModule } from './schedules/index.js';
 import { BROKER_SETTINGS, type BrokerOptions, type BrokerSettings, brokerSettings } from './settings/index.js';
 import { MAX_FILES_IN_USE, StorageModule } from './storage/index.js';
 import { TopicQueueModule } from './topic-queue/index.js';
+import { TransactionalPublisher } from './transactions/index.js';
 
 /** Options of the publish routes. */
 export interface BrokerRouteOptions {
@@ -157,7 +158,22 @@ export function brokerOn(settings: DynamicModule, path: string | undefined): Dyn
     global: true,
     imports: [settings, storage, topicQueues, delays, dispatchers, management, schedules],
     controllers: path === undefined ? [] : [messagesControllerAt(path)],
-    providers: [PublishBodyReader, ...(path === undefined ? [] : routeProviders(path)), openFilesCheck],
-    exports: [settings, storage, topicQueues, delays, dispatchers, management, schedules, PublishBodyReader],
+    providers: [
+      PublishBodyReader,
+      ...(path === undefined ? [] : routeProviders(path)),
+      openFilesCheck,
+      TransactionalPublisher,
+    ],
+    exports: [
+      settings,
+      storage,
+      topicQueues,
+      delays,
+      dispatchers,
+      management,
+      schedules,
+      PublishBodyReader,
+      TransactionalPublisher,
+    ],
   };
 }

@@ -68,3 +68,11 @@ export {
   postgresAddress,
   postgresUrlProblem,
 } from './postgres-names.js';
+export {
+  stagingOf,
+  type CommittedMessage,
+  type StagedMessage,
+  type StagedPublisher,
+  type Staging,
+  type StagingTransaction,
+} from './staging.port.js';

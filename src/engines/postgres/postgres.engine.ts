@@ -25,11 +25,13 @@ import { Database, type EngineLogger } from './database.js';
 import { Group, ROLE_PREFIX } from './group.js';
 import { Lease, PostgresClaim } from './lease.js';
 import type { PostgresOptions } from './postgres.options.js';
+import { PostgresStaging } from './postgres.staging.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
 import { prepareSchema, unusable } from './schema/index.js';
 
 /** The engine on PostgreSQL. Any number of nodes share one schema. docs/internals/postgres-engine.md explains it. */
 export class PostgresEngine implements Engine {
+  readonly staging: PostgresStaging;
   private readonly database: Database;
   private readonly feed: ChangeFeed;
   private readonly coordinator: Coordinator;
@@ -49,10 +51,11 @@ export class PostgresEngine implements Engine {
         this.coordinator.topicsAdded();
       },
       claimsChanged: () => this.coordinator.claimsChanged(),
-      messagesStaged: () => undefined,
+      messagesStaged: () => this.staging.messagesStaged(),
       serverChanged: () => this.coordinator.session.end(),
     });
     this.coordinator = new Coordinator(this.database, this.feed.topics, logger);
+    this.staging = new PostgresStaging(this.feed, this);
   }
 
   get control(): ControlStore {
@@ -188,7 +191,7 @@ export class PostgresEngine implements Engine {
   }
 
   private async shutDown(): Promise<void> {
-    await this.feed.control.close();
+    await Promise.all([this.feed.control.close(), this.staging.stop()]);
     await this.coordinator.close();
     // The database is marked as closed first, so that no call starts that would wait for the feed.
     await Promise.all([this.database.close(), this.feed.stop()]);

@@ -1,0 +1,1 @@
+export { TransactionalPublisher, type StagedReceipt } from './transactional.publisher.js';

@@ -1,0 +1,39 @@
+import type { Engine, Membership } from './engine.port.js';
+
+/** An application's open transaction. The adapters in common/postgres implement it. */
+export interface StagingTransaction {
+  query(text: string, values: readonly string[]): Promise<unknown>;
+}
+
+export interface StagedMessage {
+  readonly topic: string;
+  readonly isDelayed: boolean;
+  /** The JSON of a valid publish, with an id. */
+  readonly body: string;
+}
+
+/** A staged message that is ready to be published. */
+export interface CommittedMessage {
+  readonly topic: string;
+  readonly id: string;
+}
+
+/** How the broker publishes staged messages. */
+export interface StagedPublisher<M extends CommittedMessage> {
+  /** @throws {MmmqError} REFUSED if the body is not a valid publish */
+  parse(body: Buffer): M;
+  /** Publishes in order. A rejection with the code REFUSED is final, and any other is retried. */
+  publish(messages: readonly M[]): Promise<readonly PromiseSettledResult<unknown>[]>;
+}
+
+/** What an engine offers if it can share a transaction with the application. */
+export interface Staging {
+  /** Writes the messages in the transaction. It takes no lock that another publisher needs. */
+  stage(transaction: StagingTransaction, messages: readonly StagedMessage[]): Promise<void>;
+  /** Offers to publish the messages of committed transactions. One node does so at a time. */
+  drain<M extends CommittedMessage>(publisher: StagedPublisher<M>): Membership;
+}
+
+export function stagingOf(engine: Engine & { readonly staging?: Staging }): Staging | undefined {
+  return engine.staging;
+}

@@ -1,0 +1,178 @@
+import { serverErrorOf } from '../../common/postgres/index.js';
+import {
+  type CommittedMessage,
+  type Engine,
+  ErrorCode,
+  errorMessage,
+  type Leadership,
+  type Membership,
+  MmmqError,
+  type StagedMessage,
+  type StagedPublisher,
+  type Staging,
+  type StagingTransaction,
+} from '../../core/index.js';
+import { textArray } from './array-values.js';
+import { Loop } from './loop.js';
+import type { LogContext } from './postgres.topic-log.js';
+
+const ROLE = 'transactions';
+const RETRY_MS = 1000;
+/** The feed wakes the loop earlier if there is work. */
+const IDLE_MS = 60_000;
+const PASS = { count: 1000, bytes: 8 * 1024 * 1024 };
+
+/** The messages of one queue keep their order. A topic's delayed messages have a queue of their own. */
+const QUEUE = "concat(topic, CASE WHEN is_delayed THEN ' (delayed)' END)";
+const NEXT_ROWS = `SELECT id, queue, is_delayed, encode(body, 'hex') FROM (
+    SELECT *, sum(octet_length(body)) OVER (ORDER BY id) - octet_length(body) AS earlier_bytes FROM (
+      SELECT id, ${QUEUE} AS queue, is_delayed, body FROM staged
+      WHERE rejection IS NULL AND ${QUEUE} <> ALL ($1) ORDER BY id LIMIT ${PASS.count}) first_rows
+  ) sized WHERE earlier_bytes < ${PASS.bytes} ORDER BY id`;
+
+interface Waiting<M> {
+  readonly rowId: string;
+  readonly queue: string;
+  readonly isDelayed: boolean;
+  readonly message: M;
+}
+
+/**
+ * Messages in the application's transaction. An offset would need the topic's lock until the commit, so they wait in
+ * the table `staged`, and one node publishes them afterwards. The append deletes the rows in its own transaction.
+ */
+export class PostgresStaging implements Staging {
+  private loop: Loop | undefined;
+  private membership: Promise<Membership> | undefined;
+  private leadership: Leadership | undefined;
+  /** When each failing queue is tried again. */
+  private readonly retryAtMs = new Map<string, number>();
+
+  constructor(
+    private readonly context: LogContext,
+    private readonly engine: Pick<Engine, 'lead'>,
+  ) {}
+
+  async stage(transaction: StagingTransaction, messages: readonly StagedMessage[]): Promise<void> {
+    const { schema } = this.context.database.options;
+    try {
+      // The insert takes the same lock, which is shared. This statement fails outside a transaction.
+      await transaction.query(`LOCK TABLE "${schema}".staged IN ROW EXCLUSIVE MODE`, []);
+      await transaction.query(
+        `INSERT INTO "${schema}".staged (topic, is_delayed, body)
+        SELECT item ->> 'topic', (item ->> 'isDelayed')::boolean, convert_to(item ->> 'body', 'UTF8')
+        FROM json_array_elements($1::text::json) WITH ORDINALITY AS given (item, n) ORDER BY n`,
+        [JSON.stringify(messages)],
+      );
+    } catch (error) {
+      throw stagingFailure(error, schema);
+    }
+  }
+
+  drain<M extends CommittedMessage>(publisher: StagedPublisher<M>): Membership {
+    const loop = new Loop(() => this.pass(publisher), RETRY_MS);
+    this.loop = loop;
+    loop.start();
+    return { leave: () => this.stop() };
+  }
+
+  /** A node offers to lead only once there is work, so a broker without such messages shows no role. */
+  messagesStaged(): void {
+    if (this.loop === undefined) return;
+    this.membership ??= this.engine.lead(ROLE, (leadership) => {
+      this.leadership = leadership;
+      this.loop?.wake();
+    });
+    this.loop.wake();
+  }
+
+  async stop(): Promise<void> {
+    const { loop } = this;
+    this.loop = undefined;
+    await loop?.stop();
+    await (await this.membership)?.leave();
+    this.membership = undefined;
+  }
+
+  private async pass<M extends CommittedMessage>(publisher: StagedPublisher<M>): Promise<number> {
+    if (this.leadership?.isHeld() !== true) return IDLE_MS;
+    const { database } = this.context;
+    const paused = [...this.retryAtMs].filter(([, atMs]) => atMs > performance.now()).map(([queue]) => queue);
+    const rows = await database.query(NEXT_ROWS, [textArray(paused)], PASS);
+    const waiting: Waiting<M>[] = [];
+    for (const [rowId, queue, isDelayed, hex] of rows as [string, string, string, string][]) {
+      try {
+        waiting.push({ rowId, queue, isDelayed: isDelayed === 't', message: publisher.parse(Buffer.from(hex, 'hex')) });
+      } catch (error) {
+        await this.reject(rowId, queue, error);
+      }
+    }
+    if (waiting.length > 0) await this.settle(waiting, await this.publish(publisher, waiting));
+    return rows.length > 0 ? 0 : IDLE_MS;
+  }
+
+  private async publish<M extends CommittedMessage>(
+    publisher: StagedPublisher<M>,
+    waiting: readonly Waiting<M>[],
+  ): Promise<readonly PromiseSettledResult<unknown>[]> {
+    const { staged } = this.context;
+    for (const { rowId, isDelayed, message } of waiting) {
+      const rowIds = staged.get(message.topic) ?? new Map<string, string>();
+      if (!isDelayed && !rowIds.has(message.id)) staged.set(message.topic, rowIds.set(message.id, rowId));
+    }
+    try {
+      return await publisher.publish(waiting.map(({ message }) => message));
+    } finally {
+      staged.clear();
+    }
+  }
+
+  /** Deletes the rows that no append has deleted: duplicates and delayed messages. Their ids make a repeat harmless. */
+  private async settle(
+    waiting: readonly Waiting<unknown>[],
+    outcomes: readonly PromiseSettledResult<unknown>[],
+  ): Promise<void> {
+    const done: string[] = [];
+    for (const [index, outcome] of outcomes.entries()) {
+      const { rowId, queue } = waiting[index] as Waiting<unknown>;
+      if (outcome.status === 'fulfilled') {
+        done.push(rowId);
+        this.retryAtMs.delete(queue);
+      } else if ((outcome.reason as Partial<MmmqError>).code === ErrorCode.REFUSED) {
+        await this.reject(rowId, queue, outcome.reason);
+      } else {
+        if (!this.retryAtMs.has(queue))
+          this.context.logger.warn(`committed messages for ${queue} must wait: ${errorMessage(outcome.reason)}`);
+        this.retryAtMs.set(queue, performance.now() + RETRY_MS);
+      }
+    }
+    await this.context.database.query('DELETE FROM staged WHERE id = ANY ($1)', [textArray(done)]);
+  }
+
+  /** The transaction has committed, so the row is kept for an operator. */
+  private async reject(rowId: string, queue: string, error: unknown): Promise<void> {
+    const { database, logger } = this.context;
+    await database.query('UPDATE staged SET rejection = $2 WHERE id = $1', [rowId, errorMessage(error)]);
+    logger.error(
+      `a committed message for ${queue} cannot be published: ${errorMessage(error)}; ` +
+        `it is row ${rowId} of ${database.options.schema}.staged`,
+    );
+  }
+}
+
+/** Other errors stay unchanged, because the application may retry on a serialization failure or a deadlock. */
+function stagingFailure(error: unknown, schema: string): unknown {
+  const failure = (problem: string): MmmqError =>
+    new MmmqError(ErrorCode.INVALID_VALUE, `cannot publish in this transaction: ${problem}`, { cause: error });
+  switch (serverErrorOf(error).sqlState) {
+    case '25P01':
+      return failure('the connection has no open transaction; pass the one that ran BEGIN, and not a pool');
+    case '3F000':
+    case '42P01':
+      return failure(`its database has no table ${schema}.staged; it must use the database of the broker's engine`);
+    case '42501':
+      return failure(`its role needs USAGE on schema ${schema} and INSERT on ${schema}.staged; grant them`);
+    default:
+      return error;
+  }
+}

@@ -1,0 +1,184 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import type { INestApplication } from '@nestjs/common';
+import { Client } from 'pg';
+import { DelayService } from '../../src/broker/delay/index.js';
+import { pgTransaction } from '../../src/common/postgres/index.js';
+import {
+  type BrokerOptions,
+  ErrorCode,
+  type MessageDraft,
+  messageOf,
+  TopicQueueService,
+  TransactionalPublisher,
+} from '../../src/index.js';
+import { brokerApplication } from '../support/broker-application.js';
+import { MemoryEngine } from '../support/memory-engine.js';
+import { newSchemaName, sql, untilTrue } from '../support/postgres-engine.js';
+import { PostgresServer } from '../support/postgres-server.js';
+
+let server: PostgresServer;
+let url: string;
+let schema: string;
+const stops: (() => Promise<unknown>)[] = [];
+
+beforeAll(async () => {
+  server = await PostgresServer.start();
+  url = await server.createDatabase();
+});
+beforeEach(() => void (schema = newSchemaName()));
+afterEach(async () => {
+  for (const stop of stops.splice(0).toReversed()) await stop();
+});
+afterAll(() => server.stop());
+
+async function start(
+  broker: BrokerOptions = {},
+): Promise<{ app: INestApplication; publisher: TransactionalPublisher }> {
+  const postgres = { url, schema, pollIntervalMs: 10, timeoutMs: 30_000 };
+  const { app } = await brokerApplication({ broker: { engine: 'postgres', postgres, ...broker } });
+  stops.push(() => app.close());
+  return { app, publisher: app.get(TransactionalPublisher) };
+}
+
+async function begin(address = url): Promise<Client> {
+  const client = new Client({ connectionString: address });
+  await client.connect();
+  stops.push(() => client.end());
+  await client.query('BEGIN');
+  return client;
+}
+
+async function commit(publisher: TransactionalPublisher, ...drafts: MessageDraft[]): Promise<void> {
+  const client = await begin();
+  await publisher.publishAll(pgTransaction(client), drafts);
+  await client.query('COMMIT');
+}
+
+async function stored(topic = 't'): Promise<Record<string, unknown>[]> {
+  const rows = await sql(
+    url,
+    `SELECT convert_from(payload, 'UTF8')::json FROM ${schema}.messages JOIN ${schema}.topics ON id = topic_id
+    WHERE name = $1 ORDER BY log_offset`,
+    [topic],
+  );
+  return rows.flat() as Record<string, unknown>[];
+}
+
+const contents = async (topic?: string): Promise<unknown[]> => (await stored(topic)).map(({ content }) => content);
+const staged = async (): Promise<unknown[]> => (await sql(url, `SELECT rejection FROM ${schema}.staged`)).flat();
+const untilDrained = (): Promise<void> => untilTrue(async () => !(await staged()).includes(null));
+
+describe("a publish in the application's transaction", () => {
+  it('is stored after a commit and not after a rollback, and blocks no other publisher meanwhile', async () => {
+    const { app, publisher } = await start();
+    const [slow, rolledBack] = [await begin(), await begin()];
+    const draft = { topic: 't', content: 'slow \u0000 é', key: 'k', headers: { tenant: 'a' }, ttlMs: 1000 };
+    const { id } = await publisher.publish(pgTransaction(slow), draft);
+    await publisher.publish(pgTransaction(rolledBack), { topic: 't', content: 'rolled back' });
+    await app.get(TopicQueueService).append(messageOf({ topic: 't', content: 'direct' }));
+    await commit(publisher, { topic: 't', content: 'quick' });
+    await untilDrained();
+    await rolledBack.query('ROLLBACK');
+    await slow.query('COMMIT');
+    await untilDrained();
+    expect(await stored()).toMatchObject([{ content: 'direct' }, { content: 'quick' }, { ...draft, id }]);
+  });
+
+  it('keeps its order on two nodes, and is stored once', async () => {
+    const nodes = [await start(), await start()];
+    const numbers = Array.from({ length: 2500 }, (_, index) => index);
+    for (const [index, { publisher }] of nodes.entries())
+      await commit(
+        publisher,
+        ...numbers.slice(1250 * index, 1250 * (index + 1)).map((content) => ({ topic: 't', content })),
+      );
+    await untilDrained();
+    expect(await contents()).toEqual(numbers);
+  });
+
+  it('leaves the table in the transaction of its append', async () => {
+    const { publisher } = await start();
+    await sql(
+      url,
+      `CREATE TABLE ${schema}.deletions (by xid8);
+      CREATE FUNCTION ${schema}.note() RETURNS trigger LANGUAGE plpgsql AS
+        'BEGIN INSERT INTO deletions VALUES (pg_current_xact_id()); RETURN NULL; END';
+      CREATE TRIGGER note AFTER DELETE ON ${schema}.staged FOR EACH ROW EXECUTE FUNCTION ${schema}.note()`,
+    );
+    await commit(publisher, { topic: 't', content: 1 });
+    await untilDrained();
+    expect(await sql(url, `SELECT by = changed_by FROM ${schema}.deletions, ${schema}.heads`)).toEqual([[true]]);
+  });
+
+  it('shares the id window, and keeps a conflicting message for an operator', async () => {
+    const { app, publisher } = await start();
+    await app.get(TopicQueueService).append(messageOf({ topic: 't', id: 'a', content: 1 }));
+    const drafts = [
+      ['a', 1],
+      ['a', 2],
+      ['b', 3],
+      ['b', 3],
+    ] as const;
+    await commit(publisher, ...drafts.map(([id, content]) => ({ topic: 't', id, content })));
+    await untilDrained();
+    expect([await contents(), await staged()]).toEqual([[1, 3], [expect.stringContaining('offset 0')]]);
+  });
+
+  it('can be delayed and cancelled', async () => {
+    const { app, publisher } = await start();
+    await commit(
+      publisher,
+      { topic: 't', id: 'later', content: 'later', deliverAt: new Date(Date.now() + 3_600_000) },
+      { topic: 't', content: 'soon', delayMs: 20 },
+    );
+    await untilTrue(async () => (await contents()).length > 0);
+    expect([await contents(), await app.get(DelayService).cancel('t', 'later')]).toEqual([['soon'], true]);
+  });
+
+  it('waits while its topic cannot be created, without holding up other topics', async () => {
+    const first = await start({ topics: { maxCount: 1 } });
+    await commit(first.publisher, { topic: 't', content: 1 }, { topic: 'u', content: 2 });
+    await commit(first.publisher, { topic: 't', content: 3 });
+    await untilTrue(async () => (await contents()).length === 2);
+    expect(await staged()).toEqual([null]);
+    await first.app.close();
+    await start();
+    await untilDrained();
+    expect(await contents('u')).toEqual([2]);
+  });
+
+  it.each<[Partial<MessageDraft>, number]>([
+    [{ topic: 'a..b' }, 400],
+    [{ content: 'x'.repeat(200) }, 413],
+    [{ delayMs: 2000 }, 400],
+  ])('is rejected before anything is written if it is invalid (%#)', async (fields, status) => {
+    const { publisher } = await start({ message: { maxBytes: 200 }, delay: { maxMs: 1000 } });
+    const client = await begin();
+    const drafts = [
+      { topic: 't', content: 1 },
+      { topic: 't', content: 2, ...fields },
+    ];
+    await expect(publisher.publishAll(pgTransaction(client), drafts)).rejects.toMatchObject({ status });
+    expect((await client.query(`SELECT FROM ${schema}.staged`)).rowCount).toBe(0);
+  });
+
+  it('says what is wrong with the transaction, its database, its role or the engine', async () => {
+    const { publisher } = await start();
+    const draft = { topic: 't', content: 1 };
+    const publish = (client: Client): Promise<unknown> => publisher.publish(pgTransaction(client), draft);
+    const ended = await begin();
+    await ended.query('COMMIT');
+    await expect(publish(ended)).rejects.toThrow('has no open transaction');
+    await expect(publish(await begin(await server.createDatabase()))).rejects.toThrow('must use the database of');
+    const role = await server.createRole(url);
+    await expect(publish(await begin(role.url))).rejects.toThrow('needs USAGE on schema');
+    await sql(url, `GRANT USAGE ON SCHEMA ${schema} TO ${role.name}; GRANT INSERT ON ${schema}.staged TO ${role.name}`);
+    await expect(publish(await begin(role.url))).resolves.toMatchObject({ topic: 't' });
+
+    const { app } = await brokerApplication({ engine: new MemoryEngine() });
+    stops.push(() => app.close());
+    await expect(app.get(TransactionalPublisher).publish(pgTransaction(ended), draft)).rejects.toMatchObject({
+      code: ErrorCode.INVALID_SETTINGS,
+    });
+  });
+});
