@@ -11,6 +11,7 @@ import { ExitCode } from './exit-code.js';
 import { escapeControls } from './format-lines.js';
 import { addInboxCommands } from './inbox/index.js';
 import { DEFAULT_SETTINGS_FILE, initCommand } from './init.command.js';
+import { addMigrateCommand } from './migrate.command.js';
 import { addOutboxCommands } from './outbox.commands.js';
 import { repairCommand, type RepairOptions } from './repair.command.js';
 import { startCommand } from './start.command.js';
@@ -115,6 +116,7 @@ function createProgram(
     );
 
   addBackupCommand(program, fileSystem, terminal, setExitCode);
+  addMigrateCommand(program, fileSystem, terminal, shell.env, setExitCode);
 
   const contracts = contractsCommand(fileSystem, terminal, setExitCode);
   // Commands attached with `addCommand` do not inherit the program's settings.

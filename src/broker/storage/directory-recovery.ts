@@ -8,6 +8,7 @@ import { forEachTopic } from './for-each-topic.js';
 import { problemInPlaceOfTopic } from './in-place-of-topic.js';
 import {
   assertNoIncompleteBackup,
+  assertNotMoved,
   NOTHING_SYNCED,
   StartRefusedError,
   TopicInspection,
@@ -52,6 +53,7 @@ export class DirectoryRecovery {
     const dirs: string[] = [];
     const entries = await fileSystem.list(this.rootDir);
     assertNoIncompleteBackup(this.rootDir, entries);
+    assertNotMoved(this.rootDir, entries);
     for (const entry of entries) {
       if (entry.kind === 'directory' && (topicProblem(entry.name) === undefined || isInternalLog(entry.name)))
         dirs.push(entry.name);

@@ -5,6 +5,7 @@ import { ENGINE, type Engine } from '../../core/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { CheckpointStore } from './checkpoint/index.js';
 import { FileEngine } from './file-engine.js';
+import { assertNothingLeftBehind } from './recovery/index.js';
 import { OffsetIndexStore, SegmentStore } from './segment/index.js';
 
 /** Nest token of the {@link FileSystem} used for all access to the data directory. */
@@ -58,7 +59,7 @@ export class StorageModule {
             checkpoints: CheckpointStore,
             lockWaitMs: number | undefined,
           ) =>
-            (await otherEngine?.(broker)) ??
+            (await insteadOfFiles(await otherEngine?.(broker), files.fileSystem, broker)) ??
             new FileEngine(
               {
                 fileSystem: files.fileSystem,
@@ -88,4 +89,13 @@ export class StorageModule {
       exports: [ENGINE],
     };
   }
+}
+
+async function insteadOfFiles(
+  engine: Engine | undefined,
+  fileSystem: FileSystem,
+  settings: BrokerSettings,
+): Promise<Engine | undefined> {
+  if (engine !== undefined) await assertNothingLeftBehind(fileSystem, settings.storage.rootDir, settings.engine);
+  return engine;
 }

@@ -6,3 +6,4 @@ export type { Repair, TopicFindings } from './topic-findings.js';
 export { TopicInspection } from './topic.inspection.js';
 export { TopicRepair } from './topic.repair.js';
 export { TopicSync } from './topic.sync.js';
+export { assertNothingLeftBehind, assertNotMoved, MOVED_FILE_NAME } from './moved-directory.js';

@@ -1,0 +1,17 @@
+import { ErrorCode, type MigrationTarget, MmmqError } from '../../core/index.js';
+import { loadSharedEngine } from '../engine/index.js';
+import { loadSettings } from '../settings/index.js';
+
+/** Reads the settings as the standalone broker does, so the copy goes where the nodes will look for it. */
+export async function configuredTarget(
+  cwd: string,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<() => MigrationTarget> {
+  const shared = await loadSharedEngine(loadSettings({ cwd, env }).broker);
+  if (shared !== undefined) return () => shared.migrationTarget();
+  throw new MmmqError(
+    ErrorCode.INVALID_SETTINGS,
+    'the settings name no engine to migrate to: set mmmq.broker.engine to postgres or kafka, for example with ' +
+      'MMMQ_BROKER_ENGINE=postgres and MMMQ_BROKER_POSTGRES_URL',
+  );
+}

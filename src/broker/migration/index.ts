@@ -1,0 +1,2 @@
+export { configuredTarget } from './configured-target.js';
+export { migrate, undoMigration, type MigrationReport } from './migration.js';

@@ -1,0 +1,82 @@
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import type { MigrationReport } from '../broker/migration/index.js';
+import { NO_PROGRESS, pluralize, type Progress } from '../broker/storage/offline/index.js';
+import type { FileSystem } from '../common/file-system/index.js';
+import { ExitCode } from './exit-code.js';
+import { formatJson, formatLines } from './format-lines.js';
+import type { Terminal } from './terminal.js';
+
+interface MigrateOptions {
+  readonly config?: string;
+  readonly undo: boolean;
+  readonly json: boolean;
+}
+
+export function addMigrateCommand(
+  program: Command,
+  fileSystem: FileSystem,
+  terminal: Terminal,
+  env: Readonly<Record<string, string | undefined>>,
+  setExitCode: (outcome: ExitCode) => void,
+): void {
+  program
+    .command('migrate')
+    .description('copy the data directory of a stopped broker to the engine in the settings; run it again to resume')
+    .argument('<dir>', 'the data directory')
+    .option('-c, --config <file>', 'the settings file of the new nodes (default: config/mmmq.yaml, if it exists)')
+    .option('--undo', 'let a broker start on a moved directory again; nothing is copied back', false)
+    .option('--json', 'print the report as one JSON document', false)
+    .action(async (dir: string, { config, undo, json }: MigrateOptions) => {
+      // The other commands do not load Nest.
+      const { configuredTarget, migrate, undoMigration } = await import('../broker/migration/index.js');
+      const rootDir = resolve(dir);
+      if (undo) {
+        const wasMoved = await undoMigration(fileSystem, rootDir);
+        const line = wasMoved ? `A broker can start on ${rootDir} again.` : `${rootDir} is not marked as moved.`;
+        await terminal.print(json ? formatJson({ source: rootDir, wasMoved }, 2) : formatLines([line]));
+        return;
+      }
+      const report = await migrate({
+        fileSystem,
+        rootDir,
+        newTarget: await configuredTarget(
+          process.cwd(),
+          config === undefined ? env : { ...env, MMMQ_CONFIG_FILE: config },
+        ),
+        progress: terminal.progress === NO_PROGRESS ? progressInLines(terminal) : terminal.progress,
+        warn: (message) => terminal.note(`mmmq: ${message}`),
+      });
+      await terminal.print(json ? formatJson(report, 2) : formatLines(linesOf(report)));
+      setExitCode((report.moved?.corrupt ?? 0) > 0 ? ExitCode.FINDINGS : ExitCode.OK);
+    });
+}
+
+/** A migration often runs as a job without a terminal, whose log should show that it advances. */
+function progressInLines(terminal: Terminal): Progress {
+  let [total, done, tenths] = [0, 0, 0];
+  return {
+    begin: (totalBytes) => void (total = totalBytes),
+    add: (bytes) => {
+      done += bytes;
+      const reached = Math.min(10, Math.floor((10 * done) / total));
+      if (reached > tenths) terminal.note(`mmmq: ${10 * reached}% copied and verified`);
+      tenths = reached;
+    },
+    end: () => undefined,
+  };
+}
+
+function linesOf({ source, target, moved }: MigrationReport): string[] {
+  if (moved === undefined) return [`${source} has already been moved to ${target}.`];
+  const { topics, internalLogs, entries, resumed, corrupt, checkpoints, controlEntries } = moved;
+  const logs = `${pluralize(topics, 'topic')} and ${pluralize(internalLogs, 'internal log')}`;
+  return [
+    `Moved ${source} to ${target}, and verified the copy:`,
+    `  ${pluralize(entries, 'message')} in ${logs}`,
+    ...(resumed > 0 ? [`  ${resumed} of them were copied by an earlier run`] : []),
+    ...(corrupt > 0 ? [`  ${corrupt} of them were corrupt; they keep their offsets, and dispatchers skip them`] : []),
+    `  ${pluralize(checkpoints, 'checkpoint')} and ${pluralize(controlEntries, 'control record')}`,
+    'Start the nodes with the same settings. No broker starts on the directory now; --undo reverses that.',
+  ];
+}

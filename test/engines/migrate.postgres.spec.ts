@@ -1,0 +1,67 @@
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { Client } from 'pg';
+import { fileEngine } from '../support/file-engine.js';
+import { nodeProcesses } from '../support/node-process.js';
+import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
+import { PostgresServer } from '../support/postgres-server.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+import { describeMigration } from './migrate.suite.js';
+
+const CLI = join(import.meta.dirname, '../../dist/cli/main.js');
+
+let server: PostgresServer;
+let url: string;
+
+beforeAll(async () => {
+  server = await PostgresServer.start();
+  url = await server.createDatabase();
+});
+afterAll(() => server.stop());
+
+describeMigration('PostgreSQL', () => ({ engine: 'postgres', postgres: postgresOptions(url, newSchemaName()) }));
+
+describe('mmmq migrate', () => {
+  const spawn = nodeProcesses();
+  const temporaryDirectory = temporaryDirectories();
+
+  it('resumes after a kill in the middle of a topic', async () => {
+    const [cwd, schema] = [await temporaryDirectory(), newSchemaName()];
+    const { engine } = fileEngine(join(cwd, 'data'));
+    await engine.open();
+    await (await engine.create('t')).append(Array.from({ length: 12_000 }, (_, index) => Buffer.from(`${index}`)));
+    await engine.close();
+    const env = { MMMQ_BROKER_ENGINE: 'postgres', MMMQ_BROKER_POSTGRES_URL: url, MMMQ_BROKER_POSTGRES_SCHEMA: schema };
+    const command = { cwd, env, arguments: ['migrate', 'data'] };
+
+    const unconfigured = spawn(CLI, { ...command, env: {} });
+    expect([(await unconfigured.ended()).code, unconfigured.errors]).toEqual([2, expect.stringContaining('no engine')]);
+
+    // An uncommitted row with the key of a later message makes the copy wait there.
+    const preparing = postgresEngine(postgresOptions(url, schema));
+    await preparing.open();
+    await preparing.close();
+    const blocker = new Client({ connectionString: url });
+    await blocker.connect();
+    try {
+      await blocker.query(`BEGIN; INSERT INTO ${schema}.messages VALUES (7000, 0, 1, 0, NULL, '')`);
+      const killed = spawn(CLI, command);
+      await untilTrue(async () => Number((await sql(url, `SELECT next_offset FROM ${schema}.heads`))[0]?.[0]) > 0);
+      await killed.end('SIGKILL');
+    } finally {
+      await blocker.end();
+    }
+
+    const resumed = spawn(CLI, command);
+    expect([(await resumed.ended()).code, resumed.errors]).toEqual([0, expect.stringContaining('100% copied')]);
+    expect(resumed.output).toMatch(
+      /12000 messages in 1 topic.*\n {2}(5000|10000) of them were copied by an earlier run/,
+    );
+    expect(resumed.output).not.toContain(new URL(url).password || '@');
+    const equal = `SELECT count(*)::int FROM ${schema}.messages WHERE convert_from(payload, 'UTF8') = log_offset::text`;
+    expect(await sql(url, equal)).toEqual([[12_000]]);
+
+    const undo = spawn(CLI, { cwd, arguments: ['migrate', 'data', '--undo'] });
+    expect([(await undo.ended()).code, undo.output]).toEqual([0, expect.stringContaining('A broker can start')]);
+  });
+});

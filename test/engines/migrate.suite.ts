@@ -1,0 +1,205 @@
+import { createHash } from 'node:crypto';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { DelayService } from '../../src/broker/delay/index.js';
+import { loadSharedEngine, type SharedEngine } from '../../src/broker/engine/index.js';
+import { migrate, type MigrationReport, undoMigration } from '../../src/broker/migration/index.js';
+import { type BrokerOptions, brokerSettings } from '../../src/broker/settings/index.js';
+import { NO_PROGRESS, type Progress } from '../../src/broker/storage/offline/index.js';
+import { NodeFileSystem } from '../../src/common/file-system/index.js';
+import type { Claim, Engine, MigrationTarget, TopicLog } from '../../src/core/index.js';
+import { messageOf, TopicQueueService } from '../../src/index.js';
+import { brokerApplication } from '../support/broker-application.js';
+import { fileEngine, readAll } from '../support/file-engine.js';
+import { RecordingProgress } from '../support/recording-terminal.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+import { until } from '../support/until.js';
+
+const fileSystem = new NodeFileSystem();
+const ALL = { maxCount: 1000, maxBytes: 1_000_000 };
+const payloads = (from: number, to: number): Buffer[] =>
+  Array.from({ length: to - from }, (_, index) => Buffer.from(`{"topic":"t","content":${1000 + from + index}}`));
+
+/** Everything that a broker can read from an engine. */
+async function contentOf(engine: Engine): Promise<unknown> {
+  const logs = [...(await engine.open()), (await engine.internalLog('@audit')) as TopicLog];
+  const claims: Claim[] = [];
+  await engine.join('d', ['trimmed'], (claim) => claims.push(claim));
+  await until(() => claims.length > 0);
+  const content = {
+    logs: await Promise.all(
+      logs.map(async (log) => ({
+        topic: log.topic,
+        ends: [log.firstOffset, log.nextOffset],
+        entries: (await readAll(log, log.firstOffset, ALL)).map(({ offset, payload }) => [offset, payload]),
+      })),
+    ),
+    checkpoints: (await engine.checkpoints())
+      .map((each) => `${each.dispatcher} ${each.topic} ${each.nextOffset}`)
+      .sort(),
+    state: await claims[0]?.load(),
+    control: engine.control.entries(),
+  };
+  await engine.close();
+  return content;
+}
+
+/** The hash of every file in a topic or an internal log. */
+async function filesOf(rootDir: string): Promise<string[]> {
+  const entries = await readdir(rootDir, { recursive: true, withFileTypes: true });
+  const paths = entries
+    .filter((each) => each.isFile() && each.parentPath !== rootDir)
+    .map((each) => join(each.parentPath, each.name));
+  return Promise.all(
+    paths.sort().map(
+      async (path) =>
+        `${path} ${createHash('sha256')
+          .update(await readFile(path))
+          .digest('hex')}`,
+    ),
+  );
+}
+
+/**
+ * The contract of `mmmq migrate` with one engine.
+ * @param newStore returns the options of a broker on a new, empty store
+ */
+export function describeMigration(name: string, newStore: () => BrokerOptions | Promise<BrokerOptions>): void {
+  describe(`a migration to ${name}`, () => {
+    let rootDir: string;
+    let options: BrokerOptions;
+    let shared: SharedEngine;
+    let lastVersion: number;
+    const stops: (() => Promise<unknown>)[] = [];
+
+    afterEach(async () => {
+      for (const stop of stops.splice(0).toReversed()) await stop();
+    });
+    const temporaryDirectory = temporaryDirectories();
+
+    const onFiles = (): Engine => closedLater(fileEngine(rootDir, { segmentMaxBytes: 200 }).engine);
+    const onTarget = (): Engine => closedLater(shared.engine());
+    const closedLater = (engine: Engine): Engine => (stops.push(() => engine.close()), engine);
+
+    function run(
+      change: (target: MigrationTarget) => void = () => undefined,
+      progress: Progress = NO_PROGRESS,
+    ): Promise<MigrationReport> {
+      const newTarget = (): MigrationTarget => {
+        const target = shared.migrationTarget();
+        change(target);
+        return target;
+      };
+      return migrate({ fileSystem, rootDir, newTarget, progress, warn: () => undefined });
+    }
+
+    async function interruptedAt(method: 'writeState' | 'finish'): Promise<void> {
+      await expect(run((target) => (target[method] = () => Promise.reject(new Error('killed'))))).rejects.toThrow(
+        'killed',
+      );
+    }
+
+    beforeEach(async () => {
+      rootDir = await temporaryDirectory();
+      options = await newStore();
+      shared = (await loadSharedEngine(brokerSettings(options, 'test'))) as SharedEngine;
+      const engine = onFiles();
+      await engine.open();
+      for (const topic of ['damaged', 'trimmed', 'purged', '@audit'])
+        for (const from of [0, 10, 20]) await (await engine.create(topic)).append(payloads(from, from + 10));
+      await (await engine.create('binary')).append([Buffer.from([0, 255, 128])]);
+      await engine.create('empty');
+      await (await engine.create('trimmed')).trim(20);
+      await (await engine.create('purged')).trim(30);
+      await (await engine.create('damaged')).commit('gone', 7);
+      const claims: Claim[] = [];
+      await engine.join('d', ['trimmed'], (claim) => claims.push(claim));
+      await claims[0]?.commit({ nextOffset: 25, state: Buffer.from([1, 0, 2]) });
+      for (const [key, value] of [
+        ['note/a', { text: 'é' }],
+        ['note/b', 1],
+        ['note/b', undefined],
+      ] as const)
+        lastVersion = await engine.control.put(key, value);
+      await engine.close();
+      const segment = join(rootDir, 'damaged/0000000000000000000.mmm');
+      await writeFile(segment, (await readFile(segment, 'latin1')).replace('1001', '9999'), 'latin1');
+    });
+
+    it('keeps bytes, offsets, corrupt entries, checkpoints and versions, and leaves the source as it is', async () => {
+      const [expected, files] = [await contentOf(onFiles()), await filesOf(rootDir)];
+      const progress = new RecordingProgress();
+      const { moved } = await run(undefined, progress);
+      expect(moved).toMatchObject({ topics: 5, internalLogs: 1, corrupt: 1, resumed: 0, checkpoints: 2 });
+      expect(progress.parts).toEqual([expect.stringMatching(/^\d{4} of \d{4} bytes$/)]);
+      expect([await contentOf(onTarget()), await filesOf(rootDir)]).toEqual([expected, files]);
+      const engine = onTarget();
+      await engine.open();
+      expect(await engine.control.put('note/c', 1)).toBeGreaterThan(lastVersion);
+      expect(await (await engine.create('purged')).append(payloads(0, 1))).toEqual({ offsets: [30] });
+      expect((await run()).moved).toBeUndefined();
+    });
+
+    it('keeps ids and delayed messages, and is required before a broker changes its engine', async () => {
+      const before = await brokerApplication({ broker: { storage: { rootDir } } });
+      stops.push(() => before.app.close());
+      await before.app.get(TopicQueueService).append(messageOf({ topic: 'empty', id: 'a', content: 1 }));
+      await before.app.get(DelayService).hold(messageOf({ topic: 'empty', id: 'b', content: 2, delayMs: 3_600_000 }));
+      await expect(run()).rejects.toThrow('is in use by a broker');
+      await before.app.close();
+      const broker = { ...options, storage: { rootDir } };
+      await expect(brokerApplication({ broker })).rejects.toThrow(/mmmq.broker.engine .*root-dir.*mmmq migrate/);
+      await run();
+      const { app } = await brokerApplication({ broker });
+      stops.push(() => app.close());
+      const publish = (content: number): Promise<unknown> =>
+        app.get(TopicQueueService).append(messageOf({ topic: 'empty', id: 'a', content }));
+      expect(await publish(1)).toEqual({ topic: 'empty', offset: 0 });
+      await expect(publish(2)).rejects.toMatchObject({ status: 422 });
+      expect((await app.get(DelayService).list()).items).toMatchObject([{ topic: 'empty', id: 'b' }]);
+    });
+
+    it('resumes, also after a broker has changed the source, and no node starts before the end', async () => {
+      await interruptedAt('writeState');
+      await expect(onTarget().open()).rejects.toThrow('mmmq migrate');
+      const engine = onFiles();
+      await engine.open();
+      await (await engine.create('damaged')).append(payloads(30, 35));
+      await (await engine.create('@audit')).trim(10);
+      await engine.close();
+      const expected = await contentOf(onFiles());
+      await interruptedAt('finish');
+      await expect(onFiles().open()).rejects.toThrow('was moved');
+      await expect(onTarget().open()).rejects.toThrow('mmmq migrate');
+      const { moved } = await run();
+      expect([moved?.resumed, await contentOf(onTarget())]).toEqual([moved?.entries, expected]);
+    });
+
+    it('fails if the copy differs, and leaves the directory usable', async () => {
+      const corrupting = (target: MigrationTarget): void => {
+        const open = target.log.bind(target);
+        target.log = async (topic, firstOffset) => {
+          const log = await open(topic, firstOffset);
+          const append = log.append.bind(log);
+          log.append = (entries) => append(entries.map(({ offset }) => ({ offset, payload: Buffer.from('other') })));
+          return log;
+        };
+      };
+      await expect(run(corrupting)).rejects.toThrow('differs from the data directory');
+      const expected = await contentOf(onFiles());
+      await run();
+      expect(await contentOf(onTarget())).toEqual(expected);
+    });
+
+    it('can be undone, and never writes into a store that is in use', async () => {
+      const expected = await contentOf(onFiles());
+      await run();
+      await expect(onFiles().open()).rejects.toThrow('--undo');
+      expect(await undoMigration(fileSystem, rootDir)).toBe(true);
+      expect(await contentOf(onFiles())).toEqual(expected);
+      await expect(run()).rejects.toMatchObject({ code: expect.stringMatching(/^MMMQ_/) });
+      expect(await contentOf(onTarget())).toEqual(expected);
+    });
+  });
+}
