@@ -93,8 +93,8 @@ const REFERENCE_SECTIONS = [
     heading: 'Engine',
     keys: /^mmmq\.broker\.(engine$|postgres\.)/,
     notes: `The \`postgres\` group needs \`url\` and \`engine: postgres\`. With another engine than \`file\`,
-\`storage.reserve-bytes\` and \`segment.max-bytes\` must keep their defaults, and the data directory must not hold topics
-that were not migrated.`,
+\`storage.reserve-bytes\` and \`segment.max-bytes\` must keep their defaults, and the data directory must not
+hold topics that were not [migrated](../operations/migrate.md). See [PostgreSQL](../guides/postgres-engine.md).`,
   },
   {
     heading: 'Storage',

@@ -42,6 +42,7 @@ const COMPILED = [
   ...[...SERVERS, ...PROGRAMS].map(([page]) => page),
   guide('consumer'),
   guide('inbox'),
+  guide('postgres-engine'),
   guide('outbox'),
 ];
 /** Run by test/kafka/guides.kafka.spec.ts. */
@@ -105,6 +106,18 @@ describe('the first example of a page', () => {
       const program = start(programOf(guide('inbox')), { cwd: await newDirectory(), env });
       expect(await program.printed(/^invoiced order 7$/m)).toHaveLength(1);
       await program.end('SIGKILL');
+    } finally {
+      await server.stop();
+    }
+  });
+
+  it('works in the guide to the PostgreSQL engine', async () => {
+    const server = await PostgresServer.start();
+    try {
+      const env = { DATABASE_URL: await server.createDatabase() };
+      const program = start(programOf(guide('postgres-engine')), { cwd: await newDirectory(), env });
+      await program.printed(/^mailing order 7$/m);
+      await program.end();
     } finally {
       await server.stop();
     }
