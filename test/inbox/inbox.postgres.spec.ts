@@ -10,6 +10,7 @@ import { ContractCatalogue, ContractsModule, EventEncoder } from '../../src/cont
 import { MIGRATION_NAMES } from '../../src/inbox/inbox.database.js';
 import { InboxHealthIndicator, InboxModule, type InboxOptions, pgTransactions } from '../../src/inbox/index.js';
 import { LocalModule } from '../../src/local/index.js';
+import { migrateOutbox, Outbox, OutboxModule, pgTransaction } from '../../src/outbox/index.js';
 import { Producer } from '../../src/producer/index.js';
 import { TestingBroker } from '../../src/testing/index.js';
 import { SILENT } from '../support/broker-application.js';
@@ -18,6 +19,7 @@ import { Gate } from '../support/gate.js';
 import { ORDERS_BINDING, orderPlaced } from '../support/order-contract.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { mmmq } from '../support/recording-terminal.js';
+import { ScriptedPublisher } from '../support/scripted-publisher.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import {
@@ -130,6 +132,32 @@ describe('a transaction', () => {
     expect(await deliver(app, { id: 'a' })).toEqual(deadLetter('no'));
     expect(await deliver(app, { id: 'a' })).toMatchObject({ status: 503, reason: 'later' });
     expect([await ordersIn(client), await remembered()]).toEqual([[], []]);
+  });
+
+  it('commits a follow-up outbox event once, together with the effect', async () => {
+    await migrateOutbox(url, 'mmmq_outbox');
+    const imports = [
+      ConsumerModule.forRoot(),
+      ContractsModule.forRoot({ produces: [contract], bindings: [ORDERS_BINDING] }),
+      OutboxModule.forRoot({
+        activation: 'ACTIVE',
+        database: { connectionString: url },
+        publisher: new ScriptedPublisher(),
+        operator: false,
+      }),
+    ];
+    let calls = 0;
+    const listener = plain(async (_, { transaction }) => {
+      const aggregate = { type: 'order', id: String(++calls), sequence: 1 };
+      const payload = { orderId: '1', quantity: 2, placedOn: '2026-11-30' };
+      await app.get(Outbox).append(pgTransaction(transaction), { contract, aggregate, correlationId: 'c', payload });
+      if (calls === 1) throw new Error('not yet');
+    });
+    const app = await start(listener, {}, imports);
+    for (const verdict of [resent('not yet'), ACK, ACK]) expect(await deliver(app, { id: 'a' })).toEqual(verdict);
+    expect((await client.query('SELECT aggregate_id FROM mmmq_outbox.outbox_event')).rows).toEqual([
+      { aggregate_id: '2' },
+    ]);
   });
 
   it('runs again after a deadlock', async () => {

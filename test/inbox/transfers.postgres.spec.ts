@@ -50,7 +50,7 @@ beforeEach(async () => {
     name: 'bank',
     host: await balancer.listen(),
     patterns: ['transfers.*'],
-    'timeout-ms': 1500,
+    'timeout-ms': WAIT_MS,
     backoff: { 'initial-ms': 10, 'max-ms': 100 },
     batch: { 'max-messages': 20 },
   };
@@ -90,7 +90,7 @@ async function publish(events: readonly ValidatedEvent[]): Promise<void> {
 /** Waits until the broker has nothing left to deliver. */
 function drained(): Promise<void> {
   return until(async () => {
-    await setTimeout(50);
+    await setTimeout(100);
     const response = await fetch(`${await broker.adminUrl()}/admin/v1/dispatchers/bank`);
     return ((await response.json()) as { lag: number }).lag === 0;
   }, WAIT_MS);
@@ -109,8 +109,8 @@ it(
       const doomed = await startMember({ point, at: 35, signal: 'SIGKILL' });
       balancer.members.add(doomed.url);
       await publishShare();
-      await doomed.process.printed(/fault reached/);
       expect(await doomed.process.ended()).toMatchObject({ signal: 'SIGKILL' });
+      expect(doomed.process.output).toContain('fault reached');
       balancer.members.delete(doomed.url);
     }
 
@@ -130,7 +130,7 @@ it(
       balancer.members.add(frozen.url);
       await publishShare();
       await frozen.process.printed(/fault reached/);
-      balancer.members.delete(frozen.url);
+      balancer.giveUpOn(frozen.url);
       await drained();
       frozen.process.kill('SIGCONT');
       thawed.push(frozen);
