@@ -1,3 +1,4 @@
+export type { IndicatorResult } from '../common/health/index.js';
 export type {
   DrizzleSql,
   DrizzleTransaction,
