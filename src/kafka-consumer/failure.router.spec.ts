@@ -42,6 +42,7 @@ describe('a dead letter', () => {
 
   it.each([
     ['has no value', recordAt(0, null), 'INVALID'],
+    ['names an invalid topic', recordAt(0, '{}', { 'mmmq-topic': 'a\u0000' }), 'INVALID'],
     ['is too large', recordAt(0, 'x'.repeat(2000)), 'OVERSIZED'],
     ['has large headers', recordAt(0, '{}', { a: 'x'.repeat(2000) }), 'OVERSIZED'],
     [

@@ -65,3 +65,7 @@ it('omits a key and headers that are not text, an invalid trace context and a mi
   expect(context).toMatchObject({ key: undefined, timestamp: undefined, traceparent: undefined });
   expect(Object.entries(context.headers)).toEqual([['__proto__', 'x']]);
 });
+
+it('omits a timestamp that no database can store', () => {
+  expect(read({ ...recordAt(0), timestampMs: 2 ** 62 }).context.timestamp).toBeUndefined();
+});

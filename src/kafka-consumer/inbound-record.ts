@@ -58,6 +58,9 @@ const RESERVED: ReadonlySet<string> = new Set([
   RecordHeader.TRACESTATE,
 ]);
 const MAX_HEADERS = 256;
+const BRIDGED_TOPIC = /^[^\p{Cc}]{1,256}$/u;
+/** The end of the year 9999. A producer can set any time, but a database cannot store any. */
+const MAX_TIME_MS = 253_402_300_799_999;
 const INTEGER = /^-?\d{1,15}$/;
 
 /** Reads a record of the subscription's own topic. Failure headers are not trusted there: any producer can set them. */
@@ -67,7 +70,8 @@ export function readRecord(record: FetchedRecord, source: SourcePartition, setti
   const headers = new Map<string, string>();
   for (const [name, value] of record.headers) if (value !== null && isUtf8(value)) headers.set(name, value.toString());
   const origin = { topic, topicId, partition, offset, timestampMs };
-  return { record, nextOffset: offset + 1, origin, headers, earlierAttempts: 0, defect: defectOf(record, settings) };
+  const defect = sizeDefectOf(record, settings) ?? contentDefectOf(record, headers);
+  return { record, nextOffset: offset + 1, origin, headers, earlierAttempts: 0, defect };
 }
 
 /** Reads a record of a retry or dead-letter topic. */
@@ -162,7 +166,8 @@ export function idOf({ headers, origin }: InboundRecord, { idHeader }: ReadingSe
 }
 
 export function timestampOf({ headers, origin }: InboundRecord): number | undefined {
-  return integerOf(headers.get(BridgeHeader.TIMESTAMP)) ?? (origin.timestampMs < 0 ? undefined : origin.timestampMs);
+  const timeMs = integerOf(headers.get(BridgeHeader.TIMESTAMP)) ?? origin.timestampMs;
+  return timeMs >= 0 && timeMs <= MAX_TIME_MS ? timeMs : undefined;
 }
 
 export function sha256Of(bytes: Buffer | string | null): string {
@@ -172,7 +177,7 @@ export function sha256Of(bytes: Buffer | string | null): string {
 }
 
 /** Failure headers do not count, or a record could outgrow the limits on its way through the retry topics. */
-function defectOf({ key, value, headers }: FetchedRecord, { maxRecordBytes }: ReadingSettings): Defect | undefined {
+function sizeDefectOf({ key, value, headers }: FetchedRecord, { maxRecordBytes }: ReadingSettings): Defect | undefined {
   let [bytes, count] = [(key?.length ?? 0) + (value?.length ?? 0), 0];
   for (const [name, text] of headers) {
     if (FAILURE_HEADERS.has(name)) continue;
@@ -186,7 +191,14 @@ function defectOf({ key, value, headers }: FetchedRecord, { maxRecordBytes }: Re
     };
   if (count > MAX_HEADERS)
     return { code: FailureCode.OVERSIZED, reason: `the record has ${count} headers; the limit is ${MAX_HEADERS}` };
-  return value === null ? { code: FailureCode.INVALID, reason: 'the record has no value' } : undefined;
+  return undefined;
+}
+
+function contentDefectOf({ value }: FetchedRecord, headers: InboundRecord['headers']): Defect | undefined {
+  if (value === null) return { code: FailureCode.INVALID, reason: 'the record has no value' };
+  const bridgedTopic = headers.get(BridgeHeader.TOPIC);
+  if (bridgedTopic === undefined || BRIDGED_TOPIC.test(bridgedTopic)) return undefined;
+  return { code: FailureCode.INVALID, reason: `the header ${BridgeHeader.TOPIC} is not a topic name` };
 }
 
 function integerOf(text: string | undefined): number | undefined {

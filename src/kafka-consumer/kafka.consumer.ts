@@ -142,7 +142,7 @@ export class KafkaConsumer {
     await secrets.close();
   }
 
-  /** Consumes until shutdown, or until the secrets change or become outdated. */
+  /** Consumes until shutdown, or until the secrets or the cluster are no longer the same. */
   private async serve(secrets: SecretRefresh, deps: KafkaConsumerDependencies): Promise<void> {
     const { settings, material, logger } = this;
     const { signal } = this.closing;
@@ -159,8 +159,9 @@ export class KafkaConsumer {
     const members = signal.aborted ? [] : this.membersOn(session, deps);
     this.members = members;
     for (const member of members) member.start();
-    while (!signal.aborted && material === this.material && !secrets.isOutdated)
-      await systemClock.sleep(settings.checkIntervalMs, signal);
+    const isCurrent = (): boolean =>
+      material === this.material && !secrets.isOutdated && !members.some((member) => member.hasClusterChanged);
+    while (!signal.aborted && isCurrent()) await systemClock.sleep(settings.checkIntervalMs, signal);
     await this.leave(members);
     this.current = undefined;
     await session.close();

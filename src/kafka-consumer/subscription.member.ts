@@ -44,6 +44,8 @@ const MAX_HEARTBEAT_INTERVAL_MS = 3000;
 /** One subscription's membership in its consumer group, with a worker for each assigned partition. */
 export class SubscriptionMember {
   hasJoined = false;
+  /** Another cluster now responds at the same addresses, so the connection must be verified again. */
+  hasClusterChanged = false;
   private readonly member: GroupMember;
   private readonly topics: readonly string[];
   private assignment: Assignment | undefined;
@@ -117,6 +119,7 @@ export class SubscriptionMember {
       partitions.length === 0 ? [] : this.member.coordinator.committed(partitions),
     ]);
     this.noteTopics(metadata);
+    if (this.hasClusterChanged) throw new Error(`the brokers now belong to cluster ${metadata.clusterId}`);
     const committed = new Map(offsets.map((offset) => [partitionKey(offset), offset]));
     const sources = partitions.map((each) => {
       const topicId = metadata.topics.get(each.topic)?.topicId;
@@ -156,7 +159,12 @@ export class SubscriptionMember {
     const { assignment } = this;
     if (assignment === undefined) return;
     const { settings, logger, subscription } = this.deps;
-    if (!(await this.endsWithin(assignment, generation.isHeld() ? settings.drainTimeoutMs : 0))) {
+    const isHeld = generation.isHeld();
+    if (isHeld)
+      logger.log(`subscription ${subscription.id} releases its partitions and waits for the records in flight`);
+    else
+      logger.warn(`subscription ${subscription.id} has lost its partitions: the group no longer confirms this member`);
+    if (!(await this.endsWithin(assignment, isHeld ? settings.drainTimeoutMs : 0))) {
       assignment.cancel.abort(new Error('the partition was revoked'));
       if (!(await this.endsWithin(assignment, ABORT_GRACE_MS)))
         logger.warn(
@@ -209,8 +217,9 @@ export class SubscriptionMember {
       this.member.rejoin();
   }
 
-  private noteTopics({ topics }: ClusterMetadata): void {
+  private noteTopics({ clusterId, topics }: ClusterMetadata): void {
     const { logger, subscription } = this.deps;
+    if (clusterId !== this.deps.clusterId) this.hasClusterChanged = true;
     const missing = this.topics.find((topic) => topics.get(topic)?.errorCode !== KafkaCode.NONE);
     if (missing === undefined) {
       this.topicProblem = undefined;
