@@ -1,5 +1,6 @@
 import { createPrivateKey } from 'node:crypto';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { Reject } from '../../src/consumer/index.js';
 import { KafkaPublisher } from '../../src/kafka/publisher/index.js';
 import { SecurityProfile } from '../../src/kafka/security/index.js';
 import type { KafkaOptions } from '../../src/kafka/settings/index.js';
@@ -9,6 +10,7 @@ import { recordingLogger } from '../support/disk-queue.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { TokenServer } from '../support/token-server.js';
 import { until } from '../support/until.js';
+import { consumerApplications, problemsOf, waitUntil } from './support/consumer-applications.js';
 import { destinationOf, WAIT_TIMEOUT_MS } from './support/kafka-path.js';
 import { describeOutcome, publicationOf } from './support/publisher-fixture.js';
 
@@ -25,6 +27,7 @@ const CERTIFICATE = { ...CA, cert: 'env:CERT', key: 'env:KEY' } as const;
 const TOKEN = { ...CA, token: 'env:TOKEN' } as const;
 
 const { start } = brokerProcesses();
+const startConsumer = consumerApplications();
 const newDirectory = temporaryDirectories();
 const opened: KafkaPublisher[] = [];
 let cluster: KafkaCluster;
@@ -261,5 +264,78 @@ mmmq:
     await until(async () => (await cluster.countRecords(topic)) === 1, WAIT_TIMEOUT_MS);
     expect(await (await fetch(`${broker.url}/health/kafka`)).text()).toContain('"compression":"lz4"');
     expect(await broker.end()).toMatchObject({ code: 0 });
+  });
+});
+
+describe('the consumer', () => {
+  const SCRAM_512 = SecurityProfile.SASL_SSL_SCRAM_SHA_512;
+  beforeAll(() => cluster.users.setPassword('shop', 'right'));
+  afterEach(() => void jest.restoreAllMocks());
+
+  /** Writes two records as the publisher, and starts a consumer that may not read them yet and rejects the first. */
+  async function consume(securityProfile: SecurityProfile, credentials: KafkaOptions['credentials']) {
+    const principal =
+      ({ [MTLS]: 'CN=shop', [TLS_SERVER_AUTH]: 'ANONYMOUS' } as Record<string, string>)[securityProfile] ?? 'shop';
+    const listener = ({ [MTLS]: 'MTLS', [TLS_SERVER_AUTH]: 'TLS' } as Record<string, string>)[securityProfile];
+    await Promise.all([allow(securityProfile), cluster.createTopic({ name: `${topic}.dlt` })]);
+    const publisher = await open(securityProfile, credentials);
+    await Promise.all([publish(publisher), publish(publisher)]);
+    jest.replaceProperty(process, 'env', { ...process.env, ...env });
+    const consumer = await startConsumer(
+      {
+        bootstrapServers: listener === undefined ? cluster.bootstrapServers : cluster.serversOf(listener),
+        securityProfile,
+        credentials,
+        connectTimeoutMs: 15_000,
+        secretRefreshMs: 1000,
+        subscriptions: [{ id: topic, topic, deadLetterTopic: `${topic}.dlt` }],
+      },
+      { handle: (_content, { offset }) => offset === 0 && Promise.reject(new Reject('no')) },
+    );
+    const grants = {
+      group: () => cluster.users.allow(principal, ['READ'], { group: topic }),
+      topic: () => cluster.users.allow(principal, ['READ'], { topic }),
+      deadLetters: () => cluster.users.allow(principal, ['WRITE'], { topic: `${topic}.dlt` }),
+    };
+    return { ...consumer, grants, publisher };
+  }
+
+  it.each<[SecurityProfile, () => NonNullable<KafkaOptions['credentials']>]>([
+    [SCRAM, () => PASSWORD],
+    [PLAIN, () => PASSWORD],
+    [OAUTH, oauthClient],
+    [MTLS, () => CERTIFICATE],
+    [TLS_SERVER_AUTH, () => CA],
+  ])('reads and writes a dead letter with %s', async (profile, credentials) => {
+    const { grants, received } = await consume(profile, credentials());
+    await Promise.all(Object.values(grants).map((grant) => grant()));
+    await waitUntil(() => received.length === 2);
+    expect(await cluster.countRecords(`${topic}.dlt`)).toBe(1);
+  });
+
+  it('names each missing permission, and changes its password without repeating a record', async () => {
+    const consumer = await consume(SCRAM_512, PASSWORD);
+    const { grants, received, publisher } = consumer;
+    const reports = (text: string): Promise<void> =>
+      waitUntil(() => consumer.consumer.status.reasons.join().includes(text));
+    await reports('GROUP_AUTHORIZATION_FAILED');
+    await grants.group();
+    await reports('TOPIC_AUTHORIZATION_FAILED');
+    await grants.topic();
+    await reports('WRITE_FAILED');
+    await grants.deadLetters();
+    await waitUntil(() => received.length === 2);
+
+    const logs = (text: string): Promise<void> => waitUntil(() => consumer.log.join().includes(text));
+    process.env['PASSWORD'] = 'new';
+    await logs('cannot use the current Kafka secrets');
+    expect(problemsOf(consumer)).toEqual([]);
+    await cluster.users.setPassword('shop', 'new');
+    await logs('the secrets have changed');
+    await waitUntil(() => consumer.log.filter((line) => line.includes('is assigned')).length === 2);
+    await publish(publisher);
+    await waitUntil(() => received.length === 3);
+    expect(received.map(({ context }) => context.offset)).toEqual([0, 1, 2]);
+    expect(consumer.log.join()).not.toContain('right');
   });
 });
