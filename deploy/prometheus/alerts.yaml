@@ -65,3 +65,39 @@ groups:
         annotations:
           summary: '{{ $labels.dispatcher }} skipped messages ({{ $labels.outcome }}).'
           runbook: docs/operations/retention.md#what-holds-messages-back
+  # These metrics come from applications with KafkaConsumerModule.
+  - name: mmmq-kafka-consumer
+    rules:
+      - alert: MmmqKafkaConsumerStopped
+        expr: messaging_kafka_consumer_problems{code!="HELD"} > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.subscription }} is not consuming: {{ $labels.code }}.'
+          runbook: docs/reference/kafka-consumer-options.md#problems
+      - alert: MmmqKafkaPartitionHeld
+        expr: messaging_kafka_consumer_problems{code="HELD"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A partition of {{ $labels.subscription }} waits for an operator.
+          runbook: docs/operations/holds-and-replay.md
+      - alert: MmmqKafkaDeadLetters
+        expr: increase(messaging_kafka_consumer_records_total{result="dead_lettered"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.subscription }} wrote dead letters ({{ $labels.code }}).'
+          runbook: docs/operations/holds-and-replay.md
+      - alert: MmmqKafkaConsumerLagging
+        expr: sum by (subscription) (messaging_kafka_consumer_lag) > 10000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.subscription }} is over 10,000 records behind.'
+          runbook: docs/operations/consumer-incidents.md
+      - alert: MmmqKafkaRebalanceLoop
+        expr: increase(messaging_kafka_consumer_assignments_total[15m]) > 20
+        labels: { severity: warning }
+        annotations:
+          summary: The group of {{ $labels.subscription }} keeps rebalancing.
+          runbook: docs/operations/consumer-incidents.md

@@ -3,6 +3,7 @@ import { KafkaCluster } from '../kafka-cluster/index.js';
 import { compiledExamples } from '../package/guide-examples.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { openTransport, writeRecords } from './support/raw-client.js';
 
 const GUIDES = [
   { page: 'docs/guides/kafka.md', topic: { name: 'orders', partitions: 4 }, printed: 'ACKNOWLEDGED' },
@@ -13,9 +14,11 @@ const GUIDES = [
   },
 ];
 
+const CONSUMER_GUIDE = 'docs/guides/kafka-consumer.md';
+
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
-const programOf = compiledExamples(GUIDES.map(({ page }) => page));
+const programOf = compiledExamples([...GUIDES.map(({ page }) => page), CONSUMER_GUIDE]);
 let cluster: KafkaCluster;
 
 beforeAll(async () => {
@@ -29,4 +32,15 @@ it.each(GUIDES)('the first example of $page works', async ({ page, topic, printe
   const program = start(programOf(page), { cwd: await newDirectory(), env });
   expect(await program.ended()).toEqual({ code: 0, signal: null });
   expect(program.output.split('\n')).toContain(printed);
+});
+
+it(`the first example of ${CONSUMER_GUIDE} works`, async () => {
+  await cluster.createTopic({ name: 'payments', partitions: 4 });
+  const env = { KAFKA_BROKERS: cluster.bootstrapServers.join() };
+  const program = start(programOf(CONSUMER_GUIDE), { cwd: await newDirectory(), env });
+  await program.printed(/is assigned payments-0/);
+  const transport = await openTransport(cluster.bootstrapServers);
+  await writeRecords(transport, 'payments', ['{"id":7}']).finally(() => transport.close());
+  await program.printed(/^payment 7 at offset 0$/m);
+  expect(await program.end('SIGTERM')).toEqual({ code: null, signal: 'SIGTERM' });
 });

@@ -46,7 +46,7 @@ const COMPILED = [
   guide('outbox'),
 ];
 /** Run by test/kafka/guides.kafka.spec.ts. */
-const NEED_KAFKA = [guide('kafka'), guide('migrating-to-kafka')];
+const NEED_KAFKA = [guide('kafka'), guide('kafka-consumer'), guide('migrating-to-kafka')];
 
 async function withFreePorts(code: string): Promise<string> {
   return code.replaceAll('8080', String(await freePort())).replaceAll('8081', String(await freePort()));
