@@ -5,7 +5,14 @@ import { SILENT } from '../../test/support/broker-application.js';
 import { ConsumerModule, type MessageContext, MessageListener } from '../consumer/index.js';
 import { LocalModule } from '../local/index.js';
 import { Producer, ProducerModule } from '../producer/index.js';
-import { advanceClock, TestingBroker, TestingClock, untilDelivered, withMemoryStorage } from './index.js';
+import {
+  advanceClock,
+  TestingBroker,
+  TestingClock,
+  type TestingDispatcher,
+  untilDelivered,
+  withMemoryStorage,
+} from './index.js';
 
 const [HOUR, DAY] = [3_600_000, 86_400_000];
 const START = Date.parse('2001-01-01T00:00:00Z');
@@ -33,19 +40,22 @@ afterEach(async () => {
   broker = undefined;
 });
 
-async function onTestingBroker(schedules = [DAILY]) {
+async function onTestingBroker(schedules = [DAILY], dispatchers?: readonly TestingDispatcher[]) {
   broker = await TestingBroker.start({ clock: new TestingClock(START), schedules });
   const imports = [ConsumerModule.forRoot(), ProducerModule.forRoot({ broker: 'http://broker.test' })];
-  app = await broker.compile(Test.createTestingModule({ imports, providers: [Listener] }).setLogger(SILENT));
+  app = await broker.compile(
+    Test.createTestingModule({ imports, providers: [Listener] }).setLogger(SILENT),
+    dispatchers,
+  );
   await app.init();
-  return { advance: (ms: number) => broker.advance(ms), drain: () => broker.drain() };
+  return { clock: broker.clock, advance: (ms: number) => broker.advance(ms), drain: () => broker.drain() };
 }
 
 async function onLocalModule(clock: TestingClock | null = new TestingClock(START)) {
   const imports = [LocalModule.forRoot({ schedules: [DAILY] })];
   const builder = Test.createTestingModule({ imports, providers: [Listener] }).setLogger(SILENT);
   app = await (await withMemoryStorage(builder, { clock: clock ?? undefined }).compile()).init();
-  return { advance: (ms: number) => advanceClock(app, ms), drain: () => untilDelivered(app) };
+  return { clock, advance: (ms: number) => advanceClock(app, ms), drain: () => untilDelivered(app) };
 }
 
 describe.each([
@@ -62,6 +72,16 @@ describe.each([
     expect([handled, (await producer.cancel('a', 'c')).outcome]).toEqual([[], 'cancelled']);
     await advance(1);
     expect(handled).toEqual(['kept 1']);
+  });
+
+  it('expires a message whose time to live has passed', async () => {
+    const { clock, drain } = await open();
+    const producer = app.get(Producer);
+    await producer.produce('a', 'expired', { delayMs: HOUR, ttlMs: HOUR });
+    await producer.produce('a', 'alive', { delayMs: HOUR, ttlMs: 3 * HOUR });
+    clock.advance(3 * HOUR);
+    await drain();
+    expect(app.get(Listener).handled).toEqual(['alive 3']);
   });
 
   it('stops at every schedule and at delays that listeners add on the way', async () => {
@@ -93,6 +113,13 @@ describe('TestingBroker', () => {
     await broker.produce('a', 1);
     await broker.advance(3000);
     expect(broker.deliveries.map(({ attempt }) => attempt)).toEqual([1, 2, 3]);
+  });
+
+  it('sends what a rate allows during advance', async () => {
+    await onTestingBroker([], [{ name: 'slow', patterns: ['a'], rate: { perSecond: 1 } }]);
+    for (let content = 0; content < 6; content += 1) await broker.produce('a', content);
+    await broker.advance(3500);
+    expect(broker.deliveries).toHaveLength(4);
   });
 
   it('ends a drain that a schedule would keep going', async () => {

@@ -222,7 +222,8 @@ export class TestingBroker {
   advance(ms: number): Promise<void> {
     return advanceInSteps(this.clock, ms, async () => {
       await this.settle();
-      return Math.min(this.timed.nextDueAt, this.backingOff.length > 0 ? this.clock.nextWakeAt : Infinity);
+      const isWaiting = this.backingOff.length > 0 || this.attached.some(isPaced);
+      return Math.min(this.timed.nextDueAt, isWaiting ? this.clock.nextWakeAt : Infinity);
     });
   }
 
