@@ -19,11 +19,11 @@ const SETTINGS = { shared_buffers: '256MB', max_wal_size: '4GB', max_connections
  * Starts a private PostgreSQL in the measured directory. fsync and synchronous_commit are on, as by default.
  * @returns the URL for a superuser
  */
-export async function startPostgres(bench: Workbench): Promise<string> {
+export async function startPostgres(bench: Workbench, more: Readonly<Record<string, string>> = {}): Promise<string> {
   const parentDirectory = await bench.directory();
   // Under root, the server runs as another user, who needs access to the directory.
   await chmod(parentDirectory, 0o755);
-  const starting = LocalPostgres.start({ parentDirectory, settings: SETTINGS });
+  const starting = LocalPostgres.start({ parentDirectory, settings: { ...SETTINGS, ...more } });
   bench.adopt(() => ({
     stop: () =>
       starting.then(

@@ -2,6 +2,7 @@ import type { Benchmark } from '../../harness/benchmark.js';
 import type { Subject } from '../servers/subject.js';
 import { batch } from './batch.benchmark.js';
 import { besideKafka } from './beside-kafka.benchmark.js';
+import { cdc } from './cdc.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
 import { relay } from './relay.benchmark.js';
@@ -15,4 +16,5 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   delivery,
   relay,
   kafka,
+  cdc,
 };
