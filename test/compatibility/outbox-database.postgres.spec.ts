@@ -52,7 +52,7 @@ describe('an outbox database written by the released version', () => {
   });
   afterAll(() => server.stop());
 
-  it('passes the startup checks and relays every pending event, in order per aggregate', async () => {
+  it.each([false, true])('starts and relays every pending event in order (CDC migration: %s)', async (cdc) => {
     const connectionString = await server.createDatabase();
     const client = new Client({ connectionString });
     const pending = async () =>
@@ -64,9 +64,7 @@ describe('an outbox database written by the released version', () => {
       await restore(client);
       expect(await pending()).toBe(topics.orders.length + topics.mails.length);
       // An upgrade runs the newer migrations, and must not repeat the released one.
-      expect((await migrateOutbox(connectionString, 'mmmq_outbox')).filter((name) => name.startsWith('0001'))).toEqual(
-        [],
-      );
+      expect(await migrateOutbox(connectionString, 'mmmq_outbox', { cdc })).toEqual(cdc ? ['0002_cdc'] : []);
 
       const imports = [
         ContractsModule.forRoot({ bindings }),

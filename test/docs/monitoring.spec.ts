@@ -5,6 +5,7 @@ import { describe, expect, it } from '@jest/globals';
 import { Registry } from 'prom-client';
 import { parse } from 'yaml';
 import { KafkaMetrics } from '../../src/kafka/metrics/index.js';
+import { registerCdcMetrics } from '../../src/outbox/cdc/index.js';
 import { OutboxMetrics } from '../../src/outbox/metrics/index.js';
 import { FailureClass, PublicationKind } from '../../src/publication/index.js';
 
@@ -27,6 +28,7 @@ async function labelsBySeries(): Promise<ReadonlyMap<string, readonly string[]>>
   const registry = new Registry();
   await KafkaMetrics.open(registry);
   await OutboxMetrics.open(registry, () => undefined);
+  await registerCdcMetrics(registry, () => undefined);
   const labels = new Map<string, readonly string[]>();
   for (const { name, type } of await registry.getMetricsAsJSON()) {
     const { labelNames } = registry.getSingleMetric(name) as unknown as { readonly labelNames: readonly string[] };

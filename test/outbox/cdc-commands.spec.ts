@@ -1,4 +1,4 @@
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { INestApplication } from '@nestjs/common';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
@@ -124,6 +124,13 @@ describe('mmmq outbox cdc', () => {
     const checked = await cdc('check', ...options, '--connect', connectUrl, ...(await unusableKafka()));
     expect(checked.output).toContain('ok       publication: shop exists');
     expect(checked.output).toContain('CREATE ROLE "debezium" LOGIN REPLICATION');
+  });
+
+  it.each(['cdc-not-ready', 'cdc-gap-suspected'])('has the tables that runbook %s queries', async (name) => {
+    await migrate();
+    const page = await readFile(join(import.meta.dirname, `../../docs/runbooks/${name}.md`), 'utf8');
+    const queries = [...page.matchAll(/```sql\n(.*?)```/gs)].map(([, text = '']) => text);
+    expect(await Promise.all(queries.map(async (text) => (await shop.pool.query(text)).rows))).toEqual([[], []]);
   });
 
   it.each([

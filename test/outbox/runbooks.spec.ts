@@ -81,6 +81,8 @@ describe('the runbooks', () => {
     'producer-unavailable-or-unauthorized',
     'topic-policy-or-partition-change',
     'shutdown-deploy-and-secret-rotation',
+    'cdc-not-ready',
+    'cdc-gap-suspected',
   ])('%s has the standard sections in order', async (name) => {
     const headings = [...(await page(name)).matchAll(/^## (.+)$/gm)].map((match) => match[1]);
     expect(headings).toEqual(SECTIONS);

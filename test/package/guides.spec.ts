@@ -45,8 +45,8 @@ const COMPILED = [
   guide('postgres-engine'),
   guide('outbox'),
 ];
-/** Run by test/kafka/guides.kafka.spec.ts. */
-const NEED_KAFKA = [guide('kafka'), guide('kafka-consumer'), guide('migrating-to-kafka')];
+/** Run by the specs in test/kafka. */
+const NEED_KAFKA = [guide('cdc'), guide('kafka'), guide('kafka-consumer'), guide('migrating-to-kafka')];
 
 async function withFreePorts(code: string): Promise<string> {
   return code.replaceAll('8080', String(await freePort())).replaceAll('8081', String(await freePort()));

@@ -103,7 +103,9 @@ export class CdcHandlers {
     return this.report(true, done, [
       `${events} events are not in their topics${range}`,
       ...(pastHorizon === 0 ? [] : [`${pastHorizon} are past their requeue horizon and will need a disposition`]),
-      auditId === undefined ? unchanged : `the relay has them; ${gaps.length} gaps closed by audit record ${auditId}`,
+      auditId === undefined
+        ? unchanged
+        : `audit record ${auditId}: ${events} events given to the relay, ${gaps.length} gaps closed`,
     ]);
   }
 

@@ -2,7 +2,6 @@ import {
   activeEpoch,
   announcedContracts,
   CdcError,
-  ConnectUnavailableError,
   CUTOVER_DONE,
   findSlot,
   openStream,
@@ -122,8 +121,8 @@ async function tryToDelete({ connect, progress }: CdcContext, connector: string)
   try {
     await connect.find('DELETE', `/connectors/${connector}`);
   } catch (error) {
-    if (!(error instanceof ConnectUnavailableError)) throw error;
-    progress(`    Connect is unavailable; when it is back, delete connector ${connector} and any slot of that name`);
+    if (!(error instanceof CdcError)) throw error;
+    progress(`    ${error.message}; later, delete connector ${connector} and any slot of that name`);
   }
 }
 

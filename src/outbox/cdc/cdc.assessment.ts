@@ -89,7 +89,7 @@ function connectorProblems({ stream, connector, expectedConfig }: StreamFacts): 
       {
         code: 'CONNECTOR_MISSING',
         message: `Connect has no connector ${name}`,
-        remedy: 'create it again from "mmmq outbox cdc config --json", or roll back with --abandon-connector',
+        remedy: 'roll back with --abandon-connector, then backfill and cut over again',
       },
     ];
   const problems: CdcProblem[] = [];
