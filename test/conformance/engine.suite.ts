@@ -1,73 +1,32 @@
-import { setTimeout } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import {
   CHECKPOINT_STATE_MAX_BYTES,
-  ENTRY_HEADER_BYTES,
   ErrorCode,
   isTrimmed,
   type Claim,
   type Engine,
-  type Leadership,
-  type Membership,
   type TopicLog,
 } from '../../src/core/index.js';
-import { readAll, readTexts } from '../support/file-engine.js';
+import { readTexts } from '../support/file-engine.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { until as untilTrue } from '../support/until.js';
+import {
+  ALL,
+  checkpointsOf,
+  ENTRY_BYTES,
+  holdings,
+  joined,
+  offered,
+  payloads,
+  range,
+  text,
+  waitsFor,
+} from './engine-calls.js';
 import type { EngineStore, EngineUnderTest } from './engines.js';
-
-const ALL = { maxCount: 1000, maxBytes: 1_000_000 };
-
-/** Message `n` has the timestamp `10 n`, and all have the same size. */
-const text = (n: number): string => `{"content":"${String(n).padStart(4, '0')}","timestamp":${1000 + 10 * n}}`;
-const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, index) => from + index);
-const payloads = (from: number, to: number): Buffer[] => range(from, to).map((n) => Buffer.from(text(n)));
-const ENTRY_BYTES = ENTRY_HEADER_BYTES + text(0).length;
-
-interface Joined {
-  readonly claims: Claim[];
-  readonly membership: Membership;
-}
-
-async function joined(engine: Engine, dispatcher = 'd', patterns = ['**']): Promise<Joined> {
-  const claims: Claim[] = [];
-  return { claims, membership: await engine.join(dispatcher, patterns, (claim) => claims.push(claim)) };
-}
-
-interface Offered {
-  readonly terms: Leadership[];
-  readonly membership: Membership;
-}
-
-async function offered(engine: Engine, role = 'jobs'): Promise<Offered> {
-  const terms: Leadership[] = [];
-  return { terms, membership: await engine.lead(role, (leadership) => terms.push(leadership)) };
-}
-
-/** What each node holds, with this node first. */
-async function holdings(engine: Engine): Promise<string[][]> {
-  return (await engine.nodes())
-    .toSorted((a, b) => Number(b.isSelf) - Number(a.isSelf))
-    .map(({ roles, claims }) => [...roles, ...claims.map(({ dispatcher, topic }) => `${dispatcher} ${topic}`)].sort());
-}
-
-async function checkpointsOf(engine: Engine, topic?: string): Promise<string[]> {
-  return (await engine.checkpoints(topic)).map((each) => `${each.dispatcher} ${each.topic} ${each.nextOffset}`).sort();
-}
+import { describeTwoNodes } from './two-nodes.suite.js';
 
 /** The contract of the engine port. An engine that needs a server calls this from a spec in that server's lane. */
 export function describeEngine(subject: EngineUnderTest): void {
-  /** Pauses between looks, because a condition may query a server. */
-  const until = (condition: () => boolean | Promise<boolean>): Promise<void> =>
-    untilTrue(async () => (await condition()) || setTimeout(5, false), subject.waitLimitMs).catch((error: Error) => {
-      throw new Error(`condition not met: ${condition.toString()}`, { cause: error });
-    });
-
-  async function claimOn(engine: Engine, topic = 't', dispatcher = 'd'): Promise<Claim> {
-    const { claims } = await joined(engine, dispatcher, [topic]);
-    await until(() => claims.length > 0);
-    return claims[0] as Claim;
-  }
+  const { until, claimOn } = waitsFor(subject);
 
   describe(`the ${subject.name} engine`, () => {
     let store: EngineStore;
@@ -457,176 +416,6 @@ export function describeEngine(subject: EngineUnderTest): void {
       expect((await engine.freeBytes()) ?? 1).toBeGreaterThan(0);
     });
 
-    if (!subject.isShared) return;
-
-    describe('with two nodes', () => {
-      let peer: Engine;
-      let peerLog: TopicLog;
-      const shared = (): Required<EngineStore> => store as Required<EngineStore>;
-
-      beforeEach(async () => {
-        peer = shared().peer();
-        peers.push(peer);
-        [peerLog] = (await peer.open()) as [TopicLog];
-      });
-
-      /** Both nodes join. Returns the claims of the node that got the topic, and those of the other. */
-      async function contested(): Promise<{ holder: Joined; all: () => Claim[] }> {
-        const members = [await joined(engine), await joined(peer)];
-        const all = (): Claim[] => members.flatMap(({ claims }) => claims).filter((claim) => claim.isHeld());
-        await until(() => {
-          // An engine may move the claim when the second node joins.
-          for (const claim of all()) if (claim.revoked.aborted) claim.release();
-          return all().length > 0;
-        });
-        expect(all()).toHaveLength(1);
-        return { holder: members.find(({ claims }) => claims.includes(all()[0] as Claim)) as Joined, all };
-      }
-
-      it('shares topics, entries, trims, checkpoints and control entries', async () => {
-        const seen: string[] = [];
-        peer.onTopic(({ topic }) => seen.push(topic));
-        peer.control.onChange((key) => seen.push(key));
-        await engine.create('u');
-        await engine.control.put('pause/d', true);
-        await log.append(payloads(0, 3));
-        await log.commit('d', 3);
-        await log.trim(3);
-        await peerLog.refresh();
-        expect([peerLog.isShared, peerLog.firstOffset, peerLog.nextOffset]).toEqual([true, 3, 3]);
-        expect(await checkpointsOf(peer)).toEqual(['d t 3']);
-        await until(() => seen.length === 3);
-        expect(seen.toSorted()).toEqual(['pause/d', 't', 'u']);
-      });
-
-      it('voids an entry whose id another node stored after the check', async () => {
-        const check = (checkedTo: number, ...ids: (string | undefined)[]) => ({
-          checkedTo,
-          idOf: (index: number) => ids[index],
-        });
-        await log.append(payloads(0, 2), check(0, 'seen', 'raced'));
-        const outcome = await peerLog.append(payloads(2, 6), check(1, 'seen', 'raced', 'new', undefined));
-        expect([outcome.offsets.length, outcome.voided, outcome.failure]).toEqual([4, new Set([1]), undefined]);
-        await log.refresh();
-        const entries = await readAll(log);
-        const stored = outcome.offsets.filter((_, index) => index !== 1);
-        expect(stored.map((offset) => entries[offset]?.payload?.toString())).toEqual([2, 4, 5].map(text));
-        // An engine that checks before it writes stores no void entry.
-        const voids = entries.filter(({ payload }) => payload === undefined);
-        expect(voids).toEqual(
-          entries.length === 5 ? [] : [{ offset: 3, isVoid: true, corruption: expect.any(String) }],
-        );
-      });
-
-      it('shows everything that the other node has finished after a refresh', async () => {
-        const seen = new Map<string, TopicLog>();
-        peer.onTopic((each) => seen.set(each.topic, each));
-        await (await engine.create('u')).append(payloads(0, 2));
-        await log.append(payloads(0, 3));
-        await log.trim(3);
-        await engine.control.put('pause/d', true);
-        await peer.refresh();
-        expect([seen.get('u')?.nextOffset, peerLog.firstOffset, peerLog.nextOffset]).toEqual([2, 3, 3]);
-        expect(peer.control.get('pause/d')?.value).toBe(true);
-      });
-
-      it('signals the appends of the other node', async () => {
-        let end = 0;
-        peerLog.onArrival(() => (end = peerLog.nextOffset));
-        await log.append(payloads(0, 3));
-        await until(() => end === 3);
-        expect(await readTexts(peerLog)).toEqual(range(0, 3).map(text));
-      });
-
-      it('finds an internal log that the other node has just created', async () => {
-        expect(await peer.internalLog('@audit')).toBeUndefined();
-        await (await engine.create('@audit')).append(payloads(0, 1));
-        const found = (await peer.internalLog('@audit')) as TopicLog;
-        await found.refresh();
-        expect(await readTexts(found)).toEqual([text(0)]);
-      });
-
-      it('shows the finished puts of the other node after a refresh', async () => {
-        for (const value of [1, 2, undefined]) {
-          const version = await engine.control.put('job/1', value);
-          await peer.control.refresh();
-          expect(peer.control.get('job/1')).toEqual(value && { key: 'job/1', value, version });
-        }
-      });
-
-      it('lets one node win each compare-and-set, and shows the loser why', async () => {
-        const increment = async ({ control }: Engine): Promise<void> => {
-          for (let done = 0; done < 5;) {
-            const { value = 0, version = 0 } = control.get('count/a') ?? {};
-            try {
-              await control.put('count/a', (value as number) + 1, { ifVersion: version });
-              done += 1;
-            } catch (error) {
-              expect(error).toMatchObject({ code: ErrorCode.CONFLICT });
-              expect(control.get('count/a')?.version).toBeGreaterThan(version);
-            }
-          }
-        };
-        await Promise.all([engine, peer].map(increment));
-        await engine.control.refresh();
-        expect(engine.control.get('count/a')?.value).toBe(10);
-      });
-
-      it.each(['leave', 'close'])('gives a role to one node, and to the other after a %s', async (end) => {
-        const offers = [await offered(engine), await offered(peer)];
-        const leaders = (): Offered[] => {
-          for (const term of offers.flatMap(({ terms }) => terms)) if (term.revoked.aborted) term.release();
-          return offers.filter(({ terms }) => terms.some((term) => term.isHeld()));
-        };
-        await until(() => leaders().length > 0);
-        expect(leaders()).toHaveLength(1);
-        const first = leaders()[0] as Offered;
-        if (end === 'leave') await first.membership.leave();
-        else await (first === offers[0] ? engine : peer).close();
-        await until(() => leaders().length > 0);
-        expect(leaders().map((leader) => leader === first)).toEqual([false]);
-      });
-
-      it('lists the live nodes and what each holds', async () => {
-        await offered(peer);
-        await claimOn(peer);
-        await until(async () => (await holdings(engine))[1]?.length === 2);
-        expect(await holdings(engine)).toEqual([[], ['d t', 'jobs']]);
-        const nodes = await engine.nodes();
-        expect([new Set(nodes.map(({ id }) => id)).size, nodes.filter(({ isSelf }) => isSelf).length]).toEqual([2, 1]);
-        await peer.close();
-        await until(async () => (await engine.nodes()).length === 1);
-      });
-
-      it('lets the holder of a revoked claim commit before it is granted again', async () => {
-        const { all } = await contested();
-        const [claim] = all() as [Claim];
-        await shared().revoke('d', 't');
-        await until(() => claim.revoked.aborted);
-        await claim.commit({ nextOffset: 0, state: Buffer.from('state') });
-        expect(all()).toEqual([claim]);
-        claim.release();
-        await until(() => all().length === 1);
-        expect(await all()[0]?.load()).toEqual({ nextOffset: 0, state: Buffer.from('state') });
-      });
-
-      it('refuses the commit of a fenced claim', async () => {
-        await log.append(payloads(0, 3));
-        const { all } = await contested();
-        const [claim] = all() as [Claim];
-        await shared().fence('d', 't');
-        await until(() => !claim.isHeld() && all().length === 1);
-        await all()[0]?.commit({ nextOffset: 2 });
-        await expect(claim.commit({ nextOffset: 1 })).rejects.toMatchObject({ code: ErrorCode.FENCED });
-        expect([claim.revoked.aborted, await checkpointsOf(engine)]).toEqual([true, ['d t 2']]);
-      });
-
-      it('gives the claims of a node that leaves to the other', async () => {
-        const { holder, all } = await contested();
-        await holder.membership.leave();
-        await until(() => all().length === 1);
-        expect(holder.claims).not.toContain(all()[0]);
-      });
-    });
+    if (subject.isShared) describeTwoNodes(subject, () => ({ store, engine, log, peers }));
   });
 }
