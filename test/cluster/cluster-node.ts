@@ -46,11 +46,7 @@ export class ClusterNode {
   async start(): Promise<void> {
     const { env, nodeArguments = [] } = this.settings;
     this.process = new BrokerProcess({ cwd: this.cwd, nodeArguments, env: { ...env, SERVER_PORT: String(this.port) } });
-    // A node that starts beside the load of a busy machine may need more than one wait.
-    await this.process
-      .ready()
-      .catch(() => this.process.ready())
-      .catch(() => this.process.ready());
+    await this.process.ready();
     this.adminUrl = await this.process.adminUrl();
   }
 

@@ -53,8 +53,11 @@ describe.each([
   {
     name: 'kubernetes.cluster.yaml',
     engine: 'postgres',
-    graceSeconds: nodePod.terminationGracePeriodSeconds - Number(nodePod.containers[0].lifecycle.preStop.exec.command[1]),
-    env: Object.fromEntries(nodePod.containers[0].env.map(({ name, valueFrom }) => [name, SECRET[valueFrom.secretKeyRef.key]])),
+    graceSeconds:
+      nodePod.terminationGracePeriodSeconds - Number(nodePod.containers[0].lifecycle.preStop.exec.command[1]),
+    env: Object.fromEntries(
+      nodePod.containers[0].env.map(({ name, valueFrom }) => [name, SECRET[valueFrom.secretKeyRef.key]]),
+    ),
     file: clusterConfig.data['mmmq.yaml'],
   },
 ])('$name', ({ engine = 'file', graceSeconds, env, file }) => {

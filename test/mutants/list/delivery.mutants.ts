@@ -8,7 +8,8 @@ const READ_CHECKPOINT =
   "await this.retrier.forever('cannot read or create the checkpoint', () => this.deps.claim.load());";
 const COMMIT_ACKS = "if (acks > 0) await this.commit(next, 'delivered');";
 const AFTER_NACK = "if (other?.kind === 'nack') return await this.afterNack(next, other, answer);";
-const APPEND_DEAD_LETTER = 'const kept = await runtime.topicQueues.append(deadLetter);';
+const WRITE_DEAD_LETTER = 'writeDeadLetter(runtime.topicQueues, letter, occasion)';
+const APPEND_DEAD_LETTER = `const kept = await ${WRITE_DEAD_LETTER};`;
 const seenIn = 'dispatching';
 const seenInBatches = 'dispatching in batches';
 
@@ -96,8 +97,8 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
       {
         file: DELIVERY,
         find: APPEND_DEAD_LETTER,
-        replace: `void runtime.topicQueues.append(deadLetter).catch(() => undefined);
-    const kept = { topic: 'dlq', offset: 0 };`,
+        replace: `void ${WRITE_DEAD_LETTER}.catch(() => undefined);
+    const kept = 0;`,
       },
     ],
   },
@@ -108,8 +109,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
       {
         file: DELIVERY,
         find: APPEND_DEAD_LETTER,
-        replace:
-          "const kept = await runtime.topicQueues.append(deadLetter).catch(() => ({ topic: 'dlq', offset: 0 }));",
+        replace: `const kept = await ${WRITE_DEAD_LETTER}.catch(() => 0);`,
       },
     ],
   },

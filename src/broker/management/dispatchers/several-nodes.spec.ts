@@ -183,6 +183,18 @@ describe('on two nodes', () => {
     expect(await lettersAtEnd()).toEqual(['try 1', 'try 3', 'try 4']);
   });
 
+  it('both show why a delayed message is not released', async () => {
+    const [a, b] = await cluster.startBoth();
+    const failure = new MmmqError(ErrorCode.APPEND_FAILED, 'no luck');
+    for (const { faults } of cluster.engines)
+      faults.append = (topic) => (topic === 'order.a' ? { stored: 0, failure } : undefined);
+    await b.call('POST messages', { topic: 'order.a', content: 1, delayMs: 1 });
+    for (const node of [a, b]) {
+      await until(async () => (await node.get('overview')).problems.length > 0);
+      expect((await node.get('overview')).problems).toMatchObject([{ kind: 'storage', topic: 'order.a' }]);
+    }
+  });
+
   it('a request sees what the previous one did on the other node', async () => {
     const [a, b] = await cluster.startBoth({ billing: null });
     await a.publish();

@@ -1,8 +1,9 @@
 import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import type { Overview, OverviewProblem } from '../../../admin-api/index.js';
 import { systemClock } from '../../../common/async/index.js';
-import { ENGINE, type Engine, isDeadLetterTopic } from '../../../core/index.js';
+import { ENGINE, type Engine, type EngineProblem, isDeadLetterTopic } from '../../../core/index.js';
 import { DelayService } from '../../delay/index.js';
+import { NodeReports } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
 import { DispatchersService } from '../dispatchers/index.js';
@@ -10,6 +11,8 @@ import { RetentionService } from '../retention/retention.service.js';
 import { Growth } from './growth.js';
 
 const MAX_PROBLEMS = 100;
+/** The section of a node's report. Only the node that releases delayed messages knows why it cannot. */
+const DELAY_PROBLEMS = 'delayProblems';
 const WARN_BELOW_DAYS = 7;
 /** Less than one segment of the default size. */
 const MIN_FREE_BYTES = 64 * 1024 * 1024;
@@ -26,18 +29,23 @@ export class OverviewService implements OnApplicationBootstrap {
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
     @Inject(RetentionService) private readonly retention: RetentionService,
     @Inject(DelayService) private readonly delays: DelayService,
-  ) {}
+    @Inject(NodeReports) private readonly reports: NodeReports,
+  ) {
+    reports.add(DELAY_PROBLEMS, () => delays.problems.slice(0, MAX_PROBLEMS));
+  }
 
   onApplicationBootstrap(): void {
     this.growth.bytesPerDay(systemClock.monotonicMs(), this.totals().bytes);
   }
 
   async get(): Promise<Overview> {
-    const [views, storageProblems, freeBytes] = await Promise.all([
+    const [views, storageProblems, freeBytes, nodes] = await Promise.all([
       this.dispatchers.all(),
       this.topicQueues.problems(),
       this.engine.freeBytes(),
+      this.reports.nodes<readonly EngineProblem[]>(DELAY_PROBLEMS),
     ]);
+    const delayProblems = [...this.delays.problems, ...nodes.flatMap(({ section = [] }) => section)];
     const totals = this.totals();
     const open = this.deadLetters.openCounts();
     const disk = freeBytes === undefined ? null : this.diskOf(freeBytes, totals.bytes);
@@ -49,7 +57,7 @@ export class OverviewService implements OnApplicationBootstrap {
         const subject = topic === undefined ? 'The broker' : `Topic ${topic}`;
         return { kind: 'storage', severity: 'error', message: `${subject} rejects publishes: ${reason}`, topic };
       }),
-      ...this.delays.problems.map(({ topic, reason }): OverviewProblem => {
+      ...delayProblems.map(({ topic, reason }): OverviewProblem => {
         return { kind: 'storage', severity: 'error', message: `The broker ${reason}`, topic };
       }),
       ...diskProblems(disk),
