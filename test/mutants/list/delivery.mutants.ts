@@ -3,7 +3,10 @@ import type { Mutant } from '../mutant.js';
 const DELIVERY = 'src/broker/dispatcher/topic-delivery.ts';
 const SENDER = 'src/broker/dispatcher/sender.ts';
 const SEND = 'const sent = await this.send(offset);';
-const COMMIT = "await this.retrier.forever('the commit failed', () => this.deps.claim.commit({ nextOffset }));";
+const COMMIT = `await this.retrier.forever(
+      'the commit failed',
+      () => this.lane?.commit() ?? this.deps.claim.commit({ nextOffset }),
+    );`;
 const READ_CHECKPOINT =
   "await this.retrier.forever('cannot read or create the checkpoint', () => this.deps.claim.load());";
 const COMMIT_ACKS = "if (acks > 0) await this.commit(next, 'delivered');";
