@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { Clock } from '../common/async/index.js';
+import { WaitEnd, type Clock } from '../common/async/index.js';
 import type { ConsumerEndpoint } from '../consumer/index.js';
 import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../core/index.js';
 
@@ -13,24 +13,22 @@ export class InProcessConsumerClient implements ConsumerClient {
   post(request: ConsumerRequest): Promise<ConsumerReply> {
     const { clock } = this;
     const disconnected = new AbortController();
-    const responded = new AbortController();
+    // An AbortController would create an exception for every response.
+    const responded = new WaitEnd();
     return new Promise<ConsumerReply>((resolve) => {
       const settle = (reply: ConsumerReply): void => {
-        responded.abort();
+        if (responded.aborted) return;
+        responded.end();
+        request.signal.removeEventListener('abort', stop);
         if (reply.kind === 'failure') disconnected.abort(new Error(reply.reason));
         resolve(reply);
       };
-      const fail = (reason: string): void => {
-        if (!responded.signal.aborted) settle({ kind: 'failure', reason });
-      };
-      void clock.sleep(request.timeoutMs, responded.signal).then(() => fail(timeoutReason(request)));
-      request.signal.addEventListener('abort', () => fail('broker is stopping'), {
-        once: true,
-        signal: responded.signal,
+      const stop = (): void => settle({ kind: 'failure', reason: 'broker is stopping' });
+      void clock.sleep(request.timeoutMs, responded).then(() => {
+        if (!responded.aborted) settle({ kind: 'failure', reason: timeoutReason(request) });
       });
-      void this.deliver(request, disconnected.signal).then((reply) =>
-        responded.signal.aborted ? undefined : settle(reply),
-      );
+      request.signal.addEventListener('abort', stop);
+      void this.deliver(request, disconnected.signal).then(settle);
     });
   }
 
