@@ -6,10 +6,10 @@ import { measure, type Measured } from '../harness/measured.js';
 import { printHeader, printMeasured, tableText } from '../harness/report.js';
 import { FULL, TINY, type Scale } from '../harness/scale.js';
 import { Workbench } from '../harness/workbench.js';
-import { BENCHMARKS } from './benchmarks/index.js';
+import { BENCHMARKS, NEEDED_PEERS } from './benchmarks/index.js';
 import { clientTable } from './clients/descriptions.js';
 import { startPeers } from './servers/start-peers.js';
-import { nameOf, type Missing, type Subject } from './servers/subject.js';
+import { nameOf, PEERS, type Missing, type Subject } from './servers/subject.js';
 
 /*
  * Compares the broker with the other systems that are installed, and lists the missing ones. Exits with 1 if an
@@ -43,7 +43,10 @@ async function main(): Promise<void> {
   stopOnSignals(() => bench.clear());
   const measured: Measured[] = [];
   try {
-    const { subjects, missing } = await startPeers(bench);
+    const { subjects, missing } = await startPeers(
+      bench,
+      benchmarks.flatMap((name) => NEEDED_PEERS[name] ?? PEERS),
+    );
     printPeers(subjects, missing);
     for (const name of benchmarks) {
       const benchmark = BENCHMARKS[name]?.(subjects);

@@ -1,8 +1,9 @@
 import type { Benchmark } from '../../harness/benchmark.js';
-import type { Subject } from '../servers/subject.js';
+import type { PeerName, Subject } from '../servers/subject.js';
 import { batch } from './batch.benchmark.js';
 import { besideKafka } from './beside-kafka.benchmark.js';
 import { cdc } from './cdc.benchmark.js';
+import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
 import { relay } from './relay.benchmark.js';
@@ -14,7 +15,13 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   'beside-kafka': besideKafka,
   batch,
   delivery,
+  concurrent,
   relay,
   kafka,
   cdc,
+};
+
+/** The benchmarks that need only some peers. The others get every installed one. */
+export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
+  concurrent: ['BullMQ'],
 };

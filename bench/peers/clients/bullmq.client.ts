@@ -1,11 +1,11 @@
+import { setTimeout } from 'node:timers/promises';
 import { Queue, Worker, type Job } from 'bullmq';
 import type { Redis } from 'ioredis';
-import type { Client, Committed, Endpoint } from '../generator/client.js';
+import type { Client, Committed, Endpoint, Handling } from '../generator/client.js';
 import { numberedObject, TOPIC, type NumberedMessage } from '../generator/numbered-message.js';
 import { connectToRedis, flushAll } from './redis-connection.js';
 
-/** Number of jobs that the worker runs concurrently. */
-const WORKER_CONCURRENCY = 100;
+const DEFAULT_HANDLING: Handling = { concurrency: 100, handlerMs: 0 };
 const OPTIONS = { removeOnComplete: true };
 
 /** BullMQ: add and addBulk; one worker. A verdict is committed when the job is completed in Redis. */
@@ -16,6 +16,7 @@ class BullMqClient implements Client {
   constructor(
     private readonly redis: Redis,
     private readonly port: number,
+    private readonly handling: Handling,
   ) {
     this.queue = new Queue(TOPIC, { connection: redis });
   }
@@ -32,8 +33,12 @@ class BullMqClient implements Client {
 
   async consume(committed: Committed): Promise<void> {
     const connection = await connectToRedis(this.port);
-    const process = (job: Job<NumberedMessage>): Promise<number> => Promise.resolve(Number(job.data.content.number));
-    this.worker = new Worker(TOPIC, process, { connection, concurrency: WORKER_CONCURRENCY });
+    const { concurrency, handlerMs } = this.handling;
+    const process = ({ data }: Job<NumberedMessage>): Promise<number> => {
+      const number = Number(data.content.number);
+      return handlerMs === 0 ? Promise.resolve(number) : setTimeout(handlerMs, number);
+    };
+    this.worker = new Worker(TOPIC, process, { connection, concurrency });
     this.worker.on('completed', (_job, number) => committed([number]));
     this.worker.on('error', (error) => {
       throw error;
@@ -48,6 +53,6 @@ class BullMqClient implements Client {
   }
 }
 
-export async function connectTo({ port }: Endpoint): Promise<Client> {
-  return new BullMqClient(await connectToRedis(port), port);
+export async function connectTo({ port, handling = DEFAULT_HANDLING }: Endpoint): Promise<Client> {
+  return new BullMqClient(await connectToRedis(port), port, handling);
 }

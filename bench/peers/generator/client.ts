@@ -8,10 +8,31 @@ export interface Endpoint {
   readonly isSynced: boolean;
   /** Broker only: the port that its dispatcher delivers to. */
   readonly consumerPort?: number;
+  /** For a broker in the generator's own process: where it may store its data. */
+  readonly directory?: string;
+  readonly handling?: Handling;
+}
+
+/** How a consumer handles messages concurrently. */
+export interface Handling {
+  readonly concurrency: number;
+  readonly handlerMs: number;
+  /** The number of messages that wait for a key whose handler always fails. */
+  readonly failingBacklog?: number;
 }
 
 export type ClientName =
-  'broker' | 'producer' | 'redis-streams' | 'nats' | 'rabbitmq' | 'postgresql' | 'pg-boss' | 'bullmq' | 'kafka';
+  | 'broker'
+  | 'keyed'
+  | 'local'
+  | 'producer'
+  | 'redis-streams'
+  | 'nats'
+  | 'rabbitmq'
+  | 'postgresql'
+  | 'pg-boss'
+  | 'bullmq'
+  | 'kafka';
 
 /**
  * Adapter for a peer's client library. Each new client starts with an empty stream, queue, table or topic. Every

@@ -11,6 +11,8 @@ import { cpuMsOfTree } from './process-tree.js';
 
 const CLIENTS: Readonly<Record<ClientName, () => Promise<{ readonly connectTo: ConnectTo }>>> = {
   broker: () => import('../clients/broker.client.js'),
+  keyed: () => import('../clients/keyed.client.js'),
+  local: () => import('../clients/local.client.js'),
   producer: () => import('../clients/producer.client.js'),
   'redis-streams': () => import('../clients/redis-streams.client.js'),
   nats: () => import('../clients/nats.client.js'),

@@ -5,6 +5,9 @@ export const MESSAGE_BYTES = 256;
 /** The topic of all messages. */
 export const TOPIC = topicOf(0);
 
+/** The number of keys that keyed messages take turns with. */
+export const KEYS = 200;
+
 const DIGITS = 10;
 const NUMBER_PREFIX = '"number":"';
 
@@ -27,6 +30,11 @@ const TEXT = 'x'.repeat(MESSAGE_BYTES - JSON.stringify(messageWith(0, '')).lengt
  */
 export function numberedObject(number: number): NumberedMessage {
   return messageWith(number, TEXT);
+}
+
+export function keyedObject(number: number, key = `key-${number % KEYS}`): NumberedMessage & { readonly key: string } {
+  const { topic, content } = numberedObject(number);
+  return { topic, content, key };
 }
 
 /** Serializes a message, for clients that leave this to the application. */

@@ -5,9 +5,9 @@ import { startNats } from './nats.server.js';
 import { startPostgreSql } from './postgresql.server.js';
 import { startRabbitMq } from './rabbitmq.server.js';
 import { startRedis } from './redis.server.js';
-import { PEERS, type Started } from './subject.js';
+import { PEERS, type PeerName, type Started } from './subject.js';
 
-/** Keyed by the name that is reported if the server is missing. */
+/** Keyed by the peers that the server runs, which are reported if it is missing. */
 const SERVERS: Readonly<Record<string, (bench: Workbench) => Promise<Started>>> = {
   'Redis Streams, BullMQ': startRedis,
   'NATS JetStream': startNats,
@@ -20,9 +20,10 @@ const SERVERS: Readonly<Record<string, (bench: Workbench) => Promise<Started>>> 
  * Starts the installed servers one at a time, as child processes with their data in workbench directories.
  * @throws {Error} if an installed server fails to start
  */
-export async function startPeers(bench: Workbench): Promise<Started> {
+export async function startPeers(bench: Workbench, needed: readonly PeerName[]): Promise<Started> {
   const started: Started[] = [];
   for (const [name, start] of Object.entries(SERVERS)) {
+    if (!needed.some((peer) => name.split(', ').includes(peer))) continue;
     console.error(`  starting: ${name}`);
     try {
       started.push(await start(bench));
