@@ -10,6 +10,9 @@ const DIST = join(PACKAGE_DIST, 'kafka');
 
 export const { partitionOf } = (await import(join(DIST, 'producer/partitioner.js'))) as Partitioner;
 export const { encodeBatch, encodeRecord } = (await import(join(DIST, 'protocol/record-batch.codec.js'))) as Codec;
-export const { PRODUCE_API_KEY, PRODUCE_API_VERSION, readProduceAnswer, writeProduceRequest } = (await import(
+export const { PRODUCE_API_KEY, readProduceAnswer, writeProduceRequest } = (await import(
   join(DIST, 'protocol/produce-request.js')
 )) as Request;
+
+/** The version that the publisher negotiates with the Kafka of the benchmarks. */
+export const PRODUCE_API_VERSION = 11;
