@@ -13,7 +13,7 @@ import { leaveGroupRequest } from '../../src/kafka/group/group.requests.js';
 import { KafkaCode, type KafkaTransport } from '../../src/kafka/protocol/index.js';
 import { eventually, KafkaCluster, type NewTopic } from '../kafka-cluster/index.js';
 import { until } from '../support/until.js';
-import { openTransport, writeRecords } from './support/raw-client.js';
+import { chosenKafka, openTransport, writeRecords } from './support/raw-client.js';
 
 jest.setTimeout(60_000);
 
@@ -23,7 +23,8 @@ let reader: KafkaReader;
 
 beforeAll(async () => {
   cluster = await KafkaCluster.start({
-    overrides: { 'group.min.session.timeout.ms': '500', 'transaction.state.log.num.partitions': '1' },
+    ...(await chosenKafka()),
+    overrides: { 'group.min.session.timeout.ms': '500' },
   });
   transport = await openTransport(cluster.bootstrapServers);
   reader = new KafkaReader(transport);
@@ -208,7 +209,7 @@ describe('GroupMember', () => {
   });
 
   it('gives up its generation when no heartbeat is confirmed, and joins again', async () => {
-    const cutOff = member('lapsed', { sessionTimeoutMs: 2000 });
+    const cutOff = member('lapsed', { sessionTimeoutMs: 3000 });
     const old = await generationOf(cutOff, 1);
     cluster.pause(1);
     await until(() => old.revoked.aborted).finally(() => cluster.resume(1));

@@ -5,8 +5,14 @@ import {
   type KafkaTransport,
   type RawKafkaRecord,
 } from '../../../src/kafka/protocol/index.js';
+import { findOldestInstallation, type KafkaClusterOptions } from '../../kafka-cluster/index.js';
 
 const NO_SESSION = { producerId: -1n, producerEpoch: -1 };
+
+/** MMMQ_TEST_OLDEST_KAFKA=1 runs a spec on the oldest supported Kafka instead of the current one. */
+export async function chosenKafka(): Promise<KafkaClusterOptions> {
+  return process.env['MMMQ_TEST_OLDEST_KAFKA'] === '1' ? { installation: await findOldestInstallation() } : {};
+}
 
 /** Plaintext connections to the given `host:port` addresses. */
 export function openTransport(servers: readonly string[]): Promise<KafkaTransport> {
