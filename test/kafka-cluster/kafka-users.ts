@@ -19,8 +19,9 @@ const PROPAGATION_TIMEOUT_MS = 20_000;
 /** The fixed name of the CLUSTER resource. */
 const CLUSTER = 'kafka-cluster';
 
-/** The target of an ACL: a topic, a consumer group or the cluster. */
-export type Resource = { readonly topic: string } | { readonly group: string } | 'cluster';
+/** The target of an ACL: a topic, a consumer group, all of either with a prefix, or the cluster. */
+export type Resource =
+  (({ readonly topic: string } | { readonly group: string }) & { readonly isPrefix?: true }) | 'cluster';
 
 /**
  * Manages the users and ACLs of a secure cluster. Each method resolves once the change applies on every running node.
@@ -114,7 +115,8 @@ function aclsOf(username: string, operations: readonly AclOperationLabel[], reso
 }
 
 function targetOf(resource: Resource): AclTarget {
-  const resourcePatternType = ResourcePatternTypes.LITERAL;
+  const isPrefix = resource !== 'cluster' && resource.isPrefix;
+  const resourcePatternType = isPrefix ? ResourcePatternTypes.PREFIXED : ResourcePatternTypes.LITERAL;
   if (resource === 'cluster')
     return { resourceType: ResourceTypes.CLUSTER, resourceName: CLUSTER, resourcePatternType };
   return 'topic' in resource

@@ -5,8 +5,8 @@ import { GroupCoordinator } from '../../src/kafka/group/index.js';
 import { leaveGroupRequest } from '../../src/kafka/group/group.requests.js';
 import type { KafkaTransport } from '../../src/kafka/protocol/index.js';
 import { KafkaCluster } from '../kafka-cluster/index.js';
-import { openTransport } from './support/raw-client.js';
-import { kafkaEngine, kafkaOptionsOf, newNamespace, SHORT_SESSIONS } from '../support/kafka-engine.js';
+import { chosenKafka, openTransport } from './support/raw-client.js';
+import { kafkaEngine, kafkaOptionsOf, newNamespace } from '../support/kafka-engine.js';
 import { describeEngine } from '../conformance/engine.suite.js';
 
 jest.setTimeout(90_000);
@@ -15,7 +15,7 @@ let cluster: KafkaCluster;
 let transport: KafkaTransport;
 
 beforeAll(async () => {
-  cluster = await KafkaCluster.start({ overrides: SHORT_SESSIONS });
+  cluster = await KafkaCluster.start(await chosenKafka());
   transport = await openTransport(cluster.bootstrapServers);
 }, 120_000);
 
@@ -30,7 +30,7 @@ describeEngine({
   waitLimitMs: 60_000,
   async newStore() {
     const namespace = newNamespace();
-    const options = kafkaOptionsOf(cluster.bootstrapServers, { namespace, sessionTimeoutMs: 6000 });
+    const options = kafkaOptionsOf(cluster.bootstrapServers, { namespace });
     const groupOf = (dispatcher: string): string => new KafkaNames(namespace).dispatcherGroup(dispatcher);
     const peers: Engine[] = [];
     const start = (): Engine => kafkaEngine(options);

@@ -1,12 +1,14 @@
 import { createPrivateKey } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Reject } from '../../src/consumer/index.js';
+import type { Claim, Engine } from '../../src/core/index.js';
 import { KafkaPublisher } from '../../src/kafka/publisher/index.js';
 import { SecurityProfile } from '../../src/kafka/security/index.js';
 import type { KafkaOptions } from '../../src/kafka/settings/index.js';
 import { KafkaCluster } from '../kafka-cluster/index.js';
 import { brokerProcesses } from '../support/broker-process.js';
 import { recordingLogger } from '../support/disk-queue.js';
+import { kafkaEngine, newNamespace } from '../support/kafka-engine.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { TokenServer } from '../support/token-server.js';
 import { until } from '../support/until.js';
@@ -191,6 +193,83 @@ describe('the security profile', () => {
     await until(() => publisher.load.generation === 2, WAIT_TIMEOUT_MS);
     await cluster.users.revoke('CN=shop', PERMISSIONS, { topic });
     expect(await publish(publisher)).toBe(`ACKNOWLEDGED ${topic}-0@0`);
+  });
+});
+
+describe('the Kafka engine', () => {
+  const TOPIC_PERMISSIONS = ['CREATE', 'READ', 'WRITE', 'DELETE', 'DESCRIBE_CONFIGS'] as const;
+  const engines: Engine[] = [];
+  let namespace: string;
+
+  beforeEach(() => {
+    namespace = newNamespace();
+  });
+  afterEach(async () => {
+    await Promise.all(engines.splice(0).map((engine) => engine.close()));
+  });
+
+  async function openEngine(securityProfile: SecurityProfile, credentials: object, listener?: string): Promise<Engine> {
+    const bootstrapServers = listener === undefined ? cluster.bootstrapServers : cluster.serversOf(listener);
+    const connection = { bootstrapServers, securityProfile, credentials, connectTimeoutMs: 15_000 };
+    const engine = kafkaEngine({ ...connection, secretRefreshMs: 1000, engine: { namespace } }, { env });
+    engines.push(engine);
+    await engine.open();
+    return engine;
+  }
+
+  /** The ACLs of docs/guides/kafka-engine.md. */
+  async function allowEngine(principal: string): Promise<void> {
+    for (const prefix of [`${namespace}.`, `${namespace}-`]) {
+      await cluster.users.allow(principal, TOPIC_PERMISSIONS, { topic: prefix, isPrefix: true });
+      await cluster.users.allow(principal, ['READ'], { group: prefix, isPrefix: true });
+    }
+  }
+
+  it.each<[SecurityProfile, string, () => object, string | undefined]>([
+    [SecurityProfile.SASL_SSL_SCRAM_SHA_512, 'own', () => ({ ...PASSWORD, username: 'env:OWN' }), undefined],
+    [SCRAM, 'shop', () => PASSWORD, undefined],
+    [PLAIN, 'shop', () => PASSWORD, undefined],
+    [OAUTH, 'shop', oauthClient, undefined],
+    [MTLS, 'CN=shop', () => CERTIFICATE, 'MTLS'],
+    [TLS_SERVER_AUTH, 'ANONYMOUS', () => CA, 'TLS'],
+  ])('writes, reads, commits and trims with %s', async (profile, principal, credentials, listener) => {
+    env['OWN'] = 'own';
+    if (principal === 'own') await cluster.users.setPassword('own', 'right');
+    await allowEngine(principal);
+    await (await (await openEngine(profile, credentials(), listener)).create('t')).append([Buffer.from('a')]);
+    const engine = await openEngine(profile, credentials(), listener);
+    const claims: Claim[] = [];
+    await engine.join('d', ['t'], (claim) => claims.push(claim));
+    await until(() => claims.length > 0, WAIT_TIMEOUT_MS);
+    const [claim] = claims as [Claim];
+    expect(await claim.log.read(0, { maxCount: 1, maxBytes: 1 })).toEqual([{ offset: 0, payload: Buffer.from('a') }]);
+    await claim.commit({ nextOffset: 1 });
+    await claim.log.trim(1);
+    expect([claim.log.firstOffset, await engine.checkpoints()]).toMatchObject([1, [{ nextOffset: 1 }]]);
+  });
+
+  it('fails startup with the remedy for wrong credentials and for each missing permission', async () => {
+    const openAs = (credentials: object = PASSWORD): Promise<Engine> => openEngine(SCRAM, credentials);
+    const own = { topic: `${namespace}-`, isPrefix: true } as const;
+    await expect(openAs({ ...PASSWORD, password: 'env:WRONG' })).rejects.toThrow('check the credentials');
+    await expect(openAs()).rejects.toThrow(`on the topics with the prefixes "${namespace}." and "${namespace}-"`);
+    await cluster.users.allow('shop', ['CREATE', 'READ', 'DESCRIBE_CONFIGS'], own);
+    await expect(openAs()).rejects.toThrow('allow this user Read on the groups');
+    await cluster.users.allow('shop', ['READ'], { group: own.topic, isPrefix: true });
+    await expect(openAs()).rejects.toThrow('allow this user Create, Read, Write');
+    await cluster.users.allow('shop', ['WRITE'], own);
+    await expect((await openAs()).create('t')).rejects.toThrow('allow this user Create, Read, Write');
+  });
+
+  it('switches to a renewed client certificate', async () => {
+    await Promise.all([allowEngine('CN=shop'), allowEngine('CN=renewed')]);
+    const stored = await (await openEngine(MTLS, CERTIFICATE, 'MTLS')).create('t');
+    await cluster.users.revoke('CN=shop', ['WRITE'], { topic: `${namespace}.`, isPrefix: true });
+    expect((await stored.append([Buffer.from('a')])).failure?.message).toContain('TOPIC_AUTHORIZATION_FAILED');
+    const renewed = await cluster.security.authority.issue({ commonName: 'renewed' });
+    Object.assign(env, { CERT: renewed.certificate, KEY: renewed.key });
+    await until(async () => (await stored.append([Buffer.from('a')])).failure === undefined, WAIT_TIMEOUT_MS);
+    expect(stored.nextOffset).toBe(1);
   });
 });
 

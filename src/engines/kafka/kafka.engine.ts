@@ -16,7 +16,7 @@ import {
   type StoredCheckpoint,
   type TopicLog,
 } from '../../core/index.js';
-import { ClusterClient, REQUEST_TIMEOUT_MS } from './cluster/cluster-client.js';
+import { ClusterClient } from './cluster/cluster-client.js';
 import type { KafkaEngineSettings } from './cluster/kafka-engine.settings.js';
 import { TopicProvisioner } from './cluster/topic-provisioner.js';
 import { ControlLog } from './control/control-log.js';
@@ -26,9 +26,11 @@ import { CheckpointStore } from './group/checkpoint-store.js';
 import { Memberships } from './group/memberships.js';
 import { TopicCatalog } from './log/topic-catalog.js';
 
-/** Tests shorten these. */
+/** What tests replace. */
 export interface KafkaEngineTuning {
   readonly logger?: LoggerService;
+  /** Resolves `env:` references. */
+  readonly env?: NodeJS.ProcessEnv;
   /** How often the topics are checked and their offsets read. */
   readonly sweepIntervalMs?: number;
   readonly minBytesBetweenSnapshots?: number;
@@ -46,8 +48,6 @@ const PROBE_INTERVAL_MS = 1000;
 const SWEEP_INTERVAL_MS = 5000;
 /** The most that is repeated if all nodes die and stay down until Kafka expires their commits. */
 const PRESERVE_INTERVAL_MS = 600_000;
-/** Kafka may be unreachable, and a shutdown must end. */
-const CLOSE_LIMIT_MS = 2 * REQUEST_TIMEOUT_MS;
 
 /**
  * The engine port on a Kafka cluster. The nodes never talk to each other: the order of a partition decides between
@@ -70,7 +70,7 @@ export class KafkaEngine implements Engine {
     private readonly tuning: KafkaEngineTuning = {},
   ) {
     const { logger = new SafeLogger(new Logger(KafkaEngine.name)) } = tuning;
-    this.client = new ClusterClient(settings, logger);
+    this.client = new ClusterClient(settings, logger, tuning.env);
     this.topicListeners = new Listeners((error) => logger.error('a topic listener failed', errorStack(error)));
   }
 
@@ -144,8 +144,7 @@ export class KafkaEngine implements Engine {
   }
 
   refresh(): Promise<void> {
-    const { problem } = this.client;
-    return problem === undefined ? this.refreshes.run() : Promise.reject(new MmmqError(ErrorCode.IO, problem));
+    return this.refreshes.run();
   }
 
   checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
@@ -187,7 +186,9 @@ export class KafkaEngine implements Engine {
     this.opened = { log, store: new KafkaControlStore(log), checkpoints, catalog, memberships };
     await memberships.open();
     // This changes nothing. It fails startup if the node may not write, and it reads the log to its end.
-    await log.put({ key: '@node/started' });
+    await log.put({ key: '@node/started' }).catch((error: MmmqError) => {
+      throw client.asIoError(error.cause instanceof Error ? error.cause : error);
+    });
     if ((log.get(MIGRATION_KEY)?.value as MigrationEntry | undefined)?.isFinished === false) {
       const reason = `namespace ${client.names.namespace} holds an unfinished migration; run "mmmq migrate" again`;
       throw new MmmqError(ErrorCode.LOCKED, reason);
@@ -201,10 +202,7 @@ export class KafkaEngine implements Engine {
       const { log, store, catalog, memberships } = this.opened;
       store.close();
       const logs = [...catalog.logs.values()];
-      const finished = Promise.all([memberships.close(), log.idle(), ...logs.map((each) => each.close())]);
-      const waitEnd = new WaitEnd();
-      await Promise.race([finished, systemClock.sleep(CLOSE_LIMIT_MS, waitEnd)]);
-      waitEnd.end();
+      await this.client.briefly(Promise.all([memberships.close(), log.idle(), ...logs.map((each) => each.close())]));
     }
     await this.client.close();
   }

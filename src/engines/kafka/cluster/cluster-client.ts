@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { backoffMs, Semaphore, systemClock } from '../../../common/async/index.js';
+import { backoffMs, Semaphore, systemClock, WaitEnd } from '../../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { KafkaReader } from '../../../kafka/fetch/index.js';
 import {
@@ -17,6 +17,7 @@ import { KafkaNames } from './kafka-names.js';
 /** The time that one broker gets for one request. */
 export const REQUEST_TIMEOUT_MS = 5000;
 export const RETRY_BACKOFF = { initialMs: 10, maxMs: 500 };
+const SHUTDOWN_WAIT_MS = 2 * REQUEST_TIMEOUT_MS;
 /** Each write in flight needs a connection. */
 const MAX_WRITES_PER_BROKER = 16;
 
@@ -34,7 +35,7 @@ export class ClusterClient {
   };
   /** The engine writes no transactions, and an open one of another program must not hide messages. */
   readonly reader = new KafkaReader(this.transport, { isolation: 'read_uncommitted' });
-  /** Why no broker answered the last {@link probe}. Meanwhile no request is repeated. */
+  /** Why no broker answered the last {@link probe}. Meanwhile calls fail without a request. */
   outage: string | undefined;
   private protocol: KafkaTransport | undefined;
   /** The connections with the previous secrets, on which requests may still be in flight. */
@@ -47,6 +48,7 @@ export class ClusterClient {
   constructor(
     readonly settings: KafkaEngineSettings,
     readonly logger: LoggerService,
+    private readonly env: NodeJS.ProcessEnv = process.env,
   ) {
     this.names = new KafkaNames(settings.namespace);
   }
@@ -63,11 +65,12 @@ export class ClusterClient {
   /** @throws {MmmqError} if a secret is missing, no broker answers, or the cluster is not the expected one */
   async open(): Promise<void> {
     const { connection: source } = this.settings;
-    const current = await resolveSecurity(source);
+    const current = await resolveSecurity(source, this.env);
     this.protocol = await this.connect(current);
     this.secrets = new SecretRefresh({
       source,
       current,
+      env: this.env,
       intervalMs: source.secretRefreshMs,
       maxAgeMs: source.secretMaxAgeMs,
       onChange: async (material) => {
@@ -113,9 +116,17 @@ export class ClusterClient {
 
   /** Like {@link retrying}, but reports a failed request as the port's IO error. */
   call<T>(attempt: () => Promise<T>): Promise<T> {
+    if (this.problem !== undefined) return Promise.reject(new MmmqError(ErrorCode.IO, this.problem));
     return this.retrying(attempt).catch((error: unknown) => {
       throw this.asIoError(error);
     });
+  }
+
+  /** Waits for work that must not hold up a shutdown while Kafka does not respond. The work itself goes on. */
+  async briefly(work: Promise<unknown>): Promise<void> {
+    const waitEnd = new WaitEnd();
+    await Promise.race([work, systemClock.sleep(this.outage === undefined ? SHUTDOWN_WAIT_MS : 0, waitEnd)]);
+    waitEnd.end();
   }
 
   asIoError(error: unknown): unknown {

@@ -14,6 +14,8 @@ export interface TopicEntry {
   readonly topicId: string;
   /** The log's offset of Kafka's offset 0. */
   readonly base: number;
+  /** Set once a lost topic is replaced: the version of its first entry, which keeps its place among the topics. */
+  readonly firstVersion?: number;
 }
 
 /** A checkpoint exists while this entry does. A Kafka commit of the same epoch replaces the offset and state. */

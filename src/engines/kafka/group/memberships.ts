@@ -19,8 +19,9 @@ import type { ClusterClient } from '../cluster/cluster-client.js';
 import type { TopicCatalog } from '../log/topic-catalog.js';
 import type { CheckpointStore } from './checkpoint-store.js';
 import { claimOf } from './kafka.claim.js';
+import { Owners, type WorkCard } from './owners.js';
 import { rosterMember } from './roster.js';
-import { ownersAmong, WorkGroup, type WorkCard, type WorkOffer } from './work-group.js';
+import { WorkGroup, type WorkOffer } from './work-group.js';
 
 /** What a node tells the others. Its holdings are read from the groups that it names. */
 interface NodeCard extends Pick<EngineNode, 'id' | 'host' | 'startedAtMs'> {
@@ -75,7 +76,7 @@ export class Memberships {
     return this.enter('dispatcher', dispatcher, {
       groupId: client.names.dispatcherGroup(dispatcher),
       patterns: [...patterns],
-      list: () => catalog.topics.map(({ topic }) => topic),
+      list: () => catalog.announced,
       onGrant: (topic, grant) =>
         onClaim(claimOf(client, checkpoints, dispatcher, catalog.logs.get(topic) as TopicLog, grant)),
     });
@@ -98,9 +99,9 @@ export class Memberships {
       ...others.flatMap(({ dispatchers }) => dispatchers.map((name) => names.dispatcherGroup(name))),
       ...others.flatMap(({ roles }) => roles.map((name) => names.roleGroup(name))),
     ]);
-    const owners = new Map<string, (work: string) => string | undefined>();
-    for (const groupId of groupIds) owners.set(groupId, ownersAmong(groupId, await this.cardsOf(groupId)));
-    const topics = this.catalog.topics.map(({ topic }) => topic);
+    const owners = new Map<string, Owners>();
+    for (const groupId of groupIds) owners.set(groupId, new Owners(groupId, await this.cardsOf(groupId)));
+    const topics = this.catalog.announced;
     const self: EngineNode = {
       ...this.self,
       isSelf: true,
@@ -114,10 +115,10 @@ export class Memberships {
       ...others.map(({ dispatchers, roles, ...node }) => ({
         ...node,
         isSelf: false,
-        roles: roles.filter((role) => owners.get(names.roleGroup(role))?.(role) === node.id),
+        roles: roles.filter((role) => owners.get(names.roleGroup(role))?.add(role) === node.id),
         claims: dispatchers.flatMap((dispatcher) =>
           topics
-            .filter((topic) => owners.get(names.dispatcherGroup(dispatcher))?.(topic) === node.id)
+            .filter((topic) => owners.get(names.dispatcherGroup(dispatcher))?.add(topic) === node.id)
             .map((topic) => ({ dispatcher, topic })),
         ),
       })),
@@ -169,7 +170,7 @@ export class Memberships {
     if (groups.get(name) !== group) return;
     groups.delete(name);
     if (!this.isClosed) this.presence.rejoin();
-    const leaving = Promise.all([group.leave(), kind === 'dispatcher' && this.preserveAll(name)]).then(() => undefined);
+    const leaving = this.client.briefly(Promise.all([group.leave(), kind === 'dispatcher' && this.preserveAll(name)]));
     this.leaving.add(leaving);
     await leaving;
     this.leaving.delete(leaving);
@@ -177,7 +178,7 @@ export class Memberships {
 
   /** The group may now stay empty, and then Kafka expires its commits. */
   private async preserveAll(dispatcher: string): Promise<void> {
-    const topics = this.catalog.topics.map(({ topic }) => topic);
+    const topics = this.catalog.announced;
     await this.checkpoints.preserve(dispatcher, topics).catch((error: unknown) => {
       this.client.logger.warn(
         `cannot preserve the checkpoints of dispatcher ${dispatcher} (${this.client.textOf(error)}); ` +

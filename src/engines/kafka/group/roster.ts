@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import { isRetriable } from '../../../kafka/protocol/index.js';
 import { GroupMember, type Generation } from '../../../kafka/group/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
@@ -47,11 +46,4 @@ export function rosterMember<Card>(
       client.logger.error(`${client.textOf(error)}; retrying`);
     },
   });
-}
-
-/** Rendezvous hashing: a node that comes or goes moves only the work that it gains or loses. */
-export function ownerOf(nodes: readonly string[], work: string): string | undefined {
-  if (nodes.length < 2) return nodes[0];
-  const weights = nodes.map((node) => `${createHash('sha256').update(`${node}/${work}`).digest('hex')}${node}`);
-  return nodes[weights.indexOf(weights.toSorted().at(-1) as string)];
 }

@@ -1,14 +1,9 @@
 import { systemClock, untilAborted, WaitEnd } from '../../../common/async/index.js';
-import { errorStack, TopicPattern, type Leadership } from '../../../core/index.js';
+import { errorStack, type Leadership } from '../../../core/index.js';
 import type { Generation, GroupMember } from '../../../kafka/group/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
-import { ownerOf, rosterMember } from './roster.js';
-
-/** What a node offers to do. The work is a topic, or the name of a role. */
-export interface WorkCard {
-  readonly node: string;
-  readonly patterns: readonly string[];
-}
+import { Owners, type WorkCard } from './owners.js';
+import { rosterMember } from './roster.js';
 
 /** The right to do one piece of work during one generation. */
 export interface Grant extends Leadership {
@@ -17,7 +12,7 @@ export interface Grant extends Leadership {
 
 export interface WorkOffer extends WorkCard {
   readonly groupId: string;
-  /** The work that exists now. */
+  /** The work that exists now, in the order that {@link Owners} needs. */
   readonly list: () => readonly string[];
   readonly onGrant: (work: string, grant: Grant) => void;
 }
@@ -25,21 +20,6 @@ export interface WorkOffer extends WorkCard {
 interface Held {
   readonly revoked: WaitEnd;
   readonly released: WaitEnd;
-}
-
-/** Returns a function that names the node that owns a piece of work. */
-export function ownersAmong(groupId: string, cards: readonly WorkCard[]): (work: string) => string | undefined {
-  const members = cards.map(({ node, patterns }) => ({
-    node,
-    patterns: patterns.map((each) => TopicPattern.of(each)),
-  }));
-  return (work) => {
-    const willing = members.filter(({ patterns }) => patterns.some((pattern) => pattern.matches(work)));
-    return ownerOf(
-      willing.map(({ node }) => node),
-      `${groupId}/${work}`,
-    );
-  };
 }
 
 /**
@@ -50,8 +30,7 @@ export function ownersAmong(groupId: string, cards: readonly WorkCard[]): (work:
  */
 export class WorkGroup {
   readonly member: GroupMember;
-  private current:
-    { readonly generation: Generation; readonly ownerOf: (work: string) => string | undefined } | undefined;
+  private current: { readonly generation: Generation; readonly owners: Owners } | undefined;
   private readonly held = new Map<string, Held>();
   /** Released without a revocation. This node does not take it again. */
   private readonly declined = new Set<string>();
@@ -65,7 +44,7 @@ export class WorkGroup {
     this.member = rosterMember<WorkCard>(client, groupId, {
       card: () => ({ node, patterns }),
       onRoster: (cards, generation) => {
-        this.current = { generation, ownerOf: ownersAmong(groupId, cards) };
+        this.current = { generation, owners: new Owners(groupId, cards) };
         for (const work of offer.list()) this.consider(work);
       },
       onRevoked: (generation) => this.revokeAll(generation),
@@ -78,9 +57,9 @@ export class WorkGroup {
 
   /** Grants the work if this node owns it. */
   consider(work: string): void {
-    if (this.current === undefined || this.isLeaving || this.held.has(work) || this.declined.has(work)) return;
+    if (this.current?.owners.add(work) !== this.offer.node) return;
     const { generation } = this.current;
-    if (generation.revoked.aborted || this.current.ownerOf(work) !== this.offer.node) return;
+    if (generation.revoked.aborted || this.isLeaving || this.held.has(work) || this.declined.has(work)) return;
     const held = { revoked: new WaitEnd(), released: new WaitEnd() };
     this.held.set(work, held);
     const release = (): void => {

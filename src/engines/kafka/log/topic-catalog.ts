@@ -8,6 +8,7 @@ import {
   isInternalLog,
   MmmqError,
   topicProblem,
+  type ControlEntry,
   type TopicLog,
 } from '../../../core/index.js';
 import { KafkaCode, kafkaCodeOf } from '../../../kafka/protocol/index.js';
@@ -48,12 +49,18 @@ export class TopicCatalog {
       .sort((a, b) => (a.topic < b.topic ? -1 : 1));
   }
 
+  /** The names of the topics in the order of their first announcement, which is the same on every node. */
+  get announced(): string[] {
+    return [...this.logs.keys()].filter((name) => !isInternalLog(name));
+  }
+
   async open(): Promise<void> {
     for (const name of this.client.settings.acceptLostTopics) await this.replaceIfLost(name);
     this.control.changes.add((key, entry) => {
       if (key.startsWith(TOPIC_PREFIX) && entry !== undefined) this.add(key, entry.value as TopicEntry);
     });
-    for (const { key, value } of this.control.entries(TOPIC_PREFIX)) this.add(key, value as TopicEntry);
+    const entries = this.control.entries(TOPIC_PREFIX).sort((one, other) => firstVersion(one) - firstVersion(other));
+    for (const { key, value } of entries) this.add(key, value as TopicEntry);
     await this.poll();
   }
 
@@ -119,7 +126,6 @@ export class TopicCatalog {
 
   /** A node that dies between the two steps leaves an empty Kafka topic, which the next creation adopts. */
   private async announce(name: string): Promise<KafkaTopicLog> {
-    if (this.client.problem !== undefined) throw new MmmqError(ErrorCode.IO, this.client.problem);
     const { topicId } = await this.provisioner.provide(this.client.names.topicOf(name)).catch((error: unknown) => {
       throw creationFailure(error);
     });
@@ -137,7 +143,7 @@ export class TopicCatalog {
     const { topicId } = await this.provisioner.provide(this.client.names.topicOf(name));
     if (topicId === lost.topicId) return;
     const base = Math.max(lost.base, ...(await this.checkpoints.list(name)).map(({ nextOffset }) => nextOffset));
-    await this.putEntry(name, { topicId, base }, entry.version);
+    await this.putEntry(name, { topicId, base, firstVersion: firstVersion(entry) }, entry.version);
     this.client.logger.warn(`topic ${name} has lost its messages, and continues at offset ${base}`);
   }
 
@@ -147,6 +153,10 @@ export class TopicCatalog {
       if (!isConflict(error)) throw error;
     });
   }
+}
+
+function firstVersion({ value, version }: ControlEntry): number {
+  return (value as TopicEntry).firstVersion ?? version;
 }
 
 /** A publisher gets 409 for a name that Kafka rejects, and 503 for what an operator can fix. */
