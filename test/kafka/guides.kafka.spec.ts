@@ -15,10 +15,11 @@ const GUIDES = [
 ];
 
 const CONSUMER_GUIDE = 'docs/guides/kafka-consumer.md';
+const ENGINE_GUIDE = 'docs/guides/kafka-engine.md';
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
-const programOf = compiledExamples([...GUIDES.map(({ page }) => page), CONSUMER_GUIDE]);
+const programOf = compiledExamples([...GUIDES.map(({ page }) => page), CONSUMER_GUIDE, ENGINE_GUIDE]);
 let cluster: KafkaCluster;
 
 beforeAll(async () => {
@@ -43,4 +44,11 @@ it(`the first example of ${CONSUMER_GUIDE} works`, async () => {
   await writeRecords(transport, 'payments', ['{"id":7}']).finally(() => transport.close());
   await program.printed(/^payment 7 at offset 0$/m);
   expect(await program.end('SIGTERM')).toEqual({ code: null, signal: 'SIGTERM' });
+});
+
+it(`the first example of ${ENGINE_GUIDE} works`, async () => {
+  const env = { KAFKA_BROKERS: cluster.bootstrapServers.join() };
+  const program = start(programOf(ENGINE_GUIDE), { cwd: await newDirectory(), env });
+  await program.printed(/order 1 came through Kafka/);
+  expect(await program.end()).toEqual({ code: null, signal: 'SIGTERM' });
 });

@@ -46,7 +46,13 @@ const COMPILED = [
   guide('outbox'),
 ];
 /** Run by the specs in test/kafka. */
-const NEED_KAFKA = [guide('cdc'), guide('kafka'), guide('kafka-consumer'), guide('migrating-to-kafka')];
+const NEED_KAFKA = [
+  guide('kafka-engine'),
+  guide('cdc'),
+  guide('kafka'),
+  guide('kafka-consumer'),
+  guide('migrating-to-kafka'),
+];
 
 async function withFreePorts(code: string): Promise<string> {
   return code.replaceAll('8080', String(await freePort())).replaceAll('8081', String(await freePort()));
