@@ -1,4 +1,4 @@
-import { LANES, testMatchOf } from './test/lanes/lanes.mjs';
+import { e2eSpecsOn, LANES, testMatchOf } from './test/lanes/lanes.mjs';
 
 const shared = {
   testEnvironment: 'node',
@@ -22,13 +22,25 @@ const shared = {
   },
 };
 
+/** With MMMQ_TEST_ENGINE, the lane of that engine gets a second project: the end-to-end specs on the engine. */
+const onEngine = Object.entries(LANES)
+  .filter(([, { engine }]) => engine !== undefined && engine === process.env.MMMQ_TEST_ENGINE)
+  .map(([name, { engine }]) => ({
+    ...shared,
+    displayName: { name, color: 'cyan' },
+    testMatch: testMatchOf({ include: e2eSpecsOn(engine) }),
+    setupFilesAfterEnv: [`<rootDir>/test/engines/${engine}.setup.ts`],
+  }));
+
 /** One project per lane. `npm run jest -- <file>` runs a spec of any lane, without building first. */
 export default {
-  projects: Object.entries(LANES).map(([name, lane]) => ({
-    ...shared,
-    displayName: name,
-    testMatch: testMatchOf(lane),
-  })),
+  projects: Object.entries(LANES)
+    .map(([name, lane]) => ({
+      ...shared,
+      displayName: name,
+      testMatch: testMatchOf(lane),
+    }))
+    .concat(onEngine),
   // Modules that a spec imported are never freed. After a hundred specs, a worker would mostly collect garbage.
   workerIdleMemoryLimit: '1GB',
   // Waits for a condition have their own limits and report what they waited for. This one is for a busy machine.

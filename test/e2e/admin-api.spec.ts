@@ -7,6 +7,7 @@ import { DispatcherModule, OperationsModule } from '../../src/index.js';
 import { brokerApplication, SILENT } from '../support/broker-application.js';
 import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
 import { ack, choose, nack, status, TestConsumer } from '../support/test-consumer.js';
+import { engineSnapshot } from '../support/test-engine.js';
 import { until } from '../support/until.js';
 
 const TEXT = readFileSync(new URL('../../docs/reference/openapi.json', import.meta.url), 'utf8');
@@ -30,6 +31,8 @@ function expectToMatch({ schema }, value): void {
 }
 
 const newDirectory = temporaryDirectories();
+const stored = async () => (await engineSnapshot(rootDir)) ?? snapshot(rootDir);
+
 let app, rootDir, consumer, isHealthy, logged, called;
 
 beforeEach(async () => {
@@ -184,7 +187,7 @@ describe('the admin API', () => {
   });
 
   it('demands the documented scope on every route, and changes nothing without it', async () => {
-    const before = await snapshot(rootDir);
+    const before = await stored();
     for (const { method, path, security } of OPERATIONS) {
       const route = `${method} ${path.replaceAll(/\{\w+\}/g, '0')}`;
       const [needed] = security[0].bearer;
@@ -195,13 +198,13 @@ describe('the admin API', () => {
       for (const scope of [null, 'unknown', ...weaker]) statuses.push((await call(route, body, scope)).status);
       expect({ route, statuses }).toEqual({ route, statuses: [401, 401, ...weaker.map(() => 403)] });
     }
-    expect(await snapshot(rootDir)).toEqual(before);
+    expect(await stored()).toEqual(before);
   });
 
   it('names the invalid field, and changes nothing', async () => {
     await publishFailures();
     const data = async () =>
-      Object.entries(await snapshot(rootDir)).filter(([name]) => /^(?!@audit).*(mmm|checkpoint)$/.test(name));
+      Object.entries(await stored()).filter(([name]) => /^(?!@audit).*(mmm|checkpoint)$/.test(name));
     const before = await data();
     for (const [route, body, code, field] of [
       ['GET /topics?limit=1001', undefined, 400, 'limit'],

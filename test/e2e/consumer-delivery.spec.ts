@@ -21,8 +21,8 @@ import {
 import { Dispatcher, type DispatcherOptions, DispatcherRegistry, Host, TopicPattern } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { consumerApplication, type ConsumerApplicationOptions } from '../support/consumer-application.js';
-import { fileEngine, readTexts } from '../support/file-engine.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { storedTexts } from '../support/test-engine.js';
 import { until } from '../support/until.js';
 
 class Payment {
@@ -109,11 +109,7 @@ const attempts = ({ listeners }: Shop): number[] => listeners.handled.map(([, { 
 
 async function deadLetters(shop: Shop): Promise<readonly { content: Record<string, unknown> }[]> {
   await shop.stopBroker();
-  const { engine } = fileEngine(shop.rootDir);
-  const logs = await engine.open();
-  const log = logs.find(({ topic }) => topic === 'dlq.orders');
-  const texts = log === undefined ? [] : await readTexts(log);
-  await engine.close();
+  const texts = await storedTexts(shop.rootDir, 'dlq.orders');
   return texts.map((text) => JSON.parse(text as string) as { content: Record<string, unknown> });
 }
 

@@ -1,5 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { HttpModule } from '@nestjs/axios';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import type { ModuleMetadata } from '@nestjs/common';
@@ -14,7 +12,6 @@ import {
 import { brokerApplication } from '../support/broker-application.js';
 import { brokerProcesses, type BrokerProcess } from '../support/broker-process.js';
 import { FaultyFileSystem } from '../support/faulty-file-system.js';
-import { fileEngine, readTexts } from '../support/file-engine.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import {
   answer,
@@ -24,6 +21,7 @@ import {
   type ReceivedMessage,
   type TestAnswer,
 } from '../support/test-consumer.js';
+import { canRunStandalone, isOnFiles, storedCheckpoint, storedTexts } from '../support/test-engine.js';
 import { until } from '../support/until.js';
 
 const TOPIC = 'order.created';
@@ -115,28 +113,20 @@ async function stored(count: number): Promise<string> {
 }
 
 /** The checkpoint's offset, or -1 if there is none. */
-function committed(rootDir: string): number {
-  try {
-    return Number(readFileSync(join(rootDir, TOPIC, 'checkpoints', `${NAME}.checkpoint`)).readBigInt64BE(0));
-  } catch {
-    return -1;
-  }
-}
+const committed = (rootDir: string): Promise<number> => storedCheckpoint(rootDir, TOPIC, NAME);
 
-const untilCommitted = (rootDir: string, offset: number): Promise<void> => until(() => committed(rootDir) === offset);
+const untilCommitted = (rootDir: string, offset: number): Promise<void> =>
+  until(async () => (await committed(rootDir)) === offset);
 
-/** Stops the broker and counts the checkpoint syncs, excluding the one at creation. */
-async function commitsOf({ disk, stop }: Started): Promise<number> {
+/** Stops the broker. On files, checks the number of checkpoint syncs, excluding the one at creation. */
+async function expectCommits({ disk, stop }: Started, count: number): Promise<void> {
   await stop();
-  return disk.calls.filter((call) => call === CHECKPOINT_SYNC).length - 1;
+  if (isOnFiles()) expect(disk.calls.filter((call) => call === CHECKPOINT_SYNC)).toHaveLength(count + 1);
 }
 
 async function deadLettersIn(rootDir: string): Promise<unknown[]> {
-  const { engine } = fileEngine(rootDir);
-  const log = (await engine.open()).find(({ topic }) => topic === `dlq.${NAME}`);
-  const texts = log === undefined ? [] : await readTexts(log);
-  await engine.close();
-  return texts.map((text) => (JSON.parse(text ?? '') as { content: unknown }).content);
+  const texts = await storedTexts(rootDir, `dlq.${NAME}`);
+  return texts.map((text = '') => (JSON.parse(text) as { content: unknown }).content);
 }
 
 describe('batch delivery', () => {
@@ -166,20 +156,19 @@ describe('batch delivery', () => {
       const rootDir = await stored(25);
       const committedAtReceipt: number[] = [];
       const consumer = await startConsumer((message, response) => {
-        committedAtReceipt.push(committed(rootDir));
-        ackAll(message, response);
+        void committed(rootDir).then((offset) => {
+          committedAtReceipt.push(offset);
+          return ackAll(message, response);
+        });
       });
       const broker = await startBroker(rootDir, metadataOf(consumer));
       await untilCommitted(rootDir, 25);
       expect(batchesOf(consumer)).toEqual(['0+10/1', '10+10/1', '20+5/1']);
       expect(committedAtReceipt).toEqual([0, 10, 20]);
-      expect(await commitsOf(broker)).toBe(3);
+      await expectCommits(broker, 3);
       expect(consumer.received.map(({ url }) => url)).toEqual(Array.from({ length: 3 }, () => '/messages/batch'));
 
-      const { engine } = fileEngine(rootDir);
-      const [log] = await engine.open();
-      const texts = log === undefined ? [] : await readTexts(log);
-      await engine.close();
+      const texts = await storedTexts(rootDir, TOPIC);
       expect(consumer.received.map(({ body }) => body)).toEqual(
         [texts.slice(0, 10), texts.slice(10, 20), texts.slice(20)].map((batch) => `[${batch.join(',')}]`),
       );
@@ -203,7 +192,7 @@ describe('batch delivery', () => {
     const broker = await startBroker(rootDir, dispatcherTo(consumer));
     await untilCommitted(rootDir, 12);
     expect(batchesOf(consumer)).toEqual(['0+10/1', '4+8/2', '4+8/3']);
-    expect(await commitsOf(broker)).toBe(2);
+    await expectCommits(broker, 2);
     expect(await deadLettersIn(rootDir)).toEqual([]);
   });
 
@@ -213,7 +202,7 @@ describe('batch delivery', () => {
     const broker = await startBroker(rootDir, dispatcherTo(consumer));
     await untilCommitted(rootDir, 8);
     expect(batchesOf(consumer)).toEqual(['0+8/1', '3+5/2', '3+5/3', '3+5/4', '4+4/5']);
-    expect(await commitsOf(broker)).toBe(3);
+    await expectCommits(broker, 3);
     expect(await deadLettersIn(rootDir)).toMatchObject([
       {
         topic: TOPIC,
@@ -234,13 +223,14 @@ describe('batch delivery', () => {
     expect(batchesOf(consumer)).toEqual(['0+8/1', '3+5/2', '6+2/3']);
     await broker.stop();
     const syncs = broker.disk.calls.filter((call) => /^sync .*\.(idx|checkpoint)$/.test(call)).slice(-5);
-    expect(syncs.map((call) => (call === CHECKPOINT_SYNC ? 'commit' : 'dead letter'))).toEqual([
-      'commit',
-      'commit',
-      'dead letter',
-      'commit',
-      'commit',
-    ]);
+    if (isOnFiles())
+      expect(syncs.map((call) => (call === CHECKPOINT_SYNC ? 'commit' : 'dead letter'))).toEqual([
+        'commit',
+        'commit',
+        'dead letter',
+        'commit',
+        'commit',
+      ]);
     expect(await deadLettersIn(rootDir)).toMatchObject([
       { offset: 2, attempts: 1, reason: 'no such customer' },
       { offset: 5, attempts: 2, reason: 'no such customer' },
@@ -255,7 +245,7 @@ describe('batch delivery', () => {
     const broker = await startBroker(rootDir, dispatcherTo(consumer));
     await untilCommitted(rootDir, 10);
     expect(batchesOf(consumer)).toEqual(['0+10/1', '3+7/2', '6+4/3', '9+1/4']);
-    expect(await commitsOf(broker)).toBe(4);
+    await expectCommits(broker, 4);
   });
 
   it('commits nothing of a batch until it gets a valid response', async () => {
@@ -288,7 +278,7 @@ describe('batch delivery', () => {
       '1+2/5',
       '3+1/4',
     ]);
-    expect(await commitsOf(broker)).toBe(3);
+    await expectCommits(broker, 3);
   });
 
   it('waits for a consumer that disappears in the middle of a batch', async () => {
@@ -304,31 +294,36 @@ describe('batch delivery', () => {
     expect(contentsOf(back)).toEqual(numbers(0, 6));
   });
 
-  it('resumes from the last commit after a kill in mid-batch, and redelivers the rest in order', async () => {
-    const rootDir = await stored(27);
-    let answers = 0;
-    // The first batch is acknowledged. The second is in flight when the broker dies.
-    const first = await startConsumer((message, response) => (answers++ === 0 ? ackAll : silence)(message, response));
-    const processOf = async (consumer: TestConsumer): Promise<BrokerProcess> => {
-      const batch = '{ max-messages: 10 }';
-      const dispatcher = `{ name: ${NAME}, host: '${consumer.url}', patterns: [order.**], batch: ${batch} }`;
-      const config = `mmmq:\n  dispatchers:\n    - ${dispatcher}\n`;
-      return await startProcess({ cwd: await newDirectory(), config, env: { MMMQ_BROKER_STORAGE_ROOT_DIR: rootDir } });
-    };
+  if (canRunStandalone())
+    it('resumes from the last commit after a kill in mid-batch, and redelivers the rest in order', async () => {
+      const rootDir = await stored(27);
+      let answers = 0;
+      // The first batch is acknowledged. The second is in flight when the broker dies.
+      const first = await startConsumer((message, response) => (answers++ === 0 ? ackAll : silence)(message, response));
+      const processOf = async (consumer: TestConsumer): Promise<BrokerProcess> => {
+        const batch = '{ max-messages: 10 }';
+        const dispatcher = `{ name: ${NAME}, host: '${consumer.url}', patterns: [order.**], batch: ${batch} }`;
+        const config = `mmmq:\n  dispatchers:\n    - ${dispatcher}\n`;
+        return await startProcess({
+          cwd: await newDirectory(),
+          config,
+          env: { MMMQ_BROKER_STORAGE_ROOT_DIR: rootDir },
+        });
+      };
 
-    const killed = await processOf(first);
-    await first.until((all) => all.length === 2);
-    await killed.end('SIGKILL');
-    expect(batchesOf(first)).toEqual(['0+10/1', '10+10/1']);
-    expect(committed(rootDir)).toBe(10);
+      const killed = await processOf(first);
+      await first.until((all) => all.length === 2);
+      await killed.end('SIGKILL');
+      expect(batchesOf(first)).toEqual(['0+10/1', '10+10/1']);
+      expect(await committed(rootDir)).toBe(10);
 
-    const second = await startConsumer(ackAll);
-    const restarted = await processOf(second);
-    await untilCommitted(rootDir, 27);
-    expect(batchesOf(second)).toEqual(['10+10/1', '20+7/1']);
-    expect(contentsOf(second)).toEqual(numbers(10, 27));
-    expect(await restarted.end('SIGTERM')).toEqual({ code: 0, signal: null });
-  });
+      const second = await startConsumer(ackAll);
+      const restarted = await processOf(second);
+      await untilCommitted(rootDir, 27);
+      expect(batchesOf(second)).toEqual(['10+10/1', '20+7/1']);
+      expect(contentsOf(second)).toEqual(numbers(10, 27));
+      expect(await restarted.end('SIGTERM')).toEqual({ code: 0, signal: null });
+    });
 
   it('on shutdown waits for the batch in flight, commits its response and starts no other', async () => {
     const rootDir = await stored(15);
@@ -342,6 +337,6 @@ describe('batch delivery', () => {
     finish?.();
     await stopped;
     expect(batchesOf(consumer)).toEqual(['0+10/1']);
-    expect(committed(rootDir)).toBe(7);
+    expect(await committed(rootDir)).toBe(7);
   });
 });

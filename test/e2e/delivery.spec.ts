@@ -6,10 +6,10 @@ import request from 'supertest';
 import { JobsService } from '../../src/broker/management/index.js';
 import { Dispatcher, Host, TopicPattern, type DispatcherOptions } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
-import { fileEngine, readTexts } from '../support/file-engine.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { ack, answer, choose, silence, status, TestConsumer, type TestAnswer } from '../support/test-consumer.js';
+import { isOnFiles, storedCheckpoint, storedTexts } from '../support/test-engine.js';
 import { until } from '../support/until.js';
 
 const newDirectory = temporaryDirectories();
@@ -68,12 +68,8 @@ const offsetsOf = (consumer: TestConsumer, topic?: string): number[] =>
     .filter((delivery) => topic === undefined || delivery.topic === topic)
     .map((delivery) => delivery.offset);
 
-async function checkpoint(rootDir: string, topic: string, name: string): Promise<number> {
-  return Number((await readFile(join(rootDir, topic, 'checkpoints', `${name}.checkpoint`))).readBigInt64BE(0));
-}
-
 async function untilCheckpoint(rootDir: string, topic: string, name: string, offset: number): Promise<void> {
-  await until(async () => (await checkpoint(rootDir, topic, name).catch(() => -1)) === offset);
+  await until(async () => (await storedCheckpoint(rootDir, topic, name)) === offset);
 }
 
 describe('delivery from publish to consumer', () => {
@@ -113,10 +109,7 @@ describe('delivery from publish to consumer', () => {
       tracestate: 'vendor=1',
     });
     await stop();
-    const { engine } = fileEngine(rootDir);
-    const [topic] = await engine.open();
-    expect(topic && (await readTexts(topic))).toEqual([delivery?.body]);
-    await engine.close();
+    expect(await storedTexts(rootDir, 'order.created')).toEqual([delivery?.body]);
   });
 
   it('gives each dispatcher its existing and new matching topics, each in order', async () => {
@@ -197,9 +190,7 @@ describe('delivery from publish to consumer', () => {
     ]);
     await untilCheckpoint(rootDir, 'order.created', 'orders', 3);
     await stop();
-    const { engine } = fileEngine(rootDir);
-    const deadLetters = (await engine.open()).find((topic) => topic.topic === 'dlq.orders');
-    const [stored = ''] = deadLetters === undefined ? [] : await readTexts(deadLetters);
+    const [stored = ''] = await storedTexts(rootDir, 'dlq.orders');
     const { topic, content, timestamp } = JSON.parse(stored) as { topic: string; content: object; timestamp: number };
     expect([topic, typeof timestamp]).toEqual(['dlq.orders', 'number']);
     expect(content).toEqual({
@@ -211,7 +202,6 @@ describe('delivery from publish to consumer', () => {
       message: JSON.parse(consumer.received[1]?.body ?? '') as object,
     });
     expect(stored).toContain(`"message":${consumer.received[1]?.body}`);
-    await engine.close();
   });
 
   it('dead-letters a non-retryable message immediately, and delivers it to a dlq dispatcher', async () => {
@@ -240,26 +230,27 @@ describe('delivery from publish to consumer', () => {
     await request(app.getHttpServer()).post('/messages').send({ topic: 'dlq.orders', content: 1 }).expect(400);
   });
 
-  it('lets dead letters be dumped while it runs, and redriven', async () => {
-    const rootDir = await newDirectory();
-    const reject = '{"acknowledgement":"NACK","retry":false,"reason":"no such customer"}';
-    const consumer = await startConsumer((_message, response) => answer(response, 200, reject), ack);
-    const { app } = await startBroker({ rootDir, dispatchers: [dispatcher('orders', consumer.url, ['order.*'])] });
-    await publish(app, 'order.created', { n: 1 }, { id: 'order-1', key: 'customer-3', headers: { tenant: 'acme' } });
-    await untilCheckpoint(rootDir, 'order.created', 'orders', 1);
+  if (isOnFiles())
+    it('lets dead letters be dumped while it runs, and redriven', async () => {
+      const rootDir = await newDirectory();
+      const reject = '{"acknowledgement":"NACK","retry":false,"reason":"no such customer"}';
+      const consumer = await startConsumer((_message, response) => answer(response, 200, reject), ack);
+      const { app } = await startBroker({ rootDir, dispatchers: [dispatcher('orders', consumer.url, ['order.*'])] });
+      await publish(app, 'order.created', { n: 1 }, { id: 'order-1', key: 'customer-3', headers: { tenant: 'acme' } });
+      await untilCheckpoint(rootDir, 'order.created', 'orders', 1);
 
-    const { code, output } = await mmmq(['dump', rootDir, 'dlq.orders', '--live', '--from', '0', '--to', '0']);
-    expect(code).toBe(0);
-    const { content } = (
-      JSON.parse(output) as { message: { content: { reason: string; message: Record<string, unknown> } } }
-    ).message;
-    expect(content.reason).toBe('no such customer');
-    await app.get(JobsService).redrive('orders', { all: true });
-    await consumer.until((all) => all.length === 2);
-    const [first, second] = consumer.received.map(({ body }) => JSON.parse(body) as object);
-    expect(second).toMatchObject({ content: { n: 1 }, key: 'customer-3', headers: { tenant: 'acme' } });
-    expect(first).toMatchObject(content.message);
-  });
+      const { code, output } = await mmmq(['dump', rootDir, 'dlq.orders', '--live', '--from', '0', '--to', '0']);
+      expect(code).toBe(0);
+      const { content } = (
+        JSON.parse(output) as { message: { content: { reason: string; message: Record<string, unknown> } } }
+      ).message;
+      expect(content.reason).toBe('no such customer');
+      await app.get(JobsService).redrive('orders', { all: true });
+      await consumer.until((all) => all.length === 2);
+      const [first, second] = consumer.received.map(({ body }) => JSON.parse(body) as object);
+      expect(second).toMatchObject({ content: { n: 1 }, key: 'customer-3', headers: { tenant: 'acme' } });
+      expect(first).toMatchObject(content.message);
+    });
 
   it('retries indefinitely while a consumer is down or sends invalid responses', async () => {
     const rootDir = await newDirectory();
@@ -325,22 +316,23 @@ describe('delivery from publish to consumer', () => {
     expect(new Set(offsetsOf(consumer, 'order.stuck'))).toEqual(new Set([0]));
   });
 
-  it('skips only a corrupt entry, and commits past it', async () => {
-    const rootDir = await newDirectory();
-    const first = await startBroker({ rootDir });
-    for (let number = 0; number < 3; number += 1) await publish(first.app, 'order.created', number);
-    await first.stop();
-    const path = join(rootDir, 'order.created/0000000000000000000.mmm');
-    const file = await open(path, 'r+');
-    const entry = (await readFile(path)).readInt32BE(0) + 4;
-    await file.write(Buffer.from('#'), 0, 1, entry + 12);
-    await file.close();
-    const consumer = await startConsumer();
-    await startBroker({ rootDir, dispatchers: [dispatcher('orders', consumer.url, ['order.*'])] });
-    await consumer.until((all) => all.length === 2);
-    expect(offsetsOf(consumer)).toEqual([0, 2]);
-    await untilCheckpoint(rootDir, 'order.created', 'orders', 3);
-  });
+  if (isOnFiles())
+    it('skips only a corrupt entry, and commits past it', async () => {
+      const rootDir = await newDirectory();
+      const first = await startBroker({ rootDir });
+      for (let number = 0; number < 3; number += 1) await publish(first.app, 'order.created', number);
+      await first.stop();
+      const path = join(rootDir, 'order.created/0000000000000000000.mmm');
+      const file = await open(path, 'r+');
+      const entry = (await readFile(path)).readInt32BE(0) + 4;
+      await file.write(Buffer.from('#'), 0, 1, entry + 12);
+      await file.close();
+      const consumer = await startConsumer();
+      await startBroker({ rootDir, dispatchers: [dispatcher('orders', consumer.url, ['order.*'])] });
+      await consumer.until((all) => all.length === 2);
+      expect(offsetsOf(consumer)).toEqual([0, 2]);
+      await untilCheckpoint(rootDir, 'order.created', 'orders', 3);
+    });
 
   it('stores a message with the same id once, even after a restart', async () => {
     const rootDir = await newDirectory();

@@ -6,12 +6,12 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { NotStoredError, ProduceRefusedError, rawJson, type Producer } from '../../src/producer/index.js';
 import { brokerApplication, type BrokerApplicationOptions } from '../support/broker-application.js';
 import { brokerProcesses, type BrokerProcess } from '../support/broker-process.js';
-import { fileEngine, readTexts } from '../support/file-engine.js';
 import { nodeProcesses, type NodeProcess } from '../support/node-process.js';
 import { producers, recordingObserver } from '../support/producers.js';
 import { smallDisks, type SmallDisk } from '../support/small-disk.js';
 import { TcpProxy } from '../support/tcp-proxy.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { isOnFiles, storedTexts } from '../support/test-engine.js';
 import { until } from '../support/until.js';
 
 // In cleanup order: the broker's clients, the broker, the disk, the directories.
@@ -60,10 +60,7 @@ async function embedded(
 
 /** Reads a topic from a data directory that is not in use. */
 async function storedIn(rootDir: string, name: string): Promise<Stored[]> {
-  const { engine } = fileEngine(rootDir);
-  const topic = (await engine.open()).find((each) => each.topic === name);
-  const texts = topic === undefined ? [] : await readTexts(topic);
-  await engine.close();
+  const texts = await storedTexts(rootDir, name);
   return texts.map((text = '{}') => ({ ...(JSON.parse(text) as Stored), text }));
 }
 
@@ -335,40 +332,41 @@ describe('a spool', () => {
 
 const small = smallDisks();
 
-describe('a broker whose disk is full', () => {
-  it.each(['without', 'with'])(
-    'rejects until there is free space, then has every message once, from a producer %s a spool',
-    async (how) => {
-      if ('problem' in small) {
-        process.stderr.write(`not tested: cannot create a small disk here: ${small.problem}\n`);
-        return;
-      }
-      const cwd = await newDirectory();
-      const disk = await small.create(cwd);
-      disks.push(disk);
-      const env = { MMMQ_BROKER_STORAGE_ROOT_DIR: join(disk.dir, 'data'), MMMQ_BROKER_STORAGE_RESERVE_BYTES: '0' };
-      const broker = await brokers.start({ cwd, env, under: disk.under });
-      const reasons: string[] = [];
-      const record = ({ reason }: { readonly reason: string }): void => {
-        reasons.push(reason);
-      };
-      const spool = how === 'with' ? { spool: { dir: await newDirectory() } } : {};
-      const producer = await open({ broker: broker.url, observer: { repeated: record, spooled: record }, ...spool });
-      const produced: Promise<unknown>[] = [];
-      await until(() => {
-        if (produced.length < 400)
-          produced.push(producer.produce('order.created', `${produced.length} ${'x'.repeat(2000)}`));
-        return reasons.length > 0 && produced.length === 400;
-      });
-      expect(reasons[0]).toContain(`responded with ${disk.fullStatus}`);
-      await disk.addSpace(broker);
-      await Promise.all(produced);
-      await until(() => producer.spoolDepth === 0);
-      await broker.end('SIGTERM');
-      const stored = await storedIn(join(disk.dir, 'data'), 'order.created');
-      expect(stored.map(({ content }) => Number(String(content).split(' ')[0]))).toEqual(
-        produced.map((_, number) => number),
-      );
-    },
-  );
-});
+if (isOnFiles())
+  describe('a broker whose disk is full', () => {
+    it.each(['without', 'with'])(
+      'rejects until there is free space, then has every message once, from a producer %s a spool',
+      async (how) => {
+        if ('problem' in small) {
+          process.stderr.write(`not tested: cannot create a small disk here: ${small.problem}\n`);
+          return;
+        }
+        const cwd = await newDirectory();
+        const disk = await small.create(cwd);
+        disks.push(disk);
+        const env = { MMMQ_BROKER_STORAGE_ROOT_DIR: join(disk.dir, 'data'), MMMQ_BROKER_STORAGE_RESERVE_BYTES: '0' };
+        const broker = await brokers.start({ cwd, env, under: disk.under });
+        const reasons: string[] = [];
+        const record = ({ reason }: { readonly reason: string }): void => {
+          reasons.push(reason);
+        };
+        const spool = how === 'with' ? { spool: { dir: await newDirectory() } } : {};
+        const producer = await open({ broker: broker.url, observer: { repeated: record, spooled: record }, ...spool });
+        const produced: Promise<unknown>[] = [];
+        await until(() => {
+          if (produced.length < 400)
+            produced.push(producer.produce('order.created', `${produced.length} ${'x'.repeat(2000)}`));
+          return reasons.length > 0 && produced.length === 400;
+        });
+        expect(reasons[0]).toContain(`responded with ${disk.fullStatus}`);
+        await disk.addSpace(broker);
+        await Promise.all(produced);
+        await until(() => producer.spoolDepth === 0);
+        await broker.end('SIGTERM');
+        const stored = await storedIn(join(disk.dir, 'data'), 'order.created');
+        expect(stored.map(({ content }) => Number(String(content).split(' ')[0]))).toEqual(
+          produced.map((_, number) => number),
+        );
+      },
+    );
+  });

@@ -7,11 +7,44 @@ const DAMAGE_FILES = ['src/cli/repair.command.spec.ts'];
 const POSTGRES_SPECS = 'test/**/*.postgres.spec.ts';
 const KAFKA_SPECS = 'test/**/*.kafka.spec.ts';
 
+/** End-to-end specs that use a data directory, and no process that the memory engine would have to outlive. */
+const EMBEDDED_E2E = [
+  'admin-api',
+  'cloudevents',
+  'consumer-delivery',
+  'delayed',
+  'delivery',
+  'delivery-batch',
+  'webhooks',
+];
+/** End-to-end specs that use the standalone broker, or the memory engine by default. */
+const OTHER_E2E = [
+  'access',
+  'admin-cli',
+  'admin-port',
+  'consumer',
+  'embedded-publish',
+  'fastify',
+  'health',
+  'metrics',
+  'operations-module',
+  'producer',
+  'publish',
+  'publish-batch',
+  'tracing',
+];
+
+/** The end-to-end specs whose subject is not files, which run again on an engine. See test/support/test-engine.ts. */
+export function e2eSpecsOn(engine) {
+  return [...EMBEDDED_E2E, ...(engine === 'memory' ? [] : OTHER_E2E)].map((name) => `test/e2e/${name}.spec.ts`);
+}
+
 /**
  * Every spec belongs to exactly one lane, which lanes.spec.ts checks. Each lane is a Jest project.
  *
  * - `include` and `exclude`: a folder with a trailing slash, a file, or a glob.
  * - `needs`: servers that must be installed, and `builds`: what is compiled first. See setup.mjs.
+ * - `engine`: the lane also runs the end-to-end specs on this engine.
  */
 export const LANES = {
   quick: {
@@ -29,7 +62,7 @@ export const LANES = {
     ],
     exclude: [...NEED_BUILD, ...DAMAGE_FILES, POSTGRES_SPECS],
   },
-  e2e: { include: ['test/e2e/', ...NEED_BUILD], exclude: QUICK_E2E, builds: ['package'] },
+  e2e: { include: ['test/e2e/', ...NEED_BUILD], exclude: QUICK_E2E, builds: ['package'], engine: 'memory' },
   console: { include: ['test/console/'], builds: ['package'], needs: ['chromium'] },
   properties: { include: ['test/properties/'] },
   crash: { include: ['test/crash/', ...DAMAGE_FILES], builds: ['package'] },
@@ -37,6 +70,7 @@ export const LANES = {
     include: ['test/outbox/', 'test/postgres/', POSTGRES_SPECS],
     builds: ['package'],
     needs: ['pgbouncer', 'postgres'],
+    engine: 'postgres',
   },
   package: {
     include: ['test/package/', 'test/deploy/', 'test/examples/', 'test/bench/'],

@@ -40,12 +40,17 @@ async function runJest(name, workers, env, jestArguments) {
 }
 
 async function runLane(name, jestArguments) {
-  const { needs = [], builds = [], workers = WORKERS } = LANES[name];
+  const { needs = [], builds = [], workers = WORKERS, engine } = LANES[name];
   const prepared = [];
   try {
     for (const need of needs) prepared.push(await NEEDS[need]());
     for (const each of builds) build(each);
-    return await runJest(name, workers, Object.assign({}, ...prepared.map(({ env }) => env)), jestArguments);
+    return await runJest(
+      name,
+      workers,
+      Object.assign({ MMMQ_TEST_ENGINE: engine }, ...prepared.map(({ env }) => env)),
+      jestArguments,
+    );
   } catch (error) {
     return { ...NOT_RUN, problem: error.message };
   } finally {

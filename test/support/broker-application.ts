@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import type { AddressInfo } from 'node:net';
 import type { INestApplication, LoggerService, ModuleMetadata } from '@nestjs/common';
 import type { AbstractHttpAdapter } from '@nestjs/core';
@@ -8,6 +9,9 @@ import type { BrokerOptions } from '../../src/broker/settings/index.js';
 import { FILE_SYSTEM } from '../../src/broker/storage/storage.module.js';
 import type { FileSystem } from '../../src/common/file-system/index.js';
 import { type Engine, ENGINE } from '../../src/core/index.js';
+import { MemoryEngine } from './memory-engine.js';
+import { mirror } from './mirrored-engine.js';
+import { testEngine } from './test-engine.js';
 
 export const SILENT: LoggerService = { log: () => undefined, error: () => undefined, warn: () => undefined };
 
@@ -32,21 +36,42 @@ export interface BrokerApplicationOptions {
 export async function brokerApplication(
   options: BrokerApplicationOptions = {},
 ): Promise<{ app: INestApplication; port: number; url: string }> {
-  const { metadata = {}, engine, fileSystem, configure, logger = SILENT } = options;
+  const { metadata = {}, fileSystem, configure, logger = SILENT } = options;
+  const { broker, engine, mirrored } = await storeOf(options);
   const builder = Test.createTestingModule({
     ...metadata,
-    imports: [BrokerModule.forRoot(options.broker), ...(metadata.imports ?? [])],
+    imports: [BrokerModule.forRoot(broker), ...(metadata.imports ?? [])],
   });
   if (engine !== undefined) builder.overrideProvider(ENGINE).useValue(engine);
   if (fileSystem !== undefined) builder.overrideProvider(FILE_SYSTEM).useValue(fileSystem);
   const module = await builder.setLogger(logger).compile();
+  if (mirrored !== undefined) mirror(module.get(ENGINE), mirrored);
   const nest = { ...options.application, logger };
   const app =
     options.adapter === undefined
       ? module.createNestApplication<NestExpressApplication>(nest)
       : module.createNestApplication<NestExpressApplication>(options.adapter, nest);
   configure?.(app);
-  await app.listen(options.port ?? 0, '127.0.0.1');
+  await app.listen(options.port ?? 0, '127.0.0.1').catch(async (error: unknown) => {
+    // Nest runs no shutdown hook after a failed startup, and a shared engine would keep its connections.
+    if (testEngine() !== undefined) await module.get<Engine>(ENGINE).close();
+    throw error;
+  });
   const { port } = app.getHttpServer().address() as AddressInfo;
   return { app, port, url: `http://127.0.0.1:${port}` };
+}
+
+/** Applies the engine that the end-to-end specs run on, if there is one. */
+async function storeOf({
+  broker,
+  engine,
+}: BrokerApplicationOptions): Promise<{ broker?: BrokerOptions; engine?: Engine; mirrored?: MemoryEngine }> {
+  const rootDir = broker?.storage?.rootDir ?? randomUUID();
+  const store = await testEngine()?.embedded(rootDir);
+  if (store?.options === undefined) return { broker, engine: engine ?? store?.engine };
+  return {
+    // Another engine rejects the settings of files.
+    broker: { ...broker, storage: { rootDir }, segment: undefined, ...store.options },
+    mirrored: engine instanceof MemoryEngine ? engine : undefined,
+  };
 }

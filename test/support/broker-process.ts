@@ -1,6 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { endedAfterEach, NodeProcess, type NodeProcessOptions } from './node-process.js';
+import { testEngine } from './test-engine.js';
 
 const BROKER_MAIN = join(import.meta.dirname, '../../dist/main.js');
 
@@ -50,7 +51,8 @@ export interface BrokerProcesses {
 /** Starts brokers and kills them after each test. Call at the top of a spec. */
 export function brokerProcesses(): BrokerProcesses {
   const keep = endedAfterEach();
-  const spawn = async ({ config, ...options }: BrokerProcessOptions): Promise<BrokerProcess> => {
+  const spawn = async (given: BrokerProcessOptions): Promise<BrokerProcess> => {
+    const { config, ...options } = await onTestEngine(given);
     if (config !== undefined) {
       await mkdir(join(options.cwd, 'config'), { recursive: true });
       await writeFile(join(options.cwd, 'config/mmmq.yaml'), config);
@@ -65,4 +67,13 @@ export function brokerProcesses(): BrokerProcesses {
       return broker;
     },
   };
+}
+
+/** Applies the engine that the end-to-end specs run on, if there is one. */
+async function onTestEngine(options: BrokerProcessOptions): Promise<BrokerProcessOptions> {
+  const rootDir = options.env?.['MMMQ_BROKER_STORAGE_ROOT_DIR'] ?? join(options.cwd, 'data');
+  const store = await testEngine()?.standalone?.(rootDir);
+  if (store === undefined) return options;
+  const config = store.config === undefined ? options.config : `${options.config ?? 'mmmq:'}\n${store.config}`;
+  return { ...options, config, env: { ...options.env, ...store.env } };
 }
