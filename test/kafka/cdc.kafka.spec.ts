@@ -1,17 +1,21 @@
 import { join } from 'node:path';
+import type { INestApplication } from '@nestjs/common';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { Client } from 'pg';
 import { ConnectWorker, KafkaCluster, readWithJava, type JavaRecord } from '../kafka-cluster/index.js';
+import { firstExample } from '../package/guide-examples.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { PostgresServer } from '../support/postgres-server.js';
-import { CdcShop, PARTITIONS, type Servers } from './support/cdc-shop.js';
+import { CdcShop, KEYS, PARTITIONS, type Servers } from './support/cdc-shop.js';
 import { eventIdOf } from './support/kafka-path.js';
+import { startNoteConsumer } from './support/note-consumer.js';
 
 const CLI = join(import.meta.dirname, '../../dist/cli/main.js');
 const LONG_MS = 600_000;
 const start = nodeProcesses();
 const shops: CdcShop[] = [];
 let servers: Servers;
+let consumer: INestApplication | undefined;
 
 beforeAll(async () => {
   const [postgres, cluster] = await Promise.all([
@@ -22,6 +26,8 @@ beforeAll(async () => {
   await limitWal('1GB');
 }, LONG_MS);
 afterEach(async () => {
+  await consumer?.close();
+  consumer = undefined;
   await Promise.all(shops.splice(0).map((shop) => shop.close()));
 });
 afterAll(async () => {
@@ -92,6 +98,39 @@ async function expectOneFormatAndOnePublisher(shop: CdcShop, records: readonly J
   expect(new Set([...epochs.values()].flat())).toEqual(new Set([1, 2, 3]));
 }
 
+/** The kill usually causes duplicates. This makes one certain, and follows it with an event for every key. */
+async function publishLastEventAgain(shop: CdcShop): Promise<void> {
+  await shop.relayIsIdle();
+  await shop.pool.query(
+    `UPDATE outbox_delivery SET state = 'READY', eligible_at = now(), delivery_recorded_at = NULL, terminal_at = NULL
+     WHERE event_id = $1`,
+    [shop.committed.at(-1)],
+  );
+  await shop.relayIsIdle();
+  for (let key = 0; key < KEYS; key += 1) await shop.write();
+}
+
+/** Runs the commands of the guide's first example, with its variables pointing at the test's servers. */
+async function followGuide(shop: CdcShop): Promise<void> {
+  const lines = (await firstExample('docs/guides/cdc.md', 'sh')).split('\n').filter((line) => line.startsWith('npx '));
+  let output = '';
+  for (const line of lines) {
+    const command = start(CLI, {
+      cwd: import.meta.dirname,
+      env: shop.environment,
+      arguments: line.split(' ').slice(2),
+    });
+    const { code } = await command.ended();
+    expect({ line, code, errors: code === 0 ? '' : command.errors + command.output }).toEqual({
+      line,
+      code: 0,
+      errors: '',
+    });
+    ({ output } = command);
+  }
+  expect(output).toMatch(/^state +READY$/m);
+}
+
 async function expectRunning(shop: CdcShop): Promise<void> {
   await shop.until(
     'the task runs',
@@ -112,7 +151,7 @@ async function problemsOf(shop: CdcShop): Promise<string[]> {
   return (await shop.status()).problems.map(({ code }) => code);
 }
 
-/** Rolls back and backfills, and checks that exactly the lost events are published, once. */
+/** Rolls back and backfills, and checks that exactly the lost events are backfilled. */
 async function expectRecovery(shop: CdcShop, lost: readonly string[], ...rollbackOptions: string[]): Promise<void> {
   expect(await shop.run('rollback', ...rollbackOptions)).toMatchObject({
     code: 1,
@@ -123,7 +162,7 @@ async function expectRecovery(shop: CdcShop, lost: readonly string[], ...rollbac
   expect((await shop.status()).state).toBe('DATA_GAP_SUSPECTED');
   await shop.succeed('backfill');
 
-  expect(await expectEveryEvent(shop)).toHaveLength(shop.committed.length);
+  await expectEveryEvent(shop);
   const backfilled = await shop.value(
     `SELECT json_agg(event_id ORDER BY event_id) FROM outbox_delivery JOIN outbox_cdc_manifest USING (event_id)
      JOIN outbox_cdc_audit ON audit_id = backfill_audit_id WHERE operator_id = 'ops' AND detail ->> 'change' = 'INC-1'`,
@@ -137,6 +176,7 @@ describe('change data capture with Debezium', () => {
     'loses nothing through polling, shadow, cutover, a killed worker and rollback while writers run',
     async () => {
       const shop = await newShop('journey');
+      consumer = await startNoteConsumer(shop, servers.cluster);
       shop.startWriters();
       await shop.moreWrites(10);
       expect(await shop.succeed('check')).toContain('ok       plug-in: Debezium 3.6.0.Final');
@@ -149,6 +189,9 @@ describe('change data capture with Debezium', () => {
       const shadow = JSON.parse(await shop.succeed('shadow', '--events', '40', '--json')) as { events: number };
       expect(shadow).toMatchObject({ isEqual: true, partitionsCompared: shadow.events });
       expect(shadow.events).toBeGreaterThanOrEqual(40);
+      await shop.pool.query(`SELECT pg_create_logical_replication_slot('journey_shadow_killed', 'pgoutput')`);
+      expect(await shop.run('cutover')).toMatchObject({ code: 1, output: expect.stringContaining('--clean-up') });
+      await shop.succeed('shadow', '--clean-up');
 
       await shop.succeed('cutover');
       await shop.until(
@@ -172,7 +215,15 @@ describe('change data capture with Debezium', () => {
       await shop.moreWrites(10);
       await shop.stopWriters();
       expect(shop.rolledBack.length).toBeGreaterThan(0);
-      await expectOneFormatAndOnePublisher(shop, await expectEveryEvent(shop));
+      await publishLastEventAgain(shop);
+      const records = await expectEveryEvent(shop);
+      await expectOneFormatAndOnePublisher(shop, records);
+      expect(records.length).toBeGreaterThan(shop.committed.length);
+      await shop.until('every event has had its effect', async () => {
+        return (await shop.value('SELECT count(DISTINCT event_id)::integer FROM effect')) === shop.committed.length;
+      });
+      expect(await shop.value('SELECT count(*)::integer FROM effect')).toBe(shop.committed.length);
+      expect(await servers.cluster.countRecords('journey.dlt')).toBe(0);
       expect(await shop.value('SELECT count(*)::integer FROM outbox_cdc_gap')).toBe(0);
       expect(await shop.connect.request('GET', '/connectors')).toEqual([]);
     },
@@ -219,12 +270,21 @@ describe('change data capture with Debezium', () => {
       }
 
       await shop.stopWriters();
-      const records = await expectEveryEvent(shop);
-      expect(records).toHaveLength(shop.committed.length);
-      await expectOneFormatAndOnePublisher(shop, records);
+      await expectOneFormatAndOnePublisher(shop, await expectEveryEvent(shop));
     },
     LONG_MS,
   );
+
+  it('rolls back a cutover that stopped before the switch, and one that stopped after it', async () => {
+    const shop = await newShop('unfinished');
+    await shop.succeed('cutover', '--until', 'connector');
+    await shop.write();
+    await shop.succeed('rollback');
+
+    await shop.succeed('cutover', '--until', 'switch');
+    expect(await shop.status()).toMatchObject({ authority: 'CDC', publisher: 'relay', connector: 'unfinished_2' });
+    await expectRecovery(shop, [await shop.write()]);
+  });
 
   it('detects a slot that was dropped before the first offset and that Debezium created again', async () => {
     const shop = await newShop('dropped');
@@ -274,16 +334,24 @@ describe('change data capture with Debezium', () => {
     await expectRecovery(shop, lost);
   });
 
-  it('adds a route to a running connector, and abandons a connector whose WAL was removed', async () => {
-    const shop = await newShop('removed');
-    await shop.succeed('cutover');
-    await servers.cluster.createTopic({ name: 'removed.v2', partitions: PARTITIONS });
-    await expect(shop.start({ topic: 'removed.v2' })).rejects.toThrow('cdc route notes removed.v2 removed.v2');
-    await shop.succeed('route', 'notes', 'removed.v2', 'removed.v2');
-    await shop.start({ topic: 'removed.v2' });
+  it('follows the guide, closes a false alarm, adds a route, and detects a slot whose WAL was removed', async () => {
+    const shop = await newShop('shop');
+    await followGuide(shop);
+    await shop.pool.query(`ALTER PUBLICATION shop SET (publish = 'insert, truncate')`);
+    expect(await problemsOf(shop)).toContain('PUBLICATION_CHANGED');
+    await shop.pool.query(`ALTER PUBLICATION shop SET (publish = 'insert')`);
+    await shop.until('a backfill closes the false alarm', async () => {
+      await shop.succeed('backfill');
+      return (await shop.status()).state === 'READY';
+    });
+
+    await servers.cluster.createTopic({ name: 'shop.v2', partitions: PARTITIONS });
+    await expect(shop.start({ topic: 'shop.v2' })).rejects.toThrow('cdc route notes shop.v2 shop.v2');
+    await shop.succeed('route', 'notes', 'shop.v2', 'shop.v2');
+    await shop.start({ topic: 'shop.v2' });
     await shop.write();
     await shop.succeed('verify');
-    expect(await servers.cluster.countRecords('removed.v2')).toBe(1);
+    expect(await servers.cluster.countRecords('shop.v2')).toBe(1);
     shop.committed.pop();
     await shop.start();
 

@@ -22,6 +22,8 @@ import { mmmq, type CommandEnd } from '../../support/recording-terminal.js';
 import { WAIT_TIMEOUT_MS } from './kafka-path.js';
 
 export const PARTITIONS = 4;
+/** Consecutive events use these aggregates in turn. */
+export const KEYS = 7;
 export const noteWritten = orderPlaced({
   contractId: 'note.written',
   logicalDestination: 'notes',
@@ -94,6 +96,16 @@ export class CdcShop {
     return `${this.name}_1`;
   }
 
+  /** The variables that the command line reads. */
+  get environment(): Record<string, string> {
+    return {
+      DATABASE_URL: this.url,
+      CONNECTOR_DATABASE_URL: this.connectorUrl,
+      KAFKA_BROKERS: this.servers.cluster.bootstrapServers.join(),
+      KAFKA_CONNECT_URL: this.servers.worker.url,
+    };
+  }
+
   get health(): OutboxHealthIndicator {
     return this.running().get(OutboxHealthIndicator);
   }
@@ -141,7 +153,7 @@ export class CdcShop {
   async write({ commits = true, holdMs = 0 } = {}): Promise<string> {
     const number = (this.count += 1);
     const variant = VARIANTS[number % 25 === 4 ? 4 : number % 4];
-    const aggregate = { type: 'note', id: `n-${number % 7}` };
+    const aggregate = { type: 'note', id: `n-${number % KEYS}` };
     const draft = { contractId: 'note.written', aggregate, correlationId: 'c-1', payload: {}, ...variant };
     const client = await this.pool.connect();
     try {
