@@ -5,6 +5,7 @@ import { smallDisks } from '../support/small-disk.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { ack, choose, nack, TestConsumer } from '../support/test-consumer.js';
 import { until } from '../support/until.js';
+import { isOnFiles } from '../support/test-engine.js';
 
 // Declared in cleanup order: the users of the disk, the disk, then its parent directory.
 const brokers = brokerProcesses();
@@ -74,7 +75,7 @@ describe('the admin port', () => {
   });
 });
 
-const describeOnSmallDisk = small.isMounted ? describe : describe.skip;
+const describeOnSmallDisk = small.isMounted && isOnFiles() ? describe : describe.skip;
 
 describeOnSmallDisk('the admin port on a small tmpfs', () => {
   it('frees a full disk with a purge, even without a reserve', async () => {

@@ -7,6 +7,7 @@ import { installTestEngine } from '../support/test-engine.js';
 
 let server: PostgresServer;
 let url: string;
+const engines: Engine[] = [];
 const stores = new Map<string, PostgresOptions>();
 const observers = new Map<string, Promise<Engine>>();
 
@@ -24,7 +25,10 @@ afterEach(async () => {
   for (const observer of observers.values()) await (await observer).close();
   observers.clear();
 });
-afterAll(() => server.stop());
+afterAll(async () => {
+  for (const engine of engines) await engine.close();
+  await server.stop();
+});
 
 installTestEngine({
   embedded: async (rootDir) => ({ options: { engine: 'postgres', postgres: storeOf(rootDir) } }),
@@ -37,6 +41,7 @@ installTestEngine({
       MMMQ_BROKER_POSTGRES_LEASE_MS: '5000',
     },
   }),
+  created: (engine) => void engines.push(engine),
   observer(rootDir) {
     const open = async (): Promise<Engine> => {
       const engine = postgresEngine(storeOf(rootDir));

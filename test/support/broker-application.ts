@@ -45,6 +45,7 @@ export async function brokerApplication(
   if (engine !== undefined) builder.overrideProvider(ENGINE).useValue(engine);
   if (fileSystem !== undefined) builder.overrideProvider(FILE_SYSTEM).useValue(fileSystem);
   const module = await builder.setLogger(logger).compile();
+  testEngine()?.created?.(module.get(ENGINE));
   if (mirrored !== undefined) mirror(module.get(ENGINE), mirrored);
   const nest = { ...options.application, logger };
   const app =
@@ -52,11 +53,7 @@ export async function brokerApplication(
       ? module.createNestApplication<NestExpressApplication>(nest)
       : module.createNestApplication<NestExpressApplication>(options.adapter, nest);
   configure?.(app);
-  await app.listen(options.port ?? 0, '127.0.0.1').catch(async (error: unknown) => {
-    // Nest runs no shutdown hook after a failed startup, and a shared engine would keep its connections.
-    if (testEngine() !== undefined) await module.get<Engine>(ENGINE).close();
-    throw error;
-  });
+  await app.listen(options.port ?? 0, '127.0.0.1');
   const { port } = app.getHttpServer().address() as AddressInfo;
   return { app, port, url: `http://127.0.0.1:${port}` };
 }

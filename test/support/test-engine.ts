@@ -13,6 +13,8 @@ export interface TestEngine {
   embedded(rootDir: string): Promise<{ readonly options?: BrokerOptions; readonly engine?: Engine }>;
   /** The variables of a standalone broker on this store, and YAML to append to the `mmmq` group of its settings. */
   standalone?(rootDir: string): Promise<{ readonly env: Record<string, string>; readonly config?: string }>;
+  /** Reports an embedded broker's engine. A failed startup or a spec's own `afterAll` leaves it open too long. */
+  created?(engine: Engine): void;
   /** An open engine that shows the current content of the store. The setup closes it. */
   observer(rootDir: string): Promise<Engine>;
 }
