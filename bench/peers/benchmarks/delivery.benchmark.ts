@@ -11,12 +11,13 @@ const BATCH_SIZE = 100;
 /**
  * `concurrency` is the maximum number of calls in flight, reached when every outstanding message awaits its publish.
  */
-const WORK = {
+export const WORK = {
   kind: 'deliver',
   concurrency: OUTSTANDING / BATCH_SIZE,
   batchSize: BATCH_SIZE,
   outstanding: OUTSTANDING,
 } as const;
+export const TITLE = `${OUTSTANDING.toLocaleString('en')} outstanding, ${MESSAGE_BYTES} B, one topic`;
 const ONE_BY_ONE = 'mmmq, single messages';
 /** The settings of the broker's dispatcher. The targets apply to the first entry. */
 const DISPATCHERS: Readonly<Record<string, DispatcherSettings>> = {
@@ -37,7 +38,7 @@ export function delivery(subjects: readonly Subject[]): Benchmark {
         ours[name] = () => measureLoad(bench, endpoint, WORK);
       }
       return compare(bench, {
-        title: `${OUTSTANDING.toLocaleString('en')} outstanding, ${MESSAGE_BYTES} B, one topic`,
+        title: TITLE,
         work: WORK,
         ours,
         minRatios: { [ONE_BY_ONE]: 5 },

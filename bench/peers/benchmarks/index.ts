@@ -6,6 +6,7 @@ import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
+import { postgresDelivery, postgresPublish } from './postgres-engine.benchmark.js';
 import { relay } from './relay.benchmark.js';
 import { single } from './single.benchmark.js';
 
@@ -16,6 +17,8 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   batch,
   delivery,
   concurrent,
+  'postgres-publish': postgresPublish,
+  'postgres-delivery': postgresDelivery,
   relay,
   kafka,
   cdc,
@@ -23,5 +26,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
 
 /** The benchmarks that need only some peers. The others get every installed one. */
 export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
+  'postgres-publish': ['pg-boss'],
+  'postgres-delivery': ['pg-boss'],
   concurrent: ['BullMQ'],
 };

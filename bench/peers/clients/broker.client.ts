@@ -20,12 +20,13 @@ const LAST_COMMIT_MS = 1_000;
  */
 class BrokerClient implements Client {
   private readonly consumer: Server;
+  private turn = 0;
   private committed: Committed = () => {};
   private delivered: readonly number[] = [];
   private readonly lastCommitTimer = setTimeout(() => this.committed(this.delivered), LAST_COMMIT_MS);
 
   constructor(
-    private readonly pool: Pool,
+    private readonly pools: readonly Pool[],
     private readonly consumerPort: number | undefined,
   ) {
     this.consumer = createServer((request, response) => void this.receive(request, response));
@@ -47,11 +48,12 @@ class BrokerClient implements Client {
 
   /** The broker keeps its messages, all of which were delivered. */
   async remove(): Promise<void> {
-    await this.pool.close();
+    await Promise.all(this.pools.map((pool) => pool.close()));
   }
 
   private async post(path: string, headers: Record<string, string>, body: string): Promise<void> {
-    const { statusCode, body: responseBody } = await this.pool.request({ method: 'POST', path, headers, body });
+    const pool = this.pools[this.turn++ % this.pools.length] as Pool;
+    const { statusCode, body: responseBody } = await pool.request({ method: 'POST', path, headers, body });
     const text = await responseBody.text();
     if (statusCode !== 200) throw new Error(`a publish failed: ${statusCode} ${text}`);
   }
@@ -67,7 +69,7 @@ class BrokerClient implements Client {
   }
 }
 
-export const connectTo: ConnectTo = ({ port, consumerPort }, concurrency) => {
-  const pool = new Pool(`http://127.0.0.1:${port}`, { connections: concurrency });
-  return Promise.resolve(new BrokerClient(pool, consumerPort));
+export const connectTo: ConnectTo = ({ port, otherPorts = [], consumerPort }, concurrency) => {
+  const pools = [port, ...otherPorts].map((each) => new Pool(`http://127.0.0.1:${each}`, { connections: concurrency }));
+  return Promise.resolve(new BrokerClient(pools, consumerPort));
 };

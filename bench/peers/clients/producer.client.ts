@@ -11,7 +11,14 @@ const { Producer } = (await import(
 
 /** Publishes with the package's producer, as an application would: default options, and an object as content. */
 class ProducerClient implements Client {
-  constructor(private readonly producer: Producer) {}
+  private turn = 0;
+
+  /** @param producers one for each node */
+  constructor(private readonly producers: readonly Producer[]) {}
+
+  private get producer(): Producer {
+    return this.producers[this.turn++ % this.producers.length] as Producer;
+  }
 
   publish(number: number): Promise<unknown> {
     return this.producer.produce(TOPIC, numberedObject(number).content);
@@ -24,9 +31,11 @@ class ProducerClient implements Client {
 
   /** The broker keeps its messages. */
   async remove(): Promise<void> {
-    await this.producer.close();
+    await Promise.all(this.producers.map((producer) => producer.close()));
   }
 }
 
-export const connectTo: ConnectTo = async ({ port }) =>
-  new ProducerClient(await Producer.open({ broker: `http://127.0.0.1:${port}` }));
+export const connectTo: ConnectTo = async ({ port, otherPorts = [] }) =>
+  new ProducerClient(
+    await Promise.all([port, ...otherPorts].map((each) => Producer.open({ broker: `http://127.0.0.1:${each}` }))),
+  );

@@ -8,6 +8,10 @@ export interface Endpoint {
   readonly isSynced: boolean;
   /** Broker only: the port that its dispatcher delivers to. */
   readonly consumerPort?: number;
+  /** Broker only: further nodes. Publishes go to all nodes in turn. */
+  readonly otherPorts?: readonly number[];
+  /** Further process trees whose CPU time is added. */
+  readonly otherPids?: readonly number[];
   /** For a broker in the generator's own process: where it may store its data. */
   readonly directory?: string;
   readonly handling?: Handling;

@@ -2,7 +2,7 @@ import { serveCalls } from '../../harness/called-program.js';
 import { closedLoops, loadCalls, type Load } from '../../harness/load.js';
 import { programInput } from '../../harness/program.js';
 import { Tally } from '../../harness/tally.js';
-import type { Client, ClientName, ConnectTo } from './client.js';
+import type { Client, ClientName, ConnectTo, Endpoint } from './client.js';
 import { DeliveryLoop } from './delivery-loop.js';
 import type { GeneratorInput } from './generator.js';
 import { cpuMsOfTree } from './process-tree.js';
@@ -37,13 +37,18 @@ async function deliveries(client: Client, tally: Tally, input: GeneratorInput): 
   return () => loop.run();
 }
 
+function cpuMsOf({ pid, otherPids = [] }: Endpoint): number | undefined {
+  const own = cpuMsOfTree(pid);
+  return own === undefined ? undefined : otherPids.reduce((sum, other) => sum + (cpuMsOfTree(other) ?? 0), own);
+}
+
 const input = programInput<GeneratorInput>();
 const { connectTo } = await CLIENTS[input.endpoint.client]();
 const client = await connectTo(input.endpoint, input.concurrency);
 const isDelivery = input.kind === 'deliver';
 const tally = new Tally({
   inFlight: isDelivery ? input.outstanding : input.concurrency,
-  serverCpuMs: () => cpuMsOfTree(input.endpoint.pid),
+  serverCpuMs: () => cpuMsOf(input.endpoint),
 });
 const run = isDelivery ? await deliveries(client, tally, input) : publishes(client, tally, input);
 serveCalls(loadCalls(tally, { run, end: () => client.remove() }));
