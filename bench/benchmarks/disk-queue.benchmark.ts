@@ -48,6 +48,11 @@ export const diskQueue: Benchmark = {
           rule: { atLeast: 0.5 },
         },
         {
+          label: 'put, 1 producer: per second / bare append loop',
+          measured: ratioOf(results['put, 1 producer'], append, ({ perSecond }) => perSecond),
+          rule: { atLeast: 0.25 },
+        },
+        {
           label: 'take: per second / bare append loop',
           measured: ratioOf(results.take, append, ({ perSecond }) => perSecond),
           rule: { atLeast: 0.5 },

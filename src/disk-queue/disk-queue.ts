@@ -1,7 +1,7 @@
 import { isUint8Array } from 'node:util/types';
 import { Logger, type LoggerService } from '@nestjs/common';
 import { systemClock, type Clock } from '../common/async/index.js';
-import { NodeFileSystem, type FileSystem } from '../common/file-system/index.js';
+import { CachedWrites, NodeFileSystem, type FileSystem } from '../common/file-system/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { errorMessage, InvalidValueError } from '../core/index.js';
 import { DiskQueueClosedError } from './disk-queue-closed.error.js';
@@ -15,7 +15,7 @@ import { TakeQueue, type Waiting } from './take-queue.js';
 import { WorkQueue } from './work-queue.js';
 
 /** One instance per process, because shared directory locks are tracked per file system instance. */
-const REAL_DISK: FileSystem = new NodeFileSystem();
+const REAL_DISK: FileSystem = new NodeFileSystem(undefined, undefined, new CachedWrites());
 
 /** A taken message that stays in the queue until it is confirmed. */
 export interface InFlightMessage {

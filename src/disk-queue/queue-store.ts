@@ -150,7 +150,8 @@ export class QueueStore {
       if (this.metadata.durable?.write.file !== writer.file) await this.sync();
       await writer.create();
     }
-    if (this.metadata.durable !== undefined) await this.tail.claim(this.metadata.durable.write);
+    const from = this.metadata.durable?.write;
+    if (from !== undefined && !this.tail.hasClaimed(from)) await this.tail.claim(from);
     return this.groupSize(messages);
   }
 

@@ -73,18 +73,23 @@ export class QueueWriter {
    * @param isSyncedNext whether they are synced before anything relies on them; they then need no tail entry
    */
   async append(records: Buffer, isSyncedNext: boolean): Promise<void> {
-    await this.trim();
-    const file = await this.open();
+    // No needless awaits: a caller that waits for each put pays for every one.
+    if (this.needsTrim) await this.trim();
+    const file = this.handle ?? (await this.open());
     const { at } = this;
     this.needsTrim = true;
-    // Wait for both writes to settle before anything else is written.
-    const [data, entry] = await Promise.allSettled([
-      writeFully(file, records, at.position),
-      isSyncedNext ? undefined : this.tail.writeEntry(at, records),
-    ]);
-    for (const write of [data, entry]) if (write.status === 'rejected') throw write.reason;
+    const data = writeFully(file, records, at.position);
+    const entry = isSyncedNext ? undefined : this.tail.writeEntry(at, records);
+    // Wait for both writes to settle before anything else is written. An error of the data comes first.
+    const entrySettled = entry?.catch(ignore);
+    try {
+      await data;
+    } catch (error) {
+      await entrySettled;
+      throw error;
+    }
+    if (entry !== undefined) this.tail.accept(await entry);
     this.needsTrim = false;
-    if (entry.status === 'fulfilled' && entry.value !== undefined) this.tail.accept(entry.value);
     this.unsynced.push({ position: at.position, bytes: records });
     this.unsyncedSum += records.length;
     this.at = { file: at.file, position: at.position + records.length };
@@ -163,3 +168,5 @@ export class QueueWriter {
     this.trimmed = false;
   }
 }
+
+function ignore(): void {}

@@ -62,12 +62,15 @@ export class TailFile {
     }
   }
 
+  hasClaimed(from: FilePosition): boolean {
+    return this.claimed !== undefined && isSamePosition(this.claimed, from);
+  }
+
   /**
    * Durably claims the data that will follow the metadata's write position. Creates the file if needed.
    * @param from the write position of the durable metadata
    */
   async claim(from: FilePosition): Promise<void> {
-    if (this.claimed !== undefined && isSamePosition(this.claimed, from)) return;
     const isFirst = this.claimed === undefined;
     this.claimed = undefined;
     this.file ??= await this.fileSystem.open(this.path, OpenMode.EXISTING_OR_NEW);

@@ -78,9 +78,10 @@ export class WorkQueue {
   private async writeGroup(): Promise<void> {
     let group = this.firstMessages();
     try {
-      const count = await this.sink.prepare(group.map(({ bytes }) => bytes));
-      group = group.slice(0, count);
-      await this.sink.write(group.map(({ bytes }) => bytes));
+      const messages = group.map(({ bytes }) => bytes);
+      const count = await this.sink.prepare(messages);
+      if (count < group.length) group = group.slice(0, count);
+      await this.sink.write(count < messages.length ? messages.slice(0, count) : messages);
       this.waiting.splice(0, group.length);
       for (const { resolve } of group) resolve();
     } catch (error) {

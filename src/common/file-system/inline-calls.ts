@@ -1,13 +1,16 @@
-import { InlinePolicy } from './inline-policy.js';
+import { type InlineLimits, InlinePolicy } from './inline-policy.js';
 
-/** A slower call missed the kernel's cache, or the thread was preempted. */
-const FROM_MEMORY_MS = 0.2;
-/** More than one slow call in five means that calls are reaching the disk. */
-const SLOW_WEIGHT = 4;
-/** Preemption alone does not take this long. */
-const FROM_DISK_MS = 20;
-/** Yield to the event loop this often, so that signals and timers are handled. */
-const MAX_CONSECUTIVE_CALLS = 256;
+/** The limits of calls that the kernel is expected to serve from its cache. */
+export const CACHED_CALL_LIMITS: InlineLimits = {
+  // A slower call missed the kernel's cache, or the thread was preempted.
+  slowMs: 0.2,
+  // More than one slow call in five means that calls are reaching the disk.
+  slowWeight: 4,
+  // Preemption alone does not take this long.
+  verySlowMs: 20,
+  // Yield to the event loop this often, so that signals and timers are handled.
+  maxConsecutiveCalls: 256,
+};
 
 /**
  * Decides whether a read or an unsynced write runs inline, on the main thread, or in the thread pool. The thread pool
@@ -21,15 +24,7 @@ export class InlineCalls {
 
   /** @param nowMs the clock for timing calls; replaced in tests */
   constructor(nowMs = (): number => performance.now()) {
-    this.policy = new InlinePolicy(
-      {
-        slowMs: FROM_MEMORY_MS,
-        slowWeight: SLOW_WEIGHT,
-        verySlowMs: FROM_DISK_MS,
-        maxConsecutiveCalls: MAX_CONSECUTIVE_CALLS,
-      },
-      nowMs,
-    );
+    this.policy = new InlinePolicy(CACHED_CALL_LIMITS, nowMs);
   }
 
   async inStart<T>(work: () => Promise<T>): Promise<T> {

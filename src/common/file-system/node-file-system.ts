@@ -9,6 +9,7 @@ import {
   type Room,
   type Stamp,
 } from './file-system.port.js';
+import type { CachedWrites } from './cached-writes.js';
 import { FileError } from './file.error.js';
 import { InlineCalls } from './inline-calls.js';
 import { InlineWrites } from './inline-writes.js';
@@ -57,10 +58,12 @@ export class NodeFileSystem implements FileSystem {
   /**
    * @param inlineWrites replaced in tests
    * @param nowMs the clock that expires path checks; replaced in tests
+   * @param cachedWrites schedules the writes that only reach the page cache; by default like any other call
    */
   constructor(
     private readonly inlineWrites = new InlineWrites(),
     private readonly nowMs = (): number => performance.now(),
+    private readonly cachedWrites?: CachedWrites,
   ) {}
 
   async open(path: string, mode: OpenMode): Promise<File> {
@@ -73,7 +76,7 @@ export class NodeFileSystem implements FileSystem {
           inThreadPool,
         );
     const writesThrough = WRITES_THROUGH && mode === OpenMode.WRITE_THROUGH ? this.inlineWrites : undefined;
-    return new NodeFile(path, fd, this.inlineCalls, writesThrough, this.nowMs);
+    return new NodeFile(path, fd, this.inlineCalls, writesThrough, this.cachedWrites, this.nowMs);
   }
 
   async list(path: string): Promise<readonly DirectoryEntry[]> {
@@ -194,6 +197,7 @@ class NodeFile implements File {
     private readonly inlineCalls: InlineCalls,
     /** Set if writes are durable on return (O_DSYNC). That takes at most one thread pool round trip instead of two. */
     private readonly writesThrough: InlineWrites | undefined,
+    private readonly cachedWrites: CachedWrites | undefined,
     private readonly nowMs: () => number,
   ) {}
 
@@ -225,7 +229,7 @@ class NodeFile implements File {
     const inThreadPool = (): Promise<number> =>
       call('write', this.path, (done) => fs.write(this.fd, buffer, 0, buffer.length, position, done));
     // A plain write only reaches the page cache. It is the sync that waits for the disk.
-    const scheduler = this.writesThrough ?? this.inlineCalls;
+    const scheduler = this.writesThrough ?? this.cachedWrites ?? this.inlineCalls;
     const written =
       buffer.length > MAX_INLINE_BYTES
         ? inThreadPool()

@@ -5,7 +5,7 @@ import { FileError } from './file.error.js';
 export async function writeFully(file: File, bytes: Buffer, position: number): Promise<void> {
   let written = 0;
   while (written < bytes.length) {
-    const count = await file.write(bytes.subarray(written), position + written);
+    const count = await file.write(written === 0 ? bytes : bytes.subarray(written), position + written);
     // A write that makes no progress without failing would loop forever.
     if (count <= 0) throw new FileError('write', file.path, 'no progress');
     written += count;
