@@ -18,6 +18,7 @@ export class Instruments {
   readonly deletedUndelivered = this.counter('retention_undelivered_total', 'Deleted messages that were still needed.');
   readonly delayedPending = this.gauge('delayed_pending', 'Delayed messages that are not in their topics yet.');
   readonly delayedLate = this.gauge('delayed_late_seconds', 'How long the earliest delayed message is overdue.');
+  readonly schedulesLate = this.gauge('schedules_late_seconds', 'How long the earliest schedule is overdue.');
   readonly deliveries = this.counter('deliveries_total', 'Results of deliveries.', 'dispatcher', 'outcome');
   readonly deliverySeconds = this.histogram('delivery_seconds', 'Time of one request to a consumer.', 'dispatcher');
   readonly lag = this.gauge('lag_messages', 'Unfinished messages.', 'dispatcher', 'topic');

@@ -6,6 +6,7 @@ import { DelayService } from '../../delay/index.js';
 import { DispatcherRegistry, newCounters } from '../../dispatcher/index.js';
 import { DeadLettersService, DispatchersService, NodesService, RetentionService } from '../../management/index.js';
 import { PublishBodyReader } from '../../publish/index.js';
+import { SchedulesService } from '../../schedules/index.js';
 import { OPERATIONS_SETTINGS, type OperationsSettings } from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { Instruments, type PromClient } from './instruments.js';
@@ -44,6 +45,7 @@ export class MetricsExporter {
     @Inject(RetentionService) private readonly retention: RetentionService,
     @Inject(DelayService) private readonly delays: DelayService,
     @Inject(NodesService) private readonly nodes: NodesService,
+    @Inject(SchedulesService) private readonly schedules: SchedulesService,
   ) {
     this.labels = new TopicLabels(metrics.topics);
   }
@@ -97,6 +99,8 @@ export class MetricsExporter {
     await this.copyStorage(instruments);
     this.copyDeliveries(instruments);
     this.copyDelays(instruments);
+    const lateMs = this.topicQueues.clock.now() - (this.schedules.nextDueAt ?? Infinity);
+    instruments.schedulesLate.set(Math.max(0, lateMs) / 1000);
     return instruments.registry.metrics();
   }
 
