@@ -121,7 +121,8 @@ export class Retrier {
     await clock.sleep(waitMs, this.wait);
     this.wait = undefined;
     this.nextTryAt = undefined;
-    if (worker.isStopping) throw new Stopped();
+    // Also when stopping, because a worker with lanes counts these calls.
     worker.setBackingOff(false);
+    if (worker.isStopping) throw new Stopped();
   }
 }

@@ -144,9 +144,9 @@ export class LaneTable {
     }
   }
 
-  /** Takes the lane that has been ready longest, or the ready lane with this head. Call {@link release} afterwards. */
-  take(head?: number): Lane | undefined {
-    const index = head === undefined ? 0 : this.ready.findIndex((lane) => lane.head === head);
+  /** Takes the lane that has been ready longest, of all or of the wanted ones. Call {@link release} afterwards. */
+  take(isWanted?: (lane: Lane) => boolean): Lane | undefined {
+    const index = isWanted === undefined ? 0 : this.ready.findIndex(isWanted);
     const lane = index === 0 ? this.ready.shift() : index > 0 ? this.ready.splice(index, 1)[0] : undefined;
     if (lane !== undefined) lane.isTaken = true;
     return lane;
@@ -187,6 +187,13 @@ export class LaneTable {
   isOpenHead(offset: number): boolean {
     for (const lane of this.lanes) if (lane.head === offset) return !lane.isFinished || lane.isTaken;
     return false;
+  }
+
+  /** Whether a message that was an open head has a durable verdict. After a restart it may be waiting again. */
+  hasFinished(offset: number): boolean {
+    if (offset >= (this.searchFrom ?? this.next) || this.isOpenHead(offset)) return false;
+    for (const lane of this.lanes) if (lane.waiting.includes(offset)) return false;
+    return true;
   }
 
   /** The checkpoint for everything that is finished now. */

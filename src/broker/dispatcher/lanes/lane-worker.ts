@@ -58,13 +58,13 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   hasFinished(offset: number): boolean {
-    return this.table !== undefined && offset < this.table.next && !this.table.isOpenHead(offset);
+    return this.table?.hasFinished(offset) ?? false;
   }
 
   nudge(offset?: number): void {
     this.retrier.endWait();
-    for (const delivery of this.stuck.values())
-      if (offset === undefined || delivery.offset === offset) delivery.retrier.endWait();
+    for (const { lane, retrier } of this.stuck.values())
+      if (offset === undefined || this.isSkippedWith(offset, lane)) retrier.endWait();
     const { waits } = this;
     if (!this.isStopping) this.waits = new WaitEnd();
     waits.end();
@@ -119,6 +119,17 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     this.checkEnded();
   }
 
+  /** The offset to skip now. A move comes first. */
+  private get skipped(): number | undefined {
+    const { move, skips } = this.deps.group.orders;
+    return skips.size === 0 || move !== undefined ? undefined : skips.get(this.deps.topicQueue.topic);
+  }
+
+  /** A deleted head goes too, because the skipped message may wait behind it. */
+  private isSkippedWith(offset: number | undefined, { head }: Lane): boolean {
+    return offset !== undefined && (head === offset || head < this.deps.topicQueue.firstOffset);
+  }
+
   private async loop(): Promise<void> {
     this.addWorking(1);
     try {
@@ -135,31 +146,39 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   /** Starts every delivery that needs no wait, and then the next step. Returns undefined if there is nothing to do. */
   private nextStep(): Promise<void> | undefined {
     const { table } = this;
-    const { topicQueue, group } = this.deps;
+    const { group } = this.deps;
     if (this.isStopping) return undefined;
     if (table === undefined) return this.load();
     if (group.orders.move !== undefined) {
       const target = this.pendingMove;
       return target === undefined || this.running > 0 ? undefined : this.move(group.orders.move.id, target);
     }
-    const skipped = group.orders.skips.size > 0 ? group.orders.skips.get(topicQueue.topic) : undefined;
-    if (skipped !== undefined) {
-      const lane = table.take(skipped);
-      if (lane !== undefined) this.launch(table, lane, 'skip');
-      const isUnread = skipped === table.next || table.searchFrom !== undefined;
-      if (group.orders.isPaused && isUnread && this.scanner.canRead(table)) return this.read(table, false);
-    }
-    if (!group.orders.isPaused) {
-      this.launchReady(table);
-      if (table.hasReady || this.scanner.canRead(table)) return this.read(table, true);
-    }
+    this.launchSkipped(table);
+    if (!group.orders.isPaused) this.launchReady(table);
+    if (this.needsRead(table)) return this.read(table);
     return table.hasSilentProgress ? this.commit() : undefined;
+  }
+
+  /** A paused worker reads only to find a message that it must skip. */
+  private needsRead(table: LaneTable): boolean {
+    if (!isHalted(this.deps.group.orders)) return table.hasReady || this.scanner.canRead(table);
+    return (this.skipped ?? -1) >= (table.searchFrom ?? table.next) && this.scanner.canRead(table);
+  }
+
+  /** A skip needs no permit. */
+  private launchSkipped(table: LaneTable): void {
+    const { skipped } = this;
+    if (skipped === undefined) return;
+    const isWanted = (lane: Lane): boolean => this.isSkippedWith(skipped, lane);
+    for (let lane = table.take(isWanted); lane !== undefined; lane = table.take(isWanted))
+      this.launch(table, lane, 'skip');
   }
 
   private launchReady(table: LaneTable): void {
     const { permits } = this.deps.group;
     while (permits.hasFree) {
       if (!table.hasReady && table.searchFrom === undefined) this.scanner.scanHeld(table);
+      this.launchSkipped(table);
       const lane = table.take();
       if (lane === undefined) return;
       permits.tryAcquire();
@@ -168,16 +187,18 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   /** Reads under a permit, which limits the memory of all topics. A lane that is then ready gets the permit. */
-  private async read(table: LaneTable, shouldSend: boolean): Promise<void> {
+  private async read(table: LaneTable): Promise<void> {
     const { group } = this.deps;
     await this.retrier.forever('reading failed', async () => {
-      if (shouldSend && isHalted(group.orders)) return;
+      // The orders may have changed during a backoff, and a seek must get past a message that cannot be read.
+      if (!this.needsRead(table)) return;
       if (!group.permits.hasFree && this.working === 1) this.scanner.reader.clear();
       if ((await group.permits.acquireUpTo(1, { signal: this.waits })) === 0) return;
       let lane: Lane | undefined;
       try {
-        if (!shouldSend || !table.hasReady) await this.scanner.read(table);
-        if (shouldSend) lane = table.take();
+        if (this.needsRead(table) && (isHalted(group.orders) || !table.hasReady)) await this.scanner.read(table);
+        this.launchSkipped(table);
+        if (!isHalted(group.orders)) lane = table.take();
       } finally {
         if (lane === undefined) group.permits.release();
         else this.launch(table, lane, 'send');
@@ -200,6 +221,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
       if (!lane.isFinished && lane.head < firstOffset) table.dropBelow(lane, firstOffset);
       if (lane.isFinished && this.stuck.size > 0) this.stuck.delete(lane);
       table.release(lane);
+      this.launchBesideLoop(table);
     } catch (error) {
       this.unwind(error);
     } finally {
@@ -209,15 +231,25 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     }
   }
 
+  /** The loop may wait long: for a permit, or after a failed read that concerns other lanes. */
+  private launchBesideLoop(table: LaneTable): void {
+    if (this.isStopping) return;
+    this.launchSkipped(table);
+    if (this.retrier.nextTryAt !== undefined && !isHalted(this.deps.group.orders)) this.launchReady(table);
+  }
+
   private async load(): Promise<void> {
     const { claim } = this.deps;
     const checkpoint = await this.retrier.forever('cannot read or create the checkpoint', () => claim.load());
-    const restored = await this.retrier.forever('reading failed', () => this.scanner.restoredTable(checkpoint));
+    // A move replaces the progress, and must get past a head that cannot be read.
+    const restored = await this.retrier.forever('reading failed', async () =>
+      this.pendingMove === undefined ? await this.scanner.restoredTable(checkpoint) : undefined,
+    );
     this.table = restored ?? this.scanner.emptyTable(checkpoint.nextOffset);
     const { finishedAhead } = this.table.snapshot();
     this.durable = { nextOffset: checkpoint.nextOffset, finishedAhead };
     this.retrier.succeeded();
-    if (restored !== undefined || checkpoint.state === undefined) return;
+    if (restored !== undefined || checkpoint.state === undefined || this.pendingMove !== undefined) return;
     logger.warn(`${this.logPrefix}: the stored progress does not match the order or the log; messages may be repeated`);
     await this.commit();
   }
