@@ -24,9 +24,9 @@ export class InProcessConsumerClient implements ConsumerClient {
         resolve(reply);
       };
       const stop = (): void => settle({ kind: 'failure', reason: 'broker is stopping' });
-      void clock.sleep(request.timeoutMs, responded).then(() => {
-        if (!responded.aborted) settle({ kind: 'failure', reason: timeoutReason(request) });
-      });
+      void clock
+        .sleep(request.timeoutMs, responded)
+        .then(() => (responded.aborted ? undefined : settle({ kind: 'failure', reason: timeoutReason(request) })));
       request.signal.addEventListener('abort', stop);
       void this.deliver(request, disconnected.signal).then(settle);
     });
