@@ -14,7 +14,9 @@ export class CronTimes {
   /** @throws if {@link cronProblem} finds a problem in the syntax */
   constructor(expression: string, timezone: string) {
     // Without a function, croner starts no timer. A fixed offset avoids its slow time zone arithmetic.
-    this.cron = new Cron(expression.trim(), timezone === 'UTC' ? { utcOffset: 0 } : { timezone });
+    const zone = timezone === 'UTC' ? { utcOffset: 0 } : { timezone };
+    // By default a list or range of times counts as an interval, which daylight saving time repeats or omits.
+    this.cron = new Cron(expression.trim(), { ...zone, fixedTimeRule: 'no-wildcard' });
   }
 
   /** The first due time after `afterMs`. Infinity if there is none. */

@@ -65,6 +65,8 @@ describe('CronTimes', () => {
     ['a skipped time when the clock has jumped', '30 2 * * *', '2026-03-28T12:00Z', ['03-29T01:00', '03-30T00:30']],
     ['a repeated time once', '30 2 * * *', '2026-10-24T12:00Z', ['10-25T00:30', '10-26T01:30']],
     ['no repeat when asked within the repeated hour', '30 2 * * *', '2026-10-25T01:10Z', ['10-26T01:30']],
+    ['a skipped time of a list', '30 2,14 * * *', '2026-03-28T20:00Z', ['03-29T01:00', '03-29T12:30']],
+    ['a repeated time of a range once', '30 2-3 * * *', '2026-10-24T20:00Z', ['10-25T00:30', '10-25T02:30']],
     ['every hour through the repeated hour', '30 * * * *', '2026-10-25T00:00Z', ['10-25T00:30', '10-25T01:30']],
     ['the same local time in summer', '0 9 * * *', '2026-03-28T00:00Z', ['03-28T08:00', '03-29T07:00']],
   ])('gives %s', (_name, cron, from, expected) => {
