@@ -3,7 +3,7 @@ import { unescape } from 'node:querystring';
 import { SIGNING_SECRET_RULE, signingKeyOf } from '../../core/index.js';
 import { isHeaderValue } from './endpoint-problems.js';
 import type { Secrets } from './secrets.js';
-import type { DispatcherSettings } from './settings.js';
+import type { DispatcherSettings } from './dispatcher.settings.js';
 
 /** How to connect to a consumer. */
 export interface Route {

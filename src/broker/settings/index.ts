@@ -31,11 +31,9 @@ export { Secrets } from './secrets.js';
 export { settingsConfiguration } from './settings.configuration.js';
 export { loadSettings } from './settings.loader.js';
 export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
+export { DispatcherSettings, type DispatcherBatch, type DispatcherRate } from './dispatcher.settings.js';
 export {
   BrokerSettings,
-  DispatcherSettings,
-  type DispatcherBatch,
-  type DispatcherRate,
   type LogSettings,
   type RetentionPolicy,
   type RetentionSettings,

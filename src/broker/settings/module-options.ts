@@ -4,17 +4,8 @@ import { FixedSchedules, type ScheduleSettings } from './schedule.settings.js';
 import { Secrets } from './secrets.js';
 import { dataDirectory, operationsIn } from './setting-paths.js';
 import { camelCase, treeOf } from './settings-tree.js';
-import type {
-  BackoffSettings,
-  BrokerSettings,
-  DispatcherBatch,
-  DispatcherRate,
-  DispatcherSettings,
-  MmmqSettings,
-  PostgresSettings,
-  RetentionPolicy,
-  RetentionSettings,
-} from './settings.js';
+import type { BackoffSettings, DispatcherBatch, DispatcherRate, DispatcherSettings } from './dispatcher.settings.js';
+import type { BrokerSettings, MmmqSettings, PostgresSettings, RetentionPolicy, RetentionSettings } from './settings.js';
 import { assertValid, SettingsValidation } from './settings.validation.js';
 
 /** A deep `Partial`. Omitted settings take their defaults. */

@@ -14,7 +14,8 @@ import {
   type KeyStyle,
   type TreePath,
 } from './settings-tree.js';
-import { SettingsDocument, type BrokerSettings, type DispatcherSettings, type RetentionPolicy } from './settings.js';
+import type { DispatcherSettings } from './dispatcher.settings.js';
+import { SettingsDocument, type BrokerSettings, type RetentionPolicy } from './settings.js';
 import { SETTING_ROWS } from './settings.table.js';
 import { isLoopback } from './value-problems.js';
 

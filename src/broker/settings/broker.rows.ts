@@ -1,0 +1,176 @@
+import {
+  BROKER_SCHEMA,
+  BROKER_SCHEMA_RULE,
+  brokerSchemaProblem,
+  MESSAGE_MAX_BYTES,
+  postgresUrlProblem,
+} from '../../core/index.js';
+import { MAX_TIMER_MS, TIB, DAY_MS, MAX_AGE_MS, PATH, PATTERNS, type SettingRows } from './setting-row.js';
+import { boolean, integer, oneOf, text } from './setting.rule.js';
+
+/** The rows of the settings table for the broker and its storage. */
+export const BROKER_ROWS = {
+  'mmmq.broker.engine': {
+    default: 'file',
+    rule: oneOf('file', 'postgres', 'kafka'),
+    meaning: 'Where messages are stored; several nodes can share postgres or kafka',
+    variables: ['MMMQ_BROKER_ENGINE'],
+  },
+  'mmmq.broker.postgres.url': {
+    default: undefined,
+    rule: text('a postgres:// URL', postgresUrlProblem),
+    meaning: 'Database of the postgres engine',
+    variables: ['MMMQ_BROKER_POSTGRES_URL'],
+    example: 'postgres://mmmq@localhost:5432/shop',
+  },
+  'mmmq.broker.postgres.schema': {
+    default: BROKER_SCHEMA,
+    rule: text(BROKER_SCHEMA_RULE, brokerSchemaProblem),
+    meaning: 'Schema that the engine creates and owns; nodes with the same schema form one broker',
+    variables: ['MMMQ_BROKER_POSTGRES_SCHEMA'],
+  },
+  'mmmq.broker.postgres.max-connections': {
+    default: 10,
+    rule: integer(3, 1000),
+    meaning: 'Maximum database connections of one node',
+    variables: ['MMMQ_BROKER_POSTGRES_MAX_CONNECTIONS'],
+  },
+  'mmmq.broker.postgres.timeout-ms': {
+    default: 5000,
+    rule: integer(100, 600_000),
+    meaning: 'Timeout of a database call in milliseconds, plus one second per MiB that it transfers',
+    variables: ['MMMQ_BROKER_POSTGRES_TIMEOUT_MS'],
+  },
+  'mmmq.broker.postgres.lease-ms': {
+    default: 10_000,
+    rule: integer(1000, 600_000),
+    meaning: 'Time in milliseconds after which other nodes take over the work of a node that has died',
+    variables: ['MMMQ_BROKER_POSTGRES_LEASE_MS'],
+  },
+  'mmmq.broker.postgres.poll-interval-ms': {
+    default: 50,
+    rule: integer(1, 10_000),
+    meaning: 'Time in milliseconds between two checks for what other nodes have stored',
+    variables: ['MMMQ_BROKER_POSTGRES_POLL_INTERVAL_MS'],
+  },
+  'mmmq.broker.storage.root-dir': {
+    default: './data',
+    rule: PATH,
+    meaning: 'Data directory, with one subdirectory per topic; a relative path starts at the working directory',
+    variables: ['MMMQ_BROKER_STORAGE_ROOT_DIR'],
+  },
+  'mmmq.broker.storage.reserve-bytes': {
+    default: 4_194_304,
+    rule: integer(0, TIB),
+    meaning: 'Bytes reserved for dead letters and checkpoints on a full disk; 0 disables the reserve',
+    variables: ['MMMQ_BROKER_STORAGE_RESERVE_BYTES'],
+  },
+  'mmmq.broker.segment.max-bytes': {
+    default: 67_108_864,
+    rule: integer(1, TIB),
+    meaning: 'Size in bytes at which a new segment starts; the last message of a segment may exceed it',
+    variables: ['MMMQ_BROKER_SEGMENT_MAX_BYTES'],
+  },
+  'mmmq.broker.message.max-bytes': {
+    default: 1_048_576,
+    rule: integer(1, MESSAGE_MAX_BYTES),
+    meaning: 'Maximum request body of a publish in bytes; a larger one is rejected with 413',
+    variables: ['MMMQ_BROKER_MESSAGE_MAX_BYTES'],
+  },
+  'mmmq.broker.batch.max-messages': {
+    default: 10_000,
+    rule: integer(1, 100_000),
+    meaning: 'Maximum messages in a published batch; a larger batch is rejected with 413',
+    variables: ['MMMQ_BROKER_BATCH_MAX_MESSAGES'],
+  },
+  'mmmq.broker.batch.max-bytes': {
+    default: 16_777_216,
+    rule: integer(1, 268_435_456),
+    meaning: 'Maximum request body of a published batch in bytes; a larger one is rejected with 413',
+    variables: ['MMMQ_BROKER_BATCH_MAX_BYTES'],
+  },
+  'mmmq.broker.pending.max-bytes': {
+    default: 67_108_864,
+    rule: integer(1, TIB, ', at least message.max-bytes and batch.max-bytes'),
+    meaning: 'Maximum bytes of publishes in flight across the broker; further ones are rejected with 429',
+    variables: ['MMMQ_BROKER_PENDING_MAX_BYTES'],
+  },
+  'mmmq.broker.topics.max-count': {
+    default: 100_000,
+    rule: integer(1, 10_000_000),
+    meaning: 'Maximum number of topics; a publish that would create another is rejected with 507',
+    variables: ['MMMQ_BROKER_TOPICS_MAX_COUNT'],
+  },
+  'mmmq.broker.topics.max-ids': {
+    default: 12_000_000,
+    // With capacity for only a few topics, the topics of one batch would evict each other on every message.
+    rule: integer(1_000_000, 1_000_000_000),
+    meaning: 'Maximum message ids cached for all topics, at 24 to 48 bytes each; others are reloaded from the log',
+    variables: ['MMMQ_BROKER_TOPICS_MAX_IDS'],
+  },
+  'mmmq.broker.delay.max-ms': {
+    default: 366 * DAY_MS,
+    rule: integer(0, MAX_AGE_MS),
+    meaning: 'Longest delay of a message in milliseconds; a longer one is rejected with 400',
+    variables: ['MMMQ_BROKER_DELAY_MAX_MS'],
+  },
+  'mmmq.broker.delay.max-pending': {
+    default: 5_000_000,
+    rule: integer(0, 100_000_000),
+    meaning: 'Maximum pending delayed messages, at about 50 bytes of memory each; a further one is rejected with 507',
+    variables: ['MMMQ_BROKER_DELAY_MAX_PENDING'],
+  },
+  'mmmq.broker.delay.compact-bytes': {
+    default: 16 * 1024 * 1024,
+    rule: integer(1024, TIB),
+    meaning: 'Bytes of finished messages from which the delay log is compacted, once they are half of it',
+    variables: ['MMMQ_BROKER_DELAY_COMPACT_BYTES'],
+  },
+  'mmmq.broker.retention.check-interval-ms': {
+    default: 60_000,
+    rule: integer(1, MAX_TIMER_MS),
+    meaning: 'Time between two retention sweeps in milliseconds',
+    variables: ['MMMQ_BROKER_RETENTION_CHECK_INTERVAL_MS'],
+  },
+  'mmmq.broker.retention.id-grace-ms': {
+    default: 3_600_000,
+    rule: integer(0, MAX_AGE_MS),
+    meaning:
+      'Minimum age in milliseconds of a segment whose message ids still serve deduplication, before it is deleted',
+    variables: ['MMMQ_BROKER_RETENTION_ID_GRACE_MS'],
+  },
+  'mmmq.broker.retention.policies[].patterns': {
+    default: undefined,
+    rule: PATTERNS,
+    meaning: 'Topics of the policy; the first policy that matches a topic applies',
+    variables: [],
+    example: ['order.**'],
+  },
+  'mmmq.broker.retention.policies[].max-age-ms': {
+    default: undefined,
+    rule: integer(1, MAX_AGE_MS),
+    meaning: 'Age in milliseconds after which a segment is deleted',
+    variables: [],
+    example: '7d',
+  },
+  'mmmq.broker.retention.policies[].max-bytes': {
+    default: undefined,
+    rule: integer(1, Number.MAX_SAFE_INTEGER),
+    meaning: 'Size of each topic in bytes above which its oldest segments are deleted',
+    variables: [],
+    example: '10GB',
+    isOptIn: true,
+  },
+  'mmmq.broker.retention.policies[].delivered': {
+    default: false,
+    rule: boolean(),
+    meaning: 'Whether a segment is deleted once every dispatcher has delivered it',
+    variables: [],
+  },
+  'mmmq.broker.retention.policies[].undelivered': {
+    default: 'keep',
+    rule: oneOf('keep', 'delete'),
+    meaning: 'Whether the limits also delete messages that are not yet delivered',
+    variables: [],
+  },
+} as const satisfies SettingRows;

@@ -1,0 +1,160 @@
+import { Checked, Group, Optional, OptionalGroup } from './setting.decorators.js';
+import { SETTINGS } from './settings.table.js';
+
+export class BackoffSettings {
+  /** Delay before the first resend in milliseconds, doubled for each further one. Default 1000. */
+  @Checked('mmmq.dispatchers[].backoff.initial-ms')
+  readonly initialMs: number = SETTINGS['mmmq.dispatchers[].backoff.initial-ms'].default;
+
+  /** Maximum delay in milliseconds. Default 60000, at least `initialMs`. */
+  @Checked('mmmq.dispatchers[].backoff.max-ms')
+  readonly maxMs: number = SETTINGS['mmmq.dispatchers[].backoff.max-ms'].default;
+}
+
+/** Limits of one batch delivery. */
+export interface DispatcherBatch {
+  /** Maximum messages, from 1 to 1000. */
+  readonly maxMessages: number;
+  /** Maximum request body in bytes. A larger message is sent as a batch of one. Default 1 MiB, at most 16 MiB. */
+  readonly maxBytes: number;
+}
+
+export class DispatcherBatchSettings implements DispatcherBatch {
+  @Checked('mmmq.dispatchers[].batch.max-messages')
+  readonly maxMessages!: number;
+
+  @Checked('mmmq.dispatchers[].batch.max-bytes')
+  readonly maxBytes: number = SETTINGS['mmmq.dispatchers[].batch.max-bytes'].default;
+}
+
+/** A limit on the messages that a dispatcher sends: at most `burst + t × perSecond` in any t seconds. */
+export interface DispatcherRate {
+  readonly perSecond: number;
+  /** Default 1. With batches it must be at least their `maxMessages`. */
+  readonly burst: number;
+}
+
+export class DispatcherRateSettings implements DispatcherRate {
+  @Checked('mmmq.dispatchers[].rate.per-second')
+  readonly perSecond!: number;
+
+  @Checked('mmmq.dispatchers[].rate.burst')
+  readonly burst: number = SETTINGS['mmmq.dispatchers[].rate.burst'].default;
+}
+
+export class FilterSettings {
+  @Checked('mmmq.dispatchers[].filter.headers')
+  readonly headers!: Readonly<Record<string, readonly string[]>>;
+}
+
+export class DispatcherSettings {
+  /** In topic syntax, at most 100 characters, not starting with `dlq.`, and unique ignoring case. */
+  @Checked('mmmq.dispatchers[].name')
+  readonly name!: string;
+
+  /** The consumer's URL, with an optional path: `http://localhost:8081`. Undefined if `url` or `target` is set. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].host')
+  readonly host?: string | undefined;
+
+  /** The exact URL of every request, instead of a `host`. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].url')
+  readonly url?: string | undefined;
+
+  /** `kafka:<destination>`. Undefined if `host` is set. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].target')
+  readonly target?: string | undefined;
+
+  /** Topic patterns, at least one: `order.**`. */
+  @Checked('mmmq.dispatchers[].patterns')
+  readonly patterns!: readonly string[];
+
+  /** Where a new dispatcher starts in existing topics: `first` (the default), `end` or an RFC 3339 time. */
+  @Checked('mmmq.dispatchers[].start')
+  readonly start: string = SETTINGS['mmmq.dispatchers[].start'].default;
+
+  /** What is delivered in order: each topic (the default), the messages of each key in a topic, or nothing. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].order')
+  readonly order?: 'topic' | 'key' | 'none' | undefined;
+
+  /** Maximum attempts in flight over all topics. Default 128 in topic order, otherwise 16. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].concurrency')
+  readonly concurrency?: number | undefined;
+
+  /** Maximum unfinished keys per topic. When so many are stuck, the topic stalls. Default 1024. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].window')
+  readonly window?: number | undefined;
+
+  /** If omitted, there is no rate limit. */
+  @OptionalGroup(() => DispatcherRateSettings)
+  readonly rate?: DispatcherRate | undefined;
+
+  /** Time to live in milliseconds, unless a message has a shorter one. Default: none. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].ttl-ms')
+  readonly ttlMs?: number | undefined;
+
+  /** What becomes of a message whose time to live has ended. Default `dead-letter`. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].expired')
+  readonly expired?: 'dead-letter' | 'drop' | undefined;
+
+  /** Timeout of one attempt in milliseconds, from connect to the last byte of the response. Default 30000. */
+  @Checked('mmmq.dispatchers[].timeout-ms')
+  readonly timeoutMs: number = SETTINGS['mmmq.dispatchers[].timeout-ms'].default;
+
+  /** Maximum resends after a NACK. Default 3. */
+  @Checked('mmmq.dispatchers[].max-resends')
+  readonly maxResends: number = SETTINGS['mmmq.dispatchers[].max-resends'].default;
+
+  /** Attempts of any outcome before a dead letter. Default: no limit. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].max-attempts')
+  readonly maxAttempts?: number | undefined;
+
+  /** With `status`, any 2xx response without a NACK is an ACK. Default `verdict`. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].answer')
+  readonly answer?: 'verdict' | 'status' | undefined;
+
+  /** A request has the stored message, only its content, or a CloudEvent in one of two modes. Default `message`. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].body')
+  readonly body?: 'message' | 'content' | 'cloudevents-binary' | 'cloudevents-structured' | undefined;
+
+  /** Sent with every request. A value is text, or names a secret of the broker. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].headers')
+  readonly headers?: Readonly<Record<string, string | { readonly secret: string }>> | undefined;
+
+  /** The names of the secrets that sign every request, as in Standard Webhooks. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].signing-secrets')
+  readonly signingSecrets?: readonly string[] | undefined;
+
+  /** The name of a secret with the PEM certificates to trust, instead of the default authorities. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].ca-secret')
+  readonly caSecret?: string | undefined;
+
+  /** Whether to connect through the proxy in `HTTPS_PROXY`. Default false. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].proxy')
+  readonly proxy?: boolean | undefined;
+
+  /** Only messages that have one of the listed values in each listed header are sent. */
+  @OptionalGroup(() => FilterSettings)
+  readonly filter?: { readonly headers: Readonly<Record<string, readonly string[]>> } | undefined;
+
+  @Group(() => BackoffSettings)
+  readonly backoff: BackoffSettings = new BackoffSettings();
+
+  /** If omitted, messages are delivered one at a time. */
+  @OptionalGroup(() => DispatcherBatchSettings)
+  readonly batch?: DispatcherBatch | undefined;
+}
