@@ -4,7 +4,7 @@ import { mmmq } from '../../test/support/recording-terminal.js';
 
 describe('mmmq completion', () => {
   it.each([
-    ['d', ['dump', 'dispatchers', 'dead-letters']],
+    ['d', ['dump', 'dispatchers', 'dead-letters', 'delayed']],
     ['dispatchers re', ['remove', 'resume', 'retry']],
     ['dead-letters list orders --s', ['--since', '--state']],
     ['dead-letters list orders --state d', ['discarded']],

@@ -19,6 +19,7 @@ import {
 import { NestFactory } from '@nestjs/core';
 import { Test } from '@nestjs/testing';
 import request from 'supertest';
+import { Gate } from '../../test/support/gate.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { until } from '../../test/support/until.js';
 import { type MessageContext, MessageListener, Reject, RetryLater } from '../consumer/index.js';
@@ -80,6 +81,15 @@ async function deliver(app: INestApplicationContext, topic: string, ...contents:
 }
 
 describe('LocalModule', () => {
+  it("does not cap a listener's concurrency with the shared default", async () => {
+    const gate = new Gate();
+    let running = 0;
+    const count = listener('job', () => ((running += 1) === 40 ? gate.open() : gate.opened), 'many');
+    const app = await inMemory([count], { listeners: { many: { order: 'none', concurrency: 40 } } });
+    await deliver(app, 'job', ...Array.from({ length: 40 }, (_, content) => content));
+    expect(running).toBe(40);
+  });
+
   it('works under app.init(), behind a global guard and prefix, and opens no route', async () => {
     @Controller('orders')
     class Orders {

@@ -57,6 +57,28 @@ describe('TestingBroker', () => {
     expect(broker.messages('no.such')).toEqual([]);
   });
 
+  it.each(['topic', 'key'] as const)('waits for a rate limit on its own clock, with order %s', async (order) => {
+    const orders = await open([{ name: 'slow', patterns: ['**'], order, rate: { perSecond: 0.1 } }]);
+    const startMs = broker.clock.now();
+    for (const content of [1, 2, 3]) await broker.produce('order.created', content, { key: String(content) });
+    await broker.settle();
+    expect(orders.handled).toEqual([1]);
+    await broker.drain();
+    expect([orders.handled, broker.clock.now() - startMs]).toEqual([[1, 2, 3], 20_000]);
+  });
+
+  it('delivers other keys while one waits for a resend, and drains through an outage', async () => {
+    const orders = await open([{ name: 'keyed', patterns: ['**'], order: 'key' }]);
+    orders.act = ({ key, attempt }) => (key === 'a' && attempt === 1 ? Promise.reject(new Error('no')) : undefined);
+    for (const key of ['a', 'b']) await broker.produce('order.created', key, { key });
+    await broker.settle();
+    expect(orders.handled).toEqual(['a', 'b']);
+    broker.injectFault({ kind: 'refused' }, { times: 3 });
+    await broker.produce('order.created', 'c', { key: 'c' });
+    await broker.drain();
+    expect(broker.deliveries.filter(({ verdict }) => verdict === 'ack')).toHaveLength(3);
+  });
+
   it('skips hours of backoff on its own clock', async () => {
     const orders = await open([
       { name: 'orders', patterns: ['**'], backoff: { initialMs: 3_600_000, maxMs: 36_000_000 } },

@@ -247,6 +247,12 @@ describe('mmmq dispatchers', () => {
       batch: { maxMessages: 7 },
     });
     expect((await json('dispatchers set life --no-batch')).settings.batch).toBeUndefined();
+    const flow = { order: 'key', concurrency: 8, rate: { perSecond: 500.5, burst: 4 }, ttlMs: 3_600_000 };
+    const flags = '--order key --concurrency 8 --rate 500.5 --burst 4 --ttl 1h';
+    expect((await json(`dispatchers set life ${flags}`)).settings).toMatchObject(flow);
+    expect(await ok('dispatchers show life')).toMatch(/Order:? +per key.*500\.5 per second, burst 4/s);
+    expect(await run('dispatchers set life --batch 2')).toEqual(failure(2, 'batch'));
+    expect((await json('dispatchers set life --no-rate --no-ttl')).settings).not.toHaveProperty('rate');
     expect(await run('dispatchers seek life --first')).toEqual(failure(2, 'mmmq dispatchers pause life'));
     await ok('dispatchers pause life');
     expect(await run('dispatchers seek life --topic life.a --offset 1')).toEqual(failure(2, 'repeats 3 messages'));
