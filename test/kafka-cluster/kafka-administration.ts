@@ -164,7 +164,8 @@ export abstract class KafkaAdministration {
         await this.administer(async (admin) => {
           const { brokers } = await admin.metadata({ topics: [], forceUpdate: true });
           if (!nodeIds.every((id) => brokers.has(id))) return false;
-          const topics = await admin.listTopics({ includeInternals: true });
+          // The library returns no metadata for internal topics.
+          const topics = await admin.listTopics();
           if (topics.length === 0) return true;
           const metadata = await admin.metadata({ topics, forceUpdate: true });
           return [...metadata.topics.values()].every(({ partitions }) =>

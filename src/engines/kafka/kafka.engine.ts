@@ -7,7 +7,6 @@ import {
   isInternalLog,
   MmmqError,
   type Claim,
-  type ControlStore,
   type Engine,
   type EngineNode,
   type EngineProblem,
@@ -38,7 +37,6 @@ export interface KafkaEngineTuning {
 
 interface Opened {
   readonly log: ControlLog;
-  readonly store: KafkaControlStore;
   readonly checkpoints: CheckpointStore;
   readonly catalog: TopicCatalog;
   readonly memberships: Memberships;
@@ -54,6 +52,7 @@ const PRESERVE_INTERVAL_MS = 600_000;
  * writers, and a group decides who delivers. docs/internals/kafka-engine.md describes the formats.
  */
 export class KafkaEngine implements Engine {
+  readonly control: KafkaControlStore;
   private readonly client: ClusterClient;
   private readonly topicListeners: Listeners<[log: TopicLog]>;
   private readonly stopping = new WaitEnd();
@@ -71,11 +70,8 @@ export class KafkaEngine implements Engine {
   ) {
     const { logger = new SafeLogger(new Logger(KafkaEngine.name)) } = tuning;
     this.client = new ClusterClient(settings, logger, tuning.env);
+    this.control = new KafkaControlStore(logger);
     this.topicListeners = new Listeners((error) => logger.error('a topic listener failed', errorStack(error)));
-  }
-
-  get control(): ControlStore {
-    return this.parts.store;
   }
 
   private get parts(): Opened {
@@ -183,7 +179,7 @@ export class KafkaEngine implements Engine {
     const checkpoints = new CheckpointStore(client, log);
     const catalog = new TopicCatalog(client, provisioner, log, checkpoints);
     const memberships = new Memberships(client, catalog, checkpoints);
-    this.opened = { log, store: new KafkaControlStore(log), checkpoints, catalog, memberships };
+    this.opened = { log, checkpoints, catalog, memberships };
     await memberships.open();
     // This changes nothing. It fails startup if the node may not write, and it reads the log to its end.
     await log.put({ key: '@node/started' }).catch((error: MmmqError) => {
@@ -194,13 +190,14 @@ export class KafkaEngine implements Engine {
       throw new MmmqError(ErrorCode.LOCKED, reason);
     }
     await catalog.open();
+    this.control.open(log);
   }
 
   private async stop(): Promise<void> {
     this.stopping.end();
+    this.control.close();
     if (this.opened !== undefined) {
-      const { log, store, catalog, memberships } = this.opened;
-      store.close();
+      const { log, catalog, memberships } = this.opened;
       const logs = [...catalog.logs.values()];
       await this.client.briefly(Promise.all([memberships.close(), log.idle(), ...logs.map((each) => each.close())]));
     }
