@@ -1,14 +1,17 @@
 import type { Client } from 'pg';
 import { Semaphore, WaitEnd } from '../../common/async/index.js';
-import { isolatedClientClass } from '../../common/postgres/index.js';
+import { isolatedClientClass, loadPg } from '../../common/postgres/index.js';
 import { type Row, type Statement, transact } from './pipeline.js';
+
+/** Keeps a firewall from silently dropping an idle connection, whose next call would time out. */
+const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelayMillis: 30_000 };
 
 /** The server did not respond in time. The transaction may still commit. */
 export class TimeoutError extends Error {}
 
 /** Connections that run one transaction at a time. A connection is closed after any failure. */
 export class ConnectionPool {
-  private readonly clientClass = isolatedClientClass();
+  private readonly clientClass: ReturnType<typeof isolatedClientClass>;
   private readonly permits: Semaphore;
   private readonly waiting = new Set<WaitEnd>();
   private idle: Client[] = [];
@@ -17,6 +20,9 @@ export class ConnectionPool {
     private readonly url: string,
     size: number,
   ) {
+    // First by this name, so that a missing driver is reported for the engine.
+    loadPg('postgres engine');
+    this.clientClass = isolatedClientClass();
     this.permits = new Semaphore(size);
   }
 
@@ -81,7 +87,7 @@ export class ConnectionPool {
   }
 
   private newClient(): Client {
-    const client = new this.clientClass({ connectionString: this.url, application_name: 'mmmq-broker' });
+    const client = new this.clientClass({ connectionString: this.url, application_name: 'mmmq-broker', ...KEEP_ALIVE });
     client.on('error', () => {
       this.idle = this.idle.filter((each) => each !== client);
       destroy(client);
