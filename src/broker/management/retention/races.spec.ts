@@ -73,7 +73,7 @@ describe('retention', () => {
 
   it.each([
     { ages: [-1000 * HOUR, 3 * HOUR, 2 * HOUR, 0], first: 3 },
-    { ages: [3 * HOUR, -1000 * HOUR, -1000 * HOUR, -1000 * HOUR, 2 * HOUR, 0, 0], first: 5 },
+    { ages: [3 * HOUR, ...Array.from({ length: 5 }, () => -1000 * HOUR), 2 * HOUR, 0], first: 7 },
     { ages: [3 * HOUR, -1000 * HOUR, 0], first: 1 },
     { ages: [3 * HOUR, -1000 * HOUR], first: 1 },
   ])('takes a message from the future for as old as the next one (%#)', async ({ ages, first }) => {
