@@ -5,6 +5,7 @@ import { besideKafka } from './beside-kafka.benchmark.js';
 import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
+import { kafkaConsumer } from './kafka-consumer.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
 import { postgresDelivery, postgresPublish } from './postgres-engine.benchmark.js';
 import { relay } from './relay.benchmark.js';
@@ -21,6 +22,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   'postgres-delivery': postgresDelivery,
   relay,
   kafka,
+  'kafka-consumer': kafkaConsumer,
   cdc,
 };
 
@@ -29,4 +31,5 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'postgres-publish': ['pg-boss'],
   'postgres-delivery': ['pg-boss'],
   concurrent: ['BullMQ'],
+  'kafka-consumer': ['Kafka'],
 };

@@ -1,0 +1,145 @@
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import type { Benchmark, Cell, Table, Target } from '../../harness/benchmark.js';
+import { PACKAGE_DIST } from '../../harness/package-dist.js';
+import { newDatabase, startPostgres, withClient } from '../../harness/postgres.js';
+import { interleaved } from '../../harness/rounds.js';
+import { ratioOf, seriesOf } from '../../harness/statistics.js';
+import { orderOf, PARTITIONS, runConsumption, TOPIC, type ConsumptionFigures } from '../consumer/consumption.js';
+import { encodeBatch, encodeRecord, openTransport } from '../consumer/kafka-parts.js';
+import { newTopic } from '../publisher/kafka-topic.js';
+import type { Subject } from '../servers/subject.js';
+
+type Inbox = typeof import('../../../dist/inbox/index.js');
+
+/** The default, and a value at which commits cost little. */
+const MAX_UNCOMMITTED = [1, 100] as const;
+const BATCH_RECORDS = 100;
+const TIMEOUTS = { replicaTimeoutMs: 10_000, requestTimeoutMs: 30_000 };
+const NOT_LEADER = 6;
+
+/** The consumer's results and its baseline's, one per round. */
+interface Comparison {
+  readonly label: string;
+  readonly atLeast: number;
+  readonly consumer?: readonly ConsumptionFigures[];
+  readonly baseline?: readonly ConsumptionFigures[];
+}
+
+const withInbox = (maxUncommitted: number): Comparison => ({
+  label: `with the inbox, maxUncommitted ${maxUncommitted}: consumer / bare pg`,
+  atLeast: 0.6,
+});
+const withoutInbox = (maxUncommitted: number): Comparison => ({
+  label: `without it, maxUncommitted ${maxUncommitted}: consumer / bare fetch and commit`,
+  atLeast: 0.7,
+});
+
+/** Compares `mmmq/kafka-consumer` with the same transactions by bare `pg`, and with a bare fetch-and-commit loop. */
+export function kafkaConsumer(subjects: readonly Subject[]): Benchmark {
+  const port = subjects.find(({ peer, mode }) => peer === 'Kafka' && mode === 'defaults')?.endpoint.port;
+  return {
+    name: 'kafka-consumer',
+    description: 'the Kafka consumer adds little to the transactions, fetches and commits that it needs',
+
+    async measure(bench) {
+      if (port === undefined)
+        return {
+          tables: [],
+          targets: [...MAX_UNCOMMITTED.map(withInbox), ...MAX_UNCOMMITTED.map(withoutInbox)].map(targetOf),
+        };
+      const { rounds, outbox, deliveryCount } = bench.scale;
+      const countOf = (maxUncommitted: number): number =>
+        maxUncommitted === 1 ? 6 * outbox.events : 2 * deliveryCount;
+      await fillTopic(port, 4 * deliveryCount);
+      // Warm up Kafka: its first commits are slow, which would penalize the first subject.
+      await runConsumption('fetch-loop', { port, count: 2 * countOf(1), maxUncommitted: 1 });
+
+      const server = await startPostgres(bench);
+      const transacting =
+        (by: 'kafka-consumer' | 'transaction-loop', maxUncommitted: number) => async (): Promise<ConsumptionFigures> =>
+          runConsumption(by, { port, count: 3 * outbox.events, maxUncommitted, databaseUrl: await newInbox(server) });
+      const { 'bare pg': baseline, ...consumers } = await interleaved(rounds, 'with the inbox', {
+        'maxUncommitted 1': transacting('kafka-consumer', 1),
+        'maxUncommitted 100': transacting('kafka-consumer', 100),
+        'bare pg': transacting('transaction-loop', 1),
+      });
+      const comparisons: Comparison[] = MAX_UNCOMMITTED.map((each) => ({
+        ...withInbox(each),
+        consumer: consumers[`maxUncommitted ${each}`],
+        baseline,
+      }));
+
+      for (const maxUncommitted of MAX_UNCOMMITTED) {
+        const run = { port, count: countOf(maxUncommitted), maxUncommitted };
+        const results = await interleaved(rounds, `without the inbox, maxUncommitted ${maxUncommitted}`, {
+          consumer: () => runConsumption('kafka-consumer', run),
+          baseline: () => runConsumption('fetch-loop', run),
+        });
+        comparisons.push({ ...withoutInbox(maxUncommitted), ...results });
+      }
+      return { tables: [tableOf(comparisons)], targets: comparisons.map(targetOf) };
+    },
+  };
+}
+
+function targetOf({ label, atLeast, consumer, baseline }: Comparison): Target {
+  return {
+    label,
+    measured: consumer && baseline && ratioOf(consumer, baseline, ({ perSecond }) => perSecond),
+    rule: { atLeast },
+  };
+}
+
+function tableOf(comparisons: readonly Comparison[]): Table {
+  const cellsOf = (figures: readonly ConsumptionFigures[] = []): Cell[] => [
+    seriesOf(figures, ({ perSecond }) => perSecond),
+    seriesOf(figures, ({ cpuMicros }) => cpuMicros),
+  ];
+  return {
+    columns: [
+      `${PARTITIONS} partitions, 256 B`,
+      'consumer per second',
+      'CPU µs/op',
+      'baseline per second',
+      'CPU µs/op',
+    ],
+    rows: comparisons.map(({ label, consumer, baseline }) => [label, ...cellsOf(consumer), ...cellsOf(baseline)]),
+  };
+}
+
+async function fillTopic(port: number, count: number): Promise<void> {
+  await newTopic(port, TOPIC, PARTITIONS);
+  const transport = await openTransport(port);
+  const [leaderId = -1] = (await transport.metadata([TOPIC])).brokers.keys();
+  for (let batches = 0; batches * BATCH_RECORDS < count; batches += 1) {
+    const records = Array.from({ length: BATCH_RECORDS }, (_, index) => {
+      const order = orderOf(batches * BATCH_RECORDS + index);
+      const id = String(order.id);
+      return encodeRecord({
+        key: id,
+        value: Buffer.from(JSON.stringify(order)),
+        headers: [['id', id]],
+        timestampMs: Date.now(),
+      });
+    });
+    const batch = encodeBatch(records, { producerId: -1n, producerEpoch: -1 }, -1);
+    const request = { leaderId, topic: TOPIC, partition: batches % PARTITIONS, batch, ...TIMEOUTS };
+    let { errorCode } = await transport.produce(request);
+    // A broker names itself as the leader shortly before it serves the partition.
+    for (let left = 300; errorCode === NOT_LEADER && left > 0; left -= 1) {
+      await setTimeout(100);
+      ({ errorCode } = await transport.produce(request));
+    }
+    if (errorCode !== 0) throw new Error(`cannot fill ${TOPIC}: Kafka error ${errorCode}`);
+  }
+  await transport.close();
+}
+
+async function newInbox(server: string): Promise<string> {
+  const { migrateInbox } = (await import(join(PACKAGE_DIST, 'inbox/index.js'))) as Inbox;
+  const url = await newDatabase(server);
+  await migrateInbox(url);
+  await withClient(url, (client) => client.query('CREATE TABLE invoice (order_id bigint PRIMARY KEY, note text)'));
+  return url;
+}
