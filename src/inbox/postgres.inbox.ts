@@ -1,6 +1,7 @@
 import { serverErrorOf } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
+import { guarded } from './guarded-transaction.js';
 import { databaseProblem, type InboxDatabase, type Sql } from './inbox.database.js';
 import type { InboxMetrics } from './inbox.metrics.js';
 import type { InboxSettings } from './inbox.options.js';
@@ -23,9 +24,14 @@ const CONFLICT_ATTEMPTS = 3;
 /** Connection, rollback, resources, shutdown, lock timeout, idle timeout and a demoted primary. */
 const OUTAGE_STATE = /^(08|40|53|57P|55P03|25P03|25006)/;
 const LOST_CONNECTION = /Connection terminated|encountered a connection error|[Qq]uery runner (was )?already released/;
+/** These do not say which connection failed. The last two are the words of `pg` and Prisma. */
+const NETWORK_FAILURE =
+  /\bE(CONNRESET|CONNABORTED|PIPE|TIMEDOUT|(HOST|NET)UNREACH)\b|Query read timeout|Server has closed the connection/;
+const ABORTED_STATE = '25P02';
 const BAD_DATA_STATE = /^22/;
 const MISUSE: Readonly<Record<string, string>> = {
-  '25P02': 'a statement failed and the listener went on, so PostgreSQL rolled back; rethrow it, or use a savepoint',
+  [ABORTED_STATE]:
+    'a statement failed and the listener went on, so PostgreSQL rolled back; rethrow it, or use a savepoint',
   MQ101: 'the listener ended its transaction itself; throw an error instead',
 };
 
@@ -69,18 +75,20 @@ export class PostgresInbox implements InboxPort {
 
   private async attempt(claim: InboxClaim, work: Work, signal: AbortSignal, attempt: number): Promise<InboxResult> {
     let isClaimed = false;
-    let failure: { readonly error: unknown } | undefined;
+    let failure: { readonly error: unknown; readonly isDisconnected: boolean } | undefined;
     try {
       return await this.database.transaction(async (sql, transaction) => {
         const result = RESULTS[await this.claim(sql, claim)];
         isClaimed = true;
         if (result.kind !== 'applied') return result;
+        const { handle, end } = guarded(transaction);
         try {
           // The waits for a connection and for another claim may have been long.
           signal.throwIfAborted();
-          await work(transaction);
+          await work(handle).finally(end);
         } catch (error) {
-          failure = { error };
+          // The listener may have other connections, whose failures are its own.
+          failure = { error, isDisconnected: isNetworkFailure(error) && !(await isConnected(sql)) };
           throw error;
         }
         return result;
@@ -94,7 +102,8 @@ export class PostgresInbox implements InboxPort {
         return await this.attempt(claim, work, signal, attempt + 1);
       const misuse = MISUSE[sqlState];
       if (misuse !== undefined) throw new Error(misuse, { cause: thrown });
-      const isOutage = OUTAGE_STATE.test(sqlState) || LOST_CONNECTION.test(text);
+      const isDisconnected = failure?.isDisconnected ?? isNetworkFailure(error);
+      const isOutage = isDisconnected || OUTAGE_STATE.test(sqlState) || LOST_CONNECTION.test(text);
       // Before the listener runs, only a value that PostgreSQL cannot store is the message's fault.
       if (!isOutage && (isClaimed || BAD_DATA_STATE.test(sqlState))) throw error;
       return { kind: 'retry', reason: `the inbox transaction failed: ${databaseProblem(error)}` };
@@ -109,6 +118,17 @@ export class PostgresInbox implements InboxPort {
       ${this.settings.idleTimeoutMs}) AS state`;
     return (row as NonNullable<typeof row>).state;
   }
+}
+
+function isNetworkFailure(error: unknown): boolean {
+  return NETWORK_FAILURE.test(serverErrorOf(error).text);
+}
+
+function isConnected(sql: Sql): Promise<boolean> {
+  return sql`SELECT 1`.then(
+    () => true,
+    (error: unknown) => serverErrorOf(error).sqlState === ABORTED_STATE,
+  );
 }
 
 /** The listener has decided, whatever the cause of its error says. */

@@ -4,7 +4,9 @@ import type { Client } from 'pg';
 import { HOLD_STORE, type HoldStore } from '../../src/common/inbound/index.js';
 import { MessageListener } from '../../src/consumer/index.js';
 import { LocalPgBouncer } from '../postgres/local-pgbouncer.js';
+import { Gate } from '../support/gate.js';
 import { PostgresServer } from '../support/postgres-server.js';
+import { TcpProxy } from '../support/tcp-proxy.js';
 import { until } from '../support/until.js';
 import {
   ACK,
@@ -34,6 +36,7 @@ const SETUPS = [...Object.keys(LIBRARIES).map((name) => [name, 'directly']), ['p
 
 describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
   let pooler: LocalPgBouncer | undefined;
+  let proxy: TcpProxy;
   let library: Library;
   let app: INestApplicationContext;
   let calls: number;
@@ -42,7 +45,10 @@ describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
 
   beforeAll(async () => {
     if (route !== 'directly') pooler = await LocalPgBouncer.start(url, 'transaction', 4);
-    library = await (LIBRARIES[name] as (typeof LIBRARIES)[string])(pooler?.url ?? url);
+    const target = new URL(pooler?.url ?? url);
+    proxy = await TcpProxy.start(Number(target.port));
+    target.port = new URL(proxy.url).port;
+    library = await (LIBRARIES[name] as (typeof LIBRARIES)[string])(target.href);
     const listener = listenerOf(MessageListener('orders', { inbox: 'shop' }), async (_, { id, transaction }) => {
       calls += 1;
       await library.save(transaction, id as string);
@@ -53,6 +59,7 @@ describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
   afterAll(async () => {
     await app.close();
     await library.close();
+    await proxy.stop();
     await pooler?.stop();
   });
   beforeEach(async () => {
@@ -104,6 +111,40 @@ describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
       await until(async () => (await client.query(`SELECT ${open}`)).rowCount === 0);
     };
     expect(await deliver(app, { id: 'a' })).toMatchObject({ status: 503 });
+    await expectAppliedByRedelivery();
+  });
+
+  it.each(['a statement', 'the commit'])('uses no resend if its connection is reset during %s', async (when) => {
+    afterSave = async (transaction) => {
+      proxy.responsesToDrop = 1;
+      if (when === 'a statement') await library.run(transaction, 'SELECT 1');
+    };
+    expect(await deliver(app, { id: 'a' })).toMatchObject({ status: 503 });
+    afterSave = () => undefined;
+    expect(await deliver(app, { id: 'a' })).toEqual(ACK);
+    expect(await ordersIn(client)).toEqual(['a']);
+  });
+
+  it('uses a resend if another connection of the listener is reset', async () => {
+    afterSave = () => Promise.reject(Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' }));
+    expect(await deliver(app, { id: 'a' })).toEqual(resent('read ECONNRESET'));
+  });
+
+  it('keeps out the writes of a branch that goes on after the listener has failed', async () => {
+    const answered = new Gate();
+    let branch: Promise<unknown> | undefined;
+    afterSave = (transaction) => {
+      branch = (async () => {
+        for (const wait of [undefined, undefined, undefined, answered.opened]) {
+          await wait;
+          await library.run(transaction, `INSERT INTO shop_order VALUES ('late', 'tea')`);
+        }
+      })();
+      return Promise.all([branch, Promise.reject(new Error('out of tea'))]);
+    };
+    expect(await deliver(app, { id: 'a' })).toEqual(resent('out of tea'));
+    answered.open();
+    await branch?.catch(() => undefined);
     await expectAppliedByRedelivery();
   });
 
