@@ -6,6 +6,8 @@ import { Reject } from './reject.error.js';
 
 /** PostgreSQL cannot store a zero byte in text, and an index entry is limited to about 2,700 bytes. */
 const STORABLE_ID = /^[^\p{Cc}]{1,256}$/u;
+/** Any Kafka producer can set a timestamp. One of 0 or in seconds would make each new message look expired. */
+const PLAUSIBLE_TIME = { minMs: Date.UTC(2000, 0), maxMs: Date.UTC(10_000, 0) };
 
 /**
  * The key of an event names neither transport nor topic, so a move between them repeats no effect. The key of a plain
@@ -18,7 +20,7 @@ export function inboxClaimOf(
   content: Buffer,
   event: ReadEvent | undefined,
 ): InboxClaim {
-  const { transport, topic, partition, offset, id, timestamp } = context;
+  const { transport, topic, partition, offset, id, timestamp = 0 } = context;
   const source = `${transport}:${topic}${partition === undefined ? '' : `/${partition}`}@${offset}`;
   if (event !== undefined) {
     const { tenantScope: scope, eventId, envelopeSha256: sha256, contractId, payloadVersion } = event;
@@ -30,5 +32,6 @@ export function inboxClaimOf(
   if (!STORABLE_ID.test(id))
     throw new Reject('the inbox needs a message id of 1 to 256 characters without control characters');
   const sha256 = createHash('sha256').update(content).digest('hex');
-  return { ...consumer, scope: `topic/${topic}`, id, sha256, createdAtMs: timestamp, source };
+  const createdAtMs = timestamp >= PLAUSIBLE_TIME.minMs && timestamp < PLAUSIBLE_TIME.maxMs ? timestamp : undefined;
+  return { ...consumer, scope: `topic/${topic}`, id, sha256, createdAtMs, source };
 }

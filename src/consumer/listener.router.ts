@@ -32,6 +32,9 @@ export class ListenerRouter {
     this.names = new Set(listeners.map(({ options }) => options.name));
     for (const [index, one] of this.typed.entries())
       for (const other of this.typed.slice(index + 1)) assertDistinct(one, other);
+    const withInbox = listeners.filter(({ inbox }) => inbox !== undefined);
+    for (const [index, one] of withInbox.entries())
+      for (const other of withInbox.slice(index + 1)) assertSeparateEffects(one, other);
   }
 
   routeOf({ context: { topic, dispatcher, transport }, content, accompanying }: InboundMessage): Route {
@@ -63,11 +66,30 @@ function matches({ patterns }: Listener, topic: string): boolean {
 
 function assertDistinct(one: Listener, other: Listener): void {
   if (one.contract?.contractId !== other.contract?.contractId || one.options.name !== other.options.name) return;
-  const topicsOf = ({ options, patterns }: Listener): string[] => (options.topics ? patterns.map(String) : ['**']);
-  if (topicsOf(one).every((a) => topicsOf(other).every((b) => commonTopic(a, b) === undefined))) return;
+  if (!haveCommonTopic(one, other)) return;
   throw new MmmqError(
     ErrorCode.INVALID_SETTINGS,
     `${one.name} and ${other.name} both listen to the contract ${one.contract?.contractId}, but an event is passed ` +
       'to only one listener; give them different names or topics',
   );
+}
+
+/** Listeners with different names each receive a message. Under one inbox name, the second would never be called. */
+function assertSeparateEffects(one: Listener, other: Listener): void {
+  const effectOf = ({ inbox, contract }: Listener): string =>
+    [inbox?.consumer, inbox?.effectGeneration, contract?.contractId].join(' ');
+  // One method with several decorators serves one effect from several dispatchers or subscriptions.
+  if (one.call === other.call || one.options.name === other.options.name) return;
+  if (effectOf(one) !== effectOf(other) || !haveCommonTopic(one, other)) return;
+  throw new MmmqError(
+    ErrorCode.INVALID_SETTINGS,
+    `${one.name} and ${other.name} both use the inbox name ${one.inbox?.consumer} for the same messages, so only ` +
+      'the first to receive one would be called; give each its own inbox name',
+  );
+}
+
+function haveCommonTopic(one: Listener, other: Listener): boolean {
+  const topicsOf = ({ contract, options, patterns }: Listener): string[] =>
+    contract !== undefined && options.topics === undefined ? ['**'] : patterns.map(String);
+  return topicsOf(one).some((a) => topicsOf(other).some((b) => commonTopic(a, b) !== undefined));
 }

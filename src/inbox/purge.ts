@@ -22,21 +22,22 @@ export async function purge(
 function purgeBatch(database: InboxDatabase, consumer: string, horizonMs: number): Promise<number> {
   return database.transaction(async (sql) => {
     // A running replay postpones the purge. Otherwise its oldest messages would expire before it reaches them.
-    const rows = await sql<{ generation: number; created_at: string | null }>`
+    const rows = await sql<{ generation: number; scope: string; created_at: string | null }>`
       DELETE FROM inbox_consumption WHERE ctid = ANY (ARRAY(
         SELECT ctid FROM inbox_consumption
         WHERE consumer_id = ${consumer}
           AND greatest(applied_at, created_at) < now() - ${horizonMs}::float8 * interval '1 millisecond'
           AND NOT EXISTS (SELECT FROM inbox_replay WHERE state = 'RUNNING' AND NOT is_dry_run AND lease_until > now())
         ORDER BY greatest(applied_at, created_at) LIMIT ${BATCH_ROWS}::integer FOR UPDATE SKIP LOCKED))
-      RETURNING effect_generation AS generation, created_at`;
+      RETURNING effect_generation AS generation, tenant_scope AS scope, created_at`;
     if (rows.length === 0) return 0;
     await sql`
       INSERT INTO inbox_horizon AS horizon
-      SELECT ${consumer}, generation, max(created_at)
-      FROM json_to_recordset(${JSON.stringify(rows)}::json) AS purged (generation integer, created_at timestamptz)
-      GROUP BY generation ORDER BY generation
-      ON CONFLICT (consumer_id, effect_generation)
+      SELECT ${consumer}, generation, scope, max(created_at)
+      FROM json_to_recordset(${JSON.stringify(rows)}::json)
+        AS purged (generation integer, scope text, created_at timestamptz)
+      GROUP BY generation, scope ORDER BY generation, scope
+      ON CONFLICT (consumer_id, effect_generation, tenant_scope)
       DO UPDATE SET purged_through = greatest(horizon.purged_through, excluded.purged_through)
       RETURNING true`;
     return rows.length;

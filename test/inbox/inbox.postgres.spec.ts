@@ -232,6 +232,41 @@ describe('the horizon', () => {
       expect(await registry.metrics()).toContain(`inbox_messages_total{consumer="shop",outcome="${outcome}"} ${count}`);
   });
 
+  describe('after a purge', () => {
+    const timestamp = Date.now() - 40 * DAY_MS;
+    let app: INestApplicationContext;
+    beforeEach(async () => {
+      app = await start(plain(), { purgeIntervalMs: 10 });
+      await deliver(app, { id: 'old', timestamp });
+      await age('old');
+      await until(async () => (await remembered()).length === 0);
+    });
+
+    it('admits the backlog of another topic', async () => {
+      expect(await deliver(app, { id: 'waited', timestamp: timestamp - 1 }, 'refunds')).toEqual(ACK);
+      expect(await deliver(app, { id: 'old', timestamp })).toEqual(deadLetter(expect.stringContaining('purged')));
+      expect(await ordersIn(client)).toEqual(['old', 'waited']);
+    });
+
+    it('admits a message once whose timestamp is missing, zero, in seconds or out of range', async () => {
+      const times = [undefined, 0, Math.floor(Date.now() / 1000), Number.MAX_SAFE_INTEGER];
+      for (const [index, time] of [...times.entries(), ...times.entries()])
+        expect(await deliver(app, { id: `odd-${index}`, timestamp: time })).toEqual(ACK);
+      expect(await ordersIn(client)).toEqual(['odd-0', 'odd-1', 'odd-2', 'odd-3', 'old']);
+    });
+
+    it('is not moved by a message from the future', async () => {
+      const future = { id: 'future', timestamp: Date.now() + 400 * DAY_MS };
+      for (const message of [future, { id: 'other', timestamp: timestamp + 1 }]) {
+        await deliver(app, message);
+        await age(message.id);
+      }
+      await until(async () => !(await remembered()).includes('other'));
+      expect([await deliver(app, future), await deliver(app, { id: 'now' })]).toEqual([ACK, ACK]);
+      expect(await ordersIn(client)).toEqual(['future', 'now', 'old', 'other']);
+    });
+  });
+
   it('is respected by a REPEATABLE READ transaction whose snapshot is older than the purge', async () => {
     const old = { id: 'old', timestamp: Date.now() - 40 * DAY_MS };
     await deliver(await start(plain(), { purgeIntervalMs: 10 }), old);
@@ -290,6 +325,20 @@ describe('startup', () => {
     const app = await start(plain(), { schema: 'Other' });
     expect(await deliver(app, { id: 'a' })).toEqual(ACK);
     expect(await app.get(InboxHealthIndicator).check()).toEqual({ inbox: { status: 'up' } });
+  });
+
+  it('fails if two methods would take the same message for a duplicate of each other', async () => {
+    const startWith = (subject: unknown, other: unknown, inbox: string) => {
+      const providers = [
+        listenerOf(MessageListener(subject as string, { name: 'billing', inbox: 'shop' }), save),
+        listenerOf(MessageListener(other as string, { name: 'mail', inbox }), save),
+      ];
+      return inboxApplication({ transactions: library.transactions }, { providers }).then((app) => apps.push(app));
+    };
+    await expect(startWith('order.*', '*.paid', 'shop')).rejects.toThrow('both use the inbox name shop');
+    await expect(startWith(contract, contract, 'shop')).rejects.toThrow('both use the inbox name shop');
+    await startWith('order.*', 'refund.*', 'shop');
+    await startWith(contract, contract, 'mail');
   });
 
   it('checks for every migration file', () => {

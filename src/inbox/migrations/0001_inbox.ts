@@ -23,11 +23,13 @@ export function up(pgm: MigrationBuilder): void {
     CREATE INDEX inbox_consumption_age ON inbox_consumption (consumer_id, greatest(applied_at, created_at));
 
     -- The time of the newest purged message. An unknown message that is not newer may be a duplicate.
+    -- Each scope has its own, because one topic or tenant may lag far behind the others.
     CREATE TABLE inbox_horizon (
       consumer_id text COLLATE "C" NOT NULL,
       effect_generation integer NOT NULL,
+      tenant_scope text COLLATE "C" NOT NULL,
       purged_through timestamptz,
-      PRIMARY KEY (consumer_id, effect_generation)
+      PRIMARY KEY (consumer_id, effect_generation, tenant_scope)
     );
 
     -- The lock timeout ends with the function. It limits the wait for another claim of the same message.
@@ -57,10 +59,11 @@ export function up(pgm: MigrationBuilder): void {
       END LOOP;
       IF current_setting('transaction_isolation') <> 'read committed' THEN
         -- Raises a serialization failure if a purge has moved the horizon since this transaction's snapshot.
-        INSERT INTO inbox_horizon VALUES (p_consumer, p_generation) ON CONFLICT DO NOTHING;
+        INSERT INTO inbox_horizon VALUES (p_consumer, p_generation, p_scope) ON CONFLICT DO NOTHING;
       END IF;
       IF EXISTS (SELECT FROM inbox_horizon
-        WHERE (consumer_id, effect_generation) = (p_consumer, p_generation) AND purged_through >= p_created_at) THEN
+        WHERE (consumer_id, effect_generation, tenant_scope) = (p_consumer, p_generation, p_scope)
+          AND purged_through >= p_created_at) THEN
         DELETE FROM inbox_consumption
           WHERE (consumer_id, effect_generation, tenant_scope, event_id) = (p_consumer, p_generation, p_scope, p_id);
         RETURN 'EXPIRED';
