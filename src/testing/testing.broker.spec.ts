@@ -152,6 +152,16 @@ describe('TestingBroker', () => {
     );
   });
 
+  it.each([
+    ['an outage', {}, { kind: 'refused' }],
+    ['a rate limit', { rate: { perSecond: 0.01 } }, { kind: 'garbage' }],
+  ] as const)('limits the attempts of a drain while other keys wait for %s', async (_what, options, fault) => {
+    await open([{ name: 'keyed', patterns: ['**'], order: 'key', ...options }]);
+    broker.injectFault(fault, { times: 200 });
+    for (let key = 0; key < 20; key += 1) await broker.produce('order.created', key, { key: String(key) });
+    await expect(broker.drain({ maxAttempts: 3 })).rejects.toThrow('offset 0: no verdict after 3 attempts');
+  });
+
   it('yields between deliveries, so that a test with an endless listener can still finish', async () => {
     const orders = await open();
     orders.act = async () => {

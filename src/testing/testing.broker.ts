@@ -222,7 +222,7 @@ export class TestingBroker {
   advance(ms: number): Promise<void> {
     return advanceInSteps(this.clock, ms, async () => {
       await this.settle();
-      const isWaiting = this.backingOff.length > 0 || this.attached.some(isPaced);
+      const isWaiting = this.waiting.length > 0;
       return Math.min(this.timed.nextDueAt, isWaiting ? this.clock.nextWakeAt : Infinity);
     });
   }
@@ -250,8 +250,8 @@ export class TestingBroker {
     }
     for (let scheduled = 0; ;) {
       await this.settle();
-      const waiting = this.backingOff;
-      if (waiting.length === 0 && !this.attached.some(isPaced)) return;
+      const { waiting } = this;
+      if (waiting.length === 0) return;
       if ((this.timed.schedules.nextDueAt ?? Infinity) <= this.clock.nextWakeAt) scheduled += 1;
       if (scheduled > MAX_SCHEDULED_IN_DRAIN) {
         throw new MmmqError(
@@ -333,11 +333,12 @@ export class TestingBroker {
     }
   }
 
-  private get backingOff(): readonly (Subscription & { readonly name: string })[] {
-    return this.attached.flatMap(({ dispatcher }) =>
-      dispatcher.subscriptions
-        .filter(({ state }) => state === WorkerState.BACKING_OFF)
-        .map((subscription) => ({ name: dispatcher.name, ...subscription })),
+  /** The topics that wait for the clock. One that waits for a rate limit or an outage probe is still draining. */
+  private get waiting(): readonly (Subscription & { readonly name: string })[] {
+    return this.attached.flatMap((attached) =>
+      attached.dispatcher.subscriptions
+        .filter(({ state }) => state === WorkerState.BACKING_OFF || isPaced(attached))
+        .map((subscription) => ({ name: attached.dispatcher.name, ...subscription })),
     );
   }
 
