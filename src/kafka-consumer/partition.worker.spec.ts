@@ -67,6 +67,13 @@ describe('the first position', () => {
     expect(partition.problem).toBe(startAt === 'COMMITTED' ? 'NO_COMMITTED_OFFSET' : undefined);
   });
 
+  it('starts a recreated topic at its first record, also with startAt LATEST', async () => {
+    const committed = { offset: 2, metadata: 'mmmq cluster id-of-a-deleted-topic' };
+    const partition = partitionOf({ startAt: 'LATEST', committed });
+    await partition.start();
+    expect(partition.journal.slice(0, 2)).toEqual(['commit 0', 'call 0']);
+  });
+
   it.each([
     ['mmmq cluster id-of-orders', 'call 2'],
     ['mmmq cluster id-of-a-deleted-topic', 'commit 0'],

@@ -108,18 +108,20 @@ export class PartitionWorker {
   private async start(): Promise<PartitionPosition> {
     const { source, run, deps } = this;
     const { committed: found } = this.assignment;
-    const committed = isOfEarlierTopic(found?.metadata, source) ? undefined : found?.offset;
-    const offset = committed ?? (await run.persist(ProblemCode.KAFKA_FAILED, () => this.firstOffset()));
+    const isRecreated = isOfEarlierTopic(found?.metadata, source);
+    const committed = isRecreated ? undefined : found?.offset;
+    const offset = committed ?? (await run.persist(ProblemCode.KAFKA_FAILED, () => this.firstOffset(isRecreated)));
     this.position = new PartitionPosition(offset, committed, source, run, deps);
     // Without this commit, a restart would choose the start again and could pass over records.
     await this.position.commit();
     return this.position;
   }
 
-  private firstOffset(): Promise<number> {
+  /** Every record of a recreated topic is newer than the group's last offset, so none may be passed. */
+  private firstOffset(isRecreated: boolean): Promise<number> {
     const startAt = this.stage === 0 ? this.deps.subscription.startAt : 'EARLIEST';
     if (startAt !== 'COMMITTED')
-      return this.deps.reader.offsetOf(this.source, startAt === 'LATEST' ? 'latest' : 'earliest');
+      return this.deps.reader.offsetOf(this.source, startAt === 'LATEST' && !isRecreated ? 'latest' : 'earliest');
     throw new ProblemError(
       ProblemCode.NO_COMMITTED_OFFSET,
       'the group has no offset and startAt is COMMITTED; stop the group and set one with kafka-consumer-groups.sh',
