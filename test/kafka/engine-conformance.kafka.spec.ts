@@ -31,26 +31,34 @@ describeEngine({
   async newStore() {
     const namespace = newNamespace();
     const options = kafkaOptionsOf(cluster.bootstrapServers, { namespace });
-    const groupOf = (dispatcher: string): string => new KafkaNames(namespace).dispatcherGroup(dispatcher);
-    const peers: Engine[] = [];
-    const start = (): Engine => kafkaEngine(options);
+    /** The client id of each is its index. */
+    const engines: Engine[] = [];
+    const start = (): Engine => {
+      const engine = kafkaEngine({ ...options, clientId: String(engines.length) });
+      engines.push(engine);
+      return engine;
+    };
     return {
       start,
       peer: start,
       // A third node that wants no topic starts a rebalance.
-      revoke: async (dispatcher) => {
+      async revoke(dispatcher) {
         const third = start();
-        peers.push(third);
         await third.open();
         await third.join(dispatcher, ['nothing'], () => undefined);
       },
-      // As when the sessions of all members expire.
-      fence: async (dispatcher) => {
-        const coordinator = new GroupCoordinator(transport, groupOf(dispatcher));
-        for (const { memberId } of (await coordinator.describe()).members)
-          await coordinator.send(leaveGroupRequest(coordinator.groupId, memberId));
+      // As when the holder's session expires.
+      async fence(dispatcher) {
+        const holds = await Promise.all(
+          engines.map(async (engine) =>
+            (await engine.nodes()).some(({ isSelf, claims }) => isSelf && claims.length > 0),
+          ),
+        );
+        const group = new GroupCoordinator(transport, new KafkaNames(namespace).dispatcherGroup(dispatcher));
+        for (const { memberId, clientId } of (await group.describe()).members)
+          if (holds[Number(clientId)]) await group.send(leaveGroupRequest(group.groupId, memberId));
       },
-      dispose: async () => void (await Promise.all(peers.map((peer) => peer.close()))),
+      dispose: async () => void (await Promise.all(engines.map((engine) => engine.close()))),
     };
   },
 });

@@ -34,9 +34,14 @@ const OTHER_E2E = [
   'tracing',
 ];
 
+/** Each spec starts its own Kafka, so the others run on it only with MMMQ_TEST_ALL_E2E=1. */
+const KAFKA_E2E = ['delayed', 'delivery-batch', 'publish-batch'];
+
 /** The end-to-end specs whose subject is not files, which run again on an engine. See test/support/test-engine.ts. */
 export function e2eSpecsOn(engine) {
-  return [...EMBEDDED_E2E, ...(engine === 'memory' ? [] : OTHER_E2E)].map((name) => `test/e2e/${name}.spec.ts`);
+  const all = [...EMBEDDED_E2E, ...(engine === 'memory' ? [] : OTHER_E2E)];
+  const names = engine === 'kafka' && process.env.MMMQ_TEST_ALL_E2E !== '1' ? KAFKA_E2E : all;
+  return names.map((name) => `test/e2e/${name}.spec.ts`);
 }
 
 /**
@@ -81,6 +86,7 @@ export const LANES = {
     include: [KAFKA_SPECS, 'test/kafka-cluster/', 'test/kafka-qualification/'],
     builds: ['package'],
     needs: ['postgres', 'kafka'],
+    engine: 'kafka',
     // A cluster needs both cores.
     workers: 1,
   },
