@@ -6,6 +6,7 @@ import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { kafkaConsumer } from './kafka-consumer.benchmark.js';
+import { kafkaEngine } from './kafka-engine.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
 import { postgresDelivery, postgresPublish } from './postgres-engine.benchmark.js';
 import { relay } from './relay.benchmark.js';
@@ -23,6 +24,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   relay,
   kafka,
   'kafka-consumer': kafkaConsumer,
+  'kafka-engine': kafkaEngine,
   cdc,
 };
 
@@ -32,4 +34,5 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'postgres-delivery': ['pg-boss'],
   concurrent: ['BullMQ'],
   'kafka-consumer': ['Kafka'],
+  'kafka-engine': ['Kafka'],
 };

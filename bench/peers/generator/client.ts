@@ -36,6 +36,7 @@ export type ClientName =
   | 'postgresql'
   | 'pg-boss'
   | 'bullmq'
+  | 'kafka-producer'
   | 'kafka';
 
 /**

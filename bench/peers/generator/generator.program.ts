@@ -20,6 +20,7 @@ const CLIENTS: Readonly<Record<ClientName, () => Promise<{ readonly connectTo: C
   postgresql: () => import('../clients/postgresql.client.js'),
   'pg-boss': () => import('../clients/pg-boss.client.js'),
   bullmq: () => import('../clients/bullmq.client.js'),
+  'kafka-producer': () => import('../clients/kafka-producer.client.js'),
   kafka: () => import('../clients/kafka.client.js'),
 };
 
