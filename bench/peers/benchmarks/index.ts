@@ -35,4 +35,5 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   concurrent: ['BullMQ'],
   'kafka-consumer': ['Kafka'],
   'kafka-engine': ['Kafka'],
+  cdc: ['Kafka'],
 };
