@@ -2,6 +2,8 @@ import { describe, expect, it } from '@jest/globals';
 import { below, seededRandom } from '../../../../test/crash/seeded-random.js';
 import { ENTRY_HEADER_BYTES, ID_CHECK_MAX_DISTANCE, type LogEntry } from '../../../core/index.js';
 import type { FetchedRecord, FetchResult } from '../../../kafka/fetch/index.js';
+import { decodeBatches } from '../../../kafka/fetch/record-batch.decoder.js';
+import { BATCH_LAYOUT, encodeBatch, encodeRecord } from '../../../kafka/protocol/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
 import type { KafkaPartition } from '../cluster/kafka-partition.js';
 import { LogTail } from './log-tail.js';
@@ -102,6 +104,14 @@ it('fills the gaps of a fetch with void entries, and an unreadable batch with co
     [13, 'bad'],
     [14, 'bad'],
   ]);
+});
+
+it('marks no later entry as corrupt if the damage is in the last offset of a batch', () => {
+  const record = encodeRecord({ key: null, value: Buffer.from('x'), headers: [], timestampMs: 0 });
+  const batch = encodeBatch([record, record], { producerId: 1n, producerEpoch: 0 }, 0);
+  batch[BATCH_LAYOUT.LAST_OFFSET_DELTA_AT] = 1;
+  const fetched = { ...decodeBatches(batch, 0, [], 1000), logStartOffset: 0, endOffset: 50_000 };
+  expect(Span.of(0, 0, fetched).to).toBe(2);
 });
 
 describe('LogTail', () => {

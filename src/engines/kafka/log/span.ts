@@ -1,5 +1,6 @@
 import { ENTRY_HEADER_BYTES, ID_CHECK_MAX_DISTANCE, type LogEntry } from '../../../core/index.js';
-import type { FetchedRecord, FetchResult } from '../../../kafka/fetch/index.js';
+import type { FetchedRecord, FetchResult, UnreadableBatch } from '../../../kafka/fetch/index.js';
+import { BATCH_HEADER_BYTES, BATCH_LAYOUT } from '../../../kafka/protocol/index.js';
 
 // docs/internals/kafka-engine.md describes the records and the void rule.
 
@@ -54,7 +55,7 @@ export class Span {
       all.push(recordOf(base + record.offset, record, payload));
     }
     if (fillTo(base + nextOffset, gap, true) && unreadable !== undefined)
-      fillTo(base + Math.min(endOffset, Math.max(nextOffset + 1, unreadable.nextOffset)), unreadable.reason);
+      fillTo(base + Math.min(endOffset, endOf(unreadable, nextOffset)), unreadable.reason);
     return new Span(from, all);
   }
 
@@ -95,6 +96,15 @@ export class Span {
 /** The size of an entry, as the file engine counts it. */
 export function entryBytes({ entry }: SpanRecord): number {
   return ENTRY_HEADER_BYTES + (entry.payload?.length ?? 0);
+}
+
+/**
+ * The Kafka offset after an unreadable batch. The damage may be in its header, so the last offset and the record count
+ * limit each other. Otherwise one wrong bit would mark the intact batches after it as corrupt.
+ */
+function endOf({ baseOffset, nextOffset, bytes }: UnreadableBatch, position: number): number {
+  const count = bytes.length < BATCH_HEADER_BYTES ? Infinity : bytes.readInt32BE(BATCH_LAYOUT.COUNT_AT);
+  return Math.max(position + 1, Math.min(nextOffset, Math.min(baseOffset, position) + count));
 }
 
 function rangeStart({ entry, checkedTo = 0 }: SpanRecord): number {
