@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { backoffMs, Coalescer, Listeners, systemClock } from '../../../common/async/index.js';
 import { conflictError, ErrorCode, errorStack, MmmqError, type ControlEntry } from '../../../core/index.js';
 import type { FetchResult } from '../../../kafka/fetch/index.js';
-import { encodeRecord, KafkaCode, kafkaCodeOf } from '../../../kafka/protocol/index.js';
+import { brokerError, encodeRecord, KafkaCode, kafkaCodeOf } from '../../../kafka/protocol/index.js';
 import { RETRY_BACKOFF, type ClusterClient } from '../cluster/cluster-client.js';
 import { batchesOf, type KafkaPartition } from '../cluster/kafka-partition.js';
 import {
@@ -130,7 +130,14 @@ export class ControlLog {
   }
 
   private async readTo(end: number): Promise<void> {
-    while (this.position < end) await this.client.call(() => this.readOn(false));
+    while (this.position < end)
+      await this.client.call(async () => {
+        const from = this.position;
+        await this.readOn(false);
+        if (this.position > from || this.position >= end) return;
+        // A new leader shows the last acknowledged records only after its followers have fetched from it.
+        throw brokerError(`read offset ${from} of topic ${this.partition.topic}`, KafkaCode.OFFSET_NOT_AVAILABLE);
+      });
   }
 
   /** Calls may overlap: each applies only the records that no other has. */
