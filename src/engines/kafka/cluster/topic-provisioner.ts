@@ -35,7 +35,7 @@ export class TopicProvisioner {
     const { client } = this;
     const isNew = await client.call(async () => (await this.idOf(topic)) === undefined && (await this.create(topic)));
     const { topicId, partitions } = await client.call(() => this.describe(topic));
-    if (!isNew) await this.check(topic, partitions.length);
+    if (!isNew) await this.check(topic, partitions);
     const partition = new KafkaPartition(client, topic, topicId);
     await client.call(() => partition.offsetOf('latest'));
     return partition;
@@ -87,14 +87,16 @@ export class TopicProvisioner {
     }
   }
 
-  private async check(topic: string, partitionCount: number): Promise<void> {
+  private async check(topic: string, partitions: TopicMetadata['partitions']): Promise<void> {
     const config = await this.client.call(() => this.client.transport.topicConfig(topic));
+    const isReplicated = (partitions[0]?.replicas.length ?? 0) >= SAFE_REPLICATION_FACTOR;
     const needs = [
-      partitionCount !== 1 && 'exactly one partition',
+      partitions.length !== 1 && 'exactly one partition',
       config.cleanupPolicy !== 'delete' && 'cleanup.policy=delete',
       config.retentionMs !== -1 && 'retention.ms=-1',
       config.retentionBytes !== -1 && 'retention.bytes=-1',
       config.isUncleanLeaderElectionEnabled && 'unclean.leader.election.enable=false',
+      isReplicated && config.minInSyncReplicas < 2 && 'min.insync.replicas=2',
     ].filter((need) => need !== false);
     if (needs.length === 0) return;
     throw new MmmqError(
