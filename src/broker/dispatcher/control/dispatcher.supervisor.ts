@@ -20,6 +20,7 @@ import { DispatcherRecords } from './dispatcher-records.js';
 import { DispatcherReports } from './dispatcher-reports.js';
 import { NameLocks } from './name-locks.js';
 import { NodeReports } from './node-reports.js';
+import { NodeWatch } from './node-watch.js';
 import { OrderFinisher } from './order-finisher.js';
 import { offsetsAt, startPosition } from './positions.js';
 
@@ -111,6 +112,7 @@ export class DispatcherSupervisor {
     for (const name of names()) if (!records.mustForget(name)) await this.sync(name);
     for (const name of records.namesToForget) syncLater(name);
     for (const name of records.definedNames) this.warnIfShadowed(name);
+    new NodeWatch(declared).follow(this.nodeReports);
     this.nodeReports.start();
   }
 

@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { systemClock, WaitEnd } from '../../../common/async/index.js';
-import { ENGINE, type Engine, type EngineNode, type TopicLog } from '../../../core/index.js';
+import { ENGINE, type ControlEntry, type Engine, type EngineNode, type TopicLog } from '../../../core/index.js';
 
 const PREFIX = 'report/';
 const REPORT_EVERY_MS = 1_000;
-const CLEAN_EVERY_MS = 10_000;
+const LOOK_EVERY_MS = 5_000;
 
 type Report = Readonly<Record<string, unknown>>;
 
@@ -27,7 +27,9 @@ export class NodeReports {
   private anyLog: TopicLog | undefined;
   private isReporting = false;
   private selfId: string | undefined;
-  private cleanedAtMs = -Infinity;
+  private readonly watchers: (() => void)[] = [];
+  /** As of the last look at the engine's nodes. */
+  private lastLook = { atMs: -Infinity, reportKeys: '', others: [] as readonly EngineNode[] };
 
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
@@ -39,6 +41,11 @@ export class NodeReports {
   /** @param describe returns a small JSON value */
   add(section: string, describe: () => unknown): void {
     this.sections.set(section, describe);
+  }
+
+  /** Calls the listener about once a second, with the other live nodes as they were up to five seconds ago. */
+  watch<Section>(section: string, listener: (others: readonly ReportingNode<Section>[]) => void): void {
+    this.watchers.push(() => listener(this.withSection(this.lastLook.others, section)));
   }
 
   /** Call it once the engine is open. */
@@ -68,11 +75,7 @@ export class NodeReports {
 
   /** The live nodes, with the sections of the others. Empty if the logs are not shared. */
   async nodes<Section>(section: string): Promise<readonly ReportingNode<Section>[]> {
-    if (!this.isShared) return [];
-    return (await this.engine.nodes()).map((node) => {
-      const report = node.isSelf ? undefined : (this.engine.control.get(PREFIX + node.id)?.value as Report | undefined);
-      return { node, section: report?.[section] as Section | undefined };
-    });
+    return this.isShared ? this.withSection(await this.engine.nodes(), section) : [];
   }
 
   /** The section of the node that reported it last. That node may have died since. */
@@ -80,6 +83,13 @@ export class NodeReports {
     if (!this.isShared) return undefined;
     const sections = this.engine.control.entries(PREFIX).map(({ value }) => (value as Report)[section]);
     return sections.findLast((each) => each !== undefined) as Section | undefined;
+  }
+
+  private withSection<Section>(nodes: readonly EngineNode[], section: string): ReportingNode<Section>[] {
+    return nodes.map((node) => {
+      const report = node.isSelf ? undefined : (this.engine.control.get(PREFIX + node.id)?.value as Report | undefined);
+      return { node, section: report?.[section] as Section | undefined };
+    });
   }
 
   private async reportUntilStopped(): Promise<void> {
@@ -93,21 +103,33 @@ export class NodeReports {
 
   private async report(): Promise<void> {
     const { control } = this.engine;
-    if (this.selfId === undefined || systemClock.monotonicMs() - this.cleanedAtMs >= CLEAN_EVERY_MS) await this.clean();
+    const { atMs, reportKeys } = this.lastLook;
+    // A report that appears or disappears is the first sign that the nodes have changed.
+    const isDue = systemClock.monotonicMs() - atMs >= LOOK_EVERY_MS || reportKeys !== keysOf(control.entries(PREFIX));
+    if (this.selfId === undefined || isDue) await this.look();
     if (this.selfId === undefined || this.stopping.aborted) return;
+    for (const watcher of this.watchers) watcher();
     const key = PREFIX + this.selfId;
     const report = Object.fromEntries(Array.from(this.sections, ([name, describe]) => [name, describe()]));
     if (JSON.stringify(report) !== JSON.stringify(control.get(key)?.value)) await control.put(key, report);
   }
 
   /** Deletes the reports of nodes that have gone. A node that was only cut off writes its report again. */
-  private async clean(): Promise<void> {
+  private async look(): Promise<void> {
     const { control } = this.engine;
     const reports = control.entries(PREFIX);
     const nodes = await this.engine.nodes();
     this.selfId = nodes.find(({ isSelf }) => isSelf)?.id;
-    this.cleanedAtMs = systemClock.monotonicMs();
+    const others = nodes.filter(({ isSelf }) => !isSelf);
+    this.lastLook = { atMs: systemClock.monotonicMs(), reportKeys: keysOf(reports), others };
     const gone = reports.filter(({ key }) => !nodes.some(({ id }) => PREFIX + id === key));
     await Promise.allSettled(gone.map(({ key, version }) => control.put(key, undefined, { ifVersion: version })));
   }
+}
+
+function keysOf(entries: readonly ControlEntry[]): string {
+  return entries
+    .map(({ key }) => key)
+    .sort()
+    .join();
 }
