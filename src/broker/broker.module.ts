@@ -147,7 +147,7 @@ function brokerOf(
  * @internal
  */
 export function brokerOn(settings: DynamicModule, path: string | undefined): DynamicModule {
-  const storage = StorageModule.register(settings, async (broker) => (await loadSharedEngine(broker))?.engine());
+  const storage = StorageModule.register(settings, loadSharedEngine);
   const topicQueues = TopicQueueModule.register(storage, settings);
   const dispatchers = DispatcherCoreModule.register(topicQueues);
   const delays = DelayModule.register([settings, storage, topicQueues]);

@@ -149,8 +149,15 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
       await expect(run()).rejects.toThrow('is in use by a broker');
       await before.app.close();
       const broker = { ...options, storage: { rootDir } };
-      await expect(brokerApplication({ broker })).rejects.toThrow(/mmmq.broker.engine .*root-dir.*mmmq migrate/);
-      await run();
+      await expect(brokerApplication({ broker })).rejects.toThrow(
+        /mmmq.broker.engine .*root-dir.*topics such as \w.*mmmq migrate/,
+      );
+      const { target } = await run();
+      await expect(onFiles().open()).rejects.toThrow(
+        `${target}. Set mmmq.broker.engine (embedded: engine) to ${options.engine}.`,
+      );
+      const elsewhere = { ...(await newStore()), storage: { rootDir } };
+      await expect(brokerApplication({ broker: elsewhere })).rejects.toThrow(`was moved to ${target}, but this node`);
       const { app } = await brokerApplication({ broker });
       stops.push(() => app.close());
       const publish = (content: number): Promise<unknown> =>

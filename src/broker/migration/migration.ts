@@ -9,9 +9,8 @@ import {
   shellWord,
   type TopicLog,
 } from '../../core/index.js';
-import { CONTROL_LOG, MOVED_FILE_NAME, openFileEngine } from '../storage/index.js';
+import { CONTROL_LOG, DirectoryNotes, MOVED_FILE_NAME, openFileEngine } from '../storage/index.js';
 import { DataDirectory, type Progress } from '../storage/offline/index.js';
-import { DirectoryNotes } from './directory-notes.js';
 import { LogCopy } from './log-copy.js';
 import { copyState } from './state-copy.js';
 

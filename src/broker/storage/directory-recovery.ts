@@ -53,7 +53,7 @@ export class DirectoryRecovery {
     const dirs: string[] = [];
     const entries = await fileSystem.list(this.rootDir);
     assertNoIncompleteBackup(this.rootDir, entries);
-    assertNotMoved(this.rootDir, entries);
+    await assertNotMoved(fileSystem, this.rootDir, entries);
     for (const entry of entries) {
       if (entry.kind === 'directory' && (topicProblem(entry.name) === undefined || isInternalLog(entry.name)))
         dirs.push(entry.name);

@@ -1,11 +1,11 @@
 import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import { NodeFileSystem, OpenFiles, type FileSystem } from '../../common/file-system/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { ENGINE, type Engine } from '../../core/index.js';
+import { ENGINE, type Engine, type MigrationTarget } from '../../core/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { CheckpointStore } from './checkpoint/index.js';
 import { FileEngine } from './file-engine.js';
-import { assertNothingLeftBehind } from './recovery/index.js';
+import { assertNothingLeftBehind, checkMovedTo } from './recovery/index.js';
 import { OffsetIndexStore, SegmentStore } from './segment/index.js';
 
 /** Nest token of the {@link FileSystem} used for all access to the data directory. */
@@ -13,6 +13,12 @@ export const FILE_SYSTEM = Symbol('mmmq.file-system');
 
 /** Optional Nest token: how long startup waits for another broker to release the data directory. */
 export const LOCK_WAIT_MS = Symbol('mmmq.lock-wait-ms');
+
+/** An engine in place of the file engine. Neither method connects. */
+interface OtherEngine {
+  engine(): Engine;
+  migrationTarget(): MigrationTarget;
+}
 
 /**
  * Provides the file engine and its segment, offset index and checkpoint stores. Exports only {@link ENGINE}. The
@@ -26,7 +32,7 @@ export class StorageModule {
    */
   static register(
     settings: DynamicModule,
-    otherEngine?: (settings: BrokerSettings) => Promise<Engine | undefined>,
+    otherEngine?: (settings: BrokerSettings) => Promise<OtherEngine | undefined>,
   ): DynamicModule {
     return {
       module: StorageModule,
@@ -92,10 +98,17 @@ export class StorageModule {
 }
 
 async function insteadOfFiles(
-  engine: Engine | undefined,
+  other: OtherEngine | undefined,
   fileSystem: FileSystem,
-  settings: BrokerSettings,
+  { storage: { rootDir }, engine }: BrokerSettings,
 ): Promise<Engine | undefined> {
-  if (engine !== undefined) await assertNothingLeftBehind(fileSystem, settings.storage.rootDir, settings.engine);
-  return engine;
+  if (other === undefined) return undefined;
+  const describeStore = async (): Promise<string> => {
+    const target = other.migrationTarget();
+    await target.close();
+    return target.description;
+  };
+  await assertNothingLeftBehind(fileSystem, rootDir, engine);
+  await checkMovedTo(fileSystem, rootDir, describeStore, new SafeLogger(new Logger('Storage')));
+  return other.engine();
 }

@@ -6,4 +6,5 @@ export type { Repair, TopicFindings } from './topic-findings.js';
 export { TopicInspection } from './topic.inspection.js';
 export { TopicRepair } from './topic.repair.js';
 export { TopicSync } from './topic.sync.js';
-export { assertNothingLeftBehind, assertNotMoved, MOVED_FILE_NAME } from './moved-directory.js';
+export { DirectoryNotes } from './directory-notes.js';
+export { assertNothingLeftBehind, assertNotMoved, checkMovedTo, MOVED_FILE_NAME } from './moved-directory.js';
