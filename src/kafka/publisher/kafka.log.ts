@@ -1,6 +1,6 @@
 import type { LoggerService } from '@nestjs/common';
 import type { SendFailure } from '../producer/index.js';
-import { KafkaTopologyError, type TopologyChange } from '../topology/index.js';
+import { DriftRule, KafkaTopologyError, type TopologyChange } from '../topology/index.js';
 import type { GenerationReason } from './kafka-publisher.observer.js';
 
 /**
@@ -27,11 +27,17 @@ export class KafkaLog {
               `${destination.logicalDestinationId}: ${rule}, expected ${expected}, observed ${observed}`,
           ),
     );
+    const isUnreachable = unattested.every(
+      ({ verdict }) =>
+        verdict.kind !== 'ATTESTED' && verdict.drifts.every(({ rule }) => rule === DriftRule.UNREACHABLE),
+    );
+    const problem = isUnreachable ? 'Kafka is unreachable' : 'Kafka does not match the configured destinations';
+    const runbooks = isUnreachable
+      ? 'runbook producer-unavailable-or-unauthorized'
+      : 'runbooks producer-unavailable-or-unauthorized and topic-policy-or-partition-change';
     const state = isReady ? 'events are still published to ready topics' : 'publishing is paused until this is fixed';
     this.logger.warn(
-      `Kafka does not match the configured destinations; checks continue, and ${state}. ` +
-        `${[...new Set(details)].join('; ')}. See the runbooks producer-unavailable-or-unauthorized and ` +
-        'topic-policy-or-partition-change',
+      `${problem}; checks continue, and ${state}. ${[...new Set(details)].join('; ')}. See the ${runbooks}`,
     );
   }
 

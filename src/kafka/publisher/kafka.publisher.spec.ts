@@ -306,7 +306,7 @@ describe('KafkaPublisher', () => {
     await until(() => publisher.readiness === 'ACTIVE_READY');
     expect(describeOutcome(await publisher.publish(publicationOf('e-1')))).toBe('ACKNOWLEDGED t-0@0');
     expect(log.map((line) => line.slice(0, 40))).toEqual([
-      'warn: Kafka does not match the configure',
+      'warn: Kafka is unreachable; checks conti',
       'log: Kafka is ready: all topics match th',
     ]);
   });
