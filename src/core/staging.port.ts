@@ -32,6 +32,8 @@ export interface Staging {
   stage(transaction: StagingTransaction, messages: readonly StagedMessage[]): Promise<void>;
   /** Offers to publish the messages of committed transactions. One node does so at a time. */
   drain<M extends CommittedMessage>(publisher: StagedPublisher<M>): Membership;
+  /** Describes the committed messages that were rejected and are still kept, with the remedy. Undefined if none. */
+  rejections(): Promise<string | undefined>;
 }
 
 export function stagingOf(engine: Engine & { readonly staging?: Staging }): Staging | undefined {

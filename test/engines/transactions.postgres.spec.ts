@@ -2,6 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import type { INestApplication } from '@nestjs/common';
 import { Client } from 'pg';
 import { DelayService } from '../../src/broker/delay/index.js';
+import { OverviewService } from '../../src/broker/management/index.js';
 import { pgTransaction } from '../../src/common/postgres/index.js';
 import {
   type BrokerOptions,
@@ -122,6 +123,13 @@ describe("a publish in the application's transaction", () => {
     await commit(publisher, ...drafts.map(([id, content]) => ({ topic: 't', id, content })));
     await untilDrained();
     expect([await contents(), await staged()]).toEqual([[1, 3], [expect.stringContaining('offset 0')]]);
+
+    const problems = async (): Promise<unknown> => (await app.get(OverviewService).get()).problems;
+    const message = expect.stringMatching(/^1 committed message .* Row 2 of \w+\.staged.*offset 0.*delete the row$/);
+    expect(await problems()).toEqual([{ kind: 'storage', severity: 'error', message }]);
+    expect(await app.get(TopicQueueService).problems()).toEqual([]);
+    await sql(url, `DELETE FROM ${schema}.staged`);
+    expect(await problems()).toEqual([]);
   });
 
   it('can be delayed and cancelled', async () => {

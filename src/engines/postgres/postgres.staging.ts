@@ -76,6 +76,20 @@ export class PostgresStaging implements Staging {
     return { leave: () => this.stop() };
   }
 
+  async rejections(): Promise<string | undefined> {
+    const { database } = this.context;
+    const [row] = await database.query(
+      'SELECT count(*) OVER (), id, topic, rejection FROM staged WHERE rejection IS NOT NULL ORDER BY id LIMIT 1',
+    );
+    if (row === undefined) return undefined;
+    const [count, rowId, topic, rejection] = row;
+    return (
+      `${count === '1' ? '1 committed message was' : `${count} committed messages were`} rejected and not published. ` +
+      `Row ${rowId} of ${database.options.schema}.staged, for topic ${topic}: ${rejection}. ` +
+      'Publish a corrected message if you need it, then delete the row'
+    );
+  }
+
   /** A node offers to lead only once there is work, so a broker without such messages shows no role. */
   messagesStaged(): void {
     if (this.loop === undefined) return;

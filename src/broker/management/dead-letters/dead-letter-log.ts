@@ -10,6 +10,8 @@ export const MAX_SCAN_BYTES = 64 * 1024 * 1024;
 
 /** Small enough that parsing one read does not delay publishes. */
 const READ: ReadLimits = { maxCount: 256, maxBytes: 256 * 1024 };
+/** The most that one search for void entries reads. A metrics scrape waits for it. */
+const VOID_SEARCH_BYTES = 8 * 1024 * 1024;
 /** Charged for every entry, so that corrupt and tiny entries also use up a budget. */
 const MIN_ENTRY_BYTES = 256;
 
@@ -30,6 +32,9 @@ export class DeadLetterLog {
   readonly topic: string;
   /** Held from finding a letter open until its new state is durable, so that two jobs never handle one letter. */
   readonly lock = new Semaphore(1);
+  /** The void entries that this node has read. They have no stored state, but they are not open letters. */
+  private readonly voids = new Set<number>();
+  private searchedTo = 0;
 
   constructor(
     dispatcher: string,
@@ -56,12 +61,35 @@ export class DeadLetterLog {
   }
 
   countOpen(from = 0, to = this.nextOffset): number {
-    return this.states.countOpen(Math.max(from, this.firstOffset), to);
+    const start = Math.max(from, this.firstOffset);
+    let open = this.states.countOpen(start, to);
+    for (const offset of this.voids)
+      if (offset >= start && offset < to && this.states.stateOf(offset) === 'open') open -= 1;
+    return open;
   }
 
   /** The first stored open letter from `from` on, or `to` if there is none below it. */
   nextOpen(from = 0, to = this.nextOffset): number {
-    return this.states.next('open', Math.max(from, this.firstOffset), to);
+    let offset = this.states.next('open', Math.max(from, this.firstOffset), to);
+    while (offset < to && this.voids.has(offset)) offset = this.states.next('open', offset + 1, to);
+    return offset;
+  }
+
+  /**
+   * Reads the new open entries of a shared log, because a void entry counts as an open letter until it is read. The
+   * next call continues after a failed read, or after a long search.
+   */
+  async findVoids(): Promise<void> {
+    if (this.queue?.isShared !== true) return;
+    for (const offset of this.voids) if (offset < this.firstOffset) this.voids.delete(offset);
+    const scan: Scan = {
+      from: this.searchedTo,
+      to: this.nextOffset,
+      state: 'open',
+      budget: { bytes: VOID_SEARCH_BYTES },
+    };
+    const end = await this.scan(scan, () => true).catch(() => 0);
+    this.searchedTo = Math.max(this.searchedTo, end);
   }
 
   /** The offset below which no letter can match the filter. */
@@ -77,7 +105,7 @@ export class DeadLetterLog {
   }
 
   /**
-   * Visits entries in order. It passes over those that retention deletes meanwhile.
+   * Visits entries in order. It passes over void entries, and those that retention deletes meanwhile.
    * @returns the offset at which to continue, which is `to` if the scan is complete
    */
   async scan({ from, to, state, budget }: Scan, visit: Visitor): Promise<number> {
@@ -87,10 +115,11 @@ export class DeadLetterLog {
       if (next >= Math.min(to, this.nextOffset)) return to;
       if (budget.bytes <= 0) return next;
       const limits = { maxCount: Math.min(READ.maxCount, to - next), maxBytes: Math.min(READ.maxBytes, budget.bytes) };
-      for (const { offset, payload } of await readUnlessTrimmed(this.queue as TopicQueue, next, limits)) {
+      for (const { offset, payload, isVoid } of await readUnlessTrimmed(this.queue as TopicQueue, next, limits)) {
         next = offset + 1;
         budget.bytes -= Math.max(MIN_ENTRY_BYTES, payload?.length ?? 0);
-        if (state !== undefined && this.states.stateOf(offset) !== state) continue;
+        if (isVoid) this.voids.add(offset);
+        if (isVoid || (state !== undefined && this.states.stateOf(offset) !== state)) continue;
         if (!visit(offset, payload && readDeadLetter(payload))) return next;
       }
     }

@@ -69,6 +69,16 @@ export class DeadLettersService {
     return { dispatcher, ...(await counts.get()) };
   }
 
+  /**
+   * Call it before {@link openCounts} or {@link holders}, so that they leave out void entries.
+   * @param topics default: all
+   * @internal
+   */
+  async findVoids(topics: readonly { readonly topic: string }[] = this.topicQueues.topicQueues()): Promise<void> {
+    for (const { topic } of topics)
+      if (isDeadLetterTopic(topic)) await this.logs.of(topic.slice(DEAD_LETTER_PREFIX.length)).findVoids();
+  }
+
   /** By dispatcher: all defined ones, and all others that have a dead-letter topic. It does not read the disk. */
   openCounts(): ReadonlyMap<string, number> {
     const counts = new Map(this.registry.dispatchers.map(({ name }) => [name, 0]));

@@ -34,7 +34,8 @@ export async function readLetters(log: DeadLetterLog, record: JobRecord, maxCoun
   const from = offsets === undefined ? cursor : (offsets.find((offset) => offset >= cursor) ?? end);
   const to = Math.min(end, log.nextOffset);
   if (kind === 'discard' && filter === undefined) {
-    // Nothing is read, so that even letters on a failing part of the disk can be discarded.
+    // No read has to succeed, so that even letters on a failing part of the disk can be discarded.
+    await log.findVoids();
     let offset = log.nextOpen(from, to);
     for (let seen = 0; offset < to && seen < maxCount; seen += 1, offset = log.nextOpen(offset + 1, to))
       if (selected?.has(offset) ?? true) items.push({ offset });

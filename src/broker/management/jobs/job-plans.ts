@@ -69,6 +69,7 @@ function checkedPosition(position: ReplayRequest['from'], field: string): Replay
 }
 
 export async function planLetters(log: DeadLetterLog, { offsets, filter }: DeadLetterSelection): Promise<JobPlan> {
+  await log.findVoids();
   const { topic, nextOffset: end } = log;
   if (offsets !== undefined) {
     const last = offsets.at(-1) ?? 0;

@@ -4,7 +4,11 @@ import { MemoryCluster, type MemoryNode } from '../../../../test/support/memory-
 import { ack, nack, status, type ReceivedMessage } from '../../../../test/support/test-consumer.js';
 import { until } from '../../../../test/support/until.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
+import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
+import { DeadLettersService } from '../dead-letters/index.js';
 import { LetterStates } from '../dead-letters/letter-states.js';
+import { HoldersService } from '../retention/holders.service.js';
+import { JobsService } from './jobs.service.js';
 
 const cluster = new MemoryCluster();
 const isRedrive = ({ headers }: ReceivedMessage): boolean => 'mmmq-redrive' in headers;
@@ -32,6 +36,33 @@ async function ended(node: MemoryNode, id: string): Promise<unknown> {
 async function states(node: MemoryNode): Promise<string[]> {
   return (await node.get('dispatchers/billing/dead-letters')).items.map(({ state }) => state);
 }
+
+describe('a void entry in a dead-letter topic', () => {
+  async function withVoids(): Promise<[MemoryNode, MemoryNode]> {
+    const nodes = await cluster.startBoth();
+    const log = await cluster.engines[0].create('dlq.billing');
+    for (const offset of [0, 2]) cluster.engines[0].logs.get(log.topic)?.data.voided.add(offset);
+    await log.append(Array.from({ length: 4 }, () => Buffer.from('{"content":1}')));
+    return nodes;
+  }
+
+  it('is not listed or counted', async () => {
+    const [a, b] = await withVoids();
+    expect(await a.get('overview')).toMatchObject({ deadLettersOpen: 2 });
+    expect(await b.app.get(DeadLettersService).summary('billing')).toMatchObject({ open: 2, isComplete: true });
+    expect((await b.get('dispatchers/billing/dead-letters')).items).toMatchObject([{ offset: 1 }, { offset: 3 }]);
+  });
+
+  it('does not hold retention, and is not part of a job', async () => {
+    const [a, b] = await withVoids();
+    const holders = (): Promise<unknown> =>
+      b.app.get(HoldersService).holders(b.app.get(TopicQueueService).topicQueue('dlq.billing') as TopicQueue);
+    expect(await holders()).toEqual([{ kind: 'dead-letter', name: 'billing', offset: 1 }]);
+    const { id } = await b.app.get(JobsService).discard('billing', { all: true, reason: 'x' });
+    expect(await ended(a, id)).toMatchObject({ state: 'done', total: 2, delivered: 2 });
+    expect(await holders()).toEqual([]);
+  });
+});
 
 describe('a job on two nodes', () => {
   it('is made on one, runs once on the other, and shows on both', async () => {

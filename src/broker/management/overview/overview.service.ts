@@ -1,7 +1,7 @@
 import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import type { Overview, OverviewProblem } from '../../../admin-api/index.js';
 import { systemClock } from '../../../common/async/index.js';
-import { ENGINE, type Engine, type EngineProblem, isDeadLetterTopic } from '../../../core/index.js';
+import { ENGINE, type Engine, type EngineProblem, isDeadLetterTopic, stagingOf } from '../../../core/index.js';
 import { DelayService } from '../../delay/index.js';
 import { NodeReports } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
@@ -39,11 +39,13 @@ export class OverviewService implements OnApplicationBootstrap {
   }
 
   async get(): Promise<Overview> {
-    const [views, storageProblems, freeBytes, nodes] = await Promise.all([
+    const [views, storageProblems, freeBytes, nodes, rejections] = await Promise.all([
       this.dispatchers.all(),
       this.topicQueues.problems(),
       this.engine.freeBytes(),
       this.reports.nodes<readonly EngineProblem[]>(DELAY_PROBLEMS),
+      stagingOf(this.engine)?.rejections(),
+      this.deadLetters.findVoids(),
     ]);
     const delayProblems = [...this.delays.problems, ...nodes.flatMap(({ section = [] }) => section)];
     const totals = this.totals();
@@ -60,6 +62,7 @@ export class OverviewService implements OnApplicationBootstrap {
       ...delayProblems.map(({ topic, reason }): OverviewProblem => {
         return { kind: 'storage', severity: 'error', message: `The broker ${reason}`, topic };
       }),
+      ...(rejections === undefined ? [] : [{ kind: 'storage', severity: 'error', message: rejections } as const]),
       ...diskProblems(disk),
       ...dispatchers.flatMap(dispatcherProblems),
       ...[...open].flatMap(([dispatcher, count]) => (count > 0 ? [deadLetterProblem(dispatcher, count)] : [])),

@@ -39,6 +39,7 @@ export class HoldersService {
 
   /** Lowest offset first. Includes dispatchers that are at the end of the topic. */
   async holders(topicQueue: TopicQueue): Promise<readonly Holder[]> {
+    await this.deadLetters.findVoids([topicQueue]);
     const dispatchers = (await this.positions(topicQueue)).map(({ dispatcher, nextOffset, isDefined }): Holder => ({
       kind: isDefined ? 'dispatcher' : 'checkpoint',
       name: dispatcher,

@@ -122,6 +122,7 @@ export class MetricsExporter {
       paused.set({ dispatcher }, Number(view.paused));
       stuck.set({ dispatcher }, view.stuckTopics);
     }
+    await this.deadLetters.findVoids();
     for (const [dispatcher, count] of this.deadLetters.openCounts()) deadLettersOpen.set({ dispatcher }, count);
   }
 
