@@ -16,7 +16,7 @@ import {
 } from './consumer.options.js';
 import { deliveriesControllerOf } from './deliveries.controller.js';
 import { DeliveryBodyReader } from './delivery-body.reader.js';
-import { ListenerExplorer } from './listener.explorer.js';
+import { listenerCheck, ListenerExplorer } from './listener.explorer.js';
 import { ListenerPipeline } from './listener.pipeline.js';
 import { FarthestShutdownModule, NearestShutdownModule } from './shutdown.modules.js';
 
@@ -92,7 +92,7 @@ export function consumerWithoutRoutes(
   return distinctModule({
     module: ConsumerModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    providers: [settings, ListenerPipeline, ListenerExplorer, endpoint],
+    providers: [settings, ListenerPipeline, ListenerExplorer, listenerCheck, endpoint],
     exports: [ConsumerEndpoint],
   });
 }
@@ -108,7 +108,7 @@ function consumerOf({ path, guards, imports }: RouteSettings, settings: Provider
     module: ConsumerModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
     controllers: [deliveriesControllerOf(path, guards)],
-    providers: [settings, DeliveryBodyReader, routeClaim, ListenerPipeline, ListenerExplorer, endpoint],
+    providers: [settings, DeliveryBodyReader, routeClaim, ListenerPipeline, ListenerExplorer, listenerCheck, endpoint],
     exports: [ConsumerEndpoint],
   });
 }

@@ -85,7 +85,7 @@ export function readMessage(bytes: Buffer): ReadMessage {
 export function inboundMessageOf(delivery: Delivery, index: number, signal: AbortSignal): InboundMessage {
   const { topic, offset, attempt, dispatcher, redrive, replay } = delivery;
   const message = readMessage(delivery.messages[index] as Buffer);
-  const { id, key, timestamp, traceparent, tracestate, content } = message;
+  const { id, key, timestamp, deliverAt, traceparent, tracestate, content } = message;
   const headers = Object.create(null) as Record<string, string>;
   for (const [name, value] of message.headers ?? []) headers[name] = value;
   return {
@@ -100,6 +100,7 @@ export function inboundMessageOf(delivery: Delivery, index: number, signal: Abor
       key,
       headers,
       timestamp,
+      deliverAt,
       traceparent,
       tracestate,
       redrive,

@@ -14,7 +14,7 @@ import {
   type ConsumerSettings,
   consumerSettings,
 } from './consumer.options.js';
-import { ListenerExplorer } from './listener.explorer.js';
+import { listenerCheck, ListenerExplorer } from './listener.explorer.js';
 import { ListenerPipeline } from './listener.pipeline.js';
 import { MessageExecutor } from './message.executor.js';
 import { FarthestShutdownModule, NearestShutdownModule } from './shutdown.modules.js';
@@ -49,7 +49,7 @@ export function executorModule(
   return distinctModule({
     module: ExecutorModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    providers: [settings, ListenerPipeline, ListenerExplorer, executor],
+    providers: [settings, ListenerPipeline, ListenerExplorer, listenerCheck, executor],
     exports: [MessageExecutor],
   });
 }

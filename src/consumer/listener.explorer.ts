@@ -1,10 +1,12 @@
-import { Inject, Injectable, type OnModuleInit, Optional } from '@nestjs/common';
+import { type FactoryProvider, Inject, Injectable, type OnModuleInit, Optional } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
+import { STARTUP_CHECK } from '../common/options/index.js';
 import { type AnyContract, ContractCatalogue, EventReader } from '../contracts/index.js';
 import { ErrorCode, MmmqError, TopicPattern } from '../core/index.js';
 import { INBOX, type InboxPort } from './inbox.port.js';
 import type { Listener, ListenerSource, Wrapper } from './listener.js';
 import { ListenerPipeline } from './listener.pipeline.js';
+import { ListenerRouter } from './listener.router.js';
 import { declarationsOf } from './message-listener.decorator.js';
 
 type Members = Record<string, unknown>;
@@ -26,6 +28,7 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
    * @throws {InvalidContractError} if a contract is invalid
    */
   async onModuleInit(): Promise<void> {
+    if (this.reader !== undefined) return;
     const reads = this.explore().flatMap(({ contract }) => contract ?? []);
     if (reads.length === 0) return;
     this.reader = new EventReader(await ContractCatalogue.compile({ reads, tenancy: this.catalogue?.tenancy }));
@@ -86,6 +89,17 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
     return (bound.length > 0 ? bound : [logicalDestination]).map((topic) => TopicPattern.of(topic));
   }
 }
+
+/** Raises the errors of the listeners before a broker in the same application opens its log. */
+export const listenerCheck: FactoryProvider<() => Promise<void>> = {
+  provide: STARTUP_CHECK,
+  inject: [ListenerExplorer],
+  useFactory: (explorer: ListenerExplorer) => async () => {
+    await explorer.onModuleInit();
+    for (const { inbox, contract } of new ListenerRouter(explorer.explore(), explorer.reader).listeners)
+      if (inbox !== undefined) explorer.inbox?.register(inbox, contract);
+  },
+};
 
 function invalid(name: string, problem: string): MmmqError {
   return new MmmqError(ErrorCode.INVALID_SETTINGS, `${name} is a @MessageListener, but ${problem}`);

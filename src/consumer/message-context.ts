@@ -22,6 +22,8 @@ export interface MessageContext {
   readonly headers: Readonly<Record<string, string | undefined>>;
   /** When the broker stored it, in epoch milliseconds. Undefined if another program wrote it without one. */
   readonly timestamp: number | undefined;
+  /** When a delayed message was due, in epoch milliseconds. Undefined without a delay, and from Kafka. */
+  readonly deliverAt?: number | undefined;
   /** W3C Trace Context, as the producer sent it. */
   readonly traceparent: string | undefined;
   readonly tracestate: string | undefined;

@@ -1,6 +1,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { FailureReason } from '../broker/dispatcher/index.js';
+import type { Clock } from '../common/async/index.js';
+import type { ConsumerEndpoint } from '../consumer/index.js';
 import { type ConsumerReply, type ConsumerRequest, type DeliveryTarget, LOCAL_TARGET } from '../core/index.js';
 import { InProcessConsumerClient } from '../in-process/index.js';
+
+/** With this reason, an attempt never makes a dead letter under `maxAttempts`. */
+const STOPPING: ConsumerReply = { kind: 'failure', reason: FailureReason.stopping };
 
 /** Calls the application's listeners, from `start` until `close`, and outside the context of any publisher. */
 export class LocalConsumerClient extends InProcessConsumerClient {
@@ -13,6 +19,13 @@ export class LocalConsumerClient extends InProcessConsumerClient {
   private readonly started = new Promise<void>((resolve) => (this.endWait = resolve));
   private isClosed = false;
 
+  constructor(
+    private readonly consumer: ConsumerEndpoint,
+    clock: Clock,
+  ) {
+    super(consumer, clock);
+  }
+
   reaches(target: DeliveryTarget): boolean {
     return target === LOCAL_TARGET;
   }
@@ -24,8 +37,10 @@ export class LocalConsumerClient extends InProcessConsumerClient {
 
   override async post(request: ConsumerRequest): Promise<ConsumerReply> {
     await this.started;
-    if (this.isClosed || request.signal.aborted) return { kind: 'failure', reason: 'the application is stopping' };
-    return await this.inStartupContext(() => super.post(request));
+    if (this.isClosed || request.signal.aborted) return STOPPING;
+    const reply = await this.inStartupContext(() => super.post(request));
+    const hasVerdict = reply.kind === 'answer' && reply.status === 200;
+    return this.consumer.isStopping && !hasVerdict ? STOPPING : reply;
   }
 
   override async close(): Promise<void> {

@@ -181,7 +181,9 @@ describe('LocalModule', () => {
       }
     }
     const [rootDir, seen] = [await newDirectory(), [] as number[]];
-    const first = await onDisk(rootDir, [Farewell, listener('a', (n) => seen.push(n))], { delivery: FAST });
+    // An attempt that the shutdown turns away must not make a dead letter.
+    const delivery = { ...FAST, maxAttempts: 1 };
+    const first = await onDisk(rootDir, [Farewell, listener('a', (n) => seen.push(n))], { delivery });
     await deliver(first, 'a', 1);
     await close(first);
     expect(seen).toEqual([1]);
@@ -254,7 +256,9 @@ describe('LocalModule', () => {
     const [rootDir, seen] = [await newDirectory(), [] as number[]];
     const dying = await onDisk(rootDir, []);
     const next = onDisk(rootDir, [listener('a', (n) => seen.push(n))]);
-    await expect(onDisk(rootDir, [], { lockWaitMs: 100 })).rejects.toThrow('is in use by another broker');
+    await expect(onDisk(rootDir, [], { lockWaitMs: 100 })).rejects.toThrow(
+      /in use by another broker.*failed during startup/,
+    );
     await dying.get(Producer).produce('a', 1);
     await close(dying);
     await untilDelivered(await next);
@@ -303,6 +307,50 @@ describe('LocalModule', () => {
   ])('refuses the options %j', async (options, message) => {
     const starting = onDisk(await newDirectory(), [listener('a', () => undefined, 'mailer')], options);
     await expect(starting).rejects.toThrow(message);
+  });
+
+  it.each<[object, string]>([
+    [{ delivery: { rate: 5 } }, '- delivery.rate = 5: must be a group of settings with perSecond, burst (LocalModule'],
+    [{ listeners: { Mailer: { backoff: { maxMs: 'x' } } } }, '- listeners.Mailer.backoff.maxMs = "x": must'],
+    [
+      { delivery: { order: 'key' }, listeners: { a: { batch: { maxMessages: 5 } } } },
+      '- delivery.order = "key": must not be set together with listeners.a.batch;',
+    ],
+  ])('names the option as it was written in %j', (options, message) => {
+    expect(() => LocalModule.forRoot(options)).toThrow(message);
+  });
+
+  it('makes a dead letter after maxAttempts', async () => {
+    const attempts: number[] = [];
+    const defer = (_: number, { attempt }: MessageContext): never => {
+      attempts.push(attempt);
+      throw new RetryLater(0, 'busy');
+    };
+    const app = await inMemory([listener('a', defer)], { delivery: { ...FAST, maxAttempts: 2 } });
+    await deliver(app, 'a', 1);
+    expect(attempts).toEqual([1, 2]);
+    const topics = app.get(TopicQueueService).topicQueues();
+    expect(topics.map(({ topic, count }) => `${topic} ${count}`)).toEqual(['a 1', 'dlq.local 1']);
+  });
+
+  it.each<[string, number, LocalOptions]>([
+    ['matches no @MessageListener', 1, { listeners: { typo: {} } }],
+    ['both listen to a', 2, {}],
+  ])('leaves the data directory unlocked after the startup error "%s"', async (message, count, options) => {
+    const rootDir = await newDirectory();
+    const listeners = Array.from({ length: count }, () => listener('a', () => undefined));
+    await expect(onDisk(rootDir, listeners, options)).rejects.toThrow(message);
+    await expect(onDisk(rootDir, [], { lockWaitMs: 0 })).resolves.toBeDefined();
+  });
+
+  it('gives a listener the deliverAt of a delayed message', async () => {
+    const seen: unknown[] = [];
+    const app = await inMemory([listener('a', (_, { deliverAt }) => seen.push(deliverAt))]);
+    await deliver(app, 'a', 1);
+    const deliverAt = Date.now();
+    await app.get(Producer).produce('a', 2, { deliverAt });
+    await until(() => seen.length === 2);
+    expect(seen).toEqual([undefined, deliverAt]);
   });
 
   it('refuses ambiguous listeners, invalid names and an import without forRoot', async () => {

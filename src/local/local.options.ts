@@ -1,4 +1,5 @@
 import {
+  assertValidDelivery,
   type BrokerOptions,
   type BrokerSettings,
   brokerSettings,
@@ -16,6 +17,8 @@ export interface LocalDeliveryOptions extends ConcurrencyOptions, ExpiryOptions 
   readonly timeoutMs?: number | undefined;
   /** Resends after a listener throws, before the message becomes a dead letter. Default 3. */
   readonly maxResends?: number | undefined;
+  /** Attempts of any outcome, including timeouts and `RetryLater`, before a dead letter. Default: no limit. */
+  readonly maxAttempts?: number | undefined;
   /** Delay between attempts. By default 1,000 ms, doubling up to 60,000 ms. */
   readonly backoff?: Partial<Backoff> | undefined;
   /** Commits several messages at once. The listener is still called once per message. Default: one at a time. */
@@ -58,7 +61,7 @@ export interface LocalOptions extends BrokerOptions {
   readonly lockWaitMs?: number | undefined;
 }
 
-/** The options with defaults applied. The consumer, the producer and the dispatchers validate their own values. */
+/** The options with defaults applied. The consumer and the producer validate their own values. */
 export interface LocalSettings {
   readonly broker: BrokerSettings;
   readonly delivery: LocalDeliveryOptions;
@@ -76,6 +79,7 @@ const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
 const DELIVERY = [
   'timeoutMs',
   'maxResends',
+  'maxAttempts',
   'backoff',
   'batch',
   'start',
@@ -99,9 +103,15 @@ export function localSettings(options: LocalOptions, origin: string): LocalSetti
   if (!isObject(options as unknown)) throw rules.invalid('', undefined, 'must be an object');
   const { delivery = {}, listeners = {}, consumer = {}, producer = {}, lockWaitMs, ...broker } = options;
   rules.object('delivery', delivery, DELIVERY);
+  assertValidDelivery(delivery, () => 'delivery', origin);
   if (!isObject(listeners as unknown))
     throw rules.invalid('listeners', undefined, 'must be an object of options by name');
-  for (const [name, own] of Object.entries(listeners)) rules.object(`listeners.${name}`, own, DELIVERY);
+  for (const [name, own] of Object.entries(listeners)) {
+    const option = `listeners.${name}`;
+    rules.object(option, own, DELIVERY);
+    const parentOf = (setting: string): string => (setting in delivery && !(setting in own) ? 'delivery' : option);
+    assertValidDelivery({ ...delivery, ...own }, parentOf, origin);
+  }
   rules.object('consumer', consumer, CONSUMER);
   rules.object('producer', producer, PRODUCER);
   // The shared default would silently cap a listener's own concurrency.

@@ -449,6 +449,7 @@ describe('bad configuration', () => {
   it('names a bad option of the client, a record or the module', async () => {
     expect(() => new MmmqClient({ broker: 'http://127.0.0.1:1', serializer: {} } as never)).toThrow('serializer');
     expect(() => new MmmqRecord(1, { partition: 1 } as never)).toThrow('partition of MmmqRecord');
+    expect(() => new MmmqRecord(1, { delay: 1 } as never)).toThrow('did you mean delayMs?');
     const imports = [MmmqServerModule.forRoot({ port: 1 } as never)];
     await expect(
       NestFactory.createApplicationContext(moduleOf({ imports }), { logger: SILENT, abortOnError: false }),

@@ -1,4 +1,4 @@
-import { OptionRules } from '../common/options/index.js';
+import { isObject, OptionRules, unknownMessageOptionRule } from '../common/options/index.js';
 import type { DelayOptions, MessageDetails } from '../producer/index.js';
 
 const RULES = new OptionRules('MmmqRecord');
@@ -22,6 +22,9 @@ export class MmmqRecord<Data = unknown> {
     readonly data: Data,
     readonly options: MessageDetails & DelayOptions = {},
   ) {
-    RULES.object('', options, OPTIONS);
+    if (!isObject(options as unknown))
+      throw RULES.invalid('', undefined, `must be an object with ${OPTIONS.join(', ')}`);
+    const unknown = Object.keys(options).find((name) => !(OPTIONS as readonly string[]).includes(name));
+    if (unknown !== undefined) throw RULES.invalid(unknown, undefined, unknownMessageOptionRule(unknown, OPTIONS));
   }
 }

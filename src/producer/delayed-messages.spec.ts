@@ -114,6 +114,24 @@ describe('Producer with delayed messages', () => {
     expect(broker.bodies).toEqual([]);
   });
 
+  it('warns once about each unknown option, suggests the right one and publishes anyway', async () => {
+    const producer = await open();
+    const message = { topic: 'a', content: 1, key: 'k', delay: 5 };
+    for (let round = 0; round < 2; round += 1) {
+      const options = { delay: 60_000, ttl: 5, jobId: 'j', attempts: 3, key: 'k', maxAttempts: 1 };
+      expect(await producer.produce('a', 1, options)).toMatchObject({ outcome: 'acknowledged' });
+      await producer.produceBatch([message], { signal: undefined, delayMs: 5 } as object);
+    }
+    expect(logged.map((line) => line.replace(/, which is unknown; expected [^;]*/, ''))).toEqual([
+      'ignoring the option "delay" of produce; did you mean delayMs?',
+      'ignoring the option "ttl" of produce; did you mean ttlMs?',
+      'ignoring the option "jobId" of produce; did you mean id?',
+      'ignoring the option "attempts" of produce',
+      'ignoring the option "delayMs" of produceBatch',
+      'ignoring the option "delay" of a message in produceBatch; did you mean delayMs?',
+    ]);
+  });
+
   it('mixes delayed and ordinary messages in one batch', async () => {
     const results = await (
       await open()

@@ -7,6 +7,7 @@ import { Canceller } from './canceller.js';
 import { ContentCheck } from './content-check.js';
 import { memoryBytesOf } from './message-memory.js';
 import { NotStoredError } from './not-stored.error.js';
+import { OptionCheck } from './option-check.js';
 import { outgoingMessage, type MessageDetails, type OutgoingMessage, type TraceHeaders } from './outgoing-message.js';
 import { PendingMessage, type AttemptRules } from './pending-message.js';
 import { ProducerClosedError } from './producer-closed.error.js';
@@ -53,6 +54,8 @@ export interface ProduceOptions extends MessageDetails, TraceHeaders {
 /** Makes the compiler check that `produceBatch` forwards every option. */
 type AllBatchOptions = Record<Exclude<keyof (ProduceOptions & DelayOptions), 'maxAttempts' | 'onSent'>, unknown>;
 
+const MESSAGE_OPTIONS = ['id', 'key', 'headers', 'deliverAt', 'delayMs', 'ttlMs', 'traceparent', 'tracestate'];
+
 type NoDelay = { readonly [Option in keyof DelayOptions]?: undefined };
 type BatchOptions = { readonly signal?: AbortSignal | undefined };
 
@@ -69,6 +72,7 @@ interface ProducerDependencies {
   readonly observer: SafeObserver<ProducerObserver>;
   readonly activeTrace: ActiveTrace;
   readonly contentCheck: ContentCheck;
+  readonly optionChecks: Readonly<Record<'produce' | 'batch' | 'batchMessage', OptionCheck>>;
   /** Set if the producer owns the transport and must close it. */
   readonly transport: OwnTransport | undefined;
   /** Limits messages that go directly to the spool and are not written yet. */
@@ -123,6 +127,11 @@ export class Producer {
         observer,
         activeTrace: await activeTrace(),
         contentCheck: new ContentCheck(settings.lossyContent, logger),
+        optionChecks: {
+          produce: new OptionCheck('produce', [...MESSAGE_OPTIONS, 'signal', 'maxAttempts', 'onSent'], logger),
+          batch: new OptionCheck('produceBatch', ['signal'], logger),
+          batchMessage: new OptionCheck('a message in produceBatch', ['topic', 'content', ...MESSAGE_OPTIONS], logger),
+        },
         transport: ownTransport,
         spoolBudget,
       });
@@ -161,17 +170,8 @@ export class Producer {
     content: unknown,
     options: ProduceOptions & DelayOptions = {},
   ): Promise<Receipt | DelayedReceipt> {
-    try {
-      const trace = options.traceparent === undefined ? this.deps.activeTrace() : options;
-      const message = outgoingMessage(topic, content, options, trace, this.now);
-      this.deps.contentCheck.check(message, content);
-      // Checked after serializing, because `toJSON` could abort the signal before a listener is attached.
-      options.signal?.throwIfAborted();
-      if (!isTraced(message.trace?.traceparent)) return this.accept(message, options);
-      return inMessageSpan({ name: 'send', parent: trace, topic }, () => this.accept(message, options));
-    } catch (error) {
-      return Promise.reject(error as Error);
-    }
+    this.deps.optionChecks.produce.check(options);
+    return this.send(topic, content, options);
   }
 
   /**
@@ -189,12 +189,16 @@ export class Producer {
   produceBatch(messages: readonly ProduceMessage[], options?: BatchOptions): Promise<readonly ProduceResult[]>;
   async produceBatch(
     messages: readonly (ProduceMessage & DelayOptions)[],
-    { signal }: BatchOptions = {},
+    options: BatchOptions = {},
   ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]> {
+    const { signal } = options;
+    const { batch, batchMessage } = this.deps.optionChecks;
+    batch.check(options);
+    for (const message of messages) batchMessage.check(message);
     return Promise.all(
       messages.map(({ topic, content, id, key, headers, deliverAt, delayMs, ttlMs, traceparent, tracestate }) =>
         // An object literal, because V8 gives each spread copy a new shape.
-        this.produce(topic, content, {
+        this.send(topic, content, {
           id,
           key,
           headers,
@@ -236,6 +240,24 @@ export class Producer {
    */
   close(): Promise<void> {
     return (this.closing ??= this.shutDown());
+  }
+
+  private send(
+    topic: string,
+    content: unknown,
+    options: ProduceOptions & DelayOptions,
+  ): Promise<Receipt | DelayedReceipt> {
+    try {
+      const trace = options.traceparent === undefined ? this.deps.activeTrace() : options;
+      const message = outgoingMessage(topic, content, options, trace, this.now);
+      this.deps.contentCheck.check(message, content);
+      // Checked after serializing, because `toJSON` could abort the signal before a listener is attached.
+      options.signal?.throwIfAborted();
+      if (!isTraced(message.trace?.traceparent)) return this.accept(message, options);
+      return inMessageSpan({ name: 'send', parent: trace, topic }, () => this.accept(message, options));
+    } catch (error) {
+      return Promise.reject(error as Error);
+    }
   }
 
   private accept(message: OutgoingMessage, rules: AttemptRules): Promise<Receipt | DelayedReceipt> {

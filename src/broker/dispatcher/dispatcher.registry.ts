@@ -4,6 +4,7 @@ import {
   DEAD_LETTER_PREFIX,
   deadLetterTopic,
   ErrorCode,
+  errorMessage,
   ExactUrl,
   isDeadLetterTopic,
   MmmqError,
@@ -57,6 +58,20 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
    *   only in case from an existing one
    */
   async onModuleInit(): Promise<void> {
+    try {
+      await this.start();
+    } catch (error) {
+      // Nest calls no shutdown hook after a failed startup, so the data directory would stay locked.
+      await this.release().catch((cause: unknown) => logger.warn(`cannot close the log: ${errorMessage(cause)}`));
+      throw error;
+    }
+  }
+
+  async onModuleDestroy(): Promise<void> {
+    await this.supervisor.stop();
+  }
+
+  private async start(): Promise<void> {
     const found = this.discover();
     assertUniqueNames(found);
     const deadLetterTopics = this.topicQueues
@@ -75,8 +90,9 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
     for (const dispatcher of this.dispatchers) warnAtStartup(dispatcher);
   }
 
-  async onModuleDestroy(): Promise<void> {
+  private async release(): Promise<void> {
     await this.supervisor.stop();
+    await this.topicQueues.onApplicationShutdown();
   }
 
   /** Returns each dispatcher once, even if it is provided under several tokens. */

@@ -1,7 +1,7 @@
 export { BatchSize } from './batch-size.js';
 export { batchVerdictsOf } from './batch-verdicts.js';
 export { jsonOf, maxBatchResponseBytes } from './batch.sender.js';
-export { HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-client/index.js';
+export { FailureReason, HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-client/index.js';
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
 export {
   AllowedHosts,

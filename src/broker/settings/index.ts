@@ -2,6 +2,7 @@ export { CronTimes } from './cron.js';
 export { accessOf, type EndpointAccess, type HttpProxy, type Route } from './endpoint-access.js';
 export { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 export {
+  assertValidDelivery,
   brokerSettings,
   dispatcherSettings,
   operationsSettings,

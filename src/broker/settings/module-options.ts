@@ -145,6 +145,23 @@ export function dispatcherSettings(
 }
 
 /**
+ * Validates the settings of a dispatcher whose name, target and patterns are not the user's.
+ * @param parentOf names the option in which the user wrote a setting: `delivery`
+ * @throws {InvalidSettingsError} with keys such as `delivery.rate`
+ */
+export function assertValidDelivery(delivery: object, parentOf: (setting: string) => string, origin: string): void {
+  const dispatcher = { ...delivery, name: 'any', host: 'http://any.invalid', patterns: ['**'] };
+  const tree = treeOf({ mmmq: { dispatchers: [dispatcher] } }, camelCase) as object;
+  const { problems } = new SettingsValidation(tree, {
+    keyStyle: camelCase,
+    hiddenDepth: 3,
+    parentOf: (path) => parentOf(String(path[3])),
+    origin: () => origin,
+  });
+  assertValid(problems);
+}
+
+/**
  * Validates the options of the admin API, authentication and metrics, and applies the defaults.
  * @param origin the caller, for error messages: `OperationsModule.forRoot`
  * @throws {InvalidSettingsError} with keys such as `auth.tokens[0].sha256`

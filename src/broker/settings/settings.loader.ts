@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { parse as parseEnv } from 'dotenv';
-import { suggestionFor } from './closest-name.js';
+import { suggestionFor } from '../../common/options/index.js';
 import { accessOf } from './endpoint-access.js';
 import type { SettingProblem } from './invalid-settings.error.js';
 import { Placeholders } from './placeholders.js';

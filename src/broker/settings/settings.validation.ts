@@ -1,6 +1,6 @@
 import { plainToInstance } from 'class-transformer';
 import { validateSync, type ValidationError } from 'class-validator';
-import { suggestionFor } from './closest-name.js';
+import { suggestionFor } from '../../common/options/index.js';
 import { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 import { HIDDEN, holdsCredentials, suggestsSecret } from './secret-values.js';
 import { unitsHint } from './setting-text.js';
@@ -19,6 +19,7 @@ import { SettingsDocument, type BrokerSettings, type RetentionPolicy } from './s
 import { SETTING_ROWS } from './settings.table.js';
 import { isLoopback } from './value-problems.js';
 
+const NOT_A_GROUP = 'must be a group of settings';
 const POLICIES = propertyPath('mmmq.broker.retention.policies');
 const TOKENS = propertyPath('mmmq.auth.tokens');
 const JWT = propertyPath('mmmq.auth.jwt');
@@ -57,6 +58,8 @@ export interface Naming {
   readonly hiddenDepth: number;
   /** The groups below `mmmq` that the source may set. Undefined for all. */
   readonly groups?: readonly string[] | undefined;
+  /** The name of the option that holds the value, if the source has one in place of the omitted segments. */
+  readonly parentOf?: ((path: TreePath) => string) | undefined;
   /** Where the value at the path came from. */
   origin(path: TreePath): string;
 }
@@ -111,6 +114,9 @@ export class SettingsValidation {
     const items = valueAt(this.tree, path);
     if (itemProblem !== undefined && Array.isArray(items)) return this.listProblems(error, path, items, itemProblem);
     const broken = brokenRule(error);
+    // Such an option is not in the reference of the settings, where its keys could be looked up.
+    if (broken === NOT_A_GROUP && this.naming.parentOf !== undefined)
+      return [this.given(path, `${broken} with ${this.knownKeys(path).join(', ')}`)];
     return broken === undefined ? this.childProblems(error, path) : [this.given(path, broken + this.unitsHint(path))];
   }
 
@@ -317,7 +323,9 @@ export class SettingsValidation {
   }
 
   private nameOf(path: TreePath): string {
-    return keyOf(path.slice(this.naming.hiddenDepth), this.naming.keyStyle) || 'options';
+    const { hiddenDepth, keyStyle, parentOf } = this.naming;
+    const key = keyOf(path.slice(hiddenDepth), keyStyle);
+    return parentOf === undefined ? key || 'options' : `${parentOf(path)}.${key}`;
   }
 
   private knownKeys(group: TreePath): string[] {
@@ -355,7 +363,7 @@ function itemProblemAt(path: TreePath): ItemProblem | undefined {
 }
 
 function groupProblem(item: unknown): string | undefined {
-  return typeof item === 'object' && item !== null && !Array.isArray(item) ? undefined : 'must be a group of settings';
+  return typeof item === 'object' && item !== null && !Array.isArray(item) ? undefined : NOT_A_GROUP;
 }
 
 /** The first broken rule. Later rules assume that it holds. */

@@ -1,10 +1,19 @@
-import { type DynamicModule, Module } from '@nestjs/common';
+import { type DynamicModule, Inject, Module } from '@nestjs/common';
+import { ModulesContainer } from '@nestjs/core';
 import { EventEmitterModule } from '@nestjs/event-emitter';
+import { runStartupChecks } from '../../common/options/index.js';
 import { TopicQueueService } from './topic-queue.service.js';
 
 /** Provides the topic queues on top of a storage engine. */
 @Module({})
 export class TopicQueueModule {
+  constructor(
+    @Inject(ModulesContainer) modules: ModulesContainer,
+    @Inject(TopicQueueService) topicQueues: TopicQueueService,
+  ) {
+    topicQueues.beforeOpen = () => runStartupChecks(modules);
+  }
+
   /**
    * @param storage the module that exports {@link ENGINE}
    * @param settings the module that exports {@link BROKER_SETTINGS}

@@ -43,6 +43,12 @@ const MAX_LISTENERS = 1_000;
  */
 @Injectable()
 export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown {
+  /**
+   * An error from it fails startup while the log is still closed.
+   * @internal
+   */
+  beforeOpen: (() => Promise<void>) | undefined;
+
   /** @internal set only if metrics are on */
   onGroupCommit: GroupCommitListener | undefined;
   private readonly reportGroupCommit: GroupCommitListener = (topic, count, seconds) =>
@@ -286,6 +292,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
 
   /** Opens the log. An error fails startup. */
   async onModuleInit(): Promise<void> {
+    await this.beforeOpen?.();
     this.engine.onTopic((log) => this.register(log));
     await this.engine.open();
     this.transition(TopicQueueServiceState.SERVING, TopicQueueServiceState.STARTING);
