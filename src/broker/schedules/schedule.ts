@@ -66,7 +66,7 @@ export class Schedule {
     const isInTime = nowMs - firstMs <= GRACE_MS;
     const dueMs = isInTime && firstMs >= runningSinceMs ? firstMs : times.last(firstMs, nowMs);
     const missed = `missed its times from ${timeText(firstMs)} to ${timeText(dueMs)}`;
-    if (!isInTime && this.settings.missed === 'skip')
+    if (nowMs - dueMs > GRACE_MS && this.settings.missed === 'skip')
       return { progress: { ...stored, afterMs: dueMs }, warning: `${missed}; skipping them` };
     const step = { dueMs, progress: { timing, afterMs: dueMs, lastAt: dueMs } };
     return dueMs === firstMs ? step : { ...step, warning: `${missed}; publishing only the last` };

@@ -84,6 +84,8 @@ describe('a schedule', () => {
     ['last', 5 * HOUR, ['05:00', '06:00']],
     ['skip', 5 * HOUR, ['06:00']],
     ['skip', 30 * MINUTE + 10_000, ['01:00']],
+    ['skip', 4.5 * HOUR + MINUTE, ['05:00']],
+    ['skip', 4.5 * HOUR + MINUTE + 1, []],
   ] as const)('with missed: %s and %d ms of downtime publishes %j', async (missed, downMs, expected) => {
     await start(engine, [{ ...HOURLY, missed }]);
     await restartAfter(downMs, [{ ...HOURLY, missed }]);
