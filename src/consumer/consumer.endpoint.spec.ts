@@ -222,6 +222,12 @@ describe('a single-message delivery', () => {
     ]);
   });
 
+  it('does not log invalid content as a rejection by the listener', async () => {
+    open(() => undefined, {}, { dto: Object });
+    await deliver(storedMessage('not an object'));
+    expect(logged.at(-1)).toContain('Orders.on was not called, because the message is invalid: ');
+  });
+
   it('logs which message failed and where, without its content', async () => {
     open(() => {
       throw new Error('broken');

@@ -14,6 +14,7 @@ import type { InboxContext, MessageContext } from './message-context.js';
 import { RetryLater } from './retry-later.error.js';
 import { failureOf, readable, stackOf, truncate, verdictOf } from './verdict.js';
 
+const NOT_CALLED = 'was not called, because the message is invalid';
 const APPLIED: Result = { kind: 'applied' };
 const DUPLICATE: Result = { kind: 'duplicate' };
 const STARTING: Result = { kind: 'retry', reason: 'the application is starting; retry later' };
@@ -151,7 +152,7 @@ export class MessageExecutor {
       this.logger.warn(`${what} failed during shutdown; the message will be retried: ${reason}`);
       return { kind: 'retry', reason };
     } else if (kind === 'error') this.logger.error(`${what} failed: ${reason}`, stackOf(error));
-    else this.logger.warn(`${what} rejected the message: ${reason}`);
+    else this.logger.warn(`${what} ${isRead ? 'rejected the message' : NOT_CALLED}: ${reason}`);
     return kind === 'rejected' && !isRead ? { kind: 'invalid', reason } : failure;
   }
 }

@@ -106,7 +106,9 @@ describe('a hold', () => {
   it('needs an approval to be skipped, and a topic if the partition is ambiguous', async () => {
     await store().hold(REQUEST, 0);
     await store().hold({ ...REQUEST, topic: 'other' }, 0);
-    expect((await decide('compensated', 1, '--topic', 'other')).notes).toContain('the approval: must be given');
+    expect((await decide('compensated', 1, '--topic', 'other')).notes).toContain(
+      'the approval (--approval): must be given',
+    );
     expect((await decide('retry', 1)).notes).toContain('held in several topics');
     expect((await decide('retry', 1, '--topic', 'other')).code).toBe(0);
     expect((await inbox('holds', 'shop')).rows).toMatchObject([{ topic: 'orders' }]);
@@ -233,8 +235,8 @@ describe('a replay', () => {
   });
 
   it.each([
-    [[], 'the operator: must be given'],
-    [['--from-topic', ...AUDIT], 'the approval: must be given'],
+    [[], 'the operator (--operator): must be given'],
+    [['--from-topic', ...AUDIT], 'the approval (--approval): must be given'],
     [['--dry-run', '--code', 'BAD'], 'It must be one of'],
     [['--dry-run', '--from-offset', '2', '--to-offset', '1'], '--from-offset is after --to-offset'],
     [['--dry-run', '--schema', 'none'], 'mmmq inbox migrate --schema none'],

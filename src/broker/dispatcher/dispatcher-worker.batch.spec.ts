@@ -393,6 +393,14 @@ describe('DispatcherWorker with batches', () => {
       expect(logged.at(-1)).toContain('offset 0, attempt 3: the consumer has recovered');
     });
 
+    it('does not suggest "answer: status", which batches cannot use', async () => {
+      const target = await startConsumer((_message, response) => answer(response, 204, ''), ackAll, ackAll);
+      await publish('a', 'b');
+      await runBackoffs(subscribe(target));
+      expect(logged[0]).toContain('status 204');
+      expect(logged[0]).not.toContain('answer: status');
+    });
+
     it('waits for Retry-After and logs the consumer URL', async () => {
       const target = await startConsumer(status(503, { 'retry-after': '30' }), ackAll);
       await publish('a', 'b');

@@ -403,6 +403,14 @@ describe('DispatcherWorker', () => {
       expect(worker.subscription.counters).toMatchObject({ improper: 1, delivered: 1 });
     });
 
+    it('suggests "answer: status" only after a 2xx response without a verdict', async () => {
+      const target = await startConsumer(status(503), (_message, response) => answer(response, 204, ''), ack);
+      await publish('a');
+      await runBackoffs(subscribe(target));
+      expect(logged[0]).not.toContain('answer: status');
+      expect(logged[1]).toContain('(status 204, empty body); set "answer: status"');
+    });
+
     it('logs the consumer URL while the delay grows, then every tenth failure, then the recovery', async () => {
       const target = await startConsumer(...Array.from({ length: 20 }, () => status(503)), ack);
       await publish('a');

@@ -42,6 +42,9 @@ export interface WorkerOptions extends Pick<
   readonly headerFilter?: HeaderFilter | undefined;
 }
 
+/** Most webhooks respond without a verdict. Batches cannot use the setting. */
+const STATUS_HINT = '; set "answer: status" on the dispatcher if a 2xx status means success';
+
 /** A topic and the right to deliver it. */
 export interface Assignment {
   readonly topicQueue: Pick<TopicQueue, 'topic' | 'firstOffset' | 'nextOffset' | 'read' | 'checkedFrom' | 'onArrival'>;
@@ -227,9 +230,11 @@ export class TopicDelivery {
     }
     const run = (this.consecutiveInvalid += 1);
     const attempt = `attempt ${attempts}${count > 1 ? ` with ${count} messages` : ''}`;
+    const isSuccess = response !== undefined && response.status >= 200 && response.status <= 299;
+    const hint = isSuccess && dispatcher.batch === undefined ? STATUS_HINT : '';
     return {
       run,
-      problem: `${attempt}: no valid response from ${dispatcher.host.url(this.sender.path)} (${reason})`,
+      problem: `${attempt}: no valid response from ${dispatcher.host.url(this.sender.path)} (${reason})${hint}`,
       retryAfterMs,
       response: response && group.excerpts.of(response),
     };

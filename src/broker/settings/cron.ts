@@ -2,6 +2,8 @@ import { Cron } from 'croner';
 import { errorMessage } from '../../core/index.js';
 
 const SHAPE = 'must have five fields (minute, hour, day of month, month, day of week), or six with seconds first';
+/** A day or month with more than its three letters. A trailing `L` is cron syntax for "last". */
+const LONG_NAME = /\b(?:mon|tue|wed|thu|fri|sat|sun|jan|feb|mar|apr|jun|jul|aug|sep|oct|nov|dec)(?!l\b)[a-z]+/i;
 /** Any fixed time will do, because the calendar repeats. */
 const PROBE = new Date(Date.UTC(2026, 0, 1));
 
@@ -50,6 +52,9 @@ export function cronProblem(expression: string): string | undefined {
     const isDue = new CronTimes(expression, 'UTC').next(PROBE.getTime()) < Infinity;
     return isDue ? undefined : 'must name a day that exists; this expression is never due';
   } catch (error) {
+    const name = LONG_NAME.exec(expression)?.[0];
+    if (name !== undefined)
+      return `must name days and months by three letters; write ${name.slice(0, 3).toUpperCase()} instead of ${name}`;
     return `must be a valid cron expression: ${errorMessage(error).replace(/^CronPattern: /, '')}`;
   }
 }

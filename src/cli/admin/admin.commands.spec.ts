@@ -473,6 +473,15 @@ describe('mmmq delayed', () => {
   });
 
   it.each([
+    ['--delay 1h', '--delay 5h'],
+    [`--deliver-at ${Date.now() + 3_600_000}`, `--deliver-at ${Date.now() + 7_200_000}`],
+  ])('says that the first time of a pending id stays (%#)', async (first, second) => {
+    expect(await ok(`publish again 1 --id z ${first}`)).not.toContain('first time stays');
+    expect(await ok(`publish again 1 --id z ${second}`)).toContain('first time stays');
+    await ok('delayed cancel again z --yes');
+  });
+
+  it.each([
     ['later 1 --deliver-at 2h', 'RFC 3339'],
     ['later 1 --delay 1s --deliver-at 2030-01-01T00:00:00Z', 'cannot be used with'],
     ['later 1 --delay 400d', 'delay.max-ms'],
@@ -500,17 +509,21 @@ describe('mmmq schedules', () => {
 
   it('adds, lists and deletes a schedule', async () => {
     const options = ['--timezone', 'Asia/Seoul', '--content', '{"a":1}', '-H', 'x=y', '--missed', 'skip'];
-    expect(await ok(put('--cron', '0 9 29 2 *', ...options))).toMatch(/^Saved report\. .* \d{4}-02-29T00:00:00Z\.$/m);
+    expect(await ok(put('--cron', '0 9 29 2 *', ...options))).toMatch(
+      /^Saved report, in the time zone Asia\/Seoul\. .* \d{4}-02-29T00:00:00Z\.$/m,
+    );
     expect(await ok('schedules list')).toMatch(/^report +0 9 29 2 \* +Asia\/Seoul +report\.due +api +- +\d{4}-/m);
     expect((await json('schedules list')).items).toMatchObject([
       { content: { a: 1 }, headers: { x: 'y' }, missed: 'skip' },
     ]);
+    expect(await ok(put('--cron', '0 9 29 2 *'))).toContain('Replaced report, in the time zone UTC.');
     expect(await run('schedules delete report')).toEqual(failure(2, 'Add --yes'));
     await ok('schedules delete report --yes');
     expect(await run('schedules delete report --yes')).toEqual(failure(5, 'no schedule named report'));
   });
 
   it('names an invalid value', async () => {
+    expect(await run(put('--cron', '0 9 * * MONDAY'))).toEqual(failure(2, 'write MON instead of MONDAY'));
     expect(await run(put('--cron', '0 9'))).toEqual(failure(2, 'cron: must have five fields'));
     expect(await run(put('--cron', '0 9 * * *', '--content', 'text'))).toEqual(failure(2, '--content must be'));
   });

@@ -51,12 +51,17 @@ export class BrokerClient {
 
   /** @throws {CommandError} unless the request succeeds */
   async call<T>(method: Method, path: string, options: RequestOptions = {}): Promise<T> {
+    return (await this.succeed(method, path, options)).body as T;
+  }
+
+  /** Like {@link call}, with the whole response. */
+  async succeed(method: Method, path: string, options: RequestOptions): Promise<Response> {
     const response = await this.send(method, path, options);
     const { status, body } = response;
     const isExpected = status === 204 ? method === 'DELETE' : status < 300 && typeof body === 'object' && body !== null;
     const isOtherServer = this.address.port.path !== '' && response.headers[API_HEADER] === undefined;
     if (!isExpected || isOtherServer) throw this.errorOf(response);
-    return body as T;
+    return response;
   }
 
   /** @throws {CommandError} if there is no response */

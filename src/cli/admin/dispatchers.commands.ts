@@ -54,7 +54,7 @@ export function addDispatcherCommands(program: Command, commands: Commands): voi
   commands.define(
     dispatchers
       .command('skip <name> <topic>')
-      .description("make a dead letter of a topic's next message, and continue after it")
+      .description("make a dead letter of a topic's next message or of any stuck key's message, and continue after it")
       .argument('<offset>', 'the offset of that message, as "dispatchers show" prints it', offset)
       .option(...YES),
     skip,

@@ -11,6 +11,10 @@ import { openInput, readInput } from './input.js';
 import { assertDelayed, bodyOf } from './publish.body.js';
 import { LinePublisher, type LineOptions } from './publish.lines.js';
 import { sendPublish } from './publish.request.js';
+import type { Response } from './response.errors.js';
+
+/** The `Date` header has whole seconds, and servers cache it. */
+const DATE_TOLERANCE_MS = 3000;
 
 interface PublishOptions extends LineOptions {
   readonly file?: string;
@@ -71,14 +75,27 @@ async function publish(
 }
 
 async function publishOne(context: Context<PublishOptions>, body: Buffer): Promise<void> {
+  const startMs = performance.now();
   const response = await sendPublish(context, 'messages', 'application/json', body);
   const receipt = response.body as Partial<PublishResponse> | undefined;
   if (receipt?.acknowledgement !== Acknowledgement.ACK) throw context.client.errorOf(response);
   assertDelayed(context.options, receipt);
   const { topic, offset, id, deliverAt } = receipt;
+  const isRepeat =
+    deliverAt !== undefined && isOtherTime(context.options, deliverAt, response, performance.now() - startMs);
+  const note = isRepeat ? ' This id was published before, so its first time stays.' : '';
   await context.output.result(receipt, () => [
     deliverAt === undefined
       ? `Published to ${topic} at offset ${offset}.`
-      : `Delayed ${id} for ${topic} until ${instant(deliverAt)}.`,
+      : `Delayed ${id} for ${topic} until ${instant(deliverAt)}.${note}`,
   ]);
+}
+
+/** The broker acknowledges a repeated id with the time of the first message, and does not mark it as a repeat. */
+function isOtherTime(options: PublishOptions, deliverAt: number, response: Response, elapsedMs: number): boolean {
+  if (options.id === undefined) return false;
+  if (options.delay === undefined) return deliverAt !== options.deliverAt;
+  // A delay counts on the broker's clock. Without the header, the comparison with NaN is false.
+  const brokerNowMs = Date.parse(String(response.headers['date']));
+  return Math.abs(deliverAt - options.delay - brokerNowMs) > elapsedMs + DATE_TOLERANCE_MS;
 }

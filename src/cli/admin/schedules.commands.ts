@@ -55,8 +55,11 @@ async function put({ client, output, options }: Context<PutOptions>, name: strin
   const { cron, topic, timezone, key, missed } = options;
   const [content, headers] = [contentOf(options.content), options.header && Object.fromEntries(options.header)];
   const body: ScheduleRequest = { cron, topic, timezone, content, key, headers, missed };
-  const view = await client.call<ScheduleView>('PUT', route`schedules/${name}`, { body });
-  await output.result(view, () => [`Saved ${name}. Its next time is ${instant(view.nextAt ?? undefined) ?? 'never'}.`]);
+  const response = await client.succeed('PUT', route`schedules/${name}`, { body });
+  const view = response.body as ScheduleView;
+  const verb = response.status === 201 ? 'Saved' : 'Replaced';
+  const next = instant(view.nextAt ?? undefined) ?? 'never';
+  await output.result(view, () => [`${verb} ${name}, in the time zone ${view.timezone}. Its next time is ${next}.`]);
 }
 
 function contentOf(json: string | undefined): unknown {

@@ -2,9 +2,13 @@ import { InvalidValueError } from '../../core/index.js';
 
 const MAX_LENGTH = 1000;
 
+/** Each is also the name of a flag of `mmmq inbox`. */
+export type AuditField = 'operator' | 'reason' | 'approval';
+
 /** @throws {InvalidValueError} if the text is missing, blank or too long for an audit record */
-export function auditText(what: string, text: string | undefined): string {
+export function auditText(field: AuditField, text: string | undefined): string {
   if (text !== undefined && text.trim() !== '' && text.length <= MAX_LENGTH) return text;
+  const what = `the ${field} (--${field})`;
   throw new InvalidValueError(what, undefined, `must be given for the audit record, in 1 to ${MAX_LENGTH} characters`);
 }
 

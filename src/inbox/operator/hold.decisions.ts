@@ -48,9 +48,9 @@ export class HoldDecisions {
    */
   decide(decision: HoldDecision): Promise<string> {
     const { subscription, partition, topic, topicId, version, state } = decision;
-    const [operator, reason] = [auditText('the operator', decision.operator), auditText('the reason', decision.reason)];
+    const [operator, reason] = [auditText('operator', decision.operator), auditText('reason', decision.reason)];
     const isApprovalOptional = state === HoldState.RELEASED_FOR_RETRY && decision.approval === undefined;
-    const approval = isApprovalOptional ? undefined : auditText('the approval', decision.approval);
+    const approval = isApprovalOptional ? undefined : auditText('approval', decision.approval);
     return this.database.transaction(async (sql) => {
       const holds = await sql<{ row: string; offset: string; version: number; image: string }>`
         SELECT ctid::text AS row, failed_offset::text AS offset, row_version AS version, to_jsonb(hold)::text AS image

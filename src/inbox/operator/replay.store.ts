@@ -1,6 +1,6 @@
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import type { InboxDatabase } from '../inbox.database.js';
-import { auditText, storable } from './audit-text.js';
+import { type AuditField, auditText, storable } from './audit-text.js';
 import type { Replay, ReplayedRecord, ReplayProgress, ReplayRequest } from './replay.js';
 
 /** After this time without a renewal, another process continues the replay. */
@@ -18,11 +18,11 @@ export class ReplayStore {
    */
   async create(request: ReplayRequest): Promise<string> {
     const { subscription, selection, isDryRun, ratePerSecond } = request;
-    const text = (what: string, given: string | undefined, isRequired: boolean): string | undefined =>
-      given === undefined && (isDryRun || !isRequired) ? undefined : auditText(what, given);
-    const operator = text('the operator', request.operator, true);
-    const reason = text('the reason', request.reason, true);
-    const approval = text('the approval', request.approval, selection.source === 'TOPIC');
+    const text = (field: AuditField, given: string | undefined, isRequired: boolean): string | undefined =>
+      given === undefined && (isDryRun || !isRequired) ? undefined : auditText(field, given);
+    const operator = text('operator', request.operator, true);
+    const reason = text('reason', request.reason, true);
+    const approval = text('approval', request.approval, selection.source === 'TOPIC');
     const { sql } = this.database;
     // Dry runs are not audit records, and each listing of dead letters creates one.
     await sql`DELETE FROM inbox_replay WHERE is_dry_run AND created_at < now() - interval '7 days' RETURNING true`;
@@ -61,7 +61,7 @@ export class ReplayStore {
    */
   async cancel(id: string, operator: string, only?: 'PENDING'): Promise<boolean> {
     const rows = await this.database.sql`
-      UPDATE inbox_replay SET state = 'CANCELLED', cancelled_by = ${auditText('the operator', operator)},
+      UPDATE inbox_replay SET state = 'CANCELLED', cancelled_by = ${auditText('operator', operator)},
         finished_at = now()
       WHERE id::text = ${id} AND state IN ('PENDING', 'RUNNING') AND state = coalesce(${only}, state)
       RETURNING true`;
