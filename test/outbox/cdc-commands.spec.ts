@@ -126,6 +126,23 @@ describe('mmmq outbox cdc', () => {
     expect(checked.output).toContain('CREATE ROLE "debezium" LOGIN REPLICATION');
   });
 
+  it('lifts the fence of the relay although Kafka cannot be read, but only with --abandon-connector', async () => {
+    await migrate();
+    await shop.pool.query(
+      `INSERT INTO outbox_cdc_stream (stream_id, name, connect_url, cutover_step, rollback_step, is_publishing)
+       VALUES (1, 'shop', '${connectUrl}', 'start', 'stop', true);
+       INSERT INTO outbox_cdc_route VALUES ('orders', 'r1', 'orders');
+       INSERT INTO outbox_cdc_manifest (event_id, created_at) VALUES ('event-1', now())`,
+    );
+    const rollback = ['rollback', '--operator', 'ops', '--until', 'release', ...(await unusableKafka())];
+    const state = async () =>
+      (await shop.pool.query('SELECT is_publishing, (SELECT code FROM outbox_cdc_gap) FROM outbox_cdc_stream')).rows;
+    expect((await cdc(...rollback)).code).not.toBe(0);
+    expect(await state()).toEqual([{ is_publishing: true, code: null }]);
+    await cdc(...rollback, '--abandon-connector', '--approval', 'dba');
+    expect(await state()).toEqual([{ is_publishing: false, code: 'EVENTS_MISSING' }]);
+  });
+
   it.each(['cdc-not-ready', 'cdc-gap-suspected'])('has the tables that runbook %s queries', async (name) => {
     await migrate();
     const page = await readFile(join(import.meta.dirname, `../../docs/runbooks/${name}.md`), 'utf8');

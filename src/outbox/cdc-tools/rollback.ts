@@ -1,3 +1,4 @@
+import { errorMessage } from '../../core/index.js';
 import {
   activeEpoch,
   announcedContracts,
@@ -76,7 +77,7 @@ function stepsOf(context: CdcContext, { operator, abandonsConnector = false }: R
     {
       name: 'release',
       summary: 'record the events that are not in Kafka, and lift the fence of the relay',
-      run: (stream) => releaseRelay(context, stream),
+      run: (stream) => releaseRelay(context, stream, abandonsConnector),
     },
     {
       name: 'remove',
@@ -126,8 +127,14 @@ async function tryToDelete({ connect, progress }: CdcContext, connector: string)
   }
 }
 
-async function releaseRelay(context: CdcContext, { id }: Stream): Promise<void> {
-  await new ManifestScan(context).scan(WIDE_MARGIN_MS);
+async function releaseRelay(context: CdcContext, { id }: Stream, mayLeaveUnread: boolean): Promise<void> {
+  try {
+    await new ManifestScan(context).scan(WIDE_MARGIN_MS);
+  } catch (error) {
+    // A topic that cannot be read must not keep the relay fenced. Its events count as missing.
+    if (!mayLeaveUnread || context.signal.aborted) throw error;
+    context.progress(`    cannot look for the events in Kafka (${errorMessage(error)}); they are recorded as a gap`);
+  }
   await context.database.transaction(async (queries) => {
     const missing = await countUnverified(queries);
     if (missing > 0)
