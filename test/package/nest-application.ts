@@ -7,6 +7,8 @@ import { freePort } from '../support/free-port.js';
 
 const FIXTURES = join(import.meta.dirname, 'nest-new');
 
+/** With an empty cache and a busy machine, an installation takes over a minute. */
+export const INSTALL_TIMEOUT_MS = 300_000;
 /** What README.md tells users of Nest 10 and 11 to install with the package. npm would pick versions for Nest 12. */
 export const OLDER_PEERS = ['@nestjs/axios@4', '@nestjs/config@4', '@nestjs/event-emitter@3'];
 /** What the test application uses beyond that. */
@@ -38,7 +40,9 @@ export class NestApplication {
     if (major === 10) await edit(join(dir, 'test/app.e2e-spec.ts'), 'import request', 'import * as request');
     const app = new NestApplication(dir, databaseUrl);
     const packages = [...(major < 12 ? OLDER_PEERS : []), ...OPTIONAL_PEERS, `@nestjs/platform-fastify@${major}`];
-    await app.run(['npm', 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', tarball, ...packages]);
+    await app.run(['npm', 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', tarball, ...packages], {
+      timeoutMs: INSTALL_TIMEOUT_MS,
+    });
     return app;
   }
 
@@ -81,7 +85,7 @@ export class NestApplication {
    */
   async run(
     [command = '', ...words]: readonly string[],
-    { node = process.execPath, cwd = this.dir } = {},
+    { node = process.execPath, cwd = this.dir, timeoutMs = 60_000 } = {},
   ): Promise<{ stdout: string; stderr: string }> {
     const env = {
       ...process.env,
@@ -92,7 +96,7 @@ export class NestApplication {
       NO_COLOR: '1',
       FORCE_COLOR: undefined,
     };
-    return promisify(execFile)(command, words, { cwd, env, timeout: 60_000 }).catch((error: Error) => {
+    return promisify(execFile)(command, words, { cwd, env, timeout: timeoutMs }).catch((error: Error) => {
       throw new Error(`${error.message}${(error as { stdout?: string }).stdout}`);
     });
   }

@@ -9,7 +9,7 @@ import { PostgresServer } from '../support/postgres-server.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { TestConsumer } from '../support/test-consumer.js';
 import { pack, REPOSITORY } from './installed-package.js';
-import { MAIN_OUTPUT, NestApplication, OLDER_PEERS } from './nest-application.js';
+import { INSTALL_TIMEOUT_MS, MAIN_OUTPUT, NestApplication, OLDER_PEERS } from './nest-application.js';
 
 /** The Node that runs this spec, and the one that MMMQ_TEST_SECOND_NODE names. */
 const NODES = [process.execPath, process.env['MMMQ_TEST_SECOND_NODE'] ?? '']
@@ -62,7 +62,7 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
 
   beforeAll(async () => {
     app = await NestApplication.install(major, join(root, `nest-${major}`), tarball, await postgres.createDatabase());
-  });
+  }, INSTALL_TIMEOUT_MS);
 
   for (const { node, version } of NODES) {
     // Nest 12 is an ES module, which Jest can require only on Node 24.9 or later.
