@@ -16,6 +16,7 @@ export {
   type ConsumerClient,
   type ConsumerReply,
   type ConsumerRequest,
+  type StagingTransaction,
 } from './core/index.js';
 export type { Backoff } from './common/async/index.js';
 export { DelayService, type DelayReceipt } from './broker/delay/index.js';

@@ -8,8 +8,10 @@ export {
   type HoldScope,
   type HoldStore,
 } from '../common/inbound/index.js';
+export type { MetricsRegistry } from '../common/telemetry/index.js';
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 export { SecurityProfile } from '../kafka/security/index.js';
+export type { KafkaConnectionOptions } from '../kafka/settings/index.js';
 export {
   ConsumerState,
   ProblemCode,

@@ -1,4 +1,10 @@
-export type { BrokerOptions, RetentionPolicyDefinition, ScheduleDefinition } from '../broker/settings/index.js';
+export type {
+  BrokerOptions,
+  ConcurrencyOptions,
+  ExpiryOptions,
+  RetentionPolicyDefinition,
+  ScheduleDefinition,
+} from '../broker/settings/index.js';
 export type { Backoff } from '../common/async/index.js';
 export type { Deduplication } from '../consumer/index.js';
 export type { LossyContent } from '../producer/index.js';

@@ -75,6 +75,7 @@ export {
   type Queries,
   type Statement,
 } from './database/index.js';
+export type { MigrateOptions as SchemaMigrateOptions } from '../common/postgres/index.js';
 export { migrateOutbox, type MigrateOptions } from './migrate.js';
 export {
   DeliveryReader,
@@ -97,6 +98,9 @@ export {
 export { OutboxModule, type OutboxModuleAsyncOptions } from './outbox.module.js';
 export type {
   AcknowledgedEvent,
+  CancelledEvent,
+  CancelRequest,
+  DelayedEvent,
   FailedEvent,
   LossyContent,
   MessageEvent,

@@ -31,7 +31,13 @@ export type {
   RefusedEvent,
 } from './producer.observer.js';
 export type { LossyContent, ProducerAuth, ProducerBatch, ProducerOptions, SpoolOptions } from './producer.options.js';
-export { Producer, type ProduceMessage, type ProduceOptions } from './producer.js';
+export {
+  Producer,
+  type NoDelay,
+  type ProduceBatchOptions,
+  type ProduceMessage,
+  type ProduceOptions,
+} from './producer.js';
 export { rawJson, RawJson } from './raw-json.js';
 export type {
   AcknowledgedReceipt,

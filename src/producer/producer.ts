@@ -56,8 +56,12 @@ type AllBatchOptions = Record<Exclude<keyof (ProduceOptions & DelayOptions), 'ma
 
 const MESSAGE_OPTIONS = ['id', 'key', 'headers', 'deliverAt', 'delayMs', 'ttlMs', 'traceparent', 'tracestate'];
 
-type NoDelay = { readonly [Option in keyof DelayOptions]?: undefined };
-type BatchOptions = { readonly signal?: AbortSignal | undefined };
+/** Selects the overloads for a message without a delay, whose receipt cannot be `delayed`. */
+export type NoDelay = { readonly [Option in keyof DelayOptions]?: undefined };
+
+export interface ProduceBatchOptions {
+  readonly signal?: AbortSignal | undefined;
+}
 
 /** One message of a batch. */
 export interface ProduceMessage extends Omit<ProduceOptions, 'signal' | 'maxAttempts' | 'onSent'> {
@@ -180,16 +184,16 @@ export class Producer {
    */
   produceBatch(
     messages: readonly (ProduceMessage & NoDelay)[],
-    options?: BatchOptions,
+    options?: ProduceBatchOptions,
   ): Promise<readonly ProduceResult[]>;
   produceBatch(
     messages: readonly (ProduceMessage & DelayOptions)[],
-    options?: BatchOptions,
+    options?: ProduceBatchOptions,
   ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]>;
-  produceBatch(messages: readonly ProduceMessage[], options?: BatchOptions): Promise<readonly ProduceResult[]>;
+  produceBatch(messages: readonly ProduceMessage[], options?: ProduceBatchOptions): Promise<readonly ProduceResult[]>;
   async produceBatch(
     messages: readonly (ProduceMessage & DelayOptions)[],
-    options: BatchOptions = {},
+    options: ProduceBatchOptions = {},
   ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]> {
     const { signal } = options;
     const { batch, batchMessage } = this.deps.optionChecks;

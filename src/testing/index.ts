@@ -1,7 +1,13 @@
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
-export type { ScheduleDefinition } from '../broker/settings/index.js';
+export type { ConcurrencyOptions, ExpiryOptions, ScheduleDefinition } from '../broker/settings/index.js';
 export type { Backoff, Clock, WaitSignal } from '../common/async/index.js';
-export type { ProducerTransport, TransportAnswer, TransportRequest } from '../producer/index.js';
+export type {
+  CancelRequest,
+  DelayOptions,
+  ProducerTransport,
+  TransportAnswer,
+  TransportRequest,
+} from '../producer/index.js';
 export type { ConsumerFault, FaultOptions } from './consumer-fault.js';
 export {
   advanceClock,
@@ -15,6 +21,7 @@ export {
   TestingBroker,
   type DrainOptions,
   type TestingBrokerOptions,
+  type TestingDelay,
   type TestingDispatcher,
   type TestingProduceOptions,
 } from './testing.broker.js';

@@ -58,7 +58,9 @@ export interface TestingProduceOptions {
   readonly ttlMs?: number | undefined;
 }
 
-type Delay = { readonly deliverAt: NonNullable<DelayOptions['deliverAt']> } | { readonly delayMs: number };
+/** When a message is due. */
+export type TestingDelay =
+  { readonly deliverAt: NonNullable<DelayOptions['deliverAt']> } | { readonly delayMs: number };
 
 export interface DrainOptions {
   /** `drain` throws if a message still has no verdict after this many attempts. At least 1, default 100. */
@@ -196,7 +198,7 @@ export class TestingBroker {
   produce(
     topic: string,
     content: unknown,
-    options: TestingProduceOptions & Delay,
+    options: TestingProduceOptions & TestingDelay,
   ): Promise<{ topic: string; id: string; deliverAt: number }>;
   /**
    * Publishes a message as a producer would.

@@ -461,6 +461,8 @@ const NAMELESS: ReadonlySet<string> = new Set([
   'BackoffSettings',
   'BrokerSettings',
   'DispatcherSettings',
+  'PostgresSettings',
+  'ScheduleSettings',
   'DeepPartial',
   'ConfigurableModuleClass',
 ]);
