@@ -1,6 +1,7 @@
 export type {
   BrokerOptions,
   ConcurrencyOptions,
+  DispatcherRate,
   ExpiryOptions,
   RetentionPolicyDefinition,
   ScheduleDefinition,

@@ -1,5 +1,10 @@
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
-export type { ConcurrencyOptions, ExpiryOptions, ScheduleDefinition } from '../broker/settings/index.js';
+export type {
+  ConcurrencyOptions,
+  DispatcherRate,
+  ExpiryOptions,
+  ScheduleDefinition,
+} from '../broker/settings/index.js';
 export type { Backoff, Clock, WaitSignal } from '../common/async/index.js';
 export type {
   CancelRequest,
