@@ -35,8 +35,12 @@ const ALLOWED = {
   cli: [...CLIENT, 'admin-api', 'broker', 'contracts', 'outbox', 'inbox'],
 };
 
-/** The standalone process starts the root module, and `mmmq start` starts that process. */
+/**
+ * The standalone process starts the root module, and `mmmq start` starts that process. The console may use the one part
+ * of `common` that runs in a browser.
+ */
 const ALLOWED_FILES = {
+  console: ['^src/common/text/'],
   server: ['^src/app\\.'],
   cli: ['^src/(main|server/thread-pool|kafka/topic-reader/index)\\.ts$'],
 };

@@ -1,3 +1,5 @@
+import { unicodeEscape } from '../common/text/index.js';
+
 /** Characters that can move the cursor, change colours or reorder a line. File names and messages are untrusted. */
 const CONTROL_CHARACTERS = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
 
@@ -12,7 +14,7 @@ export function formatJson(value: unknown, indent: number = 0): string {
 }
 
 export function escapeControls(text: string): string {
-  return text.replace(CONTROL_CHARACTERS, escaped);
+  return text.replace(CONTROL_CHARACTERS, unicodeEscape);
 }
 
 /**
@@ -21,8 +23,4 @@ export function escapeControls(text: string): string {
  */
 export function jsonOnOneLine(json: string): string {
   return escapeControls(json.replace(/[\t\n\r]/g, ' '));
-}
-
-function escaped(character: string): string {
-  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }

@@ -1,3 +1,5 @@
+import { unicodeEscape } from '../common/text/index.js';
+
 export type LogLevel = 'info' | 'warn' | 'error' | 'fatal';
 
 /** The variable covers the lines that come before the settings are read. */
@@ -16,7 +18,7 @@ export function printJson(level: LogLevel, context: string, message: string, sta
   // JSON.stringify leaves the C1 controls, which a terminal may execute.
   const line = JSON.stringify({ time: new Date().toISOString(), level, context, message, stack }).replace(
     /[\u007f-\u009f\u2028\u2029]/g,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    unicodeEscape,
   );
   (level === 'error' || level === 'fatal' ? process.stderr : process.stdout).write(`${line}\n`);
 }

@@ -1,3 +1,5 @@
+import { unicodeEscape } from '../text/index.js';
+
 type LogArguments = [message: unknown, ...more: unknown[]];
 type LogMethod = (...args: LogArguments) => unknown;
 
@@ -43,7 +45,7 @@ export class SafeLogger implements LogMethods {
 /** Text from a message or a response may reach the log in an error. A terminal would execute its control characters. */
 function escaped(argument: unknown): unknown {
   if (typeof argument !== 'string') return argument;
-  return argument.replace(/[^\P{Cc}\n\t]/gu, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return argument.replace(/[^\P{Cc}\n\t]/gu, unicodeEscape);
 }
 
 function writeToStandardError(args: LogArguments): void {

@@ -1,0 +1,1 @@
+export { unicodeEscape } from './unicode-escape.js';
