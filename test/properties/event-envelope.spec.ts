@@ -1,5 +1,4 @@
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import {
   ContractCatalogue,
   envelopeHashOf,
@@ -8,6 +7,7 @@ import {
   partitionKeyOf,
   type OrderingScope,
 } from '../../src/contracts/index.js';
+import * as fc from '../support/fast-check.js';
 import { orderPlaced, ORDERS_BINDING } from '../support/order-contract.js';
 
 const CONTRACT = orderPlaced({ maximumPayloadBytes: 65_536, maximumEnvelopeBytes: 65_536 });

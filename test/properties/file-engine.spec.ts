@@ -2,7 +2,6 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import {
   FileError,
   NodeFileSystem,
@@ -11,6 +10,7 @@ import {
   type OpenMode,
 } from '../../src/common/file-system/index.js';
 import type { TopicLog } from '../../src/core/index.js';
+import * as fc from '../support/fast-check.js';
 import { fileEngine, readTexts } from '../support/file-engine.js';
 
 async function inTemporaryDirectory(work: (dir: string) => Promise<void>): Promise<void> {
@@ -179,5 +179,5 @@ describe('the file engine', () => {
       ),
       { numRuns: 300 },
     );
-  }, 120_000);
+  });
 });

@@ -1,9 +1,9 @@
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import { IdempotencyMemory, type IdempotencyLimits, TopicQueue } from '../../src/broker/topic-queue/index.js';
 import { systemClock } from '../../src/common/async/index.js';
 import { ENTRY_HEADER_BYTES } from '../../src/core/index.js';
 import { messageOf, PublishRefusedError } from '../../src/message/index.js';
+import * as fc from '../support/fast-check.js';
 import { MemoryEngine } from '../support/memory-engine.js';
 
 const TOPICS = ['order.created', 'order.paid'];

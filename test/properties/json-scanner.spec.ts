@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import { JsonScanError, JsonScanner } from '../../src/common/json/index.js';
+import * as fc from '../support/fast-check.js';
 
 const DEPTH = 512;
 

@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import type { KafkaSendOutcome, RecordMetadata } from '../../src/kafka/producer/index.js';
 import type { ProduceAnswer, ProduceRequest } from '../../src/kafka/protocol/index.js';
 import { ModelCluster, respondWithError, requestError } from '../kafka/support/model-cluster.js';
 import { producerFixture, recordOf, type ProducerFixture } from '../kafka/support/producer-fixture.js';
+import * as fc from '../support/fast-check.js';
 
 const PARTITIONS = 3;
 const DELIVERY_MS = 3000;
@@ -232,7 +232,7 @@ describe('a Kafka producer', () => {
       ),
       { numRuns: 300 },
     );
-  }, 120_000);
+  });
 
   it('keeps sendInOrder records in order when resending from the first unacknowledged one', async () => {
     const place = fc.record({ key: fc.nat(5), size: fc.nat(200) });
@@ -268,5 +268,5 @@ describe('a Kafka producer', () => {
       ),
       { numRuns: 300 },
     );
-  }, 120_000);
+  });
 });

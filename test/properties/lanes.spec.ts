@@ -1,18 +1,17 @@
 import { setImmediate } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from '@jest/globals';
 import { Logger } from '@nestjs/common';
-import * as fc from 'fast-check';
 import { decodeLaneState, encodeLaneState, headsFit } from '../../src/broker/dispatcher/lanes/lane-state.js';
 import { LaneTable, type Lane } from '../../src/broker/dispatcher/lanes/lane-table.js';
 import { NO_ORDERS } from '../../src/broker/dispatcher/orders.js';
 import { CHECKPOINT_STATE_MAX_BYTES, type Checkpoint } from '../../src/core/index.js';
 import { seededRandom, type Random } from '../crash/seeded-random.js';
+import * as fc from '../support/fast-check.js';
 import { expectKeyOrder } from '../support/key-order.js';
 import { MemoryEngine } from '../support/memory-engine.js';
 import { keyed, REPLIES, ScriptedDispatcher } from '../support/scripted-dispatcher.js';
 
-const SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
-const seeds = (count: number): number[] => Array.from({ length: count }, (_, index) => SEED * 1000 + index);
+const seeds = (count: number): number[] => Array.from({ length: count }, (_, index) => fc.SEED * 1000 + index);
 const below = (random: Random, limit: number): number => Math.floor(random() * limit);
 
 /** Some keys are much more frequent than others, and some messages have none. */
@@ -35,7 +34,7 @@ describe('the state of lanes', () => {
       expect(state.length).toBeLessThanOrEqual(CHECKPOINT_STATE_MAX_BYTES);
       expect(decodeLaneState('key', { nextOffset: from, state })).toEqual(original);
     });
-    fc.assert(property, { seed: SEED, numRuns: 200 });
+    fc.assert(property, { numRuns: 200 });
   });
 
   it('decodes any bytes to nothing, or to ascending heads from the checkpoint to the scan position', () => {
@@ -44,7 +43,7 @@ describe('the state of lanes', () => {
       const offsets = [...(state?.heads.map(({ offset }) => offset) ?? [7]), state?.next ?? 8];
       return offsets[0] === 7 && offsets.every((offset, index) => index === 0 || offset > offsets[index - 1]!);
     });
-    fc.assert(property, { seed: SEED, numRuns: 5000 });
+    fc.assert(property, { numRuns: 5000 });
   });
 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import { commonTopic, isSpecialCase, topicOnlyIn } from '../../src/consumer/pattern-comparison.js';
 import { TopicPattern } from '../../src/core/index.js';
+import * as fc from '../support/fast-check.js';
 import { anyPattern, modelMatches } from '../support/pattern-model.js';
 
 /** All topics of up to `maxWords` words of up to `maxWordLength` letters. */

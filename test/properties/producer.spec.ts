@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import { ProducerFullError, TransportError, type ProducerOptions } from '../../src/producer/index.js';
+import * as fc from '../support/fast-check.js';
 import { producers } from '../support/producers.js';
 import {
   answer,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { bytesOf } from '../../src/core/index.js';
-import * as fc from 'fast-check';
 import { type Message, PublishRefusedError, readPublish, readStored } from '../../src/message/index.js';
+import * as fc from '../support/fast-check.js';
 
 const space = fc.string({ unit: fc.constantFrom(' ', '\n', '\r', '\t'), maxLength: 3 });
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import { InvalidValueError, TopicPattern, topicProblem } from '../../src/core/index.js';
+import * as fc from '../support/fast-check.js';
 import { anyPattern, anyTopic, modelMatches } from '../support/pattern-model.js';
 
 function ruleBroken(pattern: string): string | undefined {

@@ -1,4 +1,4 @@
-import * as fc from 'fast-check';
+import * as fc from './fast-check.js';
 
 /** A brute-force reference implementation of the documented pattern rules. */
 export function modelMatches(pattern: readonly string[], topic: readonly string[]): boolean {

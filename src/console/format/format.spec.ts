@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
+import * as fc from '../../../test/support/fast-check.js';
 import { contentPreview, indentJson } from './json.js';
 import { bytes, plural, rate } from './numbers.js';
 import { duration, relative } from './time.js';
@@ -21,7 +21,7 @@ describe('JSON in the console', () => {
     const property = fc.property(fc.jsonValue({ maxDepth: 5, stringUnit: 'binary' }), (value) => {
       expect(indented(JSON.stringify(value))).toBe(JSON.stringify(value, null, 2));
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    fc.assert(property, { numRuns: 300 });
   });
 
   it.each([

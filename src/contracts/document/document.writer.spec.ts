@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { default as canonicalize } from 'canonicalize';
-import * as fc from 'fast-check';
+import * as fc from '../../../test/support/fast-check.js';
 import { DocumentError, DocumentLimit, FORBIDDEN_NAMES } from './document.limits.js';
 import { readDocument } from './document.reader.js';
 import { writeDocument } from './document.writer.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { createRecordsBatch, NumericMap, Reader, readRecordsBatch, type MessageRecord } from '@platformatic/kafka';
-import * as fc from 'fast-check';
+import * as fc from '../../../test/support/fast-check.js';
 import type { KafkaRecord } from './kafka-protocol.port.js';
 import { BATCH_HEADER_BYTES, batchBytesOf, encodeBatch, encodeRecord, recordBytes } from './record-batch.codec.js';
 

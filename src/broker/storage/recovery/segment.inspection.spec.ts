@@ -469,7 +469,7 @@ describe('segment inspection', () => {
         { kind: 'fill', first, positions: Array.from({ length: 64 }, (_, record) => positionOf(first + record)) },
       ],
     });
-  }, 60_000);
+  });
 
   it.each([
     { size: 'one message', files: () => filesOf(2000) },
