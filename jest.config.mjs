@@ -41,6 +41,7 @@ export default {
       testMatch: testMatchOf(lane),
     }))
     .concat(onEngine),
+  testSequencer: '<rootDir>/test/lanes/sequencer.mjs',
   // Modules that a spec imported are never freed. After a hundred specs, a worker would mostly collect garbage.
   workerIdleMemoryLimit: '1GB',
   // Waits for a condition have their own limits and report what they waited for. This one is for a busy machine.

@@ -7,7 +7,9 @@ import { installTestEngine } from '../support/test-engine.js';
 /** A broker that restarts after a kill waits for its old session to end. */
 const SESSION_TIMEOUT_MS = 5000;
 
-let cluster: KafkaCluster;
+/** Undefined if the lane has started a cluster for all specs. */
+let cluster: KafkaCluster | undefined;
+let servers: string[];
 const engines: Engine[] = [];
 const namespaces = new Map<string, string>();
 const observers = new Map<string, Promise<Engine>>();
@@ -19,33 +21,37 @@ function namespaceOf(rootDir: string): string {
 }
 
 function optionsOf(rootDir: string): object {
-  return kafkaOptionsOf(cluster.bootstrapServers, {
+  return kafkaOptionsOf(servers, {
     namespace: namespaceOf(rootDir),
     sessionTimeoutMs: SESSION_TIMEOUT_MS,
   });
 }
 
 beforeAll(async () => {
-  cluster = await KafkaCluster.start({ overrides: SHORT_SESSIONS });
-}, 120_000);
+  const shared = process.env['MMMQ_TEST_KAFKA_SERVER'];
+  if (shared === undefined) cluster = await KafkaCluster.start({ overrides: SHORT_SESSIONS });
+  servers = cluster?.bootstrapServers ?? [shared as string];
+});
 afterEach(async () => {
   for (const observer of observers.values()) await (await observer).close();
   observers.clear();
 });
 afterAll(async () => {
   for (const engine of engines) await engine.close();
-  await cluster.close();
+  await cluster?.close();
 });
 
 installTestEngine({
   embedded: async (rootDir) => ({ options: { engine: 'kafka', kafka: optionsOf(rootDir) } }),
   standalone: async (rootDir) => ({
     env: { MMMQ_BROKER_ENGINE: 'kafka' },
-    config: `  kafka: ${JSON.stringify({
-      'bootstrap-servers': cluster.bootstrapServers,
-      'security-profile': 'local-plaintext-v1',
-      engine: { namespace: namespaceOf(rootDir), 'session-timeout-ms': SESSION_TIMEOUT_MS },
-    })}\n`,
+    settings: {
+      kafka: {
+        'bootstrap-servers': servers,
+        'security-profile': 'local-plaintext-v1',
+        engine: { namespace: namespaceOf(rootDir), 'session-timeout-ms': SESSION_TIMEOUT_MS },
+      },
+    },
   }),
   created: (engine) => void engines.push(engine),
   observer(rootDir) {

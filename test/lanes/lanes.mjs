@@ -7,6 +7,25 @@ const DAMAGE_FILES = ['src/cli/repair.command.spec.ts'];
 const POSTGRES_SPECS = 'test/**/*.postgres.spec.ts';
 const KAFKA_SPECS = 'test/**/*.kafka.spec.ts';
 
+/** Specs that take about a minute or more. Their lanes start them first. */
+export const SLOW_SPECS = [
+  'bench/bench',
+  'cluster/cluster.kafka',
+  'cluster/cluster.postgres',
+  'crash/disk-queue',
+  'crash/kill',
+  'crash/sweep',
+  'deploy/image',
+  'inbox/transfers.postgres',
+  'kafka/cdc.kafka',
+  'kafka/consumer-transfers.kafka',
+  'kafka/producer-chaos.kafka',
+  'kafka/security.kafka',
+  'kafka/whole-path.kafka',
+  'package/nest-majors',
+  'package/package',
+].map((name) => `test/${name}.spec.ts`);
+
 /** End-to-end specs that use a data directory, and no process that the memory engine would have to outlive. */
 const EMBEDDED_E2E = [
   'admin-api',
@@ -34,13 +53,9 @@ const OTHER_E2E = [
   'tracing',
 ];
 
-/** Each spec starts its own Kafka, so the others run on it only with MMMQ_TEST_ALL_E2E=1. */
-const KAFKA_E2E = ['delayed', 'delivery-batch', 'publish-batch'];
-
 /** The end-to-end specs whose subject is not files, which run again on an engine. See test/support/test-engine.ts. */
 export function e2eSpecsOn(engine) {
-  const all = [...EMBEDDED_E2E, ...(engine === 'memory' ? [] : OTHER_E2E)];
-  const names = engine === 'kafka' && process.env.MMMQ_TEST_ALL_E2E !== '1' ? KAFKA_E2E : all;
+  const names = [...EMBEDDED_E2E, ...(engine === 'memory' ? [] : OTHER_E2E)];
   return names.map((name) => `test/e2e/${name}.spec.ts`);
 }
 
@@ -87,8 +102,8 @@ export const LANES = {
     builds: ['package'],
     needs: ['postgres', 'kafka'],
     engine: 'kafka',
-    // A cluster needs both cores.
-    workers: 1,
+    // Each worker may run three JVMs.
+    workers: 2,
   },
 };
 

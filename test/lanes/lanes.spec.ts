@@ -3,8 +3,8 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
-import { LANES } from './lanes.mjs';
-import { countsOf, NOT_RUN, summaryOf } from './results.mjs';
+import { LANES, SLOW_SPECS } from './lanes.mjs';
+import { countsOf, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
 
 const ROOT = join(import.meta.dirname, '../..');
 const GENERATED = /^(\..*|node_modules|dist|reports)$/;
@@ -35,6 +35,7 @@ describe('the test lanes', () => {
       .map((spec) => ({ spec: relative(ROOT, spec), lanes: listed.filter((path) => path === spec).length }))
       .filter(({ lanes }) => lanes !== 1);
     expect(misplaced).toEqual([]);
+    expect(SLOW_SPECS.filter((spec) => !specs.includes(join(ROOT, spec)))).toEqual([]);
   });
 
   it('each have an npm script', async () => {
@@ -57,6 +58,31 @@ describe('the summary of a run', () => {
     expect(countsOf(results, 0)).toEqual({ passed: 5, failed: 0, skipped: 1 });
     expect(countsOf({ ...results, numFailedTests: 2, numRuntimeErrorTestSuites: 1 }, 1).failed).toBe(3);
     expect(countsOf(results, 1).failed).toBe(1);
+  });
+
+  it('names each failed test with its reason, and a spec that did not load', () => {
+    const stack = '\n    at until (test/until.ts:1:1)\n    at test (test/a.spec.ts:7:1)';
+    const assertionResults = [
+      { status: 'passed', fullName: 'a log opens', failureMessages: [] },
+      { status: 'failed', fullName: 'a log closes', failureMessages: [`\u001b[31mReceived: 6\u001b[39m\n${stack}`] },
+    ];
+    const testResults = [
+      { name: '/repo/test/a.spec.ts', status: 'failed', message: '', assertionResults },
+      { name: '/repo/test/b.spec.ts', status: 'failed', message: 'Cannot find module', assertionResults: [] },
+      { name: '/repo/test/c.spec.ts', status: 'passed', message: '', assertionResults: [] },
+    ];
+    const failures = failuresOf({ testResults }, '/repo');
+    expect(
+      summaryOf([{ name: 'quick', seconds: 3, ...NOT_RUN, failures }])
+        .split('\n')
+        .slice(0, -2),
+    ).toEqual([
+      'failed: quick test/a.spec.ts: a log closes',
+      'failed:   Received: 6',
+      'failed:       at test (test/a.spec.ts:7:1)',
+      'failed: quick test/b.spec.ts',
+      'failed:   Cannot find module',
+    ]);
   });
 
   it('names what a lane is missing, and ends with the total', () => {

@@ -10,7 +10,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
 import { LANES } from './lanes.mjs';
-import { countsOf, NOT_RUN, summaryOf } from './results.mjs';
+import { countsOf, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
 import { build, NEEDS, ROOT } from './setup.mjs';
 
 /** Jest's default leaves one core idle, which is half of a small machine. The limit bounds memory and connections. */
@@ -36,7 +36,8 @@ async function runJest(name, workers, env, jestArguments) {
   );
   const [exitCode, signal] = await once(jest, 'exit');
   if (!existsSync(resultsFile)) throw new Error(`Jest ended with ${signal ?? exitCode} and wrote no results`);
-  return countsOf(JSON.parse(readFileSync(resultsFile, 'utf8')), exitCode);
+  const results = JSON.parse(readFileSync(resultsFile, 'utf8'));
+  return { ...countsOf(results, exitCode), failures: failuresOf(results, ROOT) };
 }
 
 async function runLane(name, jestArguments) {

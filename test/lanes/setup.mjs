@@ -53,10 +53,13 @@ export const NEEDS = {
     return {};
   },
 
+  /** One broker for the end-to-end specs, which use a namespace each. The other specs start their own. */
   async kafka() {
     build('kafka');
     const { prepareClassArchive } = await import('../kafka-cluster/dist/class-archive.js');
     await prepareClassArchive();
-    return {};
+    const { KafkaCluster } = await import('../kafka-cluster/dist/kafka-cluster.js');
+    const cluster = await KafkaCluster.start({ overrides: { 'group.min.session.timeout.ms': '1000' } });
+    return { env: { MMMQ_TEST_KAFKA_SERVER: cluster.bootstrapServers[0] }, stop: () => cluster.close() };
   },
 };

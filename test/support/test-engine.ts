@@ -11,8 +11,8 @@ import { fileEngine, readAll, readTexts } from './file-engine.js';
 export interface TestEngine {
   /** What an embedded broker on this store needs: more options, or an engine. */
   embedded(rootDir: string): Promise<{ readonly options?: BrokerOptions; readonly engine?: Engine }>;
-  /** The variables of a standalone broker on this store, and YAML to append to the `mmmq` group of its settings. */
-  standalone?(rootDir: string): Promise<{ readonly env: Record<string, string>; readonly config?: string }>;
+  /** The variables of a standalone broker on this store, and what to add to the `mmmq` group of its settings. */
+  standalone?(rootDir: string): Promise<{ readonly env: Record<string, string>; readonly settings?: object }>;
   /** Reports an embedded broker's engine. A failed startup or a spec's own `afterAll` leaves it open too long. */
   created?(engine: Engine): void;
   /** An open engine that shows the current content of the store. The setup closes it. */
