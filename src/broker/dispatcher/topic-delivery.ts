@@ -68,6 +68,8 @@ export interface AsLane {
   readonly counters: WorkerCounters;
   /** Replaces the commit of the checkpoint. */
   commit(): Promise<void>;
+  /** Wraps each try to write the dead letter, so that the lane holds no permit between the tries. */
+  tryDeadLetter<T>(write: () => Promise<T>): Promise<T>;
 }
 
 /** Why a message is given up. `cause` is written by the broker and is safe to log. */
@@ -271,8 +273,10 @@ export class TopicDelivery {
       await this.commit(offset + 1, 'passed');
       return;
     }
-    const outcome = await this.retrier.forever('cannot write the dead letter', () =>
-      this.writeDeadLetter(offset, rejection),
+    const write = (): Promise<Outcome> => this.writeDeadLetter(offset, rejection);
+    const outcome = await this.retrier.forever(
+      'cannot write the dead letter',
+      () => this.lane?.tryDeadLetter(write) ?? write(),
     );
     await this.commit(offset + 1, outcome);
   }

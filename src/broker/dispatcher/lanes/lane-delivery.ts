@@ -5,7 +5,7 @@ import { MessageSender } from '../message.sender.js';
 import { isHalted } from '../orders.js';
 import { Retrier, type Retry, type RetryingWorker } from '../retrier.js';
 import type { StuckHead, WorkerCounters } from '../subscription.js';
-import { TopicDelivery, type DeliveryDependencies } from '../topic-delivery.js';
+import { TopicDelivery, type AsLane, type DeliveryDependencies } from '../topic-delivery.js';
 import type { LaneReader } from './lane-reader.js';
 import type { Lane } from './lane-table.js';
 
@@ -34,6 +34,9 @@ export class LaneDelivery implements RetryingWorker {
   isQuiet = false;
   private readonly sender: MessageSender;
   private readonly delivery: TopicDelivery;
+  /** The permit that it holds. A resend holds one of each kind. */
+  private permit: 'first' | 'resend' | undefined;
+  private isSkipping = false;
 
   constructor(
     private readonly deps: DeliveryDependencies,
@@ -44,7 +47,12 @@ export class LaneDelivery implements RetryingWorker {
     this.offset = lane.head;
     this.sender = new MessageSender(deps);
     this.retrier = new Retrier(this, deps.dispatcher.backoff, deps.runtime);
-    const asLane = { offset: lane.head, counters: owner.counters, commit: () => owner.commitHead(lane) };
+    const asLane: AsLane = {
+      offset: lane.head,
+      counters: owner.counters,
+      commit: () => owner.commitHead(lane),
+      tryDeadLetter: (write) => this.tryDeadLetter(write),
+    };
     this.delivery = new TopicDelivery(deps, this.sender, this.retrier, asLane);
   }
 
@@ -82,15 +90,15 @@ export class LaneDelivery implements RetryingWorker {
    * @throws {Superseded} if an order arrived during an attempt
    */
   async run(): Promise<void> {
-    const { permits, resendPermits } = this.deps.group;
+    this.permit = 'first';
+    this.isSkipping = false;
     for (let run = 1; ; run += 1) {
       let retry: Retry | undefined;
       try {
         retry = await this.attempt(run);
       } finally {
         this.sender.releaseMessages();
-        permits.release();
-        if (run > 1) resendPermits.release();
+        this.releasePermit();
       }
       if (retry === undefined) return;
       await this.retrier.afterAttempt(retry);
@@ -100,6 +108,7 @@ export class LaneDelivery implements RetryingWorker {
 
   /** Makes a dead letter of the message without another attempt. */
   skip(): Promise<void> {
+    this.isSkipping = true;
     return this.delivery.skip(this.offset);
   }
 
@@ -120,13 +129,32 @@ export class LaneDelivery implements RetryingWorker {
     return await this.delivery.attempt(this.offset);
   }
 
+  /** A dead letter that cannot be written waits like a resend, so that it does not stop the other keys and topics. */
+  private async tryDeadLetter<T>(write: () => Promise<T>): Promise<T> {
+    // An order or a shutdown ends the wait for a permit. The write then goes ahead, as that of a skip does.
+    if (this.permit === undefined && !this.isSkipping) await this.acquireForResend();
+    try {
+      return await write();
+    } catch (error) {
+      this.releasePermit();
+      throw error;
+    }
+  }
+
+  private releasePermit(): void {
+    const { permits, resendPermits } = this.deps.group;
+    if (this.permit !== undefined) permits.release();
+    if (this.permit === 'resend') resendPermits.release();
+    this.permit = undefined;
+  }
+
   /** Resends get at most half of the permits, so that failing keys cannot crowd out the others. */
   private async acquireForResend(): Promise<boolean> {
     const { permits, resendPermits } = this.deps.group;
     const options = { signal: this.owner.waits };
     if ((await resendPermits.acquireUpTo(1, options)) === 0) return false;
-    if ((await permits.acquireUpTo(1, options)) === 1) return true;
-    resendPermits.release();
-    return false;
+    if ((await permits.acquireUpTo(1, options)) === 1) this.permit = 'resend';
+    else resendPermits.release();
+    return this.permit !== undefined;
   }
 }

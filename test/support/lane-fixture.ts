@@ -1,0 +1,64 @@
+import { afterEach, beforeAll, beforeEach } from '@jest/globals';
+import { Logger } from '@nestjs/common';
+import type { DispatcherOptions } from '../../src/broker/dispatcher/index.js';
+import type { Orders } from '../../src/broker/dispatcher/orders.js';
+import { MemoryEngine } from './memory-engine.js';
+import { REPLIES, ScriptedDispatcher, type Script } from './scripted-dispatcher.js';
+
+/** A consumer that is busy for one key and acknowledges the others. */
+export function failing(bad: string): Script {
+  return ({ key }) => (key === bad ? REPLIES.busy : REPLIES.ack);
+}
+
+/** Gives each test a new memory engine, and stops the dispatcher that the test starts on it. */
+export class LaneFixture {
+  engine = new MemoryEngine();
+  private running: ScriptedDispatcher | undefined;
+
+  constructor() {
+    beforeAll(() => Logger.overrideLogger(false));
+    beforeEach(() => {
+      this.engine = new MemoryEngine();
+    });
+    afterEach(() => this.running?.dispatcher.stop());
+  }
+
+  /** The log of the topic `t`. */
+  get log() {
+    return this.engine.logs.get('t')!;
+  }
+
+  /** Starts a dispatcher, by default with `order: key`, and does not wait for it to settle. */
+  async launch(options: DispatcherOptions = {}, script?: Script, orders?: Orders): Promise<ScriptedDispatcher> {
+    await this.engine.open();
+    this.running = new ScriptedDispatcher(this.engine, { order: 'key', ...options }, script);
+    if (orders !== undefined) this.running.run.follow(orders);
+    return this.running;
+  }
+
+  async start(options?: DispatcherOptions, script?: Script, orders?: Orders): Promise<ScriptedDispatcher> {
+    const scripted = await this.launch(options, script, orders);
+    await scripted.settle();
+    return scripted;
+  }
+
+  /** Stops the dispatcher, and replaces the engine with one that has the same stored data. */
+  async stop(): Promise<void> {
+    await this.running?.dispatcher.stop();
+    this.engine = this.engine.restarted();
+  }
+
+  async restart(options?: DispatcherOptions, script?: Script): Promise<ScriptedDispatcher> {
+    await this.stop();
+    return await this.start(options, script);
+  }
+
+  async follow(orders: Orders): Promise<void> {
+    this.running?.run.follow(orders);
+    await this.running?.settle();
+  }
+
+  breakReadsOf(broken: number): void {
+    this.engine.faults.read = (_topic, offset) => (offset === broken ? Promise.reject(new Error('EIO')) : undefined);
+  }
+}
