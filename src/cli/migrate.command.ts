@@ -37,15 +37,17 @@ export function addMigrateCommand(
         await terminal.print(json ? formatJson({ source: rootDir, wasMoved }, 2) : formatLines([line]));
         return;
       }
+      const warn = (message: string): void => terminal.note(`mmmq: ${message}`);
       const report = await migrate({
         fileSystem,
         rootDir,
         newTarget: await configuredTarget(
           process.cwd(),
           config === undefined ? env : { ...env, MMMQ_CONFIG_FILE: config },
+          warn,
         ),
         progress: terminal.progress === NO_PROGRESS ? progressInLines(terminal) : terminal.progress,
-        warn: (message) => terminal.note(`mmmq: ${message}`),
+        warn,
       });
       await terminal.print(json ? formatJson(report, 2) : formatLines(linesOf(report)));
       setExitCode((report.moved?.corrupt ?? 0) > 0 ? ExitCode.FINDINGS : ExitCode.OK);

@@ -4,6 +4,7 @@ import type { Checkpoint, LogEntry, ReadLimits } from './engine.port.js';
 /**
  * The store of an engine, as `mmmq migrate` fills it from a data directory. The command can be killed between any two
  * calls or during one, and then starts again with {@link begin}. No node serves the copy before {@link finish}.
+ * After any run has finished, the methods that change the copy throw.
  *
  * Every method throws an `MmmqError` that says what to do, and that contains no secret.
  */
@@ -16,6 +17,8 @@ export interface MigrationTarget {
    * @throws {MmmqError} if the store has other data or running nodes, or is reserved for another source
    */
   begin(source: MigrationSource): Promise<'unfinished' | 'finished'>;
+  /** Connects and looks for the copy of a source, without reserving the store. Only `close` is called afterwards. */
+  find(id: string): Promise<'missing' | 'unfinished' | 'finished'>;
   /** Finds the copy of a topic or an internal log, or creates an empty one that starts at `firstOffset`. */
   log(name: string, firstOffset: number): Promise<MigratedLog>;
   /** Deletes the copy of a log, because the source has changed since an earlier run. Idempotent. */

@@ -1,6 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
+import type { MigrationReport } from '../../src/broker/migration/index.js';
 import type { MigrationTarget } from '../../src/core/index.js';
 import { kafkaEngineSettings, KafkaMigrationTarget } from '../../src/engines/kafka/index.js';
 import { KafkaCluster } from '../kafka-cluster/index.js';
@@ -12,8 +13,6 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { describeMigration } from './migrate.suite.js';
 
-jest.setTimeout(90_000);
-
 const CLI = join(import.meta.dirname, '../../dist/cli/main.js');
 
 let cluster: KafkaCluster;
@@ -21,7 +20,7 @@ const optionsOf = (namespace: string): object => kafkaOptionsOf(cluster.bootstra
 
 beforeAll(async () => {
   cluster = await KafkaCluster.start({ hasFaultProxies: true });
-}, 120_000);
+});
 afterAll(() => cluster.close());
 
 describeMigration('Kafka', () => ({ engine: 'kafka', kafka: optionsOf(newNamespace()) }));
@@ -59,9 +58,11 @@ describe('mmmq migrate', () => {
     await killed.end('SIGKILL');
     fault.end();
 
-    const resumed = spawn(CLI, command);
+    const resumed = spawn(CLI, { cwd, arguments: ['migrate', 'data', '--json'] });
     expect((await resumed.ended()).code).toBe(0);
-    expect(resumed.output).toMatch(/12000 messages in 1 topic.*\n {2}(5000|10000) of them were copied by an earlier/);
+    expect(resumed.errors).toMatch(/^mmmq: .*replication factor 1/m);
+    const { moved } = JSON.parse(resumed.output) as MigrationReport;
+    expect([moved?.entries, [5000, 10_000]]).toEqual([12_000, expect.arrayContaining([moved?.resumed])]);
     const engine = closedLater(kafkaEngine(optionsOf(namespace)));
     await engine.open();
     expect((await readTexts(await engine.create('t'), 0, 1000)).join()).toBe(texts.join());
@@ -81,6 +82,9 @@ describe('mmmq migrate', () => {
     const namespace = newNamespace();
     const source = { id: 'source', logs: ['a.b', 'a_b'], dispatchers: [] };
     await expect(targetOf(namespace).begin(source)).rejects.toThrow('both a.b and a_b');
+    await expect(targetOf(namespace).begin({ ...source, logs: ['dlq.a.b'], dispatchers: ['a_b'] })).rejects.toThrow(
+      'both dlq.a.b and the dead letters of dispatcher a_b',
+    );
     const engine = closedLater(kafkaEngine(optionsOf(namespace)));
     await engine.open();
     await expect(targetOf(namespace).begin({ ...source, logs: [] })).rejects.toThrow('has running nodes');

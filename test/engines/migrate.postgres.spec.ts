@@ -1,7 +1,13 @@
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Client } from 'pg';
-import { fileEngine } from '../support/file-engine.js';
+import { migrate } from '../../src/broker/migration/index.js';
+import { NO_PROGRESS } from '../../src/broker/storage/offline/index.js';
+import { NodeFileSystem } from '../../src/common/file-system/index.js';
+import { PostgresMigrationTarget } from '../../src/engines/postgres/index.js';
+import { copyFixture, readFixture, type Topics } from '../compatibility/fixture.js';
+import { fileEngine, readTexts } from '../support/file-engine.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
@@ -24,6 +30,34 @@ describeMigration('PostgreSQL', () => ({ engine: 'postgres', postgres: postgresO
 describe('mmmq migrate', () => {
   const spawn = nodeProcesses();
   const temporaryDirectory = temporaryDirectories();
+
+  it('moves a directory that version 0.1.0 left after a kill, and reports an invalid checkpoint', async () => {
+    const { topics, checkpoints } = readFixture<{
+      topics: Topics;
+      checkpoints: Record<string, Record<string, number>>;
+    }>('data-directory.json');
+    const rootDir = await copyFixture('data-directory', await temporaryDirectory());
+    await writeFile(join(rootDir, 'order.created/checkpoints/torn.checkpoint'), 'abc');
+    const [options, warnings] = [postgresOptions(url, newSchemaName()), [] as string[]];
+    await migrate({
+      fileSystem: new NodeFileSystem(),
+      rootDir,
+      newTarget: () => new PostgresMigrationTarget(options),
+      progress: NO_PROGRESS,
+      warn: (message) => warnings.push(message),
+    });
+    expect(warnings).toContainEqual(expect.stringMatching(/dispatcher torn .*order.created.* offset 0/));
+    const engine = postgresEngine(options);
+    try {
+      const copied = { topics: {} as Record<string, unknown>, checkpoints: {} as typeof checkpoints };
+      for (const log of await engine.open()) copied.topics[log.topic] = await readTexts(log);
+      for (const { dispatcher, topic, nextOffset } of await engine.checkpoints())
+        (copied.checkpoints[dispatcher] ??= {})[topic] = nextOffset;
+      expect(copied).toEqual({ topics, checkpoints: { ...checkpoints, torn: { 'order.created': 0 } } });
+    } finally {
+      await engine.close();
+    }
+  });
 
   it('resumes after a kill in the middle of a topic', async () => {
     const [cwd, schema] = [await temporaryDirectory(), newSchemaName()];

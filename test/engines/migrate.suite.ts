@@ -80,18 +80,19 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
 
     const onFiles = (): Engine => closedLater(fileEngine(rootDir, { segmentMaxBytes: 200 }).engine);
     const onTarget = (): Engine => closedLater(shared.engine());
-    const closedLater = (engine: Engine): Engine => (stops.push(() => engine.close()), engine);
+    const newTarget = (): MigrationTarget => closedLater(shared.migrationTarget());
+    const closedLater = <T extends { close(): Promise<void> }>(each: T): T => (stops.push(() => each.close()), each);
 
     function run(
       change: (target: MigrationTarget) => void = () => undefined,
       progress: Progress = NO_PROGRESS,
     ): Promise<MigrationReport> {
-      const newTarget = (): MigrationTarget => {
+      const changedTarget = (): MigrationTarget => {
         const target = shared.migrationTarget();
         change(target);
         return target;
       };
-      return migrate({ fileSystem, rootDir, newTarget, progress, warn: () => undefined });
+      return migrate({ fileSystem, rootDir, newTarget: changedTarget, progress, warn: () => undefined });
     }
 
     async function interruptedAt(method: 'writeState' | 'finish'): Promise<void> {
@@ -108,7 +109,8 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
       await engine.open();
       for (const topic of ['damaged', 'trimmed', 'purged', '@audit'])
         for (const from of [0, 10, 20]) await (await engine.create(topic)).append(payloads(from, from + 10));
-      await (await engine.create('binary')).append([Buffer.from([0, 255, 128])]);
+      await (await engine.create('dlq.binary')).append([Buffer.from([0, 255, 128])]);
+      await (await engine.create('dlq.binary')).commit('alerts', 1);
       await engine.create('empty');
       await (await engine.create('trimmed')).trim(20);
       await (await engine.create('purged')).trim(30);
@@ -131,8 +133,8 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
       const [expected, files] = [await contentOf(onFiles()), await filesOf(rootDir)];
       const progress = new RecordingProgress();
       const { moved } = await run(undefined, progress);
-      expect(moved).toMatchObject({ topics: 5, internalLogs: 1, corrupt: 1, resumed: 0, checkpoints: 2 });
-      expect(progress.parts).toEqual([expect.stringMatching(/^\d{4} of \d{4} bytes$/)]);
+      expect(moved).toMatchObject({ topics: 5, internalLogs: 1, corrupt: 1, resumed: 0, checkpoints: 3 });
+      expect(progress.parts).toEqual([expect.stringMatching(/^(\d{4}) of \1 bytes$/)]);
       expect([await contentOf(onTarget()), await filesOf(rootDir)]).toEqual([expected, files]);
       const engine = onTarget();
       await engine.open();
@@ -195,8 +197,52 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
       };
       await expect(run(corrupting)).rejects.toThrow('differs from the data directory');
       const expected = await contentOf(onFiles());
-      await run();
+      const progress = new RecordingProgress();
+      await run(undefined, progress);
       expect(await contentOf(onTarget())).toEqual(expected);
+      expect(progress.parts).toEqual([expect.stringMatching(/^(\d{4}) of \1 bytes$/)]);
+    });
+
+    it('keeps a moved directory marked, and the store free, if the store has lost the copy', async () => {
+      const target = newTarget();
+      await writeFile(join(rootDir, '.mmmq.migration'), 'source\n');
+      await writeFile(join(rootDir, '.mmmq.moved'), `${target.description}\n`);
+      await expect(run()).rejects.toThrow(/no longer has the copy.*--undo/);
+      await expect(onFiles().open()).rejects.toThrow('was moved');
+      expect(await target.begin({ id: 'other', logs: [], dispatchers: [] })).toBe('unfinished');
+    });
+
+    it('changes nothing once a run on a copy of the directory has finished', async () => {
+      const [late, first] = [newTarget(), newTarget()];
+      const source = { id: 'source', logs: ['t'], dispatchers: [] };
+      await late.begin(source);
+      const log = await late.log('t', 0);
+      await first.begin(source);
+      await first.finish();
+      for (const change of [
+        () => log.append([{ offset: 0, payload: Buffer.from('a') }]),
+        () => late.writeState({ checkpoints: [], control: [], controlVersion: 0 }),
+        () => late.discard('t'),
+        () => late.log('u', 0),
+      ])
+        await expect(change()).rejects.toThrow('has finished');
+    });
+
+    it('gives a store to only one of two directories', async () => {
+      const begun = await Promise.allSettled(
+        ['a', 'b'].map((id) => newTarget().begin({ id, logs: [], dispatchers: [] })),
+      );
+      expect(begun.flatMap((each) => (each.status === 'rejected' ? [String(each.reason)] : []))).toEqual([
+        expect.stringContaining('unused'),
+      ]);
+    });
+
+    it('rejects a store that has control entries but no topic', async () => {
+      const engine = onTarget();
+      await engine.open();
+      await engine.control.put('schedule/nightly', {});
+      await engine.close();
+      await expect(run()).rejects.toThrow('already has data');
     });
 
     it('can be undone, and never writes into a store that is in use', async () => {

@@ -1,12 +1,18 @@
+import { Logger } from '@nestjs/common';
 import { ErrorCode, type MigrationTarget, MmmqError } from '../../core/index.js';
 import { loadSharedEngine } from '../engine/index.js';
 import { loadSettings } from '../settings/index.js';
 
-/** Reads the settings as the standalone broker does, so the copy goes where the nodes will look for it. */
+/**
+ * Reads the settings as the standalone broker does, so the copy goes where the nodes will look for it.
+ * @param warn replaces Nest's logger in this process, because that one writes to standard output, into the report
+ */
 export async function configuredTarget(
   cwd: string,
   env: Readonly<Record<string, string | undefined>>,
+  warn: (message: string) => void,
 ): Promise<() => MigrationTarget> {
+  Logger.overrideLogger({ log: () => undefined, warn, error: warn });
   const shared = await loadSharedEngine(loadSettings({ cwd, env }).broker);
   if (shared !== undefined) return () => shared.migrationTarget();
   throw new MmmqError(

@@ -18,12 +18,16 @@ export interface LogCopyResult {
 
 /** Copies one log, and then reads the copy back and compares every byte. */
 export class LogCopy {
-  /** @param onProgress called with the size of the entries of each batch that is copied or compared */
+  private unreportedBytes: number;
+
+  /** @param onProgress called for each batch that is copied or compared; the sizes add up to twice that of the log */
   constructor(
     private readonly source: TopicLog,
     private readonly target: MigrationTarget,
     private readonly onProgress: (bytes: number) => void,
-  ) {}
+  ) {
+    this.unreportedBytes = 2 * source.usage.bytes;
+  }
 
   /** @throws {MmmqError} CORRUPT if even a new copy differs */
   async run(): Promise<LogCopyResult> {
@@ -33,7 +37,11 @@ export class LogCopy {
       const copy = await this.target.log(topic, firstOffset);
       const copied = nextOffset - copy.nextOffset;
       const corrupt = copy.firstOffset === firstOffset && copied >= 0 ? await this.complete(copy) : undefined;
-      if (corrupt !== undefined) return { copied, corrupt };
+      if (corrupt !== undefined) {
+        // The size of a corrupt entry is unknown.
+        this.report(this.unreportedBytes);
+        return { copied, corrupt };
+      }
       if (isRepeat) {
         const problem = `the copy of ${topic} in ${this.target.description} differs from the data directory`;
         throw new MmmqError(
@@ -55,7 +63,7 @@ export class LogCopy {
       if (!(await isCopied(entries, copy))) return undefined;
       corrupt += entries.filter(({ payload }) => payload === undefined).length;
       // What an earlier run copied counts as copied too.
-      this.onProgress(sizeOf(entries.filter(({ offset }) => offset < resumedAt)));
+      this.report(sizeOf(entries.filter(({ offset }) => offset < resumedAt)));
     }
     return corrupt;
   }
@@ -64,9 +72,16 @@ export class LogCopy {
     for (let next = from; next < this.source.nextOffset;) {
       const entries = await this.source.read(next, BATCH);
       yield entries;
-      this.onProgress(sizeOf(entries));
+      this.report(sizeOf(entries));
       next += entries.length;
     }
+  }
+
+  /** A log that is copied again must not take the progress past its share. */
+  private report(bytes: number): void {
+    const counted = Math.min(bytes, this.unreportedBytes);
+    this.unreportedBytes -= counted;
+    this.onProgress(counted);
   }
 }
 

@@ -91,12 +91,20 @@ async function wasFinished(notes: DirectoryNotes, { rootDir, newTarget }: Migrat
   const movedTo = await notes.read(MOVED_FILE_NAME);
   if (movedTo === undefined) return false;
   const target = newTarget();
+  const undo = `first run "npx mmmq migrate ${shellWord(rootDir)} --undo"`;
   try {
     if (movedTo !== '' && movedTo !== target.description) {
-      const remedy = `to move it elsewhere, first run "npx mmmq migrate ${shellWord(rootDir)} --undo"`;
+      const remedy = `to move it elsewhere, ${undo}`;
       throw new MmmqError(ErrorCode.INVALID_VALUE, `${rootDir} was already moved to ${movedTo}; ${remedy}`);
     }
-    if ((await target.begin({ id: await idOf(notes), logs: [], dispatchers: [] })) === 'finished') return true;
+    const found = await target.find(await idOf(notes));
+    if (found === 'finished') return true;
+    // The copy may be in use on another server with this address, and a new one would deliver old messages again.
+    if (found === 'missing') {
+      const problem = `${rootDir} was moved to ${target.description}, which no longer has the copy`;
+      const remedy = `check that this is the right server; to copy the directory again, ${undo}`;
+      throw new MmmqError(ErrorCode.INVALID_VALUE, `${problem}; ${remedy}`);
+    }
   } finally {
     await target.close();
   }
@@ -142,7 +150,7 @@ async function copy(
   } finally {
     progress.end();
   }
-  const { checkpoints, control } = await copyState(source, target);
+  const { checkpoints, control } = await copyState(source, target, options.warn);
   const internalLogs = logs.filter(({ topic }) => isInternalLog(topic)).length;
   return {
     topics: logs.length - internalLogs,

@@ -2,6 +2,7 @@ import { Logger } from '@nestjs/common';
 import {
   deadLetterTopic,
   ErrorCode,
+  isConflict,
   isDeadLetterTopic,
   isInternalLog,
   MmmqError,
@@ -64,15 +65,21 @@ export class KafkaMigrationTarget implements MigrationTarget {
 
   async begin(source: MigrationSource): Promise<'unfinished' | 'finished'> {
     this.assertFits(source);
-    await this.client.open();
-    this.opened = new ControlLog(this.client, await this.provisioner.provideControlTopic());
-    await this.control.refresh();
+    await this.open();
     if (this.migration === undefined) await this.reserve(source.id);
-    if (this.migration?.source !== source.id) throw this.occupied('holds the copy of another data directory');
+    if (this.migration?.source !== source.id)
+      throw this.occupied('holds the copy of another data directory, or one from before an --undo');
+    return this.migration.isFinished ? 'finished' : 'unfinished';
+  }
+
+  async find(id: string): Promise<'missing' | 'unfinished' | 'finished'> {
+    await this.open();
+    if (this.migration?.source !== id) return 'missing';
     return this.migration.isFinished ? 'finished' : 'unfinished';
   }
 
   async log(name: string, firstOffset: number): Promise<MigratedLog> {
+    await this.assertUnfinished();
     const partition = await this.provisioner.provide(this.client.names.topicOf(name));
     const { topic, topicId } = partition;
     let entry = this.control.get(TOPIC_PREFIX + name)?.value as TopicEntry | undefined;
@@ -97,6 +104,7 @@ export class KafkaMigrationTarget implements MigrationTarget {
   }
 
   async discard(name: string): Promise<void> {
+    await this.assertUnfinished();
     const topic = this.client.names.topicOf(name);
     this.views.delete(name);
     // A topic that this migration has not announced is not its to delete.
@@ -110,6 +118,7 @@ export class KafkaMigrationTarget implements MigrationTarget {
   }
 
   async writeState({ checkpoints, control, controlVersion }: MigratedState): Promise<void> {
+    await this.assertUnfinished();
     const outdated = this.control
       .entries('')
       .filter(({ key }) => !isEngineKey(key) || key.startsWith(CHECKPOINT_PREFIX));
@@ -146,6 +155,19 @@ export class KafkaMigrationTarget implements MigrationTarget {
     return this.client.close();
   }
 
+  private async open(): Promise<void> {
+    await this.client.open();
+    this.opened = new ControlLog(this.client, await this.provisioner.provideControlTopic());
+    await this.control.refresh();
+  }
+
+  /** A run on a copy of the directory has the same id, and nodes may be using what it has finished. */
+  private async assertUnfinished(): Promise<void> {
+    await this.control.refresh();
+    if (this.migration?.isFinished === true)
+      throw new MmmqError(ErrorCode.LOCKED, `another run has finished the migration to ${this.description}`);
+  }
+
   private assertFits({ logs, dispatchers }: MigrationSource): void {
     const { maxTopics } = this.client.settings;
     const count = logs.filter((name) => !isInternalLog(name) && !isDeadLetterTopic(name)).length;
@@ -153,11 +175,15 @@ export class KafkaMigrationTarget implements MigrationTarget {
       const reason = `${count} topics exceed the limit of ${maxTopics}; raise mmmq.kafka.engine.max-topics`;
       throw new MmmqError(ErrorCode.TOO_MANY_TOPICS, reason);
     }
+    const labelOf = (name: string): string =>
+      logs.includes(name) ? name : `the dead letters of dispatcher ${name.slice(deadLetterTopic('').length)}`;
     const byDottedName = new Map<string, string>();
     for (const name of new Set([...logs, ...dispatchers.map(deadLetterTopic)])) {
       const other = byDottedName.get(name.replaceAll('_', '.'));
       if (other !== undefined) {
-        const reason = `Kafka cannot have both ${other} and ${name}, which differ only in "." and "_"; remove one`;
+        const reason =
+          `Kafka cannot have both ${labelOf(other)} and ${labelOf(name)}, whose names differ only in "." and "_"; ` +
+          'move the directory of a topic away, or delete the checkpoints of a dispatcher';
         throw new MmmqError(ErrorCode.INVALID_VALUE, reason);
       }
       byDottedName.set(name.replaceAll('_', '.'), name);
@@ -170,13 +196,20 @@ export class KafkaMigrationTarget implements MigrationTarget {
     const nodes = new GroupCoordinator(this.client.transport, this.client.names.nodesGroup);
     const hasNodes = async (): Promise<boolean> => (await this.client.call(() => nodes.describe())).members.length > 0;
     if (await hasNodes()) throw this.occupied('has running nodes');
-    await this.control.put({ key: MIGRATION_KEY, value: { source, isFinished: false }, ifVersion: 0 });
+    try {
+      await this.control.put({ key: MIGRATION_KEY, value: { source, isFinished: false }, ifVersion: 0 });
+    } catch (error) {
+      // Another run was first. The caller looks at whose it is.
+      if (isConflict(error)) return;
+      throw error;
+    }
     if (!(await hasNodes())) return;
     await this.control.put({ key: MIGRATION_KEY });
     throw this.occupied('has running nodes');
   }
 
   private async append(view: LogView, entries: readonly LogEntry[]): Promise<void> {
+    await this.assertUnfinished();
     const timestampMs = Date.now();
     const records = entries.map(({ payload = null, corruption }) => {
       const headers = corruption === undefined ? [] : [[CORRUPT_HEADER, corruption] as const];

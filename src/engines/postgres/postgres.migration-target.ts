@@ -31,7 +31,8 @@ export class PostgresMigrationTarget implements MigrationTarget {
       { text: 'SELECT remove_nodes(NULL)' },
       {
         text: `UPDATE cluster SET import_id = $1, is_importing = true
-          WHERE import_id IS NULL AND NOT EXISTS (SELECT FROM nodes) AND NOT EXISTS (SELECT FROM topics)`,
+          WHERE import_id IS NULL AND NOT EXISTS (SELECT FROM nodes) AND NOT EXISTS (SELECT FROM topics)
+            AND NOT EXISTS (SELECT FROM control WHERE value IS NOT NULL)`,
         values: [id],
       },
       { text: 'SELECT import_id, is_importing, EXISTS (SELECT FROM nodes) FROM cluster' },
@@ -45,6 +46,14 @@ export class PostgresMigrationTarget implements MigrationTarget {
         ? `has running nodes in schema ${schema}; stop them, or ${remedy}`
         : `already has data in schema ${schema}; ${remedy}, or drop the schema if you do not need its data`,
     );
+  }
+
+  async find(id: string): Promise<'missing' | 'unfinished' | 'finished'> {
+    await prepareSchema(this.database, this.logger);
+    // The lock waits for the last statement of a killed run.
+    const [row] = await this.database.query('SELECT import_id, is_importing FROM cluster FOR UPDATE');
+    if (row?.[0] !== id) return 'missing';
+    return row[1] === 't' ? 'unfinished' : 'finished';
   }
 
   async log(name: string, firstOffset: number): Promise<MigratedLog> {
