@@ -1,9 +1,11 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import type { INestApplication } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
 import { Client } from 'pg';
 import { DelayService } from '../../src/broker/delay/index.js';
 import { OverviewService } from '../../src/broker/management/index.js';
 import { pgTransaction } from '../../src/common/postgres/index.js';
+import { type Engine, ENGINE, MmmqError } from '../../src/core/index.js';
 import {
   type BrokerOptions,
   ErrorCode,
@@ -12,6 +14,7 @@ import {
   TopicQueueService,
   TransactionalPublisher,
 } from '../../src/index.js';
+import { LIBRARIES, Library } from '../outbox/support/libraries/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { MemoryEngine } from '../support/memory-engine.js';
 import { newSchemaName, sql, untilTrue } from '../support/postgres-engine.js';
@@ -25,6 +28,7 @@ const stops: (() => Promise<unknown>)[] = [];
 beforeAll(async () => {
   server = await PostgresServer.start();
   url = await server.createDatabase();
+  await sql(url, 'CREATE TABLE shop_order (id text PRIMARY KEY, item text NOT NULL)');
 });
 beforeEach(() => void (schema = newSchemaName()));
 afterEach(async () => {
@@ -85,6 +89,49 @@ describe("a publish in the application's transaction", () => {
     expect(await stored()).toMatchObject([{ content: 'direct' }, { content: 'quick' }, { ...draft, id }]);
   });
 
+  it.each(Object.entries(LIBRARIES))('commits and rolls back with the rows of %s', async (name, moduleOf) => {
+    const { publisher } = await start();
+    const shop = await Test.createTestingModule({ imports: [moduleOf(url)] }).compile();
+    stops.push(() => shop.close());
+    const library = shop.get(Library);
+    const draft = { topic: 't', content: `? $1 :name ' " \\ \u0000 é 😀` };
+    const failing = library.takeOrder(`${name} 1`, async (transaction) => {
+      await publisher.publish(transaction, { topic: 't', content: 'rolled back' });
+      throw new Error('declined');
+    });
+    await expect(failing).rejects.toThrow('declined');
+    await expect(publisher.publish(library.outside(), draft)).rejects.toThrow(/no open transaction|outside a trans/);
+    await library.takeOrder(`${name} 2`, (transaction) => publisher.publish(transaction, draft));
+    await untilDrained();
+    expect(await contents()).toEqual([draft.content]);
+    expect(await sql(url, 'DELETE FROM shop_order RETURNING id')).toEqual([[`${name} 2`]]);
+  });
+
+  it('keeps its order if the ids of its topic cannot be read at first', async () => {
+    const { app, publisher } = await start();
+    const log = await app.get<Engine>(ENGINE).create('t');
+    const failure = new MmmqError(ErrorCode.IO, 'no response');
+    jest.spyOn(log, 'tailOffset').mockRejectedValueOnce(failure).mockRejectedValueOnce(failure);
+    await commit(publisher, { topic: 't', content: 1 }, { topic: 't', content: 2 });
+    await untilDrained();
+    expect(await contents()).toEqual([1, 2]);
+  });
+
+  it('keeps its order if one of its appends fails', async () => {
+    const { app, publisher } = await start();
+    const first = { topic: 't', id: 'a', content: 1 };
+    await app.get(TopicQueueService).append(messageOf(first));
+    await sql(
+      url,
+      `CREATE SEQUENCE ${schema}.inserts;
+      ALTER TABLE ${schema}.messages ADD CHECK (nextval('${schema}.inserts') > 1) NOT VALID`,
+    );
+    // The lookup of the duplicate puts the other two into separate appends.
+    await commit(publisher, { topic: 't', content: 2 }, first, { topic: 't', content: 3 });
+    await untilDrained();
+    expect(await contents()).toEqual([1, 2, 3]);
+  });
+
   it('keeps its order on two nodes, and is stored once', async () => {
     const nodes = [await start(), await start()];
     const numbers = Array.from({ length: 2500 }, (_, index) => index);
@@ -132,6 +179,25 @@ describe("a publish in the application's transaction", () => {
     expect(await problems()).toEqual([]);
   });
 
+  it('is kept for an operator if a direct publish with its id is stored at the same time', async () => {
+    const { app, publisher } = await start();
+    const log = await app.get<Engine>(ENGINE).create('t');
+    const topicQueues = app.get(TopicQueueService);
+    const appendAll = jest.spyOn(topicQueues, 'appendAll');
+    const append = log.append.bind(log);
+    const held = jest.spyOn(log, 'append').mockImplementationOnce(async (...args) => {
+      await untilTrue(() => appendAll.mock.calls.length > 0);
+      return append(...args);
+    });
+    const direct = topicQueues.append(messageOf({ topic: 't', id: 'a', content: 1 }));
+    await untilTrue(() => held.mock.calls.length > 0);
+    await commit(publisher, { topic: 't', id: 'a', content: 2 });
+    await direct;
+    await commit(publisher, { topic: 't', content: 3 });
+    await untilDrained();
+    expect([await contents(), await staged()]).toEqual([[1, 3], [expect.stringContaining('offset 0')]]);
+  });
+
   it('can be delayed and cancelled', async () => {
     const { app, publisher } = await start();
     await commit(
@@ -159,6 +225,7 @@ describe("a publish in the application's transaction", () => {
     [{ topic: 'a..b' }, 400],
     [{ content: 'x'.repeat(200) }, 413],
     [{ delayMs: 2000 }, 400],
+    [{ delay: 500 }, 400],
   ])('is rejected before anything is written if it is invalid (%#)', async (fields, status) => {
     const { publisher } = await start({ message: { maxBytes: 200 }, delay: { maxMs: 1000 } });
     const client = await begin();

@@ -24,6 +24,8 @@ export interface StagedReceipt {
   readonly id: string;
 }
 
+const DRAFT_FIELDS = ['topic', 'content', 'id', 'key', 'headers', 'deliverAt', 'delayMs', 'ttlMs', 'lossyContent'];
+
 type MessageWithId = Message & { readonly id: string };
 
 /**
@@ -79,6 +81,9 @@ export class TransactionalPublisher implements OnApplicationBootstrap, OnModuleD
   /** Checks what can be checked before the commit, because a later rejection cannot reach the caller. */
   private checked(draft: MessageDraft): StagedMessage {
     const { topic, delay } = messageOf(draft);
+    const unknown = Object.keys(draft).find((field) => !DRAFT_FIELDS.includes(field));
+    if (unknown !== undefined)
+      throw new PublishRefusedError(400, unknown, `unknown field; expected one of ${DRAFT_FIELDS.join(', ')}`);
     const { id, key, headers, delayMs, ttlMs, content } = draft;
     const deliverAt = types.isDate(draft.deliverAt) ? draft.deliverAt.getTime() : draft.deliverAt;
     const body = JSON.stringify({ topic, id, key, headers, deliverAt, delayMs, ttlMs, content });
@@ -95,13 +100,32 @@ export class TransactionalPublisher implements OnApplicationBootstrap, OnModuleD
 
   private async publishCommitted(messages: readonly Message[]): Promise<PromiseSettledResult<unknown>[]> {
     const [appended, held] = await Promise.all([
-      this.topicQueues.appendAll(messages.filter(({ delay }) => delay === undefined)),
+      this.appendInOrder(messages.filter(({ delay }) => delay === undefined)),
       Promise.allSettled(messages.filter(({ delay }) => delay !== undefined).map((each) => this.delays.hold(each))),
     ]);
     const [immediate, delayed] = [appended.values(), held.values()];
     return messages.map(
       ({ delay }) => (delay === undefined ? immediate : delayed).next().value as PromiseSettledResult<unknown>,
     );
+  }
+
+  /**
+   * If a topic's id window fails to load, `appendAll` tries again for each message, and a later one could overtake an
+   * earlier one. So the windows are loaded first, and a failure holds back all messages of that topic.
+   */
+  private async appendInOrder(messages: readonly Message[]): Promise<PromiseSettledResult<unknown>[]> {
+    const failures = new Map<string, PromiseRejectedResult>();
+    await Promise.all(
+      Array.from(new Map(messages.map((message) => [message.topic, message])), async ([topic, message]) => {
+        try {
+          await (await this.topicQueues.open(topic)).firstCopyOf(message);
+        } catch (reason) {
+          failures.set(topic, { status: 'rejected', reason });
+        }
+      }),
+    );
+    const outcomes = (await this.topicQueues.appendAll(messages.filter(({ topic }) => !failures.has(topic)))).values();
+    return messages.map(({ topic }) => failures.get(topic) ?? (outcomes.next().value as PromiseSettledResult<number>));
   }
 }
 

@@ -4,6 +4,7 @@ import { Loop } from './loop.js';
 import type { Row } from './pipeline.js';
 import { type ControlChange, PostgresControlStore } from './postgres.control-store.js';
 import { type LogContext, PostgresTopicLog } from './postgres.topic-log.js';
+import type { StagedRows } from './staged-rows.js';
 
 export interface FeedListener {
   topicsAdded(logs: readonly PostgresTopicLog[]): void;
@@ -20,6 +21,8 @@ const RETRY_MS = 250;
 const BUSY_FACTOR = 5;
 /** Extends the timeout for a list of all topics. */
 const FULL_POLL_BYTES = 30 * 1024 * 1024;
+/** More than the connections of any pooler. Forgetting a server process only costs a list of all topics. */
+const MAX_BACKENDS = 1000;
 
 /**
  * Follows what all nodes store, with one query per poll however many topics there are. It does not use NOTIFY, which
@@ -27,13 +30,20 @@ const FULL_POLL_BYTES = 30 * 1024 * 1024;
  */
 export class ChangeFeed implements LogContext {
   readonly control: PostgresControlStore;
-  readonly staged: Map<string, Map<string, string>> = new Map();
+  readonly staged: Map<string, StagedRows> = new Map();
   /** Topics and internal logs by name. */
   readonly logs: Map<string, PostgresTopicLog> = new Map();
   /** In the order of their creation, which is the same on all nodes. */
   readonly topics: PostgresTopicLog[] = [];
   private readonly loop = new Loop(() => this.poll(), RETRY_MS);
   private snapshot: string | null = null;
+  /**
+   * The server processes that are older than the snapshot. Crash recovery keeps the server's start time, and can reuse
+   * transaction ids that the snapshot has passed. But it ends every process, also behind a pooler.
+   */
+  private readonly backends = new Set<string>();
+  /** As of the last response, whereas the database's is set once the data is checked. */
+  private incarnation: string | null | undefined;
   private claimsVersion: string | null | undefined;
 
   constructor(
@@ -59,23 +69,30 @@ export class ChangeFeed implements LogContext {
     return this.loop.stop();
   }
 
-  private async poll(): Promise<number> {
+  private async poll(isFull = this.snapshot === null): Promise<number> {
     const since = this.control.version;
-    const isFull = this.snapshot === null;
-    const statement = { text: 'SELECT * FROM changes($1, $2)', values: [this.snapshot, since] };
+    const values = [isFull ? null : this.snapshot, since];
+    const statement = { text: 'SELECT *, pg_backend_pid() FROM changes($1, $2)', values };
     const [head, ...rows] = await this.database.probe('poll', statement, isFull ? FULL_POLL_BYTES : 0);
     const [, incarnation, snapshot, controlVersion, claimsVersion, staged] = head as Row;
+    const backend = head?.at(-1) as string;
     const topics = rows.filter(([kind]) => kind === 'topic');
-    if (incarnation !== this.database.incarnation) {
-      if (!isFull) {
-        this.snapshot = null;
-        this.listener.serverChanged();
-        return this.poll();
-      }
+    if (this.incarnation !== undefined && incarnation !== this.incarnation) this.listener.serverChanged();
+    this.incarnation = incarnation;
+    const isUnchecked = incarnation !== this.database.incarnation;
+    if (!isFull && (isUnchecked || !this.backends.has(backend))) {
+      const pauseMs = await this.poll(true);
+      // The full poll may have used another connection.
+      this.backends.add(backend);
+      return pauseMs;
+    }
+    if (isUnchecked) {
       this.assertNothingLost(topics, Number(controlVersion));
       this.database.incarnation = incarnation as string;
     }
     this.snapshot = snapshot as string;
+    if (isUnchecked || this.backends.size >= MAX_BACKENDS) this.backends.clear();
+    this.backends.add(backend);
     const hasGrown = this.applyTopics(topics);
     this.control.catchUp(since, Number(controlVersion), rows.filter(([kind]) => kind === 'control').map(changeOf));
     if (claimsVersion !== this.claimsVersion) this.listener.claimsChanged();

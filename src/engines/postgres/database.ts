@@ -51,6 +51,11 @@ export class Database {
     if (this.outage !== undefined) throw new MmmqError(ErrorCode.IO, this.outage);
   }
 
+  /** Logs a failure of background work, unless an outage explains it. */
+  warn(problem: string): void {
+    if (this.outage === undefined && !this.isClosed) this.logger.warn(`${problem}; retrying`);
+  }
+
   query(text: string, values: readonly Value[] = [], options: CallOptions = {}): Promise<Row[]> {
     return this.transaction([{ text, values }], options);
   }
@@ -73,7 +78,8 @@ export class Database {
   async probe(watcher: Watcher, statement: Statement, bytes = 0): Promise<Row[]> {
     if (this.isClosed) this.assertAvailable();
     const timeoutMs = this.timeoutOf(bytes);
-    const run = (): Promise<Row[]> => this.watch.run([this.prelude(timeoutMs), statement], timeoutMs, false);
+    const statements = [this.prelude(timeoutMs), ASSERT_WRITABLE, statement];
+    const run = (): Promise<Row[]> => this.watch.run(statements, timeoutMs, false);
     try {
       // One broken connection is not an outage.
       const rows = await run().catch((error: unknown) => {
@@ -135,6 +141,12 @@ export class Database {
 }
 
 const RESTARTED = 'the database has restarted, and this node has not checked its data yet';
+
+/** A standby that is still catching up would look like a server that has lost commits. */
+const ASSERT_WRITABLE: Statement = {
+  text: `SELECT CASE WHEN pg_catalog.current_setting('transaction_read_only') = 'on'
+    THEN fail('the server is read-only, and the URL must lead to the primary') END`,
+};
 
 /** An ACK needs a synchronous commit. The plans must stay index scans while a new table grows without statistics. */
 const FIXED_SETTINGS = [

@@ -1,5 +1,5 @@
 import { systemClock, WaitEnd } from '../../common/async/index.js';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 
 interface Waiter {
   readonly resolve: () => void;
@@ -16,10 +16,12 @@ export class Loop {
   /**
    * @param task returns the milliseconds until its next run
    * @param retryMs the time until the next run after a failure
+   * @param onFailure called unless the previous run failed for the same reason
    */
   constructor(
     private readonly task: () => Promise<number>,
     private readonly retryMs: number,
+    private readonly onFailure?: (reason: string) => void,
   ) {}
 
   start(): void {
@@ -46,14 +48,18 @@ export class Loop {
   }
 
   private async run(): Promise<void> {
+    let failure: string | undefined;
     while (!this.isStopped) {
       const waiters = this.waiters.splice(0);
       this.pause = new WaitEnd();
       let pauseMs = this.retryMs;
       try {
         pauseMs = await this.task();
+        failure = undefined;
         for (const { resolve } of waiters) resolve();
       } catch (error) {
+        if (failure !== errorMessage(error)) this.onFailure?.(errorMessage(error));
+        failure = errorMessage(error);
         for (const { reject } of waiters) reject(error);
       }
       await systemClock.sleep(pauseMs, this.pause);

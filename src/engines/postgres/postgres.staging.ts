@@ -15,6 +15,7 @@ import {
 import { textArray } from './array-values.js';
 import { Loop } from './loop.js';
 import type { LogContext } from './postgres.topic-log.js';
+import { StagedRows } from './staged-rows.js';
 
 const ROLE = 'transactions';
 const RETRY_MS = 1000;
@@ -24,16 +25,25 @@ const PASS = { count: 1000, bytes: 8 * 1024 * 1024 };
 
 /** The messages of one queue keep their order. A topic's delayed messages have a queue of their own. */
 const QUEUE = "concat(topic, CASE WHEN is_delayed THEN ' (delayed)' END)";
-const NEXT_ROWS = `SELECT id, queue, is_delayed, encode(body, 'hex') FROM (
+const NEXT_ROWS = `SELECT id, queue, topic, is_delayed, encode(body, 'hex') FROM (
     SELECT *, sum(octet_length(body)) OVER (ORDER BY id) - octet_length(body) AS earlier_bytes FROM (
-      SELECT id, ${QUEUE} AS queue, is_delayed, body FROM staged
+      SELECT id, ${QUEUE} AS queue, topic, is_delayed, body FROM staged
       WHERE rejection IS NULL AND ${QUEUE} <> ALL ($1) ORDER BY id LIMIT ${PASS.count}) first_rows
   ) sized WHERE earlier_bytes < ${PASS.bytes} ORDER BY id`;
 
-interface Waiting<M> {
+/** A direct publish with the same id may have deleted the row in its append, so it is written again if needed. */
+const REJECT = `INSERT INTO staged (id, topic, is_delayed, body, rejection) OVERRIDING SYSTEM VALUE
+  VALUES ($1, $2, $3, $4, $5) ON CONFLICT (id) DO UPDATE SET rejection = $5`;
+
+interface StagedRow {
   readonly rowId: string;
   readonly queue: string;
+  readonly topic: string;
   readonly isDelayed: boolean;
+  readonly body: Buffer;
+}
+
+interface Waiting<M> extends StagedRow {
   readonly message: M;
 }
 
@@ -70,7 +80,8 @@ export class PostgresStaging implements Staging {
   }
 
   drain<M extends CommittedMessage>(publisher: StagedPublisher<M>): Membership {
-    const loop = new Loop(() => this.pass(publisher), RETRY_MS);
+    const warn = (reason: string): void => this.context.database.warn(`cannot publish committed messages: ${reason}`);
+    const loop = new Loop(() => this.pass(publisher), RETRY_MS, warn);
     this.loop = loop;
     loop.start();
     return { leave: () => this.stop() };
@@ -114,11 +125,12 @@ export class PostgresStaging implements Staging {
     const paused = [...this.retryAtMs].filter(([, atMs]) => atMs > performance.now()).map(([queue]) => queue);
     const rows = await database.query(NEXT_ROWS, [textArray(paused)], PASS);
     const waiting: Waiting<M>[] = [];
-    for (const [rowId, queue, isDelayed, hex] of rows as [string, string, string, string][]) {
+    for (const [rowId, queue, topic, isDelayed, hex] of rows as [string, string, string, string, string][]) {
+      const row = { rowId, queue, topic, isDelayed: isDelayed === 't', body: Buffer.from(hex, 'hex') };
       try {
-        waiting.push({ rowId, queue, isDelayed: isDelayed === 't', message: publisher.parse(Buffer.from(hex, 'hex')) });
+        waiting.push({ ...row, message: publisher.parse(row.body) });
       } catch (error) {
-        await this.reject(rowId, queue, error);
+        await this.reject(row, error);
       }
     }
     if (waiting.length > 0) await this.settle(waiting, await this.publish(publisher, waiting));
@@ -131,8 +143,10 @@ export class PostgresStaging implements Staging {
   ): Promise<readonly PromiseSettledResult<unknown>[]> {
     const { staged } = this.context;
     for (const { rowId, isDelayed, message } of waiting) {
-      const rowIds = staged.get(message.topic) ?? new Map<string, string>();
-      if (!isDelayed && !rowIds.has(message.id)) staged.set(message.topic, rowIds.set(message.id, rowId));
+      if (isDelayed) continue;
+      const rows = staged.get(message.topic) ?? new StagedRows();
+      rows.add(message.id, rowId);
+      staged.set(message.topic, rows);
     }
     try {
       return await publisher.publish(waiting.map(({ message }) => message));
@@ -148,12 +162,13 @@ export class PostgresStaging implements Staging {
   ): Promise<void> {
     const done: string[] = [];
     for (const [index, outcome] of outcomes.entries()) {
-      const { rowId, queue } = waiting[index] as Waiting<unknown>;
+      const row = waiting[index] as StagedRow;
+      const { rowId, queue } = row;
       if (outcome.status === 'fulfilled') {
         done.push(rowId);
         this.retryAtMs.delete(queue);
       } else if ((outcome.reason as Partial<MmmqError>).code === ErrorCode.REFUSED) {
-        await this.reject(rowId, queue, outcome.reason);
+        await this.reject(row, outcome.reason);
       } else {
         if (!this.retryAtMs.has(queue))
           this.context.logger.warn(`committed messages for ${queue} must wait: ${errorMessage(outcome.reason)}`);
@@ -164,9 +179,9 @@ export class PostgresStaging implements Staging {
   }
 
   /** The transaction has committed, so the row is kept for an operator. */
-  private async reject(rowId: string, queue: string, error: unknown): Promise<void> {
+  private async reject({ rowId, queue, topic, isDelayed, body }: StagedRow, error: unknown): Promise<void> {
     const { database, logger } = this.context;
-    await database.query('UPDATE staged SET rejection = $2 WHERE id = $1', [rowId, errorMessage(error)]);
+    await database.query(REJECT, [rowId, topic, String(isDelayed), body, errorMessage(error)], { bytes: body.length });
     logger.error(
       `a committed message for ${queue} cannot be published: ${errorMessage(error)}; ` +
         `it is row ${rowId} of ${database.options.schema}.staged`,

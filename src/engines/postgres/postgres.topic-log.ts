@@ -15,8 +15,9 @@ import {
 } from '../../core/index.js';
 import { offsetAt } from '../../message/index.js';
 import { type Database, type EngineLogger, writeFailure } from './database.js';
-import { appendStatement, readEntries } from './entries.js';
+import { appendStatement, type NewEntries, readEntries } from './entries.js';
 import type { Row } from './pipeline.js';
+import type { StagedRows } from './staged-rows.js';
 
 /** What all logs of a node share. */
 export interface LogContext {
@@ -24,8 +25,8 @@ export interface LogContext {
   readonly logger: EngineLogger;
   /** Brings all logs up to date. */
   refresh(): Promise<void>;
-  /** By topic and message id, the rows of `staged` that this node is publishing. */
-  readonly staged: Map<string, Map<string, string>>;
+  /** By topic, the rows of `staged` that this node is publishing. */
+  readonly staged: Map<string, StagedRows>;
 }
 
 /** One end of a log. The position is the size of all entries before the offset. */
@@ -92,14 +93,17 @@ export class PostgresTopicLog implements TopicLog {
         if (id !== undefined && seen.size === seen.add(id).size) voided.add(index);
         else [sent[sent.length], ids[ids.length]] = [index, id];
       }
-      const staged = this.context.staged.get(this.topic);
-      const statement = appendStatement(this.id, {
-        payloads: sent.map((index) => payloads[index] as Payload),
-        ids,
-        checkedTo: idCheck?.checkedTo,
-        staged: staged && ids.map((id) => (id === undefined ? undefined : staged.get(id))),
-      });
-      const [[start, position, raced]] = (await this.context.database.transaction([statement], statement)) as [Row];
+      const store = (staged?: NewEntries['staged']): Promise<Row[]> => {
+        const statement = appendStatement(this.id, {
+          payloads: sent.map((index) => payloads[index] as Payload),
+          ids,
+          checkedTo: idCheck?.checkedTo,
+          staged,
+        });
+        return this.context.database.transaction([statement], statement);
+      };
+      const stagedRows = this.context.staged.get(this.topic);
+      const [[start, position, raced]] = (await (stagedRows?.append(ids, store) ?? store())) as [Row];
       for (const place of raced?.match(/\d+/g) ?? []) voided.add(sent[Number(place) - 1] as number);
       let offset = Number(start);
       const offsets = payloads.map((_, index) => (voided.has(index) ? -1 : offset++));
