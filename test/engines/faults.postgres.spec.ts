@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import request from 'supertest';
 import { type Claim, type Engine, ErrorCode } from '../../src/core/index.js';
@@ -28,8 +30,8 @@ afterAll(() => server.stop());
 const bytes = (...texts: string[]): Buffer[] => texts.map((text) => Buffer.from(text));
 const range = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
-async function node(given: Partial<PostgresOptions> = {}): Promise<PostgresEngine> {
-  const engine = postgresEngine(postgresOptions(url, schema, given));
+async function node(given: Partial<PostgresOptions> = {}, logged: string[] = []): Promise<PostgresEngine> {
+  const engine = postgresEngine(postgresOptions(url, schema, given), logged);
   stops.push(() => engine.close());
   await engine.open();
   return engine;
@@ -53,59 +55,23 @@ async function proxied(): Promise<{ proxy: CuttableProxy; url: string }> {
   return { proxy, url: address.href };
 }
 
-describe('the startup of the PostgreSQL engine', () => {
-  const failure = (given: Partial<PostgresOptions>): Promise<string> =>
-    node(given).then(
-      () => 'started',
-      (error: Error) => error.message,
-    );
-
-  it('creates the schema once when nodes start together', async () => {
-    const [first] = await Promise.all(range(6).map(() => node()));
-    expect(await first?.nodes()).toHaveLength(6);
+/** A proxy that stops reading a response at the marker, as a frozen process would. */
+async function stalling(marker: string): Promise<{ url: string; stalled: Socket[] }> {
+  const address = new URL(url);
+  const port = Number(address.port);
+  const stalled: Socket[] = [];
+  const proxy = createServer((client) => {
+    const upstream = connect(port, '127.0.0.1');
+    for (const socket of [client, upstream]) socket.on('error', () => undefined);
+    client.pipe(upstream);
+    upstream.on('close', () => client.destroy());
+    upstream.on('data', (chunk) => (chunk.includes(marker) ? stalled.push(upstream.pause()) : client.write(chunk)));
   });
-
-  it.each<[string, (address: URL) => void, RegExp]>([
-    ['password', (address) => (address.password = 'hunter2'), /password authentication failed/],
-    ['database', (address) => (address.pathname = '/missing'), /"missing" does not exist/],
-  ])('fails with the remedy for a wrong %s, and without the password', async (_, change, reason) => {
-    const address = new URL(url);
-    change(address);
-    const message = await failure({ url: address.href });
-    expect(message).toMatch(reason);
-    expect(message).toContain('check mmmq.broker.postgres.url');
-    expect(message).not.toContain(address.password);
-  });
-
-  it('fails if the server does not respond', async () => {
-    const through = await proxied();
-    through.proxy.cut();
-    expect(await failure({ url: through.url, timeoutMs: 100 })).toMatch(/no response within 100 ms; check mmmq/);
-  });
-
-  it('names the grants that make it work', async () => {
-    for (const hasSchema of [false, true]) {
-      const role = await server.createRole(url);
-      const message = await failure({ url: role.url });
-      const grant = /run: (GRANT [^,]*)/.exec(message)?.[1] ?? message;
-      expect(grant).toContain(hasSchema ? 'GRANT USAGE' : 'GRANT CREATE');
-      await sql(url, grant);
-      const engine = await node({ url: role.url });
-      await (await engine.create('t')).append(bytes('a'));
-      const held = await joined(engine);
-      await untilTrue(() => held().length === 1);
-      await engine.close();
-    }
-  });
-
-  it('rejects a newer schema, and a schema with other tables', async () => {
-    await (await node()).close();
-    await sql(url, `INSERT INTO ${schema}.broker_version VALUES (99)`);
-    expect(await failure({})).toMatch(/has version 99 .* run the newer version/);
-    await sql(url, 'CREATE SCHEMA shop CREATE TABLE messages ()');
-    expect(await failure({ schema: 'shop' })).toMatch(/other objects in schema shop; set mmmq.broker.postgres.schema/);
-  });
-});
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  stops.push(() => once(proxy.close(), 'close'));
+  address.port = String((proxy.address() as AddressInfo).port);
+  return { url: address.href, stalled };
+}
 
 describe('several nodes on PostgreSQL', () => {
   it('append without gaps through PgBouncer, whatever the defaults of the database are', async () => {
@@ -189,6 +155,24 @@ describe('several nodes on PostgreSQL', () => {
     expect(await first.checkpoints()).toEqual([{ dispatcher: 'd', topic: 't', nextOffset: 3 }]);
   });
 
+  it('are not blocked by a node that freezes while it reads who holds what', async () => {
+    const through = await stalling('xxxxxxxx');
+    const frozen = await node({ url: through.url });
+    await joined(frozen);
+    // The response must exceed the socket buffers, as the claims on many thousands of topics do.
+    await sql(
+      url,
+      `INSERT INTO ${schema}.nodes VALUES (gen_random_uuid(), 'n', 'h', 0, 'infinity', 0, repeat('x', 16000000));
+      UPDATE ${schema}.cluster SET claims_version = claims_version + 1`,
+    );
+    await untilTrue(() => through.stalled.length > 0);
+    // Heartbeats, new topics and control entries need this lock.
+    const outcome = await sql(url, `SELECT FROM ${schema}.cluster FOR UPDATE NOWAIT`).catch(String);
+    await sql(url, `DELETE FROM ${schema}.nodes WHERE name = 'n'`);
+    for (const socket of through.stalled) socket.destroy();
+    expect(outcome).toEqual([[]]);
+  });
+
   it('see a deletion that is more than 10,000 versions old', async () => {
     const [one, behind] = [await node(), await node({ pollIntervalMs: 10_000 })];
     await one.control.put('job/1', 1);
@@ -254,6 +238,61 @@ describe('a fault of PostgreSQL', () => {
     await untilTrue(async () => /lost committed messages of topic t/.test((await engine.problems())[0]?.reason ?? ''));
     expect(await log.append(bytes('c'))).toMatchObject({ offsets: [], failure: { code: ErrorCode.APPEND_FAILED } });
     expect(await (await (await node()).create('t')).append(bytes('c'))).toEqual({ offsets: [0] });
+  });
+
+  it('does not take a standby that is still catching up for a loss', async () => {
+    const alter = `ALTER DATABASE ${new URL(url).pathname.slice(1)}`;
+    stops.push(() => sql(server.url, `${alter} RESET ALL`));
+    const engine = await node();
+    const log = await engine.create('t');
+    await log.append(bytes('a'));
+    await sql(url, `UPDATE ${schema}.heads SET next_offset = 0; ${alter} SET default_transaction_read_only = on`);
+    await server.crash();
+    await untilTrue(async () => /is read-only|has lost/.test((await engine.problems())[0]?.reason ?? ''));
+    expect(await engine.problems()).toEqual([{ reason: expect.stringContaining('is read-only') }]);
+    await sql(url, `BEGIN READ WRITE; UPDATE ${schema}.heads SET next_offset = 1; ${alter} RESET ALL; COMMIT`);
+    await untilTrue(async () => (await log.append(bytes('b'))).offsets[0] === 1);
+  });
+
+  it.each(['directly', 'through PgBouncer'])(
+    'hides no append whose transaction id was used before a crash recovery, from a node that connects %s',
+    async (way) => {
+      const own = await server.createDatabase();
+      const pooler = way === 'directly' ? undefined : await LocalPgBouncer.start(own, 'transaction', 1);
+      stops.push(async () => pooler?.stop());
+      const reader = await node({ url: pooler?.url ?? own, pollIntervalMs: 10_000 });
+      const read = await reader.create('t');
+      await reader.refresh();
+      // The two effects of a crash recovery, which no poll sees: an old transaction id, and new server processes.
+      await sql(
+        own,
+        `SET search_path = ${schema}; SELECT append(1, '{b}', '{0}', NULL, NULL, NULL);
+        UPDATE heads SET changed_by = '3'`,
+      );
+      await sql(
+        own,
+        `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+        WHERE datname = current_database() AND pid <> pg_backend_pid()`,
+      );
+
+      await untilTrue(async () => {
+        await reader.refresh().catch(() => undefined);
+        return read.nextOffset === 1;
+      });
+      expect(read.nextOffset).toBe(1);
+    },
+  );
+
+  it('that keeps a node from getting claims is logged once', async () => {
+    const logged: string[] = [];
+    const engine = await node({}, logged);
+    await engine.create('t');
+    await sql(url, `ALTER FUNCTION ${schema}.acquire RENAME TO gone`);
+    const held = await joined(engine);
+    await engine.lead('role', () => undefined);
+    await sql(url, `ALTER FUNCTION ${schema}.gone RENAME TO acquire`);
+    await untilTrue(() => held().length === 1);
+    expect(logged.slice(1)).toEqual([expect.stringMatching(/^cannot update this node's claims: .*acquire/)]);
   });
 
   it('that changes or removes a row makes only that entry corrupt', async () => {

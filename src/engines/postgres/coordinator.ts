@@ -14,12 +14,22 @@ const CHECK_MS = 1000;
 /** How long a holder has to release a revoked lease. A dispatcher gives its attempts 5 s. */
 const RELEASE_WAIT_MS = 10_000;
 const CLAIMS_PER_CALL = 1000;
+/**
+ * `survey` returns the same, but under the lock on `cluster`. The server would keep that lock for as long as a frozen
+ * node does not read a large response.
+ */
+const MEMBERS_AND_EPOCHS = `SELECT name, memberships, NULL::bigint FROM nodes
+  UNION ALL SELECT NULL, NULL, epoch FROM claims WHERE owner = $1`;
 
 /** Makes the rows of `claims` that this node owns match what is assigned to it. Nodes never talk to each other. */
 export class Coordinator {
   readonly session: Session;
   private readonly groups = new Map<string, Group>();
-  private readonly loop = new Loop(() => this.reconcile(), RETRY_MS);
+  private readonly loop = new Loop(
+    () => this.reconcile(),
+    RETRY_MS,
+    (reason) => this.database.warn(`cannot update this node's claims: ${reason}`),
+  );
   /** By dispatcher, as of the last survey. */
   private members = new Map<string, Member[]>();
   private readonly revoked = new Set<Lease>();
@@ -115,12 +125,13 @@ export class Coordinator {
     this.needsSurvey = false;
     this.round += 1;
     const joined = Object.fromEntries(Array.from(this.groups.values(), ({ name, patterns }) => [name, patterns]));
-    const rows = await this.call('SELECT * FROM survey($1, $2, $3)', [session, this.round, JSON.stringify(joined)]);
+    const values = [session, this.round, JSON.stringify(joined)];
+    const isRegistered = (await this.call('SELECT 1 FROM survey($1, $2, $3) LIMIT 1', values)).length > 0;
+    const rows = await this.call(MEMBERS_AND_EPOCHS, [session]);
     if (this.session.id !== session) return;
-    // The node's own row is gone.
-    if (rows.length === 0) this.session.end();
+    if (!isRegistered) this.session.end();
     this.members = membersOf(rows.filter(([, memberships]) => memberships !== null));
-    const owned = new Set(rows.flatMap(([, , , epoch]) => epoch ?? []));
+    const owned = new Set(rows.flatMap(([, , epoch]) => epoch ?? []));
     for (const { leases } of this.groups.values())
       for (const lease of leases.values()) if (!owned.delete(lease.grant.epoch)) lease.fence();
     this.unused.clear();

@@ -12,6 +12,7 @@ const MIN_SERVER_VERSION = 130_000;
 const MIGRATION_BYTES = 60 * 1024 * 1024;
 const TABLES = ['cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
 const INSUFFICIENT_PRIVILEGE = '42501';
+const UNTRUSTED_CERTIFICATE = /self.signed certificate|unable to (get|verify) .*certificate/;
 const NAME_TAKEN = ['42P07', '42710', '42723'];
 
 /** A catalog query sees a table that another node has just created, unlike `to_regclass`, which uses a cache. */
@@ -25,15 +26,16 @@ const hasVersionTable = (schema: string): string => `EXISTS (
  */
 export async function prepareSchema(database: Database, logger: EngineLogger): Promise<void> {
   const { schema } = database.options;
-  const [[version, isReadOnly, encoding, fsync, user, name, exists]] = (await database
+  const [[version, isReadOnly, encoding, fsync, user, name, exists, hasSchema]] = (await database
     .query(
       `SELECT current_setting('server_version_num'), current_setting('transaction_read_only'),
         current_setting('server_encoding'), current_setting('fsync'), quote_ident(current_user),
-        quote_ident(current_database()), ${hasVersionTable(schema)}`,
+        quote_ident(current_database()), ${hasVersionTable(schema)},
+        EXISTS (SELECT FROM pg_namespace WHERE nspname = '${schema}')`,
     )
     .catch((error: unknown) => {
-      const remedy = `check ${settingName('url')}, and that the server is running and accepts this user`;
-      throw new MmmqError(ErrorCode.IO, `${errorMessage(error)}; ${remedy}`, { cause: error });
+      const reason = errorMessage(error);
+      throw new MmmqError(ErrorCode.IO, `${reason}; ${connectionRemedy(reason)}`, { cause: error });
     })) as [Row];
   if (Number(version) < MIN_SERVER_VERSION) throw unusable(database, 'is too old; use PostgreSQL 13 or later');
   if (isReadOnly === 'on') throw unusable(database, `is read-only; set ${settingName('url')} to the primary server`);
@@ -41,10 +43,14 @@ export async function prepareSchema(database: Database, logger: EngineLogger): P
     throw unusable(database, `has the encoding ${encoding}; use a database with the encoding UTF8`);
   if (fsync === 'off') logger.warn(`${database.name} has fsync off, so a power loss can lose acknowledged messages`);
 
-  const create = `GRANT CREATE ON DATABASE ${name} TO ${user}, or CREATE SCHEMA "${schema}" AUTHORIZATION ${user}`;
+  const create =
+    hasSchema === 't'
+      ? `GRANT USAGE, CREATE ON SCHEMA "${schema}" TO ${user}`
+      : `GRANT CREATE ON DATABASE ${name} TO ${user}, or CREATE SCHEMA "${schema}" AUTHORIZATION ${user}`;
   const use =
     `GRANT USAGE ON SCHEMA "${schema}" TO ${user}; GRANT ALL ON ALL TABLES IN SCHEMA "${schema}" TO ${user}; ` +
-    `GRANT USAGE ON ALL SEQUENCES IN SCHEMA "${schema}" TO ${user}`;
+    `GRANT USAGE ON ALL SEQUENCES IN SCHEMA "${schema}" TO ${user}; ` +
+    `GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA "${schema}" TO ${user}`;
   const denied = (grant: string): MmmqError =>
     unusable(database, `denies ${user} a permission for schema ${schema}; as an administrator, run: ${grant}`);
   try {
@@ -67,6 +73,16 @@ export function unusable(database: Database, problem: string): MmmqError {
   return new MmmqError(ErrorCode.INVALID_SETTINGS, `${database.name} ${problem}`);
 }
 
+function connectionRemedy(reason: string): string {
+  const url = settingName('url');
+  if (reason.includes('no encryption')) return `if the server requires TLS, add sslmode=verify-full to ${url}`;
+  if (!UNTRUSTED_CERTIFICATE.test(reason)) return `check ${url}, and that the server is running and accepts this user`;
+  return (
+    `add sslrootcert=<file with the authority's certificate> to ${url}; ` +
+    'unlike psql, the driver verifies the certificate with sslmode=require too'
+  );
+}
+
 async function versionOf(database: Database): Promise<number> {
   const [row] = await database.query(`SELECT max(version) FROM "${database.options.schema}".broker_version`);
   return Number(row?.[0]);
@@ -75,6 +91,7 @@ async function versionOf(database: Database): Promise<number> {
 async function hasPrivileges(database: Database): Promise<boolean> {
   const [row] = await database.query(
     `SELECT bool_and(has_table_privilege(name, privilege)) AND has_sequence_privilege('epochs', 'USAGE')
+      AND has_function_privilege('start_session'::regproc, 'EXECUTE')
     FROM unnest($1::text[]) name, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege`,
     [`{${TABLES.join(',')}}`],
   );
