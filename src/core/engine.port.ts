@@ -160,9 +160,14 @@ export interface ReadLimits {
  * A log entry: its checksum-verified bytes, or the reason why it has none. A void entry (see {@link IdCheck}) has the
  * second form, so every reader skips it. It is not damage, and must not be reported as such.
  */
-export type LogEntry =
-  | { readonly offset: number; readonly payload: Buffer; readonly corruption?: undefined; readonly isVoid?: undefined }
-  | { readonly offset: number; readonly payload?: undefined; readonly corruption: string; readonly isVoid?: true };
+export type LogEntry = {
+  readonly offset: number;
+  /** The fingerprint of the message's id, if the engine knows it without parsing the payload. */
+  readonly idFingerprint?: number | undefined;
+} & (
+  | { readonly payload: Buffer; readonly corruption?: undefined; readonly isVoid?: undefined }
+  | { readonly payload?: undefined; readonly corruption: string; readonly isVoid?: true }
+);
 
 /**
  * Lets a shared log decide between two nodes that append the same id. A payload does not count if an entry with its id

@@ -178,6 +178,15 @@ describe('an offset out of range', () => {
     expect(partition.journal).toEqual(['commit 5', 'call 5', 'commit 6']);
   });
 
+  it('is no gap if only a former leader reports it', async () => {
+    const holds = new MemoryHolds();
+    const partition = partitionOf({ holds });
+    partition.fetchFailures.push(brokerError('fetch', KafkaCode.OFFSET_OUT_OF_RANGE));
+    await partition.start();
+    await partition.pass();
+    expect([holds.all, partition.journal.at(-1), partition.problem]).toEqual([[], 'commit 3', undefined]);
+  });
+
   it('is not covered by an earlier decision to skip one record', async () => {
     const holds = new MemoryHolds();
     const first = partitionOf({ holds, ordering: 'STRICT' });

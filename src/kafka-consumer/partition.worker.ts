@@ -160,23 +160,25 @@ export class PartitionWorker {
       // A recreated topic fails a fetch at least once, and its records must not be read from the old position.
       await deps.checkTopics();
       run.checkOwned();
-      if (kafkaCodeOf(error) === KafkaCode.OFFSET_OUT_OF_RANGE) return await this.gapAt(offset);
+      if (kafkaCodeOf(error) === KafkaCode.OFFSET_OUT_OF_RANGE) return await this.gapAt(offset, error);
       throw error;
     }
     this.endOffset = fetched.endOffset;
     if (fetched.unreadable?.kind !== 'CHECKSUM' || fetched.nextOffset > offset) return fetched;
     throw new ProblemError(
       ProblemCode.CORRUPT_BATCH,
-      `the batch at offset ${offset} does not match its checksum; move the partition's leadership to another replica`,
+      `the batch at offset ${offset} does not match its checksum on any in-sync replica`,
     );
   }
 
-  private async gapAt(offset: number): Promise<Gap> {
+  private async gapAt(offset: number, outOfRange: unknown): Promise<Gap> {
     const { reader } = this.deps;
     const [firstOffset, end] = await Promise.all([
       reader.offsetOf(this.source, 'earliest'),
       reader.offsetOf(this.source, 'latest'),
     ]);
+    // A leader that has been replaced, and does not know it yet, reports the new leader's offsets as out of range.
+    if (offset >= firstOffset && offset <= end) throw outOfRange;
     const what =
       offset < firstOffset
         ? `offsets ${offset} to ${firstOffset - 1} were deleted before they were consumed`

@@ -60,6 +60,8 @@ export class ModelPartition {
   /** Follows `records`. */
   unreadable: UnreadableBatch | undefined;
   fetches = 0;
+  /** The next fetches fail with these. */
+  readonly fetchFailures: Error[] = [];
   isHeld = true;
   listener: (message: InboundMessage) => Outcome | Promise<Outcome> = () => ({ kind: 'applied' });
   onCommit: (offset: number) => unknown = () => undefined;
@@ -166,6 +168,7 @@ export class ModelPartition {
   private async fetch({ offset }: FetchPosition, { signal }: FetchOptions = {}): Promise<FetchResult> {
     const { firstOffset: logStartOffset, endOffset, unreadable } = this;
     this.fetches += 1;
+    if (this.fetchFailures.length > 0) throw this.fetchFailures.shift();
     if (offset < logStartOffset || offset > endOffset) throw brokerError('fetch', KafkaCode.OFFSET_OUT_OF_RANGE);
     if (offset === endOffset)
       await new Promise((_resolve, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));

@@ -94,10 +94,10 @@ export class IdempotencyWindow {
     while (next < Math.min(end, this.log.nextOffset)) {
       const entries = await this.#read(next, READ_LIMITS);
       if (entries.length === 0) next = Math.max(next + 1, this.log.firstOffset);
-      for (const { offset, payload } of entries) {
-        const idFingerprint = idFingerprintIn(payload);
-        if (idFingerprint !== undefined) ids.add(idFingerprint, offset);
-        next = offset + 1;
+      for (const entry of entries) {
+        const idFingerprint = idFingerprintIn(entry);
+        if (idFingerprint !== undefined) ids.add(idFingerprint, entry.offset);
+        next = entry.offset + 1;
       }
     }
     const before = this.idCount;
@@ -125,7 +125,7 @@ export class IdempotencyWindow {
       const from = this.#nextOffset;
       const entries = await this.#read(from, READ_LIMITS);
       if (entries.length === 0) this.#skipTo(Math.max(from + 1, this.log.firstOffset));
-      for (const { offset, payload } of entries) this.stored(offset, idFingerprintIn(payload));
+      for (const entry of entries) this.stored(entry.offset, idFingerprintIn(entry));
     }
   }
 
@@ -191,7 +191,8 @@ export class IdempotencyWindow {
   }
 }
 
-function idFingerprintIn(payload: Buffer | undefined): number | undefined {
+function idFingerprintIn({ payload, idFingerprint }: LogEntry): number | undefined {
+  if (idFingerprint !== undefined) return idFingerprint;
   const id = payload === undefined ? undefined : readStored(payload)?.id;
   return id === undefined ? undefined : fingerprintOf(Buffer.from(id));
 }

@@ -20,21 +20,33 @@ export interface FetchedPartition extends TopicPartition {
   readonly batches: Buffer;
 }
 
-/** Version 10 is the first that may return zstd. No fetch session is used. */
+interface FetchRequestOptions {
+  readonly isolation: Isolation;
+  readonly maxWaitMs: number;
+  readonly maxBytes: number;
+  readonly isToFollower?: boolean;
+}
+
+/**
+ * Version 10 is the first that may return zstd. A follower serves only version 11, to which a leader may respond with
+ * a redirect. No fetch session is used.
+ */
 export function fetchRequest(
   partitions: readonly PartitionFetch[],
-  { isolation, maxWaitMs, maxBytes }: { isolation: Isolation; maxWaitMs: number; maxBytes: number },
+  { isolation, maxWaitMs, maxBytes, isToFollower = false }: FetchRequestOptions,
 ): KafkaRequest<{ readonly errorCode: number; readonly partitions: readonly FetchedPartition[] }> {
   return {
     name: 'Fetch',
     key: 1,
-    version: 10,
+    version: isToFollower ? 11 : 10,
     write: (body) => {
       // The minimum is one byte. Session 0 with epoch -1 is a full fetch.
       body.int32(NO_REPLICA).int32(maxWaitMs).int32(1).int32(maxBytes).int8(levelOf(isolation)).int32(0).int32(-1);
       // The log start offset (-1) is for followers, and the empty array at the end is for sessions.
       writePartitions(body, partitions, (one) => body.int32(NO_EPOCH).int64(one.offset).int64(-1).int32(one.maxBytes));
-      return body.int32(0);
+      body.int32(0);
+      // The client's rack.
+      return isToFollower ? body.string('') : body;
     },
     read: (body) => ({
       errorCode: body.skip(THROTTLE_TIME_BYTES).int16(),
@@ -45,7 +57,8 @@ export function fetchRequest(
         lastStableOffset: body.int64(),
         logStartOffset: body.int64(),
         aborted: body.array(() => ({ producerId: body.bigInt64(), firstOffset: body.int64() })),
-        batches: body.bytes(),
+        // After the preferred replica.
+        batches: body.skip(isToFollower ? 4 : 0).bytes(),
       })),
     }),
   };

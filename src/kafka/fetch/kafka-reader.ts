@@ -8,8 +8,8 @@ import {
   type TopicPartition,
 } from '../protocol/index.js';
 import { endOffsetOf, FetchQueue, type FetchQueueSettings, type PendingFetch } from './fetch-queue.js';
-import { listOffsetsRequest, type ListedOffset } from './fetch.requests.js';
-import type { FetchPosition, FetchResult, Isolation } from './fetched-record.js';
+import { fetchRequest, listOffsetsRequest, type ListedOffset } from './fetch.requests.js';
+import type { DecodedRecords, FetchPosition, FetchResult, Isolation } from './fetched-record.js';
 import { decodeBatches } from './record-batch.decoder.js';
 import { TopicLeaders } from './topic-leaders.js';
 
@@ -59,13 +59,21 @@ export class KafkaReader {
   }
 
   /**
-   * Returns the records from an offset, which may be none. Concurrent calls share requests.
+   * Returns the records from an offset, which may be none. Concurrent calls share requests. If the first batch is
+   * unreadable on the leader, it is read from another in-sync replica.
    * @throws {KafkaRequestError} with `errorCode` OFFSET_OUT_OF_RANGE if the log does not have the offset
    */
   async fetch(position: FetchPosition, options: FetchOptions = {}): Promise<FetchResult> {
     const leader = await this.leaders.leaderOf(position);
     options.signal?.throwIfAborted();
-    return this.enqueue(leader, position, options);
+    const fetched = await this.enqueue(leader, position, options);
+    const { nextOffset, unreadable } = fetched;
+    // A batch that is too large is the same on every replica.
+    const isDamaged = nextOffset === position.offset && unreadable !== undefined && unreadable.kind !== 'TOO_LARGE';
+    const intact = isDamaged ? await this.readFollowers(position, leader.nodeId) : undefined;
+    return intact === undefined
+      ? fetched
+      : { ...intact, logStartOffset: fetched.logStartOffset, endOffset: fetched.endOffset };
   }
 
   /**
@@ -135,6 +143,36 @@ export class KafkaReader {
       };
       this.queueOf(leader).add(pending);
     });
+  }
+
+  /**
+   * @returns undefined if no in-sync follower can read the batch either
+   * @throws if a follower that may have it does not respond, because the caller would otherwise give the batch up
+   */
+  private async readFollowers(position: FetchPosition, leaderId: number): Promise<DecodedRecords | undefined> {
+    const { topic, partition, offset } = position;
+    const action = `fetch ${partitionKey(position)} at offset ${offset} from a follower`;
+    const { topics, brokers } = await this.transport.metadata([topic]);
+    const inSync = topics.get(topic)?.partitions[partition]?.inSync;
+    if (inSync === undefined) throw brokerError(action, KafkaCode.UNKNOWN_TOPIC_OR_PARTITION);
+    const request = fetchRequest([{ topic, partition, offset, maxBytes: MIB }], {
+      isolation: this.settings.isolation,
+      maxWaitMs: 0,
+      maxBytes: MIB,
+      isToFollower: true,
+    });
+    const read = async (nodeId: number): Promise<DecodedRecords> => {
+      const to = brokers.get(nodeId);
+      const [response] = to ? (await this.transport.send(request, { to, signal: this.closed.signal })).partitions : [];
+      const decoded = response && decodeBatches(response.batches, offset, response.aborted, this.maxDecompressedBytes);
+      if (decoded !== undefined && (decoded.nextOffset > offset || decoded.unreadable)) return decoded;
+      // A follower learns that the batch is committed a moment after the leader.
+      throw brokerError(action, KafkaCode.OFFSET_NOT_AVAILABLE);
+    };
+    const reads = await Promise.allSettled(inSync.filter((nodeId) => nodeId !== leaderId).map(read));
+    for (const each of reads) if (each.status === 'fulfilled' && each.value.nextOffset > offset) return each.value;
+    for (const each of reads) if (each.status === 'rejected') throw each.reason;
+    return undefined;
   }
 
   /** Queries for the start or the end share a request per broker. */

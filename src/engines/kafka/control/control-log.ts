@@ -158,7 +158,7 @@ export class ControlLog {
   private async fetch(offset: number, wait: boolean): Promise<FetchResult> {
     const fetched = await this.partition.fetch(offset, { wait });
     if (fetched.unreadable === undefined || fetched.records.length > 0) return fetched;
-    throw this.damaged(`${fetched.unreadable.reason} at offset ${offset}; move its leadership to another replica`);
+    throw this.damaged(`${fetched.unreadable.reason} at offset ${offset}, on every in-sync replica`);
   }
 
   private apply(offset: number, record: ControlRecord | undefined, bytes: number): void {

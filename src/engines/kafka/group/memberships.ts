@@ -63,6 +63,7 @@ export class Memberships {
       if (presence.isAdmitted) return;
       throw presence.failure ?? brokerError(`join group ${this.client.names.nodesGroup}`, KafkaCode.REQUEST_TIMED_OUT);
     });
+    this.client.logger.log(`node ${this.self.id} uses Kafka namespace ${this.client.names.namespace}`);
   }
 
   /** Call it after the listeners have heard of the topic. */

@@ -18,7 +18,7 @@ import { batchesOf } from '../cluster/kafka-partition.js';
 import type { CheckpointStore } from '../group/checkpoint-store.js';
 import { LogTail } from './log-tail.js';
 import type { LogView } from './log-view.js';
-import { CHECKED_TO_HEADER, Span } from './span.js';
+import { CHECKED_TO_HEADER, Span, spanRecord } from './span.js';
 
 /** Readiness keeps publishes away from a node that lists a problem, so no success would ever clear it. */
 const PROBLEM_SHOWN_MS = 5000;
@@ -170,12 +170,7 @@ export class KafkaTopicLog implements TopicLog {
     }
     const span = new Span(
       from,
-      batch.map(({ key }, index) => ({
-        entry: { offset: from + index, payload: values[index] as Buffer },
-        // As readers decode it. Two malformed strings can have the same bytes.
-        id: key?.toString('latin1'),
-        checkedTo: key === null ? undefined : checkedTo,
-      })),
+      batch.map(({ key }, index) => spanRecord(from + index, values[index] as Buffer, key, checkedTo)),
     );
     view.remember(span);
     await view.judge(span);

@@ -10,6 +10,8 @@ import { entryBytes, Span, type SpanRecord } from './span.js';
 /** Enough for hundreds of ordinary messages, and small enough for hundreds of topics to share the cache. */
 const READ_AHEAD_BYTES = 128 * 1024;
 const MAX_FETCH_BYTES = 4 * 1024 * 1024;
+/** A typical key, the header and the framing. */
+const RECORD_OVERHEAD_BYTES = 80;
 
 /** What one node knows of a log: its bounds as last seen, and its entries through the cache. In the log's offsets. */
 export class LogView {
@@ -70,7 +72,7 @@ export class LogView {
     let bytes = 0;
     for (let next = offset; next < end;) {
       // Only the first entry is worth a fetch.
-      const wantedBytes = Math.min(maxBytes, 2 * (end - offset) * this.meanEntryBytes);
+      const wantedBytes = Math.min(maxBytes, this.bytesOf(end - offset));
       const span = this.cache.find(this, next) ?? (next === offset ? await this.spanAt(next, wantedBytes) : undefined);
       if (span === undefined) break;
       if (!span.isJudged) await this.judge(span);
@@ -98,12 +100,17 @@ export class LogView {
   async scan(from: number, to: number, visit: (record: SpanRecord) => void): Promise<void> {
     for (let next = Math.max(from, this.firstOffset); next < to; next = Math.max(next, this.firstOffset)) {
       try {
-        const span = this.cache.find(this, next) ?? (await this.spanAt(next, 2 * (to - next) * this.meanEntryBytes));
+        const span = this.cache.find(this, next) ?? (await this.spanAt(next, this.bytesOf(to - next)));
         for (; next < Math.min(to, span.to); next += 1) visit(span.records[next - span.from] as SpanRecord);
       } catch (error) {
         if (!isTrimmed(error)) throw error;
       }
     }
+  }
+
+  /** The size of so many records in Kafka. With a wider margin, a writer would decode its own next batch again. */
+  private bytesOf(count: number): number {
+    return count * (1.1 * this.meanEntryBytes + RECORD_OVERHEAD_BYTES);
   }
 
   /** Fetches from an offset that the log is known to have reached. */
@@ -130,7 +137,7 @@ export class LogView {
     try {
       fetched = await partition.fetch(offset - base, { maxBytes, wait, signal });
       // The damage may have happened in transit.
-      if (fetched.unreadable?.kind === 'CHECKSUM')
+      if (fetched.unreadable?.kind === 'CHECKSUM' && fetched.nextOffset === offset - base)
         fetched = await partition.fetch(offset - base, { maxBytes, wait: false });
     } catch (error) {
       if (kafkaCodeOf(error) !== KafkaCode.OFFSET_OUT_OF_RANGE) throw error;
@@ -138,7 +145,9 @@ export class LogView {
       if (offset < this.firstOffset) return undefined;
       throw error;
     }
-    const span = Span.of(offset, base, fetched);
+    // Only the first batch of a fetch is looked for on the other replicas, so a later one is not given up yet.
+    const { unreadable: _, ...readable } = fetched;
+    const span = Span.of(offset, base, fetched.nextOffset > offset - base ? readable : fetched);
     this.remember(span);
     this.advance(base + fetched.logStartOffset, base + fetched.endOffset);
     return span;

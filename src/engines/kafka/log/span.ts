@@ -1,6 +1,7 @@
 import { ENTRY_HEADER_BYTES, ID_CHECK_MAX_DISTANCE, type LogEntry } from '../../../core/index.js';
 import type { FetchedRecord, FetchResult, UnreadableBatch } from '../../../kafka/fetch/index.js';
 import { BATCH_HEADER_BYTES, BATCH_LAYOUT } from '../../../kafka/protocol/index.js';
+import { fingerprintOf } from '../../../message/index.js';
 
 // docs/internals/kafka-engine.md describes the records and the void rule.
 
@@ -118,9 +119,14 @@ function recordOf(offset: number, { key, headers }: FetchedRecord, payload: Buff
     if (name === CORRUPT_HEADER) corruption = String(value);
     if (name === CHECKED_TO_HEADER && value !== null) checkedTo = Number(value.toString('latin1'));
   }
-  return {
-    entry: payload === null ? { offset, corruption } : { offset, payload },
-    id: key?.toString('latin1'),
-    checkedTo: checkedTo !== undefined && checkedTo >= 0 ? checkedTo : undefined,
-  };
+  if (checkedTo !== undefined && !(checkedTo >= 0)) checkedTo = undefined;
+  return payload === null
+    ? { entry: { offset, corruption }, id: key?.toString('latin1'), checkedTo }
+    : spanRecord(offset, payload, key, checkedTo);
+}
+
+/** The id comes from the key's bytes for the writer too, because two malformed strings can have the same bytes. */
+export function spanRecord(offset: number, payload: Buffer, key: Buffer | null, checkedTo?: number): SpanRecord {
+  if (key === null || checkedTo === undefined) return { entry: { offset, payload }, id: key?.toString('latin1') };
+  return { entry: { offset, payload, idFingerprint: fingerprintOf(key) }, id: key.toString('latin1'), checkedTo };
 }
