@@ -21,10 +21,12 @@ const RESULTS = {
 
 const CONFLICT_STATES: ReadonlySet<string | undefined> = new Set(['40001', '40P01']);
 const CONFLICT_ATTEMPTS = 3;
-/** Connection, rollback, resources, shutdown, lock timeout, idle timeout and a demoted primary. */
-const OUTAGE_STATE = /^(08|40|53|57P|55P03|25P03|25006)/;
+/** Rollback, resources, shutdown, lock timeout and a demoted primary. */
+const OUTAGE_STATE = /^(40|53|57P|55P03|25006)/;
+/** A connection failure, and the idle timeout. */
+const DISCONNECTED_STATE = /^(08|25P03)/;
 const LOST_CONNECTION = /Connection terminated|encountered a connection error|[Qq]uery runner (was )?already released/;
-/** These do not say which connection failed. The last two are the words of `pg` and Prisma. */
+/** The last two are the words of `pg` and Prisma. */
 const NETWORK_FAILURE =
   /\bE(CONNRESET|CONNABORTED|PIPE|TIMEDOUT|(HOST|NET)UNREACH)\b|Query read timeout|Server has closed the connection/;
 const ABORTED_STATE = '25P02';
@@ -75,9 +77,11 @@ export class PostgresInbox implements InboxPort {
 
   private async attempt(claim: InboxClaim, work: Work, signal: AbortSignal, attempt: number): Promise<InboxResult> {
     let isClaimed = false;
-    let failure: { readonly error: unknown; readonly isDisconnected: boolean } | undefined;
+    let failure: { readonly error: unknown; readonly isOutage: boolean } | undefined;
+    let openMs = 0;
     try {
       return await this.database.transaction(async (sql, transaction) => {
+        const startMs = performance.now();
         const result = RESULTS[await this.claim(sql, claim)];
         isClaimed = true;
         if (result.kind !== 'applied') return result;
@@ -85,10 +89,13 @@ export class PostgresInbox implements InboxPort {
         try {
           // The waits for a connection and for another claim may have been long.
           signal.throwIfAborted();
-          await work(handle).finally(end);
+          await work(handle).finally(() => {
+            end();
+            openMs = performance.now() - startMs;
+          });
         } catch (error) {
-          // The listener may have other connections, whose failures are its own.
-          failure = { error, isDisconnected: isNetworkFailure(error) && !(await isConnected(sql)) };
+          // The listener may call other services and databases, whose failures are its own.
+          failure = { error, isOutage: looksLikeOutage(error) && (await hasEndedTransaction(error, sql)) };
           throw error;
         }
         return result;
@@ -97,17 +104,34 @@ export class PostgresInbox implements InboxPort {
       // A failed rollback must not hide the listener's error.
       const error = failure === undefined ? thrown : failure.error;
       if (error instanceof MmmqError && isVerdict(error)) throw error;
-      const { sqlState = '', text } = serverErrorOf(error);
+      const { sqlState = '' } = serverErrorOf(error);
       if (CONFLICT_STATES.has(sqlState) && attempt < CONFLICT_ATTEMPTS)
         return await this.attempt(claim, work, signal, attempt + 1);
       const misuse = MISUSE[sqlState];
       if (misuse !== undefined) throw new Error(misuse, { cause: thrown });
-      const isDisconnected = failure?.isDisconnected ?? isNetworkFailure(error);
-      const isOutage = isDisconnected || OUTAGE_STATE.test(sqlState) || LOST_CONNECTION.test(text);
+      const isOutage = failure?.isOutage ?? looksLikeOutage(error);
+      if (isOutage) this.assertNotIdle(error, openMs);
       // Before the listener runs, only a value that PostgreSQL cannot store is the message's fault.
       if (!isOutage && (isClaimed || BAD_DATA_STATE.test(sqlState))) throw error;
       return { kind: 'retry', reason: `the inbox transaction failed: ${databaseProblem(error)}` };
     }
+  }
+
+  /**
+   * A listener that idles too long would do so on every attempt, so that counts as its failure. Most libraries report
+   * it only as a lost connection, and the inbox does not see the listener's statements. So a connection that is lost
+   * without a stated reason is attributed to the timeout if the listener ran long enough to reach it.
+   */
+  private assertNotIdle(error: unknown, openMs: number): void {
+    const { idleTimeoutMs } = this.settings;
+    const { sqlState = '' } = serverErrorOf(error);
+    if (openMs < idleTimeoutMs || OUTAGE_STATE.test(sqlState)) return;
+    throw new Error(
+      `the listener ran for ${Math.round(openMs)} ms and lost its transaction, which PostgreSQL ends after ` +
+        `${idleTimeoutMs} ms without a statement; shorten the listener's waits, or raise the option idleTimeoutMs of ` +
+        'InboxModule',
+      { cause: error },
+    );
   }
 
   private async claim(sql: Sql, claim: InboxClaim): Promise<keyof typeof RESULTS> {
@@ -120,14 +144,22 @@ export class PostgresInbox implements InboxPort {
   }
 }
 
-function isNetworkFailure(error: unknown): boolean {
-  return NETWORK_FAILURE.test(serverErrorOf(error).text);
+function looksLikeOutage(error: unknown): boolean {
+  const { sqlState = '', text } = serverErrorOf(error);
+  return (
+    OUTAGE_STATE.test(sqlState) ||
+    DISCONNECTED_STATE.test(sqlState) ||
+    LOST_CONNECTION.test(text) ||
+    NETWORK_FAILURE.test(text)
+  );
 }
 
-function isConnected(sql: Sql): Promise<boolean> {
+/** Whether the error can have come from the inbox's transaction. A failure there aborts or disconnects it. */
+function hasEndedTransaction(error: unknown, sql: Sql): Promise<boolean> {
   return sql`SELECT 1`.then(
-    () => true,
-    (error: unknown) => serverErrorOf(error).sqlState === ABORTED_STATE,
+    () => false,
+    (probe: unknown) =>
+      serverErrorOf(probe).sqlState !== ABORTED_STATE || OUTAGE_STATE.test(serverErrorOf(error).sqlState ?? ''),
   );
 }
 

@@ -199,7 +199,7 @@ describe('a transaction', () => {
     const other = await start(plain());
     await until(async () => ((await deliver(other, { id: 'a' })) as typeof ACK).status === 200);
     thawed.open();
-    expect(await late).toMatchObject({ status: 503 });
+    expect(await late).toEqual(resent(expect.stringContaining('idleTimeoutMs')));
     expect(await ordersIn(client)).toEqual(['a']);
   });
 });

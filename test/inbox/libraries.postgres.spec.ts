@@ -32,6 +32,7 @@ afterAll(async () => {
   await server.stop();
 });
 
+const IDLE = `FROM pg_stat_activity WHERE datname = current_database() AND state = 'idle in transaction'`;
 const SETUPS = [...Object.keys(LIBRARIES).map((name) => [name, 'directly']), ['pg', 'through PgBouncer']];
 
 describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
@@ -105,10 +106,9 @@ describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
   });
 
   it('survives the loss of its connection, and has the message sent again without using a resend', async () => {
-    const open = `FROM pg_stat_activity WHERE datname = current_database() AND state = 'idle in transaction'`;
     afterSave = async () => {
-      await client.query(`SELECT pg_terminate_backend(pid) ${open}`);
-      await until(async () => (await client.query(`SELECT ${open}`)).rowCount === 0);
+      await client.query(`SELECT pg_terminate_backend(pid) ${IDLE}`);
+      await until(async () => (await client.query(`SELECT ${IDLE}`)).rowCount === 0);
     };
     expect(await deliver(app, { id: 'a' })).toMatchObject({ status: 503 });
     await expectAppliedByRedelivery();
@@ -128,6 +128,33 @@ describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
   it('uses a resend if another connection of the listener is reset', async () => {
     afterSave = () => Promise.reject(Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' }));
     expect(await deliver(app, { id: 'a' })).toEqual(resent('read ECONNRESET'));
+  });
+
+  it.each([
+    ['ECONNREFUSED', 'connect ECONNREFUSED 127.0.0.1:1'],
+    ['40100', 'the payment service denied access'],
+    ['57P01', 'another database is shutting down'],
+    [undefined, 'Connection terminated unexpectedly'],
+  ])('uses a resend if the listener fails elsewhere, with the code %s and "%s"', async (code, message) => {
+    afterSave = () => Promise.reject(Object.assign(new Error(message), { code }));
+    expect(await deliver(app, { id: 'a' })).toEqual(resent(message));
+  });
+
+  it('uses no resend if a statement of the listener finds the database out of resources', async () => {
+    afterSave = (transaction) => library.run(transaction, `DO 'BEGIN RAISE disk_full; END'`);
+    expect(await deliver(app, { id: 'a' })).toMatchObject({ status: 503 });
+  });
+
+  it.each(['returns', 'sends a statement'])('uses a resend if the listener idles too long and %s', async (then) => {
+    const listener = listenerOf(MessageListener('orders', { inbox: 'shop' }), async (_, { transaction }) => {
+      await until(async () => (await client.query(`SELECT ${IDLE}`)).rowCount === 0);
+      if (then !== 'returns') await library.run(transaction, 'SELECT 1');
+    });
+    const options = { transactions: library.transactions, idleTimeoutMs: 100 };
+    const impatient = await inboxApplication(options, { providers: [listener] });
+    const verdict = await deliver(impatient, { id: 'a' }).finally(() => impatient.close());
+    expect(verdict).toEqual(resent(expect.stringContaining('idleTimeoutMs')));
+    await expectAppliedByRedelivery();
   });
 
   it('keeps out the writes of a branch that goes on after the listener has failed', async () => {
