@@ -170,8 +170,8 @@ as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` and exactly one o
 const REFERENCE_KAFKA = `## Kafka
 
 \`mmmq.kafka\` describes the cluster and the destinations of [Kafka targets](../guides/migrating-to-kafka.md). It is
-required if a dispatcher has a \`target\` and unused otherwise. It has no default and no environment variables. Its keys
-are the [Kafka options](kafka-options.md) in kebab case.
+required if a dispatcher has a \`target\`, and for the [Kafka engine](../guides/kafka-engine.md). It has no default and
+no environment variables. Its keys are the [Kafka options](kafka-options.md) in kebab case.
 `;
 
 /** Renders docs/reference/settings.md. */

@@ -1,3 +1,5 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
@@ -53,6 +55,18 @@ describe('the engine settings', () => {
   ])('keep the password out of errors (%#)', async (env) => {
     const cwd = await temporaryDirectory();
     expect(failureOf(() => loadSettings({ cwd, env }))).not.toContain('hunter2');
+  });
+
+  it('name the source of the engine that needs a URL', async () => {
+    const sources = { cwd: await temporaryDirectory(), env: { MMMQ_BROKER_ENGINE: 'postgres' } };
+    expect(failureOf(() => loadSettings(sources))).toMatch(/engine is "postgres" \(.*MMMQ_BROKER_ENGINE\)/);
+  });
+
+  it('reject the settings of the Kafka engine on files', async () => {
+    const cwd = await temporaryDirectory();
+    await writeFile(join(cwd, 'mmmq.yaml'), 'mmmq: { kafka: { engine: { namespace: shop } } }');
+    const sources = { cwd, env: { MMMQ_CONFIG_FILE: 'mmmq.yaml' } };
+    expect(failureOf(() => loadSettings(sources))).toMatch(/mmmq\.kafka\.engine.*use the engine "kafka"/);
   });
 
   it('need mmmq.kafka for the Kafka engine', async () => {

@@ -140,6 +140,11 @@ function clusterProblems(
     const rule = 'is missing; mmmq.broker.engine = "kafka" needs the cluster (docs/reference/kafka-options.md)';
     return [{ key: 'mmmq.kafka', rule, origin: origin(['mmmq', 'broker', 'engine']) }];
   }
+  // Otherwise each node would silently use a local data directory instead of Kafka.
+  if (broker.engine !== 'kafka' && valueAt(kafka, ['engine']) !== undefined) {
+    const rule = `must not be set while mmmq.broker.engine is "${broker.engine}"; remove it, or use the engine "kafka"`;
+    return [{ key: 'mmmq.kafka.engine', rule, origin: origin(['mmmq', 'kafka', 'engine']) }];
+  }
   const index = kafka === undefined ? dispatchers.findIndex(({ target }) => target !== undefined) : -1;
   if (index < 0) return [];
   const rule =

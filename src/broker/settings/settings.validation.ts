@@ -177,7 +177,10 @@ export class SettingsValidation {
       return [this.given(path, `must not be set while ${choice}; remove it, or use the engine "${owner}"`)];
     });
     if (engine === 'postgres' && valueAt(this.document, POSTGRES_URL.slice(0, -1)) === undefined)
-      problems.push(this.given(POSTGRES_URL, `must be a postgres:// URL, because ${choice}`));
+      problems.push({
+        ...this.given(POSTGRES_URL, `must be a postgres:// URL, because ${choice}`),
+        origin: this.naming.origin(ENGINE),
+      });
     return problems;
   }
 
