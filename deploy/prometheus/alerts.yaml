@@ -16,7 +16,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The disk is full or failing, or the engine is unreachable, so this node rejects publishes.
-          runbook: docs/operations/troubleshooting.md#the-disk-is-full
+          runbook: docs/operations/troubleshooting.md#publishing
       - alert: MmmqDiskFillsUp
         expr: predict_linear(mmmq_storage_free_bytes[6h], 86400) < 0
         for: 1h

@@ -53,7 +53,7 @@ beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'mmmq-cli-'));
   consumer = await TestConsumer.start((message, response) => (answers.get(message.topic) ?? ack)(message, response));
   await startBroker();
-}, 60_000);
+});
 
 afterEach(async () => {
   await Promise.all(running.splice(0).map((command) => command.pressCtrlC()));
@@ -228,7 +228,7 @@ describe('mmmq messages and topics', () => {
     expect(await ok('topics purge purged', { answer: 'y' })).toMatch(/^Deleted 3 messages/);
     expect(await run('messages purged 0')).toEqual(failure(5, 'offset 0 was deleted'));
     expect(await json('retention run')).toMatchObject({ messages: 0, failed: 0 });
-    expect(await ok('nodes')).toMatch(/^NODE +HOST +STARTED +ROLES +TOPICS\n\S+ .*jobs/);
+    expect(await ok('nodes')).toMatch(/^NODE +HOST +STARTED +ROLES +TOPICS\n\S+ \(responding\) .*jobs/);
     expect(await ok('audit --limit 2')).toMatch(/root +retention\.run.*\n.*root +topic\.purge +purged +ok/);
   });
 });
@@ -367,7 +367,7 @@ describe('mmmq tail', () => {
     const { code, output, notes } = await tail.pressCtrlC();
     expect([code, output.match(/^\d+/gm)]).toEqual([0, ['0', '1', '5']]);
     expect(notes).toContain('3 messages had been deleted. Continuing at offset 5.');
-  }, 30_000);
+  });
 
   it.each([
     ['-n 2', ['3', '4']],

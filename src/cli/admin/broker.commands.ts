@@ -26,7 +26,7 @@ const AUDIT_COLUMNS: readonly Column<AuditEntry>[] = [
 ];
 
 const NODE_COLUMNS: readonly Column<NodeView>[] = [
-  { title: 'NODE', of: ({ id }) => id },
+  { title: 'NODE', of: ({ id, isSelf }) => (isSelf ? `${id} (responding)` : id) },
   { title: 'HOST', kind: 'text', of: ({ host }) => host },
   { title: 'STARTED', of: ({ startedAt }) => instant(startedAt) },
   { title: 'ROLES', kind: 'text', of: ({ roles }) => roles.join(', ') || undefined },

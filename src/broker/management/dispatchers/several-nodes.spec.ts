@@ -240,3 +240,12 @@ it('an engine outage gives 503, and the metrics still report it', async () => {
   expect(metrics).toContain('\nmmmq_storage_problems 1\n');
   expect(metrics).not.toContain('\nmmmq_lag_messages{');
 });
+
+it('a scrape does not wait for an engine that hangs', async () => {
+  const [node] = await cluster.startBoth();
+  const gate = new Gate();
+  node.engine.faults.refreshAll = () => gate.opened;
+  const metrics = await (await fetch(`${node.url}/metrics`)).text().finally(() => gate.open());
+  expect(metrics).toContain('\nmmmq_storage_problems 0\n');
+  expect(metrics).not.toContain('\nmmmq_lag_messages{');
+});

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { DispatcherView } from '../../../admin-api/index.js';
+import { systemClock, WaitEnd } from '../../../common/async/index.js';
 import { loadPromClient } from '../../../common/telemetry/index.js';
 import { ENGINE, type Engine, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
 import { DelayService } from '../../delay/index.js';
@@ -11,6 +12,9 @@ import { OPERATIONS_SETTINGS, type OperationsSettings } from '../../settings/ind
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { Instruments, type PromClient } from './instruments.js';
 import { TopicLabels } from './topic-labels.js';
+
+/** An engine that hangs must not hold a scrape until Prometheus gives up, which it does after 10 s by default. */
+const REFRESH_WAIT_MS = 3000;
 
 /** The values of the label `outcome`, by counter. */
 const OUTCOMES = {
@@ -89,9 +93,10 @@ export class MetricsExporter {
     const shared = [lag, lagSeconds, paused, stuck, deadLettersOpen, nodes, nodeTopics, nodeRole];
     for (const each of shared) each.reset();
     try {
-      await this.engine.refresh();
-      await this.copyDispatchers(instruments);
-      await this.copyNodes(instruments);
+      if (await this.refreshInTime()) {
+        await this.copyDispatchers(instruments);
+        await this.copyNodes(instruments);
+      }
     } catch (error) {
       // An unreachable engine must not hide mmmq_storage_problems, which reports it.
       if (!(error instanceof MmmqError)) throw error;
@@ -102,6 +107,13 @@ export class MetricsExporter {
     const lateMs = this.topicQueues.clock.now() - (this.schedules.nextDueAt ?? Infinity);
     instruments.schedulesLate.set(Math.max(0, lateMs) / 1000);
     return instruments.registry.metrics();
+  }
+
+  private async refreshInTime(): Promise<boolean> {
+    const waitEnd = new WaitEnd();
+    const refreshed = this.engine.refresh().then(() => true);
+    const timedOut = systemClock.sleep(REFRESH_WAIT_MS, waitEnd).then(() => false);
+    return Promise.race([refreshed, timedOut]).finally(() => waitEnd.end());
   }
 
   /** Counters are those of this node, so that a sum over the nodes is the total. */
