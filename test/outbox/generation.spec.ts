@@ -1,12 +1,14 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import type { KafkaPublisher } from '../../src/kafka/publisher/index.js';
 import type { OutboxDatabase } from '../../src/outbox/database/index.js';
-import { Relay } from '../../src/outbox/relay/index.js';
+import { Relay, type RelayOptions } from '../../src/outbox/relay/index.js';
+import type { GenerationBarrier } from '../../src/publication/index.js';
 import { after, requestLost } from '../kafka/support/model-cluster.js';
 import { OPTIONS, PublisherCluster, publishers } from '../kafka/support/publisher-fixture.js';
 import { recordingLogger } from '../support/disk-queue.js';
 import { Gate } from '../support/gate.js';
 import { outboxes, type OutboxFixture } from '../support/outbox-fixture.js';
+import { ScriptedPublisher } from '../support/scripted-publisher.js';
 import { until } from '../support/until.js';
 
 const newOutbox = outboxes();
@@ -127,5 +129,62 @@ describe('a publisher generation change under a relay', () => {
         events.filter((event) => event.scope === scope).map(({ eventId }) => eventId),
       );
     expect(cluster.producerIds.length).toBeGreaterThan(1);
+  });
+});
+
+describe('a claim that returns during a generation change', () => {
+  /** Pauses a relay after the database has claimed an event and before the relay has the response. */
+  async function pausedInClaim(options: RelayOptions) {
+    const outbox = await newOutbox();
+    await outbox.append({ eventId: 'late' });
+    let barrier!: GenerationBarrier;
+    const publisher = Object.assign(new ScriptedPublisher(), {
+      attach: (attached: GenerationBarrier) => {
+        barrier = attached;
+        return () => undefined;
+      },
+    });
+    const database = outbox.open();
+    const run = database.run.bind(database);
+    let isPaused = false;
+    database.run = async (statement, values) => {
+      const rows = await run(statement, values);
+      if (statement.name.startsWith('outbox_relay_claim') && rows.length > 0) {
+        barrier.pause();
+        isPaused = true;
+      }
+      return rows as never;
+    };
+    const relay = Relay.start({ database, publisher, options, logger: recordingLogger().logger });
+    relays.push(relay);
+    await until(() => isPaused);
+    return { outbox, publisher, barrier, relay };
+  }
+
+  const PATIENT = { admissionReserveMs: 600_000, claimLeaseMs: 3_600_000, drainTimeoutMs: 600_000 };
+
+  it('does not hold up the change and is published after it, in one attempt', async () => {
+    const { outbox, publisher, barrier } = await pausedInClaim(PATIENT);
+
+    await barrier.whenStored();
+    expect(publisher.published).toEqual([]);
+    barrier.resume();
+
+    await until(async () => (await stateOf(outbox, 'late')) === 'DELIVERY_RECORDED');
+    expect(await outbox.journal('late')).toEqual(['ATTEMPT_ADMITTED', 'OUTCOME_OBSERVED ACCEPTED']);
+  });
+
+  it('goes to the publisher if the change outlasts the admission reserve', async () => {
+    const { outbox } = await pausedInClaim({ admissionReserveMs: 10 });
+
+    await until(async () => (await stateOf(outbox, 'late')) === 'DELIVERY_RECORDED');
+  });
+
+  it('does not delay shutdown', async () => {
+    const { outbox, relay } = await pausedInClaim(PATIENT);
+
+    await relay.stop();
+
+    expect(await stateOf(outbox, 'late')).toBe('DELIVERY_RECORDED');
   });
 });

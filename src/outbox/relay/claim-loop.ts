@@ -75,6 +75,7 @@ export class ClaimLoop {
       const rows = await this.claim(size);
       if (health.databaseAvailable()) log.databaseAvailable();
       this.failures = 0;
+      if (rows.length > 0 && this.deps.gate.isHeld) await this.awaitGeneration();
       used = this.startAttempts(rows, sentAtMs);
       if (rows.length > 0) return false;
       const { hasDue, changed } = await keeper.maintain();
@@ -109,6 +110,20 @@ export class ClaimLoop {
     );
     this.deps.floor.claimed(rows.map((row) => row.was_eligible_at));
     return rows;
+  }
+
+  /**
+   * Keeps back a claim that returned during a generation change. The change waits for all started attempts, and this
+   * one would wait for the new generation, until the publisher rejects it. The wait is limited, because the lease runs.
+   */
+  private async awaitGeneration(): Promise<void> {
+    const { clock, gate, settings, stopping, wakeUp } = this.deps;
+    const endMs = clock.monotonicMs() + settings.admissionReserveMs;
+    while (gate.isHeld && !stopping.aborted) {
+      const leftMs = endMs - clock.monotonicMs();
+      if (leftMs <= 0) return;
+      await wakeUp.wait(leftMs, wakeUp.notifications, stopping);
+    }
   }
 
   /** @returns the number of permits used */
