@@ -131,10 +131,10 @@ async function followGuide(shop: CdcShop): Promise<void> {
   expect(output).toMatch(/^state +READY$/m);
 }
 
-async function expectRunning(shop: CdcShop): Promise<void> {
+async function expectTask(shop: CdcShop, state: string): Promise<void> {
   await shop.until(
-    'the task runs',
-    async () => (await shop.connect.status(shop.connector))?.tasks[0]?.state === 'RUNNING',
+    `the task is ${state}`,
+    async () => (await shop.connect.status(shop.connector))?.tasks[0]?.state === state,
   );
 }
 
@@ -145,6 +145,15 @@ async function stopConnector(shop: CdcShop): Promise<void> {
     const isActive = await shop.value('SELECT active FROM pg_replication_slots WHERE slot_name = $1', shop.connector);
     return status?.connector.state === 'STOPPED' && status.tasks.length === 0 && isActive === false;
   });
+}
+
+/**
+ * An advance past a checkpoint also moves `restart_lsn`, unless an older transaction is open. PostgreSQL writes a
+ * record with the same effect every 15 s, so the checkpoint makes a rare case the usual one.
+ */
+async function advanceSlot(shop: CdcShop): Promise<void> {
+  await shop.pool.query('CHECKPOINT');
+  await shop.pool.query('SELECT pg_replication_slot_advance($1, pg_current_wal_lsn())', [shop.connector]);
 }
 
 async function problemsOf(shop: CdcShop): Promise<string[]> {
@@ -298,7 +307,7 @@ describe('change data capture with Debezium', () => {
       'an offset is stored',
       async () => (await shop.connect.offset(shop.connector))?.commitLsn !== undefined,
     );
-    await expectRunning(shop);
+    await expectTask(shop, 'RUNNING');
     await shop.write();
     await shop.until('the later event is published', async () => (await servers.cluster.countRecords(shop.name)) === 1);
 
@@ -310,9 +319,12 @@ describe('change data capture with Debezium', () => {
   it('detects an advanced slot by its position, and by the missing event after the connector has resumed', async () => {
     const shop = await newShop('advanced');
     await shop.succeed('cutover');
-    await stopConnector(shop);
-    const lost = [await shop.write()];
-    await shop.pool.query('SELECT pg_replication_slot_advance($1, pg_current_wal_lsn())', [shop.connector]);
+    const lost: string[] = [];
+    await shop.whileSlotKeepsWal(async () => {
+      await stopConnector(shop);
+      lost.push(await shop.write());
+      await advanceSlot(shop);
+    });
     await shop.until('the instance reports it', async () =>
       /^outbox_cdc_gap_suspected 1$/m.test(await shop.registry.metrics()),
     );
@@ -323,14 +335,30 @@ describe('change data capture with Debezium', () => {
 
     await shop.connect.request('PUT', `/connectors/${shop.connector}/resume`);
     await shop.write();
-    await shop.until('the stored offset has caught up with the slot', async () => {
-      const { storedLsn, confirmedLsn } = await shop.status();
-      return (await shop.value<boolean>('SELECT $1::pg_lsn >= $2::pg_lsn', storedLsn, confirmedLsn)) === true;
-    });
-    await expectRunning(shop);
+    await shop.offsetPassesCurrentLsn();
+    await expectTask(shop, 'RUNNING');
     expect(await shop.run('verify')).toMatchObject({ code: 1, output: expect.stringContaining('1 not found') });
     expect(await problemsOf(shop)).toEqual(expect.arrayContaining(['SLOT_AHEAD', 'EVENTS_MISSING']));
     expect(await shop.run('backfill')).toMatchObject({ code: 2, notes: expect.stringContaining('rollback" first') });
+    await expectRecovery(shop, lost);
+  });
+
+  it('recovers from a slot that was advanced so far that the task fails', async () => {
+    const shop = await newShop('beyond');
+    await shop.succeed('cutover');
+    await stopConnector(shop);
+    const lost = [await shop.write()];
+    const isPast = 'SELECT restart_lsn > $2 FROM pg_replication_slots WHERE slot_name = $1';
+    const afterEvent = await shop.value('SELECT pg_current_wal_lsn()');
+    await shop.until('the slot no longer keeps the WAL of the stored offset', async () => {
+      await advanceSlot(shop);
+      return await shop.value<boolean>(isPast, shop.connector, afterEvent);
+    });
+    await shop.connect.request('PUT', `/connectors/${shop.connector}/resume`);
+    await expectTask(shop, 'FAILED');
+    lost.push(await shop.write());
+
+    expect(await problemsOf(shop)).toEqual(['SLOT_AHEAD', 'CONNECTOR_NOT_RUNNING']);
     await expectRecovery(shop, lost);
   });
 

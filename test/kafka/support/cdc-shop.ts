@@ -229,8 +229,31 @@ export class CdcShop {
     return (await this.pool.query({ text, values, rowMode: 'array' })).rows[0]?.[0] as T;
   }
 
-  until(what: string, condition: () => Promise<boolean>): Promise<void> {
-    return eventually(what, condition, WAIT_TIMEOUT_MS);
+  async until(what: string, condition: () => Promise<boolean>): Promise<void> {
+    try {
+      await eventually(what, condition, WAIT_TIMEOUT_MS);
+    } catch (cause) {
+      throw new Error(`${String(cause)}\n${this.servers.worker.log.slice(-3000)}`, { cause });
+    }
+  }
+
+  async offsetPassesCurrentLsn(): Promise<void> {
+    const current = await this.value<string>('SELECT pg_current_wal_insert_lsn()');
+    await this.until(`the stored offset has passed ${current}`, async () =>
+      this.value<boolean>('SELECT $1::pg_lsn >= $2::pg_lsn', (await this.status()).storedLsn, current),
+    );
+  }
+
+  /** Runs the work while a transaction that is older than the stored offset is open. The connector must be running. */
+  async whileSlotKeepsWal(work: () => Promise<void>): Promise<void> {
+    const client = await this.pool.connect();
+    try {
+      await client.query(`BEGIN; SELECT pg_logical_emit_message(true, 'open', '')`);
+      await this.offsetPassesCurrentLsn();
+      await work();
+    } finally {
+      await client.query('ROLLBACK').finally(() => client.release());
+    }
   }
 
   async relayIsIdle(): Promise<void> {
