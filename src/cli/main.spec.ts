@@ -63,7 +63,7 @@ describe('the mmmq executable', () => {
     );
     await engine.close();
     expect(await run('--help')).toMatchObject({ code: 0, stdout: expect.stringMatching(/verify[^]*repair[^]*dump/) });
-  }, 60_000);
+  });
 
   it('exits with 0 when the reader closes the output early', async () => {
     const rootDir = await newDirectory();
@@ -79,7 +79,7 @@ describe('the mmmq executable', () => {
     program.stdout.destroy();
     expect(await once(program, 'close')).toEqual([0, null]);
     expect(errors).toBe('');
-  }, 60_000);
+  });
 });
 
 /** On Linux, every write to /dev/full fails with ENOSPC. */

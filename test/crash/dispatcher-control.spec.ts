@@ -210,6 +210,5 @@ describe('the control of dispatchers', () => {
       expect(found.some((state) => isDeepStrictEqual(state, before))).toBe(true);
       expect(found.length).toBeGreaterThan(2);
     },
-    120_000,
   );
 });

@@ -196,7 +196,7 @@ describeFull(`a broker on a full disk (${where})`, () => {
       `full disk: on ${disk.kind}: ${acknowledged.length} acknowledged, ${refused.length} rejected, ` +
         `${consumer.received.length} deliveries`,
     );
-  }, 90_000);
+  });
 });
 
 // A file size limit applies to each file separately, so releasing the reserve would not help other files.
@@ -248,7 +248,7 @@ describeMounted(`the disk reserve on a full disk (requires a tmpfs; ${where})`, 
     expect(await broker.end()).toEqual({ code: 0, signal: null });
     expect((await stat(join(dataDir, 'dlq.audit/0000000000000000000.idx'))).size).toBe(8 * count);
     console.log(`full disk: on ${disk.kind}: ${count} dead letters with the reserve of ${RESERVE_BYTES} bytes`);
-  }, 90_000);
+  });
 });
 
 describeMounted(`retention on a full disk (requires a tmpfs; ${where})`, () => {
@@ -286,5 +286,5 @@ describeMounted(`retention on a full disk (requires a tmpfs; ${where})`, () => {
     await until(() => contentsOf(consumer).length === count + 1);
     expect(contentsOf(consumer)).toEqual(results.contents);
     expect(await broker.end()).toEqual({ code: 0, signal: null });
-  }, 90_000);
+  });
 });

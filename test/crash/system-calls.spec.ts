@@ -1,13 +1,10 @@
 import { appendFile, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { describe, expect, it, jest } from '@jest/globals';
+import { describe, expect, it } from '@jest/globals';
 import { brokerProcesses, type BrokerProcess } from '../support/broker-process.js';
 import { parseTrace, readTrace, straceCommand, straceProblem, type SystemCall } from '../support/system-call-trace.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { ack, TestConsumer } from '../support/test-consumer.js';
-
-/** The broker is slow under strace. */
-jest.setTimeout(90_000);
 
 const problem = straceProblem();
 const describeTraced = problem === undefined ? describe : describe.skip;

@@ -53,5 +53,5 @@ describe('the commands for a standalone broker', () => {
     expect(await loadedBy('--help')).toEqual([]);
     expect(await loadedBy('topics list --json')).toEqual(['undici']);
     expect(await loadedBy('topics list')).toEqual(['undici', 'cli-table3']);
-  }, 60_000);
+  });
 });

@@ -74,7 +74,7 @@ describe.each([
         ],
       },
     });
-  }, 60_000);
+  });
 
   afterAll(async () => {
     await broker.app.close();

@@ -21,6 +21,7 @@ import {
 import { Dispatcher, type DispatcherOptions, DispatcherRegistry, Host, TopicPattern } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { consumerApplication, type ConsumerApplicationOptions } from '../support/consumer-application.js';
+import { manualTimeouts } from '../support/manual-timeout.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { storedTexts } from '../support/test-engine.js';
 import { until } from '../support/until.js';
@@ -51,6 +52,7 @@ class Listeners {
 }
 
 const newDirectory = temporaryDirectories();
+const newTimeout = manualTimeouts();
 const stops: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const stop of stops.splice(0).toReversed()) await stop();
@@ -217,10 +219,12 @@ describe('a consumer of a real broker', () => {
   });
 
   it('sees its signal abort when the dispatcher times out, and gets the message again', async () => {
-    const shop = await open({ timeoutMs: 500 });
+    const timeout = newTimeout();
+    const shop = await open({ timeoutMs: timeout.ms });
     const ended: unknown[] = [];
     shop.listeners.act = async (_content, { attempt, signal }) => {
       if (attempt > 1) return;
+      timeout.expire();
       await until(() => signal.aborted);
       ended.push(signal.reason);
     };
@@ -231,8 +235,12 @@ describe('a consumer of a real broker', () => {
   });
 
   it('handles a message once with deduplication, even if its response came too late', async () => {
-    const shop = await open({ timeoutMs: 500 }, { deduplication: new InMemoryDeduplication() });
-    shop.listeners.act = (_content, { signal }) => until(() => signal.aborted);
+    const timeout = newTimeout();
+    const shop = await open({ timeoutMs: timeout.ms }, { deduplication: new InMemoryDeduplication() });
+    shop.listeners.act = (_content, { signal }) => {
+      timeout.expire();
+      return until(() => signal.aborted);
+    };
     await publish(shop, 'order.created', 'slow');
     await until(() => counters(shop)?.delivered === 1);
     expect(attempts(shop)).toEqual([1]);

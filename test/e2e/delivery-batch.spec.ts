@@ -1,5 +1,5 @@
 import { HttpModule } from '@nestjs/axios';
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import type { ModuleMetadata } from '@nestjs/common';
 import {
   Dispatcher,
@@ -12,6 +12,7 @@ import {
 import { brokerApplication } from '../support/broker-application.js';
 import { brokerProcesses, type BrokerProcess } from '../support/broker-process.js';
 import { FaultyFileSystem } from '../support/faulty-file-system.js';
+import { manualTimeouts } from '../support/manual-timeout.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import {
   answer,
@@ -30,6 +31,7 @@ const CHECKPOINT_SYNC = `sync ${NAME}.checkpoint`;
 
 const { start: startProcess } = brokerProcesses();
 const newDirectory = temporaryDirectories();
+const newTimeout = manualTimeouts();
 const stops: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const stop of stops.splice(0).toReversed()) await stop();
@@ -73,9 +75,12 @@ async function startConsumer(...answers: TestAnswer[]): Promise<TestConsumer> {
 
 const optionsOf = { backoff: { initialMs: 5, maxMs: 20 }, batch: { maxMessages: 10 } };
 
+function dispatcherOf(consumer: TestConsumer): Dispatcher {
+  return new Dispatcher(NAME, Host.of(consumer.url), [TopicPattern.of('order.**')], optionsOf);
+}
+
 function dispatcherTo(consumer: TestConsumer): ModuleMetadata {
-  const dispatcher = new Dispatcher(NAME, Host.of(consumer.url), [TopicPattern.of('order.**')], optionsOf);
-  return { providers: [{ provide: NAME, useValue: dispatcher }] };
+  return { providers: [{ provide: NAME, useValue: dispatcherOf(consumer) }] };
 }
 
 interface Started {
@@ -262,8 +267,9 @@ describe('batch delivery', () => {
       body(`[${ack},${ack},${ack},${ack},${ack}]`),
       body('OK'),
     ];
-    const consumer = await startConsumer(...invalid, silence, ackAll);
-    const metadata = { ...definition(consumer), timeoutMs: 300 };
+    const timeout = newTimeout();
+    const consumer = await startConsumer(...invalid, () => timeout.expire(), ackAll);
+    const metadata = { ...definition(consumer), timeoutMs: timeout.ms };
     const broker = await startBroker(rootDir, { imports: [DispatcherModule.forRoot([metadata])] });
     await untilCommitted(rootDir, 4);
     // After the third attempt, the batch size halves each time.
@@ -331,9 +337,13 @@ describe('batch delivery', () => {
     const consumer = await startConsumer((message, response) => {
       finish = () => batchHandler((content) => (content < 7 ? ACK : NACK))(message, response);
     });
-    const broker = await startBroker(rootDir, dispatcherTo(consumer));
+    const dispatcher = dispatcherOf(consumer);
+    const stop = jest.spyOn(dispatcher, 'stop');
+    const broker = await startBroker(rootDir, { providers: [{ provide: NAME, useValue: dispatcher }] });
     await until(() => finish !== undefined);
     const stopped = broker.stop();
+    // A node on a shared engine hands over its roles before it stops its dispatchers.
+    await until(() => stop.mock.calls.length > 0);
     finish?.();
     await stopped;
     expect(batchesOf(consumer)).toEqual(['0+10/1']);

@@ -105,24 +105,20 @@ describeOnLinux('the directory lock, with and without the native addon', () => {
     ['socket', 'socket'],
     ['socket', 'native'],
     ['native', 'socket'],
-  ])(
-    'a %s holder excludes a %s contender, even while paused, until it is killed',
-    async (first, second) => {
-      const holder = await waiting(first);
-      expect(await attempt(holder)).toBe('acquired');
-      expect(await sockets()).toHaveLength(first === 'socket' ? 1 : 0);
-      expect(await attempt(await waiting(second))).toBe('MMMQ_LOCKED');
-      holder.kill('SIGSTOP');
-      expect(await attempt(await waiting(second))).toBe('MMMQ_LOCKED');
+  ])('a %s holder excludes a %s contender, even while paused, until it is killed', async (first, second) => {
+    const holder = await waiting(first);
+    expect(await attempt(holder)).toBe('acquired');
+    expect(await sockets()).toHaveLength(first === 'socket' ? 1 : 0);
+    expect(await attempt(await waiting(second))).toBe('MMMQ_LOCKED');
+    holder.kill('SIGSTOP');
+    expect(await attempt(await waiting(second))).toBe('MMMQ_LOCKED');
 
-      await holder.end('SIGKILL');
-      const next = await waiting(second);
-      expect(await attempt(next)).toBe('acquired');
-      expect(await next.end('SIGTERM')).toEqual({ code: 0, signal: null });
-      expect(await readdir(dir)).toEqual(['.mmmq.lock']);
-    },
-    60_000,
-  );
+    await holder.end('SIGKILL');
+    const next = await waiting(second);
+    expect(await attempt(next)).toBe('acquired');
+    expect(await next.end('SIGTERM')).toEqual({ code: 0, signal: null });
+    expect(await readdir(dir)).toEqual(['.mmmq.lock']);
+  });
 
   it('admits at most one of several simultaneous contenders', async () => {
     for (let round = 0; round < 4; round += 1) {
@@ -131,7 +127,7 @@ describeOnLinux('the directory lock, with and without the native addon', () => {
       expect([[], ['acquired']]).toContainEqual(results.filter((result) => result !== 'MMMQ_LOCKED'));
       await Promise.all(contenders.map((contender) => contender.end('SIGKILL')));
     }
-  }, 60_000);
+  });
 
   it('has a socket that any user can test, and counts as lost when that is removed', async () => {
     const holder = await waiting('socket');
@@ -143,13 +139,13 @@ describeOnLinux('the directory lock, with and without the native addon', () => {
     await rm(socket);
     holder.kill('SIGHUP');
     await holder.printed(/held: false/);
-  }, 60_000);
+  });
 
   it('refuses a network file system without the addon', async () => {
     const contender = await waiting('socket', ['-r', './nfs.cjs']);
     expect(await attempt(contender)).toBe('MMMQ_IO');
     await contender.printed(/cannot exclude other machines on nfs4.*use a writable directory on a local/);
-  }, 60_000);
+  });
 
   it('protects a broker without the addon, which restarts after a kill', async () => {
     const mmmq = (kind: Kind, ...words: string[]): NodeProcess => run(kind, join(DIST, 'cli/main.js'), words);
@@ -165,19 +161,19 @@ describeOnLinux('the directory lock, with and without the native addon', () => {
     }
     expect(await sockets()).toEqual([]);
     expect((await mmmq('socket', 'verify', dir).ended()).code).toBe(0);
-  }, 60_000);
+  });
 
   it('lets a program without the addon end with its disk queue open, and reopen it', async () => {
     for (const depth of [1, 2]) {
       const program = run('socket', join(cwd, 'queue.mjs'), [dir]);
       expect([await program.ended(), program.output]).toEqual([{ code: 0, signal: null }, `${depth}\n`]);
     }
-  }, 60_000);
+  });
 
   it('is not loaded by importing any entry point', async () => {
     await writeFile(join(cwd, 'imports.mjs'), IMPORTS);
     const program = run('native', join(cwd, 'imports.mjs'), []);
     await program.ended();
     expect(program.errors + program.output).toBe('0\n');
-  }, 60_000);
+  });
 });

@@ -43,12 +43,13 @@ async function busyBroker(format = 'text') {
   await broker.publish('{');
   await broker.publish('{}', { 'content-type': 'text/plain' });
   const url = await broker.adminUrl();
-  let text;
+  const scrape = async () => (await request(url).get('/metrics').expect(200)).text;
   await until(async () => {
-    ({ text } = await request(url).get('/metrics').expect(200));
+    const text = await scrape();
     return ['"delivered"} 1', '"dead_lettered"} 1', '"failed"} 1', '"415"} 1'].every((part) => text.includes(part));
   });
-  return { broker, text };
+  // A scrape reads the gauges before the counters, so only the next one is certain to have current gauges.
+  return { broker, text: await scrape() };
 }
 
 describe('GET /metrics on the admin port', () => {

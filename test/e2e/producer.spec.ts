@@ -6,6 +6,7 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { NotStoredError, ProduceRefusedError, rawJson, type Producer } from '../../src/producer/index.js';
 import { brokerApplication, type BrokerApplicationOptions } from '../support/broker-application.js';
 import { brokerProcesses, type BrokerProcess } from '../support/broker-process.js';
+import { manualTimeouts } from '../support/manual-timeout.js';
 import { nodeProcesses, type NodeProcess } from '../support/node-process.js';
 import { producers, recordingObserver } from '../support/producers.js';
 import { smallDisks, type SmallDisk } from '../support/small-disk.js';
@@ -27,6 +28,7 @@ afterEach(() => {
   for (const disk of disks.splice(0)) disk.remove();
 });
 const newDirectory = temporaryDirectories();
+const newTimeout = manualTimeouts();
 
 interface Stored {
   readonly id: string;
@@ -143,7 +145,19 @@ describe('a producer and a broker', () => {
   });
 
   it('report a message as not stored when nothing listens', async () => {
-    const producer = await open({ broker: `http://127.0.0.1:${await freePort()}`, deadlineMs: 50 });
+    const deadline = newTimeout();
+    let failures = 0;
+    const producer = await open({
+      broker: `http://127.0.0.1:${await freePort()}`,
+      deadlineMs: deadline.ms,
+      // A deadline that passes during an attempt has another reason, so this one passes between two attempts.
+      observer: {
+        repeated() {
+          failures += 1;
+          if (failures === 3) deadline.expire();
+        },
+      },
+    });
     const error = await producer.produce('order.created', 1).catch((failure: unknown) => failure);
     expect(error).toBeInstanceOf(NotStoredError);
     expect(error).toMatchObject({ reason: 'connection refused (ECONNREFUSED)' });

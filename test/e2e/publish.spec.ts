@@ -15,6 +15,8 @@ import { until } from '../support/until.js';
 
 const MAX_BYTES = 4096;
 const PENDING_MAX_BYTES = 10_000;
+/** Reading or answering 10,000 requests takes seconds of CPU time, and several times as long on a busy machine. */
+const FLOOD_LIMIT_MS = 80_000;
 
 const messageJson = (content = '"x"', topic = 'order.created'): string => `{"topic":"${topic}","content":${content}}`;
 /** A message of exactly this size. */
@@ -529,7 +531,7 @@ describe('The number of pending publishes', () => {
     const body = messageJson();
     const flood = await RawHttp.to(port);
     flood.send((head(`content-length: ${body.length}`) + body).repeat(MAX_PENDING_REQUESTS));
-    await until(() => pendingCount() === MAX_PENDING_REQUESTS);
+    await until(() => pendingCount() === MAX_PENDING_REQUESTS, FLOOD_LIMIT_MS);
 
     const other = await RawHttp.to(port);
     send(other, body);
@@ -541,7 +543,7 @@ describe('The number of pending publishes', () => {
     });
     expect([pendingCount(), pendingBytes()]).toEqual([MAX_PENDING_REQUESTS, MAX_PENDING_REQUESTS * body.length]);
     gate.open();
-    await until(() => pendingCount() === 0);
+    await until(() => pendingCount() === 0, FLOOD_LIMIT_MS);
     expect(pendingBytes()).toBe(0);
     send(other, body);
     expect(await other.answer()).toMatchObject({ status: 200 });

@@ -54,7 +54,7 @@ beforeAll(async () => {
     },
     logger: { log: record, warn: record, error: record },
   });
-}, 60_000);
+});
 
 afterAll(async () => {
   await broker.app.close();

@@ -66,7 +66,7 @@ describe('a single-node cluster', () => {
     await produce(cluster, 'lines', ['first', 'second']);
     const printed = await consoleConsumer(cluster, 'lines', 2, ['--formatter-property', 'print.offset=true']);
     expect(printed).toBe('Offset:0\tfirst\nOffset:1\tsecond\n');
-  }, 120_000);
+  });
 });
 
 describe('a three-node cluster', () => {

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, jest } from '@jest/globals';
+import { afterAll, beforeAll } from '@jest/globals';
 import type { Engine } from '../../src/core/index.js';
 import { KafkaNames } from '../../src/engines/kafka/cluster/kafka-names.js';
 import { GroupCoordinator } from '../../src/kafka/group/index.js';
@@ -9,15 +9,13 @@ import { chosenKafka, openTransport } from './support/raw-client.js';
 import { kafkaEngine, kafkaOptionsOf, newNamespace } from '../support/kafka-engine.js';
 import { describeEngine } from '../conformance/engine.suite.js';
 
-jest.setTimeout(90_000);
-
 let cluster: KafkaCluster;
 let transport: KafkaTransport;
 
 beforeAll(async () => {
   cluster = await KafkaCluster.start(await chosenKafka());
   transport = await openTransport(cluster.bootstrapServers);
-}, 120_000);
+});
 
 afterAll(async () => {
   await transport.close();

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import { ErrorCode, MESSAGE_MAX_BYTES, type Claim, type Engine, type TopicLog } from '../../src/core/index.js';
 import type { KafkaEngineTuning } from '../../src/engines/kafka/kafka.engine.js';
 import { deleteRecords } from '../../src/kafka/admin/index.js';
@@ -15,8 +15,6 @@ import { until as untilTrue } from '../support/until.js';
 import { openTransport, writeRecords } from './support/raw-client.js';
 
 // What only the Kafka engine does. The engines reach Kafka through the fault proxy, and the tests reach it directly.
-
-jest.setTimeout(90_000);
 
 const HEARTBEAT = 12;
 
@@ -58,7 +56,7 @@ beforeAll(async () => {
   cluster = await KafkaCluster.start({ hasFaultProxies: true });
   transport = await openTransport(cluster.bootstrapServers);
   reader = new KafkaReader(transport);
-}, 120_000);
+});
 
 beforeEach(() => {
   namespace = newNamespace();

@@ -92,7 +92,7 @@ it('lists dead letters, and replays a selection once, as its dry run announced',
     code: 2,
     notes: expect.stringContaining('must be 0 to 0'),
   });
-}, 120_000);
+});
 
 it('skips a held record, and later replays it from the topic because its dead letter is sanitized', async () => {
   broken = ['t-1'];
@@ -109,4 +109,4 @@ it('skips a held record, and later replays it from the topic because its dead le
   expect(replayed).toMatchObject({ code: 0, rows: [{ outcomes: { applied: 1, duplicate: 3 } }] });
   expect(await ordersIn(client)).toEqual(['t-0', 't-1', 't-2', 't-3']);
   expect(await kafka.committed()).toBe(4);
-}, 120_000);
+});

@@ -29,7 +29,7 @@ async function open(
 
 beforeAll(async () => {
   cluster = await KafkaCluster.start({ nodes: 3, hasFaultProxies: true });
-}, 120_000);
+});
 
 afterEach(async () => {
   for (const node of cluster.nodeIds) cluster.proxy(node).heal();

@@ -29,7 +29,7 @@ async function sendWhile(real: RealProducer, work: () => Promise<unknown>): Prom
 
 beforeAll(async () => {
   cluster = await KafkaCluster.start({ nodes: 3 });
-}, 120_000);
+});
 
 afterEach(async () => {
   for (const producer of opened) await producer.close();

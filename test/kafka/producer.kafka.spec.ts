@@ -25,7 +25,7 @@ async function open(
 
 beforeAll(async () => {
   cluster = await KafkaCluster.start();
-}, 60_000);
+});
 
 afterEach(async () => {
   for (const producer of opened) await producer.close();

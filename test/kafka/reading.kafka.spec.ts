@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { Producer, stringSerializers } from '@platformatic/kafka';
 import { createTopic, deleteRecords, deleteTopic } from '../../src/kafka/admin/index.js';
 import { KafkaReader, type FetchedRecord } from '../../src/kafka/fetch/index.js';
@@ -15,8 +15,6 @@ import { eventually, KafkaCluster, type NewTopic } from '../kafka-cluster/index.
 import { until } from '../support/until.js';
 import { chosenKafka, openTransport, writeRecords } from './support/raw-client.js';
 
-jest.setTimeout(60_000);
-
 let cluster: KafkaCluster;
 let transport: KafkaTransport;
 let reader: KafkaReader;
@@ -28,7 +26,7 @@ beforeAll(async () => {
   });
   transport = await openTransport(cluster.bootstrapServers);
   reader = new KafkaReader(transport);
-}, 120_000);
+});
 
 afterAll(async () => {
   reader.close();

@@ -133,7 +133,7 @@ describe('an outbox under database faults', () => {
     await Promise.all(relays.map((relay) => relay.stop()));
     await expectAgreement(outbox, broker, committed);
     await outbox.close();
-  }, 60_000);
+  });
 
   it('stops the relay and closes its connections while the database hangs', async () => {
     const outbox = await OutboxFixture.create(server);
@@ -144,11 +144,16 @@ describe('an outbox under database faults', () => {
     const database = outbox.open({ queryTimeoutMs: 500 });
     const relay = Relay.start({ database, publisher, options: OPTIONS, logger: recordingLogger().logger });
     await until(() => relay.health().state === 'READY');
-    await Promise.all(numbers(6).map(() => database.run({ name: 'nap', text: 'SELECT pg_sleep(0.05)' })));
-    const rows = await outbox.query<{ pid: number }>(
-      `SELECT pid FROM pg_stat_activity WHERE application_name = 'test' AND datname = current_database()`,
-    );
-    expect(rows.length).toBeGreaterThan(3);
+    let rows: { pid: number }[] = [];
+    // Fills the pool. A statement that exceeds the short timeout fails, and its connection is discarded.
+    await until(async () => {
+      const naps = numbers(6).map(() => database.run({ name: 'nap', text: 'SELECT pg_sleep(0.05)' }));
+      if ((await Promise.allSettled(naps)).some(({ status }) => status === 'rejected')) return false;
+      rows = await outbox.query<{ pid: number }>(
+        `SELECT pid FROM pg_stat_activity WHERE application_name = 'test' AND datname = current_database()`,
+      );
+      return rows.length > 3;
+    });
     for (const { pid } of rows) process.kill(pid, 'SIGSTOP');
     try {
       // All of this must finish while the database is still suspended.

@@ -37,8 +37,8 @@ async function connected(url: string): Promise<Client> {
   return client;
 }
 
-function opened(connectionString: string): OutboxDatabase {
-  const timeouts = { connectTimeoutMs: 5000, lockTimeoutMs: 400, statementTimeoutMs: 1000, queryTimeoutMs: 10_000 };
+function opened(connectionString: string, statementTimeoutMs = 9000): OutboxDatabase {
+  const timeouts = { connectTimeoutMs: 5000, lockTimeoutMs: 400, statementTimeoutMs, queryTimeoutMs: 10_000 };
   const database = OutboxDatabase.open(
     { connectionString, schema: 'mmmq_outbox', maxConnections: 4, applicationName: 'test', ...timeouts },
     () => undefined,
@@ -138,7 +138,7 @@ describe.each<PoolMode | 'no'>(['no', 'session', 'transaction'])('the outbox wit
 
   it('applies its settings to its own statements only', async () => {
     const url = await reach(shop().url, 1);
-    const database = opened(url);
+    const database = opened(url, 1000);
     const text = `SELECT current_setting('transaction_isolation') AS isolation, current_setting('lock_timeout') AS lock,
       current_setting('TimeZone') AS zone, current_schema() AS schema`;
     const ours = [{ isolation: 'read committed', lock: '400ms', zone: 'UTC', schema: 'mmmq_outbox' }];

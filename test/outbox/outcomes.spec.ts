@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
+import { systemClock } from '../../src/common/async/index.js';
 import type { OutboxDatabase, Queries, Statement } from '../../src/outbox/database/index.js';
-import { Relay, type RelayObserver, type RelayOptions } from '../../src/outbox/relay/index.js';
+import { Relay, type RelayObserver, type RelayStart } from '../../src/outbox/relay/index.js';
 import { recordingLogger } from '../support/disk-queue.js';
 import { outboxes, type OutboxFixture } from '../support/outbox-fixture.js';
 import { ScriptedPublisher } from '../support/scripted-publisher.js';
@@ -15,13 +16,14 @@ afterEach(async () => {
 function start(
   database: OutboxDatabase,
   publisher: ScriptedPublisher,
-  { options = {}, observer = {} }: { readonly options?: RelayOptions; readonly observer?: RelayObserver } = {},
+  { options, observer, clock }: Pick<RelayStart, 'options' | 'observer' | 'clock'> = {},
 ): Relay {
   const relay = Relay.start({
     database,
     publisher,
     options: { pollIntervalMs: 5, ...options },
     observer,
+    clock,
     logger: recordingLogger().logger,
   });
   relays.push(relay);
@@ -161,7 +163,7 @@ describe('a claim with too little lease left before its publish', () => {
     const events: string[] = [];
     const database = outbox.open();
     const run = database.run.bind(database);
-    let claims = 0;
+    let skippedMs = 0;
     database.run = async (statement, values) => {
       if (statement.name === 'outbox_relay_renew') {
         events.push('renewed');
@@ -169,22 +171,20 @@ describe('a claim with too little lease left before its publish', () => {
       }
       const rows = await run(statement, values);
       if (!statement.name.startsWith('outbox_relay_claim') || rows.length === 0) return rows as never;
-      claims += 1;
-      // Delay the response until little of the lease is left.
-      const isShort = claims === 1;
-      const sentAtMs = performance.now();
-      if (isShort) await until(() => performance.now() > sentAtMs + 1700);
+      // By the relay's clock, the first claim takes most of its lease. A real delay could let the lease expire.
+      skippedMs = 56_000;
       return rows as never;
     };
     const publisher = new ScriptedPublisher();
-    publisher.attemptBudgetMs = 1500;
+    publisher.attemptBudgetMs = 5000;
     const publish = publisher.publish.bind(publisher);
     publisher.publish = (publication) => {
       events.push('published');
       return publish(publication);
     };
     start(database, publisher, {
-      options: { claimLeaseMs: 3000, admissionReserveMs: 1, outcomeReserveMs: 1, safetyMarginMs: 0 },
+      options: { claimLeaseMs: 60_000, admissionReserveMs: 1, outcomeReserveMs: 1, safetyMarginMs: 0 },
+      clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs },
       observer: { claimConflict: () => void events.push('conflict') },
     });
     await until(recorded(outbox));

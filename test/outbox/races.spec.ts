@@ -122,7 +122,7 @@ describe('concurrent claims and outcomes', () => {
 
   it('let only the owner renew, and move claim_until and eligible_at together', async () => {
     await outbox.append({});
-    const first = only(await a.claim({ leaseMs: 1000 }));
+    const first = only(await a.claim());
     expect(await a.renew(first, 3_600_000)).toBe(true);
     expect(await b.renew(first)).toBe(false);
     const [row] = await outbox.query<{ readonly same: boolean; readonly long: boolean }>(

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
 import { DeliveryState, deliveryTransition } from '../../src/outbox/relay/index.js';
 import { parkStatement } from '../../src/outbox/relay/sql/park.statement.js';
 import { triageStatement } from '../../src/outbox/relay/sql/triage.statement.js';
+import * as fc from '../support/fast-check.js';
 import { outboxes, type OutboxFixture } from '../support/outbox-fixture.js';
 import { ManualWorker } from '../support/outbox-worker.js';
 import { ModelOutbox, RESOLVED, STOPPED, type Held } from './support/model-outbox.js';

@@ -70,6 +70,8 @@ describe('the relay', () => {
       },
     ]);
     expect(await outbox.journal(eventId)).toEqual(['ATTEMPT_ADMITTED', 'OUTCOME_OBSERVED ACCEPTED']);
+    // Other connections can see the commit before the relay has its response.
+    await until(() => relay.health().inFlight === 0);
     expect(relay.health()).toEqual({ state: 'READY', reasons: [], inFlight: 0 });
   });
 
@@ -91,7 +93,8 @@ describe('the relay', () => {
         );
       }
       expect(await outbox.backlog()).toMatchObject({ count: 0, lostHeads: 0 });
-      expect(await outbox.query('SELECT FROM outbox_scope_wake')).toEqual([]);
+      // Outcomes promote without triage, so the last one may come before the wakes are consumed.
+      await until(async () => (await outbox.query('SELECT FROM outbox_scope_wake')).length === 0);
     },
   );
 
@@ -117,12 +120,13 @@ describe('the relay', () => {
       last_failure_class: 'BROKER_UNAVAILABLE',
     });
     expect(rows.map(({ state }) => state).sort()).toEqual(['DELIVERY_RECORDED', 'EXHAUSTED', 'READY']);
+    // The observer and then the log are told after the commit.
+    await until(() => log.some((line) => line.includes('EXHAUSTED')));
     expect(outcomes.filter(({ kind }) => kind === 'REJECTED').map(({ state }) => state)).toEqual([
       'RETRY_WAIT',
       'RETRY_WAIT',
       'EXHAUSTED',
     ]);
-    await until(() => log.some((line) => line.includes('EXHAUSTED')));
     expect(log.filter((line) => line.includes(eventId))).toHaveLength(1);
     expect(await outbox.backlog()).toMatchObject({ stopped: 1, blockedScopes: 1, lostHeads: 0 });
   });
@@ -134,7 +138,9 @@ describe('the relay', () => {
       ...acknowledged(publication, number),
       kind: PublicationKind.ACKNOWLEDGED_MISMATCH as never,
     }));
-    const relay = start(outbox, publisher);
+    // A second worker could have a claim under way from before the mismatch, and that would take the next event.
+    const relay = start(outbox, publisher, { workers: 1 });
+
     await until(all(outbox, 'HOLD'));
     await outbox.append({});
     expect((await states(outbox)).toSorted()).toEqual(['HOLD', 'READY']);
@@ -283,18 +289,25 @@ describe('the relay', () => {
     const publisher = new ScriptedPublisher();
     let failures = 0;
     start(outbox, publisher, { workers: 4 }, { observer: { databaseFailed: () => void (failures += 1) } });
-    for (const round of numbers(5)) {
-      await outbox.append(...numbers(10).map((sequence) => ({ scope: `s${sequence}`, sequence: round })));
-      await outbox.query(
+    const terminate = (): Promise<unknown> =>
+      outbox.query(
         `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'test' AND datname = ` +
           'current_database()',
       );
+    for (const round of numbers(5)) {
+      await outbox.append(...numbers(10).map((sequence) => ({ scope: `s${sequence}`, sequence: round })));
+      await terminate();
     }
+    // The pool replaces an idle connection silently, so continue until a statement has been interrupted.
+    await until(async () => {
+      if (failures === 0) await terminate();
+      return failures > 0;
+    });
+
     await until(async () => {
       await outbox.expireClaims();
       return all(outbox, 'DELIVERY_RECORDED')();
     });
-    expect(failures).toBeGreaterThan(0);
     const sent = publisher.published.map((each) => each.eventId);
     expect(new Set(sent).size).toBe(50);
   });

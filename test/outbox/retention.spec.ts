@@ -77,7 +77,7 @@ describe('outbox retention', () => {
   it('deletes resolved events with their attempts and generations, and keeps the audit records', async () => {
     const id = await resolved();
     await observed(id, 'OUTCOME_OBSERVED', await observed(id, 'ATTEMPT_ADMITTED'));
-    const { eventId } = await shop.appended({ sameEventRequeueHorizonMs: 2_000 });
+    const { eventId } = await shop.appended({ sameEventRequeueHorizonMs: DAY_MS });
     await shop.inState(eventId, 'EXHAUSTED');
     await new DispositionApplier(shop.database, DAY_MS).apply({
       operator: { id: 'alice', permissions: [DISPOSITION_PERMISSION] },
@@ -94,9 +94,9 @@ describe('outbox retention', () => {
     expect(await retention().run()).toEqual({ deletedEvents: 1, skippedEvents: 0 });
     // The event is kept while it is within its requeue horizon.
     expect(await events()).toEqual([eventId]);
-    await until(
-      async () =>
-        (await shop.query('SELECT FROM outbox_event WHERE same_event_requeue_until < clock_timestamp()')).length === 1,
+    // Ends the horizon. The replica role bypasses the trigger that rejects updates.
+    await shop.query(
+      'SET session_replication_role = replica; UPDATE outbox_event SET same_event_requeue_until = now()',
     );
 
     expect(await retention().run()).toEqual({ deletedEvents: 1, skippedEvents: 0 });

@@ -172,8 +172,11 @@ describe('an active outbox stopped during startup', () => {
     const blocker = await shop().pool.connect();
     await blocker.query('BEGIN');
     await blocker.query('LOCK TABLE outbox_delivery');
+    // A lock timeout would let the start continue before the stop.
+    const timeouts = { lockTimeoutMs: 60_000, statementTimeoutMs: 61_000, queryTimeoutMs: 62_000 };
+    const database = { connectionString: shop().url, ...timeouts };
     const starting = shop().start(
-      OutboxModule.forRoot(shop().options({ publisher: Object.assign(shop().publisher, { attach }) })),
+      OutboxModule.forRoot(shop().options({ database, publisher: Object.assign(shop().publisher, { attach }) })),
     );
     await until(
       async () =>

@@ -83,7 +83,6 @@ describe('relays under load', () => {
       expectOrder(published, Math.floor(EVENTS / 20) * 20);
       expect(await outbox.backlog()).toMatchObject({ count: 0, lostHeads: 0 });
     },
-    120_000,
   );
 
   it('serve other scopes while thousands of rows of one scope are eligible, and keep its order', async () => {
@@ -105,7 +104,7 @@ describe('relays under load', () => {
     expectOrder(published, EVENTS / 2 + 20);
     const last = published.map((each) => nameOf(each)).findLastIndex((name) => name.startsWith('cold'));
     expect(last).toBeLessThan(EVENTS / 4);
-  }, 120_000);
+  });
 
   it('skip no late commit when 64 long transactions commit out of order among short ones', async () => {
     const outbox = await newOutbox();
@@ -134,7 +133,7 @@ describe('relays under load', () => {
     }
     await drained(outbox);
     expectOrder(published, 64 * 6);
-  }, 120_000);
+  });
 
   it('keep claiming while an old snapshot leaves dead entries at the front of the index', async () => {
     const outbox = await newOutbox();

@@ -58,7 +58,7 @@ describe('the prepare step', () => {
       await cp(join(REPOSITORY, path), join(clone, path), { recursive: true });
     await writeFile(join(clone, 'scripts/build.mjs'), `import '@nestjs/cli/bin/nest.js';`);
     succeed(clone, 'npm', 'install', '--ignore-scripts');
-  }, 60_000);
+  });
 
   it('builds once for an application that installs from git, with "npm install" or "npm ci"', async () => {
     succeed(clone, 'git', 'init');
@@ -70,7 +70,7 @@ describe('the prepare step', () => {
     expect([existsSync(built), await builds()]).toEqual([true, 1]);
     succeed(app, 'npm', 'ci', '--cache', join(home, 'empty-cache'));
     expect([existsSync(built), await builds()]).toEqual([true, 2]);
-  }, 120_000);
+  });
 
   it('builds in a clone for "npm pack", but not for "npm ci", --omit=dev or --ignore-scripts', async () => {
     succeed(clone, 'npm', 'install', '--omit=dev');
@@ -82,11 +82,11 @@ describe('the prepare step', () => {
     const [{ files }] = JSON.parse(succeed(clone, 'npm', 'pack', '--json'));
     expect(files.map(({ path }: { path: string }) => path)).toContain('dist/index.js');
     expect(await builds()).toBe(1);
-  }, 120_000);
+  });
 
   it('fails if the build fails or its tools are missing', async () => {
     expect(run(clone, ['npm', 'pack'], { BUILD_STATUS: '1' }).status).toBe(1);
     await rm(join(clone, 'node_modules'), { recursive: true });
     expect(run(clone, ['npm', 'pack'])).toMatchObject({ status: 1, stderr: expect.stringContaining('run "npm ci"') });
-  }, 120_000);
+  });
 });

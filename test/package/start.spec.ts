@@ -20,7 +20,7 @@ describe('the mmmq command, with only what "npm install mmmq" installs', () => {
   beforeEach(async () => {
     app = await newDirectory();
     unpacked = await install(await pack(await newDirectory()), app, { optionalPeers: false });
-  }, 120_000);
+  });
   afterEach(async () => {
     await consumer?.stop();
     consumer = undefined;
@@ -60,7 +60,7 @@ describe('the mmmq command, with only what "npm install mmmq" installs', () => {
     await second.printed(READY);
     expect(await second.end('SIGINT')).toEqual({ code: 0, signal: null });
     expect(first.errors + second.errors).toBe('');
-  }, 60_000);
+  });
 
   it('prefers its flags to the environment and the settings file, and exits with 1 if startup fails', async () => {
     expect((await mmmq(['init', '--config', 'a/b.yaml']).ended()).code).toBe(0);
@@ -77,7 +77,7 @@ describe('the mmmq command, with only what "npm install mmmq" installs', () => {
     const missing = mmmq(['start', '--config', 'none.yaml']);
     expect((await missing.ended()).code).toBe(1);
     expect(missing.errors).toContain(join(app, 'none.yaml'));
-  }, 60_000);
+  });
 
   it('exits with 2 on invalid arguments, and starts nothing', async () => {
     for (const words of [['--port', '65536'], ['--port', '8o'], ['-d', ''], ['-d', '--port=0'], ['--no'], ['dir']]) {
@@ -86,7 +86,7 @@ describe('the mmmq command, with only what "npm install mmmq" installs', () => {
       expect(refused.errors).toMatch(/^error: /);
     }
     expect(existsSync(join(app, 'data'))).toBe(false);
-  }, 60_000);
+  });
 
   it('does not load the server for another command', async () => {
     for (const path of ['main.js', 'app.module.js', 'server/broker.process.js'])
@@ -96,5 +96,5 @@ describe('the mmmq command, with only what "npm install mmmq" installs', () => {
     expect(help.output).toMatch(/start[^]*init[^]*verify/);
     expect((await mmmq(['start', '--help']).ended()).code).toBe(0);
     expect((await mmmq(['init']).ended()).code).toBe(0);
-  }, 60_000);
+  });
 });

@@ -1,5 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { parse } from 'yaml';
 import { endedAfterEach, NodeProcess, type NodeProcessOptions } from './node-process.js';
 import { testEngine } from './test-engine.js';
 
@@ -74,6 +75,8 @@ async function onTestEngine(options: BrokerProcessOptions): Promise<BrokerProces
   const rootDir = options.env?.['MMMQ_BROKER_STORAGE_ROOT_DIR'] ?? join(options.cwd, 'data');
   const store = await testEngine()?.standalone?.(rootDir);
   if (store === undefined) return options;
-  const config = store.config === undefined ? options.config : `${options.config ?? 'mmmq:'}\n${store.config}`;
-  return { ...options, config, env: { ...options.env, ...store.env } };
+  const env = { ...options.env, ...store.env };
+  if (store.settings === undefined) return { ...options, env };
+  const given = parse(options.config ?? '{}');
+  return { ...options, env, config: JSON.stringify({ ...given, mmmq: { ...given.mmmq, ...store.settings } }) };
 }

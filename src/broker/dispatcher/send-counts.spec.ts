@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import * as fc from 'fast-check';
+import * as fc from '../../../test/support/fast-check.js';
 import { SendCounts } from './send-counts.js';
 
 describe('SendCounts', () => {

@@ -129,6 +129,8 @@ describe('a trim', () => {
 
   it('runs beside appends and preallocation', async () => {
     await restart({ segmentMaxBytes: 1024 * 1024 });
+    // With older segments to remove, the first trim could start its new segment after the last append.
+    await log.trim(6);
     const trims: Promise<number>[] = [];
     for (let round = 1; round <= 3; round += 1) {
       await append(500);
