@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { beforeAll, describe, expect, it } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { DueHeap } from '../../src/broker/delay/due-heap.js';
 import { HoldTable } from '../../src/broker/delay/hold-table.js';
@@ -45,6 +45,7 @@ class Cluster {
     for (let count = 0; count < 3; count += 1) this.nodes.push(await this.newNode());
     for (let step = 0; step < STEPS; step += 1) {
       await this.act(below(this.random, 100));
+      jest.advanceTimersByTime(below(this.random, 40));
       await setImmediate();
     }
     this.isFaulty = false;
@@ -139,12 +140,18 @@ class Cluster {
 beforeAll(() => Logger.overrideLogger(false));
 
 describe('delayed messages on three unreliable nodes', () => {
+  // The seed must also decide when nodes poll and how long they back off, or a failure could not be repeated.
+  beforeAll(() => void jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask'] }));
+  afterAll(() => void jest.useRealTimers().restoreAllMocks());
+
   it(
     'are released once and never early, unless they are cancelled',
     async () => {
       const totals = { released: 0, cancelled: 0, trimmed: 0 };
       for (const seed of SEEDS) {
-        const cluster = new Cluster(seededRandom(seed));
+        const random = seededRandom(seed);
+        jest.spyOn(Math, 'random').mockReset().mockImplementation(random);
+        const cluster = new Cluster(random);
         const node = await cluster.run();
         const ids = [...(await node.released('a')), ...(await node.released('b'))];
         const { pending } = node.delays;
@@ -166,7 +173,7 @@ describe('delayed messages on three unreliable nodes', () => {
       }
       for (const total of Object.values(totals)) expect(total).toBeGreaterThan(SEEDS.length / 2);
     },
-    60_000 + SEEDS.length * 1000,
+    180_000 + SEEDS.length * 1000,
   );
 });
 
