@@ -68,7 +68,7 @@ export class DelayState {
 
   /**
    * Applies the record at {@link nextOffset}.
-   * @returns false if it changed nothing, because an earlier record has decided otherwise
+   * @returns false if an earlier record has decided otherwise, for at least one of its messages
    */
   apply(record: DelayRecord, bytes: number): boolean {
     const offset = this.#nextOffset;
@@ -87,7 +87,7 @@ export class DelayState {
       case 'compacted':
         return this.#endRound(record.round);
       default:
-        return record.holds.filter(([seq, id]) => this.#rememberAndChange(record, id, seq)).length > 0;
+        return record.holds.filter(([seq, id]) => !this.#rememberAndChange(record, id, seq)).length === 0;
     }
   }
 

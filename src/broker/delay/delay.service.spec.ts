@@ -348,6 +348,52 @@ describe('DelayService on two nodes', () => {
     expect([await isCancelled, await node.released()]).toEqual([false, ['a']]);
   });
 
+  describe('with an id that a frozen node has stored a second time', () => {
+    /** The compaction trims the first record, so the id check cannot void the second. */
+    beforeEach(async () => {
+      await startPeer({ compactBytes: 1024 });
+      const { reached, resume } = pauseAt(peerEngine, 'hold');
+      const slow = peer.hold('a', 99);
+      await reached;
+      await node.hold('a', 10);
+      await node.hold('large', 0, { topic: 'u', content: 'x'.repeat(2000) });
+      await node.delays.settled();
+      resume();
+      await slow;
+    });
+
+    it('releases it once', async () => {
+      expect((await node.delays.list({ id: 'a' })).items).toHaveLength(2);
+      clock.advance(99);
+      expect([await node.released(), node.delays.pending]).toEqual([['a'], 1]);
+    });
+
+    it('cancels both copies', async () => {
+      expect(await peer.delays.cancel('t', 'a')).toBe(true);
+      clock.advance(99);
+      expect(await node.released()).toEqual([]);
+    });
+
+    it.each(['before', 'during'])('reports no cancellation if a release begins %s the request', async (when) => {
+      const [cancelling, appending] = [pauseAt(peerEngine, 'cancel'), pauseAt(engine, 't')];
+      const release = () => (clock.advance(10), appending.reached);
+      if (when === 'before') await release();
+      const isCancelled = peer.delays.cancel('t', 'a');
+      await cancelling.reached;
+      if (when === 'during') await release();
+      cancelling.resume();
+      await isCancelled.finally(appending.resume);
+      expect([await isCancelled, await node.released(), node.delays.pending]).toEqual([false, ['a'], 1]);
+    });
+
+    it('reports no cancellation if one copy is in the topic', async () => {
+      peerEngine.logs.get('t').lag();
+      clock.advance(10);
+      expect(await node.released()).toEqual(['a']);
+      expect([await peer.delays.cancel('t', 'a'), peer.delays.pending]).toEqual([false, 1]);
+    });
+  });
+
   it.each(['release', 't', 'done'])('releases once when a leader freezes before it appends %s', async (step) => {
     await startPeer();
     await node.hold('a', 10);

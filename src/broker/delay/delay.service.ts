@@ -23,14 +23,15 @@ import {
   topicProblem,
   type TopicLog,
 } from '../../core/index.js';
-import { idProblem, type Message, PublishRefusedError } from '../../message/index.js';
+import { heldMessageOf, idProblem, type Message, PublishRefusedError } from '../../message/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
-import { APPEND_MAX_BYTES, DelayJournal } from './delay-journal.js';
+import { APPEND_MAX_BYTES, DelayJournal, type Held } from './delay-journal.js';
 import type { DelayState } from './delay-state.js';
 import { type DelayReceipt, HoldQueue } from './hold-queue.js';
 import { type Pending, withinBytes } from './pending-index.js';
 import { Releaser } from './releaser.js';
+import { isRepeat } from './stored-copy.js';
 
 /** How often a node looks for what other nodes have stored. On files this touches no disk. */
 const POLL_MS = 500;
@@ -109,18 +110,21 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
    * @returns true once the cancellation is durable: the message is never delivered. False if it is not pending, or its
    *   release has begun.
    * @throws {PublishRefusedError} 400 if the topic or id is invalid
-   * @throws {MmmqError} if the log fails. The message may or may not be cancelled.
+   * @throws {MmmqError} if the log or the topic fails. The message may or may not be cancelled.
    */
   async cancel(topic: string, id: string): Promise<boolean> {
     assertValid('topic', typeof topic === 'string' ? topicProblem(topic) : 'a topic must be a string');
     assertValid('id', typeof id === 'string' ? idProblem(id) : 'an id must be a string');
     const journal = await this.readyJournal();
     const candidates = (await journal?.read(({ index }) => index.candidates(topic, id))) ?? [];
-    const held = candidates.filter((each) => each.topic === topic && each.id === id && each.from === undefined);
-    if (journal === undefined || held.length === 0) return false;
-    const { hasApplied } = await journal.write({ kind: 'cancel', topic, holds: held.map(({ seq }) => [seq, id]) });
-    if (hasApplied !== undefined) return hasApplied;
-    throw new MmmqError(ErrorCode.IO, 'the cancellation is stored, but a release may have come first; retry');
+    const copies = candidates.filter((each) => each.topic === topic && each.id === id);
+    const waiting = copies.filter(({ from }) => from === undefined);
+    if (journal === undefined || waiting.length === 0) return false;
+    const { hasApplied } = await journal.write({ kind: 'cancel', topic, holds: waiting.map(({ seq }) => [seq, id]) });
+    if (hasApplied === undefined)
+      throw new MmmqError(ErrorCode.IO, 'the cancellation is stored, but a release may have come first; retry');
+    // A frozen node or a live backup can leave a second copy, and cancelling that one does not stop the first.
+    return hasApplied && waiting.length === copies.length && !(await this.isAnyInTopic(topic, waiting));
   }
 
   /** The earliest pending messages. Large messages make the list shorter than `limit`. */
@@ -180,6 +184,14 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
   /** Lets the messages in flight reach the log before it closes. */
   async beforeApplicationShutdown(): Promise<void> {
     await this.log?.holds.idle();
+  }
+
+  private async isAnyInTopic(topic: string, copies: readonly Held[]): Promise<boolean> {
+    const topicQueue = await this.topicQueues.open(topic);
+    await topicQueue.refresh();
+    for (const { id, message } of copies)
+      if (await isRepeat(heldMessageOf(topic, id, message), topicQueue)) return true;
+    return false;
   }
 
   private deliverAtOf({ delay }: Message): number {

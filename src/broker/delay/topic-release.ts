@@ -1,10 +1,10 @@
 import { ErrorCode, type Leadership, MmmqError } from '../../core/index.js';
-import { heldMessageOf, isStoredCopyOf, type Message, readStored } from '../../message/index.js';
+import { heldMessageOf, isStoredCopyOf, readStored } from '../../message/index.js';
 import { type TopicQueue, type TopicQueueService, VOIDED } from '../topic-queue/index.js';
 import { type DelayJournal, type Held, READ_LIMITS } from './delay-journal.js';
 import type { HoldName } from './delay-record.js';
 import { withinBytes } from './pending-index.js';
-import { storedCopyOf } from './stored-copy.js';
+import { isRepeat } from './stored-copy.js';
 
 const MAX_MESSAGES = 1000;
 const MAX_BYTES = 1024 * 1024;
@@ -72,15 +72,6 @@ async function appendMissing(
     searchFrom = checkedTo;
     await topicQueue.refresh();
   }
-}
-
-/**
- * Whether the same delayed message is already in the idempotency window. A live backup can hold it both as pending and
- * as released. So can the log of a node that froze between its lookup and its `hold` record.
- */
-async function isRepeat(message: Message, topicQueue: TopicQueue): Promise<boolean> {
-  const copy = await storedCopyOf(message, topicQueue);
-  return copy?.deliverAt !== undefined && copy.content?.equals(message.content) === true;
 }
 
 /** The messages that are among the topic's entries from `from` up to `end`. */
