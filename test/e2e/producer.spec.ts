@@ -6,6 +6,7 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { NotStoredError, ProduceRefusedError, rawJson, type Producer } from '../../src/producer/index.js';
 import { brokerApplication, type BrokerApplicationOptions } from '../support/broker-application.js';
 import { brokerProcesses, type BrokerProcess } from '../support/broker-process.js';
+import { freePort } from '../support/free-port.js';
 import { manualTimeouts } from '../support/manual-timeout.js';
 import { nodeProcesses, type NodeProcess } from '../support/node-process.js';
 import { producers, recordingObserver } from '../support/producers.js';
@@ -64,13 +65,6 @@ async function embedded(
 async function storedIn(rootDir: string, name: string): Promise<Stored[]> {
   const texts = await storedTexts(rootDir, name);
   return texts.map((text = '{}') => ({ ...(JSON.parse(text) as Stored), text }));
-}
-
-async function freePort(): Promise<number> {
-  const proxy = await TcpProxy.start(1);
-  const { port } = new URL(proxy.url);
-  await proxy.stop();
-  return Number(port);
 }
 
 const contentsOf = (stored: readonly Stored[]): unknown[] => stored.map(({ content }) => content);

@@ -571,7 +571,7 @@ describe('The number of pending publishes', () => {
     const large = `${head(`content-length: ${body.length}\r\nx-large: ${'x'.repeat(15_000)}`)}${body}`;
     const flood = await RawHttp.to(port);
     flood.send(large.repeat(fitting));
-    await until(() => pendingCount() === fitting);
+    await until(() => pendingCount() === fitting, FLOOD_LIMIT_MS);
 
     const other = await RawHttp.to(port);
     other.send(large);
@@ -580,7 +580,7 @@ describe('The number of pending publishes', () => {
     expect(response?.body).toContain('bytes of their headers');
     expect([pendingCount(), pendingBytes()]).toEqual([fitting, fitting * body.length]);
     gate.open();
-    await until(() => pendingCount() === 0);
+    await until(() => pendingCount() === 0, FLOOD_LIMIT_MS);
     other.send(large);
     expect(await other.answer()).toMatchObject({ status: 200 });
     flood.socket.destroy();

@@ -3,8 +3,9 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
+import { findPort } from '../kafka-cluster/node-ports.js';
 import { Watchdog } from '../kafka-cluster/watchdog.js';
-import { freePort, serverOwner } from './local-postgres.js';
+import { serverOwner } from './local-postgres.js';
 
 const run = promisify(execFile);
 
@@ -28,7 +29,7 @@ export class LocalPgBouncer {
     const watchdog = Watchdog.start(directory);
     try {
       const url = new URL(databaseUrl);
-      const port = await freePort();
+      const port = await findPort();
       const settings = [
         '[databases]',
         `* = host=${url.hostname} port=${url.port || 5432}`,

@@ -2,10 +2,10 @@ import { execFile, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readdir, writeFile } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
+import { findPort } from '../kafka-cluster/node-ports.js';
 import { Watchdog } from '../kafka-cluster/watchdog.js';
 
 const run = promisify(execFile);
@@ -81,7 +81,7 @@ export class LocalPostgres {
       owner,
     );
 
-    const port = await freePort();
+    const port = await findPort();
     const options = Object.entries({ ...settings, ...FIXED_SETTINGS, port }).flatMap(([name, value]) => [
       '-c',
       `${name}=${value}`,
@@ -172,13 +172,4 @@ export async function serverOwner(): Promise<Owner> {
   const idOf = async (which: string): Promise<number> =>
     Number((await run('id', [which, UNPRIVILEGED_USER])).stdout) | 0;
   return { uid: await idOf('-u'), gid: await idOf('-g') };
-}
-
-export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, 'close');
-  return port;
 }

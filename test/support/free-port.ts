@@ -1,12 +1,6 @@
-import { once } from 'node:events';
-import { createServer, type AddressInfo } from 'node:net';
+import { findPort } from '../kafka-cluster/node-ports.js';
 
-/** A loopback port that was free a moment ago. */
-export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, 'close');
-  return port;
+/** A free loopback port below the ephemeral range, so that the system does not give it to another test meanwhile. */
+export function freePort(): Promise<number> {
+  return findPort();
 }
