@@ -1,5 +1,6 @@
 import { beforeAll, describe, expect, it } from '@jest/globals';
 import { Logger } from '@nestjs/common';
+import { GRACE_MS } from '../../src/broker/schedules/schedule.js';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { below, seededRandom } from '../crash/seeded-random.js';
 import { MemoryEngine } from '../support/memory-engine.js';
@@ -34,6 +35,8 @@ async function run(seed: number): Promise<number> {
     await settle();
   };
   const passed = new Set<number>();
+  /** A jump back to just before the stored progress does not rewind it, so these times may stay unpublished. */
+  const optional = new Set<number>();
   const lastDue = (): number => clock.now() - (clock.now() % PERIOD_MS);
   await settle();
   try {
@@ -55,9 +58,11 @@ async function run(seed: number): Promise<number> {
         nodes[index] = await ScheduleNode.start((engines[index] = origin.peer()), clock, SCHEDULES);
       }
       await heal();
-      if (lastDue() > before) passed.add(lastDue());
+      if (lastDue() > before && !optional.has(lastDue())) passed.add(lastDue());
       if (event === 3) {
-        clock.jump((below(random, 9) - 4) * PERIOD_MS);
+        const jumpMs = (below(random, 9) - 4) * PERIOD_MS;
+        clock.jump(jumpMs);
+        if (jumpMs < 0 && lastDue() + PERIOD_MS - clock.now() <= GRACE_MS) optional.add(lastDue() + PERIOD_MS);
         await settle();
       }
     }
