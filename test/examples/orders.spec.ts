@@ -17,7 +17,8 @@ const start = nodeProcesses();
  * @returns all mails in the order in which they were sent
  */
 async function mailsOf(company: Company, orders: number): Promise<readonly Mail[]> {
-  let bytes = -1;
+  // The file does not exist until the first mail.
+  let bytes = 0;
   let mails: readonly Mail[] = [];
   const areMailed = async (): Promise<boolean> => {
     const now = await company.mailBytes().catch(() => 0);

@@ -8,6 +8,8 @@ import { until } from '../support/until.js';
 
 const EXAMPLE = join(import.meta.dirname, '../../examples/dist/outbox-shop/main.js');
 const TIMEOUT_MS = 60_000;
+const OTHER_SESSIONS = `SELECT FROM pg_stat_activity
+  WHERE datname = current_database() AND backend_type = 'client backend' AND pid <> pg_backend_pid()`;
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
@@ -39,6 +41,8 @@ describe('the outbox example', () => {
 
       const client = new Client({ connectionString: url });
       await client.connect();
+      // PostgreSQL finishes the statements that the process has sent, so a claim can commit after the kill.
+      await until(async () => (await client.query(OTHER_SESSIONS)).rowCount === 0);
       // Expire any claim, as if the process had died between the commit and the publish.
       await client.query(
         'UPDATE mmmq_outbox.outbox_delivery SET claim_until = clock_timestamp(), ' +
