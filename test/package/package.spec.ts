@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { cp, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeEach, describe, expect, it } from '@jest/globals';
@@ -201,6 +201,9 @@ describe('the package, installed from its tarball', () => {
     async () => {
       for (const example of ['demo', 'orders'])
         await cp(join(REPOSITORY, 'examples', example), join(app, 'src', example), { recursive: true });
+      // The demo's own spec needs the default ports, and may run at the same time.
+      const main = join(app, 'src/demo/main.ts');
+      await writeFile(main, (await readFile(main, 'utf8')).replaceAll(/_PORT = \d+/g, '_PORT = 0'));
       expect(await compile(app)).toEqual([]);
 
       const demo = start(join(app, 'dist/demo/main.js'), { cwd: app, env: { TMPDIR: await newDirectory() } });
