@@ -38,6 +38,8 @@ export function describeActions(stage: Stage): void {
       const { settings } = await get<DispatcherDetail>('dispatchers/auditor');
       expect(settings).toMatchObject({ timeoutMs: 5000, patterns: ['audit.*', 'other.**'] });
 
+      // The dialog keeps the count that the page shows when it opens. The Oldest column is a dash at zero lag.
+      await tab.row('audit.login').getByRole('cell', { name: '–', exact: true }).waitFor();
       await tab.button('Remove').click();
       await tab.sees('leaves 0 messages undelivered', tab.dialog);
       await tab.confirm('Remove dispatcher');
