@@ -19,6 +19,8 @@ const INTACT_TOPIC = 'payment.done';
 const FIRST_SEGMENT = '0000000000000000000';
 /** Enough sequential publishes for the broker to switch to inline I/O. */
 const SEQUENTIAL_PUBLISHES = 30;
+/** An append stats its segment again if the last sync was this long ago. */
+const STAT_AFTER_MS = 100;
 const WRITES = /^(write|writev|pwrite64|pwritev2?|send(to|msg|mmsg))$/;
 const SYNCS = /^f(data)?sync$/;
 
@@ -168,17 +170,24 @@ describeTraced(`the system calls of a broker${reason}`, () => {
   it('sync the entries, then write and sync the index, then send the ACK, singly and in groups', async () => {
     const cwd = await newDirectory();
     const { broker, trace } = await tracedBroker(cwd);
-    await publish(broker, SEQUENTIAL_PUBLISHES);
+    const timesMs = [performance.now()];
+    while (timesMs.length <= SEQUENTIAL_PUBLISHES) {
+      await publish(broker, 1);
+      timesMs.push(performance.now());
+    }
     await Promise.all(Array.from({ length: 8 }, () => publish(broker, 4)));
     expect(await broker.end()).toEqual({ code: 0, signal: null });
 
     const done = await trace();
     for (let offset = 0; offset < SEQUENTIAL_PUBLISHES + 8 * 4; offset += 1) await done.expectDurableBeforeAck(offset);
     // After a stat, the next write updates the file's timestamps and its sync waits for the journal. So appends must
-    // not stat every time.
+    // not stat, except after a pause. The pause before an append lies within its publish and the previous one.
+    const pauses = timesMs.slice(2).filter((endMs, index) => endMs - timesMs[index] >= STAT_AFTER_MS);
     const segment = done.path(TOPIC, `${FIRST_SEGMENT}.mmm`);
-    expect(done.all(({ name, target }) => /^(fstat|statx)$/.test(name) && target === segment).length).toBeLessThan(
-      SEQUENTIAL_PUBLISHES,
+    const [firstAck, lastAck] = [done.ack(0), done.ack(SEQUENTIAL_PUBLISHES - 1)];
+    const stats = done.all(({ name, target }) => /^(fstat|statx)$/.test(name) && target === segment);
+    expect(stats.filter((call) => isAfter(call, firstAck) && isAfter(lastAck, call)).length).toBeLessThanOrEqual(
+      pauses.length,
     );
   });
 
