@@ -1,10 +1,12 @@
 import { appendFile, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from '@jest/globals';
 import { brokerProcesses, type BrokerProcess } from '../support/broker-process.js';
 import { parseTrace, readTrace, straceCommand, straceProblem, type SystemCall } from '../support/system-call-trace.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { ack, TestConsumer } from '../support/test-consumer.js';
+import { until } from '../support/until.js';
 
 const problem = straceProblem();
 const describeTraced = problem === undefined ? describe : describe.skip;
@@ -21,14 +23,20 @@ const FIRST_SEGMENT = '0000000000000000000';
 const SEQUENTIAL_PUBLISHES = 30;
 /** An append stats its segment again if the last sync was this long ago. */
 const STAT_AFTER_MS = 100;
+/** Loading the modules makes about 15,000 traced calls, and each waits for strace. That is slow on a busy machine. */
+const FIRST_OUTPUT_WITHIN_MS = 120_000;
 const WRITES = /^(write|writev|pwrite64|pwritev2?|send(to|msg|mmsg))$/;
 const SYNCS = /^f(data)?sync$/;
 
 /** Starts a broker under strace. */
 async function tracedBroker(cwd: string, config = ''): Promise<{ broker: BrokerProcess; trace: () => Promise<Trace> }> {
   const traceFile = join(cwd, 'trace');
+  // Without the filter, the broker also stops at every call that is not traced.
+  const under = [...straceCommand(traceFile), '--seccomp-bpf'];
   // strace cannot see file operations that Node submits through io_uring.
-  const broker = await brokers.start({ cwd, config, under: straceCommand(traceFile), env: { UV_USE_IO_URING: '0' } });
+  const broker = await brokers.spawn({ cwd, config, under, env: { UV_USE_IO_URING: '0' } });
+  await until(() => sleep(20).then(() => broker.output + broker.errors !== ''), FIRST_OUTPUT_WITHIN_MS);
+  await broker.ready();
   return { broker, trace: async () => new Trace(await readTrace(traceFile), join(cwd, 'data')) };
 }
 
