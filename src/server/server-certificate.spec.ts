@@ -90,7 +90,8 @@ describe('the server certificate', () => {
     for (let check = 0; check < 3; check += 1) await clock.advance(CHECK_INTERVAL_MS);
     expect(await checkWith(first.cert, server)).toBe('taking');
     expect(log).toEqual([expect.stringMatching(`^error: .*${reason}.*the previous certificate stays in use`)]);
-    expect(log.join()).not.toMatch(/BEGIN|MIG/);
+    // The random name of the directory may contain the same letters.
+    expect(log.join().replaceAll(dir, '')).not.toMatch(/BEGIN|MIG/);
     expect(() => new ServerCertificate(files, clock)).toThrow(reason);
 
     await mount(second);

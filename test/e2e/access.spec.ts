@@ -48,6 +48,7 @@ describe('the standalone broker', () => {
     const end = await broker.end();
     expect(end).toMatchObject({ code: 0 });
     expect(broker.output + broker.errors).toContain('mmmq is ready');
-    expect(broker.output + broker.errors).not.toMatch(/secret-of|eyJ|BEGIN/);
+    // The random name of the directory may contain the same letters.
+    expect((broker.output + broker.errors).replaceAll(cwd, '')).not.toMatch(/secret-of|eyJ|BEGIN/);
   });
 });

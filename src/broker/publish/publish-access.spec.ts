@@ -18,8 +18,9 @@ import { HealthModule } from '../operations/health/index.js';
 import { OPERATIONS_SETTINGS, operationsSettings } from '../settings/index.js';
 import { PublishBodyReader } from './index.js';
 
-const newDirectory = temporaryDirectories();
+// In this order, a producer closes before its spool is removed. Otherwise it logs errors with a random path.
 const openProducer = producers();
+const newDirectory = temporaryDirectories();
 const key = signingKey('one');
 const message = (topic: string): object => ({ topic, content: 1 });
 

@@ -35,7 +35,7 @@ describe('the view of a dispatcher', () => {
   });
 
   it("shows why a topic is stuck, never logs the consumer's words, and drops them after success", async () => {
-    const body = JSON.stringify({ acknowledgement: 'NACK', reason: 'no customer 4711', more: 'é'.repeat(5000) });
+    const body = JSON.stringify({ acknowledgement: 'NACK', reason: 'no customer Lovelace', more: 'é'.repeat(5000) });
     fixture.respond = (_message, response) => answer(response, 200, body);
     const broker = await fixture.start();
     await broker.publish('order.a', 2, 'customer-7');
@@ -44,14 +44,14 @@ describe('the view of a dispatcher', () => {
     expect(detail).toMatchObject({
       stuckTopics: 1,
       counters: { nacked: 1 },
-      lastProblem: { topic: 'order.a', reason: 'attempt 1: NACK, resend 1 of 3 follows: no customer 4711' },
+      lastProblem: { topic: 'order.a', reason: 'attempt 1: NACK, resend 1 of 3 follows: no customer Lovelace' },
       topics: { items: [{ state: 'backingOff', stuck: [{ key: 'customer-7', offset: 0, attempts: 1 }] }] },
     });
     expect(detail.topics.items[0]?.stuck[0]?.nextTryAt).toBeGreaterThan(Date.now());
     const excerpt = detail.lastProblem?.answer?.body ?? '';
     expect(body.startsWith(excerpt)).toBe(true);
     expect([511, 512]).toContain(Buffer.byteLength(excerpt));
-    expect(broker.logged.filter((line) => line.includes('4711'))).toEqual([]);
+    expect(broker.logged.filter((line) => line.includes('Lovelace'))).toEqual([]);
 
     fixture.respond = ack;
     await broker.service.retry('billing', {});
