@@ -1,4 +1,4 @@
-import { execFile, type ChildProcess } from 'node:child_process';
+import { execFile, execFileSync, type ChildProcess } from 'node:child_process';
 import { createHash, randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
@@ -11,6 +11,7 @@ const run = promisify(execFile);
 
 const LOWEST_JAVA = 17;
 const MAVEN_LIMIT_MS = 300_000;
+const STOP_LIMIT_MS = 30_000;
 const ARCHIVE_FILE = 'classes.jsa';
 /** The jars are trusted, and nothing reads the JVM's performance counters. */
 const QUICK_START = ['-XX:+UnlockDiagnosticVMOptions', '-XX:-BytecodeVerificationRemote', '-XX:-UsePerfData'];
@@ -105,8 +106,9 @@ export class JarInstallation implements Installation {
     return java.pid ?? 0;
   }
 
-  signal(_name: string, java: ChildProcess, signal: NodeJS.Signals): void {
+  signal(name: string, java: ChildProcess, signal: NodeJS.Signals): void {
     java.kill(signal);
+    if (signal === 'SIGSTOP') waitUntilStopped(this.pidOf(name, java));
   }
 
   private startupFlags({ isLongRunning = false }: ClassOptions): string[] {
@@ -167,6 +169,16 @@ async function download(name: string, what: string, pom: string, args: string[],
       );
     }
   });
+}
+
+/**
+ * A process stops only when the thread that receives SIGSTOP is scheduled. On a busy machine, its other threads can
+ * answer a request before that.
+ */
+function waitUntilStopped(pid: number): void {
+  const limit = performance.now() + STOP_LIMIT_MS;
+  while (!execFileSync('ps', ['-o', 'stat=', '-p', `${pid}`], { encoding: 'utf8' }).includes('T'))
+    if (performance.now() > limit) throw new Error(`process ${pid} has not stopped after ${STOP_LIMIT_MS} ms`);
 }
 
 function cacheDirectory(): string {
