@@ -1,6 +1,7 @@
 import {
   Admin,
   alterPartitionReassignmentsV0,
+  ClientQuotaMatchTypes,
   ConfigResourceTypes,
   IncrementalAlterConfigOperationTypes,
   type AdminOptions,
@@ -11,7 +12,7 @@ import {
 } from '@platformatic/kafka';
 import { eventually } from './eventually.js';
 
-const LEADERS_LIMIT_MS = 30_000;
+const PROPAGATION_LIMIT_MS = 30_000;
 const REASSIGN_TIMEOUT_MS = 10_000;
 /** The protocol's timestamp value for the end of a partition. */
 const LATEST = -1n;
@@ -37,7 +38,7 @@ export abstract class KafkaAdministration {
   /** The nodes that are running and not paused. */
   abstract get runningNodeIds(): number[];
 
-  /** Creates a topic, and waits until every running node knows a leader for each partition. */
+  /** Creates a topic, and waits until every running node knows the leader of each partition, and each is served. */
   async createTopic({ name, partitions = 1, replicationFactor, assignments, config = {} }: NewTopic): Promise<void> {
     const replicas = replicationFactor ?? -1;
     await this.administer((admin) =>
@@ -61,9 +62,13 @@ export abstract class KafkaAdministration {
           const known = await this.partitionsOf(name, nodeId);
           return known.length === partitionCount && known.every(({ leader }) => leader > 0);
         },
-        LEADERS_LIMIT_MS,
+        PROPAGATION_LIMIT_MS,
       );
     }
+    // A node names itself as the leader before it has created the log, and rejects requests until then.
+    const isServed = async (): Promise<boolean> =>
+      (await this.endOffsetsOf(name, partitionCount, this.runningNodeIds[0])).length === partitionCount;
+    await eventually(`the leaders serve ${name}`, isServed, PROPAGATION_LIMIT_MS);
   }
 
   /** Deletes a topic, and waits until no running node knows it. */
@@ -71,7 +76,7 @@ export abstract class KafkaAdministration {
     await this.administer((admin) => admin.deleteTopics({ topics: [name] }));
     for (const nodeId of this.runningNodeIds) {
       const isGone = () => this.administer(async (admin) => !(await admin.listTopics()).includes(name), nodeId);
-      await eventually(`node ${nodeId} no longer lists ${name}`, isGone, LEADERS_LIMIT_MS);
+      await eventually(`node ${nodeId} no longer lists ${name}`, isGone, PROPAGATION_LIMIT_MS);
     }
   }
 
@@ -107,12 +112,8 @@ export abstract class KafkaAdministration {
 
   /** Counts the records of a topic, assuming none were deleted. */
   async countRecords(name: string): Promise<number> {
-    const partitions = (await this.partitionsOf(name)).map((_, partitionIndex) => ({
-      partitionIndex,
-      timestamp: LATEST,
-    }));
-    const [topic] = await this.administer((admin) => admin.listOffsets({ topics: [{ name, partitions }] }));
-    return (topic?.partitions ?? []).reduce((sum, { offset }) => sum + Number(offset), 0);
+    const ends = await this.endOffsetsOf(name, (await this.partitionsOf(name)).length);
+    return ends.reduce((sum, offset) => sum + offset, 0);
   }
 
   /**
@@ -136,12 +137,12 @@ export abstract class KafkaAdministration {
       await eventually(
         `node ${nodeId} reports ${topic}-${partition} on ${replicas.join(', ')}`,
         () => isMoved(nodeId),
-        LEADERS_LIMIT_MS,
+        PROPAGATION_LIMIT_MS,
       );
   }
 
   /**
-   * Sets a quota for a client id or user.
+   * Sets a quota for a client id or user, and waits until every running node reports it.
    * @param value null removes the quota
    */
   async setQuota(
@@ -154,6 +155,14 @@ export abstract class KafkaAdministration {
     await this.administer((admin) =>
       admin.alterClientQuotas({ entries: [{ entities: [{ entityType, entityName }], ops: [op] }] }),
     );
+    const components = [{ entityType, matchType: ClientQuotaMatchTypes.EXACT, match: entityName }];
+    for (const nodeId of this.runningNodeIds) {
+      const isApplied = async (): Promise<boolean> => {
+        const [entry] = await this.administer((admin) => admin.describeClientQuotas({ components }), nodeId);
+        return (entry?.values.find((each) => each.key === key)?.value ?? null) === value;
+      };
+      await eventually(`node ${nodeId} reports ${key}=${value} for ${entityName}`, isApplied, PROPAGATION_LIMIT_MS);
+    }
   }
 
   /** Waits until every running node lists all running nodes, and all their replicas are in sync. */
@@ -209,5 +218,14 @@ export abstract class KafkaAdministration {
       if (connection === undefined) throw new Error('no node responds');
       return await work(connection);
     });
+  }
+
+  private async endOffsetsOf(name: string, partitionCount: number, nodeId?: number): Promise<number[]> {
+    const partitions = Array.from({ length: partitionCount }, (_, partitionIndex) => ({
+      partitionIndex,
+      timestamp: LATEST,
+    }));
+    const [topic] = await this.administer((admin) => admin.listOffsets({ topics: [{ name, partitions }] }), nodeId);
+    return (topic?.partitions ?? []).map(({ offset }) => Number(offset));
   }
 }

@@ -11,7 +11,7 @@ import {
 } from '../../src/kafka/group/index.js';
 import { leaveGroupRequest } from '../../src/kafka/group/group.requests.js';
 import { KafkaCode, type KafkaTransport } from '../../src/kafka/protocol/index.js';
-import { eventually, KafkaCluster, type NewTopic } from '../kafka-cluster/index.js';
+import { eventually, KafkaCluster } from '../kafka-cluster/index.js';
 import { until } from '../support/until.js';
 import { chosenKafka, openTransport, writeRecords } from './support/raw-client.js';
 
@@ -34,22 +34,12 @@ afterAll(async () => {
   await cluster.close();
 });
 
-/** A broker names itself as the leader shortly before it serves the partition. */
-async function createServedTopic(topic: NewTopic): Promise<void> {
-  await cluster.createTopic(topic);
-  for (let partition = 0; partition < (topic.partitions ?? 1); partition += 1) {
-    const isServed = async (): Promise<boolean> =>
-      (await reader.offsetOf({ topic: topic.name, partition }, 'latest')) === 0;
-    await eventually(`${topic.name} is served`, isServed, 20_000);
-  }
-}
-
 const valuesOf = (records: readonly FetchedRecord[]): string[] => records.map(({ value }) => String(value));
 
 describe('KafkaReader', () => {
   // The broker compresses each batch again with the topic's codec, so these bytes come from Java's libraries.
   it.each(['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'])('reads %s batches, within a limit', async (codec) => {
-    await createServedTopic({ name: codec, config: { 'compression.type': codec } });
+    await cluster.createTopic({ name: codec, config: { 'compression.type': codec } });
     const written = Array.from({ length: 3000 }, (_, n) => ({
       key: n % 3 === 0 ? null : Buffer.from([n % 256, 0xff]),
       value: n % 7 === 0 ? null : Buffer.from(`${n ** 3}-${'ab'.repeat(n % 200)}`),
@@ -68,7 +58,7 @@ describe('KafkaReader', () => {
   });
 
   it('drops aborted records and stops at an open transaction, unless it reads uncommitted', async () => {
-    await createServedTopic({ name: 'tx' });
+    await cluster.createTopic({ name: 'tx' });
     const producer = new Producer({
       ...cluster.clientOptions,
       clientId: 'tx',
@@ -96,7 +86,7 @@ describe('KafkaReader', () => {
   });
 
   it('serves a busy partition while more partitions wait than it has long polls', async () => {
-    await createServedTopic({ name: 'many', partitions: 8 });
+    await cluster.createTopic({ name: 'many', partitions: 8 });
     const patient = new KafkaReader(transport, { maxWaitMs: 600_000 });
     const fetches = [];
     for (let partition = 0; partition < 8; partition += 1) {
@@ -112,7 +102,7 @@ describe('KafkaReader', () => {
   });
 
   it('returns a batch above the size limit to every partition of a shared request', async () => {
-    await createServedTopic({ name: 'large', partitions: 3 });
+    await cluster.createTopic({ name: 'large', partitions: 3 });
     for (const partition of [0, 1, 2]) await writeRecords(transport, 'large', ['x'.repeat(5000)], partition);
     const results = await Promise.all(
       [0, 1, 2].map((partition) => reader.fetch({ topic: 'large', partition, offset: 0 }, { maxBytes: 100 })),

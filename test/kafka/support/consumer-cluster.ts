@@ -65,11 +65,8 @@ export class ConsumerCluster {
     };
   }
 
-  /** A broker names itself as the leader shortly before it serves the partition. */
-  async create(name = this.topic, more: Omit<NewTopic, 'name'> = {}): Promise<void> {
-    await this.cluster.createTopic({ name, ...more });
-    for (let partition = 0; partition < (more.partitions ?? 1); partition += 1)
-      await waitUntil(async () => (await this.reader.offsetOf({ topic: name, partition }, 'latest')) >= 0);
+  create(name = this.topic, more: Omit<NewTopic, 'name'> = {}): Promise<void> {
+    return this.cluster.createTopic({ name, ...more });
   }
 
   write(records: Parameters<typeof writeRecords>[2], partition = 0): Promise<void> {
