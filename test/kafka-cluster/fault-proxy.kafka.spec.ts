@@ -21,7 +21,9 @@ afterAll(async () => {
 });
 
 /** Creates a producer without retries that is connected before any fault is injected. */
-async function connected(): Promise<{ topic: string; send: (value: string) => Promise<ProduceResult> }> {
+async function connected(
+  requestTimeout = 60_000,
+): Promise<{ topic: string; send: (value: string) => Promise<ProduceResult> }> {
   topics += 1;
   const topic = `orders-${topics}`;
   await cluster.createTopic({ name: topic });
@@ -29,7 +31,7 @@ async function connected(): Promise<{ topic: string; send: (value: string) => Pr
     clientId: 'spec',
     ...cluster.proxiedClientOptions,
     retries: false,
-    requestTimeout: 2_000,
+    requestTimeout,
   });
   producers.push(producer);
   const send = (value: string) =>
@@ -65,7 +67,7 @@ describe('a fault proxy', () => {
     ['dropRequest', ['first']],
     ['dropAnswer', ['first', 'dropped']],
   ] as const)('drops the selected frame (%s), so the client times out', async (kind, values) => {
-    const { topic, send } = await connected();
+    const { topic, send } = await connected(2_000);
     const fault = cluster.proxy(1).inject({ kind });
     await expect(send('dropped')).rejects.toThrow('Producing messages failed.');
     expect(fault.hits).toBe(1);

@@ -36,7 +36,8 @@ async function newTopic(partitions = 4): Promise<void> {
 function config({
   dispatcher = {},
   destination = {},
-}: { readonly dispatcher?: object; readonly destination?: object } = {}): string {
+  kafka = {},
+}: { readonly dispatcher?: object; readonly destination?: object; readonly kafka?: object } = {}): string {
   return JSON.stringify({
     mmmq: {
       kafka: {
@@ -59,6 +60,7 @@ function config({
             ...destination,
           },
         ],
+        ...kafka,
       },
       dispatchers: [
         {
@@ -185,7 +187,9 @@ describe('a dispatcher with a Kafka target', () => {
     ],
   ])('fails to start if %s', async (_what, wrong, message) => {
     await newTopic();
-    const broker = await spawn({ cwd: await newDirectory(), config: config(wrong) });
+    // If its first check times out, the broker starts and waits for Kafka.
+    const kafka = { producer: { 'max-block-ms': 30_000 }, 'connect-timeout-ms': 30_000 };
+    const broker = await spawn({ cwd: await newDirectory(), config: config({ ...wrong, kafka }) });
     expect(await broker.ended()).toMatchObject({ code: 1 });
     expect(broker.errors + broker.output).toMatch(message);
   });

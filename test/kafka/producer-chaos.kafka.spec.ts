@@ -40,10 +40,19 @@ afterEach(async () => {
 afterAll(() => cluster.close());
 
 describe('a connection that is cut', () => {
+  /**
+   * The followers of a new topic can take seconds to start fetching. Another producer waits for them with one record,
+   * so that only the injected fault causes a retry or a missed deadline.
+   */
+  async function createReplicatedTopic(name: string): Promise<void> {
+    await cluster.createTopic({ name, assignments: [[1, 2, 3]] });
+    expect((await (await open(name, 1)).send('other', 'replicated')).kind).toBe('ACKNOWLEDGED');
+  }
+
   it.each(['cutRequest', 'cutAnswer'] as const)(
     '(%s) stores each record once, at its acknowledged offset',
     async (kind) => {
-      await cluster.createTopic({ name: kind, assignments: [[1, 2, 3]] });
+      await createReplicatedTopic(kind);
       const real = await open(kind, 1);
       await real.send('k', 'before');
       const fault = cluster.proxy(1).inject({ kind }, { times: 3 });
@@ -62,7 +71,7 @@ describe('a connection that is cut', () => {
   );
 
   it('after the append until the deadline leaves stored records indeterminate and ends the session', async () => {
-    await cluster.createTopic({ name: 'givenup', assignments: [[1, 2, 3]] });
+    await createReplicatedTopic('givenup');
     const real = await open('givenup', 1, { deliveryTimeoutMs: 5000 });
     await real.send('k', 'before');
     const fault = cluster.proxy(1).inject({ kind: 'cutAnswer' }, { times: Number.POSITIVE_INFINITY });
@@ -82,7 +91,7 @@ describe('a connection that is cut', () => {
   });
 
   it('differs from a slow response, which is reported as a late acknowledgement after the deadline', async () => {
-    await cluster.createTopic({ name: 'held', assignments: [[1, 2, 3]] });
+    await createReplicatedTopic('held');
     const real = await open('held', 1, { deliveryTimeoutMs: 2000, requestTimeoutMs: 15_000 });
     await real.send('k', 'before');
     const fault = cluster.proxy(1).inject({ kind: 'holdAnswer' });

@@ -6,7 +6,7 @@ import {
   PlatformaticKafkaProtocol,
   type ProduceAnswer,
 } from '../../src/kafka/protocol/index.js';
-import { KafkaCluster, readWithJava } from '../kafka-cluster/index.js';
+import { eventually, KafkaCluster, readWithJava } from '../kafka-cluster/index.js';
 import { until } from '../support/until.js';
 import { audit, CLIENT_ID, expectAllAcknowledged, FAULTLESS, RealProducer } from './support/real-producer.js';
 
@@ -82,6 +82,8 @@ describe('a leader', () => {
         requestTimeoutMs: 2000,
       });
     await protocol.metadata(['repeated']);
+    // A new cluster cannot allocate producer ids at first.
+    await eventually('a session opens', () => protocol.openSession().then(() => true), 20_000);
     const session = await protocol.openSession();
     const record = encodeRecord({ key: null, value: Buffer.from('x'), headers: [], timestampMs: 1_700_000_000_000 });
     const batches = [0, 2, 4, 6, 8, 10].map((sequence) => encodeBatch([record, record], session, sequence));
