@@ -157,7 +157,7 @@ export class PartitionWorker {
       fetched = await deps.reader.fetch({ topic: source.topic, partition: source.partition, offset }, options);
     } catch (error) {
       run.checkOwned();
-      // A recreated topic fails a fetch at least once, and its records must not be read from the old position.
+      // The topic may have been recreated. If no fetch fails meanwhile, only the periodic check notices that.
       await deps.checkTopics();
       run.checkOwned();
       if (kafkaCodeOf(error) === KafkaCode.OFFSET_OUT_OF_RANGE) return await this.gapAt(offset, error);
