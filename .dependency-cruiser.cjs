@@ -29,10 +29,10 @@ const ALLOWED = {
   'kafka-consumer': [...PUBLISHER, 'consumer', 'kafka'],
   'in-process': [...CLIENT, 'broker', 'consumer', 'producer'],
   local: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
-  testing: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
+  testing: [...CLIENT, 'engines', 'broker', 'consumer', 'producer', 'in-process'],
   microservices: [...CLIENT, 'consumer', 'producer'],
   server: [...CLIENT, 'broker', 'express', 'kafka'],
-  cli: [...CLIENT, 'admin-api', 'broker', 'contracts', 'outbox', 'inbox'],
+  cli: [...CLIENT, 'admin-api', 'broker', 'engines', 'contracts', 'outbox', 'inbox'],
 };
 
 /**
@@ -45,12 +45,11 @@ const ALLOWED_FILES = {
   cli: ['^src/(main|server/thread-pool|kafka/topic-reader/index)\\.ts$'],
 };
 
-/** What each folder of the broker may import. Only `broker.module.ts` chooses the storage engine. */
+/** What each folder of the broker may import. Only `storage` chooses the engine. */
 const ALLOWED_IN_BROKER = {
   settings: [],
   storage: ['settings'],
-  engine: ['settings'],
-  migration: ['settings', 'storage', 'engine'],
+  migration: ['settings', 'storage'],
   transactions: ['settings', 'topic-queue', 'delay'],
   'topic-queue': ['settings'],
   dispatcher: ['settings', 'topic-queue'],
@@ -62,9 +61,12 @@ const ALLOWED_IN_BROKER = {
   operations: ['settings', 'auth', 'schedules', 'topic-queue', 'delay', 'dispatcher', 'publish', 'management'],
 };
 
+/** The engines know nothing of each other. Those of one node keep their control records in a log. */
+const ALLOWED_IN_ENGINES = { control: [], file: ['control'], memory: ['control'], postgres: [], kafka: [] };
+
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS =
-  '^src/(broker/migration|broker/storage/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
+  '^src/(broker/migration|engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
 /** These are built from the folders of `kafka`, each through its own index. */
 const KAFKA_CLIENTS = '^src/(kafka-consumer|engines/kafka)/';
@@ -110,6 +112,7 @@ module.exports = {
   forbidden: [
     ...layerRules('src', ALLOWED),
     ...layerRules('src/broker', ALLOWED_IN_BROKER),
+    ...layerRules('src/engines', ALLOWED_IN_ENGINES),
     ...foldersWithIndex.map((folder) =>
       rule(
         `${folder.slice('src/'.length).replaceAll('/', '-')}-is-imported-through-its-index`,
@@ -125,7 +128,7 @@ module.exports = {
     rule(
       'the-cli-works-without-a-running-broker',
       { path: '^src/cli/' },
-      { path: '^src/broker/', pathNot: [TOOL_ENTRY_POINTS] },
+      { path: '^src/(broker|engines)/', pathNot: [TOOL_ENTRY_POINTS] },
     ),
     rule('the-cli-loads-the-server-on-demand', { path: '^src/cli/' }, { path: '^src/main\\.ts$', dynamic: false }),
     rule(
@@ -135,10 +138,19 @@ module.exports = {
     ),
     rule(
       'only-the-engine-selection-imports-engines',
-      { path: '^src/broker/', pathNot: ['^src/broker/engine/'] },
+      { path: '^src/broker/', pathNot: ['^src/broker/(storage|migration)/'] },
       { path: '^src/engines/' },
     ),
-    rule('engines-load-on-demand', { path: '^src/broker/' }, { path: '^src/engines/', dynamic: false }),
+    rule(
+      'shared-engines-load-on-demand',
+      { path: '^src/', pathNot: ['^src/engines/'] },
+      { path: '^src/engines/(postgres|kafka)/', dynamic: false },
+    ),
+    rule(
+      'only-the-file-engine-has-files',
+      { path: '^src/engines/', pathNot: ['^src/engines/file/'] },
+      { path: '^src/common/file-system/' },
+    ),
     rule('core-imports-no-package', { path: '^src/core/' }, { path: '(^|/)node_modules/' }),
     rule(
       'the-engine-port-hides-files',

@@ -9,9 +9,9 @@ import { SyncedFile } from './synced-file.js';
  * Baseline: the bare batch server. Does the minimum needed to store a batch in the broker's format: node:http, a
  * checksum per line and two synced inline writes. It does not parse messages, and supports only one request at a time.
  */
-type Codec = typeof import('../../dist/broker/storage/segment/entry.codec.js');
+type Codec = typeof import('../../dist/engines/file/segment/entry.codec.js');
 type Acknowledgements = typeof import('../../dist/core/acknowledgement.js');
-const { encodeEntries } = (await import(join(PACKAGE_DIST, 'broker/storage/segment/entry.codec.js'))) as Codec;
+const { encodeEntries } = (await import(join(PACKAGE_DIST, 'engines/file/segment/entry.codec.js'))) as Codec;
 const { acknowledgementsOf } = (await import(join(PACKAGE_DIST, 'core/acknowledgement.js'))) as Acknowledgements;
 
 const LINE_FEED = 0x0a;

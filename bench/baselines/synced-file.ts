@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { PACKAGE_DIST } from '../harness/package-dist.js';
 
-type Preallocation = typeof import('../../dist/broker/storage/segment/preallocation.js');
+type Preallocation = typeof import('../../dist/engines/file/segment/preallocation.js');
 const { missingZeros, zeros } = (await import(
-  join(PACKAGE_DIST, 'broker/storage/segment/preallocation.js')
+  join(PACKAGE_DIST, 'engines/file/segment/preallocation.js')
 )) as Preallocation;
 
 /** A file written like the broker's: O_DSYNC writes over preallocated zeros. */

@@ -15,7 +15,6 @@ import { loadMessageTracing } from '../common/telemetry/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { DelayModule } from './delay/index.js';
 import { DispatcherCoreModule, DispatcherRegistry } from './dispatcher/index.js';
-import { loadSharedEngine } from './engine/index.js';
 import { ManagementModule } from './management/index.js';
 import {
   messagesControllerAt,
@@ -147,7 +146,7 @@ function brokerOf(
  * @internal
  */
 export function brokerOn(settings: DynamicModule, path: string | undefined): DynamicModule {
-  const storage = StorageModule.register(settings, loadSharedEngine);
+  const storage = StorageModule.register(settings);
   const topicQueues = TopicQueueModule.register(storage, settings);
   const dispatchers = DispatcherCoreModule.register(topicQueues);
   const delays = DelayModule.register([settings, storage, topicQueues]);

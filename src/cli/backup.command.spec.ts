@@ -23,8 +23,8 @@ import { snapshot, temporaryDirectories } from '../../test/support/temporary-dir
 import { ack, answer, TestConsumer } from '../../test/support/test-consumer.js';
 import { until } from '../../test/support/until.js';
 import { DispatcherModule } from '../broker/dispatcher/dispatcher.module.js';
-import type { FileEngine } from '../broker/storage/file-engine.js';
-import { backUp, NO_PROGRESS } from '../broker/storage/offline/index.js';
+import type { FileEngine } from '../engines/file/file-engine.js';
+import { backUp, NO_PROGRESS } from '../engines/file/offline/index.js';
 import type { DirectoryEntry, File, OpenMode } from '../common/file-system/index.js';
 import { ENGINE, type Engine } from '../core/index.js';
 

@@ -1,7 +1,7 @@
 import { realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import type { Command } from 'commander';
-import { backUp, hasFindings } from '../broker/storage/offline/index.js';
+import { backUp, hasFindings } from '../engines/file/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { ExitCode } from './exit-code.js';

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { DataDirectory, readTopic } from '../broker/storage/offline/index.js';
+import { DataDirectory, readTopic } from '../engines/file/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError, shellWord } from '../core/index.js';
 import { readStored } from '../message/index.js';

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { MigrationReport } from '../broker/migration/index.js';
-import { NO_PROGRESS, pluralize, type Progress } from '../broker/storage/offline/index.js';
+import { NO_PROGRESS, pluralize, type Progress } from '../engines/file/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson, formatLines } from './format-lines.js';

@@ -6,7 +6,7 @@ import {
   verify,
   type RepairStep,
   type TopicPlan,
-} from '../broker/storage/offline/index.js';
+} from '../engines/file/offline/index.js';
 import { systemClock } from '../common/async/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError, shellWord } from '../core/index.js';

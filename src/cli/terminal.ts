@@ -2,7 +2,7 @@ import { createWriteStream } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { SingleBar } from 'cli-progress';
-import { NO_PROGRESS, type Progress } from '../broker/storage/offline/index.js';
+import { NO_PROGRESS, type Progress } from '../engines/file/offline/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 
 /** The output streams of a command. */

@@ -6,12 +6,12 @@ import { FaultyFileSystem } from '../../test/support/faulty-file-system.js';
 import { fileEngine, readTexts } from '../../test/support/file-engine.js';
 import { mmmq } from '../../test/support/recording-terminal.js';
 import { snapshot, temporaryDirectories } from '../../test/support/temporary-directory.js';
-import type { FileEngine } from '../broker/storage/file-engine.js';
+import type { FileEngine } from '../engines/file/file-engine.js';
 import {
   markerFileName as marker,
   offsetIndexFileName as idx,
   segmentFileName as mmm,
-} from '../broker/storage/segment/index.js';
+} from '../engines/file/segment/index.js';
 import type { File, OpenMode } from '../common/file-system/index.js';
 
 const TOPIC = 'orders';

@@ -22,7 +22,7 @@ import { FaultyFileSystem } from '../../test/support/faulty-file-system.js';
 import { fileEngine } from '../../test/support/file-engine.js';
 import { mmmq, RecordingProgress } from '../../test/support/recording-terminal.js';
 import { snapshot, temporaryDirectories } from '../../test/support/temporary-directory.js';
-import type { TopicReport, VerificationReport } from '../broker/storage/offline/verification.js';
+import type { TopicReport, VerificationReport } from '../engines/file/offline/verification.js';
 
 const newDirectory = temporaryDirectories();
 const GOLDEN = join(import.meta.dirname, '../../test/golden/mmmq/data');

@@ -7,7 +7,7 @@ import {
   verify,
   type TopicReport,
   type VerificationReport,
-} from '../broker/storage/offline/index.js';
+} from '../engines/file/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
 import { shellWord } from '../core/index.js';
 import { ExitCode } from './exit-code.js';

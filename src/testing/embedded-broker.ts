@@ -7,7 +7,7 @@ import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { type Clock, systemClock, WaitEnd } from '../common/async/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { ENGINE, ErrorCode, MmmqError } from '../core/index.js';
-import { MemoryEngine } from './memory.engine.js';
+import { MemoryEngine } from '../engines/memory/index.js';
 import type { TestingClock } from './testing.clock.js';
 import { advanceInSteps, TimedMessages } from './timed-messages.js';
 

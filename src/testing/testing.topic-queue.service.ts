@@ -3,7 +3,7 @@ import { EventEmitter2, type EventEmitterReadinessWatcher } from '@nestjs/event-
 import { brokerSettings } from '../broker/settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, type TopicQueueInitialized, TopicQueueService } from '../broker/topic-queue/index.js';
 import type { Clock } from '../common/async/index.js';
-import { MemoryEngine } from './memory.engine.js';
+import { MemoryEngine } from '../engines/memory/index.js';
 
 /** The broker's topic queues on an in-memory engine, with the test clock. */
 export class TestingTopicQueueService extends TopicQueueService {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { LogControlStore } from '../../src/broker/storage/index.js';
+import { LogControlStore } from '../../src/engines/control/index.js';
 import type { Checkpoint, Claim, Engine, TopicLog } from '../../src/core/index.js';
 import { fileEngine } from '../support/file-engine.js';
 import { ManualClock } from '../support/manual-clock.js';

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
-import { SYNCED_FILE_NAME, syncedLine } from '../../src/broker/storage/recovery/index.js';
-import { parseSegmentName } from '../../src/broker/storage/segment/index.js';
+import { SYNCED_FILE_NAME, syncedLine } from '../../src/engines/file/recovery/index.js';
+import { parseSegmentName } from '../../src/engines/file/segment/index.js';
 
 /*
  * The state of a simulated disk, the effect of a power cut on it, and state comparison. States are immutable, so one

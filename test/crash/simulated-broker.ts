@@ -1,7 +1,7 @@
 import { DispatcherWorker } from '../../src/broker/dispatcher/dispatcher-worker.js';
 import { WorkerState } from '../../src/broker/dispatcher/dispatcher-worker.state.js';
 import { newWorkerGroup } from '../../src/broker/dispatcher/worker-group.js';
-import type { FileEngine } from '../../src/broker/storage/file-engine.js';
+import type { FileEngine } from '../../src/engines/file/file-engine.js';
 import { IdempotencyMemory, TopicQueue } from '../../src/broker/topic-queue/index.js';
 import { type Clock, type WaitSignal } from '../../src/common/async/index.js';
 import {

@@ -1,4 +1,4 @@
-import { SYNCED_FILE_NAME } from '../../src/broker/storage/recovery/index.js';
+import { SYNCED_FILE_NAME } from '../../src/engines/file/recovery/index.js';
 import { ErrorCode, isDeadLetterTopic, MmmqError } from '../../src/core/index.js';
 import { crashImages, type CrashImageOptions } from './crash-images.js';
 import { fingerprint, hasDroppedData, powerCut, withoutPendingOf, type DiskState } from './disk-state.js';

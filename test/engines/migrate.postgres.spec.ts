@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Client } from 'pg';
 import { migrate } from '../../src/broker/migration/index.js';
-import { NO_PROGRESS } from '../../src/broker/storage/offline/index.js';
+import { NO_PROGRESS } from '../../src/engines/file/offline/index.js';
 import { NodeFileSystem } from '../../src/common/file-system/index.js';
 import { PostgresMigrationTarget } from '../../src/engines/postgres/index.js';
 import { copyFixture, readFixture, type Topics } from '../compatibility/fixture.js';

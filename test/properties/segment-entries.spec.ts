@@ -1,17 +1,17 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { readEntries } from '../../src/broker/storage/offline/segment-entries.js';
-import { encodeEntries } from '../../src/broker/storage/segment/entry.codec.js';
+import { readEntries } from '../../src/engines/file/offline/segment-entries.js';
+import { encodeEntries } from '../../src/engines/file/segment/entry.codec.js';
 import {
   OffsetIndexReader,
   OffsetIndexStore,
   SegmentReader,
   SegmentStore,
   type SegmentStores,
-} from '../../src/broker/storage/segment/index.js';
-import { offsetIndexFileName, segmentFileName } from '../../src/broker/storage/segment/segment-name.js';
-import { Segment } from '../../src/broker/storage/segment/segment.js';
+} from '../../src/engines/file/segment/index.js';
+import { offsetIndexFileName, segmentFileName } from '../../src/engines/file/segment/segment-name.js';
+import { Segment } from '../../src/engines/file/segment/segment.js';
 import { NodeFileSystem, OpenFiles } from '../../src/common/file-system/index.js';
 import { int64 } from '../support/damaged-directory.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';

@@ -1,7 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
-import { CheckpointStore } from '../../src/broker/storage/checkpoint/index.js';
-import { FileEngine } from '../../src/broker/storage/file-engine.js';
-import { OffsetIndexStore, SegmentStore } from '../../src/broker/storage/segment/index.js';
+import { CheckpointStore } from '../../src/engines/file/checkpoint/index.js';
+import { FileEngine } from '../../src/engines/file/file-engine.js';
+import { OffsetIndexStore, SegmentStore } from '../../src/engines/file/segment/index.js';
 import type { Clock } from '../../src/common/async/index.js';
 import { NodeFileSystem, type FileSystem, OpenFiles } from '../../src/common/file-system/index.js';
 import type { LogEntry, TopicLog } from '../../src/core/index.js';

@@ -1,1 +1,1 @@
-export * from '../../src/testing/memory.engine.js';
+export * from '../../src/engines/memory/memory.engine.js';

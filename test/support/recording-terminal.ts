@@ -1,4 +1,4 @@
-import { NO_PROGRESS, type Progress } from '../../src/broker/storage/offline/progress.js';
+import { NO_PROGRESS, type Progress } from '../../src/engines/file/offline/progress.js';
 import { runCommandLine } from '../../src/cli/command-line.js';
 import type { Terminal } from '../../src/cli/terminal.js';
 import { type FileSystem, NodeFileSystem } from '../../src/common/file-system/index.js';

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import { NO_PROGRESS } from '../../src/broker/storage/offline/progress.js';
+import { NO_PROGRESS } from '../../src/engines/file/offline/progress.js';
 import { ProcessShell, type Shell } from '../../src/cli/admin/index.js';
 import { runCommandLine } from '../../src/cli/command-line.js';
 import { systemClock } from '../../src/common/async/index.js';

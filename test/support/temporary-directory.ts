@@ -2,7 +2,7 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach } from '@jest/globals';
-import { SYNCED_FILE_NAME } from '../../src/broker/storage/recovery/index.js';
+import { SYNCED_FILE_NAME } from '../../src/engines/file/recovery/index.js';
 
 /** Creates temporary directories and removes them after each test. Call at the top of a spec. */
 export function temporaryDirectories(): () => Promise<string> {

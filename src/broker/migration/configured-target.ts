@@ -1,6 +1,6 @@
 import { Logger } from '@nestjs/common';
 import { ErrorCode, type MigrationTarget, MmmqError } from '../../core/index.js';
-import { loadSharedEngine } from '../engine/index.js';
+import { loadSharedEngine } from '../storage/index.js';
 import { loadSettings } from '../settings/index.js';
 
 /**

@@ -9,8 +9,9 @@ import {
   shellWord,
   type TopicLog,
 } from '../../core/index.js';
-import { CONTROL_LOG, DirectoryNotes, MOVED_FILE_NAME, openFileEngine } from '../storage/index.js';
-import { DataDirectory, type Progress } from '../storage/offline/index.js';
+import { CONTROL_LOG } from '../../engines/control/index.js';
+import { DirectoryNotes, MOVED_FILE_NAME, openFileEngine } from '../../engines/file/index.js';
+import { DataDirectory, type Progress } from '../../engines/file/offline/index.js';
 import { LogCopy } from './log-copy.js';
 import { copyState } from './state-copy.js';
 

@@ -9,7 +9,7 @@ import {
   type MigrationTarget,
   MmmqError,
 } from '../../core/index.js';
-import { CONTROL_LOG } from '../storage/index.js';
+import { CONTROL_LOG } from '../../engines/control/index.js';
 
 /** `**` does not match dead-letter topics. */
 const ALL_TOPICS = ['**', deadLetterTopic('**')];

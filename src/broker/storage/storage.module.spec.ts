@@ -5,7 +5,7 @@ import { Test } from '@nestjs/testing';
 import { settingsModule } from '../../../test/support/settings-module.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { ENGINE } from '../../core/index.js';
-import type { FileEngine } from './file-engine.js';
+import type { FileEngine } from '../../engines/file/file-engine.js';
 import { StorageModule } from './storage.module.js';
 
 const newDirectory = temporaryDirectories();

@@ -1,12 +1,17 @@
 import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import { NodeFileSystem, OpenFiles, type FileSystem } from '../../common/file-system/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { ENGINE, type Engine, type MigrationTarget } from '../../core/index.js';
+import { ENGINE, type Engine } from '../../core/index.js';
+import {
+  assertNothingLeftBehind,
+  checkMovedTo,
+  CheckpointStore,
+  FileEngine,
+  OffsetIndexStore,
+  SegmentStore,
+} from '../../engines/file/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
-import { CheckpointStore } from './checkpoint/index.js';
-import { FileEngine } from './file-engine.js';
-import { assertNothingLeftBehind, checkMovedTo } from './recovery/index.js';
-import { OffsetIndexStore, SegmentStore } from './segment/index.js';
+import { loadSharedEngine, type SharedEngine } from './shared-engine.js';
 
 /** Nest token of the {@link FileSystem} used for all access to the data directory. */
 export const FILE_SYSTEM = Symbol('mmmq.file-system');
@@ -14,26 +19,14 @@ export const FILE_SYSTEM = Symbol('mmmq.file-system');
 /** Optional Nest token: how long startup waits for another broker to release the data directory. */
 export const LOCK_WAIT_MS = Symbol('mmmq.lock-wait-ms');
 
-/** An engine in place of the file engine. Neither method connects. */
-interface OtherEngine {
-  engine(): Engine;
-  migrationTarget(): MigrationTarget;
-}
-
 /**
- * Provides the file engine and its segment, offset index and checkpoint stores. Exports only {@link ENGINE}. The
- * standalone broker also looks up {@link FILE_SYSTEM} to enable inline writes.
+ * Provides the engine that the settings select, and the file engine's segment, offset index and checkpoint stores.
+ * Exports only {@link ENGINE}. The standalone broker also looks up {@link FILE_SYSTEM} to enable inline writes.
  */
 @Module({})
 export class StorageModule {
-  /**
-   * @param settings the module that exports {@link BROKER_SETTINGS}
-   * @param otherEngine returns the engine to provide instead of the file engine, if the settings select one
-   */
-  static register(
-    settings: DynamicModule,
-    otherEngine?: (settings: BrokerSettings) => Promise<OtherEngine | undefined>,
-  ): DynamicModule {
+  /** @param settings the module that exports {@link BROKER_SETTINGS} */
+  static register(settings: DynamicModule): DynamicModule {
     return {
       module: StorageModule,
       imports: [settings],
@@ -65,7 +58,7 @@ export class StorageModule {
             checkpoints: CheckpointStore,
             lockWaitMs: number | undefined,
           ) =>
-            (await insteadOfFiles(await otherEngine?.(broker), files.fileSystem, broker)) ??
+            (await insteadOfFiles(await loadSharedEngine(broker), files.fileSystem, broker)) ??
             new FileEngine(
               {
                 fileSystem: files.fileSystem,
@@ -98,7 +91,7 @@ export class StorageModule {
 }
 
 async function insteadOfFiles(
-  other: OtherEngine | undefined,
+  other: SharedEngine | undefined,
   fileSystem: FileSystem,
   { storage: { rootDir }, engine }: BrokerSettings,
 ): Promise<Engine | undefined> {

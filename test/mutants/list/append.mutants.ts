@@ -1,7 +1,7 @@
 import type { Mutant } from '../mutant.js';
 
-const SEGMENT = 'src/broker/storage/segment/segment.ts';
-const LOG = 'src/broker/storage/file-topic-log.ts';
+const SEGMENT = 'src/engines/file/segment/segment.ts';
+const LOG = 'src/engines/file/file-topic-log.ts';
 
 const SYNC_SEGMENT = 'await orUntrusted(() => segment.sync());';
 const SYNC_INDEX = 'await orUntrusted(() => offsetIndex.sync());';
@@ -112,7 +112,7 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-topic-log.spec.ts',
+      spec: 'src/engines/file/file-topic-log.spec.ts',
       because: 'the sweep keeps using each broker after a fault, and the next message wakes idle dispatchers',
     },
   },
@@ -151,7 +151,7 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
       { file: SEGMENT, find: SYNC_INDEX, replace: 'await this.orRollBack(files, () => offsetIndex.sync());' },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-topic-log.spec.ts',
+      spec: 'src/engines/file/file-topic-log.spec.ts',
       because: 'on the simulated disk, data rewritten after a rollback is safe; a kernel does not guarantee that',
     },
   },
@@ -222,7 +222,7 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/segment-preallocation.spec.ts',
+      spec: 'src/engines/file/segment-preallocation.spec.ts',
       because: 'some of the mutated brokers never respond, which the sweep cannot distinguish from its own bug',
     },
   },
@@ -232,7 +232,7 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
       { file: LOG, find: 'await this.preallocating;\n    if (this.untrustedError', replace: 'if (this.untrustedError' },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/segment-preallocation.spec.ts',
+      spec: 'src/engines/file/segment-preallocation.spec.ts',
       because: 'the next startup truncates the preallocated zeros',
     },
   },
@@ -246,7 +246,7 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/segment-preallocation.spec.ts',
+      spec: 'src/engines/file/segment-preallocation.spec.ts',
       because: 'the simulated disk loses only what was written since the last successful sync, which is all zeros',
     },
   },
@@ -258,15 +258,15 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
     name: 'a reopened topic is not verified',
     edits: [{ file: LOG, find: 'await this.verify();', replace: '' }],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-topic-log.spec.ts',
+      spec: 'src/engines/file/file-topic-log.spec.ts',
       because: 'the simulated disk never changes files externally',
     },
   },
   {
     name: 'a reopened topic keeps the file handles that saw the failure',
-    edits: [{ file: 'src/broker/storage/segment/segment-chain.ts', find: 'this.last?.reopen();', replace: '' }],
+    edits: [{ file: 'src/engines/file/segment/segment-chain.ts', find: 'this.last?.reopen();', replace: '' }],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-topic-log.spec.ts',
+      spec: 'src/engines/file/file-topic-log.spec.ts',
       because: 'the simulated disk loses bytes in a failed sync regardless of the file handle',
     },
   },
@@ -284,7 +284,7 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-topic-log.spec.ts',
+      spec: 'src/engines/file/file-topic-log.spec.ts',
       because: 'a producer cannot assume that a rejected message was not stored',
     },
   },
@@ -334,7 +334,7 @@ export const APPEND_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/removed-files.spec.ts',
+      spec: 'src/engines/file/removed-files.spec.ts',
       because: 'no crash causes this: the files of a running broker must be truncated externally',
     },
   },

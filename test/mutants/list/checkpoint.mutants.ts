@@ -1,7 +1,7 @@
 import type { Mutant } from '../mutant.js';
 
-const STORE = 'src/broker/storage/checkpoint/checkpoint.store.ts';
-const LOG = 'src/broker/storage/checkpoint/topic-checkpoints.ts';
+const STORE = 'src/engines/file/checkpoint/checkpoint.store.ts';
+const LOG = 'src/engines/file/checkpoint/topic-checkpoints.ts';
 const WRITE = 'checkpoints.write(this.checkpointPath(dispatcher), nextOffset)';
 const WRITE_BYTES = 'await writeFully(file, bytes, position);';
 const WRITE_BYTES_AND_SYNC = `${WRITE_BYTES}
@@ -72,7 +72,7 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: 'src/broker/storage/file-engine.ts',
+        file: 'src/engines/file/file-engine.ts',
         find: 'await fileSystem.makeDirectory(join(dir, CHECKPOINTS_DIRECTORY));',
         replace: '',
       },
@@ -122,7 +122,7 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
     name: 'a failed commit is retried with the same file handle',
     edits: [{ file: STORE, find: '      this.reopen(path);\n', replace: '' }],
     insteadOfSweep: {
-      spec: 'src/broker/storage/checkpoint/checkpoint.store.spec.ts',
+      spec: 'src/engines/file/checkpoint/checkpoint.store.spec.ts',
       because: 'the simulated disk loses bytes in a failed sync regardless of the file handle',
     },
   },
@@ -132,7 +132,7 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
       { file: STORE, find: 'await file.truncate(0);\n        await file.sync();', replace: 'await file.truncate(0);' },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/checkpoint/checkpoint.store.spec.ts',
+      spec: 'src/engines/file/checkpoint/checkpoint.store.spec.ts',
       because: 'npm run crash detects it, but the bounded sweep rarely does',
     },
   },

@@ -1,10 +1,10 @@
 import type { Mutant } from '../mutant.js';
 
-const RECOVERY = 'src/broker/storage/directory-recovery.ts';
-const INSPECTION = 'src/broker/storage/recovery/segment.inspection.ts';
-const TOPIC_INSPECTION = 'src/broker/storage/recovery/topic.inspection.ts';
-const REPAIR = 'src/broker/storage/recovery/topic.repair.ts';
-const SYNC = 'src/broker/storage/recovery/topic.sync.ts';
+const RECOVERY = 'src/engines/file/directory-recovery.ts';
+const INSPECTION = 'src/engines/file/recovery/segment.inspection.ts';
+const TOPIC_INSPECTION = 'src/engines/file/recovery/topic.inspection.ts';
+const REPAIR = 'src/engines/file/recovery/topic.repair.ts';
+const SYNC = 'src/engines/file/recovery/topic.sync.ts';
 
 const SYNC_SEGMENT = 'await this.segments.sync(pathIn(dir, segmentFileName(last.baseOffset)));';
 const SYNC_INDEX = 'await offsetIndex.sync();';
@@ -59,7 +59,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     name: 'a truncation is not synced before the next one',
     edits: [{ file: REPAIR, find: `${TRUNCATE}${TRUNCATE_SYNC}`, replace: TRUNCATE }],
     insteadOfSweep: {
-      spec: 'src/broker/storage/recovery/recovery.spec.ts',
+      spec: 'src/engines/file/recovery/recovery.spec.ts',
       because:
         'the order matters only if an index record is torn before its last byte, which is rare in the bounded sweep',
     },
@@ -79,7 +79,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-engine.spec.ts',
+      spec: 'src/engines/file/file-engine.spec.ts',
       because: 'appends overwrite or truncate the leftover bytes, unless another crash comes first',
     },
   },
@@ -93,7 +93,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/recovery/recovery.spec.ts',
+      spec: 'src/engines/file/recovery/recovery.spec.ts',
       because:
         'the order matters only if an index record is torn before its last byte, which is rare in the bounded sweep',
     },
@@ -112,13 +112,13 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     name: 'a partial index record is treated as complete',
     edits: [
       {
-        file: 'src/broker/storage/segment/offset-index.reader.ts',
+        file: 'src/engines/file/segment/offset-index.reader.ts',
         find: 'Math.floor(fileSize / INDEX_RECORD_BYTES)',
         replace: 'Math.ceil(fileSize / INDEX_RECORD_BYTES)',
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/recovery/recovery.spec.ts',
+      spec: 'src/engines/file/recovery/recovery.spec.ts',
       because: 'only a failed write followed by a crash before its rollback leaves one',
     },
   },
@@ -156,7 +156,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/recovery/recovery.spec.ts',
+      spec: 'src/engines/file/recovery/recovery.spec.ts',
       because: 'the first byte of a message is zero, and zeros are allowed after the last message',
     },
   },
@@ -226,7 +226,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/recovery/recovery.spec.ts',
+      spec: 'src/engines/file/recovery/recovery.spec.ts',
       because: 'the simulated disk never loses segment data that was synced before the index was written',
     },
   },
@@ -261,7 +261,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     seenIn,
     edits: [
       {
-        file: 'src/broker/storage/recovery/corrupt-log.error.ts',
+        file: 'src/engines/file/recovery/corrupt-log.error.ts',
         find: 'findings.every((finding) => finding.code === ErrorCode.CORRUPT) ? ErrorCode.CORRUPT : ErrorCode.IO',
         replace: 'ErrorCode.CORRUPT',
       },
@@ -277,7 +277,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-engine.spec.ts',
+      spec: 'src/engines/file/file-engine.spec.ts',
       because: 'a topic has no guarantees before its first message',
     },
   },
@@ -291,7 +291,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/recovery/recovery.spec.ts',
+      spec: 'src/engines/file/recovery/recovery.spec.ts',
       because: 'no crash removes a position from the middle of an index',
     },
   },
@@ -313,7 +313,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     name: 'messages before a checkpoint are truncated if their positions are lost',
     edits: [{ file: INSPECTION, find: 'firstMissing < passedCount', replace: 'firstMissing < 0' }],
     insteadOfSweep: {
-      spec: 'src/broker/storage/recovery/recovery.spec.ts',
+      spec: 'src/engines/file/recovery/recovery.spec.ts',
       because: 'the simulated disk does not lose positions that became visible after a full disk',
     },
   },
@@ -327,7 +327,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/recovery/recovery.spec.ts',
+      spec: 'src/engines/file/recovery/recovery.spec.ts',
       because: 'no crash leaves one: a message is durable before it is sent',
     },
   },

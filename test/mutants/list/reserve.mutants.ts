@@ -1,7 +1,7 @@
 import type { Mutant } from '../mutant.js';
 
 const insteadOfSweep = {
-  spec: 'src/broker/storage/disk-reserve.spec.ts',
+  spec: 'src/engines/file/disk-reserve.spec.ts',
   because: 'the use of the last free disk space does not affect durability',
 };
 
@@ -12,7 +12,7 @@ export const RESERVE_MUTANTS: readonly Mutant[] = [
     insteadOfSweep,
     edits: [
       {
-        file: 'src/broker/storage/file-topic-log.ts',
+        file: 'src/engines/file/file-topic-log.ts',
         find: 'payloads.slice(this.nextOffset - first)',
         replace: 'payloads',
       },
@@ -23,7 +23,7 @@ export const RESERVE_MUTANTS: readonly Mutant[] = [
     insteadOfSweep,
     edits: [
       {
-        file: 'src/broker/storage/disk-reserve.ts',
+        file: 'src/engines/file/disk-reserve.ts',
         find: 'if (this.problem !== undefined) throw this.problem;',
         replace: '',
       },

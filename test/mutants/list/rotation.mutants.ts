@@ -1,6 +1,6 @@
 import type { Mutant } from '../mutant.js';
 
-const CHAIN = 'src/broker/storage/segment/segment-chain.ts';
+const CHAIN = 'src/engines/file/segment/segment-chain.ts';
 const SYNC_TOPIC = 'await this.fileSystem.syncDirectory(topicDir);';
 const RECREATE =
   '      await this.fileSystem.remove(path);\n      await (await this.fileSystem.open(path, OpenMode.NEW)).close();';
@@ -36,7 +36,7 @@ export const ROTATION_MUTANTS: readonly Mutant[] = [
     name: 'the files of an interrupted rotation are reused instead of recreated',
     edits: [{ file: CHAIN, find: RECREATE, replace: '' }],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-topic-log.spec.ts',
+      spec: 'src/engines/file/file-topic-log.spec.ts',
       because: 'the simulated disk journals file names, so a failed directory sync loses none',
     },
   },

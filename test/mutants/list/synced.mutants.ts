@@ -1,13 +1,13 @@
 import type { Mutant } from '../mutant.js';
 
-const RECOVERY = 'src/broker/storage/directory-recovery.ts';
-const LOG = 'src/broker/storage/file-topic-log.ts';
-const SYNC = 'src/broker/storage/recovery/topic.sync.ts';
-const SYNCED = 'src/broker/storage/recovery/synced-topics.ts';
+const RECOVERY = 'src/engines/file/directory-recovery.ts';
+const LOG = 'src/engines/file/file-topic-log.ts';
+const SYNC = 'src/engines/file/recovery/topic.sync.ts';
+const SYNCED = 'src/engines/file/recovery/synced-topics.ts';
 const NODE = 'src/common/file-system/node-file-system.ts';
 const seenIn = 'a restart in good order';
 const insteadOfSweep = {
-  spec: 'src/broker/storage/recovery/synced-topics.spec.ts',
+  spec: 'src/engines/file/recovery/synced-topics.spec.ts',
   because: 'the simulated disk has its own stamps, which never match after a power loss',
 };
 

@@ -1,6 +1,6 @@
 import type { Mutant } from '../mutant.js';
 
-const ENGINE = 'src/broker/storage/file-engine.ts';
+const ENGINE = 'src/engines/file/file-engine.ts';
 const ENSURE_DIRECTORY = 'src/common/file-system/ensure-directory.ts';
 const SYNC_ROOT_IN_CREATE = 'await fileSystem.syncDirectory(this.rootDir);\n    // The directory may already exist';
 const SYNC_ROOT_IN_OPEN = 'await this.deps.fileSystem.syncDirectory(this.rootDir);';
@@ -60,7 +60,7 @@ export const TOPIC_MUTANTS: readonly Mutant[] = [
       },
     ],
     insteadOfSweep: {
-      spec: 'src/broker/storage/file-engine.spec.ts',
+      spec: 'src/engines/file/file-engine.spec.ts',
       because: 'the simulated brokers run one at a time',
     },
   },

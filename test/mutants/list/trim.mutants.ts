@@ -1,9 +1,9 @@
 import type { Mutant } from '../mutant.js';
 
-const CHAIN = 'src/broker/storage/segment/segment-chain.ts';
-const LOG = 'src/broker/storage/file-topic-log.ts';
-const REPAIR = 'src/broker/storage/recovery/topic.repair.ts';
-const MARKER = 'src/broker/storage/segment/marker.ts';
+const CHAIN = 'src/engines/file/segment/segment-chain.ts';
+const LOG = 'src/engines/file/file-topic-log.ts';
+const REPAIR = 'src/engines/file/recovery/topic.repair.ts';
+const MARKER = 'src/engines/file/segment/marker.ts';
 const seenIn = 'trimming';
 
 /** A trim rolls between appends, makes the marker durable, and only then removes files. */

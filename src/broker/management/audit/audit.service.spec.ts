@@ -5,7 +5,7 @@ import { until } from '../../../../test/support/until.js';
 import { systemClock } from '../../../common/async/index.js';
 import { FileError } from '../../../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
-import { LogUntrustedError } from '../../storage/segment/index.js';
+import { LogUntrustedError } from '../../../engines/file/segment/index.js';
 import { AuditService } from './audit.service.js';
 
 const DAY = 86_400_000;

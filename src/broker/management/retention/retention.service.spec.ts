@@ -11,7 +11,7 @@ import { until } from '../../../../test/support/until.js';
 import { systemClock } from '../../../common/async/index.js';
 import { messageOf } from '../../../message/index.js';
 import { DispatcherModule } from '../../dispatcher/index.js';
-import { FileTopicLog } from '../../storage/file-topic-log.js';
+import { FileTopicLog } from '../../../engines/file/file-topic-log.js';
 import { FILE_SYSTEM } from '../../storage/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { DispatchersService, JobsService, OverviewService, RetentionService, TopicsService } from '../index.js';

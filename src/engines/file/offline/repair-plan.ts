@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { ENTRY_HEADER_BYTES, GROUP_COMMIT_MAX_BYTES, shellWord } from '../../../core/index.js';
 import { furthestOffset } from '../checkpoint/index.js';
-import { CONTROL_LOG } from '../control/index.js';
+import { CONTROL_LOG } from '../../control/index.js';
 import { CorruptLogError, TopicInspection } from '../recovery/index.js';
 import {
   entryBytesAt,

@@ -1,9 +1,9 @@
 import { readdir } from 'node:fs/promises';
 import { describe, expect, it } from '@jest/globals';
-import { fileEngine, readTexts } from '../../../../test/support/file-engine.js';
-import { MemoryEngine, type MemoryTopicLog } from '../../../../test/support/memory-engine.js';
-import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
-import { ErrorCode, MmmqError } from '../../../core/index.js';
+import { fileEngine, readTexts } from '../../../test/support/file-engine.js';
+import { MemoryEngine, type MemoryTopicLog } from '../../../test/support/memory-engine.js';
+import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
 import { CONTROL_LOG, LogControlStore, type SnapshotLimits } from './log-control.store.js';
 
 const temporaryDirectory = temporaryDirectories();

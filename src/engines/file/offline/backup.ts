@@ -9,7 +9,7 @@ import {
 } from '../../../common/file-system/index.js';
 import { DELAY_LOG, ErrorCode, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
 import { CHECKPOINTS_DIRECTORY, decodeCheckpoint, parseCheckpointFileName } from '../checkpoint/index.js';
-import { CONTROL_LOG } from '../control/index.js';
+import { CONTROL_LOG } from '../../control/index.js';
 import { markerFileName } from '../segment/index.js';
 import { BackupTarget } from './backup-target.js';
 import { DataDirectory } from './data-directory.js';

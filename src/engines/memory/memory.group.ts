@@ -1,5 +1,5 @@
-import { WaitEnd } from '../common/async/index.js';
-import { type Checkpoint, type Claim, fencedError, type TopicPattern } from '../core/index.js';
+import { WaitEnd } from '../../common/async/index.js';
+import { type Checkpoint, type Claim, fencedError, type TopicPattern } from '../../core/index.js';
 import type { MemoryTopicLog } from './memory.topic-log.js';
 
 /** A node that has joined a dispatcher. */

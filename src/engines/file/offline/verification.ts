@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { FileError } from '../../../common/file-system/index.js';
 import { furthestOffset } from '../checkpoint/index.js';
-import { CONTROL_LOG } from '../control/index.js';
+import { CONTROL_LOG } from '../../control/index.js';
 import { CorruptLogError, TopicInspection } from '../recovery/index.js';
 import { markerFileName, SegmentReader } from '../segment/index.js';
 import { sizeOfTopics } from './segment-sizes.js';

@@ -1,4 +1,4 @@
-import { isControlKey } from '../../../core/index.js';
+import { isControlKey } from '../../core/index.js';
 
 /** A record of the control log. */
 export type ControlRecord =

@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { Listeners } from '../../../common/async/index.js';
+import { Listeners } from '../../common/async/index.js';
 import {
   conflictError,
   controlChangeOf,
@@ -12,7 +12,7 @@ import {
   type Engine,
   type PutOptions,
   type TopicLog,
-} from '../../../core/index.js';
+} from '../../core/index.js';
 import { decodeRecord, encodeRecord, type ControlRecord } from './control-record.js';
 
 export const CONTROL_LOG = '@control';

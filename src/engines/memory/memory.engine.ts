@@ -1,6 +1,5 @@
 import { Logger } from '@nestjs/common';
-import { LogControlStore } from '../broker/storage/index.js';
-import { Listeners } from '../common/async/index.js';
+import { Listeners } from '../../common/async/index.js';
 import {
   dispatcherNameProblem,
   errorMessage,
@@ -16,7 +15,8 @@ import {
   type Membership,
   type StoredCheckpoint,
   type TopicLog,
-} from '../core/index.js';
+} from '../../core/index.js';
+import { LogControlStore } from '../control/index.js';
 import { MemoryControlView } from './memory.control.js';
 import { MemoryGroup, type MemoryMember } from './memory.group.js';
 import { MemoryRole, type MemoryCandidate } from './memory.role.js';

@@ -1,5 +1,5 @@
-import { WaitEnd } from '../common/async/index.js';
-import type { Leadership } from '../core/index.js';
+import { WaitEnd } from '../../common/async/index.js';
+import type { Leadership } from '../../core/index.js';
 
 /** A node that has offered to lead. */
 export interface MemoryCandidate {

@@ -19,7 +19,7 @@ import {
   type TopicLog,
 } from '../../core/index.js';
 import { CHECKPOINTS_DIRECTORY } from './checkpoint/index.js';
-import { CONTROL_LOG, LogControlStore } from './control/index.js';
+import { CONTROL_LOG, LogControlStore } from '../control/index.js';
 import { DirectoryOwnership } from './directory-ownership.js';
 import { DirectoryRecovery, type RecoveryDependencies } from './directory-recovery.js';
 import { DiskReserve, mayUseReserve } from './disk-reserve.js';

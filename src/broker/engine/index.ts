@@ -1,1 +1,0 @@
-export { loadSharedEngine, type SharedEngine } from './shared-engine.js';

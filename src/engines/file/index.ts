@@ -1,0 +1,5 @@
+export { CheckpointStore } from './checkpoint/index.js';
+export { FileEngine, MAX_FILES_IN_USE } from './file-engine.js';
+export { openFileEngine } from './open-file-engine.js';
+export { assertNothingLeftBehind, checkMovedTo, DirectoryNotes, MOVED_FILE_NAME } from './recovery/index.js';
+export { OffsetIndexStore, SegmentStore } from './segment/index.js';
