@@ -31,7 +31,7 @@ async function contractProblems(changes: Partial<AnyContract>): Promise<readonly
 }
 
 describe('ContractCatalogue', () => {
-  it('is empty if the application has no contracts', async () => {
+  it('is empty if the application has no contracts [C26]', async () => {
     const catalogue = await ContractCatalogue.compile({});
     expect(catalogue).toMatchObject({
       contracts: [],
@@ -42,7 +42,7 @@ describe('ContractCatalogue', () => {
     expect(catalogue.contractCatalogRevision).toBe('c62a1e9d53f49ad344eb94f22da082a7dcbda8fc47b346d76fb5a8311ac50527');
   });
 
-  it('has digests that depend on the content but not on its order', async () => {
+  it('has digests that depend on the content but not on its order [C25]', async () => {
     const other = { logicalDestination: 'other', topic: 'other', maximumEnvelopeBytes: 10, takesNewEvents: false };
     const one = await ContractCatalogue.compile({ produces: [CONTRACT, PAID], bindings: [ORDERS_BINDING, other] });
     const two = await ContractCatalogue.compile({
@@ -81,14 +81,14 @@ describe('ContractCatalogue', () => {
     expect(digests(read).slice(0, 2)).toEqual(digests(one).slice(0, 2));
   });
 
-  it('accepts one contract from several modules and rejects two with the same id', async () => {
+  it('accepts one contract from several modules and rejects two with the same id [C1]', async () => {
     expect(await problems({ produces: [CONTRACT], reads: [CONTRACT], bindings: [ORDERS_BINDING] })).toEqual([]);
     expect(await problems({ produces: [CONTRACT, orderPlaced()], bindings: [ORDERS_BINDING] })).toEqual([
       'order.placed: must be unique: two contracts have this id',
     ]);
   });
 
-  it('rejects two schemas with the same $id, in one contract or in two', async () => {
+  it('rejects two schemas with the same $id, in one contract or in two [C3]', async () => {
     const schema = CONTRACT.versions[0] as AnyContract['versions'][number];
     const other = orderPlaced({
       contractId: 'order.other',
@@ -104,7 +104,7 @@ describe('ContractCatalogue', () => {
     ]);
   });
 
-  it('rejects a schema that does not match its checksum and says how to fix it', async () => {
+  it('rejects a schema that does not match its checksum and says how to fix it [C32]', async () => {
     const [first, second] = CONTRACT.versions as [AnyContract['versions'][number], AnyContract['versions'][number]];
     expect(
       await contractProblems({ versions: [{ ...first, schema: first.schema.replace('40', '41') }, second] }),
@@ -143,11 +143,11 @@ describe('ContractCatalogue', () => {
       CONTRACT.versions.toReversed(),
       /versions\/1\/payloadVersion: must be greater than the previous version/,
     ],
-  ])('rejects a contract whose %s is %p', async (field, value, rule) => {
+  ])('rejects a contract whose %s is %p [C8]', async (field, value, rule) => {
     expect((await contractProblems({ [field]: value } as Partial<AnyContract>)).join('\n')).toMatch(rule);
   });
 
-  it('retires a version only with evidence that none of its events can arrive again', async () => {
+  it('retires a version only with evidence that none of its events can arrive again [C67]', async () => {
     const retired = (evidence: string): Partial<AnyContract> => ({
       producerVersions: [2],
       readerVersions: [2],
@@ -165,7 +165,7 @@ describe('ContractCatalogue', () => {
     ): Promise<readonly string[]> =>
       problems({ produces: [CONTRACT], bindings: bindings as unknown as readonly DestinationBindingOptions[] });
 
-    it('allows several revisions of a destination if exactly one takes new events', async () => {
+    it('allows several revisions of a destination if exactly one takes new events [C2]', async () => {
       const old = { ...ORDERS_BINDING, topic: 'orders.old', bindingRevision: 'orders-1', takesNewEvents: false };
       const catalogue = await ContractCatalogue.compile({
         produces: [CONTRACT],
@@ -190,13 +190,13 @@ describe('ContractCatalogue', () => {
       ]);
     });
 
-    it('requires a binding for an emitted contract but not for one that is only read', async () => {
+    it('requires a binding for an emitted contract but not for one that is only read [C5]', async () => {
       expect(await bound()).toEqual([expect.stringMatching(/^binding of orders: exactly one binding must/)]);
       const catalogue = await ContractCatalogue.compile({ reads: [CONTRACT] });
       expect(catalogue.binding('order.placed')).toBeUndefined();
     });
 
-    it('rejects a binding for an unused destination unless it only serves pending events', async () => {
+    it('rejects a binding for an unused destination unless it only serves pending events [C6]', async () => {
       const unknown = { logicalDestination: 'unknown', topic: 'u', maximumEnvelopeBytes: 1 };
       expect(await bound(ORDERS_BINDING, unknown)).toEqual([
         expect.stringMatching(/^binding of unknown: must be for a destination that a contract emits to/),
@@ -224,7 +224,7 @@ describe('ContractCatalogue', () => {
       ['ordering', 'NONE', /ordering: is unknown/],
       ['validateSchema', false, /validateSchema: is unknown/],
       ['required', false, /required: is unknown/],
-    ])('rejects a binding whose %s is %p', async (field, value, rule) => {
+    ])('rejects a binding whose %s is %p [C9]', async (field, value, rule) => {
       expect(await bound({ ...ORDERS_BINDING, [field]: value })).toEqual([expect.stringMatching(rule)]);
     });
   });
@@ -237,7 +237,7 @@ describe('ContractCatalogue', () => {
         limits: { 'order.placed': limits },
       });
 
-    it('override the contract if they are stricter', async () => {
+    it('override the contract if they are stricter [C11]', async () => {
       const options = {
         produces: [CONTRACT],
         bindings: [ORDERS_BINDING],
@@ -250,7 +250,7 @@ describe('ContractCatalogue', () => {
       });
     });
 
-    it('cannot raise a limit or set a field that is not a limit', async () => {
+    it('cannot raise a limit or set a field that is not a limit [C13]', async () => {
       expect(await limited({ maximumEnvelopeBytes: 8193 })).toEqual([
         'limits of order.placed/maximumEnvelopeBytes: must be an integer from 1 to 8192: ' +
           "a deployment may lower the contract's limit but not raise it",
@@ -265,7 +265,7 @@ describe('ContractCatalogue', () => {
       ).toEqual(['limits of order.unknown: must be for a contract that this application emits']);
     });
 
-    it('reject a destination whose limit is below that of its contract', async () => {
+    it('reject a destination whose limit is below that of its contract [C12]', async () => {
       expect(await limited({}, { maximumEnvelopeBytes: 8191 })).toEqual([
         expect.stringMatching(
           /^order.placed\/maximumEnvelopeBytes: must fit its destination orders: 8192 exceeds the binding's 8191/,
@@ -275,7 +275,7 @@ describe('ContractCatalogue', () => {
     });
   });
 
-  it('is immutable through both its inputs and its outputs', async () => {
+  it('is immutable through both its inputs and its outputs [C29]', async () => {
     const producerVersions = [1, 2];
     const catalogue = await ContractCatalogue.compile({
       produces: [orderPlaced({ producerVersions })],
@@ -288,7 +288,7 @@ describe('ContractCatalogue', () => {
     expect(() => Object.assign(descriptor, { ordering: 'NONE' })).toThrow(TypeError);
   });
 
-  it('rejects unknown options and an invalid tenancy', async () => {
+  it('rejects unknown options and an invalid tenancy [C10]', async () => {
     expect(await problems({ validate: false } as CatalogueOptions)).toEqual([
       expect.stringMatching(/^option validate: is unknown/),
     ]);

@@ -69,7 +69,7 @@ describe('ContractsModule', () => {
     await application.close();
   });
 
-  it('starts without a contract and without a binding', async () => {
+  it('starts without a contract and without a binding [C27]', async () => {
     const application = await Test.createTestingModule({ imports: [ContractsModule.forRoot()] }).compile();
     await application.init();
     expect(application.get(ContractCatalogue).contracts).toEqual([]);
@@ -106,7 +106,7 @@ describe('ContractsModule', () => {
     await application.close();
   });
 
-  it('rejects a contract contributed after the catalogue is compiled', async () => {
+  it('rejects a contract contributed after the catalogue is compiled [C28]', async () => {
     @Module({
       providers: [
         { provide: 'late', inject: [ContractCatalogue], useFactory: () => new ContractContribution([CONTRACT]) },

@@ -120,7 +120,7 @@ describe('EventEncoder', () => {
     );
   });
 
-  it('requires a sequence if and only if the contract requires ordering', async () => {
+  it('requires a sequence if and only if the contract requires ordering [C22]', async () => {
     const ordered = await encoderOf();
     expect(rejection(ordered, { aggregate: { type: 'order', id: '42' } })).toMatch(
       /^\/aggregate\/sequence: must be an integer from 0 to \d+, because the contract requires ordering/,
@@ -152,7 +152,7 @@ describe('EventEncoder', () => {
     );
   });
 
-  it('rejects a missing or incomplete aggregate, from which the partition key is derived', async () => {
+  it('rejects a missing or incomplete aggregate, from which the partition key is derived [C14]', async () => {
     const encoder = await encoderOf();
     for (const aggregate of [
       undefined,
@@ -167,7 +167,7 @@ describe('EventEncoder', () => {
       expect(rejection(encoder, { aggregate })).toMatch(/^\/aggregate/);
   });
 
-  it('requires a tenant if and only if tenancy is active, and always sets a scope', async () => {
+  it('requires a tenant if and only if tenancy is active, and always sets a scope [C18]', async () => {
     const without = await encoderOf();
     expect(rejection(without, { tenantId: 'acme' })).toMatch(
       /^\/tenantId: must be omitted, because tenancy is disabled/,
@@ -188,7 +188,7 @@ describe('EventEncoder', () => {
     ).toBe(3);
   });
 
-  it('rejects an invalid payload with the pointer and rule but never a value', async () => {
+  it('rejects an invalid payload with the pointer and rule but never a value [C48]', async () => {
     const encoder = await encoderOf();
     const secret = 'secret-4711';
     const payloads: readonly [unknown, RegExp][] = [
@@ -229,7 +229,7 @@ describe('EventEncoder', () => {
     expect(rejection(encoder, { payload })).toBe('/payload/quantity: must be <= 1000');
   });
 
-  it('checks exact UTF-8 sizes against the payload and envelope limits', async () => {
+  it('checks exact UTF-8 sizes against the payload and envelope limits [C61]', async () => {
     const payload = { ...PAYLOAD, note: 'ü'.repeat(100) };
     const bytes = Buffer.byteLength(JSON.stringify(payload));
     const limits = (own: object): Partial<CatalogueOptions> => ({ limits: { 'order.placed': own } });

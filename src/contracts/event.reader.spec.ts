@@ -84,7 +84,7 @@ describe('EventReader', () => {
     expect(placedOn).toEqual([1, '2026-07-28']);
   });
 
-  it('reads N and N-1 during a rollout and reports a newer version as FUTURE_VERSION', async () => {
+  it('reads N and N-1 during a rollout and reports a newer version as FUTURE_VERSION [C66]', async () => {
     const [v1, v2] = await envelopes();
     const before = await readerOf({
       producerVersions: [1],
@@ -102,7 +102,7 @@ describe('EventReader', () => {
     ]);
   });
 
-  it('rejects a retired version, an unknown version and a future envelope version', async () => {
+  it('rejects a retired version, an unknown version and a future envelope version [C68]', async () => {
     const [v1] = await envelopes();
     const retired = await readerOf({
       producerVersions: [2],
@@ -149,7 +149,7 @@ describe('EventReader', () => {
     );
   });
 
-  it('rejects a tenant if tenancy is disabled and a missing tenant if it is active', async () => {
+  it('rejects a tenant if tenancy is disabled and a missing tenant if it is active [C19]', async () => {
     const [, v2] = await envelopes();
     expect(summaryOf((await readerOf()).parseEnvelope(changed(v2, { tenantId: 'acme' })))).toBe(
       'CONTRACT_MISMATCH /tenantId',
@@ -160,7 +160,7 @@ describe('EventReader', () => {
     expect(summaryOf(tenants.parseEnvelope(changed(v2, { tenantId: 'acme' })))).toBe('event 2');
   });
 
-  it('rejects an envelope whose identity differs from its headers', async () => {
+  it('rejects an envelope whose identity differs from its headers [C65]', async () => {
     const [, v2] = await envelopes();
     const reader = await readerOf();
     const table: readonly [AccompanyingIdentity, string][] = [
@@ -178,7 +178,7 @@ describe('EventReader', () => {
     );
   });
 
-  it('rejects malformed or oversized input without throwing', async () => {
+  it('rejects malformed or oversized input without throwing [C62]', async () => {
     const reader = await readerOf();
     const [, v2] = await envelopes();
     for (const text of [

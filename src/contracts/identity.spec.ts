@@ -27,7 +27,7 @@ async function vectors(): Promise<Vectors> {
 }
 
 describe('the identity of an event', () => {
-  it('matches the partition keys computed by an independent program', async () => {
+  it('matches the partition keys computed by an independent program [C15]', async () => {
     const { partitionKeys } = await vectors();
     expect(partitionKeys.map((scope) => partitionKeyOf(scope))).toEqual(
       partitionKeys.map(({ partitionKey }) => partitionKey),
@@ -35,14 +35,14 @@ describe('the identity of an event', () => {
     expect(new Set(partitionKeys.map(({ partitionKey }) => partitionKey)).size).toBe(7);
   });
 
-  it('matches the envelope hashes computed by an independent program', async () => {
+  it('matches the envelope hashes computed by an independent program [C16]', async () => {
     const { envelopeHashes } = await vectors();
     expect(envelopeHashes.map(({ text, times }) => envelopeHashOf(Buffer.from(text.repeat(times))))).toEqual(
       envelopeHashes.map(({ envelopeSha256 }) => envelopeSha256),
     );
   });
 
-  it('enforces the syntax and limits of each field', () => {
+  it('enforces the syntax and limits of each field [C47]', () => {
     const long = (length: number): string => 'x'.repeat(length);
     const table: readonly [(value: unknown) => string | undefined, readonly unknown[], readonly unknown[]][] = [
       [

@@ -59,7 +59,7 @@ describe('KafkaModule', () => {
     return app;
   }
 
-  it('starts while Kafka is unavailable, reports not ready and rejects publishes', async () => {
+  it('starts while Kafka is unavailable, reports not ready and rejects publishes [K43]', async () => {
     const registry = new Registry();
     const context = await start(KafkaModule.forRoot({ ...OPTIONS, metrics: { registry } }));
     expect(context.get(KafkaPublisher).readiness).toBe('ACTIVE_NOT_READY');

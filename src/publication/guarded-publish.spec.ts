@@ -41,7 +41,7 @@ describe('a publish attempt', () => {
       'Error: a defect',
     ],
     ['never settles', () => new Promise(() => undefined), 'Error: no outcome within 15 ms'],
-  ])('is indeterminate and reports the bug if the publisher %s', async (_, publish, defect) => {
+  ])('is indeterminate and reports the bug if the publisher %s [O50]', async (_, publish, defect) => {
     expect(await attempt(publish)).toMatchObject({ outcome: UNKNOWN, defects: [defect] });
   });
 });

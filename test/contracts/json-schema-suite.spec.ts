@@ -18,7 +18,7 @@ interface Group {
 }
 
 describe('the validator', () => {
-  it('passes the official JSON Schema Test Suite for keywords unchanged since draft 4', () => {
+  it('passes the official JSON Schema Test Suite for keywords unchanged since draft 4 [C45]', () => {
     const wrong: string[] = [];
     let checked = 0;
     for (const keyword of KEYWORDS.split(' ')) {

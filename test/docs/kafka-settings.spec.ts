@@ -100,7 +100,7 @@ describe('the documented Kafka settings', () => {
     expect(await attestationOf(options, 1, 1)).toEqual(['ATTESTED']);
   });
 
-  it('accept a provisioning document signed as the security page describes', async () => {
+  it('accept a provisioning document signed as the security page describes [K95]', async () => {
     const page = await readFile(join(ROOT, 'docs/operations/kafka-security.md'), 'utf8');
     const [section = ''] = /^## Provisioning$.*/ms.exec(page) ?? [];
     const blockOf = (language: string): string =>

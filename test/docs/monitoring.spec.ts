@@ -40,7 +40,7 @@ async function labelsBySeries(): Promise<ReadonlyMap<string, readonly string[]>>
 
 describe('the monitoring page', () => {
   it.each([...ALERTS.map(({ expr }) => expr), ...PANELS])(
-    'uses only metrics, labels and values that exist: %s',
+    'uses only metrics, labels and values that exist: %s [K133]',
     async (query) => {
       const known = await labelsBySeries();
       const series = query.match(/\b(?:messaging|outbox)_\w+/g) ?? [];
@@ -55,7 +55,7 @@ describe('the monitoring page', () => {
     },
   );
 
-  it('gives each alert an impact and a runbook', () => {
+  it('gives each alert an impact and a runbook [K134]', () => {
     expect(ALERTS.length).toBeGreaterThan(5);
     expect(PANELS.length).toBeGreaterThan(10);
     for (const { annotations } of ALERTS) {

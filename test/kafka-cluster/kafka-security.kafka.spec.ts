@@ -99,7 +99,7 @@ describe("the client listener's certificate", () => {
     expect(await connectAs(cluster.clientOptions)).toBeUndefined();
   });
 
-  it('is required: clients without TLS or without credentials are disconnected', async () => {
+  it('is required: clients without TLS or without credentials are disconnected [K69]', async () => {
     const { bootstrapBrokers, tls } = cluster.clientOptions;
     // Version 2 of the client reports the reason.
     expect(await connectAs({ bootstrapBrokers })).toMatch(/Connection closed|Broker requires TLS/);

@@ -5,7 +5,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { CARDS, EVIDENCE, fingerprintOf } from '../../src/kafka/cards/index.js';
 import { installedClientVersion } from '../../src/kafka/protocol/index.js';
 import { provenSourcesSha256 } from './proven-sources.js';
-import { failuresOf, requiredScenarios, type SpecResults } from './scenarios.js';
+import { failuresOf, type SpecResults } from './scenarios.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const RENEW =
@@ -13,7 +13,7 @@ const RENEW =
   'and commit src/kafka/cards/evidence.json';
 
 describe('the qualification evidence', () => {
-  it('matches the current cards, settings and envelope, and covers the installed client', () => {
+  it('matches the current cards, settings and envelope, and covers the installed client [K103]', () => {
     const stale = EVIDENCE.records.flatMap((record) =>
       CARDS.tuples
         .filter((tuple) => record.fingerprints[tuple.tupleId] !== fingerprintOf(CARDS, tuple, record))
@@ -25,7 +25,7 @@ describe('the qualification evidence', () => {
     expect(stale).toEqual([]);
   });
 
-  it('matches the current source', () => {
+  it('matches the current source [K104]', () => {
     const sources = provenSourcesSha256(ROOT);
     const stale = EVIDENCE.records
       .filter(({ sourcesSha256 }) => sourcesSha256 !== sources)
@@ -36,20 +36,10 @@ describe('the qualification evidence', () => {
     expect(stale).toEqual([]);
   });
 
-  it('covers exactly the client versions of the peer range', () => {
+  it('covers exactly the client versions of the peer range [K106]', () => {
     expect(packageJson.peerDependencies['@platformatic/kafka']).toBe(
       EVIDENCE.records.map(({ clientVersion }) => clientVersion).join(' || '),
     );
-  });
-
-  it('names tests that exist', async () => {
-    const missing: string[] = [];
-    for (const { spec, test } of requiredScenarios()) {
-      const source = await readFile(join(ROOT, spec), 'utf8').catch(() => '');
-      if (!["'", '"', '`'].some((quote) => source.includes(`${quote}${test}${quote}`)))
-        missing.push(`${spec} has no test "${test}": name another one in src/kafka/cards/registry.json, then ${RENEW}`);
-    }
-    expect(missing).toEqual([]);
   });
 });
 

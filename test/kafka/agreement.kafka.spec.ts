@@ -68,7 +68,7 @@ async function expectNothingRecorded(path: KafkaPath): Promise<void> {
 }
 
 describe('publisher, topic and database agree', () => {
-  it('when the leader is killed between append and response: acknowledged and stored once', async () => {
+  it('when the leader is killed between append and response: acknowledged and stored once [K1]', async () => {
     const path = await pathTo({ name: 'killed', assignments: [[2, 1, 3]] });
     const held = cluster.proxy(2).inject({ kind: 'holdAnswer' });
     await path.append(...events());
@@ -80,7 +80,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements()).toEqual([]);
   });
 
-  it('when the leader moves to another node: acknowledged and stored once', async () => {
+  it('when the leader moves to another node: acknowledged and stored once [K3]', async () => {
     const path = await pathTo({ name: 'moved', assignments: [[2, 1]] });
     await cluster.reassign('moved', 0, [3, 1]);
     await path.deliver(...events());
@@ -88,7 +88,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements()).toEqual([]);
   });
 
-  it('when too few replicas are in sync: rejected, then stored once they are back', async () => {
+  it('when too few replicas are in sync: rejected, then stored once they are back [K5]', async () => {
     const path = await pathTo({
       name: 'alone',
       assignments: [[1, 3]],
@@ -104,7 +104,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements()).toEqual([]);
   });
 
-  it('when the follower stalls after the append: indeterminate but stored, recorded once it resumes', async () => {
+  it('when the follower stalls after the append: indeterminate but stored, recorded once it resumes [K7]', async () => {
     const path = await pathTo({
       name: 'waiting',
       assignments: [[1, 3]],
@@ -124,7 +124,7 @@ describe('publisher, topic and database agree', () => {
     expect(await cluster.countRecords('waiting')).toBeGreaterThan(1 + EVENTS.length);
   });
 
-  it('when the leader stalls: indeterminate until a broker responds', async () => {
+  it('when the leader stalls: indeterminate until a broker responds [K9]', async () => {
     const path = await pathTo({
       name: 'still',
       assignments: [[2, 1, 3]],
@@ -141,7 +141,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements()).toEqual([]);
   });
 
-  it('when every response is cut off: indeterminate but stored, recorded once a response arrives', async () => {
+  it('when every response is cut off: indeterminate but stored, recorded once a response arrives [K12]', async () => {
     const path = await pathTo({
       name: 'cut',
       assignments: [[1, 2]],
@@ -156,7 +156,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements()).toEqual([]);
   });
 
-  it('when the buffer is full: rejected, then stored once it has capacity', async () => {
+  it('when the buffer is full: rejected, then stored once it has capacity [K14]', async () => {
     const path = await pathTo({
       name: 'full',
       assignments: [[1, 2]],
@@ -172,7 +172,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements()).toEqual([]);
   });
 
-  it('when a quota is exceeded: rejected as throttled, then stored once it is lifted', async () => {
+  it('when a quota is exceeded: rejected as throttled, then stored once it is lifted [K16]', async () => {
     const path = await pathTo({
       name: 'throttled',
       assignments: [[1, 2]],
@@ -190,7 +190,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements()).toEqual([]);
   });
 
-  it('when the topic is deleted: rejected, then stored once the topic is recreated', async () => {
+  it('when the topic is deleted: rejected, then stored once the topic is recreated [K18]', async () => {
     const path = await pathTo({ name: 'deleted', assignments: [[1, 2]], producer: { deliveryTimeoutMs: 4000 } });
     await cluster.deleteTopic('deleted');
     await path.append(...events());
@@ -201,7 +201,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements(['before'])).toEqual([]);
   });
 
-  it('when a topic setting changes: nothing is sent until it is restored', async () => {
+  it('when a topic setting changes: nothing is sent until it is restored [K20]', async () => {
     const path = await pathTo({ name: 'changed', assignments: [[1, 2]], checkIntervalMs: 200 });
     await cluster.alterTopicConfig('changed', { 'cleanup.policy': 'compact' });
     await until(() => path.publisher.readiness === 'ACTIVE_NOT_READY', WAIT_TIMEOUT_MS);
@@ -213,7 +213,7 @@ describe('publisher, topic and database agree', () => {
     expect(await path.disagreements()).toEqual([]);
   });
 
-  it('when a record goes to the wrong topic: its row is held and nothing more is sent', async () => {
+  it('when a record goes to the wrong topic: its row is held and nothing more is sent [K21]', async () => {
     await cluster.createTopic({ name: 'elsewhere', assignments: [[1, 2]] });
     const network = { misroutes: false };
     const openProtocol: KafkaPublisherParts['openProtocol'] = async (options) => {

@@ -137,7 +137,7 @@ describe('a dispatcher with a Kafka target', () => {
   });
 
   it.each([{}, { batch: { 'max-messages': 20 } }])(
-    'loses nothing and keeps the order while Kafka and the broker are killed',
+    'loses nothing and keeps the order while Kafka and the broker are killed [K123]',
     async (dispatcher) => {
       await newTopic();
       const cwd = await newDirectory();
@@ -156,7 +156,7 @@ describe('a dispatcher with a Kafka target', () => {
     },
   );
 
-  it('dead-letters a message that Kafka can never accept, and continues', async () => {
+  it('dead-letters a message that Kafka can never accept, and continues [K137]', async () => {
     await newTopic();
     const broker = await start({
       cwd: await newDirectory(),

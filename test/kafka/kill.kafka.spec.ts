@@ -42,17 +42,17 @@ function kafkaTo(topic: string): KafkaOptions {
 
 describe('a relay to Kafka that is killed', () => {
   it.each([
-    ['before anything is claimed', 1],
-    ['after the claim', 3],
-    ['before the send', 4],
-    ['after the request was written', 3],
-    ['after the broker has stored it, before its acknowledgement is read', 3],
-    ['after the acknowledgement, before the outcome', 4],
-    ['within the outcome', 3],
-    ['while the outcome is committed', 3],
-    ['after the outcome', 3],
-    ['during the shutdown', 4],
-  ])('%s: the next relay publishes everything in order; database, journal and topic agree', async (die, at) => {
+    ['[K112]', 'before anything is claimed', 1],
+    ['[K113]', 'after the claim', 3],
+    ['[K114]', 'before the send', 4],
+    ['[K115]', 'after the request was written', 3],
+    ['[K116]', 'after the broker has stored it, before its acknowledgement is read', 3],
+    ['[K117]', 'after the acknowledgement, before the outcome', 4],
+    ['[K118]', 'within the outcome', 3],
+    ['[K119]', 'while the outcome is committed', 3],
+    ['[K120]', 'after the outcome', 3],
+    ['[K121]', 'during the shutdown', 4],
+  ])('%s %s: the next relay publishes all in order; database, journal and topic agree', async (_tag, die, at) => {
     const topic = `killed-${(topicCount += 1)}`;
     await cluster.createTopic({ name: topic, partitions: 2, config: { 'retention.ms': '604800000' } });
     const outbox = await newOutbox();

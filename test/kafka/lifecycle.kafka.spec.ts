@@ -57,7 +57,7 @@ function eventsOf(from: number, count: number) {
 }
 
 describe('producer generations', () => {
-  it('rotate fifty times under load, store each event once and leak no connection', async () => {
+  it('rotate fifty times under load, store each event once and leak no connection [K61]', async () => {
     const path = await open({ topic: 'rotated' });
     await path.deliver({ eventId: 'before' });
     await path.append(...eventsOf(0, 20));
@@ -69,7 +69,7 @@ describe('producer generations', () => {
     await until(() => cluster.proxy(1).connectionCount === 0);
   });
 
-  it('hold an event for the operator if a rotation cuts off its response, although it is stored', async () => {
+  it('hold an event for the operator if a rotation cuts off its response, although it is stored [K57]', async () => {
     const path = await open({ topic: 'forced', producer: { drainTimeoutMs: 100 } });
     await path.deliver({ eventId: 'before' });
     const held = cluster.proxy(1).inject({ kind: 'holdAnswer' });
@@ -87,7 +87,7 @@ describe('producer generations', () => {
 });
 
 describe('a shutdown under load', () => {
-  it('waits for publishes in flight; the next process continues and each event is stored once', async () => {
+  it('waits for publishes in flight; the next process continues and each event is stored once [K62]', async () => {
     const path = await open({ topic: 'stopped' });
     const events = eventsOf(0, 20);
     await path.append(...events);
@@ -100,7 +100,7 @@ describe('a shutdown under load', () => {
     expect(await cluster.countRecords('stopped')).toBe(events.length);
   });
 
-  it('that times out leaves a stored event indeterminate, and it is republished with the same id', async () => {
+  it('that times out leaves a stored event indeterminate, and it is republished with the same id [K63]', async () => {
     const path = await open({ topic: 'cut', producer: { drainTimeoutMs: 100 } });
     await path.deliver({ eventId: 'before' });
     const held = cluster.proxy(1).inject({ kind: 'holdAnswer' });
@@ -119,7 +119,7 @@ describe('a shutdown under load', () => {
 });
 
 describe('an outage', () => {
-  it('uses no attempts of waiting events, which are then sent once without a retry storm', async () => {
+  it('uses no attempts of waiting events, which are then sent once without a retry storm [K124]', async () => {
     const path = await open({ topic: 'outage' });
     await path.deliver(...eventsOf(0, 1));
     await cluster.kill(1);
@@ -137,7 +137,7 @@ describe('an outage', () => {
     expect(await cluster.countRecords('outage')).toBe(16 * SCOPES);
   });
 
-  it('is retried with increasing backoff by a record in flight', async () => {
+  it('is retried with increasing backoff by a record in flight [K125]', async () => {
     const path = await open({ topic: 'seldom', producer: { deliveryTimeoutMs: 5000, requestTimeoutMs: 4000 } });
     await path.deliver({ eventId: 'before' });
     const cut = cluster.proxy(1).inject({ kind: 'cutRequest' }, FOREVER);
@@ -152,7 +152,7 @@ describe('an outage', () => {
 });
 
 describe('the metrics', () => {
-  it('have no per-event series, and none with an id, a key or a topic', async () => {
+  it('have no per-event series, and none with an id, a key or a topic [K135]', async () => {
     const registry = new Registry();
     const path = await open({ topic: 'measured', metrics: await KafkaMetrics.open(registry) });
     const series = async (): Promise<string[]> =>

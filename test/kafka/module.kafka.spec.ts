@@ -55,7 +55,7 @@ const draftOf = (id: string) => ({
 });
 
 describe('an application with KafkaModule and an outbox', () => {
-  it('publishes committed events unchanged and readable by another client, and no rolled-back ones', async () => {
+  it('publishes committed events unchanged, readable by another client, and no rolled-back ones [K136]', async () => {
     const connectionString = await postgres.createDatabase();
     await migrateOutbox(connectionString, 'mmmq_outbox');
     const app = await Test.createTestingModule({

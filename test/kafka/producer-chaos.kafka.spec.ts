@@ -50,7 +50,7 @@ describe('a connection that is cut', () => {
   }
 
   it.each(['cutRequest', 'cutAnswer'] as const)(
-    '(%s) stores each record once, at its acknowledged offset',
+    '(%s) stores each record once, at its acknowledged offset [K44]',
     async (kind) => {
       await createReplicatedTopic(kind);
       const real = await open(kind, 1);
@@ -70,7 +70,7 @@ describe('a connection that is cut', () => {
     },
   );
 
-  it('after the append until the deadline leaves stored records indeterminate and ends the session', async () => {
+  it('after the append until the deadline leaves stored records indeterminate and ends the session [K13]', async () => {
     await createReplicatedTopic('givenup');
     const real = await open('givenup', 1, { deliveryTimeoutMs: 5000 });
     await real.send('k', 'before');
@@ -90,7 +90,7 @@ describe('a connection that is cut', () => {
     expect(real.sessionsEnded).toBe(1);
   });
 
-  it('differs from a slow response, which is reported as a late acknowledgement after the deadline', async () => {
+  it('differs from a slow response, which is reported as a late acknowledgement after the deadline [K45]', async () => {
     await createReplicatedTopic('held');
     const real = await open('held', 1, { deliveryTimeoutMs: 2000, requestTimeoutMs: 15_000 });
     await real.send('k', 'before');
@@ -144,7 +144,7 @@ describe('chaos', () => {
     await Promise.all(senders);
   }
 
-  it('within the deadline loses nothing, repeats nothing and keeps the order of each key', async () => {
+  it('within the deadline loses nothing, repeats nothing and keeps the order of each key [K47]', async () => {
     await cluster.createTopic({ name: 'chaos', partitions: PARTITIONS });
     const real = await open('chaos', PARTITIONS, { deliveryTimeoutMs: 60_000, requestTimeoutMs: 2500 });
     await chaos(real);
@@ -155,7 +155,7 @@ describe('chaos', () => {
     expect(real.sessionsEnded).toBe(0);
   });
 
-  it('beyond the deadline loses and repeats nothing, and reports uncertain records as INDETERMINATE', async () => {
+  it('beyond the deadline loses and repeats nothing, and reports uncertain records INDETERMINATE [K48]', async () => {
     await cluster.createTopic({ name: 'short', partitions: PARTITIONS });
     const real = await open('short', PARTITIONS, {
       deliveryTimeoutMs: 1500,
@@ -191,7 +191,7 @@ describe("the client library's producer", () => {
   }
   afterEach(() => client.close());
 
-  it('in version 1 acknowledges but loses each record that follows a lost response', async () => {
+  it('in version 1 acknowledges but loses each record that follows a lost response [K54]', async () => {
     await openClient('clientcut');
     for (let round = 0; round < 5; round += 1) {
       cluster.proxy(1).inject({ kind: 'cutAnswer' });
@@ -205,7 +205,7 @@ describe("the client library's producer", () => {
     });
   });
 
-  it('in version 1 acknowledges ten concurrent records but stores only one', async () => {
+  it('in version 1 acknowledges ten concurrent records but stores only one [K55]', async () => {
     await openClient('clientten');
     await Promise.all(Array.from({ length: 10 }, (_, place) => client.send(`at a time ${place}`)));
     expect(await audit(cluster, 'clientten', client.sent)).toMatchObject({

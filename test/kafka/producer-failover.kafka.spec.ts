@@ -39,7 +39,7 @@ afterEach(async () => {
 afterAll(() => cluster.close());
 
 describe('each record is acknowledged and stored once, in order,', () => {
-  it('when the leader is killed during sends', async () => {
+  it('when the leader is killed during sends [K2]', async () => {
     await cluster.createTopic({ name: 'killed', assignments: [[2, 1, 3]] });
     const real = await open('killed');
     const count = await sendWhile(real, () => cluster.kill(2));
@@ -48,7 +48,7 @@ describe('each record is acknowledged and stored once, in order,', () => {
     expect(real.sessionsEnded).toBe(0);
   });
 
-  it('when the leader shuts down gracefully', async () => {
+  it('when the leader shuts down gracefully [K4]', async () => {
     await cluster.createTopic({ name: 'moved', assignments: [[3, 1, 2]] });
     const real = await open('moved');
     const count = await sendWhile(real, () => cluster.stop(3));
@@ -56,7 +56,7 @@ describe('each record is acknowledged and stored once, in order,', () => {
     expectAllAcknowledged(await audit(cluster, 'moved', real.sent), count);
   });
 
-  it('when the leader stalls, loses leadership and then responds', async () => {
+  it('when the leader stalls, loses leadership and then responds [K10]', async () => {
     await cluster.createTopic({ name: 'stopped', assignments: [[2, 1, 3]] });
     const real = await open('stopped', { requestTimeoutMs: 2500 });
     const count = await sendWhile(real, async () => {
@@ -71,7 +71,7 @@ describe('each record is acknowledged and stored once, in order,', () => {
 });
 
 describe('too few in-sync replicas', () => {
-  it('reject a record at its deadline if the leader never appends it, and it is not stored', async () => {
+  it('reject a record at its deadline if the leader never appends it, and it is not stored [K6]', async () => {
     await cluster.createTopic({ name: 'alone', assignments: [[1, 2]], config: { 'min.insync.replicas': '2' } });
     const real = await open('alone', { deliveryTimeoutMs: 8000 });
     await real.send('k', 'before');
@@ -89,7 +89,7 @@ describe('too few in-sync replicas', () => {
     expect(real.sessionsEnded).toBe(0);
   });
 
-  it('leave a record indeterminate if the leader has appended it, and it is stored', async () => {
+  it('leave a record indeterminate if the leader has appended it, and it is stored [K8]', async () => {
     await cluster.createTopic({ name: 'waiting', assignments: [[1, 3]], config: { 'min.insync.replicas': '2' } });
     const real = await open('waiting', { deliveryTimeoutMs: 5000, replicaTimeoutMs: 1000, requestTimeoutMs: 3000 });
     await real.send('k', 'before');

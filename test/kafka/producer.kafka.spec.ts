@@ -35,7 +35,7 @@ afterEach(async () => {
 afterAll(() => cluster.close());
 
 describe('acknowledged records', () => {
-  it('are in the topic at their offsets, as the Java client reads them', async () => {
+  it('are in the topic at their offsets, as the Java client reads them [K28]', async () => {
     await cluster.createTopic({ name: 'plain', partitions: 12 });
     const real = await open('plain', 12);
     const headers = [
@@ -62,7 +62,7 @@ describe('acknowledged records', () => {
 });
 
 describe('a leader', () => {
-  it('returns the offsets for a repeat of the last five batches, and error 45 for older ones or gaps', async () => {
+  it('returns the offsets for a repeat of the last five batches, error 45 for older ones or gaps [K31]', async () => {
     await cluster.createTopic({ name: 'repeated' });
     const [host = '', port] = (cluster.bootstrapServers[0] as string).split(':');
     const protocol = await PlatformaticKafkaProtocol.open({
@@ -99,7 +99,7 @@ describe('a leader', () => {
 });
 
 describe('records that a broker rejects', () => {
-  it('as too large together are resent singly, and only the oversized one fails', async () => {
+  it('as too large together are resent singly, and only the oversized one fails [K34]', async () => {
     await cluster.createTopic({ name: 'small', config: { 'max.message.bytes': '1000' } });
     const real = await open('small', 1);
     const outcomes = await Promise.all([real.send('k', 'a'), real.send('k', 'b'.repeat(2000)), real.send('k', 'c')]);
@@ -112,7 +112,7 @@ describe('records that a broker rejects', () => {
     expect(await audit(cluster, 'small', real.sent)).toMatchObject({ ...FAULTLESS, acknowledged: 2, rejected: 1 });
   });
 
-  it('for a missing topic fail within the admission timeout, and the topic is not created', async () => {
+  it('for a missing topic fail within the admission timeout, and the topic is not created [K37]', async () => {
     const real = await open('missing', 1, { maxBlockMs: 1500 });
     expect(await real.send('k', 'a')).toMatchObject({
       kind: 'REJECTED',
@@ -122,7 +122,7 @@ describe('records that a broker rejects', () => {
     expect(await cluster.administer((admin) => admin.listTopics())).not.toContain('missing');
   });
 
-  it('for a deleted topic are not acknowledged, and sending resumes once it is recreated', async () => {
+  it('for a deleted topic are not acknowledged, and sending resumes once it is recreated [K19]', async () => {
     await cluster.createTopic({ name: 'deleted' });
     const real = await open('deleted', 1, { deliveryTimeoutMs: 5000, maxBlockMs: 1000 });
     await real.send('k', 'before');
@@ -137,7 +137,7 @@ describe('records that a broker rejects', () => {
 });
 
 describe('a stalled broker', () => {
-  it('leaves a record in flight indeterminate, and its acknowledgement is reported late', async () => {
+  it('leaves a record in flight indeterminate, and its acknowledgement is reported late [K11]', async () => {
     await cluster.createTopic({ name: 'still' });
     const real = await open('still', 1, { deliveryTimeoutMs: 2000, requestTimeoutMs: 20_000 });
     await real.send('k', 'before');
@@ -162,7 +162,7 @@ describe('a stalled broker', () => {
     expect(real.sessionsEnded).toBe(0);
   });
 
-  it('fills the buffer, and records that do not fit are rejected', async () => {
+  it('fills the buffer, and records that do not fit are rejected [K15]', async () => {
     await cluster.createTopic({ name: 'full' });
     const real = await open('full', 1, {
       bufferMaxBytes: 100_000,
@@ -200,7 +200,7 @@ describe('a stalled broker', () => {
 });
 
 describe('a broker that throttles', () => {
-  it('receives its records slowly, and no request times out', async () => {
+  it('receives its records slowly, and no request times out [K17]', async () => {
     await cluster.createTopic({ name: 'throttled' });
     await cluster.setQuota('client-id', CLIENT_ID, 'producer_byte_rate', 50_000);
     const real = await open('throttled', 1, {

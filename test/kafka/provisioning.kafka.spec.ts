@@ -85,7 +85,7 @@ async function open(topic: string, evidence: SignedProvisioning): Promise<KafkaP
 }
 
 describe('provisioning evidence for a real Kafka', () => {
-  it("matches Kafka's own tools, and stops the publisher after a topic change until it is renewed", async () => {
+  it("matches Kafka's own tools, and stops the publisher after a topic change until it is renewed [K96]", async () => {
     await cluster.createTopic({ name: 'signed' });
     const evidence = new SignedProvisioning(await newDirectory());
     await evidence.write(await describeCluster('signed'));
@@ -106,7 +106,7 @@ describe('provisioning evidence for a real Kafka', () => {
     expect(describeOutcome(await opened.publish(PUBLICATION))).toBe('ACKNOWLEDGED signed-0@1');
   });
 
-  it('fails startup if the topic has since been deleted and recreated', async () => {
+  it('fails startup if the topic has since been deleted and recreated [K97]', async () => {
     await cluster.createTopic({ name: 'anew' });
     const evidence = new SignedProvisioning(await newDirectory());
     await evidence.write(await describeCluster('anew'));

@@ -110,7 +110,7 @@ function classOf(outcome: PublicationOutcome): string {
 }
 
 describe('the Kafka runbooks', () => {
-  it('producer-unavailable-or-unauthorized: a revoked ACL is diagnosed and granted again', async () => {
+  it('producer-unavailable-or-unauthorized: a revoked ACL is diagnosed and granted again [K38]', async () => {
     const name = 'producer-unavailable-or-unauthorized';
     const text = await page(name);
     await grantFromRunbook(name, topic);
@@ -132,7 +132,7 @@ describe('the Kafka runbooks', () => {
     expect(await readWithJava(cluster, topic)).toHaveLength(2);
   });
 
-  it('producer-unavailable-or-unauthorized: the publisher waits for unavailable brokers', async () => {
+  it('producer-unavailable-or-unauthorized: the publisher waits for unavailable brokers [K42]', async () => {
     const text = await page('producer-unavailable-or-unauthorized');
     await grantFromRunbook('producer-unavailable-or-unauthorized', topic);
     const opened = await open();
@@ -148,7 +148,7 @@ describe('the Kafka runbooks', () => {
     expect(classOf(await opened.publish(publicationOf('e-1')))).toBe('ACKNOWLEDGED');
   });
 
-  it('topic-policy-or-partition-change: a setting is restored; a new revision uses a new topic', async () => {
+  it('topic-policy-or-partition-change: a setting is restored; a new revision uses a new topic [K89]', async () => {
     const text = await page('topic-policy-or-partition-change');
     const next = `${topic}-v2`;
     await createTopic(next);
@@ -177,7 +177,7 @@ describe('the Kafka runbooks', () => {
     expect(await idsOf(next)).toEqual(['new-1']);
   });
 
-  it('shutdown-deploy-and-secret-rotation: a password and a CA are rotated without loss', async () => {
+  it('shutdown-deploy-and-secret-rotation: a password and a CA are rotated without loss [K75]', async () => {
     const text = await page('shutdown-deploy-and-secret-rotation');
     await grantFromRunbook('producer-unavailable-or-unauthorized', topic);
     const opened = await open();

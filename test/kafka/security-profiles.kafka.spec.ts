@@ -158,7 +158,7 @@ describe('the security profile', () => {
     [MTLS, () => CERTIFICATE],
     [MTLS, () => ({ ...CERTIFICATE, key: 'env:ENCRYPTED_KEY', keyPassword: 'env:PASSWORD' })],
     [TLS_SERVER_AUTH, () => CA],
-  ])('%s publishes, and fails startup with a broker from another CA', async (profile, credentials) => {
+  ])('%s publishes, and fails startup with a broker from another CA [K66]', async (profile, credentials) => {
     await allow(profile);
     expect(await publish(await open(profile, credentials()))).toBe(`ACKNOWLEDGED ${topic}-0@0`);
     expect(await cluster.countRecords(topic)).toBe(1);
@@ -175,7 +175,7 @@ describe('the security profile', () => {
     [MTLS, 'a foreign certificate', () => ({ ...CA, cert: 'env:FOREIGN_CERT', key: 'env:FOREIGN_KEY' }), ': TLS: '],
     [MTLS, 'the wrong key', () => ({ ...CERTIFICATE, key: 'env:FOREIGN_KEY' }), 'does not belong to the first'],
     [MTLS, 'no key password', () => ({ ...CERTIFICATE, key: 'env:ENCRYPTED_KEY' }), 'with its keyPassword'],
-  ])('%s fails startup with %s', async (profile, _what, credentials, message) => {
+  ])('%s fails startup with %s [K67]', async (profile, _what, credentials, message) => {
     await allow(profile);
     await expect(open(profile, credentials())).rejects.toThrow(message);
   });
@@ -184,7 +184,7 @@ describe('the security profile', () => {
     await expect(open(TLS_SERVER_AUTH, CA, 'MTLS')).rejects.toThrow('and a client certificate');
   });
 
-  it('switches to a renewed client certificate', async () => {
+  it('switches to a renewed client certificate [K138]', async () => {
     await allow(MTLS);
     const publisher = await open(MTLS, CERTIFICATE);
     const renewed = await cluster.security.authority.issue({ commonName: 'renewed' });
@@ -261,7 +261,7 @@ describe('the Kafka engine', () => {
     await expect((await openAs()).create('t')).rejects.toThrow('allow this user Create, Read, Write');
   });
 
-  it('switches to a renewed client certificate', async () => {
+  it('switches to a renewed client certificate [K139]', async () => {
     await Promise.all([allowEngine('CN=shop'), allowEngine('CN=renewed')]);
     const stored = await (await openEngine(MTLS, CERTIFICATE, 'MTLS')).create('t');
     await cluster.users.revoke('CN=shop', ['WRITE'], { topic: `${namespace}.`, isPrefix: true });
@@ -274,7 +274,7 @@ describe('the Kafka engine', () => {
 });
 
 describe('OAUTHBEARER', () => {
-  it('renews tokens that expire while it publishes, and loses nothing', async () => {
+  it('renews tokens that expire while it publishes, and loses nothing [K68]', async () => {
     await allow(OAUTH);
     tokens.reply = issuing(2);
     const publisher = await open(OAUTH, oauthClient());

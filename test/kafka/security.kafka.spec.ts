@@ -72,10 +72,10 @@ async function expectBlockedUntilFixed(path: KafkaPath, summary: string, fix: ()
 
 describe('publisher, topic and database agree', () => {
   it.each<[string, () => Promise<ClientCertificateOptions>]>([
-    ['is expired', () => Promise.resolve({ validDays: [-2, -1] })],
-    ['is not valid yet', () => Promise.resolve({ validDays: [1, 2] })],
-    ['is for another host', () => Promise.resolve({ hosts: ['elsewhere.example'] })],
-    ['is from another CA', async () => ({ authority: await cluster.security.createAuthority() })],
+    ['is expired [K22]', () => Promise.resolve({ validDays: [-2, -1] })],
+    ['is not valid yet [K23]', () => Promise.resolve({ validDays: [1, 2] })],
+    ['is for another host [K24]', () => Promise.resolve({ hosts: ['elsewhere.example'] })],
+    ['is from another CA [K25]', async () => ({ authority: await cluster.security.createAuthority() })],
   ])('when the broker certificate %s: sends and startup fail until it is replaced', async (_what, bad) => {
     await cluster.users.allow(user, PERMISSIONS, { topic });
     const path = await open();
@@ -87,7 +87,7 @@ describe('publisher, topic and database agree', () => {
     });
   });
 
-  it('when the password has changed: sends and startup fail until the new one is set', async () => {
+  it('when the password has changed: sends and startup fail until the new one is set [K26]', async () => {
     await cluster.users.allow(user, PERMISSIONS, { topic });
     const path = await open();
     await path.deliver({ eventId: 'before' });
@@ -100,7 +100,7 @@ describe('publisher, topic and database agree', () => {
     });
   });
 
-  it('when Write is revoked: nothing is sent until it is granted again', async () => {
+  it('when Write is revoked: nothing is sent until it is granted again [K27]', async () => {
     await cluster.users.allow(user, PERMISSIONS, { topic });
     // A check cannot see the Write permission. Its interval only shortens the wait after a denial.
     const path = await open(2000);
@@ -111,13 +111,13 @@ describe('publisher, topic and database agree', () => {
 });
 
 describe("the producer's ACLs", () => {
-  it('fail startup if Describe is missing', async () => {
+  it('fail startup if Describe is missing [K41]', async () => {
     expect(await startupError(open())).toContain('AUTHORIZATION');
     await cluster.users.allow(user, ['DESCRIBE'], { topic });
     expect(await startupError(open())).toContain('AUTHORIZATION');
   });
 
-  it('allow publishing, but not creating, deleting or altering a topic', async () => {
+  it('allow publishing, but not creating, deleting or altering a topic [K65]', async () => {
     await cluster.users.allow(user, PERMISSIONS, { topic });
     const path = await open();
     await path.deliver({ eventId: 'only' });
@@ -138,7 +138,7 @@ describe("the producer's ACLs", () => {
     expect(await cluster.partitionsOf(topic)).toHaveLength(1);
   });
 
-  it('do not allow writing to another topic, even one that it may describe', async () => {
+  it('do not allow writing to another topic, even one that it may describe [K70]', async () => {
     await cluster.users.allow(user, PERMISSIONS, { topic });
     const other = `other-${number}`;
     await cluster.createTopic({ name: other });

@@ -58,23 +58,23 @@ describe('the topics of a real Kafka', () => {
     ['RETENTION_BYTES', { 'retention.bytes': '1000' }, {}],
     ['MAX_MESSAGE_BYTES', { 'max.message.bytes': '10000' }, {}],
     ['UNCLEAN_LEADER_ELECTION', { 'unclean.leader.election.enable': 'true' }, {}],
-  ])('fail startup with the violated rule: %s', async (rule, config = {}, destination) => {
+  ])('fail startup with the violated rule: %s [K81]', async (rule, config = {}, destination) => {
     const name = rule.toLowerCase();
     await cluster.createTopic({ name, config });
     expect(await startupError(open(name, destination))).toContain(rule);
   });
 
-  it('fail startup if one is missing, and it is not created', async () => {
+  it('fail startup if one is missing, and it is not created [K84]', async () => {
     expect(await startupError(open('missing'))).toContain('TOPIC_MISSING');
     expect(await cluster.administer((admin) => admin.listTopics())).not.toContain('missing');
   });
 
-  it('fail startup if they belong to another cluster', async () => {
+  it('fail startup if they belong to another cluster [K85]', async () => {
     await cluster.createTopic({ name: 'elsewhere' });
     expect(await startupError(open('elsewhere', {}, { clusterId: 'another' }))).toContain('CLUSTER_ID');
   });
 
-  it('stop the publisher when partitions are added, until it is reopened with the new count', async () => {
+  it('stop the publisher when partitions are added, until it is reopened with the new count [K88]', async () => {
     await cluster.createTopic({ name: 'grown', partitions: 2 });
     const first = await open('grown', { partitions: 2 });
     await until(() => first.readiness === 'ACTIVE_READY', WAIT_TIMEOUT_MS);
@@ -124,7 +124,7 @@ describe("a topic's policy", () => {
     expect(record?.headers).toContainEqual(['mmmq-timestamp', Buffer.from(String(timestamp))]);
   });
 
-  it('on timestamps holds back messages and events while the clock is wrong', async () => {
+  it('on timestamps holds back messages and events while the clock is wrong [K109]', async () => {
     await cluster.createTopic({ name: 'skewed', config: RECENT_ONLY });
     const skewed = await open('skewed', {}, UNCHECKED);
     const now = jest.spyOn(Date, 'now').mockReturnValue(Date.now() - 2 * DAY_MS);
@@ -141,7 +141,7 @@ describe("a topic's policy", () => {
     expect(await cluster.countRecords('skewed')).toBe(1);
   });
 
-  it('on size holds back a message that fits its destination, until the limit is restored', async () => {
+  it('on size holds back a message that fits its destination, until the limit is restored [K110]', async () => {
     await cluster.createTopic({ name: 'shrunk' });
     const shrunk = await open('shrunk', {}, UNCHECKED);
     const deliver = async (): Promise<string> => JSON.stringify(await bridge(shrunk, { content: 'x'.repeat(5000) }));

@@ -56,7 +56,7 @@ describe.each([
   }
 
   it.each(COMPRESSIONS.filter(isCompressionAvailable))(
-    'stores each record once when a response is lost, with compression %s',
+    'stores each record once when a response is lost, with compression %s [K107]',
     async (compression) => {
       const send = await open(compression, compression);
       const small = Array.from({ length: 50 }, (_, number) => Buffer.from(`{"number":${number},"text":"größe"}`));

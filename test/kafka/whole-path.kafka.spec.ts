@@ -93,7 +93,7 @@ function relayProcess(outbox: OutboxFixture, cwd: string): NodeProcess {
 
 describe('from a transaction to Kafka', () => {
   it(
-    `keeps ${EVENTS} events in ${SCOPES} scopes in order across kills, loses none and journals duplicates`,
+    `keeps ${EVENTS} events in ${SCOPES} scopes in order across kills, loses none and journals duplicates [K122]`,
     async () => {
       console.log(`MMMQ_KAFKA_SEED=${SEED}: ${FAULTS.join(', ')}`);
       const startedAtMs = performance.now();

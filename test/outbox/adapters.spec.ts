@@ -90,7 +90,7 @@ const placed = async (): Promise<string[]> =>
   (await client.query<{ id: string }>('SELECT id FROM shop_order ORDER BY id')).rows.map(({ id }) => id);
 
 describe.each(Object.entries(LIBRARIES))('a service that saves through %s', (name, shop) => {
-  it('publishes committed events and no rolled-back ones', async () => {
+  it('publishes committed events and no rolled-back ones [O2]', async () => {
     // MikroORM has no handle outside a transaction for the startup check to use.
     const orders = await start(shop(url), (library) => (name === 'MikroORM' ? undefined : library.outside()));
     const refused = orders.place('refused', () => {

@@ -43,7 +43,7 @@ describe.each(Object.keys(LIBRARIES))('an append through %s', (name) => {
     atOther = await openLibrary(name, other.url);
   });
 
-  it('commits with the order, stores the exact bytes and creates a READY delivery', async () => {
+  it('commits with the order, stores the exact bytes and creates a READY delivery [O1]', async () => {
     const event = shopEvent({
       eventId: `${name}-1`,
       aggregate: { type: 'order', id: name, sequence: 3 },
@@ -78,7 +78,7 @@ describe.each(Object.keys(LIBRARIES))('an append through %s', (name) => {
     ).toEqual([{ state: 'READY', is_due: true, scope_key: event.partitionKey }]);
   });
 
-  it('leaves nothing when the transaction is rolled back', async () => {
+  it('leaves nothing when the transaction is rolled back [O3]', async () => {
     const event = shopEvent({ eventId: `${name}-2` });
     const error = await failure(
       library.takeOrder(`${name}-order-2`, async (transaction) => {
@@ -92,7 +92,7 @@ describe.each(Object.keys(LIBRARIES))('an append through %s', (name) => {
     expect(await shop.query('SELECT id FROM public.shop_order WHERE id = $1', [`${name}-order-2`])).toEqual([]);
   });
 
-  it('is rejected outside a transaction', async () => {
+  it('is rejected outside a transaction [O5]', async () => {
     const event = shopEvent({ eventId: `${name}-3` });
     expect(await failure(shop.outbox.append(library.outside(), draftOf(event)))).toMatchObject({
       code: 'MMMQ_OUTBOX_TRANSACTION',
@@ -101,7 +101,7 @@ describe.each(Object.keys(LIBRARIES))('an append through %s', (name) => {
     expect(await shop.query('SELECT event_id FROM outbox_event WHERE event_id = $1', [event.eventId])).toEqual([]);
   });
 
-  it('is rejected on a different database and rolls back the order there', async () => {
+  it('is rejected on a different database and rolls back the order there [O53]', async () => {
     const error = await failure(
       atOther.takeOrder(`${name}-order-4`, (transaction) => shop.outbox.append(transaction, draftOf(shopEvent()))),
     );
@@ -112,7 +112,7 @@ describe.each(Object.keys(LIBRARIES))('an append through %s', (name) => {
     expect(await other.query('SELECT id FROM public.shop_order WHERE id = $1', [`${name}-order-4`])).toEqual([]);
   });
 
-  it('reports a duplicate id and whether the content matches', async () => {
+  it('reports a duplicate id and whether the content matches [O60]', async () => {
     const event = shopEvent({ eventId: `${name}-5` });
     const append = (draft = event) =>
       failure(library.takeOrder(`${name}-order-${Math.random()}`, (tx) => shop.outbox.append(tx, draftOf(draft))));
@@ -123,7 +123,7 @@ describe.each(Object.keys(LIBRARIES))('an append through %s', (name) => {
     });
   });
 
-  it("reports a duplicate position in the aggregate's order", async () => {
+  it("reports a duplicate position in the aggregate's order [C24]", async () => {
     const aggregate = { type: 'order', id: `taken-${name}`, sequence: 1, eventIndex: 2 };
     const append = () =>
       failure(

@@ -32,7 +32,7 @@ const SAMPLE: BacklogSnapshot = {
 };
 
 describe('a backlog snapshot', () => {
-  it('reports the count, age and blocked scopes of unresolved deliveries only', async () => {
+  it('reports the count, age and blocked scopes of unresolved deliveries only [O111]', async () => {
     const shop = await ShopDatabase.create(server);
     expect(await takeSnapshot(shop.database, undefined, 1000)).toMatchObject({
       ...SAMPLE,
@@ -66,7 +66,7 @@ describe('a backlog snapshot', () => {
     await shop.close();
   });
 
-  it('detects a lost head', async () => {
+  it('detects a lost head [O86]', async () => {
     const shop = await ShopDatabase.create(server);
     const { eventId } = await shop.appended({ aggregate: { type: 'order', id: 'a', sequence: 1 } });
     await shop.query('UPDATE outbox_delivery SET eligible_at = NULL WHERE event_id = $1', [eventId]);
@@ -80,7 +80,7 @@ describe('write admission', () => {
     [{ maxCount: 10 }, { count: 11 }, { count: 10 }, 'backlog.maxCount'],
     [{ maxOldestAgeMs: 10 }, { oldestAgeMs: 11 }, { oldestAgeMs: 10 }, 'backlog.maxOldestAgeMs'],
     [{ maxBytes: 10 }, { bytes: 11 }, { bytes: 10 }, 'backlog.maxBytes'],
-  ])('with %j rejects above the limit and reopens only well below it', (limits, above, at, option) => {
+  ])('with %j rejects above the limit and reopens only well below it [O112]', (limits, above, at, option) => {
     const admission = new WriteAdmission(limits, WhenFull.REFUSE);
     admission.update({ ...SAMPLE, ...at });
     expect(admission.rejectionReason).toBeUndefined();
@@ -92,7 +92,7 @@ describe('write admission', () => {
     expect(admission.rejectionReason).toBeUndefined();
   });
 
-  it('reports the excess but rejects nothing in accept mode', () => {
+  it('reports the excess but rejects nothing in accept mode [O113]', () => {
     const admission = new WriteAdmission({ maxCount: 1 }, WhenFull.ACCEPT);
     admission.update({ ...SAMPLE, count: 2 });
     expect([admission.fullReason, admission.rejectionReason]).toEqual([
@@ -101,7 +101,7 @@ describe('write admission', () => {
     ]);
   });
 
-  it('fails an append before anything is written', async () => {
+  it('fails an append before anything is written [O114]', async () => {
     const shop = await ShopDatabase.create(server);
     const admission = new WriteAdmission({ maxCount: 0 }, WhenFull.REFUSE);
     await shop.appended();
@@ -123,7 +123,7 @@ describe('write admission', () => {
 });
 
 describe('the backlog sampler', () => {
-  it('pauses between samples, survives failures, drops stale data and keeps a full outbox closed', async () => {
+  it('pauses between samples, survives failures, drops stale data and keeps a full outbox closed [O115]', async () => {
     const clock = new ManualClock();
     const admission = new WriteAdmission({ maxCount: 1 }, WhenFull.REFUSE);
     const failures: unknown[] = [];
@@ -153,7 +153,7 @@ describe('the backlog sampler', () => {
     expect(clock.waiting).toBe(0);
   });
 
-  it('does not block startup when the first sample times out', async () => {
+  it('does not block startup when the first sample times out [O116]', async () => {
     const clock = new ManualClock();
     const failures: unknown[] = [];
     const database = { run: () => Promise.reject(new Error('canceling statement due to statement timeout')) } as never;

@@ -15,7 +15,7 @@ afterAll(async () => {
 });
 
 describe('mmmq outbox', () => {
-  it('migrate creates the tables and does nothing the second time', async () => {
+  it('migrate creates the tables and does nothing the second time [O165]', async () => {
     const url = await server.createDatabase();
     expect(await mmmq(['outbox', 'list', '--database', url])).toMatchObject({
       code: 2,
@@ -34,7 +34,7 @@ describe('mmmq outbox', () => {
     expect(await mmmq(['outbox', 'list', '--database', url])).toEqual({ code: 0, output: '', notes: '' });
   });
 
-  it('list and show report a delivery, and dispose resolves it or reports a conflict', async () => {
+  it('list and show report a delivery, and dispose resolves it or reports a conflict [O166]', async () => {
     const { eventId } = await shop.appended({ aggregate: { type: 'order', id: 'o-9', sequence: 1 } });
     await shop.inState(eventId, 'EXHAUSTED');
     const at = ['--database', shop.url];
@@ -89,7 +89,7 @@ describe('mmmq outbox', () => {
     expect((await mmmq(['outbox', 'list', '--state', 'EXHAUSTED', ...at])).output).toBe('');
   });
 
-  it('reports missing and invalid options', async () => {
+  it('reports missing and invalid options [O167]', async () => {
     expect(await mmmq(['outbox', 'dispose', 'e-1', 'HOLD'])).toMatchObject({
       code: 2,
       notes: expect.stringContaining('--operator'),

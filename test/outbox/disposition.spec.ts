@@ -38,7 +38,7 @@ const audits = (eventId: string) => shop.query('SELECT * FROM outbox_disposition
 
 describe('a disposition', () => {
   it.each(['EXHAUSTED', 'HOLD'] as const)(
-    "requeues a delivery in state %s as a new generation and keeps the old one's state",
+    "requeues a delivery in state %s as a new generation and keeps the old one's state [O28]",
     async (state) => {
       const [first, second] = await stoppedHead(shop, state);
       const outcome = await applier.apply(decision(first));
@@ -66,7 +66,7 @@ describe('a disposition', () => {
     },
   );
 
-  it("gives a requeued generation a new deadline, capped by the event's horizon", async () => {
+  it("gives a requeued generation a new deadline, capped by the event's horizon [O75]", async () => {
     const event = await shop.appended({ sameEventRequeueHorizonMs: 60_000 });
     await shop.inState(event.eventId, 'EXHAUSTED');
     await applier.apply(decision(event.eventId));
@@ -79,7 +79,7 @@ describe('a disposition', () => {
     ).toEqual([{ is_cut: true }]);
   });
 
-  it('parks a requeued generation that has a predecessor and leaves a wake', async () => {
+  it('parks a requeued generation that has a predecessor and leaves a wake [O94]', async () => {
     const [, second] = await stoppedHead(shop);
     await shop.inState(second, 'HOLD');
     // Consume the wake left by the append.
@@ -97,7 +97,7 @@ describe('a disposition', () => {
   it.each([
     [Disposition.SKIP_WITH_GAP, 'SKIPPED'],
     [Disposition.COMPENSATE, 'COMPENSATED'],
-  ] as const)('%s resolves a delivery and promotes its successor', async (disposition, state) => {
+  ] as const)('%s resolves a delivery and promotes its successor [O30]', async (disposition, state) => {
     const [first, second] = await stoppedHead(shop);
     const compensation = await shop.appended();
     const overrides = disposition === Disposition.COMPENSATE ? { compensationEventId: compensation.eventId } : {};
@@ -112,7 +112,7 @@ describe('a disposition', () => {
   });
 
   it.each(['EXHAUSTED', 'RETRY_WAIT'] as const)(
-    'holds a delivery in state %s and keeps its successor waiting',
+    'holds a delivery in state %s and keeps its successor waiting [O29]',
     async (state) => {
       const id = randomUUID();
       const first = await shop.appended({ aggregate: { type: 'order', id, sequence: 1 } });
@@ -126,7 +126,7 @@ describe('a disposition', () => {
     },
   );
 
-  it('holds a claimed delivery only after its claim expires', async () => {
+  it('holds a claimed delivery only after its claim expires [O93]', async () => {
     const event = await shop.appended();
     await shop.inState(event.eventId, 'CLAIMED');
     expect(await applier.apply(decision(event.eventId, { disposition: Disposition.HOLD }))).toMatchObject({
@@ -142,7 +142,7 @@ describe('a disposition', () => {
     });
   });
 
-  it('is applied once and returns the same result for the same key', async () => {
+  it('is applied once and returns the same result for the same key [O41]', async () => {
     const [first] = await stoppedHead(shop);
     const command = decision(first);
     const notified: string[] = [];
@@ -159,7 +159,7 @@ describe('a disposition', () => {
     });
   });
 
-  it('is applied for one of two concurrent operators, and the other gets a conflict', async () => {
+  it('is applied for one of two concurrent operators, and the other gets a conflict [O42]', async () => {
     const [first] = await stoppedHead(shop);
     const results = await Promise.all(
       ['alice', 'bob'].map((id) => applier.apply(decision(first, { operator: { ...OPERATOR, id } }))),
@@ -171,7 +171,7 @@ describe('a disposition', () => {
     expect(await deliveries(first)).toHaveLength(2);
   });
 
-  it('conflicts on a stale version or generation and returns the current position', async () => {
+  it('conflicts on a stale version or generation and returns the current position [O39]', async () => {
     const [first] = await stoppedHead(shop);
     expect(await applier.apply(decision(first, { rowVersion: 1 }))).toMatchObject({
       kind: 'conflict',
@@ -197,7 +197,7 @@ describe('a disposition', () => {
     },
   );
 
-  it('requires its permission, and a second one to abandon an event', async () => {
+  it('requires its permission, and a second one to abandon an event [O33]', async () => {
     const [first] = await stoppedHead(shop);
     const may = (...permissions: string[]) => ({ operator: { id: 'carol', permissions } });
     expect(await applier.apply(decision(first, may()))).toEqual({
@@ -215,7 +215,7 @@ describe('a disposition', () => {
     expect(await deliveries(first)).toMatchObject([{ state: 'EXHAUSTED', version: 2 }]);
   });
 
-  it('cannot requeue an event after its horizon but can still skip it', async () => {
+  it('cannot requeue an event after its horizon but can still skip it [O34]', async () => {
     const event = await shop.appended({ sameEventRequeueHorizonMs: 1 });
     await shop.inState(event.eventId, 'EXHAUSTED');
     expect(await applier.apply(decision(event.eventId))).toMatchObject({
@@ -227,7 +227,7 @@ describe('a disposition', () => {
     });
   });
 
-  it('requires the compensating event to exist and to be a different event', async () => {
+  it('requires the compensating event to exist and to be a different event [O31]', async () => {
     const [first] = await stoppedHead(shop);
     const by = (compensationEventId: string) =>
       decision(first, { disposition: Disposition.COMPENSATE, compensationEventId });
@@ -259,7 +259,7 @@ describe('a disposition', () => {
     expect(await applier.apply(decision('nowhere'))).toEqual({ kind: 'not-found' });
   });
 
-  it('leaves the old generation current if it fails midway', async () => {
+  it('leaves the old generation current if it fails midway [O90]', async () => {
     const [first] = await stoppedHead(shop);
     await shop.query(`ALTER TABLE outbox_disposition_audit ADD CONSTRAINT broken CHECK (reason_code <> 'BROKEN')`);
     await expect(applier.apply(decision(first, { reasonCode: 'BROKEN' }))).rejects.toThrow('broken');
@@ -269,7 +269,7 @@ describe('a disposition', () => {
     ]);
   });
 
-  it('waits for a transaction that locks the row and checks the updated row', async () => {
+  it('waits for a transaction that locks the row and checks the updated row [O40]', async () => {
     const [first] = await stoppedHead(shop);
     const client = new Client({ connectionString: shop.url, options: `-c search_path=${SCHEMA}` });
     await client.connect();
@@ -290,7 +290,7 @@ describe('a disposition', () => {
     expect(await result).toMatchObject({ kind: 'conflict', current: { rowVersion: 3 } });
   });
 
-  it('leaves a wake if it requeues while the predecessor is being resolved', async () => {
+  it('leaves a wake if it requeues while the predecessor is being resolved [O95]', async () => {
     const [first, second] = await stoppedHead(shop);
     await shop.inState(second, 'HOLD');
     // Consume the wake left by the append.
@@ -314,7 +314,7 @@ describe('a disposition', () => {
     expect(lost?.count).toBe('0');
   });
 
-  it('is recorded in an immutable audit table', async () => {
+  it('is recorded in an immutable audit table [O32]', async () => {
     const [first] = await stoppedHead(shop);
     await applier.apply(decision(first));
     await expect(shop.query(`UPDATE outbox_disposition_audit SET operator_id = 'mallory'`)).rejects.toMatchObject({

@@ -23,17 +23,17 @@ const newDirectory = temporaryDirectories();
 
 describe('a killed relay', () => {
   it.each([
-    ['before anything is claimed', 1],
-    ['after the claim', 3],
-    ['before the send', 4],
-    ['after the request was written', 3],
-    ['after the broker has stored it, before its acknowledgement is read', 3],
-    ['after the acknowledgement, before the outcome', 4],
-    ['within the outcome', 3],
-    ['while the outcome is committed', 3],
-    ['after the outcome', 3],
-    ['during the shutdown', 4],
-  ])('%s: the next relay publishes all in order, and database, journal and broker agree', async (die, at) => {
+    ['[O117]', 'before anything is claimed', 1],
+    ['[O118]', 'after the claim', 3],
+    ['[O119]', 'before the send', 4],
+    ['[O120]', 'after the request was written', 3],
+    ['[O121]', 'after the broker has stored it, before its acknowledgement is read', 3],
+    ['[O122]', 'after the acknowledgement, before the outcome', 4],
+    ['[O80]', 'within the outcome', 3],
+    ['[O123]', 'while the outcome is committed', 3],
+    ['[O124]', 'after the outcome', 3],
+    ['[O125]', 'during the shutdown', 4],
+  ])('%s %s: the next relay publishes all in order, and database, journal and broker agree', async (_tag, die, at) => {
     const outbox = await newOutbox();
     const cwd = await newDirectory();
     const broker = await brokers.start({ cwd });
@@ -67,12 +67,12 @@ describe('a relay killed while its broker', () => {
   });
 
   it.each<[string, ConsumerFault | undefined]>([
-    ['is down', undefined],
-    ['refuses connections', { kind: 'refused' }],
-    ['has a full disk', { kind: 'status', status: 507 }],
-    ['stores but never responds', { kind: 'timeout' }],
-    ['stores but its responses are lost', { kind: 'answerLost' }],
-    ['returns an unrelated page', { kind: 'garbage' }],
+    ['is down [O127]', undefined],
+    ['refuses connections [O128]', { kind: 'refused' }],
+    ['has a full disk [O129]', { kind: 'status', status: 507 }],
+    ['stores but never responds [O130]', { kind: 'timeout' }],
+    ['stores but its responses are lost [O131]', { kind: 'answerLost' }],
+    ['returns an unrelated page [O132]', { kind: 'garbage' }],
   ])('%s: the next relay publishes all in order, and database, journal and broker agree', async (_, fault) => {
     const outbox = await newOutbox();
     const cwd = await newDirectory();

@@ -64,7 +64,7 @@ function observationOf(publication: Publication, observationId: string): LatePub
 }
 
 describe('late acknowledgements', () => {
-  it('are stored once, confirmed to the publisher after the commit, and change no state', async () => {
+  it('are stored once, confirmed to the publisher after the commit, and change no state [O43]', async () => {
     const outbox = await newOutbox();
     const [eventId = ''] = await outbox.append({});
     const publisher = new ScriptedPublisher(() => indeterminate({ retryDisposition: 'NO_RETRY' }));
@@ -87,7 +87,7 @@ describe('late acknowledgements', () => {
     expect(await outbox.deliveries()).toMatchObject([{ state: 'EXHAUSTED', last_outcome_certainty: 'INDETERMINATE' }]);
   });
 
-  it('are released for retry when the database fails', async () => {
+  it('are released for retry when the database fails [O44]', async () => {
     const outbox = await newOutbox();
     await outbox.append({});
     const publisher = new ScriptedPublisher(() => indeterminate({ retryDisposition: 'NO_RETRY' }));
@@ -101,7 +101,7 @@ describe('late acknowledgements', () => {
     expect(source.calls).toEqual(['released o1']);
   });
 
-  it('are dropped individually when invalid, and the rest of the batch is stored', async () => {
+  it('are dropped individually when invalid, and the rest of the batch is stored [O45]', async () => {
     const outbox = await newOutbox();
     const [eventId = ''] = await outbox.append({});
     const publisher = new ScriptedPublisher(() => indeterminate({ retryDisposition: 'NO_RETRY' }));
@@ -135,7 +135,7 @@ describe('late acknowledgements', () => {
     expect((await outbox.journal(eventId)).at(-1)).toBe('LATE_ACK_OBSERVED ACCEPTED');
   });
 
-  it('are reported when dropped, make the relay not ready, and affect no delivery', async () => {
+  it('are reported when dropped, make the relay not ready, and affect no delivery [O77]', async () => {
     const outbox = await newOutbox();
     const publisher = new ScriptedPublisher();
     const source = new RecordingSource();
@@ -153,7 +153,7 @@ describe('late acknowledgements', () => {
 });
 
 describe('a stale claim owner', () => {
-  it('leaves the row to its new owner and counts a conflict', async () => {
+  it('leaves the row to its new owner and counts a conflict [O67]', async () => {
     const outbox = await newOutbox();
     const [eventId = ''] = await outbox.append({});
     const gate = new Gate();

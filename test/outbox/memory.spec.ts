@@ -16,7 +16,7 @@ const LIMIT_MS = 180_000 + 4 * EVENTS;
 
 describe('relay memory', () => {
   it(
-    'depends on the in-flight records, not on the backlog',
+    'depends on the in-flight records, not on the backlog [O107]',
     async () => {
       const outbox = await newOutbox();
       const client = await outbox.connect();

@@ -12,7 +12,7 @@ describe('outbox migrations', () => {
     await server.stop();
   });
 
-  it('run once when started concurrently', async () => {
+  it('run once when started concurrently [O51]', async () => {
     const url = await server.createDatabase();
 
     const done = await Promise.all([1, 2, 3].map(() => migrateOutbox(url, 'Out box')));

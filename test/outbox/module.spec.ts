@@ -19,7 +19,7 @@ import { orderDraft, rejectionOf, ROUTE, shopApplications } from './support/shop
 const shop = shopApplications();
 
 describe('an active outbox', () => {
-  it('publishes committed events byte for byte, in aggregate order', async () => {
+  it('publishes committed events byte for byte, in aggregate order [O56]', async () => {
     const app = await shop().start(OutboxModule.forRoot(shop().options()));
     const ids: string[] = [];
     for (let sequence = 1; sequence <= 5; sequence += 1) ids.push(await shop().placeOrder(app, 'o-1', sequence));
@@ -45,7 +45,7 @@ describe('an active outbox', () => {
     expect(shop().publisher.isClosed).toBe(true);
   });
 
-  it('publishes to an mmmq broker and records the message reference', async () => {
+  it('publishes to an mmmq broker and records the message reference [O57]', async () => {
     const engine = new MemoryEngine();
     const broker = await brokerApplication({ engine });
     const app = await shop().start(
@@ -61,7 +61,7 @@ describe('an active outbox', () => {
     await broker.app.close();
   });
 
-  it('rejects a draft that violates its contract before writing', async () => {
+  it('rejects a draft that violates its contract before writing [O4]', async () => {
     const app = await shop().start(OutboxModule.forRoot(shop().options()));
     const asked: string[] = [];
     const transaction = { query: async (text: string) => asked.push(text) };
@@ -84,7 +84,7 @@ describe('an active outbox', () => {
     await until(async () => (await shop().stateOf(id)) === 'DELIVERY_RECORDED');
   });
 
-  it('returns the outcome of a best-effort publish and throws only with throwOnFailure', async () => {
+  it('returns the outcome of a best-effort publish and throws only with throwOnFailure [O49]', async () => {
     const app = await shop().start(OutboxModule.forRoot(shop().options()));
     const bestEffort = app.get(BestEffortPublisher);
     expect(await bestEffort.publish(orderDraft('o-1', 1))).toMatchObject({
@@ -110,7 +110,7 @@ describe('an active outbox', () => {
     expect((await shop().pool.query('SELECT FROM outbox_event')).rowCount).toBe(0);
   });
 
-  it('exports metrics without ids in their labels', async () => {
+  it('exports metrics without ids in their labels [O151]', async () => {
     const registry = new Registry();
     const app = await shop().start(OutboxModule.forRoot(shop().options({ metrics: { registry } })));
     const id = await shop().placeOrder(app, 'order-77', 1);
@@ -128,7 +128,7 @@ describe('an active outbox', () => {
     expect(text).not.toMatch(new RegExp(`${id}|order-77|c-1`));
   });
 
-  it('counts throttled attempts and publisher generations', async () => {
+  it('counts throttled attempts and publisher generations [O155]', async () => {
     const registry = new Registry();
     const app = await shop().start(
       OutboxModule.forRoot(
@@ -157,7 +157,7 @@ describe('an active outbox', () => {
     expect(await registry.metrics()).toContain('messaging_producer_throttle_total{logical_destination_id="orders"} 1');
   });
 
-  it('reports write and relay readiness separately', async () => {
+  it('reports write and relay readiness separately [O154]', async () => {
     shop().publisher.readiness = 'ACTIVE_NOT_READY';
     const app = await shop().start(OutboxModule.forRoot(shop().options()));
     const indicator = app.get(OutboxHealthIndicator);
@@ -188,7 +188,7 @@ describe('OutboxModule.forRootAsync', () => {
 });
 
 describe('a disabled outbox', () => {
-  it('opens nothing and fails immediately', async () => {
+  it('opens nothing and fails immediately [O47]', async () => {
     const app = await shop().start(
       OutboxModule.forRoot({
         activation: 'DISABLED',
@@ -207,7 +207,7 @@ describe('a disabled outbox', () => {
     await request(app.getHttpServer()).get(`${ROUTE}/outbox`).set('x-role', 'owner').expect(404);
   });
 
-  it('fails to start if contracts are emitted', async () => {
+  it('fails to start if contracts are emitted [O48]', async () => {
     expect(await rejectionOf(shop().start(OutboxModule.forRoot({ activation: 'DISABLED' })))).toMatchObject({
       message: expect.stringContaining('order.placed is emitted here'),
     });

@@ -35,7 +35,7 @@ describe('the operator routes', () => {
     changeReference: 'INC-7',
   };
 
-  it('list a stopped delivery and skip it exactly once', async () => {
+  it('list a stopped delivery and skip it exactly once [O17]', async () => {
     const app = await shop().start(OutboxModule.forRoot(shop().options()));
     const id = await exhausted(app);
     const successor = await shop().placeOrder(app, 'o-1', 2);
@@ -84,7 +84,7 @@ describe('the operator routes', () => {
     await http.get(`${ROUTE}/outbox/nowhere`).set('x-role', 'reader').expect(404);
   });
 
-  it('describe the outbox without secrets', async () => {
+  it('describe the outbox without secrets [O159]', async () => {
     const app = await shop().start(OutboxModule.forRoot(shop().options()));
     const http = request(app.getHttpServer());
     await http.get(`${ROUTE}/descriptor`).expect(401);
@@ -103,7 +103,7 @@ describe('the operator routes', () => {
     expect(JSON.stringify(body)).not.toContain(new URL(shop().url).pathname.slice(1));
   });
 
-  it("describe maintenance and the publisher's evidence", async () => {
+  it("describe maintenance and the publisher's evidence [O158]", async () => {
     const evidence = { fingerprint: 'sha256:ab', status: 'PASS' };
     shop().publisher.describe = () => ({ providerId: 'scripted', evidence });
     const app = await shop().start(OutboxModule.forRoot(shop().options()));
@@ -123,7 +123,7 @@ describe('the operator routes', () => {
     expect(await described()).toMatchObject({ maintenance: null });
   });
 
-  it('limit the request rate per operator', async () => {
+  it('limit the request rate per operator [O35]', async () => {
     const app = await shop().start(
       OutboxModule.forRoot(shop().options({ operator: { authorizer, maxRequestsPerMinute: 2 } })),
     );

@@ -50,7 +50,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-it('responds to operators with 503 and retry advice while the database is down', async () => {
+it('responds to operators with 503 and retry advice while the database is down [O37]', async () => {
   const http = () => request(application.getHttpServer());
   expect((await http().get(`${ROUTE}/outbox`)).status).toBe(200);
   await proxy.stop();

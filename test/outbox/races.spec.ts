@@ -32,7 +32,7 @@ describe('concurrent claims and outcomes', () => {
       )
     ).length > 0;
 
-  it("never give a scope's second event to another worker, before or after the claim commits", async () => {
+  it("never give a scope's second event to another worker, before or after the claim commits [O62]", async () => {
     await outbox.append({ eventId: 'e1', scope: 's', sequence: 1 }, { eventId: 'e2', scope: 's', sequence: 2 });
     await a.client.query('BEGIN');
     const first = only(await a.claim());
@@ -44,7 +44,7 @@ describe('concurrent claims and outcomes', () => {
     expect(ids(await b.claim())).toEqual(['e2']);
   });
 
-  it('claim the heads of several scopes together, each once and with its own token', async () => {
+  it('claim the heads of several scopes together, each once and with its own token [O61]', async () => {
     const scopes = ['p', 'q', 'r', 's', 't'];
     await outbox.append(
       ...scopes.flatMap((scope) => [1, 2].map((sequence) => ({ eventId: `${scope}${sequence}`, scope, sequence }))),
@@ -59,7 +59,7 @@ describe('concurrent claims and outcomes', () => {
     expect(new Set(rows.map((row) => row.publication_attempt_id)).size).toBe(6);
   });
 
-  it('claim the second event first if the first is not yet committed', async () => {
+  it('claim the second event first if the first is not yet committed [O88]', async () => {
     const late = await outbox.connect();
     await late.query('BEGIN');
     await appendEvent(late, { eventId: 'e1', scope: 's', sequence: 1 });
@@ -71,7 +71,7 @@ describe('concurrent claims and outcomes', () => {
     expect(await a.finish(second)).toBe(true);
   });
 
-  it("reject an expired owner's outcome before and after the reclaim, and accept the new owner's", async () => {
+  it("reject an expired owner's outcome before and after the reclaim, and accept the new owner's [O66]", async () => {
     const [eventId = ''] = await outbox.append({ scope: 's', sequence: 1 });
     const first = only(await a.claim());
     await outbox.expireClaims();
@@ -91,7 +91,7 @@ describe('concurrent claims and outcomes', () => {
     ]);
   });
 
-  it('reject an outcome whose transaction began before the lease expired', async () => {
+  it('reject an outcome whose transaction began before the lease expired [O69]', async () => {
     await outbox.append({});
     const first = only(await a.claim());
     await a.client.query('BEGIN');
@@ -101,7 +101,7 @@ describe('concurrent claims and outcomes', () => {
   });
 
   it.each(['settle', 'renew'] as const)(
-    'do not let an owner %s an unchanged row if the lease expired during a lock wait',
+    'do not let an owner %s an unchanged row if the lease expired during a lock wait [O68]',
     async (verb) => {
       const [eventId = ''] = await outbox.append({});
       const first = only(await a.claim({ leaseMs: 600 }));
@@ -120,7 +120,7 @@ describe('concurrent claims and outcomes', () => {
     },
   );
 
-  it('let only the owner renew, and move claim_until and eligible_at together', async () => {
+  it('let only the owner renew, and move claim_until and eligible_at together [O71]', async () => {
     await outbox.append({});
     const first = only(await a.claim());
     expect(await a.renew(first, 3_600_000)).toBe(true);
@@ -133,7 +133,7 @@ describe('concurrent claims and outcomes', () => {
     expect(await a.finish(first)).toBe(true);
   });
 
-  it('recheck state and version for an operator update that waited for a claim', async () => {
+  it('recheck state and version for an operator update that waited for a claim [O92]', async () => {
     const [eventId = ''] = await outbox.append({});
     const operator = await outbox.connect();
     await a.client.query('BEGIN');
@@ -149,7 +149,7 @@ describe('concurrent claims and outcomes', () => {
     expect(await stateOf(eventId)).toBe('CLAIMED');
   });
 
-  it('give a requeued event to its new generation and keep its successors waiting', async () => {
+  it('give a requeued event to its new generation and keep its successors waiting [O91]', async () => {
     await outbox.append({ eventId: 'e1', scope: 's', sequence: 1 }, { eventId: 'e2', scope: 's', sequence: 2 });
     const first = only(await a.claim());
     expect(await a.finish(first, 'EXHAUSTED')).toBe(true);
@@ -177,7 +177,7 @@ describe('concurrent claims and outcomes', () => {
     expect(ids(await a.claim())).toEqual(['e2']);
   });
 
-  it('exhaust a row without budget for a full attempt, even its first, and journal no attempt', async () => {
+  it('exhaust a row without budget for a full attempt, even its first, and journal no attempt [O21]', async () => {
     const [fresh = '', tried = ''] = await outbox.append(
       { maximumAgeMs: 1000, scope: 's', sequence: 1 },
       { scope: 't', sequence: 1 },
@@ -201,7 +201,7 @@ describe('concurrent claims and outcomes', () => {
     expect(await outbox.journal(tried)).toEqual(['ATTEMPT_ADMITTED']);
   });
 
-  it('journal the digest of the claim token', async () => {
+  it('journal the digest of the claim token [O76]', async () => {
     const [eventId = ''] = await outbox.append({});
     const row = only(await a.claim());
     const [found] = await outbox.query<{ readonly ok: boolean; readonly copies: number }>(

@@ -239,7 +239,7 @@ class Comparison {
 const newOutbox = outboxes();
 
 describe('an outbox with several workers and an operator', () => {
-  it('matches its model: no out-of-order or double claim, no stale outcome, no lost event', async () => {
+  it('matches its model: no out-of-order or double claim, no stale outcome, no lost event [O63]', async () => {
     const outbox = await newOutbox();
     const workers = await Promise.all(
       Array.from({ length: WORKERS }, async (_, index) => new ManualWorker(await outbox.connect(), `w${index}`)),

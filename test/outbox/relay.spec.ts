@@ -45,7 +45,7 @@ const all = (outbox: OutboxFixture, state: string) => async (): Promise<boolean>
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
 describe('the relay', () => {
-  it("publishes the stored bytes and records the broker's reference", async () => {
+  it("publishes the stored bytes and records the broker's reference [O9]", async () => {
     const outbox = await newOutbox();
     const envelope = '{ "amount": 1.0, "big": 9007199254740993 }';
     const [eventId = ''] = await outbox.append({ envelope, scope: 'a', sequence: 7 });
@@ -76,7 +76,7 @@ describe('the relay', () => {
   });
 
   it.each([1, 8])(
-    'publishes each scope serially in order and different scopes concurrently, with fan-in %i',
+    'publishes each scope serially in order and different scopes concurrently, with fan-in %i [O64]',
     async (fanIn) => {
       const outbox = await newOutbox();
       const events = numbers(10).flatMap((sequence) =>
@@ -98,7 +98,7 @@ describe('the relay', () => {
     },
   );
 
-  it('retries a transient failure until attempts run out, then blocks only that scope', async () => {
+  it('retries a transient failure until attempts run out, then blocks only that scope [O20]', async () => {
     const outbox = await newOutbox();
     const [eventId = ''] = await outbox.append(
       { scope: 'a', sequence: 1 },
@@ -131,7 +131,7 @@ describe('the relay', () => {
     expect(await outbox.backlog()).toMatchObject({ stopped: 1, blockedScopes: 1, lostHeads: 0 });
   });
 
-  it('holds a misrouted record, stops claiming and reports MISROUTED', async () => {
+  it('holds a misrouted record, stops claiming and reports MISROUTED [O10]', async () => {
     const outbox = await newOutbox();
     await outbox.append({ scope: 'a', sequence: 1 });
     const publisher = new ScriptedPublisher((publication, number) => ({
@@ -195,7 +195,7 @@ describe('the relay', () => {
     expect(relay.health()).toMatchObject({ state: 'NOT_READY', reasons: ['PUBLISHER_NOT_READY'] });
   });
 
-  it('records a publisher exception as indeterminate and is not ready until a publish succeeds', async () => {
+  it('records a publisher exception as indeterminate and is not ready until a publish succeeds [O11]', async () => {
     const outbox = await newOutbox();
     const [eventId = ''] = await outbox.append({});
     const gate = new Gate();
@@ -220,7 +220,7 @@ describe('the relay', () => {
     ]);
   });
 
-  it("claims no more records than the publisher's in-flight limit", async () => {
+  it("claims no more records than the publisher's in-flight limit [O109]", async () => {
     const outbox = await newOutbox();
     await outbox.append(...numbers(30).map(() => ({})));
     const gate = new Gate();
@@ -238,7 +238,7 @@ describe('the relay', () => {
     expect(publisher.maximumInFlight).toBe(5);
   });
 
-  it('waits for in-flight records on stop, records them, then closes the publisher', async () => {
+  it('waits for in-flight records on stop, records them, then closes the publisher [O126]', async () => {
     const outbox = await newOutbox();
     await outbox.append({}, {}, {});
     const gate = new Gate();
@@ -258,7 +258,7 @@ describe('the relay', () => {
     expect((await states(outbox)).sort()).toEqual(['DELIVERY_RECORDED', 'READY', 'READY']);
   });
 
-  it('leaves undrained records claimed, and another relay republishes them after the lease', async () => {
+  it('leaves undrained records claimed, and another relay republishes them after the lease [O70]', async () => {
     const outbox = await newOutbox();
     const [eventId = ''] = await outbox.append({});
     const never = new ScriptedPublisher(() => new Promise(() => undefined));
@@ -284,7 +284,7 @@ describe('the relay', () => {
     ]);
   });
 
-  it('keeps running and loses nothing when its connections are terminated', async () => {
+  it('keeps running and loses nothing when its connections are terminated [O79]', async () => {
     const outbox = await newOutbox();
     const publisher = new ScriptedPublisher();
     let failures = 0;
@@ -312,7 +312,7 @@ describe('the relay', () => {
     expect(new Set(sent).size).toBe(50);
   });
 
-  it('is unaffected by wall clock jumps', async () => {
+  it('is unaffected by wall clock jumps [O73]', async () => {
     const outbox = await newOutbox();
     await outbox.append({}, { scope: 'a', sequence: 1 }, { scope: 'a', sequence: 2 });
     const now = Date.now;

@@ -22,7 +22,7 @@ const isRecorded = (outbox: OutboxFixture) => async (): Promise<boolean> =>
   (await outbox.deliveries()).every(({ state }) => state === 'DELIVERY_RECORDED');
 
 describe('the relay observer', () => {
-  it('receives an outcome only after it is committed', async () => {
+  it('receives an outcome only after it is committed [O24]', async () => {
     const outbox = await newOutbox();
     await outbox.append({});
     const gate = new Gate();
@@ -52,7 +52,7 @@ describe('the relay observer', () => {
     expect(await isRecorded(outbox)()).toBe(true);
   });
 
-  it('receives no outcome until the database accepts it', async () => {
+  it('receives no outcome until the database accepts it [O25]', async () => {
     const outbox = await newOutbox();
     const [eventId = ''] = await outbox.append({});
     const publisher = new ScriptedPublisher(async (publication, number) => {
@@ -78,7 +78,7 @@ describe('the relay observer', () => {
   it.each([
     ['throws', (): never => fail()],
     ['rejects', (): Promise<never> => Promise.reject(new Error('a defect of the observer'))],
-  ])('does not affect the relay when it %s', async (_, hook) => {
+  ])('does not affect the relay when it %s [O26]', async (_, hook) => {
     const outbox = await newOutbox();
     await outbox.append({ scope: 'a', sequence: 1 }, { scope: 'a', sequence: 2 });
     const log = start(outbox, new ScriptedPublisher(), {

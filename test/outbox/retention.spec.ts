@@ -74,7 +74,7 @@ async function committed(client: Client): Promise<void> {
 }
 
 describe('outbox retention', () => {
-  it('deletes resolved events with their attempts and generations, and keeps the audit records', async () => {
+  it('deletes resolved events with their attempts and generations, and keeps the audit records [O105]', async () => {
     const id = await resolved();
     await observed(id, 'OUTCOME_OBSERVED', await observed(id, 'ATTEMPT_ADMITTED'));
     const { eventId } = await shop.appended({ sameEventRequeueHorizonMs: DAY_MS });
@@ -108,7 +108,7 @@ describe('outbox retention', () => {
     expect(await shop.query('SELECT event_id FROM outbox_disposition_audit')).toEqual([{ event_id: eventId }]);
   });
 
-  it('keeps unresolved events of any age', async () => {
+  it('keeps unresolved events of any age [O101]', async () => {
     const kept = [];
     for (const state of ['EXHAUSTED', 'HOLD', 'CLAIMED', 'RETRY_WAIT'] as const) {
       const { eventId } = await shop.appended(OLD);
@@ -120,7 +120,7 @@ describe('outbox retention', () => {
     expect(await events()).toEqual(kept.sort());
   });
 
-  it('keeps recent and held events', async () => {
+  it('keeps recent and held events [O102]', async () => {
     const id = await resolved({ contractId: 'shop.held' });
     for (const overrides of [
       { auditMs: DAY_MS },
@@ -132,7 +132,7 @@ describe('outbox retention', () => {
     expect(await retention({ heldContractIds: ['shop.other'] }).run()).toEqual({ deletedEvents: 1, skippedEvents: 0 });
   });
 
-  it('keeps an event with an attempt that may still be in flight', async () => {
+  it('keeps an event with an attempt that may still be in flight [O103]', async () => {
     const id = await resolved();
     await shop.query(
       `UPDATE outbox_delivery SET terminal_at = terminal_at - interval '2 days', ` +
@@ -145,7 +145,7 @@ describe('outbox retention', () => {
     expect(await retention({ auditMs: DAY_MS }).run()).toEqual({ deletedEvents: 1, skippedEvents: 0 });
   });
 
-  it('skips locked rows without waiting', async () => {
+  it('skips locked rows without waiting [O97]', async () => {
     const [locked, free] = [await resolved(), await resolved()];
     const client = await open();
     await client.query('SELECT FROM outbox_delivery WHERE event_id = $1 FOR UPDATE', [locked]);
@@ -156,7 +156,7 @@ describe('outbox retention', () => {
     expect(await events()).not.toContain(free);
   });
 
-  it('skips an event whose late acknowledgement is being written', async () => {
+  it('skips an event whose late acknowledgement is being written [O98]', async () => {
     const ids = [await resolved(), await resolved()];
     const client = await open();
     await client.query(
@@ -171,7 +171,7 @@ describe('outbox retention', () => {
     expect(await shop.query('SELECT event_id FROM outbox_delivery_attempt_observation')).toEqual([]);
   });
 
-  it('retries event by event when a generation is inserted between its statements', async () => {
+  it('retries event by event when a generation is inserted between its statements [O99]', async () => {
     const ids = [await resolved(), await resolved(), await resolved()];
     const client = await open();
     await client.query(
@@ -195,7 +195,7 @@ describe('outbox retention', () => {
     expect(await shop.query('SELECT event_id FROM outbox_delivery')).toEqual([]);
   });
 
-  it('finds expired events after any number of held ones', async () => {
+  it('finds expired events after any number of held ones [O104]', async () => {
     const held = await resolved({ contractId: 'shop.held' });
     const copies = 3000;
     for (const table of ['outbox_event', 'outbox_delivery'])
@@ -214,14 +214,14 @@ describe('outbox retention', () => {
     expect(await retention().run()).toEqual({ deletedEvents: copies + 1, skippedEvents: 0 });
   });
 
-  it('deletes each event once when several runs are concurrent', async () => {
+  it('deletes each event once when several runs are concurrent [O100]', async () => {
     for (let index = 0; index < 60; index += 1) await resolved();
     const runs = await Promise.all([1, 2, 3].map(() => retention().run()));
     expect(runs.reduce((sum, { deletedEvents }) => sum + deletedEvents, 0)).toBe(60);
     expect(await events()).toEqual([]);
   });
 
-  it('is the only way to delete an event', async () => {
+  it('is the only way to delete an event [O55]', async () => {
     const id = await resolved();
     await expect(shop.query('DELETE FROM outbox_event WHERE event_id = $1', [id])).rejects.toMatchObject({
       code: 'MQ001',

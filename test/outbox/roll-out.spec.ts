@@ -49,7 +49,7 @@ async function deploy(outbox: OutboxFixture, ...revisions: string[]): Promise<Re
 }
 
 describe('during a rolling deployment', () => {
-  it('an event with a binding unknown to the old version waits and is published by the new one', async () => {
+  it('an event with a binding unknown to the old version waits and is published by the new one [O15]', async () => {
     const outbox = await newOutbox();
     const old = await deploy(outbox, 'r1');
     await outbox.append(

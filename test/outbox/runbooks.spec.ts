@@ -83,12 +83,12 @@ describe('the runbooks', () => {
     'shutdown-deploy-and-secret-rotation',
     'cdc-not-ready',
     'cdc-gap-suspected',
-  ])('%s has the standard sections in order', async (name) => {
+  ])('%s has the standard sections in order [O160]', async (name) => {
     const headings = [...(await page(name)).matchAll(/^## (.+)$/gm)].map((match) => match[1]);
     expect(headings).toEqual(SECTIONS);
   });
 
-  it('outbox-backlog-and-stale-lease finds stale claims, blocked scopes and vacuum blockers', async () => {
+  it('outbox-backlog-and-stale-lease finds stale claims, blocked scopes and vacuum blockers [O161]', async () => {
     const [, successor] = await stopped('EXHAUSTED');
     const orphan = await shop.appended();
     await shop.inState(orphan.eventId, 'CLAIMED', '-1 minute');
@@ -109,7 +109,7 @@ describe('the runbooks', () => {
     expect([held.code, (await states(orphan.eventId))[0]?.state]).toEqual([0, 'HOLD']);
   });
 
-  it('delivery-indeterminate-and-duplicate-burst lists events that may have been published twice', async () => {
+  it('delivery-indeterminate-and-duplicate-burst lists events that may have been published twice [O162]', async () => {
     const twice = await shop.appended();
     const once = await shop.appended();
     const observe = (eventId: string, type: string, certainty: string | null, attempt: string) =>
@@ -138,7 +138,7 @@ describe('the runbooks', () => {
     });
   });
 
-  it('schema-poison-or-record-too-large finds and compensates the event, unblocking its scope', async () => {
+  it('schema-poison-or-record-too-large finds and compensates the event, unblocking its scope [O163]', async () => {
     const [first, second] = await stopped('EXHAUSTED');
     await shop.query(`UPDATE outbox_delivery SET last_failure_class = 'RECORD_TOO_LARGE' WHERE event_id = $1`, [first]);
     const correction = await shop.appended();
@@ -156,7 +156,7 @@ describe('the runbooks', () => {
     ]);
   });
 
-  it('terminal-delivery-disposition requeues, skips with an approval and shows the audit trail', async () => {
+  it('terminal-delivery-disposition requeues, skips with an approval and shows the audit trail [O164]', async () => {
     const [first, second] = await stopped('HOLD');
     const values = { event: first, generation: '1', 'row-version': '2' };
     const requeued = await command(

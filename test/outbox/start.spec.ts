@@ -13,38 +13,38 @@ const shop = shopApplications();
 
 describe('an active outbox fails to start', () => {
   it.each<[string, Partial<OutboxModuleOptions>, string]>([
-    ['without activation', { activation: undefined as never }, 'activation'],
-    ['without a database', { database: undefined }, 'database'],
+    ['without activation [O133]', { activation: undefined as never }, 'activation'],
+    ['without a database [O134]', { database: undefined }, 'database'],
     [
-      'with a connection string that is not a URL',
+      'with a connection string that is not a URL [O135]',
       { database: { connectionString: 'host=secret-host password=hunter2' } },
       'database.connectionString',
     ],
     [
-      'with a plaintext connection to a remote host',
+      'with a plaintext connection to a remote host [O136]',
       { database: { connectionString: 'postgresql://u:hunter2@db.internal/shop' } },
       'sslmode=verify-full',
     ],
-    ['with a relay and no publisher', { publisher: undefined }, 'publisher'],
-    ['with a relay and no operator option', { operator: undefined }, 'operator'],
-    ['with an invalid operator option', { operator: {} as never }, 'operator'],
-    ['with fewer connections than workers', { relay: { workers: 9 } }, 'database.maxConnections'],
+    ['with a relay and no publisher [O137]', { publisher: undefined }, 'publisher'],
+    ['with a relay and no operator option [O138]', { operator: undefined }, 'operator'],
+    ['with an invalid operator option [O139]', { operator: {} as never }, 'operator'],
+    ['with fewer connections than workers [O108]', { relay: { workers: 9 } }, 'database.maxConnections'],
     [
-      'with a lock timeout above the statement timeout',
+      'with a lock timeout above the statement timeout [O140]',
       { database: { connectionString: 'postgresql://u@localhost/d', lockTimeoutMs: 10_000 } },
       'lockTimeoutMs',
     ],
-    ['with whenFull refuse and no limit', { backlog: { whenFull: 'refuse' } }, 'backlog.whenFull'],
-    ['with too short a retention period', { retention: { auditMs: 1 } }, 'retention.auditMs'],
-    ['with an unknown relay option', { relay: { wokers: 1 } as never }, 'wokers'],
-    ['with an unknown option', { brokre: 1 } as never, 'brokre'],
+    ['with whenFull refuse and no limit [O141]', { backlog: { whenFull: 'refuse' } }, 'backlog.whenFull'],
+    ['with too short a retention period [O142]', { retention: { auditMs: 1 } }, 'retention.auditMs'],
+    ['with an unknown relay option [O143]', { relay: { wokers: 1 } as never }, 'wokers'],
+    ['with an unknown option [O144]', { brokre: 1 } as never, 'brokre'],
   ])('%s', (_, changes, what) => {
     const attempt = (): unknown => OutboxModule.forRoot(shop().options(changes));
     expect(attempt).toThrow(what);
     expect(attempt).not.toThrow('hunter2');
   });
 
-  it('with an outbox option passed next to the factory', () => {
+  it('with an outbox option passed next to the factory [O145]', () => {
     const misplaced = { useFactory: () => shop().options(), relay: false };
     expect(() => OutboxModule.forRootAsync(misplaced)).toThrow('the option relay of OutboxModule.forRootAsync');
   });
@@ -61,7 +61,7 @@ describe('an active outbox fails to start', () => {
     ['returns nothing', (): OutboxModuleOptions => undefined as never, 'the options of OutboxModule'],
     ['returns an array', (): OutboxModuleOptions => [] as never, 'the options of OutboxModule'],
     ['returns an invalid option', (): OutboxModuleOptions => shop().options({ relay: { workers: 0 } }), 'workers'],
-  ])('with a factory that %s', async (_, useFactory, what) => {
+  ])('with a factory that %s [O146]', async (_, useFactory, what) => {
     expect(await rejectionOf(shop().start(OutboxModule.forRootAsync({ useFactory })))).toMatchObject({
       message: expect.stringContaining(what),
     });
@@ -75,7 +75,7 @@ describe('an active outbox fails to start', () => {
     ).toBe(0);
   });
 
-  it('with a lease shorter than an attempt', async () => {
+  it('with a lease shorter than an attempt [K131]', async () => {
     expect(
       await rejectionOf(shop().start(OutboxModule.forRoot(shop().options({ relay: { claimLeaseMs: 1000 } })))),
     ).toMatchObject({
@@ -83,13 +83,13 @@ describe('an active outbox fails to start', () => {
     });
   });
 
-  it('without a contract', async () => {
+  it('without a contract [O147]', async () => {
     expect(await rejectionOf(shop().start(OutboxModule.forRoot(shop().options()), null))).toMatchObject({
       message: expect.stringContaining('has no contracts'),
     });
   });
 
-  it('with a publisher that rejects a binding', async () => {
+  it('with a publisher that rejects a binding [C7]', async () => {
     shop().publisher.checkBindings = () => {
       throw new Error('no such topic');
     };
@@ -99,7 +99,7 @@ describe('an active outbox fails to start', () => {
     expect(shop().publisher.isClosed).toBe(true);
   });
 
-  it('with a contract whose horizon is shorter than an attempt', async () => {
+  it('with a contract whose horizon is shorter than an attempt [O148]', async () => {
     const hasty = ContractsModule.forFeature([orderPlaced({ sameEventRequeueHorizonMs: 1000 })]);
     Object.assign(shop().publisher, { attemptBudgetMs: 5000 });
     expect(
@@ -109,7 +109,7 @@ describe('an active outbox fails to start', () => {
     });
   });
 
-  it('on an unmigrated database, and names the migrate command', async () => {
+  it('on an unmigrated database, and names the migrate command [O149]', async () => {
     const bare = await shop().server.createDatabase();
     expect(
       await rejectionOf(shop().start(OutboxModule.forRoot(shop().options({ database: { connectionString: bare } })))),
@@ -119,7 +119,7 @@ describe('an active outbox fails to start', () => {
     });
   });
 
-  it('on an unreachable database', async () => {
+  it('on an unreachable database [O150]', async () => {
     const database = { connectionString: 'postgresql://nobody:hunter2@127.0.0.1:1/none' };
     const error = await rejectionOf(shop().start(OutboxModule.forRoot(shop().options({ database }))));
     expect(error).toMatchObject({
@@ -129,7 +129,7 @@ describe('an active outbox fails to start', () => {
     expect(error.message).not.toContain('hunter2');
   });
 
-  it('while the epoch belongs to another publisher', async () => {
+  it('while the epoch belongs to another publisher [O96]', async () => {
     await shop().pool.query(`UPDATE outbox_publication_epoch SET authority = 'CDC'`);
     expect(await rejectionOf(shop().start(OutboxModule.forRoot(shop().options())))).toMatchObject({
       code: 'MMMQ_OUTBOX_DATABASE',
@@ -137,7 +137,7 @@ describe('an active outbox fails to start', () => {
     });
   });
 
-  it('when the application writes to a different database or to a copy', async () => {
+  it('when the application writes to a different database or to a copy [O52]', async () => {
     const connect = (connectionString: string) => new Pool({ connectionString, max: 1 });
     const other = await shop().server.createDatabase();
     await migrateOutbox(other, 'mmmq_outbox');

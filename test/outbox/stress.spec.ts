@@ -61,7 +61,7 @@ function expectOrder(published: readonly Publication[], count: number): void {
 
 describe('relays under load', () => {
   it.each([1, 8])(
-    'publish everything once and in order with four appenders, four relays and fan-in %i',
+    'publish everything once and in order with four appenders, four relays and fan-in %i [O65]',
     async (fanIn) => {
       const outbox = await newOutbox();
       const published: Publication[] = [];
@@ -85,7 +85,7 @@ describe('relays under load', () => {
     },
   );
 
-  it('serve other scopes while thousands of rows of one scope are eligible, and keep its order', async () => {
+  it('serve other scopes while thousands of rows of one scope are eligible, and keep its order [K129]', async () => {
     const outbox = await newOutbox();
     const client = await outbox.connect();
     await client.query('BEGIN');
@@ -106,7 +106,7 @@ describe('relays under load', () => {
     expect(last).toBeLessThan(EVENTS / 4);
   });
 
-  it('skip no late commit when 64 long transactions commit out of order among short ones', async () => {
+  it('skip no late commit when 64 long transactions commit out of order among short ones [O87]', async () => {
     const outbox = await newOutbox();
     const published: Publication[] = [];
     start(outbox, published, { fanIn: 8 });

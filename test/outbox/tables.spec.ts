@@ -29,7 +29,7 @@ describe('the outbox tables', () => {
     await outbox.append({ eventId: 'one', scope: 'a', sequence: 1 });
   });
 
-  it('accept a second valid event and delivery', async () => {
+  it('accept a second valid event and delivery [O58]', async () => {
     await outbox.query(eventWith({}));
     await outbox.query(deliveryWith({ event_id: 'other', delivery_generation: 1, aggregate_sequence: 2 }));
     await outbox.query(attemptOf('other'));
@@ -37,15 +37,15 @@ describe('the outbox tables', () => {
   });
 
   it.each([
-    ['an event without a tenant scope', eventWith({ tenant_scope: null }), NOT_NULL],
-    ['an event with an empty tenant scope', eventWith({ tenant_scope: '' }), CHECK],
-    ['a duplicate position in an aggregate', eventWith({ aggregate_sequence: 1 }), UNIQUE],
+    ['an event without a tenant scope [C20]', eventWith({ tenant_scope: null }), NOT_NULL],
+    ['an event with an empty tenant scope [C21]', eventWith({ tenant_scope: '' }), CHECK],
+    ['a duplicate position in an aggregate [C23]', eventWith({ aggregate_sequence: 1 }), UNIQUE],
     ['a sequence without an event index', eventWith({ aggregate_event_index: null }), CHECK],
     ['a duplicate event id', eventWith({ event_id: 'one' }), UNIQUE],
     ['an event id with invalid characters', eventWith({ event_id: 'é' }), CHECK],
     ['a partition key that is not a hash', eventWith({ partition_key_text: 'o-1' }), CHECK],
     ['an invalid envelope hash', eventWith({ envelope_sha256: 'F'.repeat(64) }), CHECK],
-    ['a second current generation', deliveryWith({}), UNIQUE],
+    ['a second current generation [O89]', deliveryWith({}), UNIQUE],
     ['a delivery without an event', deliveryWith({ event_id: 'none', aggregate_sequence: 2 }), FOREIGN_KEY],
     [
       'a superseded generation without its successor',
@@ -60,11 +60,11 @@ describe('the outbox tables', () => {
     ],
     ['an attempt without a delivery', attemptOf('none'), FOREIGN_KEY],
     [
-      'deleting an event that has a delivery',
+      'deleting an event that has a delivery [O106]',
       `SET mmmq.outbox_retention = 'on'; DELETE FROM outbox_event`,
       FOREIGN_KEY,
     ],
-  ])('reject %s', async (_, statement, code) => {
+  ])('reject %s [O59]', async (_, statement, code) => {
     await expect(outbox.query(statement)).rejects.toMatchObject({ code });
   });
 
@@ -75,7 +75,7 @@ describe('the outbox tables', () => {
     ['UPDATE outbox_delivery_attempt_observation SET failure_class = NULL'],
     ['DELETE FROM outbox_delivery_attempt_observation'],
     ['TRUNCATE outbox_delivery_attempt_observation'],
-  ])('are protected from %s', async (statement) => {
+  ])('are protected from %s [O54]', async (statement) => {
     await outbox.query(attemptOf('one'));
     await expect(outbox.query(statement)).rejects.toMatchObject({ code: 'MQ001' });
   });
@@ -83,7 +83,7 @@ describe('the outbox tables', () => {
   it.each([
     ['its maximum age', { maximumAgeMs: 1000, horizonMs: 5000 }],
     ['its horizon', { maximumAgeMs: 5000, horizonMs: 1000 }],
-  ])("set the first generation's deadline to the event's creation time plus %s", async (_, bounds) => {
+  ])("set the first generation's deadline to the event's creation time plus %s [O74]", async (_, bounds) => {
     await outbox.append({ eventId: 'bounded', ...bounds });
     const [row] = await outbox.query(
       `SELECT (extract(epoch FROM d.automatic_attempt_deadline - e.created_at) * 1000)::integer AS ms

@@ -26,7 +26,7 @@ afterEach(() => {
 });
 
 describe('event tracing', () => {
-  it('continues the business trace with a span per publish and outcome, without event content', async () => {
+  it('continues the business trace with a span per publish and outcome, without event content [O152]', async () => {
     const spans = recordSpans();
     const tracing = await EventTracing.open();
     const shop = await ShopDatabase.create(server);
@@ -82,7 +82,7 @@ describe('event tracing', () => {
     await shop.close();
   });
 
-  it('leaves events unaffected when the tracer is broken', async () => {
+  it('leaves events unaffected when the tracer is broken [O153]', async () => {
     trace.setGlobalTracerProvider({
       getTracer: () => {
         throw new Error('broken');

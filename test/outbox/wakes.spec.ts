@@ -36,7 +36,7 @@ describe('scope wakes under concurrency', () => {
   const park = async (): Promise<unknown> => (await a.client.query(parkStatement)).rows[0];
   const lost = async (): Promise<number> => (await outbox.backlog()).lostHeads;
 
-  it('a wake promotes a row appended while its predecessor was being resolved', async () => {
+  it('a wake promotes a row appended while its predecessor was being resolved [O81]', async () => {
     await outbox.append({ eventId: 'e1', scope: 's', sequence: 1 });
     const first = only(await a.claim());
     const appender = await outbox.connect();
@@ -50,7 +50,7 @@ describe('scope wakes under concurrency', () => {
     expect(ids(await b.claim())).toEqual(['e2']);
   });
 
-  it('a wake is kept while its head is locked, because that outcome may not see the successor', async () => {
+  it('a wake is kept while its head is locked, because that outcome may not see the successor [O82]', async () => {
     await outbox.append({ eventId: 'e1', scope: 's', sequence: 1 });
     const first = only(await b.claim());
     await b.client.query('BEGIN');
@@ -64,7 +64,7 @@ describe('scope wakes under concurrency', () => {
     expect(ids(await b.claim())).toEqual(['e2']);
   });
 
-  it('an outcome that waits for triage promotes the successor itself', async () => {
+  it('an outcome that waits for triage promotes the successor itself [O83]', async () => {
     await outbox.append({ eventId: 'e1', scope: 's', sequence: 1 }, { eventId: 'e2', scope: 's', sequence: 2 });
     const first = only(await b.claim());
     await a.client.query('BEGIN');
@@ -76,7 +76,7 @@ describe('scope wakes under concurrency', () => {
     expect(ids(await b.claim())).toEqual(['e2']);
   });
 
-  it("a row eligible too early is parked under its head's lock and promoted when the head resolves", async () => {
+  it("a row eligible too early is parked under its head's lock and promoted when the head resolves [O84]", async () => {
     const late = await outbox.connect();
     await late.query('BEGIN');
     await appendEvent(late, { eventId: 'e1', scope: 's', sequence: 1 });
@@ -148,7 +148,7 @@ describe('scope wakes under concurrency', () => {
     expect(ids(await a.claim())).toEqual(['e3']);
   });
 
-  it('parking locks no head without an eligible successor', async () => {
+  it('parking locks no head without an eligible successor [O85]', async () => {
     await outbox.append({ scope: 's', sequence: 1 }, { scope: 's', sequence: 2 }, { scope: 't', sequence: 1 });
     await a.client.query('BEGIN');
     expect(await park()).toEqual({ parked: 0 });

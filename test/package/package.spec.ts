@@ -287,7 +287,7 @@ describe('the package, installed from its tarball', () => {
   );
 
   it(
-    'has outbox types that need neither pg nor prom-client, and accept a prom-client registry',
+    'has outbox types that need neither pg nor prom-client, and accept a prom-client registry [O38]',
     async () => {
       await mkdir(join(app, 'src'), { recursive: true });
       await writeFile(join(app, 'src/outboxed.ts'), OUTBOXED);

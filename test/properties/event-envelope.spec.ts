@@ -42,7 +42,7 @@ async function both(): Promise<readonly [EventEncoder, EventReader]> {
 }
 
 describe('envelopes', () => {
-  it('round-trip, and are rejected or get a different hash if a byte changes', async () => {
+  it('round-trip, and are rejected or get a different hash if a byte changes [C64]', async () => {
     const [encoder, reader] = await both();
     fc.assert(
       fc.property(payload, aggregate, fc.nat(), fc.integer({ min: 0, max: 255 }), (content, about, place, byte) => {
@@ -71,7 +71,7 @@ describe('envelopes', () => {
     );
   });
 
-  it('of different ordering scopes have different partition keys, however the parts are split', () => {
+  it('of different ordering scopes have different partition keys, however the parts are split [C17]', () => {
     fc.assert(
       fc.property(scope, scope, (one, other) => {
         const isSame = (Object.keys(one) as (keyof OrderingScope)[]).every((member) => one[member] === other[member]);

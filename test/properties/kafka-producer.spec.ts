@@ -234,7 +234,7 @@ describe('a Kafka producer', () => {
     );
   });
 
-  it('keeps sendInOrder records in order when resending from the first unacknowledged one', async () => {
+  it('keeps sendInOrder records in order when resending from the first unacknowledged one [K49]', async () => {
     const place = fc.record({ key: fc.nat(5), size: fc.nat(200) });
     await fc.assert(
       fc.asyncProperty(

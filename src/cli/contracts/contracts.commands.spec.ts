@@ -135,7 +135,7 @@ describe('mmmq contracts', () => {
     );
   });
 
-  it('rejects a change to a published schema unless --replace is given', async () => {
+  it('rejects a change to a published schema unless --replace is given [C33]', async () => {
     const { dir, run, check } = await contracts();
     await change<Schema>(
       join(dir, 'order.placed/v1.schema.json'),
@@ -158,7 +158,7 @@ describe('mmmq contracts', () => {
     expect(await run('generate', '--replace', 'order.placed')).toMatchObject({ code: 2 });
   });
 
-  it('validates the golden documents of all versions, including retired ones', async () => {
+  it('validates the golden documents of all versions, including retired ones [C50]', async () => {
     const { dir, run, check } = await contracts();
     await addSecondVersion(dir);
     await change<Record<string, unknown>>(join(dir, 'order.placed/contract.json'), (descriptor) => {

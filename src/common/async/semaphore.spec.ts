@@ -70,7 +70,7 @@ describe('Semaphore', () => {
 });
 
 describe('Semaphore with several permits per caller', () => {
-  it('grants as many permits as are free and serves waiters in order', async () => {
+  it('grants as many permits as are free and serves waiters in order [O110]', async () => {
     const semaphore = new Semaphore(5);
     expect(await semaphore.acquireUpTo(3)).toBe(3);
     expect(await semaphore.acquireUpTo(3)).toBe(2);

@@ -26,28 +26,28 @@ describe('readDocument', () => {
     for (const scalar of ['1', '"x"', 'null', 'true']) expect(read(scalar)).toBe(JSON.parse(scalar));
   });
 
-  it('rejects malformed UTF-8, an encoded surrogate and a byte order mark', () => {
+  it('rejects malformed UTF-8, an encoded surrogate and a byte order mark [C51]', () => {
     expect(rejection(Buffer.from([0x22, 0xff, 0x22]))).toBe(': must be UTF-8');
     expect(rejection(Buffer.from([0x22, 0xc0, 0x80, 0x22]))).toBe(': must be UTF-8');
     expect(rejection(Buffer.from([0x22, 0xed, 0xa0, 0x80, 0x22]))).toBe(': must be UTF-8');
     expect(rejection(Buffer.from([0xef, 0xbb, 0xbf, 0x7b, 0x7d]))).toMatch(/must be JSON/);
   });
 
-  it('rejects a duplicate field name in any object, even if it is escaped', () => {
+  it('rejects a duplicate field name in any object, even if it is escaped [C52]', () => {
     expect(rejection('{"a":1,"a":1}')).toMatch(/^\/a: must be unique/);
     expect(rejection('{"a":1,"\\u0061":1}')).toMatch(/^\/a: must be unique/);
     expect(rejection('[{"x":{"b~/":1,"b~/":2}}]')).toMatch(/^\/0\/x\/b~0~1: must be unique/);
     expect(rejection('{"a":{"a":1},"b":{"a":1}}')).toBe('accepted');
   });
 
-  it('rejects an escaped lone surrogate in a string or a name', () => {
+  it('rejects an escaped lone surrogate in a string or a name [C53]', () => {
     for (const half of ['\\ud800', '\\udc00', '\\udc00\\ud800', '\\ud800x', '\\ud800\\ud800'])
       expect(rejection(`{"a":"${half}"}`)).toMatch(/^\/a: must have no lone surrogates/);
     expect(rejection('{"\\ud800":1}')).toMatch(/lone surrogates/);
     expect(rejection('{"a":"\\ud83d\\ude00"}')).toBe('accepted');
   });
 
-  it('rejects arrays and objects nested beyond the limit, without recursing further', () => {
+  it('rejects arrays and objects nested beyond the limit, without recursing further [C54]', () => {
     const nested = (levels: number): string => '['.repeat(levels) + ']'.repeat(levels);
     expect(rejection(nested(DocumentLimit.DEPTH))).toBe('accepted');
     expect(rejection(nested(DocumentLimit.DEPTH + 1))).toMatch(/must have at most 32 levels/);
@@ -55,7 +55,7 @@ describe('readDocument', () => {
     expect(rejection('['.repeat(500_000))).toMatch(/must have at most 32 levels/);
   });
 
-  it('accepts strings, names, arrays, objects and documents at their limits but not above', () => {
+  it('accepts strings, names, arrays, objects and documents at their limits but not above [C55]', () => {
     const string = (bytes: number): string => `"${'x'.repeat(bytes)}"`;
     expect(rejection(string(DocumentLimit.STRING_BYTES))).toBe('accepted');
     expect(rejection(string(DocumentLimit.STRING_BYTES + 1))).toMatch(/must be at most 262144 bytes/);
@@ -75,7 +75,7 @@ describe('readDocument', () => {
     expect(rejection('"ü"', 3)).toBe(': must be at most 3 bytes');
   });
 
-  it('rejects numbers that parsers disagree on and accepts those at the limits', () => {
+  it('rejects numbers that parsers disagree on and accepts those at the limits [C56]', () => {
     for (const number of [
       '9007199254740991',
       '-9007199254740991',
@@ -102,7 +102,7 @@ describe('readDocument', () => {
       expect([number, rejection(number)]).toEqual([number, expect.stringMatching(/must be a|must not be so small/)]);
   });
 
-  it('rejects invalid JSON: trailing data, malformed numbers, comments, single quotes', () => {
+  it('rejects invalid JSON: trailing data, malformed numbers, comments, single quotes [C57]', () => {
     for (const text of [
       '',
       ' ',
@@ -127,7 +127,7 @@ describe('readDocument', () => {
       expect([text, rejection(text)]).toEqual([text, expect.stringMatching(/must be JSON/)]);
   });
 
-  it('rejects fields that select a type, a reference or a prototype, at any depth', () => {
+  it('rejects fields that select a type, a reference or a prototype, at any depth [C58]', () => {
     for (const name of ['@type', '@class', '$type', '$class', '$ref', '__proto__']) {
       expect(rejection(`{"${name}":"https://example.com/x"}`)).toMatch(/choose a type or follow a reference/);
       expect(rejection(`[{"a":{"${name}":{}}}]`)).toMatch(/choose a type or follow a reference/);
@@ -136,7 +136,7 @@ describe('readDocument', () => {
     expect(rejection('{"type":"@type"}')).toBe('accepted');
   });
 
-  it('never includes a document value in an error', () => {
+  it('never includes a document value in an error [C69]', () => {
     for (const text of [
       '{"a":"secret","a":"secret"}',
       '{"a":123456789012345678901234}',
@@ -146,7 +146,7 @@ describe('readDocument', () => {
       expect(rejection(text)).not.toMatch(/secret|12345/);
   });
 
-  it('reads each byte a bounded number of times on adversarial input', () => {
+  it('reads each byte a bounded number of times on adversarial input [C59]', () => {
     for (const text of [
       '['.repeat(MAXIMUM),
       '{"a":'.repeat(200_000),

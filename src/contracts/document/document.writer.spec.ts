@@ -28,7 +28,7 @@ describe('writeDocument', () => {
     );
   });
 
-  it('matches another RFC 8785 implementation and round-trips through the reader', () => {
+  it('matches another RFC 8785 implementation and round-trips through the reader [C63]', () => {
     fc.assert(
       fc.property(fc.jsonValue({ maxDepth: 6, noUnicodeString: false }), (value) => {
         let text: string;
@@ -79,7 +79,7 @@ describe('writeDocument', () => {
       expect(rejection(JSON.parse(`{"a":{"${name}":1}}`))).toMatch(/^\/a: must have no field that could make a parser/);
   });
 
-  it('counts UTF-8 bytes and stops early on an oversized value', () => {
+  it('counts UTF-8 bytes and stops early on an oversized value [C60]', () => {
     expect(rejection({ a: 'ü' }, 10)).toBe('written');
     expect(rejection({ a: 'ü' }, 9)).toBe(': must be at most 9 bytes of UTF-8');
     let written = 0;

@@ -17,13 +17,13 @@ interface Corpus {
 }
 
 describe('the schema of envelope v1', () => {
-  it('never changes from its published checksum', async () => {
+  it('never changes from its published checksum [C34]', async () => {
     expect(ENVELOPE_SCHEMA_SHA256).toBe('8aab61fbf384ef34785bdb55e4b690599e727cdfb3ae53066e02225e573cb96f');
     const manifest = JSON.parse(await readFile(join(HERE, 'manifest.json'), 'utf8')) as unknown;
     expect(manifest).toEqual({ manifestVersion: 1, sha256: { 'v1.schema.json': ENVELOPE_SCHEMA_SHA256 } });
   });
 
-  it('is the file that the package ships, byte for byte', async () => {
+  it('is the file that the package ships, byte for byte [C35]', async () => {
     expect(await readFile(join(HERE, 'v1.schema.json'), 'utf8')).toBe(ENVELOPE_V1_SCHEMA);
   });
 
@@ -39,7 +39,7 @@ describe('the schema of envelope v1', () => {
     });
   });
 
-  it('accepts and rejects the golden corpus, with the expected pointer for each rejection', async () => {
+  it('accepts and rejects the golden corpus, with the expected pointer for each rejection [C49]', async () => {
     const { valid, invalid } = JSON.parse(await readFile(GOLDEN, 'utf8')) as Corpus;
     const contract = orderPlaced();
     const plain = new EventReader(await ContractCatalogue.compile({ reads: [contract] }));

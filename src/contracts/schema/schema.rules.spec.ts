@@ -57,18 +57,18 @@ describe('a payload schema', () => {
 
   it.each([
     ['no dialect', { $schema: undefined }, /^\/\$schema: must be https:\/\/json-schema.org\/draft\/2020-12/],
-    ['an unknown dialect', { $schema: 'http://json-schema.org/draft-07/schema#' }, /^\/\$schema: must be/],
+    ['an unknown dialect [C37]', { $schema: 'http://json-schema.org/draft-07/schema#' }, /^\/\$schema: must be/],
     ['no id', { $id: undefined }, /^\/\$id: must be an absolute id/],
     ['a relative id', { $id: 'v1.schema.json' }, /^\/\$id: must be an absolute id/],
     ['an id with a fragment', { $id: 'https://x.invalid/a#b' }, /^\/\$id/],
     ['a file URL as id', { $id: 'file:///etc/passwd' }, /^\/\$id/],
     ['a type other than object', { type: 'array' }, /^\/type: must be "object"/],
     [
-      'an unknown vocabulary',
+      'an unknown vocabulary [C38]',
       { $vocabulary: { 'https://x.invalid/v': true } },
       /^\/\$vocabulary: is not an allowed keyword/,
     ],
-    ['an unknown keyword', { requierd: ['a'] }, /^\/requierd: is not an allowed keyword/],
+    ['an unknown keyword [C39]', { requierd: ['a'] }, /^\/requierd: is not an allowed keyword/],
     ['an open object', { additionalProperties: undefined }, /must close the object/],
     ['an explicitly open object', { additionalProperties: true }, /^\/additionalProperties: must be false/],
     ['pattern properties', { patternProperties: { '^a': {} } }, /^\/patternProperties: is not an allowed keyword/],
@@ -95,7 +95,7 @@ describe('a payload schema', () => {
       /cannot be compiled: schema is invalid: data\/minProperties must be >= 0/,
     ],
     ['a non-array that the meta-schema rejects', { required: 'a' }, /cannot be compiled/],
-  ])('must not have %s', async (_what, changes, rule) => {
+  ])('must not have %s [C30]', async (_what, changes, rule) => {
     expect(await rejection(schemaOf(changes))).toMatch(rule);
   });
 
@@ -134,7 +134,7 @@ describe('a payload schema', () => {
     expect(await rejection(property(value))).toMatch(rule);
   });
 
-  it('may refer only to its own definitions', async () => {
+  it('may refer only to its own definitions [C36]', async () => {
     for (const reference of [
       'https://example.com/x.json',
       'http://127.0.0.1/x',
@@ -152,7 +152,7 @@ describe('a payload schema', () => {
       );
   });
 
-  it('is rejected for a directly or indirectly recursive definition, even an unused one', async () => {
+  it('is rejected for a directly or indirectly recursive definition, even an unused one [C40]', async () => {
     const list = { type: 'object', additionalProperties: false, properties: { next: { $ref: '#/$defs/b' } } };
     const defs = { a: list, b: { ...list, properties: { next: { $ref: '#/$defs/a' } } }, c: { $ref: '#/$defs/c' } };
     expect(
@@ -161,7 +161,7 @@ describe('a payload schema', () => {
     expect(await rejection(schemaOf({ $defs: { c: defs.c } }))).toMatch(/must not refer to itself: c -> c/);
   });
 
-  it('is rejected before compilation if its references expand or nest beyond the limits', async () => {
+  it('is rejected before compilation if its references expand or nest beyond the limits [C41]', async () => {
     const $defs: Record<string, unknown> = { d0: { type: 'null' } };
     for (let level = 1; level <= 40; level++)
       $defs[`d${level}`] = { anyOf: [{ $ref: `#/$defs/d${level - 1}` }, { $ref: `#/$defs/d${level - 1}` }] };
@@ -176,7 +176,7 @@ describe('a payload schema', () => {
     );
   });
 
-  it('must have a unique id', async () => {
+  it('must have a unique id [C4]', async () => {
     const validator = await loadValidator();
     const text = JSON.stringify(schemaOf({}));
     expect(compileSchema(text, validator)).toHaveProperty('check');
@@ -185,7 +185,7 @@ describe('a payload schema', () => {
     });
   });
 
-  it('enforces formats and distinguishes null from a missing field', async () => {
+  it('enforces formats and distinguishes null from a missing field [C46]', async () => {
     const validator = await loadValidator();
     const compiled = compileSchema(
       JSON.stringify(
@@ -218,7 +218,7 @@ describe('a payload schema', () => {
     });
   });
 
-  it('checks the length of a string before its pattern or format', async () => {
+  it('checks the length of a string before its pattern or format [C43]', async () => {
     const text = JSON.stringify(
       schemaOf({
         properties: {
@@ -236,7 +236,7 @@ describe('a payload schema', () => {
       });
   });
 
-  it('is validated against pinned copies of the meta-schema and vocabularies', () => {
+  it('is validated against pinned copies of the meta-schema and vocabularies [C31]', () => {
     const sums = [
       'schema',
       'meta/applicator',
@@ -311,7 +311,7 @@ describe('patternProblem', () => {
       expect([pattern, patternProblem(pattern, 100)]).toEqual([pattern, undefined]);
   });
 
-  it('rejects patterns with excessive backtracking and constructs it cannot analyze', () => {
+  it('rejects patterns with excessive backtracking and constructs it cannot analyze [C42]', () => {
     for (const pattern of [
       '^(a+)+$',
       '^(a|a)*$',
@@ -340,7 +340,7 @@ describe('patternProblem', () => {
       expect([pattern, patternProblem(pattern, 100)]).toEqual([pattern, expect.any(String)]);
   });
 
-  it('accepts an expensive pattern only for short strings', () => {
+  it('accepts an expensive pattern only for short strings [C44]', () => {
     expect(patternProblem('^a+b+c+$', 40)).toBeUndefined();
     expect(patternProblem('^a+b+c+$', 50)).toMatch(/allow 132651 paths/);
   });

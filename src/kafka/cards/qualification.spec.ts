@@ -86,7 +86,7 @@ describe('qualificationOf', () => {
       'qualified for Node 22 and newer',
     ],
   ])(
-    'throws if %s, except with QUALIFICATION_ONLY, which claims no evidence',
+    'throws if %s, except with QUALIFICATION_ONLY, which claims no evidence [K102]',
     (_where, registry, installed, message) => {
       expect(() => qualificationOf(SECURE, installed, registry, EVIDENCE)).toThrow(
         expect.objectContaining({ code: 'MMMQ_KAFKA_NOT_QUALIFIED', message: expect.stringContaining(message) }),

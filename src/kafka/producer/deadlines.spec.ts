@@ -214,7 +214,7 @@ describe('record deadline', () => {
     expect(await queued).toMatchObject({ kind: 'REJECTED', failureClass: 'DESTINATION_MISSING' });
   });
 
-  it('is cleared when the record settles', async () => {
+  it('is cleared when the record settles [K127]', async () => {
     cluster = new ModelCluster();
     start();
     await Promise.all(['a', 'b', 'c'].map(send));

@@ -173,7 +173,7 @@ describe('KafkaProducer', () => {
     expect(cluster.requests.length).toBe(6);
   });
 
-  it('pauses requests only to the throttling broker, for the throttle time', async () => {
+  it('pauses requests only to the throttling broker, for the throttle time [K128]', async () => {
     cluster = new ModelCluster({ t: [1, 2] });
     cluster.scripts.push(throttle(4000));
     start();
@@ -219,7 +219,7 @@ describe('KafkaProducer', () => {
     expect(fixture.observed.fatal.length).toBe(1);
   });
 
-  it('keeps sending to other brokers if the connection to one is rejected', async () => {
+  it('keeps sending to other brokers if the connection to one is rejected [K40]', async () => {
     cluster = new ModelCluster({ t: [1, 2] });
     cluster.behave = (append, { leaderId }) =>
       leaderId === 1 ? Promise.reject(requestError('TLS_FAILED', false)) : append();
@@ -253,7 +253,7 @@ describe('KafkaProducer', () => {
   it.each([
     ['see', (): void => void cluster.topicErrors.set('t', 29)],
     ['write to', (): void => void cluster.scripts.push(respondWithError(29))],
-  ])('rejects only the records of a topic that it may not %s', async (_what, prepare) => {
+  ])('rejects only the records of a topic that it may not %s [K39]', async (_what, prepare) => {
     cluster = new ModelCluster({ t: [1], other: [1] });
     prepare();
     start();
@@ -311,7 +311,7 @@ describe('KafkaProducer', () => {
     expect(fixture.clock.waiting).toBe(0);
   });
 
-  it('rejects unsent records at the drain timeout and makes the rest INDETERMINATE', async () => {
+  it('rejects unsent records at the drain timeout and makes the rest INDETERMINATE [K64]', async () => {
     cluster = new ModelCluster();
     cluster.scripts.push(() => new Promise(() => undefined));
     start({ bufferMaxBytes: 1000 });

@@ -51,7 +51,7 @@ describe('PartitionQueue', () => {
     expect(cluster.valuesOf('t')).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it('keeps one batch in flight and puts later records in the next one', async () => {
+  it('keeps one batch in flight and puts later records in the next one [K53]', async () => {
     cluster = new ModelCluster();
     const gate = new Gate();
     cluster.scripts.push(after(gate.opened));
@@ -66,7 +66,7 @@ describe('PartitionQueue', () => {
     expect(cluster.requests.length).toBe(2);
   });
 
-  it('resends the same bytes after a lost response and reports the original offsets', async () => {
+  it('resends the same bytes after a lost response and reports the original offsets [K32]', async () => {
     cluster = new ModelCluster();
     cluster.scripts.push(responseLost, responseLost);
     start();
@@ -253,7 +253,7 @@ describe('PartitionQueue', () => {
     expect(await outcome).toEqual(acknowledged(0));
   });
 
-  it('increases the backoff after each consecutive failure, up to the maximum', async () => {
+  it('increases the backoff after each consecutive failure, up to the maximum [K126]', async () => {
     cluster = new ModelCluster();
     cluster.behave = unreachable;
     start();

@@ -13,7 +13,7 @@ const GOLDEN = join(import.meta.dirname, '../../../test/golden/kafka/murmur2.jso
 const COUNTS = [1, 2, 3, 4, 7, 12, 100];
 
 describe('partitioner', () => {
-  it('hashes and partitions keys like the Java client', async () => {
+  it('hashes and partitions keys like the Java client [K33]', async () => {
     const vectors = JSON.parse(await readFile(GOLDEN, 'utf8')) as readonly Vector[];
     expect(vectors.length).toBe(300);
     for (const { key, hash, partitions } of vectors) {

@@ -42,7 +42,7 @@ describe('negotiate', () => {
   });
 });
 
-it('fails startup with a broker that answers like Kafka 3.2', async () => {
+it('fails startup with a broker that answers like Kafka 3.2 [K108]', async () => {
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
     socket.once('data', (request: Buffer) => {

@@ -89,7 +89,7 @@ describe('generation switch', () => {
     await closing;
   });
 
-  it('keeps the old secrets and pauses nothing if the new ones are rejected', async () => {
+  it('keeps the old secrets and pauses nothing if the new ones are rejected [K76]', async () => {
     const cluster = new PublisherCluster();
     const fixture = await openSecure(cluster);
     const { publisher, env } = fixture;
@@ -104,7 +104,7 @@ describe('generation switch', () => {
     expect(cluster.opened.map(({ isClosed }) => isClosed)).toEqual([false, true]);
   });
 
-  it('sends nothing in the new generation until all old outcomes are stored', async () => {
+  it('sends nothing in the new generation until all old outcomes are stored [K56]', async () => {
     const cluster = new PublisherCluster();
     const { publisher } = await open(cluster, { producer: { ...OPTIONS.producer, admissionTimeoutMs: 10_000 } });
     const barrier = new RecordedBarrier();
@@ -130,7 +130,7 @@ describe('generation switch', () => {
     expect(new Set(cluster.producerIds).size).toBe(2);
   });
 
-  it('holds an interrupted record for an operator, because a retry could reorder it', async () => {
+  it('holds an interrupted record for an operator, because a retry could reorder it [K58]', async () => {
     const cluster = new PublisherCluster();
     const { publisher } = await open(cluster);
     cluster.behave = requestLost;
@@ -142,7 +142,7 @@ describe('generation switch', () => {
     expect(describeOutcome(await publisher.publish(publicationOf('next')))).toBe('ACKNOWLEDGED t-0@0');
   });
 
-  it('replaces a producer after a fatal error, logs it once and rejects publishes meanwhile', async () => {
+  it('replaces a producer after a fatal error, logs it once and rejects publishes meanwhile [K59]', async () => {
     const cluster = new PublisherCluster();
     const { publisher, log } = await open(cluster);
     const barrier = new RecordedBarrier();
@@ -162,7 +162,7 @@ describe('generation switch', () => {
     expect(log.filter((line) => line.startsWith('error'))).toHaveLength(1);
   });
 
-  it('replaces a failed producer even if no publish is waiting', async () => {
+  it('replaces a failed producer even if no publish is waiting [K60]', async () => {
     const cluster = new PublisherCluster();
     const { publisher } = await open(cluster, {
       producer: { ...OPTIONS.producer, requestTimeoutMs: 50, deliveryTimeoutMs: 100 },

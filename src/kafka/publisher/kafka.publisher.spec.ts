@@ -38,7 +38,7 @@ const HOUR_MS = 3_600_000;
 const TOPIC_POLICY = 'REJECTED TOPIC_POLICY_MISMATCH at BROKER_ACK, STOP_PROVIDER';
 
 describe('KafkaPublisher', () => {
-  it('sends the exact envelope under its partition key, with only identity and trace headers', async () => {
+  it('sends the exact envelope under its partition key, with only identity and trace headers [K50]', async () => {
     const cluster = new PublisherCluster();
     const { publisher } = await open(cluster);
     const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
@@ -123,7 +123,7 @@ describe('KafkaPublisher', () => {
     expect(cluster.valuesOf('t').filter((value) => value.includes('"out"'))).toEqual([]);
   });
 
-  it('stops permanently after a misrouted record, without logging an error', async () => {
+  it('stops permanently after a misrouted record, without logging an error [K29]', async () => {
     const cluster = new PublisherCluster();
     const { publisher, log } = await open(cluster);
     cluster.scripts.push((append) => ({ ...append(), topic: 'other' }));
@@ -138,12 +138,12 @@ describe('KafkaPublisher', () => {
 
   it.each<[string, Parameters<typeof publicationOf>[1], string]>([
     [
-      'an unknown binding revision',
+      'an unknown binding revision [K87]',
       { destinationBindingRevision: 'b0' },
       'REJECTED DESTINATION_MISSING at METADATA, RETRY_WITHIN_BUDGET',
     ],
     [
-      'an oversized envelope',
+      'an oversized envelope [K35]',
       { envelope: Buffer.alloc(1001) },
       'REJECTED RECORD_TOO_LARGE at LOCAL_ADMISSION, NO_RETRY',
     ],
@@ -153,7 +153,7 @@ describe('KafkaPublisher', () => {
       'REJECTED INVALID_PAYLOAD at SERIALIZATION, NO_RETRY',
     ],
     [
-      'an id too long for a header',
+      'an id too long for a header [K36]',
       { eventId: 'x'.repeat(513) },
       'REJECTED INVALID_PAYLOAD at SERIALIZATION, NO_RETRY',
     ],
@@ -164,7 +164,7 @@ describe('KafkaPublisher', () => {
     expect(cluster.requests).toEqual([]);
   });
 
-  it('omits an invalid trace context', async () => {
+  it('omits an invalid trace context [K51]', async () => {
     const cluster = new PublisherCluster();
     const { publisher } = await open(cluster);
     await publisher.publish(publicationOf('e-1', { traceparent: '00-zz' }));
@@ -172,7 +172,7 @@ describe('KafkaPublisher', () => {
     expect(records[0]?.headers.map(([name]) => String(name))).toEqual(['id', 'contract-id', 'payload-version']);
   });
 
-  it('keeps late acknowledgements for the journal, up to lateCapacity', async () => {
+  it('keeps late acknowledgements for the journal, up to lateCapacity [K46]', async () => {
     const cluster = new PublisherCluster();
     const gate = new Gate();
     const { publisher } = await open(cluster, {
@@ -210,7 +210,7 @@ describe('KafkaPublisher', () => {
     expect(cluster.valuesOf('t')).toHaveLength(2);
   });
 
-  it('pauses while the secrets are unreadable beyond secretMaxAgeMs, then resumes', async () => {
+  it('pauses while the secrets are unreadable beyond secretMaxAgeMs, then resumes [K73]', async () => {
     const clock = new ManualClock();
     const env: Record<string, string> = { KAFKA_USER: 'producer', KAFKA_PASSWORD: 'one' };
     const rare = {
@@ -240,7 +240,7 @@ describe('KafkaPublisher', () => {
     expect(describeOutcome(await publisher.publish(publicationOf('e-1')))).toBe('ACKNOWLEDGED t-0@0');
   });
 
-  it('warns before the provisioning evidence expires, pauses, and resumes after renewal', async () => {
+  it('warns before the provisioning evidence expires, pauses, and resumes after renewal [K98]', async () => {
     const clock = new ManualClock();
     const evidence = new SignedProvisioning(await newDirectory());
     // The model cluster uses the topic name as its id.
@@ -268,7 +268,7 @@ describe('KafkaPublisher', () => {
     expect(describeOutcome(await publisher.publish(publicationOf('e-1')))).toBe(`ACKNOWLEDGED ${topic}-0@0`);
   });
 
-  it('creates a child span of the publish for sent records only', async () => {
+  it('creates a child span of the publish for sent records only [K52]', async () => {
     const spans = recordSpans();
     const { publisher } = await open(new PublisherCluster());
     const publishTrace = { traceparent: `00-${TRACE_ID}-${'c'.repeat(16)}-01` };
@@ -317,7 +317,7 @@ describe('KafkaPublisher', () => {
     expect(cluster.opened.map(({ isClosed }) => isClosed)).toEqual([true]);
   });
 
-  it('delays only the events of an optional destination whose topic is missing', async () => {
+  it('delays only the events of an optional destination whose topic is missing [K132]', async () => {
     const cluster = new PublisherCluster();
     const optional = { ...DESTINATION, logicalDestinationId: 'extra', topic: 'extra', required: false };
     const { publisher } = await open(cluster, { destinations: [DESTINATION, optional] });
@@ -328,7 +328,7 @@ describe('KafkaPublisher', () => {
     expect(describeOutcome(await publisher.publish(publicationOf('e-2')))).toBe('ACKNOWLEDGED t-0@0');
   });
 
-  it('rejects bindings that do not match its destinations', async () => {
+  it('rejects bindings that do not match its destinations [K86]', async () => {
     const { publisher } = await open(new PublisherCluster());
     const binding = { logicalDestinationId: 'orders', bindingRevision: 'b1', topic: 't', maximumEnvelopeBytes: 1000 };
     publisher.checkBindings([binding, { ...binding, maximumEnvelopeBytes: 10 }]);
@@ -354,7 +354,7 @@ describe('KafkaPublisher', () => {
     expect(cluster.opened.map(({ isClosed }) => isClosed)).toEqual([true]);
   });
 
-  it('describes its state and evidence without hosts, topics or secrets', async () => {
+  it('describes its state and evidence without hosts, topics or secrets [K80]', async () => {
     const { publisher } = await open(new PublisherCluster());
     expect(publisher.describe()).toMatchObject({ lastAcknowledgedAt: null });
     await publisher.publish(publicationOf('e-1'));

@@ -62,7 +62,7 @@ describe('a secret', () => {
     ['an endless device', () => 'file:/dev/zero', 'must be a file'],
     ['a pipe without a writer', pipeIn, 'must be a file'],
     ['not UTF-8', () => fileWith(Buffer.from([0x61, 0xff, 0x62])), 'must be UTF-8'],
-  ])('that is %s is rejected with its reference, never its value', async (_name, place, rule) => {
+  ])('that is %s is rejected with its reference, never its value [K71]', async (_name, place, rule) => {
     const reference = await place(await newDirectory());
     const error = await resolveSecurity(source(reference), { ...env(SECRET), EMPTY: '' }).catch(
       (thrown: unknown) => thrown,
@@ -85,7 +85,7 @@ describe('a secret', () => {
     await expect(resolveSecurity(source('env:KAFKA_PASSWORD', await fileWith(pem)), env(SECRET))).rejects.toThrow(rule);
   });
 
-  it('does not appear in serialized or inspected security material', async () => {
+  it('does not appear in serialized or inspected security material [K79]', async () => {
     const material = await resolveSecurity(source('env:KAFKA_PASSWORD'), env(SECRET));
     for (const value of [material, { nested: { material } }, [material]]) {
       expect(written(value)).not.toContain(SECRET);
@@ -168,7 +168,7 @@ describe('SecretRefresh', () => {
     await refresh.close();
   });
 
-  it('reports again and marks the secrets outdated after maxAgeMs', async () => {
+  it('reports again and marks the secrets outdated after maxAgeMs [K72]', async () => {
     const { refresh, events, path, next } = await refreshed();
     await next();
     const { resolvedAt, usableUntil } = refresh.state;
@@ -199,7 +199,7 @@ describe('SecretRefresh', () => {
     await refresh.close();
   });
 
-  it('warns once about a CA certificate that expires within 30 days and shows the date', async () => {
+  it('warns once about a CA certificate that expires within 30 days and shows the date [K74]', async () => {
     const ca = await fileWith(rootCertificates.slice(0, 3).join('\n'));
     const current = await resolveSecurity(source('env:KAFKA_PASSWORD', ca), env(SECRET));
     const ends = rootCertificates.slice(0, 3).map((pem) => Date.parse(new X509Certificate(pem).validTo));

@@ -34,7 +34,7 @@ const destination = (more: object): KafkaOptions => ({
 const producer = (options: object): KafkaOptions => ({ ...SECURE, producer: options });
 
 describe('Kafka options', () => {
-  it('have consistent defaults that fit in the relay lease', () => {
+  it('have consistent defaults that fit in the relay lease [K130]', () => {
     const settings = kafkaSettings(SECURE, {});
     expect(settings).toMatchObject({
       activation: 'ACTIVE',
@@ -159,7 +159,7 @@ describe('Kafka options', () => {
       { ...SECURE, destinations: [DESTINATION, { ...DESTINATION, bindingRevision: 'orders-r2', partitions: 24 }] },
       'must be 12',
     ],
-  ])('are rejected with the violated rule: %#', (options, message) => {
+  ])('are rejected with the violated rule: %# [K30]', (options, message) => {
     expect(() => kafkaSettings(options, {})).toThrow(message);
   });
 
@@ -169,7 +169,7 @@ describe('Kafka options', () => {
     expect(kafkaSettings({ ...SECURE, destinations: [DESTINATION, other, moved] }, {}).destinations).toHaveLength(3);
   });
 
-  it.each(['username', 'password', 'ca'] as const)('reject a literal secret without printing it: %s', (name) => {
+  it.each(['username', 'password', 'ca'] as const)('reject a literal secret without printing it: %s [K78]', (name) => {
     const credentials = { ...SECURE.credentials, [name]: LITERAL } as never;
     const error = thrownBy(() => kafkaSettings({ ...SECURE, credentials }, {}));
     expect(error.message).toContain(
@@ -183,7 +183,7 @@ describe('Kafka options', () => {
     expect(JSON.stringify([error, error.message])).not.toContain(LITERAL);
   });
 
-  it('allow QUALIFICATION_ONLY outside production only, and a named client version anywhere', () => {
+  it('allow QUALIFICATION_ONLY outside production only, and a named client version anywhere [K105]', () => {
     const options: KafkaOptions = { ...SECURE, activation: 'QUALIFICATION_ONLY' };
     expect(kafkaSettings(options, { NODE_ENV: 'test' }).activation).toBe('QUALIFICATION_ONLY');
     expect(() => kafkaSettings(options, { NODE_ENV: 'production' })).toThrow('must be ACTIVE with NODE_ENV=production');
@@ -193,7 +193,7 @@ describe('Kafka options', () => {
     expect(inProduction.acceptedClientVersion).toBe('1.36.0');
   });
 
-  it('require provisioning evidence or an explicit UNVERIFIED in production', () => {
+  it('require provisioning evidence or an explicit UNVERIFIED in production [K100]', () => {
     expect(kafkaSettings(SECURE, {}).provisioning).toBeUndefined();
     expect(() => kafkaSettings(SECURE, { NODE_ENV: 'production' })).toThrow(
       'provisioning of Kafka: is required with NODE_ENV=production',
@@ -206,7 +206,7 @@ describe('Kafka options', () => {
   });
 
   it.each([LOCAL, { ...LOCAL, bootstrapServers: ['kafka:9092'], allowPlaintext: true }])(
-    'allow plaintext in development and always reject it in production: %#',
+    'allow plaintext in development and always reject it in production: %# [K77]',
     (options) => {
       expect(kafkaSettings(options, { NODE_ENV: 'development' }).credentials).toBeUndefined();
       expect(() => kafkaSettings(options, { NODE_ENV: 'production' })).toThrow(

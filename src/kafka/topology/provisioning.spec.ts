@@ -90,7 +90,7 @@ describe('provisioning evidence', () => {
     ['EC', 'base64'],
     ['Ed25519', 'binary'],
     ['Ed25519', 'base64'],
-  ] as const)('is accepted with an %s signature in %s format', async (kind, encoding) => {
+  ] as const)('is accepted with an %s signature in %s format [K94]', async (kind, encoding) => {
     const { evidence, start, watcher } = await watched(KEYS[kind]);
     await evidence.write(DOCUMENT, encoding);
     expect(await start()).toBe('started');
@@ -151,7 +151,7 @@ describe('provisioning evidence', () => {
         ),
       'PROVISIONING_SIGNATURE: an RSA, EC or Ed25519 public key in provisioning.publicKey, none',
     ],
-  ])('fails startup if it %s', async (_what, change, expected) => {
+  ])('fails startup if it %s [K92]', async (_what, change, expected) => {
     const { evidence, start } = await watched();
     await change(evidence);
     expect(await start()).toContain(expected);
@@ -243,7 +243,7 @@ describe('provisioning evidence', () => {
       settingsWith({ 'unclean.leader.election.enable': true }),
       'PROVISIONING_MISMATCH: unclean.leader.election.enable=true as signed, false',
     ],
-  ])('fails startup with the rule that its content violates: %#', async (document, expected) => {
+  ])('fails startup with the rule that its content violates: %# [K93]', async (document, expected) => {
     const { evidence, start } = await watched();
     await evidence.write(document);
     expect(await start()).toContain(expected);
@@ -311,7 +311,7 @@ describe('provisioning evidence', () => {
     });
   });
 
-  it('warns once before it expires at runtime, and is renewed without a restart', async () => {
+  it('warns once before it expires at runtime, and is renewed without a restart [K99]', async () => {
     const { evidence, clock, expiring, watcher, start } = await watched(KEYS.EC, {
       attestation: { intervalMs: HOUR_MS },
     });
@@ -356,7 +356,7 @@ describe('provisioning evidence', () => {
     expect(clock.asked.at(-1)).toBeGreaterThan(0);
   });
 
-  it('marks items as verified only if it covers them and is valid', async () => {
+  it('marks items as verified only if it covers them and is valid [K101]', async () => {
     const { evidence, watcher, start } = await watched();
     await start();
     const signed = {

@@ -122,7 +122,7 @@ describe('attestDestinations', () => {
       topic({ inSync: 1, config: { retentionMs: 1000 } }),
       'REFUSED RETENTION: at least 604800000 ms, 1000; IN_SYNC: at least 2, 1',
     ],
-  ])('classifies %s', async (_name, topics, expected) => {
+  ])('classifies %s [K82]', async (_name, topics, expected) => {
     expect(await attested(topics)).toBe(expected);
   });
 
@@ -135,7 +135,7 @@ describe('attestDestinations', () => {
     );
   });
 
-  it('requires each topic to fit only its own batches', async () => {
+  it('requires each topic to fit only its own batches [K83]', async () => {
     const bills = { ...ORDERS, logicalDestinationId: 'bills', topic: 'bill.events', maximumEnvelopeBytes: 1_000_000 };
     const larger = { ...ORDERS, bindingRevision: 'r2', maximumEnvelopeBytes: 500_000 };
     const withLimit = (maxMessageBytes: number): DescribedTopics =>
@@ -240,7 +240,7 @@ describe('TopologyWatcher', () => {
     expect(changes.at(-1)).toMatchObject({ isReady: true, unattested: [] });
   });
 
-  it('changes readiness only after three consecutive failed checks', async () => {
+  it('changes readiness only after three consecutive failed checks [K111]', async () => {
     const topics = new DescribedTopics(orders());
     const { watcher, changes, check } = watch(topics);
     await watcher.start();
@@ -260,7 +260,7 @@ describe('TopologyWatcher', () => {
     expect(changes.map(({ isReady }) => isReady)).toEqual([true, true, true, true, false]);
   });
 
-  it('detects a topic change at runtime, and its fix', async () => {
+  it('detects a topic change at runtime, and its fix [K90]', async () => {
     const topics = new DescribedTopics(orders());
     const { watcher, check } = watch(topics);
     await watcher.start();
@@ -334,7 +334,7 @@ describe('TopologyWatcher', () => {
     expect([first.metadataCalls, second.metadataCalls]).toEqual([1, 1]);
   });
 
-  it('describes observations, check times and unverified items without topic names', async () => {
+  it('describes observations, check times and unverified items without topic names [K91]', async () => {
     const { watcher } = watch(new DescribedTopics(orders()));
     await watcher.start();
     const described = watcher.describe();

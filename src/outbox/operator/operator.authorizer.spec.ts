@@ -6,7 +6,7 @@ import { RequestRate, authorizeRequest, type OperatorAuthorizer } from './operat
 const OPERATOR = { id: 'ann', permissions: ['outbox:read'] };
 
 describe('the operator authorizer', () => {
-  it('causes a 503 when it times out', async () => {
+  it('causes a 503 when it times out [O36]', async () => {
     const clock = new ManualClock();
     const authorizer: OperatorAuthorizer = { authorize: () => new Promise(() => undefined) };
     const deps: Pick<OperationsDependencies, 'authorizer' | 'clock' | 'rate' | 'describe'> = {

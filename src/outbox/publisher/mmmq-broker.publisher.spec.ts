@@ -112,7 +112,7 @@ describe('MmmqBrokerPublisher', () => {
     ['401', status(401, ''), 'REJECTED UNAUTHORIZED at BROKER_ACK, STOP_PROVIDER'],
     ['403', status(403, ''), 'REJECTED UNAUTHORIZED at BROKER_ACK, STOP_PROVIDER'],
     ['404', status(404, ''), 'REJECTED DESTINATION_MISSING at BROKER_ACK, STOP_PROVIDER'],
-    ['413', status(413), 'REJECTED RECORD_TOO_LARGE at BROKER_ACK, NO_RETRY'],
+    ['413 [O16]', status(413), 'REJECTED RECORD_TOO_LARGE at BROKER_ACK, NO_RETRY'],
     ['400', status(400), 'REJECTED INVALID_PAYLOAD at BROKER_ACK, NO_RETRY'],
     ['409', status(409), 'REJECTED TOPIC_POLICY_MISMATCH at BROKER_ACK, NO_RETRY'],
     ['422', status(422), 'REJECTED INVALID_PAYLOAD at BROKER_ACK, NO_RETRY'],
@@ -123,7 +123,7 @@ describe('MmmqBrokerPublisher', () => {
       () => answer(200, { acknowledgement: 'ACK', topic: 'other.events', offset: 7 }),
       'ACKNOWLEDGED_MISMATCH other.events@7',
     ],
-  ])('classifies %s after a single attempt', async (_name, script, expected) => {
+  ])('classifies %s after a single attempt [O8]', async (_name, script, expected) => {
     const { publisher, transport } = await open([script]);
     expect(summaryOf(await publisher.publish(publication()))).toBe(expected);
     expect(transport.requests).toHaveLength(1);
@@ -171,7 +171,7 @@ describe('MmmqBrokerPublisher', () => {
     expect(transport.requests).toHaveLength(0);
   });
 
-  it('is indeterminate at its deadline and keeps a late acknowledgement for the journal', async () => {
+  it('is indeterminate at its deadline and keeps a late acknowledgement for the journal [O46]', async () => {
     const gate = new Gate();
     const { publisher } = await open(
       [
@@ -206,7 +206,7 @@ describe('MmmqBrokerPublisher', () => {
     expect(publisher.late.pollBounded(10)).toEqual([]);
   });
 
-  it('drops and counts late acknowledgements when the buffer is full', async () => {
+  it('drops and counts late acknowledgements when the buffer is full [O78]', async () => {
     const gate = new Gate();
     const slow: Script = async (messages, request) => {
       await gate.opened;

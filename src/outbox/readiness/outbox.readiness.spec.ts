@@ -14,7 +14,7 @@ function readinessOf(relay: () => RelayState | undefined): OutboxReadiness {
 }
 
 describe('OutboxReadiness', () => {
-  it('does not record an observation in relayAsJudged', () => {
+  it('does not record an observation in relayAsJudged [O156]', () => {
     let state = 'READY';
     const readiness = readinessOf(() => ({ state, reasons: [], inFlight: 0 }));
     expect(readiness.relayAsJudged()).toMatchObject({ isUp: false, state: 'READY' });
@@ -29,7 +29,7 @@ describe('OutboxReadiness', () => {
     expect(readiness.relayAsJudged()).toMatchObject({ isUp: false, state: 'NOT_READY' });
   });
 
-  it('is down during maintenance, reports the reason and start time, and recovers afterwards', async () => {
+  it('is down during maintenance, reports the reason and start time, and recovers afterwards [O157]', async () => {
     const readiness = readinessOf(() => ({ state: 'READY', reasons: [], inFlight: 3 }));
     expect(readiness.relay()).toMatchObject({ isUp: true });
     readiness.beginMaintenance('CHG-7: the database moves');

@@ -10,7 +10,7 @@ describe('delivery transitions', () => {
     ['hold', ['READY', 'RETRY_WAIT', 'CLAIMED', 'EXHAUSTED']],
     ['skip', ['EXHAUSTED', 'HOLD']],
     ['compensate', ['EXHAUSTED', 'HOLD']],
-  ] as const)('%s is allowed only from %j', (name, allowed) => {
+  ] as const)('%s is allowed only from %j [O27]', (name, allowed) => {
     for (const from of Object.values(DeliveryState)) {
       const move = (): string => deliveryTransition[name](from);
       if ((allowed as readonly string[]).includes(from)) expect(move()).toEqual(expect.any(String));

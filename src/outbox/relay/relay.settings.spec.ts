@@ -35,7 +35,7 @@ describe('relay options', () => {
     expect(() => relaySettings(options)).toThrow(message);
   });
 
-  it('are rejected with the inequality if an attempt would outlive its claim', () => {
+  it('are rejected with the inequality if an attempt would outlive its claim [O72]', () => {
     const settings = relaySettings({ claimLeaseMs: 18_000 });
     expect(() => checkRelayBudget(settings, { attemptBudgetMs: 10_000 })).toThrow(
       "must be above admissionReserveMs 1000 + the publisher's attemptBudgetMs 10000 + outcomeReserveMs 5000 + " +

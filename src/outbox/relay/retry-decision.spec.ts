@@ -25,20 +25,20 @@ const failed = (kind: 'REJECTED' | 'INDETERMINATE', retryDisposition: RetryDispo
 describe('decideRetry', () => {
   it.each<[string, PublicationOutcome, Partial<RetryBudget>, string, string]>([
     ['ACKNOWLEDGED', receipt('ACKNOWLEDGED'), {}, 'DELIVERY_RECORDED', 'ACCEPTED'],
-    ['ACKNOWLEDGED, last', receipt('ACKNOWLEDGED'), LAST, 'DELIVERY_RECORDED', 'ACCEPTED'],
+    ['ACKNOWLEDGED, last [O6]', receipt('ACKNOWLEDGED'), LAST, 'DELIVERY_RECORDED', 'ACCEPTED'],
     ['ACKNOWLEDGED, no time', receipt('ACKNOWLEDGED'), NO_TIME, 'DELIVERY_RECORDED', 'ACCEPTED'],
     ['MISMATCH', receipt('ACKNOWLEDGED_MISMATCH'), {}, 'HOLD stop', 'ACCEPTED_MISMATCH'],
-    ['MISMATCH, last', receipt('ACKNOWLEDGED_MISMATCH'), LAST, 'HOLD stop', 'ACCEPTED_MISMATCH'],
+    ['MISMATCH, last [O7]', receipt('ACKNOWLEDGED_MISMATCH'), LAST, 'HOLD stop', 'ACCEPTED_MISMATCH'],
     ...(['REJECTED', 'INDETERMINATE'] as const).flatMap(
       (kind): [string, PublicationOutcome, Partial<RetryBudget>, string, string][] => {
         const certainty = kind === 'REJECTED' ? 'NOT_ACCEPTED' : 'INDETERMINATE';
         return [
           [`${kind} hold`, failed(kind, 'OPERATOR_HOLD'), {}, 'HOLD', certainty],
-          [`${kind} hold, last`, failed(kind, 'OPERATOR_HOLD'), LAST, 'HOLD', certainty],
-          [`${kind} no retry`, failed(kind, 'NO_RETRY'), {}, 'EXHAUSTED', certainty],
+          [`${kind} hold, last [O12]`, failed(kind, 'OPERATOR_HOLD'), LAST, 'HOLD', certainty],
+          [`${kind} no retry [O13]`, failed(kind, 'NO_RETRY'), {}, 'EXHAUSTED', certainty],
           [`${kind} retry`, failed(kind, 'RETRY_WITHIN_BUDGET'), {}, 'RETRY_WAIT 400', certainty],
-          [`${kind} retry, last`, failed(kind, 'RETRY_WITHIN_BUDGET'), LAST, 'EXHAUSTED', certainty],
-          [`${kind} retry, no time`, failed(kind, 'RETRY_WITHIN_BUDGET'), NO_TIME, 'EXHAUSTED', certainty],
+          [`${kind} retry, last [O18]`, failed(kind, 'RETRY_WITHIN_BUDGET'), LAST, 'EXHAUSTED', certainty],
+          [`${kind} retry, no time [O19]`, failed(kind, 'RETRY_WITHIN_BUDGET'), NO_TIME, 'EXHAUSTED', certainty],
           [
             `${kind} retry, just enough time`,
             failed(kind, 'RETRY_WITHIN_BUDGET'),
@@ -47,7 +47,7 @@ describe('decideRetry', () => {
             certainty,
           ],
           [`${kind} stop`, failed(kind, 'STOP_PROVIDER'), {}, 'RETRY_WAIT 400 stop', certainty],
-          [`${kind} stop, last`, failed(kind, 'STOP_PROVIDER'), LAST, 'EXHAUSTED stop', certainty],
+          [`${kind} stop, last [O14]`, failed(kind, 'STOP_PROVIDER'), LAST, 'EXHAUSTED stop', certainty],
           [`${kind} stop, no time`, failed(kind, 'STOP_PROVIDER'), NO_TIME, 'EXHAUSTED stop', certainty],
         ];
       },
@@ -68,12 +68,12 @@ describe('decideRetry', () => {
     [4, { retryAfterMs: 60_000 }, 0, 10_000],
     [1, { failureClass: 'THROTTLED' as const }, 0, 2000],
     [3, { failureClass: 'THROTTLED' as const }, 0, 4000],
-  ])('after attempt %i with %j and random value %d waits %i ms', (attempts, more, random, delayMs) => {
+  ])('after attempt %i with %j and random value %d waits %i ms [O22]', (attempts, more, random, delayMs) => {
     const outcome: PublicationOutcome = { kind: 'REJECTED', failure: failure(more) };
     expect(decideRetry(outcome, { ...BUDGET, attempts }, random)).toMatchObject({ state: 'RETRY_WAIT', delayMs });
   });
 
-  it('caps the delay before jitter at maxMs for any number of attempts', () => {
+  it('caps the delay before jitter at maxMs for any number of attempts [O23]', () => {
     const outcome: PublicationOutcome = { kind: 'REJECTED', failure: failure() };
     const budget = { ...BUDGET, attempts: 9999, maximumAttempts: 10_000 };
     expect(decideRetry(outcome, budget, 0)).toMatchObject({ delayMs: 10_000 });
