@@ -10,18 +10,29 @@ const WITHOUT_COMMENTS: ts.TranspileOptions = {
   compilerOptions: { target: ts.ScriptTarget.ESNext, module: ts.ModuleKind.ESNext, removeComments: true },
 };
 
+/** Package names stay in the hash, because another package is other code. */
+const RELATIVE_PATH = /(?<=\bfrom '|\bimport '|\bimport\(')\.[^']*/g;
+/** The compiler prints each import and re-export on one line. */
+const IMPORT_LINE = /^(?:import|export) .* from '[^']*';$/;
+
+/** A new path may also reorder the imports, or wrap one, which adds a trailing comma. */
+function codeOf(path: string): string {
+  const { outputText } = ts.transpileModule(readFileSync(path, 'utf8'), WITHOUT_COMMENTS);
+  const lines = outputText.replaceAll(RELATIVE_PATH, '').split('\n');
+  const imports = lines.filter((line) => IMPORT_LINE.test(line)).map((line) => line.replace(', }', ' }'));
+  return [...imports.sort(), ...lines.filter((line) => !IMPORT_LINE.test(line))].join('\n');
+}
+
 /**
- * SHA-256 of the file names and code in those folders, without comments, types and specs.
+ * SHA-256 of the code in those folders, without comments, types and specs. File names and relative import paths are
+ * left out, so that renaming a file changes nothing.
  * @param root the repository root
  */
 export function provenSourcesSha256(root: string): string {
-  const hash = createHash('sha256');
-  for (const folder of QUALIFIED_FOLDERS) {
-    const names = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' });
-    for (const name of names.filter((each) => each.endsWith('.ts') && !each.endsWith('.spec.ts')).sort()) {
-      const code = ts.transpileModule(readFileSync(join(root, folder, name), 'utf8'), WITHOUT_COMMENTS).outputText;
-      hash.update(`${folder}/${name} ${code.length}\n`).update(code);
-    }
-  }
-  return hash.digest('hex');
+  const files = QUALIFIED_FOLDERS.flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.ts') && !name.endsWith('.spec.ts'))
+      .map((name) => codeOf(join(root, folder, name))),
+  );
+  return createHash('sha256').update(JSON.stringify(files.sort())).digest('hex');
 }
