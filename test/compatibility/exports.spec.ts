@@ -1,13 +1,15 @@
 import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { rootCertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
-import { ErrorCode } from '../../src/index.js';
+import { ErrorCode, HealthModule, OperationsModule } from '../../src/index.js';
 import { loadSettings } from '../../src/broker/settings/index.js';
+import { brokerApplication } from '../support/broker-application.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { fixturePath, readFixture } from './fixture.js';
+import { fixturePath, readFixture, RELEASES } from './fixture.js';
 
 interface PublicNames {
   readonly subpaths: string[];
@@ -20,7 +22,6 @@ interface PublicNames {
 }
 
 const ROOT = join(import.meta.dirname, '../..');
-const released = readFixture<PublicNames>('public-names.json');
 const manifest = JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8')) as {
   exports: Record<string, string | { default: string }>;
   bin: Record<string, string>;
@@ -36,19 +37,49 @@ function sourceOf(target: string | { default: string } | undefined): string {
 
 const missingFrom = (actual: string[], expected: string[]) => expected.filter((name) => !actual.includes(name));
 
-describe('the public names of the released version', () => {
+/**
+ * Some settings exclude each other, so a release may need several files to cover them all. Each file leaves out the
+ * names that match `without`. `target` needs a Kafka cluster, and the type DispatcherDefinition covers its name.
+ */
+const SETTINGS_FILES: Record<string, { without: RegExp; engine?: string }[]> = {
+  '5ef043d': [{ without: /\.target$/ }],
+  e32ff646: [
+    { without: /\.postgres\.|dispatchers\[\]\.(target$|url$|ca-secret$|rate\.)|\.jwks-file$/ },
+    { without: /\.(storage|segment)\.|dispatchers\[\]\.(target$|host$|batch\.)|\.jwks-url$/, engine: 'postgres' },
+  ],
+};
+
+/** Replaces an example that names a file. */
+const VALUES: Record<string, unknown> = {
+  'mmmq.secrets': { 'crm-token': 'env:CRM_TOKEN', 'crm-signing': 'env:CRM_SIGNING', 'crm-ca': 'env:CRM_CA' },
+};
+
+/** The variables that the examples refer to. */
+const VARIABLES = {
+  ORDERS_TOKEN_SHA256: 'a'.repeat(64),
+  CRM_TOKEN: 'token',
+  CRM_SIGNING: `whsec_${'a'.repeat(32)}`,
+  CRM_CA: rootCertificates[0],
+};
+
+describe('the types of the released versions', () => {
+  it('keep every exported value and type, and their members', async () => {
+    const lists = RELEASES.map(({ folder }) => fixturePath(`${folder}/public-api.json`));
+    const words = [join(import.meta.dirname, 'public-api.mjs'), 'check', ROOT, ...lists];
+    const { stdout } = await promisify(execFile)(process.execPath, words);
+    expect(JSON.parse(stdout)).toEqual([]);
+  });
+});
+
+describe.each(RELEASES)('the public names of release $commit', ({ commit, folder }) => {
+  const released = readFixture<PublicNames>(`${folder}/public-names.json`);
+
   it('keeps every subpath', () => {
     expect(missingFrom(Object.keys(manifest.exports), released.subpaths)).toEqual([]);
   });
 
   it.each(released.bin)('keeps the executable %s', async (name) => {
     expect(await readFile(sourceOf(manifest.bin[name]), 'utf8')).toMatch(/^#!\/usr\/bin\/env node\n/);
-  });
-
-  it('keeps every exported value and type, and their members', async () => {
-    const words = [join(import.meta.dirname, 'public-api.mjs'), 'check', ROOT, fixturePath('public-api.json')];
-    const { stdout } = await promisify(execFile)(process.execPath, words);
-    expect(JSON.parse(stdout)).toEqual([]);
   });
 
   it.each(Object.entries(released.values))('exports the values of %s at run time', async (subpath, names) => {
@@ -71,21 +102,21 @@ describe('the public names of the released version', () => {
     expect(missingFrom(listed, flags)).toEqual([]);
   });
 
-  it('accepts every setting in the settings file', async () => {
+  it.each(SETTINGS_FILES[commit] ?? [])('accepts every setting in settings file %#', async ({ without, engine }) => {
     const document = {};
-    // `target` excludes `host` and needs a Kafka cluster. The type DispatcherDefinition covers its name.
-    for (const { name, value } of released.settings.filter((setting) => !setting.name.endsWith('.target'))) {
+    for (const { name, value } of released.settings.filter((setting) => !without.test(setting.name))) {
       const keys = name.replaceAll('[]', '.0').split('.');
       let parent: Record<string, unknown> = document;
       keys.forEach((key, index) => {
         const next = keys[index + 1];
-        parent[key] ??= next === undefined ? value : next === '0' ? [] : {};
+        parent[key] ??= next === undefined ? (VALUES[name] ?? value) : next === '0' ? [] : {};
         parent = parent[key] as Record<string, unknown>;
       });
     }
     const cwd = await temporaryDirectory();
     await writeFile(join(cwd, 'settings.yaml'), JSON.stringify(document));
-    expect(loadSettings({ cwd, env: { MMMQ_CONFIG_FILE: 'settings.yaml' } }).dispatchers).toHaveLength(1);
+    const env = { MMMQ_CONFIG_FILE: 'settings.yaml', MMMQ_BROKER_ENGINE: engine, ...VARIABLES };
+    expect(loadSettings({ cwd, env }).dispatchers).toHaveLength(1);
   });
 
   const variables = released.settings.flatMap((setting) =>
@@ -95,5 +126,28 @@ describe('the public names of the released version', () => {
     // An empty value is invalid, and the error names the setting that the variable belongs to.
     const cwd = await temporaryDirectory();
     expect(() => loadSettings({ cwd, env: { [variable]: '' } })).toThrow(setting);
+  });
+});
+
+describe('the HTTP names of release e32ff646', () => {
+  const { routes, metrics } = readFixture<{ routes: string[]; metrics: string[] }>('e32ff646/http-names.json');
+  const withoutParameterNames = (route: string) => route.replaceAll(/:\w+/g, ':');
+
+  it('keeps every route, and the name and type of every broker metric', async () => {
+    const { app, url } = await brokerApplication({
+      broker: { storage: { rootDir: await temporaryDirectory() } },
+      metadata: { imports: [HealthModule, OperationsModule.forRoot({ guards: [{ canActivate: () => true }] })] },
+    });
+    try {
+      const layers: { route?: { path: string; methods: object } }[] = app.getHttpAdapter().getInstance().router.stack;
+      const served = layers.flatMap(({ route }) =>
+        Object.keys(route?.methods ?? {}).map((method) => `${method.toUpperCase()} ${route?.path}`),
+      );
+      expect(missingFrom(served.map(withoutParameterNames), routes.map(withoutParameterNames))).toEqual([]);
+      const scraped = await (await fetch(`${url}/metrics`)).text();
+      expect(missingFrom(scraped.match(/(?<=^# TYPE ).*/gm) ?? [], metrics)).toEqual([]);
+    } finally {
+      await app.close();
+    }
   });
 });

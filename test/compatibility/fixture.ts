@@ -7,6 +7,12 @@ import { TopicQueueService } from '../../src/index.js';
 /** The stored messages of each topic, in offset order. */
 export type Topics = Record<string, string[]>;
 
+/** Each released commit, and the folder of its fixtures. */
+export const RELEASES = [
+  { commit: '5ef043d', folder: '.' },
+  { commit: 'e32ff646', folder: 'e32ff646' },
+];
+
 export const fixturePath = (name: string): string => join(import.meta.dirname, 'fixtures', name);
 
 export const readFixture = <T>(name: string): T => JSON.parse(readFileSync(fixturePath(name), 'utf8')) as T;

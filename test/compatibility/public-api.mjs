@@ -1,8 +1,8 @@
 /*
  * Lists the public names of the package with the TypeScript compiler, or checks such a list.
  *
- *   node public-api.mjs list <package root>               prints the list as JSON
- *   node public-api.mjs check <package root> <list file>  prints the names that are missing as a JSON array
+ *   node public-api.mjs list <package root>                  prints the list as JSON
+ *   node public-api.mjs check <package root> <list file>...  prints the names that are missing as a JSON array
  *
  * The list maps an access path to the member names found there. A path starts with the subpath and `value:Name` or
  * `type:Name`. Each further step is a member, `(n)` for parameter n, or `()` for the return value. Unions, arrays,
@@ -14,7 +14,7 @@ import ts from 'typescript';
 
 const MAX_PATH_STEPS = 12;
 
-const [command, rootArgument, listFile] = process.argv.slice(2);
+const [command, rootArgument, ...listFiles] = process.argv.slice(2);
 const root = resolve(rootArgument);
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
@@ -128,4 +128,4 @@ function check(expected) {
   });
 }
 
-console.log(JSON.stringify(command === 'list' ? list() : check(readJson(listFile)), null, 2));
+console.log(JSON.stringify(command === 'list' ? list() : listFiles.flatMap((file) => check(readJson(file))), null, 2));

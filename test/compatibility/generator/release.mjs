@@ -1,0 +1,109 @@
+/* Runs the built release that the command line names. */
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { setTimeout } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+
+assert(process.argv.length > 4, 'usage: node main.mjs <built release> <output directory> <part>...');
+export const [release, output] = process.argv.slice(2, 4).map((path) => resolve(path));
+export const work = mkdtempSync(join(tmpdir(), 'mmmq-fixtures-'));
+process.once('exit', () => rmSync(work, { recursive: true, force: true }));
+export const require = createRequire(join(release, 'package.json'));
+export const importFile = (path) => import(pathToFileURL(path).href);
+export const importDist = (path) => importFile(join(release, 'dist', path));
+export const node = (...words) => execFileSync(process.execPath, words, { encoding: 'utf8' });
+export const cli = (...words) => node(join(release, 'dist/cli/main.js'), ...words);
+export const writeJson = (name, value) => writeFileSync(join(output, name), `${JSON.stringify(value, null, 2)}\n`);
+export const range = (length) => Array.from({ length }, (_, index) => index);
+export const logger = { log() {}, warn() {}, error() {} };
+
+export async function until(condition) {
+  const deadline = Date.now() + 20_000;
+  while (!(await condition())) {
+    assert(Date.now() < deadline, `timed out waiting for ${condition}`);
+    await setTimeout(10);
+  }
+}
+
+export async function listen(handler) {
+  const server = createServer(async (request, response) => handler(request, await text(request), response));
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+/** Starts the standalone broker. Its data directory is `data` in the returned `cwd`. */
+export async function startBroker(dispatchers, settings = {}) {
+  const cwd = mkdtempSync(join(work, 'broker-'));
+  const broker = { storage: { 'reserve-bytes': 4096 }, segment: { 'max-bytes': 600 } };
+  writeFileSync(
+    join(cwd, 'mmmq.yaml'),
+    JSON.stringify({ server: { port: 0 }, mmmq: { broker, dispatchers, ...settings } }),
+  );
+  const child = spawn(process.execPath, [join(release, 'dist/main.js')], {
+    cwd,
+    env: { MMMQ_CONFIG_FILE: 'mmmq.yaml' },
+  });
+  process.once('exit', () => child.kill('SIGKILL'));
+  let log = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (log += chunk));
+  const url = () => /ready on (http:\/\/[\d.:]+)/.exec(log)?.[1];
+  await until(() => (assert.equal(child.exitCode, null, log), url()));
+  return { cwd, url: url(), log: () => log, kill: () => (child.kill('SIGKILL'), once(child, 'exit')) };
+}
+
+/** The stored messages of each topic, as the release reads them from a copy of the data directory. */
+export async function storedMessages(directory) {
+  const rootDir = mkdtempSync(join(work, 'copy-'));
+  cpSync(directory, rootDir, { recursive: true });
+  const { BrokerModule, TopicQueueService } = await importDist('index.js');
+  const app = await startApplication([BrokerModule.forRoot({ storage: { rootDir } })]);
+  const topics = {};
+  for (const queue of app.get(TopicQueueService).topicQueues()) {
+    const messages = (topics[queue.topic] = []);
+    while (messages.length < queue.count) {
+      const [entry] = await queue.read(messages.length, { maxCount: 1, maxBytes: 1_000_000 });
+      messages.push(entry.payload.toString());
+    }
+  }
+  await app.close();
+  return topics;
+}
+
+export async function startApplication(imports, providers = []) {
+  const { Test } = await importFile(require.resolve('@nestjs/testing'));
+  const module = await Test.createTestingModule({ imports, providers }).setLogger(logger).compile();
+  return module.createNestApplication({ logger }).init();
+}
+
+/** Runs `use` with a new database of the server at DATABASE_URL, and a connection to it. */
+export async function withDatabase(use) {
+  const { Client } = require('pg');
+  const url = new URL(process.env.DATABASE_URL);
+  const server = new Client({ connectionString: url.href });
+  const name = `mmmq_fixture_${process.pid}`;
+  await server.connect();
+  await server.query(`CREATE DATABASE ${name}`);
+  url.pathname = name;
+  const client = new Client({ connectionString: url.href });
+  try {
+    await client.connect();
+    await use(url.href, client);
+  } finally {
+    await client.end();
+    await server.query(`DROP DATABASE ${name} WITH (FORCE)`);
+    await server.end();
+  }
+}
+
+export function writeDump(name, url) {
+  const dump = execFileSync('pg_dump', ['--column-inserts', '--no-owner', url], { encoding: 'utf8' });
+  // Only psql understands the backslash commands.
+  writeFileSync(join(output, name), dump.replace(/^(\\(un)?restrict|-- Dumped) .*\n/gm, ''));
+}
