@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import type { INestApplication } from '@nestjs/common';
 import request from 'supertest';
-import { JobsService } from '../../src/broker/management/index.js';
+import { TasksService } from '../../src/broker/management/index.js';
 import { Dispatcher, Host, TopicPattern, type DispatcherOptions } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { mmmq } from '../support/recording-terminal.js';
@@ -245,7 +245,7 @@ describe('delivery from publish to consumer', () => {
         JSON.parse(output) as { message: { content: { reason: string; message: Record<string, unknown> } } }
       ).message;
       expect(content.reason).toBe('no such customer');
-      await app.get(JobsService).redrive('orders', { all: true });
+      await app.get(TasksService).redrive('orders', { all: true });
       await consumer.until((all) => all.length === 2);
       const [first, second] = consumer.received.map(({ body }) => JSON.parse(body) as object);
       expect(second).toMatchObject({ content: { n: 1 }, key: 'customer-3', headers: { tenant: 'acme' } });

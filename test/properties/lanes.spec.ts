@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, it } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { decodeLaneState, encodeLaneState, headsFit } from '../../src/broker/dispatcher/lanes/lane-state.js';
 import { LaneTable, type Lane } from '../../src/broker/dispatcher/lanes/lane-table.js';
-import { NO_ORDERS } from '../../src/broker/dispatcher/orders.js';
+import { NO_DIRECTIVES } from '../../src/broker/dispatcher/directives.js';
 import { CHECKPOINT_STATE_MAX_BYTES, type Checkpoint } from '../../src/core/index.js';
 import { seededRandom, type Random } from '../crash/seeded-random.js';
 import * as fc from '../support/fast-check.js';
@@ -133,7 +133,7 @@ describe('a dispatcher with lanes', () => {
       for (let turns = below(random, 400); turns > 0; turns -= 1) {
         await setImmediate();
         if (random() < 0.1) scripted.clock.advanceToNext();
-        if (random() < 0.03) scripted.run.follow({ ...NO_ORDERS, isPaused: random() < 0.3 });
+        if (random() < 0.03) scripted.run.follow({ ...NO_DIRECTIVES, isPaused: random() < 0.3 });
         if (random() < 0.05 && log.nextOffset < keys.length)
           await log.append(payloads.slice(log.nextOffset, log.nextOffset + 5));
       }

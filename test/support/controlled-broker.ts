@@ -88,9 +88,9 @@ export class ControlledBroker {
   settled(): Promise<void> {
     return until(() =>
       this.registry.dispatchers.every(({ name, subscriptions, currentRun }) => {
-        const orders = [this.supervisor.records.ordersOf(name), currentRun?.orders];
+        const directives = [this.supervisor.records.directivesOf(name), currentRun?.directives];
         return (
-          orders.every((each) => each?.move === undefined && each?.skips.size === 0) &&
+          directives.every((each) => each?.move === undefined && each?.skips.size === 0) &&
           subscriptions.every(({ state }) => state !== 'draining')
         );
       }),

@@ -1,7 +1,7 @@
 import { afterEach, beforeAll, beforeEach } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import type { DispatcherOptions } from '../../src/broker/dispatcher/index.js';
-import type { Orders } from '../../src/broker/dispatcher/orders.js';
+import type { Directives } from '../../src/broker/dispatcher/directives.js';
 import { MemoryEngine } from './memory-engine.js';
 import { REPLIES, ScriptedDispatcher, type Script } from './scripted-dispatcher.js';
 
@@ -29,15 +29,15 @@ export class LaneFixture {
   }
 
   /** Starts a dispatcher, by default with `order: key`, and does not wait for it to settle. */
-  async launch(options: DispatcherOptions = {}, script?: Script, orders?: Orders): Promise<ScriptedDispatcher> {
+  async launch(options: DispatcherOptions = {}, script?: Script, directives?: Directives): Promise<ScriptedDispatcher> {
     await this.engine.open();
     this.running = new ScriptedDispatcher(this.engine, { order: 'key', ...options }, script);
-    if (orders !== undefined) this.running.run.follow(orders);
+    if (directives !== undefined) this.running.run.follow(directives);
     return this.running;
   }
 
-  async start(options?: DispatcherOptions, script?: Script, orders?: Orders): Promise<ScriptedDispatcher> {
-    const scripted = await this.launch(options, script, orders);
+  async start(options?: DispatcherOptions, script?: Script, directives?: Directives): Promise<ScriptedDispatcher> {
+    const scripted = await this.launch(options, script, directives);
     await scripted.settle();
     return scripted;
   }
@@ -53,8 +53,8 @@ export class LaneFixture {
     return await this.start(options, script);
   }
 
-  async follow(orders: Orders): Promise<void> {
-    this.running?.run.follow(orders);
+  async follow(directives: Directives): Promise<void> {
+    this.running?.run.follow(directives);
     await this.running?.settle();
   }
 

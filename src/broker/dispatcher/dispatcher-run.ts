@@ -13,7 +13,7 @@ import { logger } from './dispatcher.logger.js';
 import type { DispatcherRuntime } from './dispatcher.runtime.js';
 import { LaneWorker } from './lanes/lane-worker.js';
 import { MeteredClient } from './metered-client.js';
-import type { Orders } from './orders.js';
+import type { Directives } from './directives.js';
 import { Pacer } from './pacer.js';
 import { postSafely } from './sender.js';
 import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
@@ -60,13 +60,13 @@ export class DispatcherRun {
     return this.running;
   }
 
-  get orders(): Orders {
-    return this.group.orders;
+  get directives(): Directives {
+    return this.group.directives;
   }
 
   /** False while it is paused, and from the start of its shutdown. */
   get isSending(): boolean {
-    return !this.orders.isPaused && !this.stopping.aborted;
+    return !this.directives.isPaused && !this.stopping.aborted;
   }
 
   get inFlight(): number {
@@ -98,12 +98,12 @@ export class DispatcherRun {
     this.startWorker(topicQueue.topic);
   }
 
-  /** Replaces the orders, and nudges only the workers that they affect. The others keep their backoff. */
-  follow(orders: Orders): void {
-    const previous = this.group.orders;
-    this.group.orders = orders;
-    if (orders.isPaused !== previous.isPaused || orders.move?.id !== previous.move?.id) this.nudge();
-    for (const [topic, offset] of orders.skips)
+  /** Replaces the directives, and nudges only the workers that they affect. The others keep their backoff. */
+  follow(directives: Directives): void {
+    const previous = this.group.directives;
+    this.group.directives = directives;
+    if (directives.isPaused !== previous.isPaused || directives.move?.id !== previous.move?.id) this.nudge();
+    for (const [topic, offset] of directives.skips)
       if (previous.skips.get(topic) !== offset) this.running.get(topic)?.nudge(offset);
     this.group.pacer?.interrupt();
     this.group.activity.wakeWaiters();
@@ -123,7 +123,7 @@ export class DispatcherRun {
 
   /** Waits until no attempt is in flight and every verdict is committed or waiting for a retry, or until a resume. */
   paused(): Promise<void> {
-    return this.group.activity.idle(() => this.orders.isPaused && !this.stopping.aborted);
+    return this.group.activity.idle(() => this.directives.isPaused && !this.stopping.aborted);
   }
 
   async post(request: SideRequest, signal: WaitSignal): Promise<ConsumerReply> {
@@ -134,7 +134,7 @@ export class DispatcherRun {
       await this.pace(Number(request.headers['mmmq-count'] ?? 1), signal);
       if (signal.aborted) return { kind: 'failure', reason: 'cancelled' };
       if (!this.isSending)
-        return { kind: 'failure', reason: `the dispatcher is ${this.orders.isPaused ? 'paused' : 'stopped'}` };
+        return { kind: 'failure', reason: `the dispatcher is ${this.directives.isPaused ? 'paused' : 'stopped'}` };
       const { host, timeoutMs } = this.dispatcher;
       const reply = postSafely(this.client, { ...request, host, timeoutMs, signal: aborting.signal });
       this.sideRequests.add(reply);

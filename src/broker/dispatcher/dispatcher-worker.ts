@@ -3,7 +3,7 @@ import { BatchSender } from './batch.sender.js';
 import { transition, WorkerState } from './dispatcher-worker.state.js';
 import type { WorkerRuntime } from './dispatcher.runtime.js';
 import { MessageSender } from './message.sender.js';
-import { isHalted } from './orders.js';
+import { isHalted } from './directives.js';
 import type { Retry } from './retrier.js';
 import type { Sender } from './sender.js';
 import { ClaimEnded, Stopped, Superseded } from './stopped.js';
@@ -54,8 +54,8 @@ export class DispatcherWorker extends TopicWorker {
     return this.delivery.counters;
   }
 
-  override get hasOrder(): boolean {
-    return super.hasOrder || this.mustSkip;
+  override get hasDirective(): boolean {
+    return super.hasDirective || this.mustSkip;
   }
 
   nudge(): void {
@@ -96,7 +96,7 @@ export class DispatcherWorker extends TopicWorker {
   }
 
   private get mustSkip(): boolean {
-    const { skips } = this.deps.group.orders;
+    const { skips } = this.deps.group.directives;
     return skips.size > 0 && skips.get(this.deps.topicQueue.topic) === this.delivery.nextOffset;
   }
 
@@ -111,8 +111,8 @@ export class DispatcherWorker extends TopicWorker {
           if (!(error instanceof Superseded)) throw error;
         }
       }
-      // There is no await since `nextStep` found nothing to do, so no message or order is missed.
-      const resting = isHalted(this.deps.group.orders) ? WorkerState.PAUSED : WorkerState.IDLE;
+      // There is no await since `nextStep` found nothing to do, so no message or directive is missed.
+      const resting = isHalted(this.deps.group.directives) ? WorkerState.PAUSED : WorkerState.IDLE;
       this.setState(this.isStopping ? WorkerState.STOPPED : resting);
     } catch (error) {
       this.setState(WorkerState.STOPPED);
@@ -128,14 +128,14 @@ export class DispatcherWorker extends TopicWorker {
     const offset = delivery.nextOffset;
     if (this.isStopping) return undefined;
     if (offset === undefined) return delivery.load();
-    if (group.orders.move !== undefined) {
+    if (group.directives.move !== undefined) {
       const target = this.pendingMove;
-      return target === undefined ? undefined : this.move(group.orders.move.id, target);
+      return target === undefined ? undefined : this.move(group.directives.move.id, target);
     }
     if (offset < topicQueue.firstOffset) return delivery.passDeleted(offset);
     if (offset >= topicQueue.nextOffset) return undefined;
     if (this.mustSkip) return delivery.skip(offset);
-    return group.orders.isPaused ? undefined : delivery.attempt(offset);
+    return group.directives.isPaused ? undefined : delivery.attempt(offset);
   }
 
   private async move(id: string, offset: number): Promise<void> {

@@ -170,7 +170,7 @@ export class Dispatcher implements OnApplicationBootstrap {
    * @internal
    */
   get isPaused(): boolean {
-    return this.currentRun?.orders.isPaused ?? false;
+    return this.currentRun?.directives.isPaused ?? false;
   }
 
   /** Whether one of its patterns matches the topic. */

@@ -26,7 +26,7 @@ export { DispatcherRegistry } from './dispatcher.registry.js';
 export { Dispatcher, targetOf, type DispatcherOptions } from './dispatcher.js';
 export { exhaustionOf } from './max-attempts.js';
 export { MAX_RESPONSE_BYTES } from './message.sender.js';
-export type { Orders } from './orders.js';
+export type { Directives } from './directives.js';
 export {
   addCounters,
   newCounters,

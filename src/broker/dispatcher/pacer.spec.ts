@@ -4,7 +4,7 @@ import { MemoryEngine } from '../../../test/support/memory-engine.js';
 import { keyed, REPLIES, ScriptedDispatcher, type Script } from '../../../test/support/scripted-dispatcher.js';
 import { WaitEnd } from '../../common/async/index.js';
 import type { DispatcherOptions } from './dispatcher.js';
-import { NO_ORDERS } from './orders.js';
+import { NO_DIRECTIVES } from './directives.js';
 
 const NOW = 1_700_000_000_000;
 const ackAll: Script = ({ count }) => ({
@@ -58,9 +58,9 @@ describe('the rate limit', () => {
 
   it.each(['topic', 'none'] as const)('delays neither a pause nor a shutdown with order %s', async (order) => {
     await start({ order, rate: { perSecond: 0.001 } }, [three]);
-    scripted.run.follow({ ...NO_ORDERS, isPaused: true });
+    scripted.run.follow({ ...NO_DIRECTIVES, isPaused: true });
     await scripted.run.paused();
-    scripted.run.follow(NO_ORDERS);
+    scripted.run.follow(NO_DIRECTIVES);
     await scripted.settle();
     await scripted.dispatcher.stop();
     expect([times(), scripted.clock.waiting]).toEqual([[0], 0]);

@@ -89,7 +89,7 @@ export class Pacer {
     this.serve();
   }
 
-  /** Cancels all waits, so that the senders look at their orders. */
+  /** Cancels all waits, so that the senders look at their directives. */
   interrupt(): void {
     for (const waiter of this.waiting) waiter.end(false);
     this.serve();

@@ -22,8 +22,8 @@ export interface Retry {
 /** The worker that a {@link Retrier} waits for. */
 export interface RetryingWorker {
   readonly isStopping: boolean;
-  /** Whether an order is waiting, so that the worker must not sleep after a failed attempt. */
-  readonly hasOrder: boolean;
+  /** Whether a directive is waiting, so that the worker must not sleep after a failed attempt. */
+  readonly hasDirective: boolean;
   readonly logPrefix: string;
   /** Whether failures are not logged. */
   readonly isQuiet?: boolean;
@@ -66,11 +66,11 @@ export class Retrier {
   }
 
   /**
-   * Waits after a failed attempt, unless an order arrived during it.
+   * Waits after a failed attempt, unless a directive arrived during it.
    * @throws {Stopped} immediately on shutdown
    */
   afterAttempt(retry: Retry): Promise<void> {
-    if (!this.worker.hasOrder) return this.backOff(retry, 'warn');
+    if (!this.worker.hasDirective) return this.backOff(retry, 'warn');
     this.note(retry);
     return Promise.resolve();
   }

@@ -11,7 +11,7 @@ import type {
 import type { TopicQueue } from '../topic-queue/index.js';
 import { deliveryHeaders } from './delivery-headers.js';
 import type { HeaderFilter } from './header-filter.js';
-import { isHalted } from './orders.js';
+import { isHalted } from './directives.js';
 import type { Pacer } from './pacer.js';
 import { SendCounts } from './send-counts.js';
 import { ClaimEnded, Stopped, Superseded } from './stopped.js';
@@ -32,7 +32,7 @@ export interface SenderDependencies {
   readonly runtime: { readonly clock: Clock };
   /** Aborted when shutdown starts. Nothing is sent after that. */
   readonly stopping: WaitSignal;
-  readonly group: Pick<WorkerGroup, 'aborting' | 'orders' | 'pacer'>;
+  readonly group: Pick<WorkerGroup, 'aborting' | 'directives' | 'pacer'>;
 }
 
 /** A corrupt or void entry, or the first of `filtered` consecutive messages that the filter excludes. */
@@ -133,7 +133,7 @@ export abstract class Sender {
 
   private assertMaySend(): void {
     if (this.deps.stopping.aborted) throw new Stopped();
-    if (isHalted(this.deps.group.orders)) throw new Superseded();
+    if (isHalted(this.deps.group.directives)) throw new Superseded();
   }
 
   private post(

@@ -285,7 +285,7 @@ export class TopicDelivery {
     const { dispatcher, topicQueue, claim, runtime, group } = this.deps;
     const { topic } = topicQueue;
     // A seek must get past a dead letter that cannot be written.
-    if (group.orders.move?.offsets.has(topic) === true) throw new Superseded();
+    if (group.directives.move?.offsets.has(topic) === true) throw new Superseded();
     const entry = await this.sender.read(offset).catch(async (error: unknown) => {
       throw await this.supersededIfTrimmed(error, offset);
     });
@@ -293,7 +293,7 @@ export class TopicDelivery {
     if (!claim.isHeld()) throw new ClaimEnded();
     const message = entry.payload;
     const letter = { ...rejection, dispatcher: dispatcher.name, topic, offset, message };
-    const occasion = claim.log.isShared ? (group.orders.pass ?? '') : undefined;
+    const occasion = claim.log.isShared ? (group.directives.pass ?? '') : undefined;
     const kept = await writeDeadLetter(runtime.topicQueues, letter, occasion);
     logger.error(
       `${this.logPrefix(offset)}, attempt ${rejection.attempts}: ${cause}; dead letter at ` +

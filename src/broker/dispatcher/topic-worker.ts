@@ -1,7 +1,7 @@
 import { WaitEnd } from '../../common/async/index.js';
 import { WorkerState } from './dispatcher-worker.state.js';
 import { logger, logPrefix } from './dispatcher.logger.js';
-import { isHalted } from './orders.js';
+import { isHalted } from './directives.js';
 import { Retrier, type RetryingWorker } from './retrier.js';
 import { Stopped } from './stopped.js';
 import type { Problem, Subscription, WorkerCounters, WorkerStatus } from './subscription.js';
@@ -20,7 +20,7 @@ export type WorkerDependencies = Omit<DeliveryDependencies, 'stopping'>;
  * Delivers one topic to one dispatcher's consumer, for as long as it has the claim. This class starts and ends the
  * work. A subclass has the order of delivery.
  *
- * A new message or order wakes the worker, which runs until the topic is drained and never polls.
+ * A new message or directive wakes the worker, which runs until the topic is drained and never polls.
  */
 export abstract class TopicWorker implements RetryingWorker {
   protected readonly deps: DeliveryDependencies;
@@ -56,13 +56,13 @@ export abstract class TopicWorker implements RetryingWorker {
     return this.stopping.aborted;
   }
 
-  get hasOrder(): boolean {
-    return isHalted(this.deps.group.orders);
+  get hasDirective(): boolean {
+    return isHalted(this.deps.group.directives);
   }
 
   /** The offset that the dispatcher's current move sets for this topic, until the worker has committed it. */
   get pendingMove(): number | undefined {
-    const { move } = this.deps.group.orders;
+    const { move } = this.deps.group.directives;
     return move?.id === this.appliedMoveId ? undefined : move?.offsets.get(this.deps.topicQueue.topic);
   }
 
@@ -104,7 +104,7 @@ export abstract class TopicWorker implements RetryingWorker {
   }
 
   /**
-   * Ends backoffs or a pause, so that the worker looks at its orders and tries again now.
+   * Ends backoffs or a pause, so that the worker looks at its directives and tries again now.
    * @param offset limits it to the backoff of this message
    */
   abstract nudge(offset?: number): void;

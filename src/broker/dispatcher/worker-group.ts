@@ -4,7 +4,7 @@ import type { DispatcherSettings } from '../settings/index.js';
 import { Activity } from './activity.js';
 import { BatchBudget } from './batch-budget.js';
 import type { WaitingBudget } from './lanes/lane-table.js';
-import { NO_ORDERS, type Orders } from './orders.js';
+import { NO_DIRECTIVES, type Directives } from './directives.js';
 import type { Pacer } from './pacer.js';
 import { ResponseExcerpts } from './response-excerpts.js';
 
@@ -31,7 +31,7 @@ export interface WorkerGroup {
   readonly activity: Activity;
   readonly excerpts: ResponseExcerpts;
   /** After a change, the affected workers must be nudged. */
-  orders: Orders;
+  directives: Directives;
   /** Called when a worker has ended because its claim was revoked or fenced. */
   readonly onClaimLost: (topic: string) => void;
 }
@@ -61,7 +61,7 @@ export function newWorkerGroup(
     aborting,
     activity: new Activity(),
     excerpts: new ResponseExcerpts(),
-    orders: NO_ORDERS,
+    directives: NO_DIRECTIVES,
     onClaimLost,
   };
 }

@@ -2,7 +2,7 @@ import { type DynamicModule, Module, type Provider } from '@nestjs/common';
 import { AuditService } from './audit/audit.service.js';
 import { DeadLetterLogs, DeadLettersService } from './dead-letters/index.js';
 import { DispatchersService } from './dispatchers/index.js';
-import { JobsService } from './jobs/index.js';
+import { TasksService } from './tasks/index.js';
 import { NodesService } from './overview/nodes.service.js';
 import { OverviewService } from './overview/overview.service.js';
 import { HoldersService } from './retention/holders.service.js';
@@ -14,7 +14,7 @@ const SERVICES: Provider[] = [
   DispatchersService,
   DeadLetterLogs,
   DeadLettersService,
-  JobsService,
+  TasksService,
   HoldersService,
   TrimLock,
   RetentionService,
@@ -26,7 +26,7 @@ const SERVICES: Provider[] = [
 
 /**
  * The services behind the admin API, the CLI and the console. They always run, because pauses, run-time dispatchers,
- * jobs and retention must work while the admin API is off. Only `BrokerModule` imports this module.
+ * tasks and retention must work while the admin API is off. Only `BrokerModule` imports this module.
  */
 @Module({})
 export class ManagementModule {

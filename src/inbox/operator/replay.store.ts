@@ -8,7 +8,7 @@ export const LEASE_MS = 30_000;
 
 type Lease = Pick<Replay, 'id' | 'lease'>;
 
-/** Replay jobs. The CLI creates them, and an application that consumes the subscription runs them. */
+/** Replay tasks. The CLI creates them, and an application that consumes the subscription runs them. */
 export class ReplayStore {
   constructor(private readonly database: InboxDatabase) {}
 

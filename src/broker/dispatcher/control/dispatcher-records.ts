@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { conflictError, isConflict, type ControlEntry, type ControlStore } from '../../../core/index.js';
 import type { DispatcherDefinition } from '../../settings/index.js';
-import type { Move, Orders } from '../orders.js';
+import type { Move, Directives } from '../directives.js';
 
 /** Keeps a record far below the size limit of a message, even with the longest topic names. */
 const MAX_TOPICS_PER_PART = 1000;
@@ -30,7 +30,7 @@ type Offsets = ReadonlyMap<string, number>;
  * | `skip/<name>/<topic>` | The offset to skip. Deleted once the checkpoint has passed it. |
  * | `retry/<name>` | Each put ends the backoffs on every node. |
  * | `forget/<name>` | Everything about the dispatcher must be deleted. This record goes last. |
- * | `forgotten/checkpoints` | Put on shared logs before any checkpoint is forgotten. See {@link Orders.pass}. |
+ * | `forgotten/checkpoints` | Put on shared logs before any checkpoint is forgotten. See {@link Directives.pass}. |
  *
  * Other nodes write them too. A method that throws CONFLICT has lost a race: check the request again and repeat it.
  */
@@ -86,8 +86,8 @@ export class DispatcherRecords {
     return this.store.get(`forget/${name}`) !== undefined;
   }
 
-  /** @param known the move of the previous orders, which is reused because it may have 100,000 topics */
-  ordersOf(name: string, known?: Move): Orders {
+  /** @param known the move of the previous directives, which is reused because it may have 100,000 topics */
+  directivesOf(name: string, known?: Move): Directives {
     const prefix = `skip/${name}/`;
     const skips = new Map(
       this.store.entries(prefix).map(({ key, value }) => [key.slice(prefix.length), Number(value)]),

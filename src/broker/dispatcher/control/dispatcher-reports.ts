@@ -56,7 +56,7 @@ export class DispatcherReports {
   /** Reports the pause once no attempt is in flight on this node. */
   async confirmPause(run: DispatcherRun, version: number): Promise<void> {
     await run.paused();
-    if (!run.orders.isPaused || (this.pausedAt.get(run) ?? 0) >= version) return;
+    if (!run.directives.isPaused || (this.pausedAt.get(run) ?? 0) >= version) return;
     this.pausedAt.set(run, version);
     this.reports.hurry();
   }
@@ -91,13 +91,13 @@ export class DispatcherReports {
     return views;
   }
 
-  /** A node that gets a claim or a role later reads the orders before it sends, so it has nothing to confirm. */
+  /** A node that gets a claim or a role later reads the directives before it sends, so it has nothing to confirm. */
   private async unconfirmed(name: string, isConfirmed: (report: DispatcherReport) => boolean): Promise<string[]> {
     return (await this.reports.nodes<readonly DispatcherReport[]>(SECTION))
       .filter(({ node, section }) => {
         const report = section?.find((each) => each.name === name);
-        const mayRunJobs = node.roles.length > 0 && report !== undefined;
-        const maySend = mayRunJobs || node.claims.some(({ dispatcher }) => dispatcher === name);
+        const mayRunTasks = node.roles.length > 0 && report !== undefined;
+        const maySend = mayRunTasks || node.claims.some(({ dispatcher }) => dispatcher === name);
         return !node.isSelf && maySend && (report === undefined || !isConfirmed(report));
       })
       .map(({ node }) => node.id);
@@ -105,7 +105,7 @@ export class DispatcherReports {
 
   private reportOf(name: string, run: DispatcherRun, budget: { characters: number }): DispatcherReport {
     const [stuck, ahead]: [[string, WorkerStatus][], [string, WorkerStatus][]] = [[], []];
-    let moved = run.orders.move?.id;
+    let moved = run.directives.move?.id;
     for (const [topic, { status, pendingMove }] of run.workers) {
       if (pendingMove !== undefined) moved = undefined;
       if (status.stuck.length > 0) stuck.push([topic, status]);

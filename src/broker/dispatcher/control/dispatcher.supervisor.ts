@@ -21,7 +21,7 @@ import { DispatcherReports } from './dispatcher-reports.js';
 import { NameLocks } from './name-locks.js';
 import { NodeReports } from './node-reports.js';
 import { NodeWatch } from './node-watch.js';
-import { OrderFinisher } from './order-finisher.js';
+import { DirectiveFinisher } from './directive-finisher.js';
 import { offsetsAt, startPosition } from './positions.js';
 
 /** Other nodes need up to 6 s to stop a dispatcher and release its claims. These tries span about 8 s. */
@@ -47,7 +47,7 @@ interface RunTimeDispatcher {
 export class DispatcherSupervisor {
   readonly records: DispatcherRecords;
   readonly reports: DispatcherReports;
-  private readonly finisher: OrderFinisher;
+  private readonly finisher: DirectiveFinisher;
   private readonly locks = new NameLocks();
   private readonly stopping = new WaitEnd();
   /** From the settings or from code, by lower-case name. */
@@ -67,7 +67,7 @@ export class DispatcherSupervisor {
   ) {
     this.records = new DispatcherRecords(engine.control);
     this.reports = new DispatcherReports(nodeReports, () => this.all);
-    this.finisher = new OrderFinisher(engine, topicQueues, this.records, this.reports, systemClock);
+    this.finisher = new DirectiveFinisher(engine, topicQueues, this.records, this.reports, systemClock);
   }
 
   /** The declared dispatchers, then the run-time ones. */
@@ -88,7 +88,7 @@ export class DispatcherSupervisor {
   /** Call it before the topic queues are announced, so that nothing is delivered before the records are read. */
   async start(declared: readonly Dispatcher[], given: DispatcherRuntime): Promise<void> {
     const { records } = this;
-    const runtime = this.withCurrentOrders(given);
+    const runtime = this.withCurrentDirectives(given);
     for (const dispatcher of declared) dispatcher.attach(runtime, this.secrets);
     this.runtime = runtime;
     this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
@@ -190,13 +190,13 @@ export class DispatcherSupervisor {
    * move's offset once new messages arrive, because nothing is delivered during a move.
    */
   private async limitMove(name: string): Promise<void> {
-    const { move } = this.records.ordersOf(name);
+    const { move } = this.records.directivesOf(name);
     if (move === undefined) return;
     const { topicQueues } = this;
     try {
       await this.engine.refresh();
       // The offsets may not be current for a move that another node has recorded during the refresh.
-      if (this.records.ordersOf(name).move?.id !== move.id) return;
+      if (this.records.directivesOf(name).move?.id !== move.id) return;
       await this.records.correctMove(name, (topic, offset) =>
         Math.min(offset, topicQueues.topicQueue(topic)?.nextOffset ?? 0),
       );
@@ -205,8 +205,8 @@ export class DispatcherSupervisor {
     }
   }
 
-  /** A node that takes over a topic must not send on stale orders, or apply a seek that has already finished. */
-  private withCurrentOrders(runtime: DispatcherRuntime): DispatcherRuntime {
+  /** A node that takes over a topic must not send on stale directives, or apply a seek that has already finished. */
+  private withCurrentDirectives(runtime: DispatcherRuntime): DispatcherRuntime {
     const { topicQueues } = runtime;
     const guarded = (name: string, claim: Claim): Claim => ({
       log: claim.log,
@@ -235,7 +235,7 @@ export class DispatcherSupervisor {
 
   private follow(dispatcher: Dispatcher): void {
     const run = dispatcher.currentRun;
-    run?.follow(this.records.ordersOf(dispatcher.name, run.orders.move));
+    run?.follow(this.records.directivesOf(dispatcher.name, run.directives.move));
     const pauseVersion = this.records.pauseVersionOf(dispatcher.name);
     if (run !== undefined && pauseVersion !== undefined) void this.reports.confirmPause(run, pauseVersion);
     this.finisher.watch(dispatcher);

@@ -2,7 +2,7 @@ import type { WaitSignal } from '../../../common/async/index.js';
 import { errorMessage, isTrimmed, type LogEntry } from '../../../core/index.js';
 import { logPrefix } from '../dispatcher.logger.js';
 import { MessageSender } from '../message.sender.js';
-import { isHalted } from '../orders.js';
+import { isHalted } from '../directives.js';
 import { Retrier, type Retry, type RetryingWorker } from '../retrier.js';
 import type { StuckHead, WorkerCounters } from '../subscription.js';
 import { TopicDelivery, type AsLane, type DeliveryDependencies } from '../topic-delivery.js';
@@ -12,7 +12,7 @@ import type { Lane } from './lane-table.js';
 /** What a delivery needs of its topic's worker. */
 export interface LaneOwner {
   readonly counters: WorkerCounters;
-  /** Ends when the orders change, and on shutdown. */
+  /** Ends when the directives change, and on shutdown. */
   readonly waits: WaitSignal;
   /** Makes the verdict on the lane's head durable. Safe to retry. */
   commitHead(lane: Lane): Promise<void>;
@@ -60,9 +60,9 @@ export class LaneDelivery implements RetryingWorker {
     return this.deps.stopping.aborted;
   }
 
-  get hasOrder(): boolean {
+  get hasDirective(): boolean {
     const { group, topicQueue } = this.deps;
-    return isHalted(group.orders) || group.orders.skips.get(topicQueue.topic) === this.offset;
+    return isHalted(group.directives) || group.directives.skips.get(topicQueue.topic) === this.offset;
   }
 
   get logPrefix(): string {
@@ -85,9 +85,9 @@ export class LaneDelivery implements RetryingWorker {
   }
 
   /**
-   * Sends the message until it is finished, deleted, or an order intervenes. The caller has acquired the first permit.
+   * Sends the message until it is finished, deleted, or a directive intervenes. The caller holds the first permit.
    * @throws {Stopped} on shutdown, or if the claim has ended
-   * @throws {Superseded} if an order arrived during an attempt
+   * @throws {Superseded} if a directive arrived during an attempt
    */
   async run(): Promise<void> {
     this.permit = 'first';
@@ -102,7 +102,7 @@ export class LaneDelivery implements RetryingWorker {
       }
       if (retry === undefined) return;
       await this.retrier.afterAttempt(retry);
-      if (this.hasOrder || !(await this.acquireForResend())) return;
+      if (this.hasDirective || !(await this.acquireForResend())) return;
     }
   }
 
@@ -131,7 +131,7 @@ export class LaneDelivery implements RetryingWorker {
 
   /** A dead letter that cannot be written waits like a resend, so that it does not stop the other keys and topics. */
   private async tryDeadLetter<T>(write: () => Promise<T>): Promise<T> {
-    // An order or a shutdown ends the wait for a permit. The write then goes ahead, as that of a skip does.
+    // A directive or a shutdown ends the wait for a permit. The write then goes ahead, as that of a skip does.
     if (this.permit === undefined && !this.isSkipping) await this.acquireForResend();
     try {
       return await write();

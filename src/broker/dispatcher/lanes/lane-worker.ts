@@ -1,7 +1,7 @@
 import { WaitEnd } from '../../../common/async/index.js';
 import { WorkerState } from '../dispatcher-worker.state.js';
 import { logger } from '../dispatcher.logger.js';
-import { isHalted } from '../orders.js';
+import { isHalted } from '../directives.js';
 import { ClaimEnded, Stopped, Superseded } from '../stopped.js';
 import { newCounters, type Problem, type WorkerStatus } from '../subscription.js';
 import { TopicWorker, type WorkerDependencies } from '../topic-worker.js';
@@ -91,7 +91,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     if (this.working > 0) return WorkerState.DRAINING;
     if (this.isLooping || this.running > 0) return WorkerState.BACKING_OFF;
     if (this.isStopping) return WorkerState.STOPPED;
-    return isHalted(this.deps.group.orders) ? WorkerState.PAUSED : WorkerState.IDLE;
+    return isHalted(this.deps.group.directives) ? WorkerState.PAUSED : WorkerState.IDLE;
   }
 
   protected get nextOffset(): number | undefined {
@@ -121,7 +121,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
 
   /** The offset to skip now. A move comes first. */
   private get skipped(): number | undefined {
-    const { move, skips } = this.deps.group.orders;
+    const { move, skips } = this.deps.group.directives;
     return skips.size === 0 || move !== undefined ? undefined : skips.get(this.deps.topicQueue.topic);
   }
 
@@ -137,7 +137,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     } catch (error) {
       this.unwind(error);
     } finally {
-      // There is no await since `nextStep` found nothing to do, so no message or order is missed.
+      // There is no await since `nextStep` found nothing to do, so no message or directive is missed.
       this.isLooping = false;
       this.addWorking(-1);
     }
@@ -149,19 +149,19 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     const { group } = this.deps;
     if (this.isStopping) return undefined;
     if (table === undefined) return this.load();
-    if (group.orders.move !== undefined) {
+    if (group.directives.move !== undefined) {
       const target = this.pendingMove;
-      return target === undefined || this.running > 0 ? undefined : this.move(group.orders.move.id, target);
+      return target === undefined || this.running > 0 ? undefined : this.move(group.directives.move.id, target);
     }
     this.launchSkipped(table);
-    if (!group.orders.isPaused) this.launchReady(table);
+    if (!group.directives.isPaused) this.launchReady(table);
     if (this.needsRead(table)) return this.read(table);
     return table.hasSilentProgress ? this.commit() : undefined;
   }
 
   /** A paused worker reads only to find a message that it must skip. */
   private needsRead(table: LaneTable): boolean {
-    if (!isHalted(this.deps.group.orders)) return table.hasReady || this.scanner.canRead(table);
+    if (!isHalted(this.deps.group.directives)) return table.hasReady || this.scanner.canRead(table);
     return (this.skipped ?? -1) >= (table.searchFrom ?? table.next) && this.scanner.canRead(table);
   }
 
@@ -190,15 +190,15 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   private async read(table: LaneTable): Promise<void> {
     const { group } = this.deps;
     await this.retrier.forever('reading failed', async () => {
-      // The orders may have changed during a backoff, and a seek must get past a message that cannot be read.
+      // The directives may have changed during a backoff, and a seek must get past a message that cannot be read.
       if (!this.needsRead(table)) return;
       if (!group.permits.hasFree && this.working === 1) this.scanner.reader.clear();
       if ((await group.permits.acquireUpTo(1, { signal: this.waits })) === 0) return;
       let lane: Lane | undefined;
       try {
-        if (this.needsRead(table) && (isHalted(group.orders) || !table.hasReady)) await this.scanner.read(table);
+        if (this.needsRead(table) && (isHalted(group.directives) || !table.hasReady)) await this.scanner.read(table);
         this.launchSkipped(table);
-        if (!isHalted(group.orders)) lane = table.take();
+        if (!isHalted(group.directives)) lane = table.take();
       } finally {
         if (lane === undefined) group.permits.release();
         else this.launch(table, lane, 'send');
@@ -235,7 +235,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   private launchBesideLoop(table: LaneTable): void {
     if (this.isStopping) return;
     this.launchSkipped(table);
-    if (this.retrier.nextTryAt !== undefined && !isHalted(this.deps.group.orders)) this.launchReady(table);
+    if (this.retrier.nextTryAt !== undefined && !isHalted(this.deps.group.directives)) this.launchReady(table);
   }
 
   private async load(): Promise<void> {

@@ -30,7 +30,7 @@ export type Visitor = (offset: number, letter: StoredDeadLetter | undefined) => 
 /** One dispatcher's dead-letter topic and the states of its letters. The topic does not have to exist. */
 export class DeadLetterLog {
   readonly topic: string;
-  /** Held from finding a letter open until its new state is durable, so that two jobs never handle one letter. */
+  /** Held from finding a letter open until its new state is durable, so that two tasks never handle one letter. */
   readonly lock = new Semaphore(1);
   /** The void entries that this node has read. They have no stored state, but they are not open letters. */
   private readonly voids = new Set<number>();

@@ -1,21 +1,21 @@
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
-import { JobsBroker } from '../../../../test/support/jobs-broker.js';
+import { TasksBroker } from '../../../../test/support/tasks-broker.js';
 import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
 import type { DeadLetterQuery } from '../../../admin-api/index.js';
 import { ENGINE, type Engine } from '../../../core/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
 
 const MIB = 1024 * 1024;
-let broker: JobsBroker;
+let broker: TasksBroker;
 
 afterEach(() => broker.close());
 const newDirectory = temporaryDirectories();
 beforeEach(async () => {
-  broker = await JobsBroker.start({ storage: { rootDir: await newDirectory(), reserveBytes: 0 } }, []);
+  broker = await TasksBroker.start({ storage: { rootDir: await newDirectory(), reserveBytes: 0 } }, []);
 });
 
 const queue = (): TopicQueue => broker.topicQueues.topicQueue('dlq.orders') as TopicQueue;
-const discard = (selection: object) => broker.ended(broker.jobs.discard('orders', { ...selection, reason: 'x' }));
+const discard = (selection: object) => broker.ended(broker.tasks.discard('orders', { ...selection, reason: 'x' }));
 
 /** The offsets on each page. */
 async function pages(query: DeadLetterQuery): Promise<number[][]> {
@@ -59,8 +59,8 @@ describe('DeadLettersService', () => {
     expect(await broker.deadLetters.summary('orders')).toMatchObject({ open: 67, isComplete: false });
     expect(await broker.deadLetters.summary('orders')).toMatchObject({ open: 67, isComplete: true });
     // The total starts as an upper bound, because counting stops at the same limit.
-    const job = await broker.jobs.discard('orders', { filter: { reason: 'rare' }, reason: 'x' });
-    expect([job.total, await broker.ended(job)]).toMatchObject([3, { total: 1, delivered: 1 }]);
+    const task = await broker.tasks.discard('orders', { filter: { reason: 'rare' }, reason: 'x' });
+    expect([task.total, await broker.ended(task)]).toMatchObject([3, { total: 1, delivered: 1 }]);
   });
 
   it('summarizes open letters, and reads only what changed', async () => {

@@ -173,7 +173,7 @@ describe('controlling a dispatcher', () => {
       await broker.publish('order.a');
       await until(() => fixture.sent.length === 1);
       const skipping = broker.service.skip('billing', { topic: 'order.a', offset: 0 });
-      await until(() => broker.registry.get('billing')?.currentRun?.orders.skips.size === 1);
+      await until(() => broker.registry.get('billing')?.currentRun?.directives.skips.size === 1);
       gate.open();
       await skipping;
       expect(fixture.deadLetters).toHaveLength(letters);

@@ -27,7 +27,7 @@ import {
   targetOf,
   type Dispatcher,
   type DispatcherRecords,
-  type Orders,
+  type Directives,
 } from '../../dispatcher/index.js';
 import { accessOf, type DispatcherSettings } from '../../settings/index.js';
 import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
@@ -152,7 +152,7 @@ export class DispatchersService implements OnModuleDestroy {
   async skip(name: string, { topic, offset }: SkipRequest): Promise<void> {
     await this.act(name, async () => {
       const { firstOffset, nextOffset } = await this.refreshedQueueOf(this.dispatcherOf(name), topic);
-      if (this.records.ordersOf(name).move !== undefined)
+      if (this.records.directivesOf(name).move !== undefined)
         throw new OperationError(409, `dispatcher ${name} has not finished moving its checkpoints; try again later`);
       const checkpoint = (await this.engine.checkpoints(topic)).find(({ dispatcher }) => dispatcher === name);
       const head = Math.max(checkpoint?.nextOffset ?? 0, firstOffset);
@@ -237,7 +237,11 @@ export class DispatchersService implements OnModuleDestroy {
     }
   }
 
-  private async assertCarriedOut(name: string, action: string, isDone: (orders: Orders) => boolean): Promise<void> {
+  private async assertCarriedOut(
+    name: string,
+    action: string,
+    isDone: (directives: Directives) => boolean,
+  ): Promise<void> {
     if (await this.carriedOut(name, isDone)) return;
     throw new MmmqError(
       ErrorCode.IO,
@@ -246,12 +250,12 @@ export class DispatchersService implements OnModuleDestroy {
     );
   }
 
-  /** Waits outside the lock, so that an order that cannot finish blocks no other action. */
-  private async carriedOut(name: string, isDone: (orders: Orders) => boolean): Promise<boolean> {
+  /** Waits outside the lock, so that a directive that cannot finish blocks no other action. */
+  private async carriedOut(name: string, isDone: (directives: Directives) => boolean): Promise<boolean> {
     const ended = new WaitEnd();
     const end = (): void => ended.end();
     const check = (): boolean =>
-      isDone(this.records.ordersOf(name, this.supervisor.find(name)?.currentRun?.orders.move));
+      isDone(this.records.directivesOf(name, this.supervisor.find(name)?.currentRun?.directives.move));
     const unsubscribe = this.records.onChange((changed) => {
       if (changed === name && check()) end();
     });

@@ -115,7 +115,7 @@ describe('on two nodes', () => {
     expect(outcomes.filter(({ reason }) => reason?.code === ErrorCode.CONFLICT)).toHaveLength(1);
     await seeks[outcomes.findIndex((each) => each.status === 'rejected')]?.();
     await cluster.engines[0].refresh();
-    expect(Object.fromEntries(first.ordersOf('d').move?.offsets ?? [])).toEqual({ a: 1, b: 2 });
+    expect(Object.fromEntries(first.directivesOf('d').move?.offsets ?? [])).toEqual({ a: 1, b: 2 });
   });
 
   it.each(['topic', 'key'] as const)('both show and skip a stuck message, in order by %s', async (order) => {

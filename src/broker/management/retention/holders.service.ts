@@ -4,7 +4,7 @@ import { ENGINE, type Engine } from '../../../core/index.js';
 import { DispatcherRegistry, type Dispatcher } from '../../dispatcher/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
-import { JobsService } from '../jobs/index.js';
+import { TasksService } from '../tasks/index.js';
 
 /** Finds everything that still needs a topic's messages. */
 @Injectable()
@@ -12,7 +12,7 @@ export class HoldersService {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(DispatcherRegistry) private readonly registry: DispatcherRegistry,
-    @Inject(JobsService) private readonly jobs: JobsService,
+    @Inject(TasksService) private readonly tasks: TasksService,
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
   ) {}
 
@@ -23,7 +23,7 @@ export class HoldersService {
   async positions({ topic, firstOffset }: TopicQueue): Promise<readonly TopicPosition[]> {
     const dispatchers = (): readonly Dispatcher[] => this.registry.dispatchers.filter((each) => each.matches(topic));
     const seeks = (): [string, number | undefined][] =>
-      dispatchers().map(({ name, currentRun }) => [name, currentRun?.orders.move?.offsets.get(topic)]);
+      dispatchers().map(({ name, currentRun }) => [name, currentRun?.directives.move?.offsets.get(topic)]);
     // A seek is recorded before the checkpoint moves. It may begin or finish while the checkpoints are read.
     const seeksBefore = seeks();
     const stored = new Map((await this.engine.checkpoints(topic)).map((each) => [each.dispatcher, each.nextOffset]));
@@ -46,7 +46,7 @@ export class HoldersService {
       offset: nextOffset,
     }));
     const { topic } = topicQueue;
-    return [...dispatchers, ...this.jobs.holders(topic), ...this.deadLetters.holders(topic)].sort(
+    return [...dispatchers, ...this.tasks.holders(topic), ...this.deadLetters.holders(topic)].sort(
       (a, b) => a.offset - b.offset,
     );
   }

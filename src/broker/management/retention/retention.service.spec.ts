@@ -14,7 +14,7 @@ import { DispatcherModule } from '../../dispatcher/index.js';
 import { FileTopicLog } from '../../../engines/file/file-topic-log.js';
 import { FILE_SYSTEM } from '../../storage/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
-import { DispatchersService, JobsService, OverviewService, RetentionService, TopicsService } from '../index.js';
+import { DispatchersService, TasksService, OverviewService, RetentionService, TopicsService } from '../index.js';
 
 const HOUR = 3_600_000;
 const newDirectory = temporaryDirectories();
@@ -190,8 +190,8 @@ describe('retention', () => {
     await positionIs(3);
     later(2 * HOUR);
     expect(await firstAfterSweep('dlq.d')).toBe(0);
-    const { id } = await app.get(JobsService).discard('d', { offsets: [0, 2], reason: 'obsolete' });
-    await until(() => app.get(JobsService).get(id).state === 'done');
+    const { id } = await app.get(TasksService).discard('d', { offsets: [0, 2], reason: 'obsolete' });
+    await until(() => app.get(TasksService).get(id).state === 'done');
     expect(await firstAfterSweep('dlq.d')).toBe(1);
   });
 
@@ -200,7 +200,7 @@ describe('retention', () => {
     await start({ policies: [BY_AGE], dispatchers: [{ name: 'd' }] });
     await publish(4);
     await positionIs(4);
-    await app.get(JobsService).replay('d', { topic: 'a', from: 1 });
+    await app.get(TasksService).replay('d', { topic: 'a', from: 1 });
     later(2 * HOUR);
     expect(await firstAfterSweep()).toBe(1);
   });

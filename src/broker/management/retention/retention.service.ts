@@ -59,7 +59,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     this.policies = retention.policies.map((policy) => ({ patterns: policy.patterns.map(TopicPattern.of), policy }));
   }
 
-  /** All dispatchers and jobs are known by now, so the first sweep sees every holder. */
+  /** All dispatchers and tasks are known by now, so the first sweep sees every holder. */
   onApplicationBootstrap(): void {
     if (this.policies.length === 0) return;
     this.role.offer((leadership) => {

@@ -3,7 +3,7 @@ import { DelayService } from '../../delay/index.js';
 import {
   DeadLettersService,
   DispatchersService,
-  JobsService,
+  TasksService,
   AuditService,
   NodesService,
   OverviewService,
@@ -30,7 +30,7 @@ export class AdminServices {
     @Inject(RetentionService) readonly retention: RetentionService,
     @Inject(DispatchersService) readonly dispatchers: DispatchersService,
     @Inject(DeadLettersService) readonly deadLetters: DeadLettersService,
-    @Inject(JobsService) readonly jobs: JobsService,
+    @Inject(TasksService) readonly tasks: TasksService,
     @Inject(SchedulesService) readonly schedules: SchedulesService,
     @Inject(DelayService) readonly delays: DelayService,
     @Inject(AuditService) readonly audit: AuditService,

@@ -6,7 +6,7 @@ import type { JobView } from '../../../admin-api/index.js';
 import type { Field } from './fields.js';
 import { DEAD_LETTER_QUERY, DISCARD, IDEMPOTENCY_KEY, PAGE_QUERY, REDRIVE, REPLAY } from './requests.js';
 
-/** Dead letters, and the jobs that redrive, discard and replay messages. */
+/** Dead letters, and the tasks that redrive, discard and replay messages. The API calls a task a job. */
 @Controller({ path: ADMIN_PATH, version: VERSION_NEUTRAL })
 export class JobsController {
   constructor(
@@ -29,38 +29,38 @@ export class JobsController {
   @Post('dispatchers/:name/redrives')
   redrive(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
     return this.start(response, 'dead-letters.redrive', name, REDRIVE, (request, key) =>
-      this.services.jobs.redrive(name, request, key),
+      this.services.tasks.redrive(name, request, key),
     );
   }
 
   @Post('dispatchers/:name/discards')
   discard(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
     return this.start(response, 'dead-letters.discard', name, DISCARD, (request, key) =>
-      this.services.jobs.discard(name, request, key),
+      this.services.tasks.discard(name, request, key),
     );
   }
 
   @Post('dispatchers/:name/replays')
   replay(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
     return this.start(response, 'dispatcher.replay', name, REPLAY, (request, key) =>
-      this.services.jobs.replay(name, request, key),
+      this.services.tasks.replay(name, request, key),
     );
   }
 
   @Get('jobs')
   list(@Res() response: PlatformResponse): Promise<void> {
-    return this.endpoint.json(response, 'read', (exchange) => this.services.jobs.list(exchange.query(PAGE_QUERY)));
+    return this.endpoint.json(response, 'read', (exchange) => this.services.tasks.list(exchange.query(PAGE_QUERY)));
   }
 
   @Get('jobs/:id')
   get(@Param('id') id: string, @Res() response: PlatformResponse): Promise<void> {
-    return this.endpoint.json(response, 'read', () => this.services.jobs.get(id));
+    return this.endpoint.json(response, 'read', () => this.services.tasks.get(id));
   }
 
   @Delete('jobs/:id')
   cancel(@Param('id') id: string, @Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'operate', (exchange) =>
-      exchange.audited({ act: 'job.cancel', target: id }, () => this.services.jobs.cancel(id)),
+      exchange.audited({ act: 'job.cancel', target: id }, () => this.services.tasks.cancel(id)),
     );
   }
 

@@ -13,26 +13,26 @@ import {
   type Dispatcher,
   type Verdicts,
 } from '../../dispatcher/index.js';
-import type { JobItem, JobMessage } from './job-items.js';
-import type { JobRecord } from './job.record.js';
+import type { TaskItem, TaskMessage } from './task-items.js';
+import type { TaskRecord } from './task.record.js';
 
 const CONTENT_TOO_LARGE = 413;
 
 /**
- * Sends a job's messages in the form that the dispatcher's consumer expects, with the job's mark. A consumer of batches
- * may have no route for single messages, so it gets even one message as a batch.
+ * Sends a task's messages in the form that the dispatcher's consumer expects, with the task's mark. A consumer of
+ * batches may have no route for single messages, so it gets even one message as a batch.
  */
-export class JobSender {
+export class TaskSender {
   /** The number of messages in the last request. */
   lastCount = 1;
   private readonly size: BatchSize;
 
   constructor(
     readonly dispatcher: Dispatcher,
-    private readonly job: Pick<JobRecord, 'id' | 'kind' | 'perSecond'>,
+    private readonly task: Pick<TaskRecord, 'id' | 'kind' | 'perSecond'>,
     private readonly clock: Clock,
   ) {
-    this.size = new BatchSize(job.perSecond === undefined ? (dispatcher.batch?.maxMessages ?? 1) : 1);
+    this.size = new BatchSize(task.perSecond === undefined ? (dispatcher.batch?.maxMessages ?? 1) : 1);
   }
 
   get maxMessages(): number {
@@ -44,12 +44,12 @@ export class JobSender {
    * @param items the first must have a message
    * @param signal cancels the wait for a permit
    */
-  async send(items: readonly JobItem[], attempt: number, signal: WaitSignal): Promise<Verdicts> {
-    const { dispatcher, job, clock } = this;
-    const first = items[0]?.message as JobMessage;
+  async send(items: readonly TaskItem[], attempt: number, signal: WaitSignal): Promise<Verdicts> {
+    const { dispatcher, task, clock } = this;
+    const first = items[0]?.message as TaskMessage;
     const common = {
       ...deliveryHeaders({ dispatcher: dispatcher.name, topic: first.topic, offset: first.offset, attempt }),
-      [`mmmq-${job.kind}`]: job.id,
+      [`mmmq-${task.kind}`]: task.id,
     };
     if (dispatcher.batch === undefined) {
       const { payload: body } = first;
@@ -69,7 +69,7 @@ export class JobSender {
   }
 
   /** The batch protocol needs consecutive offsets of one topic. */
-  private batchOf(items: readonly JobItem[], first: JobMessage, maxBytes: number): { body: Buffer; count: number } {
+  private batchOf(items: readonly TaskItem[], first: TaskMessage, maxBytes: number): { body: Buffer; count: number } {
     const parts: Buffer[] = [];
     let bytes = 1;
     let count = 0;

@@ -5,8 +5,8 @@ export interface Move {
   readonly offsets: ReadonlyMap<string, number>;
 }
 
-/** What operators have asked of a dispatcher. The orders are durable, and each worker follows them for its topic. */
-export interface Orders {
+/** What operators have asked of a dispatcher. It is durable, and each worker follows it for its topic. */
+export interface Directives {
   readonly isPaused: boolean;
   /** Nothing is delivered until a move is finished everywhere. That makes it safe to repeat after a crash. */
   readonly move: Move | undefined;
@@ -16,9 +16,9 @@ export interface Orders {
   readonly pass?: string;
 }
 
-export const NO_ORDERS: Orders = { isPaused: false, move: undefined, skips: new Map() };
+export const NO_DIRECTIVES: Directives = { isPaused: false, move: undefined, skips: new Map() };
 
-/** Whether the orders forbid sending. */
-export function isHalted({ isPaused, move }: Orders): boolean {
+/** Whether the directives forbid sending. */
+export function isHalted({ isPaused, move }: Directives): boolean {
   return isPaused || move !== undefined;
 }

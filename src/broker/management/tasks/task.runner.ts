@@ -7,29 +7,29 @@ import type { DeadLetter } from '../../../message/index.js';
 import { exhaustionOf, writeDeadLetter, type DispatcherRegistry, type Verdicts } from '../../dispatcher/index.js';
 import type { TopicQueueService } from '../../topic-queue/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
-import { readLetters, readMessages, type JobItem, type JobItems, type JobMessage } from './job-items.js';
-import { JobProgress } from './job-progress.js';
-import type { JobRecord } from './job.record.js';
-import { JobSender } from './job.sender.js';
-import type { StoredJob } from './job.store.js';
+import { readLetters, readMessages, type TaskItem, type TaskItems, type TaskMessage } from './task-items.js';
+import { TaskProgress } from './task-progress.js';
+import type { TaskRecord } from './task.record.js';
+import { TaskSender } from './task.sender.js';
+import type { StoredTask } from './task.store.js';
 
-export interface JobRuntime {
+export interface TaskRuntime {
   readonly control: ControlStore;
   readonly topicQueues: Pick<TopicQueueService, 'topicQueue' | 'append'>;
   readonly registry: Pick<DispatcherRegistry, 'get'>;
   readonly clock: Clock;
-  /** Whether this node may still run jobs. */
+  /** Whether this node may still run tasks. */
   readonly isLeader: () => boolean;
 }
 
 /** The most messages that a crash repeats, unless the dispatcher's batches are larger. */
 export const MAX_UNCOMMITTED = 32;
 const DISCARDS_PER_STEP = 2048;
-/** A step starts no send after this time, so that progress shows and other jobs get their turn. */
+/** A step starts no send after this time, so that progress shows and other tasks get their turn. */
 const STEP_MS = 250;
-/** How often a waiting job looks whether its dispatcher was paused, resumed, changed or removed. */
+/** How often a waiting task looks whether its dispatcher was paused, resumed, changed or removed. */
 const POLL_MS = 100;
-/** A shorter wait for the rate does not end the step, and a job may catch up on this much lateness. */
+/** A shorter wait for the rate does not end the step, and a task may catch up on this much lateness. */
 const RATE_SLACK_MS = 20;
 /** How long a cancellation or shutdown waits for a response. */
 const RESPONSE_GRACE_MS = 1_000;
@@ -37,7 +37,7 @@ const RESPONSE_GRACE_MS = 1_000;
 const COMMIT_GRACE_MS = 4_000;
 const STORAGE_BACKOFF: Backoff = { initialMs: 100, maxMs: 10_000 };
 
-/** The failed attempts at the job's first unfinished item. */
+/** The failed attempts at the task's first unfinished item. */
 interface Head {
   readonly offset: number;
   attempts: number;
@@ -46,50 +46,50 @@ interface Head {
 }
 
 /**
- * Runs one job in steps. A step takes the lock, reads a few items, sends them, and commits. All waits for a consumer
+ * Runs one task in steps. A step takes the lock, reads a few items, sends them, and commits. All waits for a consumer
  * are between steps, so a stuck redrive holds no message in memory and does not block a discard.
  *
- * A crash repeats the sends of the uncommitted step. It does not repeat a dead letter: the job commits before it writes
- * one, and after a restart it first looks for a letter of its own that the record does not count.
+ * A crash repeats the sends of the uncommitted step. It does not repeat a dead letter: the task commits before it
+ * writes one, and after a restart it first looks for a letter of its own that the record does not count.
  */
-export class JobRunner {
-  /** Why the job is waiting. */
+export class TaskRunner {
+  /** Why the task is waiting. */
   problem: string | undefined;
   private readonly logger = new SafeLogger(new Logger('Jobs'));
-  private readonly progress: JobProgress;
+  private readonly progress: TaskProgress;
   private readonly lock: Semaphore;
   /** Ended by cancellation or shutdown. Nothing is sent after that. */
   private readonly ending = new WaitEnd();
-  /** Ended when the job no longer waits for the response to its last request. */
+  /** Ended when the task no longer waits for the response to its last request. */
   private readonly abandoning = new WaitEnd();
   private readonly stopping = new WaitEnd();
   private readonly finished = new WaitEnd();
   private readonly failureListeners: ((error: unknown) => void)[] = [];
   private isCancelled = false;
-  private sender: JobSender | undefined;
+  private sender: TaskSender | undefined;
   private head: Head | undefined;
   /** On the monotonic clock. */
   private retryAtMs = 0;
   private rateAtMs: number;
 
   constructor(
-    job: StoredJob,
+    task: StoredTask,
     private readonly log: DeadLetterLog,
-    private readonly runtime: JobRuntime,
+    private readonly runtime: TaskRuntime,
   ) {
-    this.progress = new JobProgress(job, log, runtime.control, runtime.clock);
+    this.progress = new TaskProgress(task, log, runtime.control, runtime.clock);
     // A replay resolves no letters, so it does not have to take turns.
-    this.lock = job.record.kind === 'replay' ? new Semaphore(1) : log.lock;
+    this.lock = task.record.kind === 'replay' ? new Semaphore(1) : log.lock;
     this.rateAtMs = runtime.clock.monotonicMs();
   }
 
-  get record(): JobRecord {
+  get record(): TaskRecord {
     return this.progress.record;
   }
 
   /**
-   * Runs the job until it ends or the broker stops. Call once. Never rejects.
-   * @param isResumed whether an earlier runner had the job. It then queues for the lock synchronously, so all jobs
+   * Runs the task until it ends or the broker stops. Call once. Never rejects.
+   * @param isResumed whether an earlier runner had the task. It then queues for the lock synchronously, so all tasks
    *   that are resumed together recover before any of them sends.
    */
   async run(isResumed: boolean): Promise<void> {
@@ -108,8 +108,8 @@ export class JobRunner {
   }
 
   /**
-   * Resolves when the job has durably ended.
-   * @throws if storage fails; the job sends nothing more, and keeps trying to record that
+   * Resolves when the task has durably ended.
+   * @throws if storage fails; the task sends nothing more, and keeps trying to record that
    */
   cancel(): Promise<void> {
     this.requestCancel();
@@ -125,7 +125,7 @@ export class JobRunner {
     this.isCancelled = true;
   }
 
-  /** Leaves the job running for the next leader. Returns within 5 s even if the consumer or the disk hangs. */
+  /** Leaves the task running for the next leader. Returns within 5 s even if the consumer or the disk hangs. */
   async stop(): Promise<void> {
     this.stopping.end();
     await this.end();
@@ -146,7 +146,7 @@ export class JobRunner {
     await this.commit();
   }
 
-  /** The offset of the item for which the job wrote a dead letter after its last commit. */
+  /** The offset of the item for which the task wrote a dead letter after its last commit. */
   private async findOwnLetter(): Promise<number | undefined> {
     const { id, lettersFrom, cursor } = this.record;
     let found: number | undefined;
@@ -163,7 +163,7 @@ export class JobRunner {
   /** Waits a little, and tells whether a step may start. */
   private async waitUntilReady(): Promise<boolean> {
     const { clock, registry } = this.runtime;
-    // Without this, a job on an engine without I/O would never let other work run.
+    // Without this, a task on an engine without I/O would never let other work run.
     await setImmediate();
     if (!this.runtime.isLeader()) this.ending.end();
     if (this.ending.aborted) return false;
@@ -175,7 +175,7 @@ export class JobRunner {
       return false;
     }
     if (dispatcher !== this.sender?.dispatcher) {
-      this.sender = new JobSender(dispatcher, this.record, clock);
+      this.sender = new TaskSender(dispatcher, this.record, clock);
       this.retryAtMs = 0;
     }
     if (!dispatcher.isPaused) return this.isDue();
@@ -211,7 +211,7 @@ export class JobRunner {
   }
 
   /** Undefined if reading failed. The next step tries again, so that the lock is free meanwhile. */
-  private async read(): Promise<JobItems | undefined> {
+  private async read(): Promise<TaskItems | undefined> {
     const { record, progress } = this;
     const { kind, topic, cursor, end } = record;
     const maxCount = kind === 'discard' ? DISCARDS_PER_STEP : Math.max(MAX_UNCOMMITTED, this.sender?.maxMessages ?? 1);
@@ -232,23 +232,23 @@ export class JobRunner {
   }
 
   /** Only a replay is filtered. A redrive sends the letters that the operator selected. */
-  private withoutFiltered({ items, next }: JobItems): JobItems {
+  private withoutFiltered({ items, next }: TaskItems): TaskItems {
     const filter = this.sender?.dispatcher.headerFilter;
     return { items: items.filter(({ message }) => filter?.excludes(message?.payload) !== true), next };
   }
 
-  private discard(items: readonly JobItem[]): void {
+  private discard(items: readonly TaskItem[]): void {
     this.retryAtMs = 0;
     for (const { offset } of items) this.progress.succeed(offset);
   }
 
   /** Sends items in order, until one has to wait. */
-  private async deliver(items: readonly JobItem[]): Promise<void> {
+  private async deliver(items: readonly TaskItem[]): Promise<void> {
     const { clock } = this.runtime;
-    const sender = this.sender as JobSender;
+    const sender = this.sender as TaskSender;
     const deadlineMs = clock.monotonicMs() + STEP_MS;
     for (let index = 0; index < items.length && clock.monotonicMs() < deadlineMs;) {
-      const { offset, message } = items[index] as JobItem;
+      const { offset, message } = items[index] as TaskItem;
       if (message === undefined) {
         this.logger.error(`${this.logPrefix}: the entry at offset ${offset} is unreadable and was not sent`);
         this.progress.fail(offset);
@@ -264,12 +264,12 @@ export class JobRunner {
       for (const acknowledged of items.slice(index, index + verdicts.acks)) this.progress.succeed(acknowledged.offset);
       index += verdicts.acks;
       if (verdicts.other === undefined) continue;
-      if (!(await this.handleRefusal(items[index] as JobItem, verdicts, sender))) return;
+      if (!(await this.handleRefusal(items[index] as TaskItem, verdicts, sender))) return;
       index += 1;
     }
   }
 
-  /** Tells whether the job may send now, and if so counts the send against its rate. */
+  /** Tells whether the task may send now, and if so counts the send against its rate. */
   private async takeTurn(): Promise<boolean> {
     const { clock } = this.runtime;
     const { perSecond } = this.record;
@@ -283,7 +283,7 @@ export class JobRunner {
   }
 
   /** @returns true if the item is finished, false if it is sent again after a wait */
-  private async handleRefusal(item: JobItem, { other, answer }: Verdicts, sender: JobSender): Promise<boolean> {
+  private async handleRefusal(item: TaskItem, { other, answer }: Verdicts, sender: TaskSender): Promise<boolean> {
     const { dispatcher } = sender;
     const { backoff, maxResends, maxAttempts } = dispatcher;
     const head = this.headAt(item.offset);
@@ -316,15 +316,15 @@ export class JobRunner {
     return true;
   }
 
-  private async giveUp(item: JobItem, rejection: Pick<DeadLetter, 'attempts' | 'reason' | 'answer'>): Promise<void> {
-    const { topic, offset, payload: message } = item.message as JobMessage;
+  private async giveUp(item: TaskItem, rejection: Pick<DeadLetter, 'attempts' | 'reason' | 'answer'>): Promise<void> {
+    const { topic, offset, payload: message } = item.message as TaskMessage;
     // As in live delivery, a rejected dead letter gets no dead letter of its own.
     if (isDeadLetterTopic(topic)) return this.progress.fail(item.offset);
-    // The commit also fails if another node has taken over the job, which then writes the letter.
+    // The commit also fails if another node has taken over the task, which then writes the letter.
     if (this.progress.hasChanged || !this.runtime.isLeader()) await this.commit();
-    const { id: job, kind, dispatcher, createdAt } = this.record;
+    const { id, kind, dispatcher, createdAt } = this.record;
     const redriveOf = kind === 'redrive' ? item.offset : undefined;
-    const letter = { ...rejection, dispatcher, topic, offset, job, redriveOf, message };
+    const letter = { ...rejection, dispatcher, topic, offset, job: id, redriveOf, message };
     const { topicQueues } = this.runtime;
     const occasion = topicQueues.topicQueue(this.record.topic)?.isShared === true ? `${createdAt}` : undefined;
     await this.retry('cannot write the dead letter', async (isRetry) => {
@@ -335,13 +335,13 @@ export class JobRunner {
   }
 
   private async finish(state: 'done' | 'cancelled'): Promise<void> {
-    // Without the lock: the letters are already resolved, and another job may hold it for a whole timeout.
+    // Without the lock: the letters are already resolved, and another task may hold it for a whole timeout.
     await this.commit(state);
     const { delivered, failed, total } = this.record;
     this.logger.log(`${this.logPrefix}: ${state}, ${delivered} of ${total} succeeded and ${failed} failed`);
   }
 
-  private commit(state?: JobRecord['state']): Promise<void> {
+  private commit(state?: TaskRecord['state']): Promise<void> {
     return this.retry('cannot save the progress', () => this.progress.commit(state));
   }
 

@@ -32,35 +32,36 @@ import { TopicQueueService } from '../../topic-queue/index.js';
 import { check, checkedPage, DeadLetterLogs, DeadLettersService } from '../dead-letters/index.js';
 import { TrimLock } from '../retention/trim-lock.js';
 import { Role } from '../role.js';
-import { JobLeader } from './job.leader.js';
-import { checkedRate, checkedReason, checkedReplay, checkedSelection, planLetters, planReplay } from './job-plans.js';
-import { applyResolved } from './job-progress.js';
-import { viewOf, type JobPlan, type JobRecord } from './job.record.js';
-import { JobStore } from './job.store.js';
+import { TaskLeader } from './task.leader.js';
+import { checkedRate, checkedReason, checkedReplay, checkedSelection, planLetters, planReplay } from './task-plans.js';
+import { applyResolved } from './task-progress.js';
+import { viewOf, type TaskPlan, type TaskRecord } from './task.record.js';
+import { TaskStore } from './task.store.js';
 
-export const MAX_RUNNING_JOBS = 100;
-/** How long a cancellation waits for the node that runs the job. It is longer than a takeover. */
+export const MAX_RUNNING_TASKS = 100;
+/** How long a cancellation waits for the node that runs the task. It is longer than a takeover. */
 const CANCEL_WITHIN_MS = 40_000;
-/** The name of the role, and of the section of the leader's report that has the problems of its jobs by id. */
-const JOBS = 'jobs';
+/** The name of the role, and of the section of the leader's report that has the problems of its tasks by id. */
+const ROLE = 'jobs';
 const MAX_KEY_LENGTH = 255;
 
 /**
- * Redrives, discards and replays. A job is durable before its request is answered, and continues after a restart.
- * Any node makes, shows and cancels jobs, and the node with the role `jobs` runs them.
+ * Redrives, discards and replays. A task is durable before its request is answered, and continues after a restart.
+ * Any node makes, shows and cancels tasks, and the node with the role `jobs` runs them. Users know a task as a job,
+ * so routes, stored names and messages use that word.
  *
- * Methods that make a job throw `OperationError`: 400 for an invalid request, 404 for an unknown dispatcher or topic,
- * 409 if too many jobs are running, and 422 if the idempotency key was used for a different request.
+ * Methods that make a task throw `OperationError`: 400 for an invalid request, 404 for an unknown dispatcher or topic,
+ * 409 if too many tasks are running, and 422 if the idempotency key was used for a different request.
  */
 @Injectable()
-export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
+export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new SafeLogger(new Logger('Jobs'));
-  private readonly store: JobStore;
+  private readonly store: TaskStore;
   private readonly role: Role;
-  /** Jobs are made one at a time, so that the limit holds and each gets its own sequence number. */
+  /** Tasks are made one at a time, so that the limit holds and each gets its own sequence number. */
   private readonly creating = new Semaphore(1);
   private readonly stopping = new WaitEnd();
-  private leader: JobLeader | undefined;
+  private leader: TaskLeader | undefined;
 
   /** @internal */
   constructor(
@@ -72,13 +73,13 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
     @Inject(NodeReports) private readonly reports: NodeReports,
     @Inject(TrimLock) private readonly trimLock: TrimLock,
   ) {
-    this.role = new Role(engine, JOBS, this.logger);
-    this.store = new JobStore(
+    this.role = new Role(engine, ROLE, this.logger);
+    this.store = new TaskStore(
       engine.control,
       (record) => applyResolved(record, logs.of(record.dispatcher)),
       (error) => this.logger.error(`cannot follow a job (${errorMessage(error)})`),
     );
-    reports.add(JOBS, () => this.ownProblems());
+    reports.add(ROLE, () => this.ownProblems());
   }
 
   /** @internal overridden in tests */
@@ -113,7 +114,7 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
   async replay(dispatcher: string, request: ReplayRequest, idempotencyKey?: string): Promise<JobView> {
     const replay = checkedReplay(request);
     const { topic, perSecond } = replay;
-    const plan = async (): Promise<JobPlan> => {
+    const plan = async (): Promise<TaskPlan> => {
       const isMatch = this.dispatcher(dispatcher).matches(topic);
       const queue = this.topicQueues.topicQueue(topic);
       if (queue === undefined) throw new OperationError(404, `there is no topic ${topic}`, 'topic');
@@ -128,7 +129,7 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
   list(query: PageQuery = {}): Page<JobView> {
     const { limit, cursor = Number.POSITIVE_INFINITY } = checkedPage(query);
     const rest = this.store.all.filter(({ sequence }) => sequence < cursor).toSorted((a, b) => b.sequence - a.sequence);
-    // Two nodes can give one number to two jobs. They stay on one page, or the cursor would skip one.
+    // Two nodes can give one number to two tasks. They stay on one page, or the cursor would skip one.
     const last = rest[limit - 1]?.sequence ?? 0;
     const page = rest.filter(({ sequence }) => sequence >= last);
     return { items: page.map(({ id }) => this.get(id)), next: rest.length > page.length ? `${last}` : null };
@@ -139,17 +140,17 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
     const record = this.store.get(id)?.record;
     if (record === undefined) throw new OperationError(404, `there is no job ${JSON.stringify(id)}`);
     if (record.state !== 'running') return viewOf(record);
-    return viewOf(record, (this.ownProblems() ?? this.reports.latest<Record<string, string>>(JOBS))?.[id]);
+    return viewOf(record, (this.ownProblems() ?? this.reports.latest<Record<string, string>>(ROLE))?.[id]);
   }
 
   /**
-   * Ends a job, and keeps what it has done. A job that has already ended is returned unchanged.
+   * Ends a task, and keeps what it has done. A task that has already ended is returned unchanged.
    * @throws {OperationError} 404
    * @throws {MmmqError} IO if the cancellation is recorded but not finished in time
    */
   async cancel(id: string): Promise<JobView> {
     const isRunning = (): boolean => this.get(id).state === 'running';
-    // Before the bootstrap no job runs, and the caller may be what the bootstrap waits for.
+    // Before the bootstrap no task runs, and the caller may be what the bootstrap waits for.
     this.offerToLead();
     if (isRunning()) await this.leader?.runners.get(id)?.cancel();
     if (isRunning() && !this.stopping.aborted) await this.cancelElsewhere(id);
@@ -165,10 +166,10 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
       .map(({ id, cursor }) => ({ kind: 'job', name: id, offset: cursor }));
   }
 
-  /** Loads the jobs and brings the letter states up to date, before dispatchers or retention run. */
+  /** Loads the tasks and brings the letter states up to date, before dispatchers or retention run. */
   async onModuleInit(): Promise<void> {
     this.store.open();
-    // Usually this writes nothing. If it fails, the next commit of a job writes it.
+    // Usually this writes nothing. If it fails, the next commit of a task writes it.
     await Promise.all(this.logs.withStates().map((log) => log.saveStates())).catch((error: unknown) =>
       this.logger.warn(`cannot save the states of dead letters (${errorMessage(error)})`),
     );
@@ -193,11 +194,11 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
     const { engine, store, logs, topicQueues, registry, clock } = this;
     const runtime = { control: engine.control, topicQueues, registry, clock };
     void this.leader?.stop();
-    this.leader = new JobLeader(leadership, { engine, store, logs, runtime });
+    this.leader = new TaskLeader(leadership, { engine, store, logs, runtime });
     this.leader.start();
   }
 
-  /** Undefined unless this node runs jobs. */
+  /** Undefined unless this node runs tasks. */
   private ownProblems(): Record<string, string | undefined> | undefined {
     const runners = [...(this.leader?.runners ?? [])];
     return runners.length === 0 ? undefined : Object.fromEntries(runners.map(([id, { problem }]) => [id, problem]));
@@ -218,18 +219,18 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
   }
 
   private async create(
-    kind: JobRecord['kind'],
+    kind: TaskRecord['kind'],
     dispatcher: string,
     request: unknown,
     key: string | undefined,
-    plan: () => Promise<JobPlan>,
+    plan: () => Promise<TaskPlan>,
   ): Promise<JobView> {
     const isKey = key === undefined || (key.length >= 1 && key.length <= MAX_KEY_LENGTH);
     check(isKey, 'Idempotency-Key', `must have 1 to ${MAX_KEY_LENGTH} characters`);
     const idempotency = key === undefined ? undefined : { key: hash(key), request: hash([kind, dispatcher, request]) };
     // Requests with one key compete for one id, on whichever nodes they arrive.
     const id = (idempotency ? Buffer.from(idempotency.key, 'base64url') : randomBytes(8)).toString('hex', 0, 8);
-    const repeated = (earlier: JobRecord | undefined): JobView => {
+    const repeated = (earlier: TaskRecord | undefined): JobView => {
       if (earlier === undefined || earlier.idempotency?.request === idempotency?.request)
         return this.get(earlier?.id ?? id);
       const message = `this Idempotency-Key was used for a different request, in job ${earlier.id}`;
@@ -239,9 +240,9 @@ export class JobsService implements OnModuleInit, OnApplicationBootstrap, OnModu
       const { all, running } = this.store;
       const earlier = idempotency && all.find((record) => record.idempotency?.key === idempotency.key);
       if (earlier !== undefined) return repeated(earlier);
-      if (running.length >= MAX_RUNNING_JOBS)
-        throw new OperationError(409, `${MAX_RUNNING_JOBS} jobs are running; wait for one to end, or cancel one`);
-      const record: JobRecord = {
+      if (running.length >= MAX_RUNNING_TASKS)
+        throw new OperationError(409, `${MAX_RUNNING_TASKS} jobs are running; wait for one to end, or cancel one`);
+      const record: TaskRecord = {
         ...(await plan()),
         id,
         sequence: Math.max(0, ...all.map(({ sequence }) => sequence)) + 1,

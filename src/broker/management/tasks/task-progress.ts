@@ -1,19 +1,19 @@
 import type { Clock } from '../../../common/async/index.js';
 import type { ControlStore } from '../../../core/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
-import { JOBS_PREFIX, type JobRecord } from './job.record.js';
-import type { StoredJob } from './job.store.js';
+import { TASKS_PREFIX, type TaskRecord } from './task.record.js';
+import type { StoredTask } from './task.store.js';
 
 /**
- * A job's cursor and counts, and their durable record.
+ * A task's cursor and counts, and their durable record.
  *
  * The record is the write-ahead log of the letter states. One put moves the cursor and names the letters that it
  * resolves, so a crash cannot separate the two. The states are saved before the next put replaces those names, and
  * every node applies the names of each record that it reads.
  */
-export class JobProgress {
+export class TaskProgress {
   /** The last durable record. */
-  record: JobRecord;
+  record: TaskRecord;
   private version: number;
   /** The first unfinished offset, which may be ahead of the record. */
   cursor: number;
@@ -22,7 +22,7 @@ export class JobProgress {
   private resolved: [from: number, to: number][] = [];
 
   constructor(
-    { record, version }: StoredJob,
+    { record, version }: StoredTask,
     private readonly log: DeadLetterLog,
     private readonly control: ControlStore,
     private readonly clock: Clock,
@@ -58,14 +58,14 @@ export class JobProgress {
    * It can be retried. If it resolves letters, the caller must hold the log's lock.
    * @throws {MmmqError} CONFLICT, which is final, if the stored record is no longer the one that this class knows
    */
-  async commit(state: JobRecord['state'] = 'running'): Promise<void> {
+  async commit(state: TaskRecord['state'] = 'running'): Promise<void> {
     const { record, cursor, log } = this;
     if (record.kind !== 'replay') await log.saveStates();
     const delivered = record.delivered + this.delivered;
     const failed = record.failed + this.failed;
     const offsets = state === 'running' ? record.offsets?.filter((offset) => offset >= cursor) : undefined;
     const left = state === 'done' ? 0 : this.countLeft();
-    const next: JobRecord = {
+    const next: TaskRecord = {
       ...record,
       state,
       cursor,
@@ -77,7 +77,7 @@ export class JobProgress {
       lettersFrom: log.nextOffset,
       resolved: this.resolved,
     };
-    this.version = await this.control.put(`${JOBS_PREFIX}${record.id}`, next, { ifVersion: this.version });
+    this.version = await this.control.put(`${TASKS_PREFIX}${record.id}`, next, { ifVersion: this.version });
     this.record = next;
     this.delivered = 0;
     this.failed = 0;
@@ -104,6 +104,6 @@ export class JobProgress {
   }
 }
 
-export function applyResolved({ kind, resolved }: JobRecord, log: DeadLetterLog): void {
+export function applyResolved({ kind, resolved }: TaskRecord, log: DeadLetterLog): void {
   log.states.set(kind === 'discard' ? 'discarded' : 'redriven', resolved);
 }

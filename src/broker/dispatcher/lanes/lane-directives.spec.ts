@@ -3,14 +3,20 @@ import { describe, expect, it } from '@jest/globals';
 import { Gate } from '../../../../test/support/gate.js';
 import { failing, LaneFixture } from '../../../../test/support/lane-fixture.js';
 import { keyed, REPLIES, type Script } from '../../../../test/support/scripted-dispatcher.js';
-import { NO_ORDERS, type Orders } from '../orders.js';
+import { NO_DIRECTIVES, type Directives } from '../directives.js';
 
-const PAUSED: Orders = { ...NO_ORDERS, isPaused: true };
-const skipping = (offset: number, orders = NO_ORDERS): Orders => ({ ...orders, skips: new Map([['t', offset]]) });
-const seeking = (offset: number): Orders => ({ ...PAUSED, move: { id: 'seek', offsets: new Map([['t', offset]]) } });
+const PAUSED: Directives = { ...NO_DIRECTIVES, isPaused: true };
+const skipping = (offset: number, directives = NO_DIRECTIVES): Directives => ({
+  ...directives,
+  skips: new Map([['t', offset]]),
+});
+const seeking = (offset: number): Directives => ({
+  ...PAUSED,
+  move: { id: 'seek', offsets: new Map([['t', offset]]) },
+});
 const failsBad = failing('bad');
 
-describe('orders for lanes during a failure', () => {
+describe('directives for lanes during a failure', () => {
   const fixture = new LaneFixture();
 
   it('waits for the attempt in flight at a pause, after it lost a claim during a backoff', async () => {
@@ -54,15 +60,15 @@ describe('orders for lanes during a failure', () => {
     expect(scripted.deadLetters).toMatchObject([{ offset: 2 }]);
   });
 
-  it.each([NO_ORDERS, PAUSED])(
+  it.each([NO_DIRECTIVES, PAUSED])(
     'skips a message that waits behind a deleted one (paused: $isPaused)',
-    async (orders) => {
+    async (directives) => {
       fixture.engine.withTopic('t', keyed(['bad', 'bad', 'bad']));
       const scripted = await fixture.start({}, failsBad);
-      await fixture.follow(orders);
+      await fixture.follow(directives);
       await fixture.log.trim(2);
       expect(scripted.run.workers.get('t')?.hasFinished(2)).toBe(false);
-      await fixture.follow(skipping(2, orders));
+      await fixture.follow(skipping(2, directives));
       expect([scripted.deadLetters, scripted.run.counters.lostToRetention]).toMatchObject([[{ offset: 2 }], 2]);
     },
   );

@@ -9,7 +9,7 @@ import {
   type ConsumerRequest,
 } from '../../src/core/index.js';
 import { messageOf } from '../../src/message/index.js';
-import { JobsBroker } from '../support/jobs-broker.js';
+import { TasksBroker } from '../support/tasks-broker.js';
 import { until } from '../support/until.js';
 import { crashImages } from './crash-images.js';
 import type { DiskState } from './disk-state.js';
@@ -19,7 +19,7 @@ import { SimulatedDisk } from './simulated-disk.js';
 /*
  * Runs a redrive, a discard and a replay in a whole broker on a simulated disk. At every call that changes the disk,
  * the broker is killed, or the power fails and leaves some of the images from `crashImages`. The next broker starts
- * while the consumer is down, so that the test sees what survived. Then the consumer returns and the jobs must finish.
+ * while the consumer is down, so that the test sees what survived. Then the consumer returns and the tasks must finish.
  */
 
 /** `MMMQ_CRASH_SEED` sets the seed. `MMMQ_CRASH_ALL=1` tests every image instead of a sample. */
@@ -31,7 +31,7 @@ const REDRIVEN = [0, 1, 2, 3, 4, 5];
 const DISCARDED = [6, 7];
 const LETTERS = 9;
 const REPLAYED = 3;
-/** Original offsets that the consumer refuses in every job. */
+/** Original offsets that the consumer refuses in every task. */
 const REFUSED = new Set([1, 4, 5]);
 /** Its first attempt fails, which ends a step of the redrive. */
 const FLAKY = 3;
@@ -64,50 +64,50 @@ interface CrashPoint {
   readonly shown: readonly JobView[];
 }
 
-function startOn(disk: SimulatedDisk, client: ModelConsumer): Promise<JobsBroker> {
+function startOn(disk: SimulatedDisk, client: ModelConsumer): Promise<TasksBroker> {
   const options = { client, backoff: { initialMs: 1, maxMs: 1 } };
   const dispatcher = new Dispatcher('orders', Host.of('http://127.0.0.1:1'), [TopicPattern.of('order.**')], options);
   // Small segments, so that the control log also rolls.
   const settings = { storage: { rootDir: '/data', reserveBytes: 0 }, segment: { maxBytes: 4096 } };
-  return JobsBroker.start(settings, [dispatcher], disk);
+  return TasksBroker.start(settings, [dispatcher], disk);
 }
 
-/** With the idempotency keys, a second call makes only the jobs that the crash lost. */
-function runJobs(broker: JobsBroker): Promise<readonly JobView[]> {
-  const { jobs } = broker;
+/** With the idempotency keys, a second call makes only the tasks that the crash lost. */
+function runTasks(broker: TasksBroker): Promise<readonly JobView[]> {
+  const { tasks } = broker;
   return Promise.all([
-    broker.ended(jobs.redrive('orders', { offsets: REDRIVEN }, 'a')),
-    broker.ended(jobs.discard('orders', { offsets: DISCARDED, reason: 'obsolete' }, 'b')),
-    broker.ended(jobs.replay('orders', { topic: 'order.created' }, 'c')),
+    broker.ended(tasks.redrive('orders', { offsets: REDRIVEN }, 'a')),
+    broker.ended(tasks.discard('orders', { offsets: DISCARDED, reason: 'obsolete' }, 'b')),
+    broker.ended(tasks.replay('orders', { topic: 'order.created' }, 'c')),
   ]);
 }
 
-async function checkSurvivors(broker: JobsBroker, { acknowledged, shown }: CrashPoint): Promise<void> {
-  const jobs = (): readonly JobView[] => broker.jobs.list().items;
-  await until(() => jobs().every(({ state, problem }) => state !== 'running' || problem !== undefined));
+async function checkSurvivors(broker: TasksBroker, { acknowledged, shown }: CrashPoint): Promise<void> {
+  const tasks = (): readonly JobView[] => broker.tasks.list().items;
+  await until(() => tasks().every(({ state, problem }) => state !== 'running' || problem !== undefined));
   const letters = await broker.letters();
   const replaced = letters.map(({ letter }) => letter?.redriveOf);
   const resolved = (state: string): number[] => letters.flatMap((view) => (view.state === state ? [view.offset] : []));
-  const progress = (job: JobView | undefined): number => (job?.delivered ?? 0) + (job?.failed ?? 0);
+  const progress = (task: JobView | undefined): number => (task?.delivered ?? 0) + (task?.failed ?? 0);
 
   const lost = resolved('redriven').filter(
     (offset) => !acknowledged.includes(`redrive ${offset}`) && !replaced.includes(offset),
   );
   expect({ lost }).toEqual({ lost: [] });
   expect({ redriven: resolved('redriven').length, discarded: resolved('discarded').length }).toEqual({
-    redriven: progress(jobs().find(({ kind }) => kind === 'redrive')),
-    discarded: progress(jobs().find(({ kind }) => kind === 'discard')),
+    redriven: progress(tasks().find(({ kind }) => kind === 'redrive')),
+    discarded: progress(tasks().find(({ kind }) => kind === 'discard')),
   });
-  for (const job of shown) expect(progress(broker.jobs.get(job.id))).toBeGreaterThanOrEqual(progress(job));
+  for (const task of shown) expect(progress(broker.tasks.get(task.id))).toBeGreaterThanOrEqual(progress(task));
 }
 
-async function checkFinish(broker: JobsBroker, consumer: ModelConsumer): Promise<void> {
-  expect(await runJobs(broker)).toMatchObject([
+async function checkFinish(broker: TasksBroker, consumer: ModelConsumer): Promise<void> {
+  expect(await runTasks(broker)).toMatchObject([
     { state: 'done', total: 6, delivered: 3, failed: 3 },
     { state: 'done', total: 2, delivered: 2, failed: 0 },
     { state: 'done', total: 3, delivered: 2, failed: 1 },
   ]);
-  expect(broker.jobs.list().items).toHaveLength(3);
+  expect(broker.tasks.list().items).toHaveLength(3);
   const letters = await broker.letters();
   expect(letters.map(({ state }) => state.charAt(0)).join('')).toBe('rrrrrrddooooo');
   const written = letters.slice(LETTERS).map(({ letter }) => `${letter?.redriveOf ?? 'replay'}`);
@@ -119,7 +119,7 @@ async function checkFinish(broker: JobsBroker, consumer: ModelConsumer): Promise
     'replay 0',
     'replay 2',
   ]);
-  // No commit of this workload covers more than one ACK, so a crash repeats at most one of each job.
+  // No commit of this workload covers more than one ACK, so a crash repeats at most one of each task.
   expect(consumer.acknowledged.length).toBeLessThanOrEqual(7);
 }
 
@@ -142,7 +142,7 @@ async function recordCrashPoints(): Promise<ReadonlyMap<string, CrashPoint>> {
   const broker = await startOn(disk, consumer);
   const points = new Map<string, CrashPoint>();
   const record = (at: string): unknown =>
-    points.set(at, { state: disk.state, acknowledged: [...consumer.acknowledged], shown: broker.jobs.list().items });
+    points.set(at, { state: disk.state, acknowledged: [...consumer.acknowledged], shown: broker.tasks.list().items });
   try {
     await broker.addLetters(LETTERS);
     await broker.topicQueues.appendAll(
@@ -179,7 +179,7 @@ describe('redrive, discard and replay', () => {
           });
         }
       }
-      process.stdout.write(`jobs: seed ${SEED}, ${images} crash images checked at ${points.size} steps\n`);
+      process.stdout.write(`tasks: seed ${SEED}, ${images} crash images checked at ${points.size} steps\n`);
       expect(images).toBeGreaterThan(100);
     },
     LIMIT_MS,

@@ -8,13 +8,13 @@ import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
 import { LetterStates } from '../dead-letters/letter-states.js';
 import { HoldersService } from '../retention/holders.service.js';
-import { JobsService } from './jobs.service.js';
+import { TasksService } from './tasks.service.js';
 
 const cluster = new MemoryCluster();
 const isRedrive = ({ headers }: ReceivedMessage): boolean => 'mmmq-redrive' in headers;
 const redriven = (): number[] => cluster.consumer.received.filter(isRedrive).map(({ offset }) => offset);
 
-/** Both nodes, and four dead letters. The first node runs the jobs. */
+/** Both nodes, and four dead letters. The first node runs the tasks. */
 async function withLetters(): Promise<[MemoryNode, MemoryNode]> {
   const nodes = await cluster.startBoth({ billing: { maxResends: 0 } });
   cluster.respond = nack;
@@ -53,18 +53,18 @@ describe('a void entry in a dead-letter topic', () => {
     expect((await b.get('dispatchers/billing/dead-letters')).items).toMatchObject([{ offset: 1 }, { offset: 3 }]);
   });
 
-  it('does not hold retention, and is not part of a job', async () => {
+  it('does not hold retention, and is not part of a task', async () => {
     const [a, b] = await withVoids();
     const holders = (): Promise<unknown> =>
       b.app.get(HoldersService).holders(b.app.get(TopicQueueService).topicQueue('dlq.billing') as TopicQueue);
     expect(await holders()).toEqual([{ kind: 'dead-letter', name: 'billing', offset: 1 }]);
-    const { id } = await b.app.get(JobsService).discard('billing', { all: true, reason: 'x' });
+    const { id } = await b.app.get(TasksService).discard('billing', { all: true, reason: 'x' });
     expect(await ended(a, id)).toMatchObject({ state: 'done', total: 2, delivered: 2 });
     expect(await holders()).toEqual([]);
   });
 });
 
-describe('a job on two nodes', () => {
+describe('a task on two nodes', () => {
   it('is made on one, runs once on the other, and shows on both', async () => {
     const [a, b] = await withLetters();
     expect(await states(b)).toEqual(['open', 'open', 'open', 'open']);
@@ -99,7 +99,7 @@ describe('a job on two nodes', () => {
   it('is made once if both get a request with one idempotency key', async () => {
     const nodes = await withLetters();
     for (const { engine } of nodes) engine.control.lag();
-    // Neither node sees the other's job before it stores its own.
+    // Neither node sees the other's task before it stores its own.
     const release: (() => void)[] = [];
     nodes[0].engine.faults.append = async (topic) => {
       if (topic === '@control' && release.length === 0) await new Promise<void>((resolve) => release.push(resolve));

@@ -10,9 +10,9 @@ import {
   MAX_SCAN_BYTES,
   type DeadLetterLog,
 } from '../dead-letters/index.js';
-import type { JobPlan } from './job.record.js';
+import type { TaskPlan } from './task.record.js';
 
-/** Every write of the job's record repeats the offsets that are left. */
+/** Every write of the task's record repeats the offsets that are left. */
 const MAX_OFFSETS = 1000;
 const MAX_REASON_LENGTH = 1000;
 
@@ -68,7 +68,7 @@ function checkedPosition(position: ReplayRequest['from'], field: string): Replay
   return { time: position.time };
 }
 
-export async function planLetters(log: DeadLetterLog, { offsets, filter }: DeadLetterSelection): Promise<JobPlan> {
+export async function planLetters(log: DeadLetterLog, { offsets, filter }: DeadLetterSelection): Promise<TaskPlan> {
   await log.findVoids();
   const { topic, nextOffset: end } = log;
   if (offsets !== undefined) {
@@ -91,7 +91,7 @@ export async function planLetters(log: DeadLetterLog, { offsets, filter }: DeadL
   return { topic, cursor: first ?? countedTo, end, total: count + log.countOpen(countedTo, end), filter, countedTo };
 }
 
-export async function planReplay(queue: TopicQueue, { from, to }: ReplayRequest): Promise<JobPlan> {
+export async function planReplay(queue: TopicQueue, { from, to }: ReplayRequest): Promise<TaskPlan> {
   const { topic } = queue;
   const cursor = typeof from === 'object' ? await queue.offsetAt(from.time) : (from ?? queue.firstOffset);
   const end = typeof to === 'object' ? await queue.offsetAt(to.time) : (to ?? queue.nextOffset);

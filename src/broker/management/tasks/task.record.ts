@@ -1,11 +1,11 @@
 import type { DeadLetterFilter, JobView } from '../../../admin-api/index.js';
 import type { OffsetRange } from '../dead-letters/index.js';
 
-export const JOBS_PREFIX = 'job/';
+export const TASKS_PREFIX = 'job/';
 
-/** What a request asks for, fixed when its job is made. */
-export interface JobPlan {
-  /** The topic that the job reads: the dead-letter topic, or the replayed one. */
+/** What a request asks for, fixed when its task is made. */
+export interface TaskPlan {
+  /** The topic that the task reads: the dead-letter topic, or the replayed one. */
   readonly topic: string;
   /** The first offset that is not finished. */
   readonly cursor: number;
@@ -22,18 +22,18 @@ export interface JobPlan {
 }
 
 /** The value of `job/<id>` in the control store. */
-export interface JobRecord extends JobPlan, Omit<JobView, 'problem'> {
-  /** Rises with each new job. */
+export interface TaskRecord extends TaskPlan, Omit<JobView, 'problem'> {
+  /** Rises with each new task. */
   readonly sequence: number;
   /** Hashes of the `Idempotency-Key` and of the request. */
   readonly idempotency?: { readonly key: string; readonly request: string } | undefined;
-  /** A dead letter that the job wrote after this record is at this offset or later. */
+  /** A dead letter that the task wrote after this record is at this offset or later. */
   readonly lettersFrom: number;
   /** The letters that this record's progress resolved. Their states may not have been saved yet. */
   readonly resolved: readonly OffsetRange[];
 }
 
-export function viewOf(record: JobRecord, problem?: string): JobView {
+export function viewOf(record: TaskRecord, problem?: string): JobView {
   const { id, kind, dispatcher, topic, state, total, delivered, failed, createdAt, endedAt, reason } = record;
   return { id, kind, dispatcher, topic, state, total, delivered, failed, createdAt, endedAt, reason, problem };
 }

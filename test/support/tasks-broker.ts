@@ -1,7 +1,7 @@
 import { Test, type TestingModule } from '@nestjs/testing';
 import type { DeadLetterView, JobView } from '../../src/admin-api/index.js';
 import { BrokerModule } from '../../src/broker/broker.module.js';
-import { DeadLettersService, JobsService } from '../../src/broker/management/index.js';
+import { DeadLettersService, TasksService } from '../../src/broker/management/index.js';
 import type { BrokerOptions } from '../../src/broker/settings/index.js';
 import { FILE_SYSTEM } from '../../src/broker/storage/storage.module.js';
 import { TopicQueueService } from '../../src/broker/topic-queue/index.js';
@@ -12,14 +12,14 @@ import { deadLetterOf, type DeadLetter } from '../../src/message/index.js';
 import { SILENT } from './broker-application.js';
 import { until } from './until.js';
 
-/** An embedded broker without an HTTP server, for tests of dead letters and jobs. Its dispatcher is `orders`. */
-export class JobsBroker {
-  readonly jobs: JobsService;
+/** An embedded broker without an HTTP server, for tests of dead letters and tasks. Its dispatcher is `orders`. */
+export class TasksBroker {
+  readonly tasks: TasksService;
   readonly deadLetters: DeadLettersService;
   readonly topicQueues: TopicQueueService;
 
   private constructor(readonly module: TestingModule) {
-    this.jobs = module.get(JobsService);
+    this.tasks = module.get(TasksService);
     this.deadLetters = module.get(DeadLettersService);
     this.topicQueues = module.get(TopicQueueService);
   }
@@ -28,14 +28,14 @@ export class JobsBroker {
     options: BrokerOptions,
     dispatchers: readonly Dispatcher[],
     fileSystem?: FileSystem,
-  ): Promise<JobsBroker> {
+  ): Promise<TasksBroker> {
     const builder = Test.createTestingModule({
       imports: [BrokerModule.forRoot(options)],
       providers: dispatchers.map((dispatcher) => ({ provide: dispatcher.name, useValue: dispatcher })),
     });
     builder.overrideProvider(AllowedHosts).useValue(new AllowedHosts(['127.0.0.1']));
     if (fileSystem !== undefined) builder.overrideProvider(FILE_SYSTEM).useValue(fileSystem);
-    return new JobsBroker(await (await builder.setLogger(SILENT).compile()).init());
+    return new TasksBroker(await (await builder.setLogger(SILENT).compile()).init());
   }
 
   /** Stores dead letters. The original offset of each is its index. */
@@ -64,10 +64,10 @@ export class JobsBroker {
     return (await this.letters()).map(({ state }) => state);
   }
 
-  async ended(job: JobView | Promise<JobView>): Promise<JobView> {
-    const { id } = await job;
-    await until(() => this.jobs.get(id).state !== 'running');
-    return this.jobs.get(id);
+  async ended(task: JobView | Promise<JobView>): Promise<JobView> {
+    const { id } = await task;
+    await until(() => this.tasks.get(id).state !== 'running');
+    return this.tasks.get(id);
   }
 
   close(): Promise<void> {

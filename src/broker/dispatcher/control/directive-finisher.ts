@@ -17,7 +17,7 @@ interface Target {
  * Deletes the record of a move or a skip once the checkpoints show that it has been carried out. It polls them, because
  * the workers may run on other nodes. It runs only while such a record exists.
  */
-export class OrderFinisher {
+export class DirectiveFinisher {
   private readonly stopping = new WaitEnd();
   private readonly watching = new Set<Dispatcher>();
 
@@ -29,7 +29,7 @@ export class OrderFinisher {
     private readonly clock: Clock,
   ) {}
 
-  /** Call it after the dispatcher's orders have changed. */
+  /** Call it after the dispatcher's directives have changed. */
   watch(dispatcher: Dispatcher): void {
     if (this.watching.has(dispatcher)) return;
     this.watching.add(dispatcher);
@@ -42,7 +42,7 @@ export class OrderFinisher {
 
   private hasWork({ currentRun }: Dispatcher): boolean {
     if (currentRun === undefined || this.stopping.aborted) return false;
-    return currentRun.orders.move !== undefined || currentRun.orders.skips.size > 0;
+    return currentRun.directives.move !== undefined || currentRun.directives.skips.size > 0;
   }
 
   private async poll(dispatcher: Dispatcher): Promise<void> {
@@ -65,7 +65,7 @@ export class OrderFinisher {
   private async finish(dispatcher: Dispatcher): Promise<void> {
     const { name, currentRun: run } = dispatcher;
     if (run === undefined) return;
-    const { move, skips } = run.orders;
+    const { move, skips } = run.directives;
     const targets = this.targetsOf(dispatcher, move?.offsets ?? new Map());
     // The checkpoints alone prove too little: an attempt may be in flight, or a killed process may not have synced.
     const isApplied =

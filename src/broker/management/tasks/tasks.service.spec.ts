@@ -2,7 +2,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { copyFixture, readFixture, type Topics } from '../../../../test/compatibility/fixture.js';
-import { JobsBroker } from '../../../../test/support/jobs-broker.js';
+import { TasksBroker } from '../../../../test/support/tasks-broker.js';
 import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
 import {
   ack,
@@ -19,8 +19,8 @@ import { ENGINE, ErrorCode, MmmqError, TopicPattern, type Engine } from '../../.
 import { messageOf } from '../../../message/index.js';
 import { Dispatcher, type DispatcherOptions } from '../../dispatcher/index.js';
 import { DispatchersService } from '../dispatchers/index.js';
-import { MAX_FINISHED_JOBS } from './job.store.js';
-import { MAX_RUNNING_JOBS } from './jobs.service.js';
+import { MAX_FINISHED_TASKS } from './task.store.js';
+import { MAX_RUNNING_TASKS } from './tasks.service.js';
 
 const ALL = { all: true } as const;
 const REJECT = '{"acknowledgement":"NACK","retry":false,"reason":"still no"}';
@@ -28,9 +28,9 @@ const reject: TestAnswer = (_message, response) => answer(response, 200, REJECT)
 
 let rootDir: string;
 let consumer: TestConsumer;
-let broker: JobsBroker;
+let broker: TasksBroker;
 let isRunning = false;
-/** The response to a job's requests. Live deliveries get an ACK. */
+/** The response to a task's requests. Live deliveries get an ACK. */
 let respond: TestAnswer;
 
 afterEach(async () => {
@@ -72,7 +72,7 @@ async function stop(): Promise<void> {
 /** Starts the broker, or restarts it. */
 async function start(defined = [dispatcherOf()]): Promise<void> {
   await stop();
-  broker = await JobsBroker.start({ storage: { rootDir, reserveBytes: 0 } }, defined);
+  broker = await TasksBroker.start({ storage: { rootDir, reserveBytes: 0 } }, defined);
   isRunning = true;
 }
 
@@ -83,7 +83,7 @@ async function publish(count: number): Promise<void> {
 }
 
 async function untilStuck({ id }: { readonly id: string }, offset: number): Promise<void> {
-  await until(() => broker.jobs.get(id).problem?.includes(`offset ${offset}, attempt`) === true);
+  await until(() => broker.tasks.get(id).problem?.includes(`offset ${offset}, attempt`) === true);
 }
 
 describe('a redrive', () => {
@@ -91,16 +91,20 @@ describe('a redrive', () => {
     const { topics } = readFixture<{ topics: Topics }>('data-directory.json');
     await copyFixture('data-directory', rootDir);
     await start([dispatcherOf('billing'), dispatcherOf('other')]);
-    const job = await broker.ended(broker.jobs.redrive('billing', ALL));
+    const task = await broker.ended(broker.tasks.redrive('billing', ALL));
 
-    expect(job).toMatchObject({ kind: 'redrive', topic: 'dlq.billing', state: 'done', total: 2, delivered: 2 });
+    expect(task).toMatchObject({ kind: 'redrive', topic: 'dlq.billing', state: 'done', total: 2, delivered: 2 });
     expect(sent()).toMatchObject(
       [1, 4].map((offset) => ({
         topic: 'order.created',
         offset,
         attempt: 1,
         body: topics['order.created']?.[offset],
-        headers: { 'mmmq-dispatcher': 'billing', 'mmmq-redrive': job.id, 'mmmq-message-id': `order.created-${offset}` },
+        headers: {
+          'mmmq-dispatcher': 'billing',
+          'mmmq-redrive': task.id,
+          'mmmq-message-id': `order.created-${offset}`,
+        },
       })),
     );
     expect(broker.topicQueues.topicQueue('order.created')?.nextOffset).toBe(topics['order.created']?.length);
@@ -111,14 +115,14 @@ describe('a redrive', () => {
     await start([dispatcherOf('orders', { maxResends: 2 })]);
     await broker.addLetters(4);
     respond = (message, response) => ([ack, reject, nack, ack][message.offset] as TestAnswer)(message, response);
-    const job = await broker.ended(broker.jobs.redrive('orders', ALL));
+    const task = await broker.ended(broker.tasks.redrive('orders', ALL));
 
-    expect(job).toMatchObject({ state: 'done', total: 4, delivered: 2, failed: 2 });
+    expect(task).toMatchObject({ state: 'done', total: 4, delivered: 2, failed: 2 });
     expect(sentOffsets()).toEqual([0, 1, 2, 2, 2, 3]);
     await start();
     expect(await broker.states()).toEqual(['redriven', 'redriven', 'redriven', 'redriven', 'open', 'open']);
     expect((await broker.letters()).slice(4).map(({ letter }) => letter)).toMatchObject([
-      { offset: 1, redriveOf: 1, job: job.id, attempts: 1, reason: 'still no', answer: { status: 200, body: REJECT } },
+      { offset: 1, redriveOf: 1, job: task.id, attempts: 1, reason: 'still no', answer: { status: 200, body: REJECT } },
       { offset: 2, redriveOf: 2, attempts: 3, reason: 'NACK after 2 resends' },
     ]);
   });
@@ -126,11 +130,11 @@ describe('a redrive', () => {
   it('selects open letters by offsets or by a filter', async () => {
     await start();
     await broker.addLetters(600, (index) => ({ reason: index % 200 === 7 ? 'rare' : 'usual' }));
-    await broker.ended(broker.jobs.redrive('orders', { offsets: [500, 7, 3, 3] }));
-    const job = await broker.jobs.redrive('orders', { filter: { reason: 'rare', topic: 'order.created' } });
-    expect(job.total).toBe(2);
-    await broker.ended(job);
-    expect(await broker.ended(broker.jobs.redrive('orders', { offsets: [3] }))).toMatchObject({ total: 0 });
+    await broker.ended(broker.tasks.redrive('orders', { offsets: [500, 7, 3, 3] }));
+    const task = await broker.tasks.redrive('orders', { filter: { reason: 'rare', topic: 'order.created' } });
+    expect(task.total).toBe(2);
+    await broker.ended(task);
+    expect(await broker.ended(broker.tasks.redrive('orders', { offsets: [3] }))).toMatchObject({ total: 0 });
     expect(sentOffsets()).toEqual([3, 7, 500, 207, 407]);
   });
 
@@ -138,33 +142,33 @@ describe('a redrive', () => {
     await start();
     await broker.addLetters(3);
     respond = at(1, status(503));
-    const job = await broker.jobs.redrive('orders', ALL);
+    const task = await broker.tasks.redrive('orders', ALL);
     await until(() => sent().some(({ attempt }) => attempt === 3));
-    expect(broker.jobs.get(job.id)).toMatchObject({ delivered: 1, problem: expect.stringContaining('(status 503)') });
+    expect(broker.tasks.get(task.id)).toMatchObject({ delivered: 1, problem: expect.stringContaining('(status 503)') });
 
     await start();
     expect(await broker.states()).toEqual(['redriven', 'open', 'open']);
     respond = ack;
-    expect(await broker.ended(job)).toMatchObject({ state: 'done', delivered: 3, failed: 0, problem: undefined });
+    expect(await broker.ended(task)).toMatchObject({ state: 'done', delivered: 3, failed: 0, problem: undefined });
     expect(sentOffsets().filter((offset) => offset !== 1)).toEqual([0, 2]);
   });
 
-  it('never sends a letter that another job has sent', async () => {
+  it('never sends a letter that another task has sent', async () => {
     await start();
     await broker.addLetters(100);
-    const jobs = await Promise.all([1, 2, 3].map(() => broker.ended(broker.jobs.redrive('orders', ALL))));
+    const tasks = await Promise.all([1, 2, 3].map(() => broker.ended(broker.tasks.redrive('orders', ALL))));
     expect(sentOffsets()).toEqual(Array.from({ length: 100 }, (_, offset) => offset));
-    expect(jobs.reduce((sum, { total }) => sum + total, 0)).toBe(100);
+    expect(tasks.reduce((sum, { total }) => sum + total, 0)).toBe(100);
   });
 
   it('continues when the letter that blocks it is discarded', async () => {
     await start();
     await broker.addLetters(3);
     respond = at(1, status(500));
-    const job = await broker.jobs.redrive('orders', ALL);
-    await untilStuck(job, 1);
-    await broker.ended(broker.jobs.discard('orders', { offsets: [1], reason: 'poison' }));
-    expect(await broker.ended(job)).toMatchObject({ state: 'done', total: 2, delivered: 2 });
+    const task = await broker.tasks.redrive('orders', ALL);
+    await untilStuck(task, 1);
+    await broker.ended(broker.tasks.discard('orders', { offsets: [1], reason: 'poison' }));
+    expect(await broker.ended(task)).toMatchObject({ state: 'done', total: 2, delivered: 2 });
     expect(await broker.states()).toEqual(['redriven', 'discarded', 'redriven']);
   });
 
@@ -179,14 +183,14 @@ describe('a redrive', () => {
     await writeFile(segment, (await readFile(segment, 'latin1')).replace('DAMAGE', 'damage'), 'latin1');
     await start();
 
-    expect(await broker.ended(broker.jobs.redrive('orders', ALL))).toMatchObject({ delivered: 2, failed: 2 });
+    expect(await broker.ended(broker.tasks.redrive('orders', ALL))).toMatchObject({ delivered: 2, failed: 2 });
     expect(sentOffsets()).toEqual([0, 3]);
     expect((await broker.letters())[1]).toEqual({ offset: 1, state: 'open', letter: null });
     expect((await broker.deadLetters.summary('orders')).reasons).toContainEqual({
       reason: '(unreadable entry)',
       count: 1,
     });
-    await broker.ended(broker.jobs.discard('orders', { all: true, reason: 'unreadable' }));
+    await broker.ended(broker.tasks.discard('orders', { all: true, reason: 'unreadable' }));
     expect(await broker.states()).toEqual(['redriven', 'discarded', 'discarded', 'redriven']);
   });
 
@@ -199,7 +203,7 @@ describe('a redrive', () => {
       await append(message);
       throw new MmmqError(ErrorCode.APPEND_FAILED, 'outcome unknown');
     });
-    await broker.ended(broker.jobs.redrive('orders', ALL));
+    await broker.ended(broker.tasks.redrive('orders', ALL));
     expect(await broker.states()).toEqual(['redriven', 'open']);
   });
 
@@ -212,7 +216,7 @@ describe('a redrive', () => {
       );
       answer(response, 200, `[${verdicts.join()}]`);
     };
-    expect(await broker.ended(broker.jobs.redrive('orders', ALL))).toMatchObject({ delivered: 5, failed: 1 });
+    expect(await broker.ended(broker.tasks.redrive('orders', ALL))).toMatchObject({ delivered: 5, failed: 1 });
     expect(sent().map(({ url, offset, body }) => [url, offset, (JSON.parse(body) as unknown[]).length])).toEqual([
       ['/messages/batch', 0, 3],
       ['/messages/batch', 2, 3],
@@ -225,12 +229,12 @@ describe('a redrive', () => {
     await start();
     await broker.addLetters(2);
     respond = at(1, status(500));
-    const job = await broker.jobs.redrive('orders', ALL);
-    await untilStuck(job, 1);
+    const task = await broker.tasks.redrive('orders', ALL);
+    await untilStuck(task, 1);
     await start([]);
-    expect(await broker.ended(job)).toMatchObject({ state: 'cancelled', total: 2, delivered: 1 });
-    await expect(broker.jobs.redrive('orders', ALL)).rejects.toMatchObject({ status: 404 });
-    const discard = await broker.ended(broker.jobs.discard('orders', { all: true, reason: 'retired' }));
+    expect(await broker.ended(task)).toMatchObject({ state: 'cancelled', total: 2, delivered: 1 });
+    await expect(broker.tasks.redrive('orders', ALL)).rejects.toMatchObject({ status: 404 });
+    const discard = await broker.ended(broker.tasks.discard('orders', { all: true, reason: 'retired' }));
     expect(discard).toMatchObject({ delivered: 1, reason: 'retired' });
     expect(await broker.states()).toEqual(['redriven', 'discarded']);
   });
@@ -239,13 +243,13 @@ describe('a redrive', () => {
     await start();
     await broker.addLetters(3);
     await dispatchers().pause('orders');
-    const job = await broker.jobs.redrive('orders', ALL);
+    const task = await broker.tasks.redrive('orders', ALL);
     await start();
-    await until(() => broker.jobs.get(job.id).problem === 'the dispatcher is paused');
-    await broker.ended(broker.jobs.discard('orders', { offsets: [1], reason: 'x' }));
+    await until(() => broker.tasks.get(task.id).problem === 'the dispatcher is paused');
+    await broker.ended(broker.tasks.discard('orders', { offsets: [1], reason: 'x' }));
     expect(sent()).toEqual([]);
     await dispatchers().resume('orders');
-    expect(await broker.ended(job)).toMatchObject({ state: 'done', delivered: 2 });
+    expect(await broker.ended(task)).toMatchObject({ state: 'done', delivered: 2 });
   });
 
   it('follows a run-time dispatcher through a restart and a change, and ends with its removal', async () => {
@@ -256,24 +260,24 @@ describe('a redrive', () => {
     await broker.addLetters(2);
     respond = (message, response) =>
       (message.url === '/new/messages' && message.offset === 0 ? ack : status(500))(message, response);
-    const job = await broker.jobs.redrive('orders', ALL);
+    const task = await broker.tasks.redrive('orders', ALL);
     await start([]);
-    await untilStuck(job, 0);
+    await untilStuck(task, 0);
     await put('/new');
-    await untilStuck(job, 1);
+    await untilStuck(task, 1);
     await dispatchers().remove('orders');
-    expect(await broker.ended(job)).toMatchObject({ state: 'cancelled', delivered: 1 });
+    expect(await broker.ended(task)).toMatchObject({ state: 'cancelled', delivered: 1 });
   });
 
   it('keeps to perSecond, and a cancellation ends the wait for good', async () => {
     await start();
     await broker.addLetters(3);
-    const job = await broker.jobs.redrive('orders', { all: true, perSecond: 0.001 });
-    await until(() => broker.jobs.get(job.id).delivered > 0);
-    const cancelled = await broker.jobs.cancel(job.id);
+    const task = await broker.tasks.redrive('orders', { all: true, perSecond: 0.001 });
+    await until(() => broker.tasks.get(task.id).delivered > 0);
+    const cancelled = await broker.tasks.cancel(task.id);
     expect(cancelled).toMatchObject({ state: 'cancelled', total: 3, delivered: 1, endedAt: expect.any(Number) });
     await start();
-    expect(await broker.jobs.cancel(job.id)).toEqual(cancelled);
+    expect(await broker.tasks.cancel(task.id)).toEqual(cancelled);
     expect(sentOffsets()).toEqual([0]);
   });
 
@@ -281,9 +285,9 @@ describe('a redrive', () => {
     await start([dispatcherOf('orders', { timeoutMs: 600_000 })]);
     await broker.addLetters(2);
     respond = at(1, silence);
-    const job = await broker.jobs.redrive('orders', ALL);
+    const task = await broker.tasks.redrive('orders', ALL);
     await until(() => sent().length === 2);
-    expect(await broker.jobs.cancel(job.id)).toMatchObject({ state: 'cancelled', delivered: 1 });
+    expect(await broker.tasks.cancel(task.id)).toMatchObject({ state: 'cancelled', delivered: 1 });
     expect(await broker.states()).toEqual(['redriven', 'open']);
   });
 
@@ -292,15 +296,15 @@ describe('a redrive', () => {
     await broker.addLetters(2);
     let hangUp = (): unknown => undefined;
     respond = at(1, (_message, response) => (hangUp = () => response.destroy()));
-    const job = await broker.jobs.redrive('orders', ALL);
+    const task = await broker.tasks.redrive('orders', ALL);
     await until(() => sent().length === 2);
-    await broker.jobs.onModuleDestroy();
-    expect(broker.jobs.get(job.id)).toMatchObject({ state: 'running', delivered: 1 });
+    await broker.tasks.onModuleDestroy();
+    expect(broker.tasks.get(task.id)).toMatchObject({ state: 'running', delivered: 1 });
     // The dispatcher would wait five more seconds for the request.
     hangUp();
     respond = ack;
     await start();
-    expect(await broker.ended(job)).toMatchObject({ state: 'done', delivered: 2 });
+    expect(await broker.ended(task)).toMatchObject({ state: 'done', delivered: 2 });
     expect(sentOffsets()).toEqual([0, 1, 1]);
   });
 });
@@ -310,16 +314,16 @@ describe('a replay', () => {
     await start();
     await publish(5);
     respond = at(2, reject);
-    const job = await broker.jobs.replay('orders', { topic: 'order.created', from: 1 });
+    const task = await broker.tasks.replay('orders', { topic: 'order.created', from: 1 });
     await publish(1);
 
-    expect(await broker.ended(job)).toMatchObject({ state: 'done', total: 4, delivered: 3, failed: 1 });
+    expect(await broker.ended(task)).toMatchObject({ state: 'done', total: 4, delivered: 3, failed: 1 });
     expect(sent().map(({ offset, headers }) => [offset, headers['mmmq-replay']])).toEqual(
-      [1, 2, 3, 4].map((offset) => [offset, job.id]),
+      [1, 2, 3, 4].map((offset) => [offset, task.id]),
     );
     await until(() => consumer.received.length === 10);
     expect(await broker.letters()).toMatchObject([
-      { state: 'open', letter: { offset: 2, job: job.id, redriveOf: undefined } },
+      { state: 'open', letter: { offset: 2, job: task.id, redriveOf: undefined } },
     ]);
   });
 
@@ -327,7 +331,7 @@ describe('a replay', () => {
     await start();
     await publish(3);
     const replay = (from: number, to: number) =>
-      broker.ended(broker.jobs.replay('orders', { topic: 'order.created', from: { time: from }, to: { time: to } }));
+      broker.ended(broker.tasks.replay('orders', { topic: 'order.created', from: { time: from }, to: { time: to } }));
     expect(await replay(0, Date.now() + 60_000)).toMatchObject({ delivered: 3 });
     expect(await replay(0, 1)).toMatchObject({ total: 0 });
   });
@@ -336,32 +340,32 @@ describe('a replay', () => {
     await start();
     await publish(4);
     respond = at(1, status(500));
-    const job = await broker.jobs.replay('orders', { topic: 'order.created' });
-    await until(() => broker.jobs.get(job.id).delivered === 1);
-    expect(broker.jobs.holders('order.created')).toEqual([{ kind: 'job', name: job.id, offset: 1 }]);
+    const task = await broker.tasks.replay('orders', { topic: 'order.created' });
+    await until(() => broker.tasks.get(task.id).delivered === 1);
+    expect(broker.tasks.holders('order.created')).toEqual([{ kind: 'job', name: task.id, offset: 1 }]);
 
     await broker.topicQueues.topicQueue('order.created')?.trim(4);
-    expect(await broker.ended(job)).toMatchObject({ state: 'done', total: 4, delivered: 1, failed: 3 });
-    expect(broker.jobs.holders('order.created')).toEqual([]);
-    await expect(broker.jobs.replay('orders', { topic: 'order.created', from: 3 })).rejects.toMatchObject({
+    expect(await broker.ended(task)).toMatchObject({ state: 'done', total: 4, delivered: 1, failed: 3 });
+    expect(broker.tasks.holders('order.created')).toEqual([]);
+    await expect(broker.tasks.replay('orders', { topic: 'order.created', from: 3 })).rejects.toMatchObject({
       status: 410,
       field: 'from',
     });
   });
 });
 
-describe('jobs', () => {
+describe('tasks', () => {
   it('are made once per idempotency key, also concurrently and after a restart', async () => {
     await start();
     await broker.addLetters(2);
-    const redrive = (offsets: number[]) => broker.jobs.redrive('orders', { offsets }, 'key');
+    const redrive = (offsets: number[]) => broker.tasks.redrive('orders', { offsets }, 'key');
     const [first, second] = await Promise.all([redrive([0, 1]), redrive([1, 0])]);
     expect(second.id).toBe(first.id);
     await broker.ended(first);
     await start();
     expect(await redrive([0, 1])).toMatchObject({ id: first.id, state: 'done' });
     await expect(redrive([0])).rejects.toMatchObject({ status: 422 });
-    expect(broker.jobs.list().items).toHaveLength(1);
+    expect(broker.tasks.list().items).toHaveLength(1);
   });
 
   it('are made once if a request fails, although its record was stored, and is repeated', async () => {
@@ -372,10 +376,10 @@ describe('jobs', () => {
       await put(key, value);
       throw new MmmqError(ErrorCode.APPEND_FAILED, 'outcome unknown');
     });
-    await expect(broker.jobs.redrive('orders', ALL, 'key')).rejects.toThrow('outcome unknown');
-    const { id } = await broker.jobs.redrive('orders', ALL, 'key');
+    await expect(broker.tasks.redrive('orders', ALL, 'key')).rejects.toThrow('outcome unknown');
+    const { id } = await broker.tasks.redrive('orders', ALL, 'key');
     await start();
-    expect(broker.jobs.list().items).toMatchObject([{ id }]);
+    expect(broker.tasks.list().items).toMatchObject([{ id }]);
   });
 
   it('reject invalid requests and store nothing', async () => {
@@ -402,47 +406,47 @@ describe('jobs', () => {
       ['replay', { topic, from: { time: 'now' } }, 400, 'from.time'],
     ];
     for (const [kind, request, code, field] of cases)
-      await expect(broker.jobs[kind]('orders', request as never)).rejects.toMatchObject({ status: code, field });
-    await expect(broker.jobs.discard('none', { all: true, reason: 'x' })).rejects.toMatchObject({ status: 404 });
-    await expect(broker.jobs.cancel('none')).rejects.toMatchObject({ status: 404 });
+      await expect(broker.tasks[kind]('orders', request as never)).rejects.toMatchObject({ status: code, field });
+    await expect(broker.tasks.discard('none', { all: true, reason: 'x' })).rejects.toMatchObject({ status: 404 });
+    await expect(broker.tasks.cancel('none')).rejects.toMatchObject({ status: 404 });
     expect(engine().control.entries()).toEqual([]);
   });
 
   it('are limited while they run', async () => {
     await start();
     await publish(2);
-    const replay = () => broker.jobs.replay('orders', { topic: 'order.created', perSecond: 0.001 });
-    const [first] = await Promise.all(Array.from({ length: MAX_RUNNING_JOBS }, replay));
+    const replay = () => broker.tasks.replay('orders', { topic: 'order.created', perSecond: 0.001 });
+    const [first] = await Promise.all(Array.from({ length: MAX_RUNNING_TASKS }, replay));
     await expect(replay()).rejects.toMatchObject({ status: 409 });
-    await broker.jobs.cancel(first?.id ?? '');
+    await broker.tasks.cancel(first?.id ?? '');
     expect(await replay()).toMatchObject({ state: 'running' });
   });
 
   it('are listed newest first, and the oldest finished ones are deleted', async () => {
     await start();
-    const discard = () => broker.ended(broker.jobs.discard('orders', { all: true, reason: 'x' }));
+    const discard = () => broker.ended(broker.tasks.discard('orders', { all: true, reason: 'x' }));
     const oldest = await discard();
     const record = engine().control.get(`job/${oldest.id}`)?.value as object;
     await Promise.all(
-      Array.from({ length: MAX_FINISHED_JOBS - 1 }, (_, index) =>
+      Array.from({ length: MAX_FINISHED_TASKS - 1 }, (_, index) =>
         engine().control.put(`job/${index}`, { ...record, id: `${index}`, sequence: index + 2 }),
       ),
     );
     await start();
     const newest = await discard();
-    await until(() => engine().control.entries('job/').length === MAX_FINISHED_JOBS);
+    await until(() => engine().control.entries('job/').length === MAX_FINISHED_TASKS);
 
-    expect(() => broker.jobs.get(oldest.id)).toThrow('there is no job');
-    const page = broker.jobs.list({ limit: 2 });
+    expect(() => broker.tasks.get(oldest.id)).toThrow('there is no job');
+    const page = broker.tasks.list({ limit: 2 });
     expect(page.items.map(({ id }) => id)).toEqual([newest.id, '998']);
-    const rest = broker.jobs.list({ limit: 998, cursor: page.next ?? '' });
+    const rest = broker.tasks.list({ limit: 998, cursor: page.next ?? '' });
     expect([rest.items[0]?.id, rest.items.length, rest.next]).toEqual(['997', 998, null]);
   });
 
   it('do not hide new letters after a dead-letter topic was removed and its offsets are reused', async () => {
     await start();
     await broker.addLetters(2);
-    await broker.ended(broker.jobs.discard('orders', { all: true, reason: 'x' }));
+    await broker.ended(broker.tasks.discard('orders', { all: true, reason: 'x' }));
     await stop();
     await rm(join(rootDir, 'dlq.orders'), { recursive: true });
     await start();

@@ -1,35 +1,35 @@
 import type { TopicQueue } from '../../topic-queue/index.js';
 import { matches, readUnlessTrimmed, type DeadLetterLog } from '../dead-letters/index.js';
-import type { JobRecord } from './job.record.js';
+import type { TaskRecord } from './task.record.js';
 
 /** A stored message, with its original position. */
-export interface JobMessage {
+export interface TaskMessage {
   readonly topic: string;
   readonly offset: number;
   readonly payload: Buffer;
 }
 
-export interface JobItem {
-  /** In the topic that the job reads. */
+export interface TaskItem {
+  /** In the topic that the task reads. */
   readonly offset: number;
   /** Undefined if the entry cannot be sent, or was not read. */
-  readonly message?: JobMessage | undefined;
+  readonly message?: TaskMessage | undefined;
 }
 
-/** The next items of a job. Once they are finished, it continues at `next`. */
-export interface JobItems {
-  readonly items: readonly JobItem[];
+/** The next items of a task. Once they are finished, it continues at `next`. */
+export interface TaskItems {
+  readonly items: readonly TaskItem[];
   readonly next: number;
 }
 
-/** The bytes that one step of a job reads, give or take one message. */
+/** The bytes that one step of a task reads, give or take one message. */
 const STEP_BYTES = 1024 * 1024;
 const QUOTE = 0x22;
 
 /** The selected dead letters from the cursor on that are still open. */
-export async function readLetters(log: DeadLetterLog, record: JobRecord, maxCount: number): Promise<JobItems> {
+export async function readLetters(log: DeadLetterLog, record: TaskRecord, maxCount: number): Promise<TaskItems> {
   const { kind, cursor, end, offsets, filter } = record;
-  const items: JobItem[] = [];
+  const items: TaskItem[] = [];
   const selected = offsets && new Set(offsets);
   const from = offsets === undefined ? cursor : (offsets.find((offset) => offset >= cursor) ?? end);
   const to = Math.min(end, log.nextOffset);
@@ -52,7 +52,11 @@ export async function readLetters(log: DeadLetterLog, record: JobRecord, maxCoun
 }
 
 /** The messages from the cursor on. There are none if retention has just deleted them. */
-export async function readMessages(queue: TopicQueue, { cursor, end }: JobRecord, maxCount: number): Promise<JobItems> {
+export async function readMessages(
+  queue: TopicQueue,
+  { cursor, end }: TaskRecord,
+  maxCount: number,
+): Promise<TaskItems> {
   const { topic } = queue;
   const entries = await readUnlessTrimmed(queue, cursor, {
     maxCount: Math.min(maxCount, end - cursor),

@@ -3,34 +3,34 @@ import { backoffMs, WaitEnd, type Backoff } from '../../../common/async/index.js
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { errorMessage, type Engine, type Leadership } from '../../../core/index.js';
 import type { DeadLetterLogs } from '../dead-letters/index.js';
-import { JobRunner, type JobRuntime } from './job.runner.js';
-import type { JobStore } from './job.store.js';
+import { TaskRunner, type TaskRuntime } from './task.runner.js';
+import type { TaskStore } from './task.store.js';
 
 const BACKOFF: Backoff = { initialMs: 100, maxMs: 5_000 };
 
-export interface JobLeaderDependencies {
+export interface TaskLeaderDependencies {
   readonly engine: Pick<Engine, 'refresh'>;
-  readonly store: JobStore;
+  readonly store: TaskStore;
   readonly logs: DeadLetterLogs;
-  readonly runtime: Omit<JobRuntime, 'isLeader'>;
+  readonly runtime: Omit<TaskRuntime, 'isLeader'>;
 }
 
 /**
- * Runs all jobs, for as long as this node has the role. A job's commits are conditional on its record's version, and
+ * Runs all tasks, for as long as this node has the role. A task's commits are conditional on its record's version, and
  * resuming it is a commit. So a leader that was frozen cannot undo the progress of the next one.
  */
-export class JobLeader {
-  readonly runners = new Map<string, JobRunner>();
+export class TaskLeader {
+  readonly runners = new Map<string, TaskRunner>();
   private readonly logger = new SafeLogger(new Logger('Jobs'));
   private readonly stopping = new WaitEnd();
-  /** The jobs that may have run before. */
+  /** The tasks that may have run before. */
   private readonly started = new Set<string>();
   private isStarting = false;
   private isFirstStart = true;
 
   constructor(
     private readonly leadership: Leadership,
-    private readonly deps: JobLeaderDependencies,
+    private readonly deps: TaskLeaderDependencies,
   ) {}
 
   start(): void {
@@ -40,10 +40,10 @@ export class JobLeader {
     const resign = (): void => void this.stop().then(() => leadership.release());
     leadership.revoked.addEventListener('abort', resign);
     if (leadership.revoked.aborted) resign();
-    else void this.startJobs();
+    else void this.startTasks();
   }
 
-  /** Leaves the jobs running for the next leader. */
+  /** Leaves the tasks running for the next leader. */
   async stop(): Promise<void> {
     this.stopping.end();
     await Promise.all(Array.from(this.runners.values(), (runner) => runner.stop()));
@@ -59,12 +59,12 @@ export class JobLeader {
 
   private follow(id: string): void {
     const runner = this.runners.get(id);
-    if (runner === undefined) void this.startJobs();
+    if (runner === undefined) void this.startTasks();
     else if (this.deps.store.mustCancel(id)) runner.requestCancel();
   }
 
-  /** Never throws. Refreshes first: a job that ends beyond the offsets that this node has seen would skip the rest. */
-  private async startJobs(): Promise<void> {
+  /** Never throws. Refreshes first: a task that ends beyond the offsets that this node has seen would skip the rest. */
+  private async startTasks(): Promise<void> {
     if (this.isStarting) return;
     this.isStarting = true;
     const { engine, store, runtime } = this.deps;
@@ -90,10 +90,10 @@ export class JobLeader {
   /** Never throws. */
   private async run(id: string): Promise<void> {
     const { store, logs, runtime } = this.deps;
-    const job = store.get(id);
-    if (job?.record.state !== 'running') return;
+    const task = store.get(id);
+    if (task?.record.state !== 'running') return;
     const isLeader = (): boolean => this.leadership.isHeld();
-    const runner = new JobRunner(job, logs.of(job.record.dispatcher), { ...runtime, isLeader });
+    const runner = new TaskRunner(task, logs.of(task.record.dispatcher), { ...runtime, isLeader });
     const isResumed = this.started.has(id);
     this.started.add(id);
     this.runners.set(id, runner);
@@ -104,9 +104,9 @@ export class JobLeader {
     if (isInterrupted) await runtime.clock.sleep(BACKOFF.initialMs, this.stopping);
     else this.started.delete(id);
     this.runners.delete(id);
-    if (isInterrupted) return await this.startJobs();
+    if (isInterrupted) return await this.startTasks();
     if (this.stopping.aborted) return;
-    // After a failure, the end of a later job deletes them.
+    // After a failure, the end of a later task deletes them.
     await store.prune().catch((error: unknown) => this.logger.warn(`cannot delete old jobs (${errorMessage(error)})`));
   }
 }

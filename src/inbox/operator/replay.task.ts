@@ -28,7 +28,7 @@ export interface ReplayDependencies {
  * Passes the selected records to their listeners, one at a time. The result of a record is stored after its effect, so
  * a crash repeats at most one record, which the inbox recognizes.
  */
-export class ReplayJob {
+export class ReplayTask {
   /** Aborts on cancellation, takeover, shutdown or a failure to store the progress. */
   private readonly ended = new AbortController();
   private readonly progress: ReplayProgress;
@@ -81,7 +81,7 @@ export class ReplayJob {
     if (this.unsaved.length > 0) await this.save();
   }
 
-  /** Undefined if the job ended first. A temporary failure is waited out, because skipping would reorder records. */
+  /** Undefined if the task ended first. A temporary failure is waited out, because skipping would reorder records. */
   private async resultOf({ message }: SourceRecord): Promise<Result | undefined> {
     if (message === undefined) return { outcome: 'unreadable', reason: 'the record is sanitized or cannot be decoded' };
     if (this.replay.isDryRun) return { outcome: 'replayable' };
@@ -132,7 +132,7 @@ export class ReplayJob {
     }
   }
 
-  /** After a database error the lease is in doubt, so the job ends here and is taken again. */
+  /** After a database error the lease is in doubt, so the task ends here and is taken again. */
   private async whileLeased(write: Promise<boolean>): Promise<void> {
     if (!(await write.catch(() => false))) this.ended.abort(new Error('the replay was cancelled or interrupted'));
   }

@@ -1,1 +1,0 @@
-export { JobsService } from './jobs.service.js';

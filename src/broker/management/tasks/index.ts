@@ -1,0 +1,1 @@
+export { TasksService } from './tasks.service.js';
