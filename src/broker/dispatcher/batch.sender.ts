@@ -3,7 +3,6 @@ import type { LogEntry, ConsumerReply } from '../../core/index.js';
 import type { DispatcherBatch } from '../settings/index.js';
 import type { BatchBudget } from './batch-budget.js';
 import { BatchSize } from './batch-size.js';
-import { batchVerdictsOf } from './batch-verdicts.js';
 import { batchHeaders } from './delivery-headers.js';
 import { expiresAtIn } from './expiry.js';
 import { MAX_RESPONSE_BYTES } from './message.sender.js';
@@ -14,7 +13,7 @@ import {
   type SendResult,
   type SenderDependencies,
 } from './sender.js';
-import type { Verdicts } from './verdict.js';
+import { batchVerdictsOf, type Verdicts } from './verdict.js';
 
 /** Response bytes allowed for each message after the first. */
 const RESPONSE_BYTES_PER_EXTRA_MESSAGE = 512;

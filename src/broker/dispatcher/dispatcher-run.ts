@@ -9,8 +9,7 @@ import {
   type TopicPattern,
 } from '../../core/index.js';
 import { DispatcherWorker } from './dispatcher-worker.js';
-import { logger } from './dispatcher.logger.js';
-import type { DispatcherRuntime } from './dispatcher.runtime.js';
+import { logger, type DispatcherRuntime } from './dispatcher.runtime.js';
 import { LaneWorker } from './lanes/lane-worker.js';
 import { MeteredClient } from './metered-client.js';
 import type { Directives } from './directives.js';

@@ -1,12 +1,11 @@
 import type { ConsumerClient } from '../../core/index.js';
 import { BatchSender } from './batch.sender.js';
 import { transition, WorkerState } from './dispatcher-worker.state.js';
-import type { WorkerRuntime } from './dispatcher.runtime.js';
+import { ClaimEnded, Stopped, Superseded, type WorkerRuntime } from './dispatcher.runtime.js';
 import { MessageSender } from './message.sender.js';
 import { isHalted } from './directives.js';
 import type { Retry } from './retrier.js';
 import type { Sender } from './sender.js';
-import { ClaimEnded, Stopped, Superseded } from './stopped.js';
 import type { WorkerCounters, WorkerStatus } from './subscription.js';
 import { TopicDelivery, type Assignment, type WorkerOptions } from './topic-delivery.js';
 import { TopicWorker } from './topic-worker.js';

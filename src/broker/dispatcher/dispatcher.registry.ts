@@ -13,7 +13,7 @@ import { TopicQueueService } from '../topic-queue/index.js';
 import { DispatcherSupervisor } from './control/index.js';
 import { DispatcherGroup } from './dispatcher-group.js';
 import { Dispatcher } from './dispatcher.js';
-import { logger } from './dispatcher.logger.js';
+import { logger } from './dispatcher.runtime.js';
 
 /** Maximum dispatchers, and patterns per dispatcher, in the startup log line. */
 const MAX_LISTED = 10;

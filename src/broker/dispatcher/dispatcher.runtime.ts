@@ -1,4 +1,6 @@
+import { Logger } from '@nestjs/common';
 import type { Clock } from '../../common/async/index.js';
+import { SafeLogger } from '../../common/telemetry/index.js';
 import type { TopicQueueService } from '../topic-queue/index.js';
 
 /** What a worker needs of the broker. */
@@ -17,3 +19,20 @@ export interface DispatcherRuntime extends WorkerRuntime {
   /** Called after each request, with its duration. It must not throw. */
   readonly onAttempt?: ((dispatcher: string, seconds: number) => void) | undefined;
 }
+
+/** Shared, because there is a worker for each dispatcher and topic. */
+export const logger = new SafeLogger(new Logger('Dispatcher'));
+
+/** The start of a worker's log line. */
+export function logPrefix(dispatcher: string, topic: string, offset: number | undefined): string {
+  return `dispatcher ${dispatcher}, topic ${topic}${offset === undefined ? '' : `, offset ${offset}`}`;
+}
+
+/** Unwinds a worker on shutdown. Never escapes the worker. */
+export class Stopped extends Error {}
+
+/** Unwinds a worker whose claim has ended. */
+export class ClaimEnded extends Stopped {}
+
+/** Unwinds a worker's current step, because a directive or a trim has made it obsolete. Never escapes the worker. */
+export class Superseded extends Error {}

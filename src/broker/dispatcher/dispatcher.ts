@@ -29,8 +29,7 @@ import {
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/index.js';
 import { RoutedConsumerClient } from './consumer-client/index.js';
 import { DispatcherRun, type SideRequest } from './dispatcher-run.js';
-import { logger } from './dispatcher.logger.js';
-import type { DispatcherRuntime } from './dispatcher.runtime.js';
+import { logger, type DispatcherRuntime } from './dispatcher.runtime.js';
 import { EndpointClient } from './endpoint-client.js';
 import { HeaderFilter } from './header-filter.js';
 import type { Subscription } from './subscription.js';

@@ -1,5 +1,4 @@
 export { BatchSize } from './batch-size.js';
-export { batchVerdictsOf } from './batch-verdicts.js';
 export { jsonOf, maxBatchResponseBytes } from './batch.sender.js';
 export { FailureReason, HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-client/index.js';
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
@@ -35,4 +34,4 @@ export {
   type WorkerCounters,
   type WorkerStatus,
 } from './subscription.js';
-export { verdictOf, type Verdict, type Verdicts } from './verdict.js';
+export { batchVerdictsOf, verdictOf, type Verdict, type Verdicts } from './verdict.js';

@@ -1,9 +1,7 @@
 import { backoffMs, WaitEnd, type Backoff } from '../../common/async/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
-import { logger } from './dispatcher.logger.js';
-import type { WorkerRuntime } from './dispatcher.runtime.js';
+import { ClaimEnded, logger, Stopped, Superseded, type WorkerRuntime } from './dispatcher.runtime.js';
 import type { ResponseExcerpt } from './response-excerpts.js';
-import { ClaimEnded, Stopped, Superseded } from './stopped.js';
 import type { Problem } from './subscription.js';
 
 /** At the maximum backoff, only every nth failure is logged: about every ten minutes with the defaults. */

@@ -14,7 +14,7 @@ import type { HeaderFilter } from './header-filter.js';
 import { isHalted } from './directives.js';
 import type { Pacer } from './pacer.js';
 import { SendCounts } from './send-counts.js';
-import { ClaimEnded, Stopped, Superseded } from './stopped.js';
+import { ClaimEnded, Stopped, Superseded } from './dispatcher.runtime.js';
 import type { ConsumerResponse, Verdicts } from './verdict.js';
 import type { WorkerGroup } from './worker-group.js';
 

@@ -1,9 +1,8 @@
 import { WaitEnd } from '../../common/async/index.js';
 import { WorkerState } from './dispatcher-worker.state.js';
-import { logger, logPrefix } from './dispatcher.logger.js';
+import { logger, logPrefix, Stopped } from './dispatcher.runtime.js';
 import { isHalted } from './directives.js';
 import { Retrier, type RetryingWorker } from './retrier.js';
-import { Stopped } from './stopped.js';
 import type { Problem, Subscription, WorkerCounters, WorkerStatus } from './subscription.js';
 import type { DeliveryDependencies } from './topic-delivery.js';
 

@@ -215,7 +215,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     seenIn: seenInBatches,
     edits: [
       {
-        file: 'src/broker/dispatcher/batch-verdicts.ts',
+        file: 'src/broker/dispatcher/verdict.ts',
         find:
           "if (verdict.kind === 'improper')\n" +
           '      return { acks, other: { ...verdict, reason: `status ${status}, ${verdict.reason}` } };',

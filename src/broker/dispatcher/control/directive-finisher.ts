@@ -2,7 +2,7 @@ import { backoffMs, WaitEnd, type Backoff, type Clock } from '../../../common/as
 import { errorMessage, type Engine } from '../../../core/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import type { Dispatcher } from '../dispatcher.js';
-import { logger } from '../dispatcher.logger.js';
+import { logger } from '../dispatcher.runtime.js';
 import type { DispatcherRecords } from './dispatcher-records.js';
 import type { DispatcherReports } from './dispatcher-reports.js';
 

@@ -12,8 +12,7 @@ import {
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized, TopicQueueService } from '../../topic-queue/index.js';
 import { FailureReason } from '../consumer-client/index.js';
 import { dispatcherOf, targetOf, type Dispatcher } from '../dispatcher.js';
-import { logger } from '../dispatcher.logger.js';
-import type { DispatcherRuntime } from '../dispatcher.runtime.js';
+import { logger, type DispatcherRuntime } from '../dispatcher.runtime.js';
 import { AllowedHostConsumerClient } from './allowed-host.consumer-client.js';
 import { AllowedHosts } from './allowed-hosts.js';
 import { DispatcherRecords } from './dispatcher-records.js';

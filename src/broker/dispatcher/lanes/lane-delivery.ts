@@ -1,6 +1,6 @@
 import type { WaitSignal } from '../../../common/async/index.js';
 import { errorMessage, isTrimmed, type LogEntry } from '../../../core/index.js';
-import { logPrefix } from '../dispatcher.logger.js';
+import { logPrefix } from '../dispatcher.runtime.js';
 import { MessageSender } from '../message.sender.js';
 import { isHalted } from '../directives.js';
 import { Retrier, type Retry, type RetryingWorker } from '../retrier.js';

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { crc32c } from '@node-rs/crc32';
 import { isTrimmed, type Checkpoint, type LogEntry } from '../../../core/index.js';
 import { readStored } from '../../../message/index.js';
-import { logger, logPrefix } from '../dispatcher.logger.js';
+import { logger, logPrefix } from '../dispatcher.runtime.js';
 import type { WorkerCounters } from '../subscription.js';
 import { outcomeOfUnsendable, type DeliveryDependencies } from '../topic-delivery.js';
 import { LaneReader } from './lane-reader.js';

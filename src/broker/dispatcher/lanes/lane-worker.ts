@@ -1,8 +1,7 @@
 import { WaitEnd } from '../../../common/async/index.js';
 import { WorkerState } from '../dispatcher-worker.state.js';
-import { logger } from '../dispatcher.logger.js';
+import { ClaimEnded, logger, Stopped, Superseded } from '../dispatcher.runtime.js';
 import { isHalted } from '../directives.js';
-import { ClaimEnded, Stopped, Superseded } from '../stopped.js';
 import { newCounters, type Problem, type WorkerStatus } from '../subscription.js';
 import { TopicWorker, type WorkerDependencies } from '../topic-worker.js';
 import { GroupCommit } from './group-commit.js';
