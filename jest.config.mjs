@@ -1,7 +1,7 @@
 import { e2eSpecsOn, LANES, testMatchOf } from './test/lanes/lanes.mjs';
 
 const shared = {
-  testEnvironment: 'node',
+  testEnvironment: '<rootDir>/test/lanes/environment.mjs',
   roots: ['<rootDir>/src', '<rootDir>/test'],
   extensionsToTreatAsEsm: ['.ts'],
   moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1', '^(\\.{1,2}/.*)\\.cjs$': ['$1.cjs', '$1.cts'] },

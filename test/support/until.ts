@@ -1,15 +1,18 @@
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 
 const LIMIT_MS = 20_000;
+/** Most conditions hold within a few turns of the event loop. A longer wait leaves the core to what it waits for. */
+const SPIN_MS = 20;
 
 /**
  * Waits until the condition holds. Fails before Jest's own timeout, so no polling loop outlives the test.
  * @param limitMs a custom timeout for slow work; must be below the test's timeout
  */
 export async function until(condition: () => boolean | Promise<boolean>, limitMs = LIMIT_MS): Promise<void> {
-  const limit = performance.now() + limitMs;
+  const startMs = performance.now();
   while (!(await condition())) {
-    if (performance.now() > limit) throw new Error(`condition not met after ${limitMs} ms: ${condition.toString()}`);
-    await setImmediate();
+    const waitedMs = performance.now() - startMs;
+    if (waitedMs > limitMs) throw new Error(`condition not met after ${limitMs} ms: ${condition.toString()}`);
+    await (waitedMs < SPIN_MS ? setImmediate() : setTimeout(1));
   }
 }

@@ -10,13 +10,15 @@ describe('RecentIds', () => {
     const ids = new RecentIds(maxCount);
     const generator = new V7Generator();
     const added: number[] = [];
+    const wrongSteps: number[] = [];
     for (let number = 0; number < 3 * maxCount + 7; number += 1) {
       const id = fingerprint(generator.generate().toString());
-      expect(ids.find(id)).toBeUndefined();
+      const wasKnown = ids.find(id) !== undefined;
       ids.add(id, 2 * number);
       added.push(id);
-      expect(ids.size).toBe(Math.min(added.length, maxCount));
+      if (wasKnown || ids.size !== Math.min(added.length, maxCount)) wrongSteps.push(number);
     }
+    expect(wrongSteps).toEqual([]);
     const held = added.length - maxCount;
     expect(added.map((id) => ids.find(id))).toEqual(added.map((_, number) => (number < held ? undefined : 2 * number)));
     const [again = 0] = added.slice(-1);
