@@ -1,15 +1,12 @@
 import { afterAll, afterEach, beforeAll } from '@jest/globals';
 import type { Engine } from '../../src/core/index.js';
-import { KafkaCluster } from '../kafka-cluster/index.js';
-import { kafkaEngine, kafkaOptionsOf, newNamespace, SHORT_SESSIONS } from '../support/kafka-engine.js';
+import { kafkaEngine, kafkaOptionsOf, newNamespace, sharedKafka, type SharedKafka } from '../support/kafka-engine.js';
 import { installTestEngine } from '../support/test-engine.js';
 
 /** A broker that restarts after a kill waits for its old session to end. */
 const SESSION_TIMEOUT_MS = 5000;
 
-/** Undefined if the lane has started a cluster for all specs. */
-let cluster: KafkaCluster | undefined;
-let servers: string[];
+let kafka: SharedKafka;
 const engines: Engine[] = [];
 const namespaces = new Map<string, string>();
 const observers = new Map<string, Promise<Engine>>();
@@ -21,16 +18,14 @@ function namespaceOf(rootDir: string): string {
 }
 
 function optionsOf(rootDir: string): object {
-  return kafkaOptionsOf(servers, {
+  return kafkaOptionsOf(kafka.bootstrapServers, {
     namespace: namespaceOf(rootDir),
     sessionTimeoutMs: SESSION_TIMEOUT_MS,
   });
 }
 
 beforeAll(async () => {
-  const shared = process.env['MMMQ_TEST_KAFKA_SERVER'];
-  if (shared === undefined) cluster = await KafkaCluster.start({ overrides: SHORT_SESSIONS });
-  servers = cluster?.bootstrapServers ?? [shared as string];
+  kafka = await sharedKafka();
 });
 afterEach(async () => {
   for (const observer of observers.values()) await (await observer).close();
@@ -38,7 +33,7 @@ afterEach(async () => {
 });
 afterAll(async () => {
   for (const engine of engines) await engine.close();
-  await cluster?.close();
+  await kafka.close();
 });
 
 installTestEngine({
@@ -47,7 +42,7 @@ installTestEngine({
     env: { MMMQ_BROKER_ENGINE: 'kafka' },
     settings: {
       kafka: {
-        'bootstrap-servers': servers,
+        'bootstrap-servers': kafka.bootstrapServers,
         'security-profile': 'local-plaintext-v1',
         engine: { namespace: namespaceOf(rootDir), 'session-timeout-ms': SESSION_TIMEOUT_MS },
       },

@@ -4,22 +4,21 @@ import { KafkaNames } from '../../src/engines/kafka/cluster/kafka-names.js';
 import { GroupCoordinator } from '../../src/kafka/group/index.js';
 import { leaveGroupRequest } from '../../src/kafka/group/group.requests.js';
 import type { KafkaTransport } from '../../src/kafka/protocol/index.js';
-import { KafkaCluster } from '../kafka-cluster/index.js';
 import { chosenKafka, openTransport } from './support/raw-client.js';
-import { kafkaEngine, kafkaOptionsOf, newNamespace } from '../support/kafka-engine.js';
+import { kafkaEngine, kafkaOptionsOf, newNamespace, sharedKafka, type SharedKafka } from '../support/kafka-engine.js';
 import { describeEngine } from '../conformance/engine.suite.js';
 
-let cluster: KafkaCluster;
+let kafka: SharedKafka;
 let transport: KafkaTransport;
 
 beforeAll(async () => {
-  cluster = await KafkaCluster.start(await chosenKafka());
-  transport = await openTransport(cluster.bootstrapServers);
+  kafka = await sharedKafka(await chosenKafka());
+  transport = await openTransport(kafka.bootstrapServers);
 });
 
 afterAll(async () => {
   await transport.close();
-  await cluster.close();
+  await kafka.close();
 });
 
 describeEngine({
@@ -28,7 +27,7 @@ describeEngine({
   waitLimitMs: 60_000,
   async newStore() {
     const namespace = newNamespace();
-    const options = kafkaOptionsOf(cluster.bootstrapServers, { namespace });
+    const options = kafkaOptionsOf(kafka.bootstrapServers, { namespace });
     /** The client id of each is its index. */
     const engines: Engine[] = [];
     const start = (): Engine => {

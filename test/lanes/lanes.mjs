@@ -7,8 +7,10 @@ const DAMAGE_FILES = ['src/cli/repair.command.spec.ts'];
 const POSTGRES_SPECS = 'test/**/*.postgres.spec.ts';
 const KAFKA_SPECS = 'test/**/*.kafka.spec.ts';
 
+const specs = (...names) => names.map((name) => `test/${name}.spec.ts`);
+
 /** Specs that take about a minute or more. Their lanes start them first. */
-export const SLOW_SPECS = [
+export const SLOW_SPECS = specs(
   'bench/bench',
   'cluster/cluster.kafka',
   'cluster/cluster.postgres',
@@ -24,7 +26,7 @@ export const SLOW_SPECS = [
   'kafka/whole-path.kafka',
   'package/nest-majors',
   'package/package',
-].map((name) => `test/${name}.spec.ts`);
+);
 
 /** End-to-end specs that use a data directory, and no process that the memory engine would have to outlive. */
 const EMBEDDED_E2E = [
@@ -59,10 +61,18 @@ export function e2eSpecsOn(engine) {
   return names.map((name) => `test/e2e/${name}.spec.ts`);
 }
 
+/** The pages that specs outside the quick lane read or run. */
+const MANUAL = ['README.md', 'docs/guides/', 'docs/operations/', 'docs/reference/', 'docs/runbooks/'];
+/** The outbox, and what it is built from. */
+const OUTBOX = ['src/outbox/', 'src/contracts/', 'src/publication/'];
+
 /**
  * Every spec belongs to exactly one lane, which lanes.spec.ts checks. Each lane is a Jest project.
  *
  * - `include` and `exclude`: a folder with a trailing slash, a file, or a glob.
+ * - `gate`: the specs that the gate runs, or `'all'`. A spec joins after five passes in a row.
+ * - `covers`: the folders and files whose changes `test:changed` checks with this lane. A path that no lane lists, such
+ *   as `src/core/` or `src/broker/dispatcher/`, selects every lane.
  * - `needs`: servers that must be installed, and `builds`: what is compiled first. See setup.mjs.
  * - `engine`: the lane also runs the end-to-end specs on this engine.
  */
@@ -76,29 +86,163 @@ export const LANES = {
       'test/docs/',
       'test/evidence/',
       'test/golden/',
+      'test/kafka-qualification/',
       'test/lanes/',
       'test/mutants/',
       ...QUICK_E2E,
     ],
-    exclude: [...NEED_BUILD, ...DAMAGE_FILES, POSTGRES_SPECS],
+    exclude: [...NEED_BUILD, ...DAMAGE_FILES, POSTGRES_SPECS, KAFKA_SPECS],
+    gate: 'all',
+    covers: [
+      'ARCHITECTURE.md',
+      'CHANGELOG.md',
+      'CONTRIBUTING.md',
+      'docs/',
+      'test/docs/',
+      'test/evidence/',
+      'test/kafka-qualification/',
+      'test/mutants/',
+    ],
   },
-  e2e: { include: ['test/e2e/', ...NEED_BUILD], exclude: QUICK_E2E, builds: ['package'], engine: 'memory' },
-  console: { include: ['test/console/'], builds: ['package'], needs: ['chromium'] },
-  properties: { include: ['test/properties/'] },
-  crash: { include: ['test/crash/', ...DAMAGE_FILES], builds: ['package'] },
+  e2e: {
+    include: ['test/e2e/', ...NEED_BUILD],
+    exclude: QUICK_E2E,
+    gate: specs('e2e/process', 'e2e/delivery', 'e2e/delayed', 'e2e/admin-api', 'e2e/access', 'e2e/producer'),
+    covers: [
+      ...MANUAL,
+      'deploy/',
+      'src/cli/',
+      'src/consumer/',
+      'src/disk-queue/',
+      'src/engines/memory/',
+      'src/kafka/',
+      'src/local/',
+      'src/producer/',
+    ],
+    builds: ['package'],
+    engine: 'memory',
+  },
+  console: {
+    include: ['test/console/'],
+    gate: specs('console/console'),
+    covers: ['src/console/', 'src/engines/memory/', 'test/console/'],
+    builds: ['package'],
+    needs: ['chromium'],
+  },
+  properties: {
+    include: ['test/properties/'],
+    gate: specs('properties/file-engine', 'properties/delays', 'properties/lanes'),
+    covers: [
+      'src/consumer/',
+      'src/contracts/',
+      'src/disk-queue/',
+      'src/engines/memory/',
+      'src/kafka/',
+      'src/producer/',
+      'src/testing/',
+      'test/crash/',
+      'test/kafka/support/',
+    ],
+  },
+  crash: {
+    include: ['test/crash/', ...DAMAGE_FILES],
+    gate: specs('crash/sweep', 'crash/kill', 'crash/system-calls', 'crash/delays'),
+    covers: ['src/cli/', 'src/disk-queue/', 'src/engines/memory/', 'src/producer/', 'src/testing/', 'test/crash/'],
+    builds: ['package'],
+  },
   postgres: {
     include: ['test/outbox/', 'test/postgres/', POSTGRES_SPECS],
+    gate: specs(
+      'conformance/engine.postgres',
+      'compatibility/outbox-database.postgres',
+      'inbox/inbox.postgres',
+      'outbox/append',
+      'outbox/relay',
+      'e2e/delivery',
+    ),
+    covers: [
+      ...MANUAL,
+      ...OUTBOX,
+      'src/cli/',
+      'src/consumer/',
+      'src/disk-queue/',
+      'src/engines/memory/',
+      'src/engines/postgres/',
+      'src/inbox/',
+      'src/kafka/',
+      'src/local/',
+      'src/producer/',
+      'src/testing/',
+      'test/cluster/',
+      'test/crash/',
+      'test/inbox/',
+      'test/kafka/support/',
+      'test/outbox/',
+    ],
     builds: ['package'],
     needs: ['pgbouncer', 'postgres'],
     engine: 'postgres',
   },
   package: {
     include: ['test/package/', 'test/deploy/', 'test/examples/', 'test/bench/'],
+    gate: specs('package/package'),
+    // The package lane installs and runs every subpath.
+    covers: [
+      ...MANUAL,
+      ...OUTBOX,
+      'bench/',
+      'deploy/',
+      'examples/',
+      'src/cli/',
+      'src/console/',
+      'src/consumer/',
+      'src/disk-queue/',
+      'src/engines/kafka/',
+      'src/engines/memory/',
+      'src/engines/postgres/',
+      'src/inbox/',
+      'src/kafka/',
+      'src/kafka-consumer/',
+      'src/local/',
+      'src/microservices/',
+      'src/producer/',
+      'src/testing/',
+      'test/deploy/',
+      'test/examples/',
+      'test/package/',
+    ],
     builds: ['package', 'examples', 'postgres', 'bench'],
     needs: ['postgres'],
   },
   kafka: {
-    include: [KAFKA_SPECS, 'test/kafka-cluster/', 'test/kafka-qualification/'],
+    include: [KAFKA_SPECS, 'test/kafka-cluster/'],
+    gate: specs(
+      'kafka/engine-conformance.kafka',
+      'kafka/module.kafka',
+      'kafka/producer.kafka',
+      'kafka/consumer.kafka',
+      'e2e/delivery',
+    ),
+    covers: [
+      ...MANUAL,
+      ...OUTBOX,
+      'deploy/',
+      'src/cli/',
+      'src/consumer/',
+      'src/disk-queue/',
+      'src/engines/kafka/',
+      'src/engines/memory/',
+      'src/inbox/',
+      'src/kafka/',
+      'src/kafka-consumer/',
+      'src/producer/',
+      'test/cluster/',
+      'test/crash/',
+      'test/inbox/',
+      'test/kafka/',
+      'test/outbox/',
+      'test/package/',
+    ],
     builds: ['package'],
     needs: ['postgres', 'kafka'],
     engine: 'kafka',

@@ -1,12 +1,16 @@
 import { execFile } from 'node:child_process';
-import { readdir, readFile } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
+import { temporaryDirectories } from '../support/temporary-directory.js';
 import { LANES, SLOW_SPECS } from './lanes.mjs';
-import { countsOf, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
+import { countsOf, evidenceOutcome, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
+import { changedPaths, lanesFor, runsSpec, select } from './selection.mjs';
 
 const ROOT = join(import.meta.dirname, '../..');
+const NAMES = Object.keys(LANES);
 const GENERATED = /^(\..*|node_modules|dist|reports)$/;
 
 async function specsBelow(directory: string): Promise<string[]> {
@@ -23,12 +27,24 @@ async function specsBelow(directory: string): Promise<string[]> {
 async function specsOfLane(name: string): Promise<string[]> {
   const jest = ['node_modules/jest/bin/jest.js', '--listTests', `--selectProjects=${name}`];
   const { stdout } = await promisify(execFile)(process.execPath, jest, { cwd: ROOT });
-  return stdout.split('\n');
+  return stdout.split('\n').filter((line) => line.endsWith('.spec.ts'));
+}
+
+/** The files that the given ones import, directly or through other test code. */
+function importsOf(files: readonly string[]): string[] {
+  const found = new Set(files);
+  for (const file of found) {
+    if (!file.startsWith('test/') || !existsSync(join(ROOT, file))) continue;
+    for (const [, path = ''] of readFileSync(join(ROOT, file), 'utf8').matchAll(/ from '(\.[^']*)';/g))
+      found.add(join(dirname(file), path).replace(/\.js$/, '.ts'));
+  }
+  return [...found].filter((file) => !file.endsWith('.spec.ts'));
 }
 
 describe('the test lanes', () => {
   it('run every spec of the repository exactly once', async () => {
-    const listed = (await Promise.all(Object.keys(LANES).map(specsOfLane))).flat();
+    const byLane = await Promise.all(NAMES.map(specsOfLane));
+    const listed = byLane.flat();
     const specs = await specsBelow(ROOT);
     expect(specs).toContain(import.meta.filename);
     const misplaced = specs
@@ -36,12 +52,96 @@ describe('the test lanes', () => {
       .filter(({ lanes }) => lanes !== 1);
     expect(misplaced).toEqual([]);
     expect(SLOW_SPECS.filter((spec) => !specs.includes(join(ROOT, spec)))).toEqual([]);
+    // The selection matches paths itself, and must agree with Jest.
+    for (const [index, lane] of Object.values(LANES).entries()) {
+      const own = specs.filter((spec) => runsSpec({ ...lane, engine: undefined }, relative(ROOT, spec)));
+      expect(own.toSorted()).toEqual(byLane[index]?.toSorted());
+    }
   });
 
   it('each have an npm script', async () => {
     const { scripts } = JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8'));
-    for (const name of [...Object.keys(LANES), 'all'])
+    for (const name of [...NAMES, 'gate', 'changed', 'all'])
       expect(scripts[name === 'quick' ? 'test' : `test:${name}`]).toBe(`node test/lanes/run.mjs ${name}`);
+  });
+});
+
+describe('the gate', () => {
+  it('has the whole quick lane', () => {
+    expect(select(['gate'], ROOT).runs[0]).toEqual({ name: 'quick', jestArguments: [] });
+  });
+
+  it.each(NAMES.filter((name) => name !== 'quick'))('has specs of the %s lane, which all exist', (name) => {
+    const { gate } = LANES[name];
+    expect(gate).not.toHaveLength(0);
+    expect(gate.filter((spec) => !existsSync(join(ROOT, spec)) || !runsSpec(LANES[name], spec))).toEqual([]);
+    expect(select(['gate', name, '-i'], ROOT).runs).toEqual([
+      { name, jestArguments: ['--runTestsByPath', ...gate, '-i'] },
+    ]);
+  });
+
+  it('is not the full tier, and neither is a filtered run', () => {
+    const commands = [['all'], [NAMES.join()], ['gate'], ['all', 'outbox'], ['quick,kafka']];
+    expect(commands.map((words) => select(words, ROOT).isEveryTest)).toEqual([true, true, false, false, false]);
+  });
+
+  it.each([
+    [['gate', 'kafak'], 'unknown lane "kafak"'],
+    [['changed'], 'name the commit to compare with'],
+    [['changed', 'no-such-branch'], 'cannot compare with "no-such-branch"'],
+  ])('rejects the command line %j', (words, message) => {
+    expect(() => select(words, ROOT)).toThrow(message);
+  });
+});
+
+describe('the lanes for a change', () => {
+  const newDirectory = temporaryDirectories();
+
+  it.each([
+    [[], ['quick']],
+    [['docs/internals/delays.md'], ['quick']],
+    [['src/console/main.tsx'], ['quick', 'console', 'package']],
+    [
+      ['src/console/main.tsx', 'src/engines/postgres/lease.ts'],
+      ['quick', 'console', 'postgres', 'package'],
+    ],
+    [['src/core/topic.spec.ts'], ['quick']],
+    [['test/e2e/delivery.spec.ts'], ['quick', 'e2e', 'postgres', 'kafka']],
+    [['src/core/topic.ts'], NAMES],
+    [['src/a-new-folder/index.ts'], NAMES],
+    [['package.json'], NAMES],
+  ])('to %j are %j', (paths, lanes) => {
+    expect(lanesFor(paths)).toEqual(lanes);
+  });
+
+  it.each(NAMES)('include the %s lane if its specs import a changed file', async (name) => {
+    const specs = (await specsBelow(ROOT)).map((spec) => relative(ROOT, spec));
+    const imported = importsOf(specs.filter((spec) => runsSpec(LANES[name], spec)));
+    expect(imported).not.toHaveLength(0);
+    expect(imported.filter((file) => !lanesFor([file]).includes(name))).toEqual([]);
+    expect(LANES[name].covers.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+  });
+
+  it('count committed, moved, edited and new files, but not later commits of the base', async () => {
+    const root = await newDirectory();
+    const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.com', '-c', 'commit.gpgsign=false'];
+    const git = (...words: string[]) => promisify(execFile)('git', [...identity, ...words], { cwd: root });
+    const commit = async (...files: string[]) => {
+      for (const file of files) await writeFile(join(root, file), file);
+      await git('add', '.');
+      await git('commit', '-m', 'files');
+    };
+    await git('init', '-b', 'base');
+    await commit('moved', 'edited', 'untouched');
+    await git('branch', 'work');
+    await commit('later');
+    await git('checkout', 'work');
+    await mkdir(join(root, 'folder'));
+    await git('mv', 'moved', 'folder');
+    await commit('committed');
+    await writeFile(join(root, 'edited'), 'other');
+    await writeFile(join(root, 'new é'), '');
+    expect(changedPaths('base', root)).toEqual(['committed', 'edited', 'folder/moved', 'moved', 'new é']);
   });
 });
 
@@ -83,6 +183,13 @@ describe('the summary of a run', () => {
       'failed: quick test/b.spec.ts',
       'failed:   Cannot find module',
     ]);
+  });
+
+  it('fails with the tagged tests that did not pass', () => {
+    expect(evidenceOutcome([])).toMatchObject({ passed: 1, failed: 0 });
+    const lines = summaryOf([evidenceOutcome(['K1 was skipped'])]).split('\n');
+    expect(lines).toContain('failed:   K1 was skipped');
+    expect(lines.at(-1)).toBe('0 passed, 1 failed, 0 skipped');
   });
 
   it('names what a lane is missing, and ends with the total', () => {

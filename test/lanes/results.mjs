@@ -32,6 +32,14 @@ export function failuresOf(results, root) {
     });
 }
 
+/** The evidence check of the full tier, which counts as one test. Each problem names a tag that did not pass. */
+export function evidenceOutcome(problems) {
+  const failed = Number(problems.length > 0);
+  const title = `${problems.length} tagged tests did not pass`;
+  const failures = failed ? [{ title, message: problems.join('\n') }] : [];
+  return { name: 'evidence', seconds: 0, passed: 1 - failed, failed, skipped: 0, failures };
+}
+
 /** The start of a failure's message, and its first stack frame in a spec. */
 function excerptOf(message) {
   const lines = stripVTControlCharacters(message).split('\n');

@@ -1,17 +1,17 @@
 /*
- * node test/lanes/run.mjs <lane[,lane…] | all> [arguments for Jest]
- *
- * Runs lanes one after another, builds what they need once, and prints a summary. A lane that cannot run counts as a
- * failure, and the other lanes still run.
+ * Runs lanes one after another and prints a summary. They share one build and one server of each kind. A lane that
+ * cannot run counts as a failure, and the other lanes still run. selection.mjs describes the command line.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
+import { unprovenTags } from '../evidence/tags.mjs';
 import { LANES } from './lanes.mjs';
-import { countsOf, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
-import { build, NEEDS, ROOT } from './setup.mjs';
+import { countsOf, evidenceOutcome, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
+import { select, USAGE } from './selection.mjs';
+import { build, prepare, ROOT, stopServers } from './setup.mjs';
 
 /** Jest's default leaves one core idle, which is half of a small machine. The limit bounds memory and connections. */
 const WORKERS = Math.min(availableParallelism(), 4);
@@ -37,41 +37,38 @@ async function runJest(name, workers, env, jestArguments) {
   const [exitCode, signal] = await once(jest, 'exit');
   if (!existsSync(resultsFile)) throw new Error(`Jest ended with ${signal ?? exitCode} and wrote no results`);
   const results = JSON.parse(readFileSync(resultsFile, 'utf8'));
-  return { ...countsOf(results, exitCode), failures: failuresOf(results, ROOT) };
+  return { ...countsOf(results, exitCode), failures: failuresOf(results, ROOT), results };
 }
 
 async function runLane(name, jestArguments) {
   const { needs = [], builds = [], workers = WORKERS, engine } = LANES[name];
-  const prepared = [];
+  const env = { MMMQ_TEST_ENGINE: engine };
   try {
-    for (const need of needs) prepared.push(await NEEDS[need]());
+    for (const need of needs) Object.assign(env, await prepare(need));
     for (const each of builds) build(each);
-    return await runJest(
-      name,
-      workers,
-      Object.assign({ MMMQ_TEST_ENGINE: engine }, ...prepared.map(({ env }) => env)),
-      jestArguments,
-    );
+    return await runJest(name, workers, env, jestArguments);
   } catch (error) {
     return { ...NOT_RUN, problem: error.message };
-  } finally {
-    for (const { stop } of prepared) await stop?.();
   }
 }
 
-const [selection = '', ...jestArguments] = process.argv.slice(2);
-const names = selection === 'all' ? Object.keys(LANES) : selection.split(',');
-const unknown = names.find((name) => !Object.hasOwn(LANES, name));
-if (unknown !== undefined) {
-  console.error(`unknown lane "${unknown}"; expected all, or one of ${Object.keys(LANES).join(', ')}`);
+let selection;
+try {
+  selection = select(process.argv.slice(2), ROOT);
+} catch (error) {
+  console.error(`${error.message}\n${USAGE}`);
   process.exit(2);
 }
 
+console.log(`lanes: ${selection.runs.map(({ name }) => name).join(', ')}`);
 const outcomes = [];
-for (const name of names) {
+for (const { name, jestArguments } of selection.runs) {
   const startMs = performance.now();
   const counts = await runLane(name, jestArguments);
   outcomes.push({ name, seconds: Math.round((performance.now() - startMs) / 1000), ...counts });
 }
+await stopServers();
+if (selection.isEveryTest)
+  outcomes.push(evidenceOutcome(unprovenTags(outcomes.flatMap(({ results }) => results ?? []))));
 console.log(`\n${summaryOf(outcomes)}`);
 process.exitCode = outcomes.some(({ failed }) => failed > 0) ? 1 : 0;

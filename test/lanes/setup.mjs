@@ -28,8 +28,8 @@ export function build(name) {
  * Each function prepares one need of a lane, and throws an error that says what to install if it is missing. It may
  * return variables for the specs and a function that cleans up.
  */
-export const NEEDS = {
-  /** One server for the whole lane. Each spec creates its own databases in it. */
+const NEEDS = {
+  /** Each spec creates its own databases in it. */
   async postgres() {
     build('postgres');
     if (process.env.DATABASE_URL !== undefined) return {};
@@ -53,7 +53,7 @@ export const NEEDS = {
     return {};
   },
 
-  /** One broker for the end-to-end specs, which use a namespace each. The other specs start their own. */
+  /** For the specs of the Kafka engine, which use a namespace each. The other specs start their own. */
   async kafka() {
     build('kafka');
     const { prepareClassArchive } = await import('../kafka-cluster/dist/class-archive.js');
@@ -63,3 +63,18 @@ export const NEEDS = {
     return { env: { MMMQ_TEST_KAFKA_SERVER: cluster.bootstrapServers[0] }, stop: () => cluster.close() };
   },
 };
+
+const prepared = new Map();
+
+/**
+ * Prepares a need once per run, so that all lanes share one server.
+ * @returns the variables for the specs
+ */
+export async function prepare(need) {
+  if (!prepared.has(need)) prepared.set(need, await NEEDS[need]());
+  return prepared.get(need).env;
+}
+
+export async function stopServers() {
+  for (const { stop } of prepared.values()) await stop?.();
+}
