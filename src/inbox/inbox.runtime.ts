@@ -1,6 +1,5 @@
-import { setTimeout } from 'node:timers/promises';
 import { Logger } from '@nestjs/common';
-import { systemClock, WaitEnd } from '../common/async/index.js';
+import { repeatEvery, systemClock, unreferencedClock, WaitEnd } from '../common/async/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { databaseProblem, InboxDatabase, InboxDatabaseError } from './inbox.database.js';
 import { type InboxMetrics, inboxMetrics } from './inbox.metrics.js';
@@ -70,20 +69,14 @@ export class InboxRuntime {
   }
 
   /** Logs only the first of consecutive failures. */
-  private async repeat(what: string, intervalMs: number, work: () => Promise<void>): Promise<void> {
-    const { signal } = this.stopping;
-    for (let isFailing = false; ;) {
-      // Unreferenced, so that a process whose startup has failed elsewhere can exit.
-      await setTimeout(intervalMs, undefined, { signal, ref: false }).catch(() => undefined);
-      if (signal.aborted) return;
-      try {
-        await work();
-        isFailing = false;
-      } catch (error) {
-        if (!isFailing) this.logger.warn(`cannot ${what}; retrying: ${databaseProblem(error)}`);
-        isFailing = true;
-      }
-    }
+  private repeat(what: string, intervalMs: number, work: () => Promise<void>): Promise<void> {
+    return repeatEvery(intervalMs, work, this.stopping.signal, {
+      // So that a process whose startup has failed elsewhere can exit.
+      clock: unreferencedClock,
+      onFailure: (error, previous) => {
+        if (previous === undefined) this.logger.warn(`cannot ${what}; retrying: ${databaseProblem(error)}`);
+      },
+    });
   }
 }
 

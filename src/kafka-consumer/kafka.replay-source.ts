@@ -1,4 +1,4 @@
-import { backoffMs, systemClock } from '../common/async/index.js';
+import { retrying } from '../common/async/index.js';
 import { FailureHeader, type ReplayRecord, type ReplayScope, type ReplaySource } from '../common/inbound/index.js';
 import type { InboundMessage } from '../consumer/index.js';
 import { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
@@ -24,8 +24,7 @@ import {
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
 import type { SourcePartition } from './partition-position.js';
 
-const MAX_ATTEMPTS = 12;
-const BACKOFF = { initialMs: 100, maxMs: 5000 };
+const RETRIES = { maxAttempts: 12, backoff: { initialMs: 100, maxMs: 5000 } };
 /** A second copy of a dead letter follows the first closely, so only recent ids are kept. */
 const REMEMBERED_IDS = 100_000;
 
@@ -186,14 +185,7 @@ function isDisconnected(error: unknown): boolean {
 }
 
 /** Outlasts a leader election, the consumer's startup and a change of its secrets. */
-async function retried<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
-  for (let attempt = 1; ; attempt += 1) {
-    signal.throwIfAborted();
-    try {
-      return await work();
-    } catch (error) {
-      if (attempt === MAX_ATTEMPTS || !(isRetriable(error) || isDisconnected(error))) throw error;
-      await systemClock.sleep(backoffMs(attempt, BACKOFF), signal);
-    }
-  }
+function retried<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
+  const attempt = (): Promise<Result> => (signal.aborted ? Promise.reject(signal.reason) : work());
+  return retrying(attempt, { ...RETRIES, isRetriable: (error) => isRetriable(error) || isDisconnected(error) }, signal);
 }

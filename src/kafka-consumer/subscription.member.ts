@@ -1,4 +1,4 @@
-import { WaitEnd } from '../common/async/index.js';
+import { repeatEvery, WaitEnd } from '../common/async/index.js';
 import { errorMessage } from '../core/index.js';
 import { GroupMember, type Generation, type JoinedMember } from '../kafka/group/index.js';
 import {
@@ -89,8 +89,9 @@ export class SubscriptionMember {
   }
 
   start(): void {
+    const { clock, checkIntervalMs } = this.deps;
     this.member.start();
-    this.watching = this.watch();
+    this.watching = repeatEvery(checkIntervalMs, () => this.check(), this.stopping.signal, { clock });
   }
 
   /** Starts no more records, drains, commits and leaves the group. */
@@ -191,16 +192,11 @@ export class SubscriptionMember {
       );
   }
 
-  private async watch(): Promise<void> {
-    const { clock, checkIntervalMs } = this.deps;
-    for (const { signal } = this.stopping; ;) {
-      await clock.sleep(checkIntervalMs, signal);
-      if (signal.aborted) return;
-      if (this.member.failure === undefined) this.failures = 0;
-      // The workers and the heartbeats report an unreachable cluster.
-      await this.checkTopics().catch(() => undefined);
-      await Promise.all(this.assignment?.workers.map((worker) => worker.refreshLag()) ?? []);
-    }
+  private async check(): Promise<void> {
+    if (this.member.failure === undefined) this.failures = 0;
+    // The workers and the heartbeats report an unreachable cluster.
+    await this.checkTopics().catch(() => undefined);
+    await Promise.all(this.assignment?.workers.map((worker) => worker.refreshLag()) ?? []);
   }
 
   /** Kafka does not rebalance a classic group when a topic is created, recreated or given more partitions. */

@@ -2,7 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { createSecureContext, type Server } from 'node:tls';
 import { Logger } from '@nestjs/common';
 import { readText, type TlsSettings } from '../broker/settings/index.js';
-import { systemClock, WaitEnd, type Clock } from '../common/async/index.js';
+import { repeatEvery, systemClock, WaitEnd, type Clock } from '../common/async/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../core/index.js';
 
@@ -48,19 +48,14 @@ export class ServerCertificate {
   keepCurrent(server: Server): void {
     server.setSecureContext(this.#pair);
     this.servers.add(server);
-    if (this.servers.size === 1) void this.watch((this.watchEnd = new WaitEnd()));
+    if (this.servers.size === 1) {
+      this.watchEnd = new WaitEnd();
+      void repeatEvery(CHECK_INTERVAL_MS, () => this.reload(), this.watchEnd, { clock: this.clock });
+    }
     server.once('close', () => {
       this.servers.delete(server);
       if (this.servers.size === 0) this.watchEnd.end();
     });
-  }
-
-  private async watch(end: WaitEnd): Promise<void> {
-    for (;;) {
-      await this.clock.sleep(CHECK_INTERVAL_MS, end);
-      if (end.aborted) return;
-      this.reload();
-    }
   }
 
   private reload(): void {

@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { backoffMs, systemClock, WaitEnd } from '../../common/async/index.js';
+import { retryingUntilAborted, WaitEnd } from '../../common/async/index.js';
 import { errorMessage, type Engine, type Leadership, type Membership } from '../../core/index.js';
 
 const BACKOFF = { initialMs: 100, maxMs: 5_000 };
@@ -17,7 +17,10 @@ export class Role {
 
   /** Only the first call counts. */
   offer(onLead: (leadership: Leadership) => void): void {
-    this.membership ??= this.join(onLead);
+    const onFirstFailure = (error: unknown): void =>
+      this.logger.warn(`cannot apply for the role ${this.name} (${errorMessage(error)}); retrying`);
+    const lead = (): Promise<Membership> => this.engine.lead(this.name, onLead);
+    this.membership ??= retryingUntilAborted(lead, { backoff: BACKOFF, onFirstFailure }, this.stopping);
   }
 
   /** Never throws. */
@@ -28,17 +31,5 @@ export class Role {
     } catch (error) {
       this.logger.warn(`cannot hand over the role ${this.name} (${errorMessage(error)})`);
     }
-  }
-
-  private async join(onLead: (leadership: Leadership) => void): Promise<Membership | undefined> {
-    for (let run = 1; !this.stopping.aborted; run += 1) {
-      try {
-        return await this.engine.lead(this.name, onLead);
-      } catch (error) {
-        if (run === 1) this.logger.warn(`cannot apply for the role ${this.name} (${errorMessage(error)}); retrying`);
-        await systemClock.sleep(backoffMs(run, BACKOFF), this.stopping);
-      }
-    }
-    return undefined;
   }
 }

@@ -22,19 +22,23 @@ export interface Clock {
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonicMs: () => performance.now(),
-  // Avoids timers/promises, which allocates an error for each cancelled wait. Most waits are cancelled.
-  sleep: (ms, signal) =>
-    new Promise((resolve) => {
-      if (signal.aborted) {
-        resolve();
-        return;
-      }
-      const end = (): void => {
-        clearTimeout(timer);
-        signal.removeEventListener('abort', end);
-        resolve();
-      };
-      const timer = setTimeout(end, ms);
-      signal.addEventListener('abort', end);
-    }),
+  sleep: (ms, signal) => sleep(ms, signal, true),
 };
+
+/** The system clock, but a wait does not keep the process alive. */
+export const unreferencedClock: Clock = { ...systemClock, sleep: (ms, signal) => sleep(ms, signal, false) };
+
+/** Avoids timers/promises, which allocates an error for each cancelled wait. Most waits are cancelled. */
+function sleep(ms: number, signal: WaitSignal, isReferenced: boolean): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = setTimeout(end, ms);
+    if (!isReferenced) timer.unref();
+    signal.addEventListener('abort', end);
+  });
+}

@@ -1,11 +1,13 @@
 export { backoffMs, type Backoff } from './backoff.js';
 export { ByteBudget } from './byte-budget.js';
-export { systemClock, type Clock, type WaitSignal } from './clock.js';
+export { systemClock, unreferencedClock, type Clock, type WaitSignal } from './clock.js';
 export { Coalescer } from './coalescer.js';
 export { Deadlines, type Cohort, type DeadlineWait } from './deadlines.js';
 export { DebouncedStatus } from './debounced-status.js';
 export { Listeners } from './listeners.js';
+export { Loop, repeatEvery } from './loop.js';
 export { onAbort } from './on-abort.js';
+export { retrying, retryingUntilAborted, type RetryPolicy } from './retrying.js';
 export { Semaphore } from './semaphore.js';
 export { untilAborted } from './until-aborted.js';
 export { WaitEnd } from './wait-end.js';

@@ -1,5 +1,5 @@
 import { Logger, type LoggerService } from '@nestjs/common';
-import { Coalescer, Listeners, systemClock, WaitEnd } from '../../common/async/index.js';
+import { Coalescer, Listeners, repeatEvery, WaitEnd } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
   ErrorCode,
@@ -205,18 +205,12 @@ export class KafkaEngine implements Engine {
   }
 
   /** A failure is logged when it begins. The intervals vary, so that the nodes do not all write a snapshot. */
-  private async repeat(action: string, intervalMs: number, task: () => Promise<void>): Promise<void> {
-    for (let isFailing = false; ;) {
-      await systemClock.sleep(intervalMs * (0.75 + Math.random() / 2), this.stopping);
-      if (this.stopping.aborted) return;
-      try {
-        await task();
-        isFailing = false;
-      } catch (error) {
-        const isReported = isFailing || this.stopping.aborted || this.client.outage !== undefined;
+  private repeat(action: string, intervalMs: number, task: () => Promise<void>): Promise<void> {
+    return repeatEvery(() => intervalMs * (0.75 + Math.random() / 2), task, this.stopping, {
+      onFailure: (error, previous) => {
+        const isReported = previous !== undefined || this.stopping.aborted || this.client.outage !== undefined;
         if (!isReported) this.client.logger.warn(`cannot ${action}: ${this.client.textOf(error)}; retrying`);
-        isFailing = true;
-      }
-    }
+      },
+    });
   }
 }

@@ -1,6 +1,6 @@
+import { Loop } from '../../common/async/index.js';
 import { isInternalLog } from '../../core/index.js';
 import type { Database, EngineLogger } from './database.js';
-import { Loop } from './loop.js';
 import type { Row } from './pipeline.js';
 import { type ControlChange, PostgresControlStore } from './postgres.control-store.js';
 import { type LogContext, PostgresTopicLog } from './postgres.topic-log.js';
@@ -35,7 +35,7 @@ export class ChangeFeed implements LogContext {
   readonly logs: Map<string, PostgresTopicLog> = new Map();
   /** In the order of their creation, which is the same on all nodes. */
   readonly topics: PostgresTopicLog[] = [];
-  private readonly loop = new Loop(() => this.poll(), RETRY_MS);
+  private readonly loop = new Loop(() => this.poll(), { onFailure: () => RETRY_MS });
   private snapshot: string | null = null;
   /**
    * The server processes that are older than the snapshot. Crash recovery keeps the server's start time, and can reuse

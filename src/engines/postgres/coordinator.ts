@@ -1,10 +1,10 @@
+import { Loop } from '../../common/async/index.js';
 import { errorMessage, InvalidValueError, type Membership } from '../../core/index.js';
 import { textArray } from './array-values.js';
 import type { Member } from './assignment.js';
 import type { Database, EngineLogger } from './database.js';
 import type { Group } from './group.js';
 import type { Lease } from './lease.js';
-import { Loop } from './loop.js';
 import type { Row, Value } from './pipeline.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
 import { Session } from './session.js';
@@ -25,11 +25,13 @@ const MEMBERS_AND_EPOCHS = `SELECT name, memberships, NULL::bigint FROM nodes
 export class Coordinator {
   readonly session: Session;
   private readonly groups = new Map<string, Group>();
-  private readonly loop = new Loop(
-    () => this.reconcile(),
-    RETRY_MS,
-    (reason) => this.database.warn(`cannot update this node's claims: ${reason}`),
-  );
+  private readonly loop = new Loop(() => this.reconcile(), {
+    onFailure: (error, previous) => {
+      const reason = errorMessage(error);
+      if (reason !== previous) this.database.warn(`cannot update this node's claims: ${reason}`);
+      return RETRY_MS;
+    },
+  });
   /** By dispatcher, as of the last survey. */
   private members = new Map<string, Member[]>();
   private readonly revoked = new Set<Lease>();

@@ -1,3 +1,4 @@
+import { Loop } from '../../common/async/index.js';
 import { serverErrorOf } from '../../common/postgres/index.js';
 import {
   type CommittedMessage,
@@ -13,7 +14,6 @@ import {
   type StagingTransaction,
 } from '../../core/index.js';
 import { textArray } from './array-values.js';
-import { Loop } from './loop.js';
 import type { LogContext } from './postgres.topic-log.js';
 import { StagedRows } from './staged-rows.js';
 
@@ -80,10 +80,14 @@ export class PostgresStaging implements Staging {
   }
 
   drain<M extends CommittedMessage>(publisher: StagedPublisher<M>): Membership {
-    const warn = (reason: string): void => this.context.database.warn(`cannot publish committed messages: ${reason}`);
-    const loop = new Loop(() => this.pass(publisher), RETRY_MS, warn);
-    this.loop = loop;
-    loop.start();
+    this.loop = new Loop(() => this.pass(publisher), {
+      onFailure: (error, previous) => {
+        const reason = errorMessage(error);
+        if (reason !== previous) this.context.database.warn(`cannot publish committed messages: ${reason}`);
+        return RETRY_MS;
+      },
+    });
+    this.loop.start();
     return { leave: () => this.stop() };
   }
 

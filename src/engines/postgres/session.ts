@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
+import { Loop } from '../../common/async/index.js';
 import type { Database } from './database.js';
-import { Loop } from './loop.js';
 
 /** The node stops using its claims after this part of the lease, well before another node can get them. */
 const TRUSTED_SHARE = 0.75;
@@ -15,7 +15,7 @@ export class Session {
   /** Undefined between the end of a session and the start of the next. */
   id: string | undefined;
   private readonly startedAtMs = Date.now();
-  private readonly loop = new Loop(() => this.beat(), RETRY_MS);
+  private readonly loop = new Loop(() => this.beat(), { onFailure: () => RETRY_MS });
   private trustedUntilMs = 0;
   private expiry: NodeJS.Timeout | undefined;
 

@@ -1,4 +1,4 @@
-import { backoffMs, untilAborted } from '../../common/async/index.js';
+import { backoffMs, retryingUntilAborted, untilAborted } from '../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import type { GenerationBarrier } from '../../publication/index.js';
 import type { SendFailure } from '../producer/index.js';
@@ -173,18 +173,10 @@ export class Generations {
     }
   }
 
-  private async openUntilAttested(): Promise<KafkaGeneration | undefined> {
+  private openUntilAttested(): Promise<KafkaGeneration | undefined> {
     const { clock, log, resolve } = this.deps;
-    const { signal } = this.end;
-    for (let run = 1; !signal.aborted; run += 1) {
-      try {
-        return await this.openAttested(await resolve());
-      } catch (error) {
-        if (run === 1) log.notRenewed(error);
-        await clock.sleep(backoffMs(run, RENEWAL), signal);
-      }
-    }
-    return undefined;
+    const policy = { backoff: RENEWAL, clock, onFirstFailure: (error: unknown) => log.notRenewed(error) };
+    return retryingUntilAborted(async () => this.openAttested(await resolve()), policy, this.end.signal);
   }
 }
 

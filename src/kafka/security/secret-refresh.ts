@@ -1,4 +1,4 @@
-import { systemClock, type Clock } from '../../common/async/index.js';
+import { repeatEvery, systemClock, type Clock } from '../../common/async/index.js';
 import { resolveSecurity, type SecuritySource } from './secret-resolver.js';
 import type { SecurityMaterial } from './security-material.js';
 
@@ -59,7 +59,7 @@ export class SecretRefresh {
 
   start(): void {
     this.warn();
-    this.running = this.run();
+    this.running = repeatEvery(this.deps.intervalMs, () => this.poll(), this.end.signal, { clock: this.clock });
   }
 
   /** Time since the active secrets were last confirmed. */
@@ -88,16 +88,6 @@ export class SecretRefresh {
     await this.running;
   }
 
-  private async run(): Promise<void> {
-    const { signal } = this.end;
-    for (;;) {
-      await this.clock.sleep(this.deps.intervalMs, signal);
-      if (signal.aborted) return;
-      await this.poll();
-      this.warn();
-    }
-  }
-
   private async poll(): Promise<void> {
     const { source, env, onChange, onProblem } = this.deps;
     try {
@@ -113,6 +103,8 @@ export class SecretRefresh {
       const problem = this.isOutdated ? 'outdated' : 'failing';
       if (problem !== this.problem) onProblem(error, this.isOutdated);
       this.problem = problem;
+    } finally {
+      this.warn();
     }
   }
 

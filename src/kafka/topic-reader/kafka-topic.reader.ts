@@ -1,4 +1,4 @@
-import { backoffMs, systemClock } from '../../common/async/index.js';
+import { retrying } from '../../common/async/index.js';
 import { OptionRules } from '../../common/options/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { KafkaReader, type FetchResult } from '../fetch/index.js';
@@ -14,8 +14,7 @@ import { CONNECTION_OPTION_NAMES, connectionSettings, type KafkaConnectionOption
 
 const REQUEST_TIMEOUT_MS = 30_000;
 /** About six seconds in all, which covers a leader election. */
-const ATTEMPTS = 7;
-const BACKOFF = { initialMs: 100, maxMs: 3000 };
+const RETRIES = { maxAttempts: 7, backoff: { initialMs: 100, maxMs: 3000 }, isRetriable };
 
 /** Reads topics for the command line, outside any consumer group. It retries transient failures briefly. */
 export class KafkaTopicReader {
@@ -85,16 +84,10 @@ export class KafkaTopicReader {
     await this.transport.close();
   }
 
-  private async retrying<T>(request: () => Promise<T>): Promise<T> {
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        return await request();
-      } catch (error) {
-        this.signal.throwIfAborted();
-        if (attempt === ATTEMPTS || !isRetriable(error))
-          throw new MmmqError(ErrorCode.IO, `cannot read Kafka: ${errorMessage(error)}`, { cause: error });
-      }
-      await systemClock.sleep(backoffMs(attempt, BACKOFF), this.signal);
-    }
+  private retrying<T>(request: () => Promise<T>): Promise<T> {
+    return retrying(request, RETRIES, this.signal).catch((error: unknown) => {
+      this.signal.throwIfAborted();
+      throw new MmmqError(ErrorCode.IO, `cannot read Kafka: ${errorMessage(error)}`, { cause: error });
+    });
   }
 }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { backoffMs, systemClock, type Clock } from '../../common/async/index.js';
+import { backoffMs, Loop, systemClock, type Clock } from '../../common/async/index.js';
 import type { KafkaProtocol } from '../protocol/index.js';
 import type { KafkaSettings } from '../settings/index.js';
 import { attestDestinations } from './attestation.js';
@@ -49,7 +49,8 @@ export class TopologyWatcher {
   /** Undefined if no evidence is configured. */
   private readonly provisioning: ProvisioningWatch | undefined;
   private readonly clock: Clock;
-  private readonly end = new AbortController();
+  private readonly loop: Loop;
+  private failedChecks = 0;
   private checking: Promise<void> = Promise.resolve();
   private lastCheckMs: number | undefined;
   private lastNotified = '';
@@ -61,6 +62,7 @@ export class TopologyWatcher {
     const { destinations, attestation, provisioning: options } = settings;
     this.watches = destinations.map((destination) => new DestinationWatch(destination, attestation, clock));
     this.provisioning = options && new ProvisioningWatch({ options, settings, clock, env, onExpiring });
+    this.loop = new Loop(() => this.check().then(() => this.nextPauseMs()), { clock });
   }
 
   /**
@@ -76,7 +78,7 @@ export class TopologyWatcher {
       this.close();
       throw new KafkaTopologyError(refused);
     }
-    void this.run();
+    this.loop.start(this.nextPauseMs());
   }
 
   /** Whether all required destinations are ready. */
@@ -120,7 +122,7 @@ export class TopologyWatcher {
 
   /** Does not wait for a running check, which ends when the connections close. */
   close(): void {
-    this.end.abort();
+    void this.loop.stop();
   }
 
   private watchOf(logicalDestinationId: string, bindingRevision: string): DestinationWatch | undefined {
@@ -136,27 +138,23 @@ export class TopologyWatcher {
     );
   }
 
-  private async run(): Promise<void> {
-    const { signal } = this.end;
+  private nextPauseMs(): number {
     const { intervalMs } = this.deps.settings.attestation;
     const retry = { initialMs: Math.min(RETRY_MS, intervalMs), maxMs: intervalMs };
-    for (let failed = 0; !signal.aborted;) {
-      failed = this.unattested.length === 0 && this.isReady ? 0 : failed + 1;
-      const waitMs = failed === 0 ? intervalMs : backoffMs(failed, retry);
-      // Check again as soon as the evidence expires.
-      await this.clock.sleep(Math.min(waitMs, this.provisioning?.leftMs ?? Infinity), signal);
-      if (!signal.aborted) await this.check();
-    }
+    this.failedChecks = this.unattested.length === 0 && this.isReady ? 0 : this.failedChecks + 1;
+    const waitMs = this.failedChecks === 0 ? intervalMs : backoffMs(this.failedChecks, retry);
+    // Check again as soon as the evidence expires.
+    return Math.min(waitMs, this.provisioning?.leftMs ?? Infinity);
   }
 
   private async runCheck(): Promise<void> {
     const { protocol, settings } = this.deps;
-    if (this.end.signal.aborted) return;
+    if (this.loop.signal.aborted) return;
     const [results, provisioning] = await Promise.all([
       attestDestinations(protocol(), settings),
       this.provisioning?.check(),
     ]);
-    if (this.end.signal.aborted) return;
+    if (this.loop.signal.aborted) return;
     this.lastCheckMs = this.clock.now();
     for (const [index, seen] of results.entries())
       this.watches[index]?.record(provisioning === undefined ? seen.verdict : withProvisioning(seen, provisioning));

@@ -1,4 +1,4 @@
-import type { Clock } from '../../common/async/index.js';
+import { Loop, type Clock } from '../../common/async/index.js';
 import type { OutboxDatabase } from '../database/index.js';
 import { takeSnapshot, type BacklogSnapshot } from './backlog.snapshot.js';
 import type { WriteAdmission } from './write-admission.js';
@@ -11,8 +11,7 @@ const STALE_INTERVALS = 4;
 /** Samples the backlog periodically and updates write admission. */
 export class BacklogSampler {
   private last: BacklogSnapshot | undefined;
-  private readonly stop = new AbortController();
-  private running: Promise<void> | undefined;
+  private readonly loop: Loop;
 
   constructor(
     private readonly database: Pick<OutboxDatabase, 'run'>,
@@ -20,7 +19,9 @@ export class BacklogSampler {
     private readonly intervalMs: number,
     private readonly clock: Clock,
     private readonly onFailure: (error: unknown) => void,
-  ) {}
+  ) {
+    this.loop = new Loop(() => this.sample(), { clock });
+  }
 
   /** Undefined before the first sample and after repeated failures. */
   get snapshot(): BacklogSnapshot | undefined {
@@ -32,17 +33,15 @@ export class BacklogSampler {
    * time needs its relay most.
    */
   async start(): Promise<void> {
-    const tookMs = await this.trySample();
-    this.running = this.loop(tookMs);
+    this.loop.start(await this.sample());
   }
 
-  async close(): Promise<void> {
-    this.stop.abort();
-    await this.running;
+  close(): Promise<void> {
+    return this.loop.stop();
   }
 
-  /** @returns the duration in milliseconds, even on failure, because a timed-out query also loads the database */
-  private async trySample(): Promise<number> {
+  /** @returns the next pause. A failed sample's duration counts too, because it also loads the database. */
+  private async sample(): Promise<number> {
     const startedAt = this.clock.monotonicMs();
     try {
       this.last = await takeSnapshot(this.database, this.last, this.clock.monotonicMs());
@@ -53,15 +52,6 @@ export class BacklogSampler {
       if (this.last !== undefined && this.clock.monotonicMs() - this.last.takenAtMs > this.intervalMs * STALE_INTERVALS)
         this.last = undefined;
     }
-    return this.clock.monotonicMs() - startedAt;
-  }
-
-  private async loop(firstTookMs: number): Promise<void> {
-    let tookMs = firstTookMs;
-    for (;;) {
-      await this.clock.sleep(Math.max(this.intervalMs, tookMs * PAUSE_FACTOR), this.stop.signal);
-      if (this.stop.signal.aborted) return;
-      tookMs = await this.trySample();
-    }
+    return Math.max(this.intervalMs, (this.clock.monotonicMs() - startedAt) * PAUSE_FACTOR);
   }
 }

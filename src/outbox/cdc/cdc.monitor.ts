@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import type { Clock } from '../../common/async/index.js';
+import { Loop, type Clock } from '../../common/async/index.js';
 import { errorMessage } from '../../core/index.js';
 import type { OutboxDatabase } from '../database/index.js';
 import { announce, type EmittedContract } from './cdc.contracts.js';
@@ -24,10 +24,11 @@ export interface CdcMonitorDependencies {
 export class CdcMonitor {
   private last: CdcStatus | undefined;
   private lastReport = '';
-  private readonly stop = new AbortController();
-  private running: Promise<void> | undefined;
+  private readonly loop: Loop;
 
-  constructor(private readonly deps: CdcMonitorDependencies) {}
+  constructor(private readonly deps: CdcMonitorDependencies) {
+    this.loop = new Loop(() => this.sample().then(() => deps.settings.sampleIntervalMs), { clock: deps.clock });
+  }
 
   /** Undefined before the first inspection and after a failed one. */
   get status(): CdcStatus | undefined {
@@ -36,27 +37,18 @@ export class CdcMonitor {
 
   /** Does not wait for the first inspection, so a slow Connect cannot delay startup. */
   start(): void {
-    this.running = this.loop();
+    this.loop.start();
   }
 
-  async close(): Promise<void> {
-    this.stop.abort();
-    await this.running;
-  }
-
-  private async loop(): Promise<void> {
-    const { clock, settings } = this.deps;
-    while (!this.stop.signal.aborted) {
-      await this.sample();
-      await clock.sleep(settings.sampleIntervalMs, this.stop.signal);
-    }
+  close(): Promise<void> {
+    return this.loop.stop();
   }
 
   private async sample(): Promise<void> {
     const { database, contracts, settings } = this.deps;
     try {
       await announce(database, contracts);
-      this.last = await inspectCdc(database, (url) => new ConnectClient(settings.connectUrl ?? url, this.stop.signal));
+      this.last = await inspectCdc(database, (url) => new ConnectClient(settings.connectUrl ?? url, this.loop.signal));
       const { state, problems } = this.last;
       const details = problems.map(({ message, remedy }) => `${message}; ${remedy}`).join('. ');
       this.report(problems.map(({ code }) => code).join(), `outbox CDC is ${state}: ${details}`);
@@ -68,7 +60,7 @@ export class CdcMonitor {
 
   /** Logs each set of problems once. */
   private report(key: string, message: string): void {
-    if (key === this.lastReport || this.stop.signal.aborted) return;
+    if (key === this.lastReport || this.loop.signal.aborted) return;
     this.lastReport = key;
     if (key === '') this.deps.logger.log(`outbox CDC is ${this.last?.state}`);
     else if (this.last?.state === 'DATA_GAP_SUSPECTED') this.deps.logger.error(message);

@@ -1,3 +1,4 @@
+import { repeatEvery } from '../../common/async/index.js';
 import {
   checkedLateObservation,
   type LatePublicationObservation,
@@ -33,12 +34,9 @@ export class LateDrain {
   }
 
   /** Drains periodically until shutdown. Never rejects. */
-  async run(): Promise<void> {
-    const { settings, stopping } = this.deps;
-    while (!stopping.aborted) {
-      await this.deps.clock.sleep(settings.lateDrainIntervalMs, stopping);
-      if (!stopping.aborted) await this.drain();
-    }
+  run(): Promise<void> {
+    const { clock, settings, stopping } = this.deps;
+    return repeatEvery(settings.lateDrainIntervalMs, () => this.drain(), stopping, { clock });
   }
 
   /**

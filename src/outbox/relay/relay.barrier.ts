@@ -1,4 +1,4 @@
-import { backoffMs } from '../../common/async/index.js';
+import { retryingUntilAborted } from '../../common/async/index.js';
 import type { GenerationBarrier } from '../../publication/index.js';
 import type { RelayDependencies } from './relay.dependencies.js';
 import { pollStatement } from './sql/poll.statement.js';
@@ -24,17 +24,10 @@ export class RelayBarrier implements GenerationBarrier {
   }
 
   async whenStored(): Promise<void> {
-    const { database, stopping } = this.deps;
+    const { clock, database, stopping } = this.deps;
     while (this.inFlight.size > 0) await Promise.all(this.inFlight);
-    for (let run = 1; !stopping.aborted; run += 1) {
-      try {
-        await database.run(pollStatement, []);
-        return;
-      } catch {
-        // The relay's loops already report the outage.
-        await this.deps.clock.sleep(backoffMs(run, RETRY), stopping);
-      }
-    }
+    // The relay's loops already report an outage.
+    await retryingUntilAborted(() => database.run(pollStatement, []), { backoff: RETRY, clock }, stopping);
   }
 
   resume(): void {

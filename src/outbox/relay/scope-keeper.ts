@@ -1,3 +1,4 @@
+import { repeatEvery } from '../../common/async/index.js';
 import type { RelayDependencies } from './relay.dependencies.js';
 import { parkStatement, type ParkRow } from './sql/park.statement.js';
 import { pollStatement, type PollRow } from './sql/poll.statement.js';
@@ -29,19 +30,17 @@ export class ScopeKeeper {
   ) {}
 
   /** Runs periodically until shutdown. Never rejects. */
-  async run(): Promise<void> {
-    const { settings, stopping, wakeUp, observer, health, log } = this.deps;
-    while (!stopping.aborted) {
-      await this.deps.clock.sleep(settings.triageIntervalMs, stopping);
-      if (stopping.aborted) return;
-      try {
-        const { changed } = await this.maintain();
-        if (changed > 0) wakeUp.notify(changed);
-      } catch (error) {
-        observer.emit('databaseFailed');
-        if (health.databaseFailed()) log.databaseFailed(error);
-      }
-    }
+  run(): Promise<void> {
+    const { clock, settings, stopping, wakeUp, observer, health, log } = this.deps;
+    const task = async (): Promise<void> => {
+      const { changed } = await this.maintain();
+      if (changed > 0) wakeUp.notify(changed);
+    };
+    const onFailure = (error: unknown): void => {
+      observer.emit('databaseFailed');
+      if (health.databaseFailed()) log.databaseFailed(error);
+    };
+    return repeatEvery(settings.triageIntervalMs, task, stopping, { clock, onFailure });
   }
 
   /**

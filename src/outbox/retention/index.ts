@@ -1,3 +1,3 @@
 export { CdcRetention } from './cdc.retention.js';
-export { RetentionLoop } from './retention.loop.js';
+export { startRetentionLoop } from './retention.loop.js';
 export { Retention, type RetentionSettings } from './retention.js';

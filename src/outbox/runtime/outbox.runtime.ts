@@ -1,5 +1,5 @@
 import { Logger, type LoggerService } from '@nestjs/common';
-import type { Clock } from '../../common/async/index.js';
+import type { Clock, Loop } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import type { ContractCatalogue, EventEncoder } from '../../contracts/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
@@ -15,7 +15,7 @@ import { MmmqBrokerPublisher } from '../publisher/index.js';
 import { OutboxReadiness } from '../readiness/index.js';
 import { Relay, RelayLog } from '../relay/index.js';
 import { assertSameDatabase, openResource, type OutboxResource } from '../resource/index.js';
-import { CdcRetention, Retention, RetentionLoop } from '../retention/index.js';
+import { CdcRetention, Retention, startRetentionLoop } from '../retention/index.js';
 import type { OutboxModuleOptions, OutboxSettings } from '../settings/index.js';
 import { committedHashOf } from './committed-hash.js';
 import { checkContracts } from './contract.checks.js';
@@ -32,7 +32,7 @@ export interface RuntimeDependencies {
  */
 export class OutboxRuntime {
   private relay: Relay | undefined;
-  private retention: RetentionLoop | undefined;
+  private retention: Loop | undefined;
   private isStopped = false;
   private readonly clock: Clock;
   readonly outbox: Outbox;
@@ -185,18 +185,17 @@ export class OutboxRuntime {
       new Retention(this.database, retention),
       ...(this.cdc ? [new CdcRetention(this.database, retention)] : []),
     ];
-    this.retention = new RetentionLoop(runs, retention.intervalMs, this.clock, {
+    this.retention = startRetentionLoop(runs, retention.intervalMs, this.clock, {
       deleted: (count) => this.metrics?.deleted(count),
       failed: (error) => this.logger.warn(`outbox retention failed and will run again: ${String(error)}`),
     });
-    this.retention.start();
   }
 
   /** Stops the background work. Appends still work. */
   async stop(): Promise<void> {
     if (this.isStopped) return;
     this.isStopped = true;
-    await Promise.all([this.retention?.close(), this.sampler.close(), this.cdc?.close()]);
+    await Promise.all([this.retention?.stop(), this.sampler.close(), this.cdc?.close()]);
     // A relay closes its publisher as part of its own shutdown.
     await (this.relay === undefined ? this.publisher?.close() : this.relay.stop());
   }

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { systemClock, WaitEnd } from '../../../common/async/index.js';
+import { Loop, systemClock } from '../../../common/async/index.js';
 import { ENGINE, type ControlEntry, type Engine, type EngineNode, type TopicLog } from '../../../core/index.js';
 
 const PREFIX = 'report/';
@@ -22,10 +22,11 @@ export interface ReportingNode<Section> {
 @Injectable()
 export class NodeReports {
   private readonly sections = new Map<string, () => unknown>();
-  private readonly stopping = new WaitEnd();
-  private pause = new WaitEnd();
+  /** The engine reports its own outage, and the next round tries again. */
+  private readonly loop = new Loop(() => this.report().then(() => REPORT_EVERY_MS), {
+    onFailure: () => REPORT_EVERY_MS,
+  });
   private anyLog: TopicLog | undefined;
-  private isReporting = false;
   private selfId: string | undefined;
   private readonly watchers: (() => void)[] = [];
   /** As of the last look at the engine's nodes. */
@@ -51,26 +52,23 @@ export class NodeReports {
   /** Call it once the engine is open. */
   start(): void {
     const begin = (): void => {
-      if (this.isReporting || !this.isShared) return;
-      this.isReporting = true;
-      void this.reportUntilStopped();
+      if (this.isShared) this.loop.start();
     };
     const onTopic = (log: TopicLog): void => {
       this.anyLog ??= log;
       begin();
     };
     for (const unsubscribe of [this.engine.onTopic(onTopic), this.engine.control.onChange(begin)])
-      this.stopping.addEventListener('abort', unsubscribe);
+      this.loop.signal.addEventListener('abort', unsubscribe);
   }
 
   stop(): void {
-    this.stopping.end();
-    this.pause.end();
+    void this.loop.stop();
   }
 
   /** Reports now, because another node is waiting. */
   hurry(): void {
-    this.pause.end();
+    this.loop.wake();
   }
 
   /** The live nodes, with the sections of the others. Empty if the logs are not shared. */
@@ -92,22 +90,13 @@ export class NodeReports {
     });
   }
 
-  private async reportUntilStopped(): Promise<void> {
-    while (!this.stopping.aborted) {
-      this.pause = new WaitEnd();
-      // The engine reports its own outage, and the next round tries again.
-      await this.report().catch(() => undefined);
-      await systemClock.sleep(REPORT_EVERY_MS, this.pause);
-    }
-  }
-
   private async report(): Promise<void> {
     const { control } = this.engine;
     const { atMs, reportKeys } = this.lastLook;
     // A report that appears or disappears is the first sign that the nodes have changed.
     const isDue = systemClock.monotonicMs() - atMs >= LOOK_EVERY_MS || reportKeys !== keysOf(control.entries(PREFIX));
     if (this.selfId === undefined || isDue) await this.look();
-    if (this.selfId === undefined || this.stopping.aborted) return;
+    if (this.selfId === undefined || this.loop.signal.aborted) return;
     for (const watcher of this.watchers) watcher();
     const key = PREFIX + this.selfId;
     const report = Object.fromEntries(Array.from(this.sections, ([name, describe]) => [name, describe()]));

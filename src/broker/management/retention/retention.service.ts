@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import type { Holder, PurgeRequest, RetentionView, TrimResult } from '../../../admin-api/index.js';
-import { Semaphore, systemClock } from '../../../common/async/index.js';
+import { Loop, Semaphore, systemClock, unreferencedClock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import {
   ENGINE,
@@ -44,8 +44,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   private readonly unfinished = new Set<string>();
   private readonly role: Role;
   private leadership: Leadership | undefined;
-  private timer: NodeJS.Timeout | undefined;
-  private isStopped = false;
+  private readonly loop = new Loop(() => this.sweepOnSchedule(), { clock: unreferencedClock });
 
   constructor(
     @Inject(BROKER_SETTINGS) { retention }: BrokerSettings,
@@ -67,14 +66,13 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
       // A trim needs no handover: the trim lock keeps it apart from the next leader's.
       leadership.revoked.addEventListener('abort', () => leadership.release());
       if (leadership.revoked.aborted) leadership.release();
-      if (this.timer !== undefined) this.schedule(0);
+      this.loop.wake();
     });
-    this.schedule(0);
+    this.loop.start(0);
   }
 
   async onModuleDestroy(): Promise<void> {
-    this.isStopped = true;
-    clearTimeout(this.timer);
+    void this.loop.stop();
     await this.trimming.run(async () => undefined);
     await this.role.leave();
   }
@@ -94,7 +92,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     let total = NOTHING;
     for (const [index, topicQueue] of this.topicQueues.topicQueues().entries()) {
       if (index % TOPICS_PER_YIELD === 0) await setImmediate();
-      if (this.isStopped) break;
+      if (this.loop.signal.aborted) break;
       const policy = this.policyOf(topicQueue.topic);
       if (policy === undefined) continue;
       try {
@@ -130,25 +128,18 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     return result;
   }
 
-  private schedule(delayMs: number): void {
-    if (this.isStopped) return;
-    clearTimeout(this.timer);
-    this.timer = setTimeout(() => void this.sweepOnSchedule(), delayMs).unref();
-  }
-
-  private async sweepOnSchedule(): Promise<void> {
+  private async sweepOnSchedule(): Promise<number> {
     const { leadership } = this;
-    this.timer = undefined;
     try {
       await this.sweep(() => leadership?.isHeld() === true);
     } catch (error) {
       this.logger.error(`cannot apply the retention policies: ${errorMessage(error)}`);
     }
-    this.schedule(leadership === this.leadership ? this.settings.checkIntervalMs : 0);
+    return this.settings.checkIntervalMs;
   }
 
   private async apply(policy: RetentionView, topicQueue: TopicQueue, mayDelete: () => boolean): Promise<TrimResult> {
-    if (this.isStopped) return NOTHING;
+    if (this.loop.signal.aborted) return NOTHING;
     if (this.unfinished.has(topicQueue.topic)) await this.trim(topicQueue, topicQueue.firstOffset, []);
     const { firstOffset, nextOffset } = topicQueue;
     if (firstOffset === nextOffset) return NOTHING;

@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { backoffMs, Semaphore, systemClock, WaitEnd } from '../../../common/async/index.js';
+import { retrying, Semaphore, systemClock, WaitEnd } from '../../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { KafkaReader } from '../../../kafka/fetch/index.js';
 import {
@@ -101,17 +101,10 @@ export class ClusterClient {
    * Repeats an attempt through elections and lost connections, for at most `timeoutMs`.
    * @throws the last failure
    */
-  async retrying<T>(attempt: () => Promise<T>): Promise<T> {
-    const deadlineMs = performance.now() + this.settings.timeoutMs;
-    for (let failures = 1; ; failures += 1) {
-      try {
-        return await attempt();
-      } catch (error) {
-        const waitMs = backoffMs(failures, RETRY_BACKOFF);
-        if (!isRetriable(error) || this.outage !== undefined || performance.now() + waitMs > deadlineMs) throw error;
-        await systemClock.sleep(waitMs, this.closed);
-      }
-    }
+  retrying<T>(attempt: () => Promise<T>): Promise<T> {
+    const { timeoutMs: maxElapsedMs } = this.settings;
+    const isTransient = (error: unknown): boolean => isRetriable(error) && this.outage === undefined;
+    return retrying(attempt, { backoff: RETRY_BACKOFF, maxElapsedMs, isRetriable: isTransient }, this.closed);
   }
 
   /** Like {@link retrying}, but reports a failed request as the port's IO error. */

@@ -1,4 +1,4 @@
-import { backoffMs, systemClock } from '../../../common/async/index.js';
+import { retryingUntilAborted } from '../../../common/async/index.js';
 import {
   bytesOf,
   ErrorCode,
@@ -193,14 +193,8 @@ export class KafkaTopicLog implements TopicLog {
   }
 
   private async follow(signal: AbortSignal): Promise<void> {
-    for (let failures = 0; !signal.aborted;) {
-      try {
-        await this.view.watch(signal);
-        failures = 0;
-      } catch {
-        // The probe reports an outage or a lost topic, and a reader gets the error of its own request.
-        await systemClock.sleep(backoffMs((failures += 1), RETRY_BACKOFF), signal);
-      }
-    }
+    // The probe reports an outage or a lost topic, and a reader gets the error of its own request.
+    while (!signal.aborted)
+      await retryingUntilAborted(() => this.view.watch(signal), { backoff: RETRY_BACKOFF }, signal);
   }
 }
