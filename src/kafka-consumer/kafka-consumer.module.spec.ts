@@ -11,6 +11,7 @@ import {
   KafkaConsumerModule,
   type KafkaConsumerOptions,
 } from './index.js';
+import { kafkaConsumerSettings } from './kafka-consumer.settings.js';
 
 const SUBSCRIPTION = { id: 'billing', topic: 'orders' };
 const RETRY = { topic: 'retry', delayMs: 1 };
@@ -35,12 +36,32 @@ describe('the options', () => {
     [{}, { topic: 'order.*' }, 'must be a Kafka topic name'],
     [{}, { startAt: 'earliest' }, 'must be one of EARLIEST, LATEST, COMMITTED'],
     [{}, { deadLetterTopic: 'orders' }, 'must not be a topic that the subscription consumes'],
-    [{}, { retry: { initialDelayMs: 60_000 } }, 'must be at least initialDelayMs'],
+    [{}, { retry: { initialDelayMs: 60_000 } }, /retry\.initialDelayMs .*must not exceed .*maxMs \(30000\)/],
+    [{}, { retry: { maxDelayMs: 199 } }, /retry\.maxDelayMs .*must be at least .*initialMs \(200\)/],
+    [{}, { retry: { initialDelayMs: 9, maxDelayMs: 8 } }, /retry\.initialDelayMs .*retry\.maxDelayMs \(8\)/],
+    [{}, { retry: { initialDelayMs: 600_001 } }, /retry\.initialDelayMs .*from 1 to 600000/],
+    [{}, { retry: { backoff: { maxMs: 0 } } }, /retry\.backoff\.maxMs .*from 1 to 3600000/],
+    [{}, { retry: { backoff: { jitter: 1 } } }, /retry\.backoff\.jitter .*is unknown/],
+    [{}, { retry: { backoff: 5 } }, /retry\.backoff .*must be an object/],
+    [{}, { retry: { initialDelayMs: 5, backoff: { initialMs: 5 } } }, /initialDelayMs .*alias of .*backoff\.initialMs/],
+    [{}, { retry: { maxDelayMs: 500, backoff: { maxMs: 500 } } }, /maxDelayMs .*alias of .*backoff\.maxMs/],
     [{}, { retryTopics: [{ topic: 'retry' }] }, 'retryTopics[0].delayMs'],
     [{}, { retryTopics: [RETRY, RETRY] }, 'no other step or subscription'],
     [{}, { retryTopics: [RETRY], ordering: 'STRICT' }, 'they reorder records'],
   ])('%j with the subscription %j are rejected', (changes, subscription, message) => {
     expect(() => KafkaConsumerModule.forRoot(optionsOf(changes, subscription))).toThrow(message);
+  });
+
+  it.each([
+    [{}, 200, 30_000],
+    [{ backoff: { initialMs: 5, maxMs: 5 } }, 5, 5],
+    [{ initialDelayMs: 600_000, maxDelayMs: 3_600_000 }, 600_000, 3_600_000],
+    [{ initialDelayMs: 5, backoff: { maxMs: 7 } }, 5, 7],
+    [{ initialDelayMs: null, maxDelayMs: undefined, backoff: { initialMs: 5, maxMs: 7 } }, 5, 7],
+    [{ initialDelayMs: null, maxDelayMs: null, backoff: null }, 200, 30_000],
+  ])('take the retry delays by their names or their aliases: %j', (retry, initialMs, maxMs) => {
+    const [subscription] = kafkaConsumerSettings(optionsOf({}, { retry })).subscriptions;
+    expect(subscription?.retry).toEqual({ maxAttempts: 3, maxElapsedMs: 300_000, backoff: { initialMs, maxMs } });
   });
 });
 

@@ -75,9 +75,17 @@ export interface KafkaSubscription {
 export interface KafkaRetryOptions {
   /** Calls that may end in an unexpected error: 1 to 1000; 3 by default. `RetryLater` does not count. */
   readonly maxAttempts?: number | undefined;
-  /** The first delay, which doubles with each failure: 1 to 600,000; 200 by default. */
+  readonly backoff?:
+    | {
+        /** The first delay, which doubles with each failure: 1 to 600,000; 200 by default. */
+        readonly initialMs?: number | undefined;
+        /** The longest delay, also for `RetryLater`: `initialMs` to 3,600,000; 30,000 by default. */
+        readonly maxMs?: number | undefined;
+      }
+    | undefined;
+  /** An alias of `backoff.initialMs`. Give only one of them. */
   readonly initialDelayMs?: number | undefined;
-  /** The longest delay, also for `RetryLater`: `initialDelayMs` to 3,600,000; 30,000 by default. */
+  /** An alias of `backoff.maxMs`. Give only one of them. */
   readonly maxDelayMs?: number | undefined;
   /** Time from the first failure after which the next one is final: 0 to 86,400,000; 300,000 by default. */
   readonly maxElapsedMs?: number | undefined;

@@ -1,3 +1,4 @@
+import type { RetryPolicy } from '../common/async/index.js';
 import { isObject, OptionRules } from '../common/options/index.js';
 import { dispatcherNameProblem } from '../core/index.js';
 import { CONNECTION_OPTION_NAMES, connectionSettings, type ConnectionSettings } from '../kafka/settings/index.js';
@@ -11,7 +12,7 @@ import type {
 type Filled<Options> = { readonly [Name in keyof Options]-?: Exclude<Options[Name], undefined> };
 
 export interface SubscriptionSettings extends Filled<Omit<KafkaSubscription, 'retry' | 'onListenerFailure'>> {
-  readonly retry: Filled<KafkaRetryOptions>;
+  readonly retry: Required<RetryPolicy>;
   /** The default depends on the hold store, which is known only at startup. */
   readonly onListenerFailure: KafkaSubscription['onListenerFailure'];
 }
@@ -47,9 +48,11 @@ const SUBSCRIPTION_RULES = {
 } as const;
 const RETRY_RULES = {
   maxAttempts: { min: 1, max: 1000, byDefault: 3 },
-  initialDelayMs: { min: 1, max: 600_000, byDefault: 200 },
-  maxDelayMs: { min: 1, max: 3_600_000, byDefault: 30_000 },
   maxElapsedMs: { min: 0, max: DAY_MS, byDefault: 300_000 },
+} as const;
+const BACKOFF_RULES = {
+  initialMs: { min: 1, max: 600_000, byDefault: 200 },
+  maxMs: { min: 1, max: 3_600_000, byDefault: 30_000 },
 } as const;
 const CHOICES = {
   startAt: ['EARLIEST', 'LATEST', 'COMMITTED'],
@@ -155,15 +158,14 @@ function topicOf(topic: string, at: string): string {
 }
 
 function retryOf(options: KafkaRetryOptions, at: string): SubscriptionSettings['retry'] {
-  rules.object(at, options, Object.keys(RETRY_RULES));
-  const retry = rules.integers(at, options, RETRY_RULES);
-  if (retry.maxDelayMs < retry.initialDelayMs)
-    throw rules.invalid(
-      `${at}.maxDelayMs`,
-      retry.maxDelayMs,
-      `must be at least initialDelayMs (${retry.initialDelayMs})`,
-    );
-  return retry;
+  rules.object(at, options, [...Object.keys(RETRY_RULES), 'backoff', 'initialDelayMs', 'maxDelayMs']);
+  const backoff = rules.backoff(`${at}.backoff`, options.backoff ?? {}, BACKOFF_RULES, {
+    aliases: {
+      initialMs: [`${at}.initialDelayMs`, options.initialDelayMs],
+      maxMs: [`${at}.maxDelayMs`, options.maxDelayMs],
+    },
+  });
+  return { ...rules.integers(at, options, RETRY_RULES), backoff };
 }
 
 function retryTopicsOf(options: readonly KafkaRetryTopic[], at: string): readonly KafkaRetryTopic[] {

@@ -50,7 +50,7 @@ export class RecordAttempts {
    */
   async handle(inbound: InboundRecord, beforeWait: () => Promise<void>): Promise<Success | Failure> {
     const { clock, subscription } = this.deps;
-    const { maxAttempts, initialDelayMs: initialMs, maxDelayMs: maxMs, maxElapsedMs } = subscription.retry;
+    const { maxAttempts, backoff, maxElapsedMs } = subscription.retry;
     let firstAtMs = inbound.firstFailedAtMs;
     const failureOf = ({ code, reason }: Defect, calls: number): Failure => {
       const lastAtMs = clock.now();
@@ -73,7 +73,7 @@ export class RecordAttempts {
       if (errors >= maxAttempts || nowMs >= endMs) return failure;
       const retryAfterMs = outcome.kind === 'retry' ? (outcome.ms ?? 0) : 0;
       await beforeWait();
-      await this.run.sleep(Math.min(endMs - nowMs, backoffMs(calls, { initialMs, maxMs }, { retryAfterMs })));
+      await this.run.sleep(Math.min(endMs - nowMs, backoffMs(calls, backoff, { retryAfterMs })));
     }
   }
 

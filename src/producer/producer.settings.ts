@@ -85,9 +85,7 @@ const OWN_HEADERS: ReadonlySet<string> = new Set([
 /** @throws {InvalidValueError} if an option is invalid; the error never contains a header value or a secret */
 export function producerSettings(options: ProducerOptions): ProducerSettings {
   RULES.object('', options, [...Object.keys(NUMBERS), ...OTHERS], ['clock']);
-  const backoff = numbersOf('backoff', options.backoff, BACKOFF);
-  if (backoff.initialMs > backoff.maxMs)
-    throw RULES.invalid('backoff.initialMs', backoff.initialMs, `must not exceed backoff.maxMs (${backoff.maxMs})`);
+  const backoff = RULES.backoff('backoff', options.backoff ?? {}, BACKOFF);
   checkObjectOptions(options);
   checkCa(options);
   const { timeoutMs, deadlineMs, lingerMs, pendingMaxBytes, connections } = RULES.integers<keyof typeof NUMBERS>(
@@ -101,7 +99,7 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
     deadlineMs,
     backoff,
     lingerMs,
-    batch: numbersOf('batch', options.batch, BATCH),
+    batch: batchOf(options.batch ?? {}),
     pendingMaxBytes,
     headers: withToken(headersOf(options), options),
     spoolsDenied: options.token !== undefined && options.spool !== undefined,
@@ -222,13 +220,7 @@ function spoolOf(spool: SpoolOptions): SpoolSettings {
   return { dir, name, fileSystem, maxMessages: RULES.integer('spool.maxMessages', spool.maxMessages, SPOOL_MESSAGES) };
 }
 
-/** Validates an object whose fields are all integers. */
-function numbersOf<Name extends string>(
-  option: string,
-  given: { readonly [Key in Name]?: number | undefined } | undefined,
-  rules: Readonly<Record<Name, IntegerRule>>,
-): Record<Name, number> {
-  const object = given ?? {};
-  RULES.object(option, object, Object.keys(rules));
-  return RULES.integers(option, object, rules);
+function batchOf(batch: object): BatchLimits {
+  RULES.object('batch', batch, Object.keys(BATCH));
+  return RULES.integers('batch', batch, BATCH);
 }

@@ -1,4 +1,5 @@
 import { InvalidValueError } from '../../core/index.js';
+import type { Backoff } from '../async/index.js';
 import { integerProblem, objectProblem, unknownKeyProblem } from './value-rules.js';
 
 /** The range and default of an integer option. */
@@ -7,6 +8,9 @@ export interface IntegerRule {
   readonly max: number;
   readonly byDefault: number;
 }
+
+/** The full name of an integer option, and the value that was given for it. */
+type Given = readonly [option: string, value: number | undefined];
 
 /**
  * Validates options passed in code, with uniform error messages. Nested options have dotted names such as
@@ -65,6 +69,42 @@ export class OptionRules {
       );
     return values;
   }
+
+  /**
+   * Returns the alias if it has a value, so that a later error names the key that the user wrote.
+   * @throws {InvalidValueError} if both have a value
+   */
+  orAlias(named: Given, alias: Given | undefined): Given {
+    if (alias === undefined || !hasValue(alias)) return named;
+    if (!hasValue(named)) return alias;
+    throw this.invalid(alias[0], undefined, `is an alias of ${named[0]}; give only one of them`);
+  }
+
+  /**
+   * Validates the limits of a backoff.
+   * @param others keys that are also allowed, and that the caller validates
+   * @throws {InvalidValueError} as {@link object}, {@link integer} and {@link orAlias}, or if the limits are reversed
+   */
+  backoff(
+    option: string,
+    given: { readonly [Name in keyof Backoff]?: number | undefined },
+    rules: Readonly<Record<keyof Backoff, IntegerRule>>,
+    { others = [], aliases }: { others?: readonly string[]; aliases?: Record<keyof Backoff, Given> } = {},
+  ): Backoff {
+    this.object(option, given, [...Object.keys(rules), ...others]);
+    const initial = this.orAlias([`${option}.initialMs`, given.initialMs], aliases?.initialMs);
+    const max = this.orAlias([`${option}.maxMs`, given.maxMs], aliases?.maxMs);
+    const initialMs = this.integer(...initial, rules.initialMs);
+    const maxMs = this.integer(...max, rules.maxMs);
+    if (initialMs <= maxMs) return { initialMs, maxMs };
+    if (hasValue(initial)) throw this.invalid(initial[0], initialMs, `must not exceed ${max[0]} (${maxMs})`);
+    throw this.invalid(max[0], maxMs, `must be at least ${initial[0]} (${initialMs})`);
+  }
+}
+
+/** Null selects the default, like undefined. */
+function hasValue([, value]: Given): boolean {
+  return value !== undefined && value !== null;
 }
 
 function nestedName(option: string, key: string): string {

@@ -20,6 +20,8 @@ export interface RelayOptions {
    */
   readonly claimLeaseMs?: number | undefined;
   /** Maximum attempts per delivery: 1 to 10,000; 50 by default. */
+  readonly maxAttempts?: number | undefined;
+  /** An alias of `maxAttempts`. Give only one of them. */
   readonly maximumRelayAttempts?: number | undefined;
   /**
    * How long after its append an event is retried, in milliseconds: 1000 to 30 days; 86,400,000 by default. Stored with

@@ -25,6 +25,13 @@ describe('relay options', () => {
     [{ claimLeaseMs: 1.5 }, 'claimLeaseMs'],
     [{ instanceId: 'a b' }, 'instanceId'],
     [{ backoff: { initialMs: 10, maxMs: 5 } }, 'must not exceed backoff.maxMs (5)'],
+    [{ backoff: { maxMs: 5 } }, 'backoff.maxMs of the outbox\'s relay "5": must be at least backoff.initialMs (1000)'],
+    [{ maxAttempts: 0 }, 'the option maxAttempts of the outbox\'s relay "0": must be an integer from 1 to 10000'],
+    [{ maximumRelayAttempts: 10_001 }, 'the option maximumRelayAttempts of'],
+    [
+      { maxAttempts: 3, maximumRelayAttempts: 3 },
+      "maximumRelayAttempts of the outbox's relay: is an alias of maxAttempts",
+    ],
     [{ backoff: { jitter: 2 } }, 'backoff.jitter'],
     [{ backoff: { factor: 2 } as never }, 'backoff.factor'],
     [{ failureClassBackoff: { NO_CLASS: {} } as never }, 'failureClassBackoff.NO_CLASS'],
@@ -33,6 +40,14 @@ describe('relay options', () => {
     [{ worker: 1 } as never, 'is unknown; expected one of workers,'],
   ])('are rejected with the violated rule: %j', (options, message) => {
     expect(() => relaySettings(options)).toThrow(message);
+  });
+
+  it.each<RelayOptions>([
+    { maxAttempts: 7 },
+    { maximumRelayAttempts: 7 },
+    { maxAttempts: 7, maximumRelayAttempts: undefined },
+  ])('take the maximum of attempts by its name or its alias: %j', (options) => {
+    expect(relaySettings(options).maximumRelayAttempts).toBe(7);
   });
 
   it('are rejected with the inequality if an attempt would outlive its claim [O72]', () => {

@@ -53,18 +53,23 @@ const BACKOFF = {
 } as const satisfies Record<string, IntegerRule>;
 const JITTER = 0.2;
 
-const OTHERS = ['instanceId', 'backoff', 'failureClassBackoff'];
+const OTHERS = ['instanceId', 'maxAttempts', 'backoff', 'failureClassBackoff'];
 const INSTANCE_ID = /^[\x21-\x7e]{1,180}$/;
 
 /** @throws {InvalidValueError} naming the option, its value and the violated rule */
 export function relaySettings(options: RelayOptions): RelaySettings {
   RULES.object('', options, [...Object.keys(NUMBERS), ...OTHERS]);
   const numbers = RULES.integers<keyof typeof NUMBERS>('', options, NUMBERS);
+  const attempts = RULES.orAlias(
+    ['maxAttempts', options.maxAttempts],
+    ['maximumRelayAttempts', options.maximumRelayAttempts],
+  );
   const instanceId = options.instanceId ?? `${hostname().slice(0, 100)}:${process.pid}:${randomUUID().slice(0, 8)}`;
   if (typeof instanceId !== 'string' || !INSTANCE_ID.test(instanceId))
     throw RULES.invalid('instanceId', instanceId, 'must be 1 to 180 printable ASCII characters without spaces');
   return {
     ...numbers,
+    maximumRelayAttempts: RULES.integer(...attempts, NUMBERS.maximumRelayAttempts),
     instanceId,
     profileId: numbers.fanIn === 1 ? DispatchProfile.PER_RECORD : DispatchProfile.FAN_IN,
     backoff: backoffOf(options.backoff ?? {}),
@@ -73,14 +78,11 @@ export function relaySettings(options: RelayOptions): RelaySettings {
 }
 
 function backoffOf(backoff: Partial<RetryBackoff>): RetryBackoff {
-  RULES.object('backoff', backoff, [...Object.keys(BACKOFF), 'jitter']);
+  const limits = RULES.backoff('backoff', backoff, BACKOFF, { others: ['jitter'] });
   const { jitter = JITTER } = backoff;
   if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1))
     throw RULES.invalid('backoff.jitter', jitter, 'must be a number from 0 to 1');
-  const { initialMs, maxMs } = RULES.integers<keyof typeof BACKOFF>('backoff', backoff, BACKOFF);
-  if (initialMs > maxMs)
-    throw RULES.invalid('backoff.initialMs', initialMs, `must not exceed backoff.maxMs (${maxMs})`);
-  return { initialMs, maxMs, jitter };
+  return { ...limits, jitter };
 }
 
 function overridesOf(overrides: FailureClassBackoff): FailureClassBackoff {
