@@ -5,7 +5,8 @@ import { DispatcherModule } from './broker/dispatcher/index.js';
 import { HealthModule } from './broker/operations/health/index.js';
 import { MetricsModule } from './broker/operations/metrics/index.js';
 import { OperationsCoreModule } from './broker/operations/operations-core.module.js';
-import { OPERATIONS_SETTINGS, settingsConfiguration, type Settings } from './broker/settings/index.js';
+import { OPERATIONS_SETTINGS, type Settings } from './broker/settings/index.js';
+import { settingsConfiguration } from './broker/settings/standalone/index.js';
 import { KafkaBridge } from './server/kafka-bridge.js';
 import { KafkaBridgeModule } from './server/kafka-bridge.module.js';
 

@@ -26,7 +26,6 @@ export {
   DispatcherModule,
   DispatcherRegistry,
   getDispatcherToken,
-  HttpServiceConsumerClient,
   InjectDispatcher,
   UndiciConsumerClient,
   WorkerState,
@@ -36,6 +35,7 @@ export {
   type Subscription,
   type WorkerCounters,
 } from './broker/dispatcher/index.js';
+export { HttpServiceConsumerClient } from './broker/dispatcher/consumer-client/http-service.consumer-client.js';
 export {
   messageOf,
   PublishRefusedError,

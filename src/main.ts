@@ -9,8 +9,9 @@ const PRELOAD_STAGES = [
   'reflect-metadata',
   '@nestjs/common',
   '@nestjs/core',
-  './broker/storage/index.js',
   './message/index.js',
+  './broker/settings/standalone/index.js',
+  './broker/storage/index.js',
 ];
 
 enlargeThreadPool();

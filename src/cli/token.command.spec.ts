@@ -4,7 +4,7 @@ import { describe, expect, it } from '@jest/globals';
 import { mmmq } from '../../test/support/recording-terminal.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { Authenticator } from '../broker/auth/index.js';
-import { loadSettings } from '../broker/settings/index.js';
+import { loadSettings } from '../broker/settings/standalone/index.js';
 
 const newDirectory = temporaryDirectories();
 

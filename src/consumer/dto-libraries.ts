@@ -1,6 +1,6 @@
 import { ValidationPipe } from '@nestjs/common';
-import { plainToInstance } from 'class-transformer';
-import { validate } from 'class-validator';
+import type { plainToInstance } from 'class-transformer';
+import type { validate } from 'class-validator';
 import { installedRequire } from '../common/packaging/index.js';
 
 export interface DtoLibraries {
@@ -36,8 +36,9 @@ async function load(): Promise<DtoLibraries> {
   const nest = ValidationPipe.prototype as unknown as NestLoaders;
   const transformer: Transformer = isMissing('class-transformer') ? {} : await nest.loadTransformer();
   return {
-    toInstance: transformer.plainToInstance ?? transformer.plainToClass ?? plainToInstance,
-    validate: isMissing('class-validator') ? validate : (await nest.loadValidator()).validate,
+    toInstance:
+      transformer.plainToInstance ?? transformer.plainToClass ?? (await import('class-transformer')).plainToInstance,
+    validate: (await (isMissing('class-validator') ? import('class-validator') : nest.loadValidator())).validate,
   };
 }
 

@@ -3,6 +3,7 @@ import { DiscoveryService } from '@nestjs/core';
 import { STARTUP_CHECK } from '../common/options/index.js';
 import { type AnyContract, ContractCatalogue, EventReader } from '../contracts/index.js';
 import { ErrorCode, MmmqError, TopicPattern } from '../core/index.js';
+import { dtoLibraries } from './dto-libraries.js';
 import { INBOX, type InboxPort } from './inbox.port.js';
 import type { Listener, ListenerSource, Wrapper } from './listener.js';
 import { ListenerPipeline } from './listener.pipeline.js';
@@ -25,11 +26,14 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
 
   /**
    * Compiles the contracts of typed listeners, so they need no `ContractsModule`. Without any, ajv is never loaded.
+   * Likewise, it loads the validators only if a listener has a DTO.
    * @throws {InvalidContractError} if a contract is invalid
    */
   async onModuleInit(): Promise<void> {
     if (this.reader !== undefined) return;
-    const reads = this.explore().flatMap(({ contract }) => contract ?? []);
+    const listeners = this.explore();
+    if (listeners.some(({ options }) => options.dto !== undefined)) await dtoLibraries();
+    const reads = listeners.flatMap(({ contract }) => contract ?? []);
     if (reads.length === 0) return;
     this.reader = new EventReader(await ContractCatalogue.compile({ reads, tenancy: this.catalogue?.tenancy }));
   }

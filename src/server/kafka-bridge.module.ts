@@ -1,7 +1,8 @@
 import { Inject, Module, Optional, type OnApplicationShutdown } from '@nestjs/common';
 import { ConfigModule } from '@nestjs/config';
 import { BrokerMetrics, MetricsModule } from '../broker/operations/metrics/index.js';
-import { settingsConfiguration, type Settings } from '../broker/settings/index.js';
+import type { Settings } from '../broker/settings/index.js';
+import { settingsConfiguration } from '../broker/settings/standalone/index.js';
 import { HealthReporter } from '../common/health/index.js';
 import { KafkaBridgeController } from './kafka-bridge.controller.js';
 import { KafkaBridge } from './kafka-bridge.js';

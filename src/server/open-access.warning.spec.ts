@@ -3,7 +3,7 @@ import { Logger } from '@nestjs/common';
 import { tokenSettings } from '../../test/support/access.js';
 import { recordingLogger } from '../../test/support/disk-queue.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
-import { loadSettings } from '../broker/settings/index.js';
+import { loadSettings } from '../broker/settings/standalone/index.js';
 import { warnIfOpenToNetwork } from './open-access.warning.js';
 
 const newDirectory = temporaryDirectories();

@@ -5,7 +5,7 @@ import { rootCertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { ErrorCode, HealthModule, OperationsModule } from '../../src/index.js';
-import { loadSettings } from '../../src/broker/settings/index.js';
+import { loadSettings } from '../../src/broker/settings/standalone/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { parse, parseAllDocuments } from 'yaml';
-import { loadSettings } from '../../src/broker/settings/index.js';
+import { loadSettings } from '../../src/broker/settings/standalone/index.js';
 import { STOP_DEADLINE_MS } from '../../src/server/broker.process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { parse, stringify } from 'yaml';
-import { loadSettings } from '../../src/broker/settings/index.js';
+import { loadSettings } from '../../src/broker/settings/standalone/index.js';
 import { kafkaSettings, type KafkaOptions } from '../../src/kafka/settings/index.js';
 import { attestDestinations, TopologyWatcher } from '../../src/kafka/topology/index.js';
 import { DescribedTopics, describedTopic } from '../support/described-topics.js';

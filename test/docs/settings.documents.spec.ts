@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { loadSettings } from '../../src/broker/settings/index.js';
+import { loadSettings } from '../../src/broker/settings/standalone/index.js';
 import { renderEnvExample, renderSettingsFile, renderSettingsReference } from './settings.documents.js';
 import { SETTING_ROWS } from '../../src/broker/settings/settings.table.js';
 

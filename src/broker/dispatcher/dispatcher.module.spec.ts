@@ -16,7 +16,8 @@ import {
 } from '../../core/index.js';
 import { messageOf } from '../../message/index.js';
 import { TopicQueueModule, TopicQueueService } from '../topic-queue/index.js';
-import { HttpServiceConsumerClient, UndiciConsumerClient } from './consumer-client/index.js';
+import { HttpServiceConsumerClient } from './consumer-client/http-service.consumer-client.js';
+import { UndiciConsumerClient } from './consumer-client/index.js';
 import { DispatcherCoreModule } from './dispatcher-core.module.js';
 import { getDispatcherToken, InjectDispatcher } from './dispatcher.decorators.js';
 import { Dispatcher } from './dispatcher.js';

@@ -1,7 +1,7 @@
 import { Logger } from '@nestjs/common';
 import { ErrorCode, type MigrationTarget, MmmqError } from '../../core/index.js';
 import { loadSharedEngine } from '../storage/index.js';
-import { loadSettings } from '../settings/index.js';
+import { loadSettings } from '../settings/standalone/index.js';
 
 /**
  * Reads the settings as the standalone broker does, so the copy goes where the nodes will look for it.

@@ -1,4 +1,5 @@
-import { Cron } from 'croner';
+import type { Cron } from 'croner';
+import { requireCroner } from '../../common/packaging/index.js';
 import { errorMessage } from '../../core/index.js';
 
 const SHAPE = 'must have five fields (minute, hour, day of month, month, day of week), or six with seconds first';
@@ -15,6 +16,7 @@ export class CronTimes {
 
   /** @throws if {@link cronProblem} finds a problem in the syntax */
   constructor(expression: string, timezone: string) {
+    const { Cron } = requireCroner() as typeof import('croner');
     // Without a function, croner starts no timer. A fixed offset avoids its slow time zone arithmetic.
     const zone = timezone === 'UTC' ? { utcOffset: 0 } : { timezone };
     // By default a list or range of times counts as an interval, which daylight saving time repeats or omits.

@@ -91,7 +91,7 @@ export class DispatcherSettings {
   readonly window?: number | undefined;
 
   /** If omitted, there is no rate limit. */
-  @OptionalGroup(() => DispatcherRateSettings)
+  @OptionalGroup(DispatcherRateSettings)
   readonly rate?: DispatcherRate | undefined;
 
   /** Time to live in milliseconds, unless a message has a shorter one. Default: none. */
@@ -148,13 +148,13 @@ export class DispatcherSettings {
   readonly proxy?: boolean | undefined;
 
   /** Only messages that have one of the listed values in each listed header are sent. */
-  @OptionalGroup(() => FilterSettings)
+  @OptionalGroup(FilterSettings)
   readonly filter?: { readonly headers: Readonly<Record<string, readonly string[]>> } | undefined;
 
-  @Group(() => BackoffSettings)
+  @Group(BackoffSettings)
   readonly backoff: BackoffSettings = new BackoffSettings();
 
   /** If omitted, messages are delivered one at a time. */
-  @OptionalGroup(() => DispatcherBatchSettings)
+  @OptionalGroup(DispatcherBatchSettings)
   readonly batch?: DispatcherBatch | undefined;
 }

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
-import { accessOf, brokerSettings, dispatcherSettings, loadSettings } from './index.js';
+import { accessOf, brokerSettings, dispatcherSettings } from './index.js';
+import { loadSettings } from './standalone/index.js';
 
 const newDirectory = temporaryDirectories();
 const BASE = { name: 'a', url: 'https://a.example/b?key=hunter2', patterns: ['**'] };

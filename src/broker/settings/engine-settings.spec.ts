@@ -4,7 +4,7 @@ import { inspect } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { type BrokerOptions, brokerSettings } from './module-options.js';
-import { loadSettings } from './settings.loader.js';
+import { loadSettings } from './standalone/index.js';
 
 const URL = 'postgres://shop:hunter2@db.internal:5432/shop';
 

@@ -29,8 +29,6 @@ export {
 export type { ScheduleSettings } from './schedule.settings.js';
 export { HIDDEN } from './secret-values.js';
 export { Secrets } from './secrets.js';
-export { settingsConfiguration } from './settings.configuration.js';
-export { loadSettings } from './settings.loader.js';
 export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
 export { DispatcherSettings, type DispatcherBatch, type DispatcherRate } from './dispatcher.settings.js';
 export {

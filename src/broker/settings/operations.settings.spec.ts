@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { beforeEach, describe, expect, it } from '@jest/globals';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
-import { brokerSettings, loadSettings, operationsSettings, type Settings } from './index.js';
+import { brokerSettings, operationsSettings, type Settings } from './index.js';
+import { loadSettings } from './standalone/index.js';
 
 const newDirectory = temporaryDirectories();
 const HASH = 'ab'.repeat(32);

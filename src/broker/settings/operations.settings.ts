@@ -44,7 +44,7 @@ export class TokenSettings {
   @Checked('mmmq.auth.tokens[].scopes')
   readonly scopes!: readonly string[];
 
-  @OptionalGroup(() => RateSettings)
+  @OptionalGroup(RateSettings)
   readonly rate?: RateSettings | undefined;
 }
 
@@ -68,16 +68,16 @@ export class JwtSettings {
   readonly audience!: string;
 
   /** Applies to each subject separately. */
-  @OptionalGroup(() => RateSettings)
+  @OptionalGroup(RateSettings)
   readonly rate?: RateSettings | undefined;
 }
 
 /** Authentication is on if there is a token or `jwt`. */
 export class AuthSettings {
-  @Groups(() => TokenSettings)
+  @Groups(TokenSettings)
   readonly tokens: readonly TokenSettings[] = [];
 
-  @OptionalGroup(() => JwtSettings)
+  @OptionalGroup(JwtSettings)
   readonly jwt?: JwtSettings | undefined;
 }
 
@@ -89,12 +89,12 @@ export class MetricsSettings {
 
 /** The settings of the admin API, authentication and metrics. */
 export class OperationsSettings {
-  @Group(() => AdminSettings)
+  @Group(AdminSettings)
   readonly admin: AdminSettings = new AdminSettings();
 
-  @Group(() => AuthSettings)
+  @Group(AuthSettings)
   readonly auth: AuthSettings = new AuthSettings();
 
-  @Group(() => MetricsSettings)
+  @Group(MetricsSettings)
   readonly metrics: MetricsSettings = new MetricsSettings();
 }

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
-import { brokerSettings, loadSettings, type Settings } from './index.js';
+import { brokerSettings, type Settings } from './index.js';
+import { loadSettings } from './standalone/index.js';
 
 const newDirectory = temporaryDirectories();
 let cwd: string;

@@ -2,7 +2,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
-import { brokerSettings, CronTimes, loadSettings } from './index.js';
+import { brokerSettings, CronTimes } from './index.js';
+import { loadSettings } from './standalone/index.js';
 
 const newDirectory = temporaryDirectories();
 const BASE = { name: 'a', cron: '0 9 * * *', topic: 't' };

@@ -1,45 +1,33 @@
-import { IsArray, IsBoolean, IsInt, IsNumber, IsString, Max, Min, ValidateBy } from 'class-validator';
-
-/** A validation rule: its description and the class-validator decorators that enforce it. */
+/** A validation rule: its description and the check that enforces it. */
 export interface SettingRule {
   readonly kind: 'integer' | 'decimal' | 'boolean' | 'text' | 'list' | 'map' | 'data';
   /** Completes "must be …". */
   readonly description: string;
-  readonly decorators: readonly PropertyDecorator[];
+  /** Returns the part of the rule that a value breaks, if any. */
+  readonly problem: (value: unknown) => string | undefined;
   /** For a list: returns the problem with one item, if any. */
   readonly itemProblem?: (item: unknown) => string | undefined;
 }
 
 /** @param also describes a further condition that depends on other settings and is checked elsewhere */
 export function integer(min: number, max: number, also: string = ''): SettingRule {
-  const description = `an integer from ${min} to ${max}${also}`;
-  const message = `must be ${description}`;
-  return {
-    kind: 'integer',
-    description,
-    decorators: [IsInt({ message }), Min(min, { message }), Max(max, { message })],
-  };
+  const holds = (value: unknown): boolean => Number.isInteger(value) && isBetween(value, min, max);
+  return simple('integer', `an integer from ${min} to ${max}${also}`, holds);
 }
 
 export function decimal(min: number, max: number): SettingRule {
-  const description = `a number from ${min} to ${max}`;
-  const message = `must be ${description}`;
-  const decorators = [IsNumber({}, { message }), Min(min, { message }), Max(max, { message })];
-  return { kind: 'decimal', description, decorators };
+  return simple('decimal', `a number from ${min} to ${max}`, (value) => isBetween(value, min, max));
 }
 
 /** @param problem returns the part of the rule that a string breaks, if any */
 export function text(description: string, problem: (value: string) => string | undefined): SettingRule {
-  const check = (value: unknown): string | undefined => (typeof value === 'string' ? problem(value) : undefined);
-  return { kind: 'text', description, decorators: [IsString({ message: `must be ${description}` }), Has(check)] };
+  const check = (value: unknown): string | undefined =>
+    typeof value === 'string' ? problem(value) : `must be ${description}`;
+  return { kind: 'text', description, problem: check };
 }
 
 export function boolean(): SettingRule {
-  return {
-    kind: 'boolean',
-    description: 'true or false',
-    decorators: [IsBoolean({ message: 'must be true or false' })],
-  };
+  return simple('boolean', 'true or false', (value) => typeof value === 'boolean');
 }
 
 export function oneOf(...values: readonly string[]): SettingRule {
@@ -53,14 +41,13 @@ export function textList(
   problem: (value: string) => string | undefined,
   minLength: number = 1,
 ): SettingRule {
-  const message = `must be ${description}`;
   const itemProblem = (item: unknown): string | undefined =>
     typeof item === 'string' ? problem(item) : 'must be a string';
   const check = (value: unknown): string | undefined => {
-    if (!Array.isArray(value)) return undefined;
-    return value.length < minLength ? message : value.map(itemProblem).find((found) => found !== undefined);
+    if (!Array.isArray(value) || value.length < minLength) return `must be ${description}`;
+    return value.map(itemProblem).find((found) => found !== undefined);
   };
-  return { kind: 'list', description, decorators: [IsArray({ message }), Has(check)], itemProblem };
+  return { kind: 'list', description, problem: check, itemProblem };
 }
 
 /** Names with values. The names keep their spelling in every source, and must differ in more than case. */
@@ -76,21 +63,18 @@ export function map(
       return 'must have names that differ in more than case';
     return entries.map(([name, item]) => problem(name, item)).find((found) => found !== undefined);
   };
-  return { kind: 'map', description, decorators: [Has(check)] };
+  return { kind: 'map', description, problem: check };
 }
 
 /** A value of any type. */
 export function data(description: string, problem: (value: unknown) => string | undefined): SettingRule {
-  return { kind: 'data', description, decorators: [Has(problem)] };
+  return { kind: 'data', description, problem };
 }
 
-/** Creates a decorator from a check that returns its own error message. */
-function Has(check: (value: unknown) => string | undefined): PropertyDecorator {
-  return ValidateBy({
-    name: 'setting',
-    validator: {
-      validate: (value: unknown) => check(value) === undefined,
-      defaultMessage: (validation) => check(validation?.value) ?? '',
-    },
-  });
+function simple(kind: SettingRule['kind'], description: string, holds: (value: unknown) => boolean): SettingRule {
+  return { kind, description, problem: (value) => (holds(value) ? undefined : `must be ${description}`) };
+}
+
+function isBetween(value: unknown, min: number, max: number): boolean {
+  return typeof value === 'number' && value >= min && value <= max;
 }

@@ -42,7 +42,8 @@ export function treeOf(given: unknown, keyStyle: KeyStyle, ancestors: readonly o
   if (typeof given !== 'object' || given === null) return given;
   if (ancestors.includes(given)) return Symbol('a value that contains itself');
   const within = [...ancestors, given];
-  if (Array.isArray(given)) return given.map((item) => treeOf(item, keyStyle, within));
+  // Unlike `map`, this drops the holes of a sparse array.
+  if (Array.isArray(given)) return given.flatMap((item) => [treeOf(item, keyStyle, within)]);
   const entries = Object.entries(given).filter(([, value]) => value !== undefined);
   return Object.fromEntries(
     entries.map(([key, value]) => [

@@ -1,4 +1,3 @@
-import { IsObject } from 'class-validator';
 import { DispatcherSettings } from './dispatcher.settings.js';
 import { OperationsSettings } from './operations.settings.js';
 import { ScheduleSettings } from './schedule.settings.js';
@@ -32,7 +31,7 @@ export class ServerSettings {
   readonly maxConnections: number = SETTINGS['server.max-connections'].default;
 
   /** If set, the publish port and the admin port serve HTTPS only. */
-  @OptionalGroup(() => TlsSettings)
+  @OptionalGroup(TlsSettings)
   readonly tls?: TlsSettings | undefined;
 }
 
@@ -162,7 +161,7 @@ export class RetentionSettings {
   readonly idGraceMs: number = SETTINGS['mmmq.broker.retention.id-grace-ms'].default;
 
   /** The first policy that matches a topic applies. A topic without a policy keeps everything. */
-  @Groups(() => RetentionPolicy)
+  @Groups(RetentionPolicy)
   readonly policies: readonly RetentionPolicy[] = [];
 }
 
@@ -172,31 +171,31 @@ export class BrokerSettings {
   readonly engine: 'file' | 'postgres' | 'kafka' = SETTINGS['mmmq.broker.engine'].default;
 
   /** Required by the `postgres` engine, and invalid with any other. */
-  @OptionalGroup(() => PostgresSettings)
+  @OptionalGroup(PostgresSettings)
   readonly postgres?: PostgresSettings | undefined;
 
-  @Group(() => StorageSettings)
+  @Group(StorageSettings)
   readonly storage: StorageSettings = new StorageSettings();
 
-  @Group(() => SegmentSettings)
+  @Group(SegmentSettings)
   readonly segment: SegmentSettings = new SegmentSettings();
 
-  @Group(() => MessageSettings)
+  @Group(MessageSettings)
   readonly message: MessageSettings = new MessageSettings();
 
-  @Group(() => BatchSettings)
+  @Group(BatchSettings)
   readonly batch: BatchSettings = new BatchSettings();
 
-  @Group(() => PendingSettings)
+  @Group(PendingSettings)
   readonly pending: PendingSettings = new PendingSettings();
 
-  @Group(() => TopicsSettings)
+  @Group(TopicsSettings)
   readonly topics: TopicsSettings = new TopicsSettings();
 
-  @Group(() => DelaySettings)
+  @Group(DelaySettings)
   readonly delay: DelaySettings = new DelaySettings();
 
-  @Group(() => RetentionSettings)
+  @Group(RetentionSettings)
   readonly retention: RetentionSettings = new RetentionSettings();
 }
 
@@ -206,10 +205,10 @@ export class LogSettings {
 }
 
 export class MmmqSettings extends OperationsSettings {
-  @Group(() => LogSettings)
+  @Group(LogSettings)
   readonly log: LogSettings = new LogSettings();
 
-  @Group(() => BrokerSettings)
+  @Group(BrokerSettings)
   readonly broker: BrokerSettings = new BrokerSettings();
 
   /** `env:` and `file:` references, by name. */
@@ -217,24 +216,23 @@ export class MmmqSettings extends OperationsSettings {
   @Checked('mmmq.secrets')
   readonly secrets?: Readonly<Record<string, string>> | undefined;
 
-  @Groups(() => ScheduleSettings)
+  @Groups(ScheduleSettings)
   readonly schedules: readonly ScheduleSettings[] = [];
 
-  @Groups(() => DispatcherSettings)
+  @Groups(DispatcherSettings)
   readonly dispatchers: readonly DispatcherSettings[] = [];
 
   /** `KafkaOptions` for the targets. Validated by `mmmq/kafka`, which is loaded only if a dispatcher has a target. */
-  @Optional()
-  @IsObject({ message: 'must be a group of settings' })
+  @OptionalGroup()
   readonly kafka?: object | undefined;
 }
 
 /** The shape of the settings file. */
 export class SettingsDocument {
-  @Group(() => ServerSettings)
+  @Group(ServerSettings)
   readonly server: ServerSettings = new ServerSettings();
 
-  @Group(() => MmmqSettings)
+  @Group(MmmqSettings)
   readonly mmmq: MmmqSettings = new MmmqSettings();
 }
 

@@ -1,8 +1,7 @@
-import { plainToInstance } from 'class-transformer';
-import { validateSync, type ValidationError } from 'class-validator';
 import { suggestionFor } from '../../common/options/index.js';
 import { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 import { HIDDEN, holdsCredentials, suggestsSecret } from './secret-values.js';
+import { fieldsOf, groupProblem, instanceOf, NOT_A_GROUP } from './setting.decorators.js';
 import { unitsHint } from './setting-text.js';
 import {
   kebabCase,
@@ -19,7 +18,6 @@ import { SettingsDocument, type BrokerSettings, type RetentionPolicy } from './s
 import { SETTING_ROWS } from './settings.table.js';
 import { isLoopback } from './value-problems.js';
 
-const NOT_A_GROUP = 'must be a group of settings';
 const POLICIES = propertyPath('mmmq.broker.retention.policies');
 const TOKENS = propertyPath('mmmq.auth.tokens');
 const JWT = propertyPath('mmmq.auth.jwt');
@@ -65,8 +63,8 @@ export interface Naming {
 }
 
 /**
- * Validates a settings tree with class-validator and the cross-setting rules. Collects every problem, each with key,
- * value, rule and origin.
+ * Validates a settings tree by the rule of each setting and the cross-setting rules. Collects every problem, each with
+ * key, value, rule and origin.
  */
 export class SettingsValidation {
   /** With defaults applied. Valid only if there are no problems. */
@@ -78,13 +76,8 @@ export class SettingsValidation {
     private readonly tree: object,
     private readonly naming: Naming,
   ) {
-    this.document = plainToInstance(SettingsDocument, tree);
-    const errors = validateSync(this.document, {
-      whitelist: true,
-      forbidNonWhitelisted: true,
-      validationError: { target: false },
-    });
-    const problems = [...errors.flatMap((error) => this.problemsOf(error, [])), ...this.crossProblems(this.document)];
+    this.document = instanceOf(SettingsDocument, tree) as SettingsDocument;
+    const problems = [...this.groupProblems(this.document, []), ...this.crossProblems(this.document)];
     this.problems = [
       ...problems,
       ...this.foreignGroupProblems().filter(({ key }) => !problems.some((other) => other.key === key)),
@@ -107,17 +100,30 @@ export class SettingsValidation {
     return this.given([...group, property], `is unknown; expected one of ${known.join(', ')}${hint}`);
   }
 
-  private problemsOf(error: ValidationError, group: TreePath): SettingProblem[] {
-    const path = [...group, error.property];
-    if (error.constraints?.['whitelistValidation'] !== undefined) return [this.unknown(group, error.property)];
-    const itemProblem = itemProblemAt(path);
-    const items = valueAt(this.tree, path);
-    if (itemProblem !== undefined && Array.isArray(items)) return this.listProblems(error, path, items, itemProblem);
-    const broken = brokenRule(error);
+  /** Unknown keys come first, because a misspelled key explains a missing one. */
+  private groupProblems(group: unknown, path: TreePath): SettingProblem[] {
+    if (groupProblem(group) !== undefined) return [];
+    const fields = fieldsOf(group as object);
+    if (fields.size === 0) return [];
+    const unknown = Object.keys(group as object).filter((property) => !fields.has(property));
+    return [
+      ...unknown.map((property) => this.unknown(path, property)),
+      ...[...fields].flatMap(([property, { problem, isOptional }]) => {
+        const value = valueAt(group, [property]);
+        return isOptional && value === undefined ? [] : this.problemsOf(value, [...path, property], problem?.(value));
+      }),
+    ];
+  }
+
+  /** @param broken the rule that the value as a whole breaks, if any */
+  private problemsOf(value: unknown, path: TreePath, broken: string | undefined): SettingProblem[] {
+    const itemProblem = Array.isArray(value) ? itemProblemAt(path) : undefined;
+    if (itemProblem !== undefined) return this.listProblems(value as unknown[], path, broken, itemProblem);
+    if (broken === undefined) return this.groupProblems(value, path);
     // Such an option is not in the reference of the settings, where its keys could be looked up.
     if (broken === NOT_A_GROUP && this.naming.parentOf !== undefined)
       return [this.given(path, `${broken} with ${this.knownKeys(path).join(', ')}`)];
-    return broken === undefined ? this.childProblems(error, path) : [this.given(path, broken + this.unitsHint(path))];
+    return [this.given(path, broken + this.unitsHint(path))];
   }
 
   /** Only the settings file and variables take units. */
@@ -125,25 +131,19 @@ export class SettingsValidation {
     return this.naming.keyStyle === kebabCase && typeof valueAt(this.tree, path) === 'string' ? unitsHint(path) : '';
   }
 
-  /** Reports one problem per item, whereas class-validator reports one for the whole list. */
+  /** Reports one problem per item. */
   private listProblems(
-    error: ValidationError,
-    path: TreePath,
     items: readonly unknown[],
+    path: TreePath,
+    broken: string | undefined,
     itemProblem: ItemProblem,
   ): SettingProblem[] {
-    const broken = brokenRule(error);
     const own = items.flatMap((item, index) => {
       const rule = itemProblem(item);
       return rule === undefined ? [] : [this.given([...path, index], rule)];
     });
     if (own.length === 0 && broken !== undefined) own.push(this.given(path, broken));
-    const groups = (error.children ?? []).filter((child) => groupProblem(child.value) === undefined);
-    return [...own, ...groups.flatMap((child) => this.childProblems(child, [...path, Number(child.property)]))];
-  }
-
-  private childProblems(error: ValidationError, path: TreePath): SettingProblem[] {
-    return (error.children ?? []).flatMap((child) => this.problemsOf(child, path));
+    return [...own, ...items.flatMap((item, index) => this.groupProblems(item, [...path, index]))];
   }
 
   /** Rules that involve several values. Missing or mistyped values are reported elsewhere. */
@@ -363,15 +363,6 @@ function itemProblemAt(path: TreePath): ItemProblem | undefined {
   const list = settingPath(path);
   const holdsGroups = [...SETTING_ROWS.keys()].some((row) => row.startsWith(`${list}[]`));
   return holdsGroups ? groupProblem : SETTING_ROWS.get(list)?.rule.itemProblem;
-}
-
-function groupProblem(item: unknown): string | undefined {
-  return typeof item === 'object' && item !== null && !Array.isArray(item) ? undefined : NOT_A_GROUP;
-}
-
-/** The first broken rule. Later rules assume that it holds. */
-function brokenRule(error: ValidationError): string | undefined {
-  return Object.values(error.constraints ?? {})[0];
 }
 
 /** Unvalidated settings: any value may be missing. */

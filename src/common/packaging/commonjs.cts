@@ -22,3 +22,17 @@ export function requirePg(onMissing: (error: unknown) => never): unknown {
     return onMissing(error);
   }
 }
+
+/*
+ * Packages that few applications use, and that synchronous code needs. Call these from a constructor or from validation,
+ * so that the package is loaded before the first message.
+ */
+
+export function requireUndici(): typeof import('undici') {
+  return require('undici');
+}
+
+/** The caller names the type, because the package declares different classes for `import` and `require`. */
+export function requireCroner(): unknown {
+  return require('croner');
+}

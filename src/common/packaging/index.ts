@@ -1,4 +1,4 @@
-export { requirePg } from './commonjs.cjs';
+export { requireCroner, requirePg, requireUndici } from './commonjs.cjs';
 export { installedRequire } from './installed-packages.js';
 export { codeFile, packageFile } from './package-files.js';
 export { readPackageFolder } from './package-folder.js';

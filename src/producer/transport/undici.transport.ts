@@ -1,6 +1,7 @@
-import { buildConnector, Pool, type Dispatcher } from 'undici';
+import type { buildConnector, Dispatcher, Pool } from 'undici';
 import type { WaitSignal } from '../../common/async/index.js';
 import { tolerateContinue } from '../../common/http-client/index.js';
+import { requireUndici } from '../../common/packaging/index.js';
 import type { Host } from '../../core/index.js';
 import type { AttemptRequest, AttemptTransport, CancelAttempt } from './attempt-transport.port.js';
 import type { TransportAnswer } from './producer-transport.port.js';
@@ -28,7 +29,7 @@ export class UndiciTransport implements AttemptTransport {
   ) {
     // The attempt's timeout covers everything except a pending connect, which it cannot cancel.
     const createPool = (): Pool =>
-      new Pool(host.origin, {
+      new (requireUndici().Pool)(host.origin, {
         connections,
         pipelining: 1,
         headersTimeout: 0,
@@ -69,7 +70,7 @@ export class UndiciTransport implements AttemptTransport {
 }
 
 function connectorOf(timeoutMs: number, ca: string | Buffer | undefined): buildConnector.connector {
-  const connect = buildConnector({ timeout: timeoutMs, ...(ca !== undefined && { ca }) });
+  const connect = requireUndici().buildConnector({ timeout: timeoutMs, ...(ca !== undefined && { ca }) });
   return (options, callback) =>
     connect(options, (...outcome) => {
       if (outcome[0] === null) tolerateContinue(outcome[1]);

@@ -1,7 +1,8 @@
 import { request } from 'node:http';
 import { connect, isIPv6, type LookupFunction, type Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
-import { buildConnector } from 'undici';
+import type { buildConnector } from 'undici';
+import { requireUndici } from '../../../common/packaging/index.js';
 import type { HttpProxy, Route } from '../../settings/index.js';
 import { PROXY_STATUS } from './failure-reason.js';
 
@@ -11,7 +12,7 @@ import { PROXY_STATUS } from './failure-reason.js';
  */
 export function connectorOf({ ca, proxy }: Route, lookup?: LookupFunction): buildConnector.connector {
   const trust = ca === undefined ? {} : { secureContext: createSecureContext({ ca }) };
-  const direct = buildConnector({ timeout: 0, ...trust, ...(lookup && { lookup }) });
+  const direct = requireUndici().buildConnector({ timeout: 0, ...trust, ...(lookup && { lookup }) });
   return proxy === undefined ? direct : tunnelThrough(proxy, direct);
 }
 

@@ -12,7 +12,8 @@ import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals
 import { until } from '../../../../test/support/until.js';
 import { Host, type ConsumerClient, type ConsumerReply, type ConsumerRequest } from '../../../core/index.js';
 import { verdictOf } from '../verdict.js';
-import { HttpServiceConsumerClient, UndiciConsumerClient } from './index.js';
+import { HttpServiceConsumerClient } from './http-service.consumer-client.js';
+import { UndiciConsumerClient } from './index.js';
 
 /** For tests in which the attempt times out. */
 const SHORT_MS = 100;

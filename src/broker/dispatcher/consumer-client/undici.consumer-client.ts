@@ -1,13 +1,14 @@
 import type { Socket } from 'node:net';
 import { Injectable } from '@nestjs/common';
-import { buildConnector, Client, errors, type Dispatcher } from 'undici';
+import type { buildConnector, Client, Dispatcher } from 'undici';
 import { tolerateContinue } from '../../../common/http-client/index.js';
+import { requireUndici } from '../../../common/packaging/index.js';
 import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../../../core/index.js';
 import { Attempt, type ResponseHeaders } from './attempt.js';
 import { failureReason, FailureReason } from './failure-reason.js';
 
 /** No timeout, because the attempt has its own. Shared, so that any connection can resume a TLS session. */
-const SHARED_CONNECTOR = buildConnector({ timeout: 0 });
+let sharedConnector: buildConnector.connector | undefined;
 
 /**
  * The default consumer client: undici, with one keep-alive connection per attempt in flight.
@@ -24,7 +25,7 @@ export class UndiciConsumerClient implements ConsumerClient {
   private readonly free = new Map<string, Connection[]>();
   private closed = false;
   /** @internal */
-  protected connector: buildConnector.connector = SHARED_CONNECTOR;
+  protected connector: buildConnector.connector = (sharedConnector ??= requireUndici().buildConnector({ timeout: 0 }));
 
   post(request: ConsumerRequest): Promise<ConsumerReply> {
     if (this.closed || request.signal.aborted)
@@ -67,6 +68,7 @@ class Connection {
   private bytesReadBefore = 0;
 
   constructor(origin: string, connect: buildConnector.connector) {
+    const { Client } = requireUndici();
     this.client = new Client(origin, {
       pipelining: 1,
       headersTimeout: 0,
@@ -143,5 +145,5 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
 
 /** This error shares its code with a closed connection, so only undici's constant message identifies it. */
 function isUpgrade(error: Error): boolean {
-  return error instanceof errors.SocketError && error.message === 'bad upgrade';
+  return error instanceof requireUndici().errors.SocketError && error.message === 'bad upgrade';
 }

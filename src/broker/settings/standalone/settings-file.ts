@@ -9,9 +9,9 @@ import {
   type Node,
   type YAMLError,
 } from 'yaml';
-import { errorMessage } from '../../core/index.js';
-import type { SettingProblem } from './invalid-settings.error.js';
-import { kebabCase, treeOf, type TreePath } from './settings-tree.js';
+import { errorMessage } from '../../../core/index.js';
+import type { SettingProblem } from '../invalid-settings.error.js';
+import { kebabCase, treeOf, type TreePath } from '../settings-tree.js';
 
 /** A value or list item that starts with `*`, which YAML reads as an alias, and cannot be the name of an anchor. */
 const UNQUOTED_PATTERN = /^[^#]*(?:[[,]|[:-] ) *\*(?:[*.,\]\s]|$)/;

@@ -2,7 +2,8 @@ import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { Inject, Injectable } from '@nestjs/common';
 import { ConfigModule } from '@nestjs/config';
 import { Test } from '@nestjs/testing';
-import { InvalidSettingsError, settingsConfiguration, type Settings } from './index.js';
+import { InvalidSettingsError, type Settings } from '../index.js';
+import { settingsConfiguration } from './index.js';
 
 @Injectable()
 class Reader {

@@ -1,5 +1,5 @@
 import { registerAs } from '@nestjs/config';
-import type { Settings } from './settings.js';
+import type { Settings } from '../settings.js';
 import { loadSettings } from './settings.loader.js';
 
 /**

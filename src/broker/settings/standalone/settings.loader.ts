@@ -1,18 +1,24 @@
 import { resolve } from 'node:path';
 import { parse as parseEnv } from 'dotenv';
-import { suggestionFor } from '../../common/options/index.js';
-import { accessOf } from './endpoint-access.js';
-import type { SettingProblem } from './invalid-settings.error.js';
-import { Placeholders } from './placeholders.js';
-import { FixedSchedules } from './schedule.settings.js';
-import { HIDDEN, holdsCredentials, suggestsSecret } from './secret-values.js';
-import { Secrets } from './secrets.js';
-import { isServiceVariable } from './service-variables.js';
-import { absolutePath, dataDirectory, holdsTopics, operationsIn, serverIn, warnIfLeftBehind } from './setting-paths.js';
-import { settingIn } from './setting-text.js';
+import { suggestionFor } from '../../../common/options/index.js';
+import { accessOf } from '../endpoint-access.js';
+import { addTokens, isServiceVariable, Placeholders } from './environment.js';
+import type { SettingProblem } from '../invalid-settings.error.js';
+import { FixedSchedules } from '../schedule.settings.js';
+import { HIDDEN, holdsCredentials, suggestsSecret } from '../secret-values.js';
+import { Secrets } from '../secrets.js';
+import {
+  absolutePath,
+  dataDirectory,
+  holdsTopics,
+  operationsIn,
+  serverIn,
+  warnIfLeftBehind,
+} from '../setting-paths.js';
+import { settingIn } from '../setting-text.js';
 import { SettingsFile } from './settings-file.js';
-import { kebabCase, keyOf, propertyPath, put, formatValue, valueAt, type TreePath } from './settings-tree.js';
-import type { MmmqSettings, Settings } from './settings.js';
+import { kebabCase, keyOf, propertyPath, put, formatValue, valueAt, type TreePath } from '../settings-tree.js';
+import type { MmmqSettings, Settings } from '../settings.js';
 import {
   CLIENT_VARIABLES,
   CONFIG_FILE_VARIABLE,
@@ -21,10 +27,9 @@ import {
   SETTINGS,
   TOKENS_VARIABLE,
   VARIABLE_PREFIX,
-} from './settings.table.js';
-import { assertValid, SettingsValidation } from './settings.validation.js';
-import { addTokens } from './tokens-variable.js';
-import { readText } from './text-file.js';
+} from '../settings.table.js';
+import { assertValid, SettingsValidation } from '../settings.validation.js';
+import { readText } from '../text-file.js';
 
 export interface SettingsSources {
   /** The base directory for the settings files and for relative paths. */
