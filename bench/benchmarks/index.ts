@@ -10,6 +10,7 @@ import { operations } from './operations.benchmark.js';
 import { outbox } from './outbox.benchmark.js';
 import { publish } from './publish.benchmark.js';
 import { soak } from './soak.benchmark.js';
+import { start } from './start.benchmark.js';
 import { stored } from './stored.benchmark.js';
 import { topics } from './topics.benchmark.js';
 
@@ -26,4 +27,12 @@ export const DEFAULT_BENCHMARKS: readonly Benchmark[] = [
 ];
 
 /** All benchmarks, in the order in which they run. */
-export const BENCHMARKS: readonly Benchmark[] = [...DEFAULT_BENCHMARKS, outbox, operations, monitoring, delayed, soak];
+export const BENCHMARKS: readonly Benchmark[] = [
+  ...DEFAULT_BENCHMARKS,
+  outbox,
+  operations,
+  monitoring,
+  delayed,
+  start,
+  soak,
+];

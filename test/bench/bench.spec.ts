@@ -8,8 +8,8 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 
 const BENCH = join(import.meta.dirname, '../../bench/dist/main.js');
 const BENCHMARKS = ['latency', 'publish', 'batch', 'delivery', 'backlog', 'stored', 'topics', 'disk-queue', 'outbox'];
-/** Not part of the run of all others, because their brokers would add half a minute. */
-const OPERATIONS = ['operations', 'monitoring', 'delayed', 'soak'];
+/** Not part of the run of all others, because their processes would add half a minute. */
+const OPERATIONS = ['operations', 'monitoring', 'delayed', 'start', 'soak'];
 const TIMEOUT_MS = 300_000;
 
 interface Results {
@@ -91,6 +91,19 @@ describe('the benchmarks with --tiny', () => {
       expect(soak?.tables[0]?.rows.at(-1)?.[0]).toBe('1 s');
       expect(soak?.targets).toHaveLength(2);
       expectSeries(soak?.targets[0]?.measured, 1);
+      expect(await readdir(dir)).toEqual([]);
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    "runs start, in which the README's example delivers a message",
+    async () => {
+      const dir = await newDirectory();
+      const { stdout } = await run(process.execPath, [BENCH, 'start', '--tiny', '--dir', dir]);
+
+      expect(stdout).toMatch(/CPU time \/ empty application +\d.* ≤ 1\.5 /);
+      expect(stdout).toMatch(/extra resident MB +\d.* ≤ 20 /);
       expect(await readdir(dir)).toEqual([]);
     },
     TIMEOUT_MS,

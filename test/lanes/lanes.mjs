@@ -107,7 +107,15 @@ export const LANES = {
   e2e: {
     include: ['test/e2e/', ...NEED_BUILD],
     exclude: QUICK_E2E,
-    gate: specs('e2e/process', 'e2e/delivery', 'e2e/delayed', 'e2e/admin-api', 'e2e/access', 'e2e/producer'),
+    gate: specs(
+      'e2e/process',
+      'e2e/delivery',
+      'e2e/delayed',
+      'e2e/admin-api',
+      'e2e/access',
+      'e2e/producer',
+      'e2e/light-start',
+    ),
     covers: [
       ...MANUAL,
       'deploy/',
