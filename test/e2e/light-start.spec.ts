@@ -45,15 +45,18 @@ const EMPTY_APPLICATION = `
   await NestFactory.createApplicationContext(AppModule);
   console.log('started');`;
 
-/** The debugger lists every script of a process, whether it was imported or required. */
+/**
+ * The debugger reports every script, whether it is imported or required. It must listen from the start, because garbage
+ * collection removes a script that has run.
+ */
 const LIST_SCRIPTS = `
   import { writeFileSync } from 'node:fs';
   import { Session } from 'node:inspector';
+  const [session, urls] = [new Session(), []];
+  session.connect();
+  session.on('Debugger.scriptParsed', ({ params }) => urls.push(params.url));
+  session.post('Debugger.enable');
   process.on('SIGUSR2', () => {
-    const [session, urls] = [new Session(), []];
-    session.connect();
-    session.on('Debugger.scriptParsed', ({ params }) => urls.push(params.url));
-    session.post('Debugger.enable');
     writeFileSync('scripts.json', JSON.stringify(urls));
     process.exit();
   });
