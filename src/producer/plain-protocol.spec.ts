@@ -76,7 +76,7 @@ describe('a producer with a broker of the plain protocol', () => {
 
   it('does not take one ACK for a whole batch, and resends its messages singly', async () => {
     const transport = new ScriptedTransport(status(200, ACK));
-    await (await open({ transport, deadlineMs: 2000 })).produceBatch(MESSAGES);
+    await (await open({ transport })).produceBatch(MESSAGES);
     expect(transport.contents).toEqual([[1, 2, 3], [1], [2], [3]]);
   });
 

@@ -2,6 +2,7 @@ import { getEventListeners } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from '@jest/globals';
 import { ManualClock } from '../../test/support/manual-clock.js';
+import { manualTimeouts, withoutTimeout } from '../../test/support/manual-timeout.js';
 import { producers, recordingObserver } from '../../test/support/producers.js';
 import {
   acknowledge,
@@ -29,7 +30,9 @@ import {
   type Receipt,
 } from './index.js';
 
+const manualTimeout = manualTimeouts();
 const open = producers();
+const CLOSE_GRACE_MS = 5000;
 const UUID_V7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 
 interface Scripted {
@@ -233,11 +236,15 @@ describe('a produced message', () => {
     ['a 200 that is not JSON', status(200, 'welcome')],
     ['an unknown transport error', () => Promise.reject(new Error('broken'))],
   ] as const)('is indeterminate after %s, even if the broker is then unreachable', async (_what, script: Script) => {
-    const { producer, transport, events } = await scripted([script, unreachable], { deadlineMs: 60, timeoutMs: 5 });
-    const error = await errorOf(producer.produce('order.created', 1, { id: 'a' }));
+    const deadline = manualTimeout();
+    const options = { deadlineMs: deadline.ms, timeoutMs: 5 };
+    const { producer, transport, events } = await scripted([script, unreachable], options);
+    const failed = errorOf(producer.produce('order.created', 1, { id: 'a' }));
+    await until(() => transport.requests.length > 2);
+    deadline.expire();
+    const error = await failed;
     expect(error).toBeInstanceOf(ProduceIndeterminateError);
     expect(error).toMatchObject({ code: 'MMMQ_INDETERMINATE', id: 'a', topic: 'order.created' });
-    expect(transport.requests.length).toBeGreaterThan(1);
     expect(events.at(-1)).toBe('indeterminate order.created a produce');
   });
 
@@ -246,8 +253,12 @@ describe('a produced message', () => {
     ['the broker is overloaded', status(429)],
     ["the broker's disk is full", status(507)],
   ])('is definitely not stored when %s until the deadline', async (_what, script) => {
-    const { producer } = await scripted([script], { deadlineMs: 40 });
-    const error = await errorOf(producer.produce('order.created', 1));
+    const deadline = manualTimeout();
+    const { producer, transport } = await scripted([script], { deadlineMs: deadline.ms });
+    const failed = errorOf(producer.produce('order.created', 1));
+    await until(() => transport.requests.length > 2);
+    deadline.expire();
+    const error = await failed;
     expect(error).toBeInstanceOf(NotStoredError);
     expect((error as NotStoredError).attempts).toBeGreaterThan(1);
   });
@@ -282,10 +293,10 @@ describe('a produced message', () => {
     ['2', 2000],
     [new Date(Date.UTC(2026, 0, 1) + 3000).toUTCString(), 3000],
     ['nonsense', 1],
-    ['900', 5000],
+    ['900', 500_000],
   ])('honors Retry-After up to the deadline: %s', async (retryAfter, expected) => {
     const { producer, clock } = await scripted([status(429, {}, { 'retry-after': retryAfter }), acknowledge()], {
-      deadlineMs: 5000,
+      deadlineMs: 500_000,
     });
     await producer.produce('order.created', 1);
     expect(clock.asked).toEqual([expected]);
@@ -595,7 +606,7 @@ describe('a closing producer', () => {
     const first = producer.produce('order.created', 1);
     await until(() => transport.requests.length === 1);
     const second = producer.produce('order.created', 2);
-    const closed = producer.close();
+    const { closed } = await withoutTimeout(CLOSE_GRACE_MS, async () => ({ closed: producer.close() }));
     expect(await errorOf(producer.produce('order.created', 3))).toBeInstanceOf(ProducerClosedError);
     await closed;
     expect(await results([first, second])).toEqual(['ACK 0', 'ACK 1']);

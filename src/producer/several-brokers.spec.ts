@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { manualTimeouts } from '../../test/support/manual-timeout.js';
 import { answer, silence, status, TestConsumer, type TestAnswer } from '../../test/support/test-consumer.js';
 import { ErrorCode } from '../core/index.js';
 import { Producer, type ProducerOptions } from './index.js';
@@ -6,6 +7,7 @@ import { Producer, type ProducerOptions } from './index.js';
 const stored: TestAnswer = (_message, response) =>
   answer(response, 200, '{"acknowledgement":"ACK","topic":"t","offset":7}');
 
+const manualTimeout = manualTimeouts();
 let servers: TestConsumer[];
 let producer: Producer | undefined;
 
@@ -55,7 +57,9 @@ describe('a producer with several addresses', () => {
     ['drops the connection', ((_message, response) => void response.destroy()) as TestAnswer],
     ['hangs', silence],
   ])('repeats the message with its id on the next node if one %s, and stays there', async (_name, fault) => {
-    await open([fault, stored], fault === silence ? { timeoutMs: 1000 } : {});
+    const timeout = manualTimeout();
+    const untilTimeout: TestAnswer = () => timeout.expire();
+    await open([fault === silence ? untilTimeout : fault, stored], { timeoutMs: timeout.ms });
     for (const content of [1, 2]) expect(await producer?.produce('t', content)).toMatchObject({ offset: 7 });
     expect(counts()).toEqual([1, 2]);
     expect(servers[1]?.received[0]?.body).toBe(servers[0]?.received[0]?.body);

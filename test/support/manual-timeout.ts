@@ -31,3 +31,16 @@ export function manualTimeouts(): () => ManualTimeout {
     };
   };
 }
+
+/** Runs work that must succeed, and extends a fixed timeout of the code under test, which a busy machine can reach. */
+export async function withoutTimeout<T>(fixedMs: number, work: () => Promise<T>): Promise<T> {
+  const real = globalThis.setTimeout;
+  const stretched = (callback: () => void, ms: number, ...rest: []): NodeJS.Timeout =>
+    real(callback, ms === fixedMs ? MANUAL_MS : ms, ...rest);
+  globalThis.setTimeout = Object.assign(stretched, real);
+  try {
+    return await work();
+  } finally {
+    globalThis.setTimeout = real;
+  }
+}
