@@ -3,19 +3,21 @@ import http, { Agent } from 'node:http';
 import https from 'node:https';
 import net, { type AddressInfo, type Server, type Socket } from 'node:net';
 import { PassThrough, type Readable } from 'node:stream';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import tls from 'node:tls';
 import { Worker } from 'node:worker_threads';
 import { gzipSync } from 'node:zlib';
 import { HttpService } from '@nestjs/axios';
 import { create as createAxios, type CreateAxiosDefaults } from 'axios';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { manualTimeouts } from '../../../../test/support/manual-timeout.js';
 import { until } from '../../../../test/support/until.js';
 import { Host, type ConsumerClient, type ConsumerReply, type ConsumerRequest } from '../../../core/index.js';
 import { verdictOf } from '../verdict.js';
 import { HttpServiceConsumerClient } from './http-service.consumer-client.js';
 import { UndiciConsumerClient } from './index.js';
 
-/** For tests in which the attempt times out. */
+/** For tests that hold however far the attempt gets before it times out. */
 const SHORT_MS = 100;
 /** For tests in which the attempt must not time out. */
 const LONG_MS = 20_000;
@@ -97,6 +99,11 @@ class RawConsumer {
     await until(() => this.sockets.length > 0 && this.closedCount === this.sockets.length);
   }
 
+  /** For an attempt with a short timeout, which on a busy machine may end before it connects. */
+  async noneOpen(): Promise<void> {
+    await until(() => this.closedCount === this.sockets.length);
+  }
+
   async stop(): Promise<void> {
     for (const socket of this.sockets) socket.destroy();
     this.server.close();
@@ -104,6 +111,7 @@ class RawConsumer {
   }
 }
 
+const manualTimeout = manualTimeouts();
 const running: RawConsumer[] = [];
 const agents: (Agent | https.Agent)[] = [];
 
@@ -130,6 +138,22 @@ function requestTo(host: Host, more: Partial<ConsumerRequest> = {}): ConsumerReq
     signal: new AbortController().signal,
     ...more,
   };
+}
+
+/** Ends an attempt by its timeout once it has got as far as the test needs. */
+async function expectTimeout(
+  client: ConsumerClient,
+  request: ConsumerRequest,
+  hasGotFar: () => boolean,
+): Promise<void> {
+  const timeout = manualTimeout();
+  const reply = client.post({ ...request, timeoutMs: timeout.ms });
+  await until(hasGotFar);
+  // What the consumer has written reaches the client in the next poll phase.
+  await nextIteration();
+  await nextIteration();
+  timeout.expire();
+  expect(await reply).toEqual(failure(`no response within ${timeout.ms} ms`));
 }
 
 function countActive(kind: string): number {
@@ -461,7 +485,7 @@ describe.each<[string, () => ConsumerClient]>([
 
     it('ends an attempt whose TLS handshake hangs', async () => {
       const consumer = await RawConsumer.startWith((_consumer, socket) => socket.resume());
-      expect(await client.post(requestTo(consumer.host('https'), { timeoutMs: SHORT_MS }))).toEqual(TIMED_OUT);
+      await expectTimeout(client, requestTo(consumer.host('https')), () => consumer.sockets[0]?.bytesRead > 0);
       await consumer.allClosed();
     });
 
@@ -473,7 +497,7 @@ describe.each<[string, () => ConsumerClient]>([
       ['only 1xx', (socket) => socket.write('HTTP/1.1 103 Early Hints\r\n\r\n')],
     ])('ends an attempt that receives %s', async (_what, respond) => {
       const consumer = await RawConsumer.start(respond);
-      expect(await client.post(requestTo(consumer.host(), { timeoutMs: SHORT_MS }))).toEqual(TIMED_OUT);
+      await expectTimeout(client, requestTo(consumer.host()), () => consumer.requests.length === 1);
       await consumer.allClosed();
     });
 
@@ -486,14 +510,15 @@ describe.each<[string, () => ConsumerClient]>([
         const drip = setInterval(() => socket.write('x'), 5);
         socket.on('close', () => clearInterval(drip));
       });
+      // A real timeout, because arriving bytes must not extend it.
       expect(await client.post(requestTo(consumer.host(), { timeoutMs: SHORT_MS }))).toEqual(TIMED_OUT);
-      await consumer.allClosed();
+      await consumer.noneOpen();
     });
 
     it('ends an attempt whose request is not read', async () => {
       const consumer = await RawConsumer.startWith((_consumer, socket) => socket.pause());
       const body = Buffer.alloc(64 * 1024 * 1024);
-      expect(await client.post(requestTo(consumer.host(), { body, timeoutMs: SHORT_MS }))).toEqual(TIMED_OUT);
+      await expectTimeout(client, requestTo(consumer.host(), { body }), () => consumer.sockets.length === 1);
       for (const socket of consumer.sockets) socket.resume();
       await consumer.allClosed();
     });
@@ -575,7 +600,7 @@ describe.each<[string, () => ConsumerClient]>([
       });
       await client.close();
       for (const agent of agents) agent.destroy();
-      await consumer.allClosed();
+      await consumer.noneOpen();
     });
 
     it.each([
@@ -912,7 +937,9 @@ describe('HttpServiceConsumerClient', () => {
   it('closes the connection of a response that an interceptor returns too late', async () => {
     const service = httpService();
     let isOver = false;
+    let isIntercepted = false;
     service.axiosRef.interceptors.response.use(async (response) => {
+      isIntercepted = true;
       await until(() => isOver);
       return await createAxios().request({
         url: response.config.url ?? '',
@@ -923,7 +950,7 @@ describe('HttpServiceConsumerClient', () => {
     });
     const consumer = await RawConsumer.start((socket) => socket.write('HTTP/1.1 200 OK\r\ncontent-length: 25\r\n\r\n'));
     const client = new HttpServiceConsumerClient(service);
-    expect(await client.post(requestTo(consumer.host(), { timeoutMs: SHORT_MS }))).toEqual(TIMED_OUT);
+    await expectTimeout(client, requestTo(consumer.host()), () => isIntercepted);
     isOver = true;
     await until(() => consumer.sockets.length === 2);
     await consumer.allClosed();
@@ -931,10 +958,11 @@ describe('HttpServiceConsumerClient', () => {
 
   it.each(['request', 'response'] as const)('times out an attempt whose %s interceptor hangs', async (which) => {
     const service = httpService();
-    service.axiosRef.interceptors[which].use(() => new Promise<never>(() => {}));
+    let isIntercepted = false;
+    service.axiosRef.interceptors[which].use(() => new Promise<never>(() => void (isIntercepted = true)));
     const consumer = await consumerThatAcks();
     const client = new HttpServiceConsumerClient(service);
-    expect(await client.post(requestTo(consumer.host(), { timeoutMs: SHORT_MS }))).toEqual(TIMED_OUT);
+    await expectTimeout(client, requestTo(consumer.host()), () => isIntercepted);
     if (which === 'response') await consumer.allClosed();
   });
 
