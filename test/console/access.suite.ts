@@ -48,7 +48,7 @@ export function describeAccess(stage: Stage): void {
         expect(await enabled.allTextContents()).toEqual([]);
       }
       await tab.button('Redrive').first().click({ force: true });
-      await tab.sees('Your token lacks the operate scope.');
+      await tab.sawToast('Your token lacks the operate scope.');
       await tab.go('#/activity/audit');
       await tab.sees('The audit log needs the admin scope');
       expect(tab.takeProblems()).toEqual([]);

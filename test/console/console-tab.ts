@@ -2,16 +2,23 @@ import { deepStrictEqual } from 'node:assert';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
+import { until } from '../support/until.js';
 
 const DESKTOP = { width: 1360, height: 860 };
 const PHONE = { width: 360, height: 740 };
 const WAIT_MS = 20_000;
 /** Set it to a folder to get a picture of every screen. */
 const SCREENSHOTS = process.env['CONSOLE_SCREENSHOTS'];
+/** Reports each toast as it appears, because it disappears after a few seconds. */
+const REPORT_TOASTS = `new MutationObserver((changes) => {
+  for (const node of changes.flatMap(({ addedNodes }) => [...addedNodes]))
+    if (node.matches?.('.toast') && node.checkVisibility()) reportToast(node.textContent);
+}).observe(document, { childList: true, subtree: true })`;
 
 /** The console in a browser tab. It records everything that a page must never do. */
 export class ConsoleTab {
   private readonly problems: string[] = [];
+  private readonly toasts: string[] = [];
 
   private constructor(
     readonly page: Page,
@@ -38,6 +45,8 @@ export class ConsoleTab {
     await page.addInitScript("Object.defineProperty(navigator, 'language', { value: 'en-US@posix' })");
     page.setDefaultTimeout(WAIT_MS);
     const tab = new ConsoleTab(page, new URL(base).origin);
+    await page.exposeFunction('reportToast', (text: string) => void tab.toasts.push(text));
+    await page.addInitScript(REPORT_TOASTS);
     await page.goto(`${base}/console`);
     if (token !== undefined) {
       await tab.signIn(token);
@@ -86,6 +95,11 @@ export class ConsoleTab {
 
   async sees(text: string | RegExp, within: Locator | Page = this.page): Promise<void> {
     await within.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  /** Waits until the tab has shown a toast with this text. */
+  async sawToast(text: string): Promise<void> {
+    await until(() => this.toasts.some((toast) => toast.includes(text)), WAIT_MS);
   }
 
   /** The problems since the last call. Chromium logs every failed request, so a test names those that it expects. */

@@ -97,7 +97,7 @@ export function describeMessages(stage: Stage): void {
       await field('Topic').fill('typed');
       await field('Headers').fill('link: http://a/b');
       await tab.confirm('Publish');
-      await tab.sees('Stored in typed at offset 0.');
+      await tab.sawToast('Stored in typed at offset 0.');
       expect(await stored('typed', 0)).toMatchObject({
         message: expect.stringContaining(`"content":{ "amount": ${BIG_NUMBER} }`),
         headers: { link: 'http://a/b' },
