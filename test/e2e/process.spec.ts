@@ -3,13 +3,13 @@ import { cp, mkdir, truncate } from 'node:fs/promises';
 import { request as httpRequest, type ClientRequest, type IncomingMessage } from 'node:http';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { brokerProcesses, type BrokerProcess, type BrokerProcessOptions } from '../support/broker-process.js';
 import { fileEngine, readTexts } from '../support/file-engine.js';
 import { RawHttp } from '../support/raw-http.js';
 import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
 import { silence, status, TestConsumer } from '../support/test-consumer.js';
-import { until } from '../support/until.js';
 
 /** Node 24 does not need the setting, and its V8 does not log the heap growth factor. */
 const describeWithGrowth = Number.parseInt(process.versions.node) < 24 ? describe : describe.skip;
@@ -127,8 +127,8 @@ describe('the broker process', () => {
     const startMs = performance.now() - startedAtMs;
     for (let round = 0; round < INTERRUPTED_STARTUPS; round += 1) {
       const broker = await spawn({ cwd, nodeArguments });
-      const atMs = performance.now() + (startMs * round) / INTERRUPTED_STARTUPS;
-      await until(() => performance.now() >= atMs);
+      // The wait only spreads the signals. The expectation holds at every moment.
+      await sleep((startMs * round) / INTERRUPTED_STARTUPS);
       const signal = round % 2 === 0 ? 'SIGTERM' : 'SIGINT';
       const end = await broker.end(signal);
       // No handler exists until Node starts running the program.
