@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import request from 'supertest';
 import { type Claim, type Engine, ErrorCode } from '../../src/core/index.js';
+import { Database } from '../../src/engines/postgres/database.js';
 import type { PostgresEngine, PostgresOptions } from '../../src/engines/postgres/index.js';
 import { HealthModule } from '../../src/index.js';
 import { CuttableProxy } from '../cluster/cuttable-proxy.js';
@@ -138,8 +139,9 @@ describe('several nodes on PostgreSQL', () => {
     const first = await node({ url: through.url, leaseMs: 2000 });
     await (await first.create('t')).append(bytes('a', 'b', 'c'));
     const heldByFirst = await joined(first);
-    await untilTrue(() => heldByFirst().length === 1);
-    const [zombie] = heldByFirst() as [Claim];
+    // A stall can end the short lease at any moment, so the claim is taken when it is seen.
+    let zombie!: Claim;
+    await untilTrue(() => (zombie = heldByFirst()[0] as Claim) !== undefined);
     through.proxy.cut();
     const late = zombie.commit({ nextOffset: 1 }).catch((error: unknown) => error);
     const held = await joined(await node());
@@ -192,12 +194,15 @@ describe('several nodes on PostgreSQL', () => {
 describe('a fault of PostgreSQL', () => {
   it('makes publishes and readiness fail with 503 while it hangs, and the node recovers by itself', async () => {
     const through = await proxied();
-    const postgres = { url: through.url, schema, timeoutMs: 2000 };
+    const postgres = { url: through.url, schema, timeoutMs: 30_000 };
     const { app } = await brokerApplication({
       broker: { engine: 'postgres', postgres },
       metadata: { imports: [HealthModule] },
     });
     stops.push(() => app.close());
+    // Startup fails on a timeout, so only the calls after it get a short one.
+    const shortTimeout = jest.spyOn(Database.prototype as never, 'timeoutOf').mockReturnValue(2000 as never);
+    stops.push(async () => shortTimeout.mockRestore());
     const http = (): ReturnType<typeof request> => request(app.getHttpServer());
     const publish = (id: string): request.Test => http().post('/messages').send({ topic: 't', id, content: id });
     await untilTrue(async () => (await publish('before')).status === 200);

@@ -16,6 +16,7 @@ import { TestingBroker } from '../../src/testing/index.js';
 import { SILENT } from '../support/broker-application.js';
 import { freePort } from '../support/free-port.js';
 import { Gate } from '../support/gate.js';
+import { withoutTimeout } from '../support/manual-timeout.js';
 import { ORDERS_BINDING, orderPlaced } from '../support/order-contract.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { mmmq } from '../support/recording-terminal.js';
@@ -35,6 +36,7 @@ import {
 } from './support/inbox-application.js';
 import { type Library, pgLibrary } from './support/libraries.js';
 
+const HEALTH_TIMEOUT_MS = 3000;
 const DAY_MS = 86_400_000;
 const contract = orderPlaced();
 const newDirectory = temporaryDirectories();
@@ -85,6 +87,10 @@ async function envelopeOf(details: { tenantId?: string; occurredAt?: Date } = {}
     ...details,
   });
   return { content: JSON.parse(envelope.toString()) as unknown };
+}
+
+function healthOf(app: INestApplicationContext): Promise<unknown> {
+  return withoutTimeout(HEALTH_TIMEOUT_MS, () => app.get(InboxHealthIndicator).check());
 }
 
 const remembered = async (): Promise<unknown[]> =>
@@ -324,7 +330,7 @@ describe('startup', () => {
     expect(await migrate()).toMatchObject({ code: 0, output: 'no pending migrations\n' });
     const app = await start(plain(), { schema: 'Other' });
     expect(await deliver(app, { id: 'a' })).toEqual(ACK);
-    expect(await app.get(InboxHealthIndicator).check()).toEqual({ inbox: { status: 'up' } });
+    expect(await healthOf(app)).toEqual({ inbox: { status: 'up' } });
   });
 
   it('fails if two methods would take the same message for a duplicate of each other', async () => {
@@ -364,7 +370,7 @@ describe('startup', () => {
       status: 503,
       reason: expect.stringContaining('ECONNREFUSED'),
     });
-    expect(await app.get(InboxHealthIndicator).check()).toEqual({
+    expect(await healthOf(app)).toEqual({
       inbox: { status: 'down', reason: 'the database is unavailable' },
     });
   });

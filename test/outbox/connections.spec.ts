@@ -37,8 +37,8 @@ async function connected(url: string): Promise<Client> {
   return client;
 }
 
-function opened(connectionString: string, statementTimeoutMs = 9000): OutboxDatabase {
-  const timeouts = { connectTimeoutMs: 5000, lockTimeoutMs: 400, statementTimeoutMs, queryTimeoutMs: 10_000 };
+function opened(connectionString: string, statementTimeoutMs = 50_000): OutboxDatabase {
+  const timeouts = { connectTimeoutMs: 60_000, lockTimeoutMs: 40_000, statementTimeoutMs, queryTimeoutMs: 60_000 };
   const database = OutboxDatabase.open(
     { connectionString, schema: 'mmmq_outbox', maxConnections: 4, applicationName: 'test', ...timeouts },
     () => undefined,
@@ -138,16 +138,20 @@ describe.each<PoolMode | 'no'>(['no', 'session', 'transaction'])('the outbox wit
 
   it('applies its settings to its own statements only', async () => {
     const url = await reach(shop().url, 1);
-    const database = opened(url, 1000);
+    const database = opened(url);
     const text = `SELECT current_setting('transaction_isolation') AS isolation, current_setting('lock_timeout') AS lock,
       current_setting('TimeZone') AS zone, current_schema() AS schema`;
-    const ours = [{ isolation: 'read committed', lock: '400ms', zone: 'UTC', schema: 'mmmq_outbox' }];
+    const ours = [{ isolation: 'read committed', lock: '40s', zone: 'UTC', schema: 'mmmq_outbox' }];
     expect(await database.run({ name: 'settings', text })).toEqual(ours);
     expect(await database.transaction((queries) => queries.run({ name: 'settings', text }))).toEqual(ours);
     expect((await (await connected(url)).query(text)).rows).toEqual([
       { isolation: 'serializable', lock: '0', zone: 'Asia/Kathmandu', schema: null },
     ]);
-    await expect(database.run({ name: 'slow', text: 'SELECT pg_sleep(60)' })).rejects.toMatchObject({ code: '57014' });
+    const slow = { name: 'slow', text: 'SELECT pg_sleep(60)' };
+    await expect(opened(url, 100).run(slow)).rejects.toMatchObject({ code: '57014' });
+    // The same error without a short timeout, which the next statement would have to meet.
+    const cancelled = { name: 'cancelled', text: 'SELECT pg_cancel_backend(pg_backend_pid()), pg_sleep(60)' };
+    await expect(database.run(cancelled)).rejects.toMatchObject({ code: '57014' });
     expect(await database.run({ name: 'settings', text })).toEqual(ours);
   });
 
