@@ -15,7 +15,7 @@ export interface JavaRecord {
   readonly headers: readonly (readonly [name: string, value: Buffer | null])[];
 }
 
-const CONSOLE_TIMEOUT_MS = 10_000;
+const CONSOLE_TIMEOUT_MS = 60_000;
 const MEMORY_MB = 256;
 
 /**

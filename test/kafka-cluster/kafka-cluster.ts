@@ -12,7 +12,7 @@ import { KafkaNode } from './kafka-node.js';
 import { KafkaSecurity, type ClientCertificateOptions, type Credentials } from './kafka-security.js';
 import { KafkaUsers } from './kafka-users.js';
 import { findPorts, type NodePorts } from './node-ports.js';
-import { nodeProperties } from './node-properties.js';
+import { nodeProperties, SHORT_BROKER_SESSION } from './node-properties.js';
 import { Watchdog } from './watchdog.js';
 
 const READY_LIMIT_MS = 90_000;
@@ -195,6 +195,7 @@ export class KafkaCluster extends KafkaAdministration {
   /** Starts nodes and waits until they have rejoined and are in sync. Running nodes are killed first. */
   async restart(...nodeIds: number[]): Promise<void> {
     await this.kill(...nodeIds.filter((id) => this.node(id).isRunning));
+    if (this.nodes.size === 1) for (const id of nodeIds) await this.node(id).configure(SHORT_BROKER_SESSION);
     await this.launch(nodeIds);
   }
 

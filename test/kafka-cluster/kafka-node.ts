@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { appendFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { eventually } from './eventually.js';
 import type { ClassOptions, Installation } from './installation.js';
@@ -47,8 +47,9 @@ export class KafkaNode {
     return readFileSync(this.logFile, 'utf8');
   }
 
+  /** Adds properties for the next start. They replace earlier ones of the same name. */
   async configure(properties: Readonly<Record<string, string>>): Promise<void> {
-    await writeFile(
+    await appendFile(
       this.propertiesFile,
       Object.entries(properties)
         .map(([name, value]) => `${name}=${value}\n`)

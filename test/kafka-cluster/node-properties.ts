@@ -12,6 +12,11 @@ export interface NodeSettings {
   readonly overrides: Readonly<Record<string, string>>;
 }
 
+/** Replaces a killed leader in a third of the default time. A killed node can register again only after this time. */
+export const SHORT_BROKER_SESSION = { 'broker.session.timeout.ms': '3000' };
+/** No other node can take over from a single one, so it must not be fenced when a busy machine stalls it. */
+const LONG_BROKER_SESSION = { 'broker.session.timeout.ms': '300000' };
+
 /**
  * Returns the properties of a combined broker and controller. With three nodes, topics have three replicas, of which
  * two must be in sync.
@@ -62,8 +67,7 @@ export function nodeProperties({
     'transaction.state.log.num.partitions': '1',
     'group.initial.rebalance.delay.ms': '0',
     'log.cleaner.dedupe.buffer.size': '4194304',
-    // Replaces a killed leader in a third of the default time.
-    'broker.session.timeout.ms': '3000',
+    ...(nodes === 1 ? LONG_BROKER_SESSION : SHORT_BROKER_SESSION),
     'broker.heartbeat.interval.ms': '500',
     ...security,
     ...overrides,
