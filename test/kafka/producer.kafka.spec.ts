@@ -7,9 +7,20 @@ import {
   type ProduceAnswer,
 } from '../../src/kafka/protocol/index.js';
 import { eventually, KafkaCluster, readWithJava } from '../kafka-cluster/index.js';
+import { manualTimeouts } from '../support/manual-timeout.js';
 import { until } from '../support/until.js';
 import { audit, CLIENT_ID, expectAllAcknowledged, FAULTLESS, RealProducer } from './support/real-producer.js';
 
+const HANG_MS = 60_000;
+/** No timeout ends by itself on a busy machine. A test that needs one uses a manual timeout, which is shorter. */
+const PATIENT = {
+  maxBlockMs: 600_000,
+  deliveryTimeoutMs: 600_000,
+  requestTimeoutMs: HANG_MS,
+  replicaTimeoutMs: HANG_MS,
+};
+
+const manualTimeout = manualTimeouts();
 let cluster: KafkaCluster;
 let opened: RealProducer[] = [];
 
@@ -18,9 +29,21 @@ async function open(
   partitions: number,
   settings: Parameters<typeof RealProducer.open>[3] = {},
 ): Promise<RealProducer> {
-  const producer = await RealProducer.open(cluster.bootstrapServers, topic, partitions, settings);
+  const producer = await RealProducer.open(
+    cluster.bootstrapServers,
+    topic,
+    partitions,
+    { ...PATIENT, ...settings },
+    HANG_MS,
+  );
   opened.push(producer);
   return producer;
+}
+
+/** Waits until the producer has found its topic missing twice more, so that it has also refreshed its metadata. */
+function untilMissing({ retries }: RealProducer): Promise<void> {
+  const from = retries.length;
+  return until(() => retries.slice(from).filter((failure) => failure === 'DESTINATION_MISSING').length >= 2, HANG_MS);
 }
 
 beforeAll(async () => {
@@ -68,8 +91,8 @@ describe('a leader', () => {
     const protocol = await PlatformaticKafkaProtocol.open({
       bootstrapServers: [{ host, port: Number(port) }],
       clientId: 'spec',
-      connectTimeoutMs: 2000,
-      requestTimeoutMs: 2000,
+      connectTimeoutMs: HANG_MS,
+      requestTimeoutMs: HANG_MS,
     });
     const leaderId = cluster.nodeIds[0] as number;
     const send = (batch: Buffer): Promise<ProduceAnswer> =>
@@ -78,12 +101,12 @@ describe('a leader', () => {
         topic: 'repeated',
         partition: 0,
         batch,
-        replicaTimeoutMs: 1000,
-        requestTimeoutMs: 2000,
+        replicaTimeoutMs: HANG_MS,
+        requestTimeoutMs: HANG_MS,
       });
     await protocol.metadata(['repeated']);
     // A new cluster cannot allocate producer ids at first.
-    await eventually('a session opens', () => protocol.openSession().then(() => true), 20_000);
+    await eventually('a session opens', () => protocol.openSession().then(() => true), HANG_MS);
     const session = await protocol.openSession();
     const record = encodeRecord({ key: null, value: Buffer.from('x'), headers: [], timestampMs: 1_700_000_000_000 });
     const batches = [0, 2, 4, 6, 8, 10].map((sequence) => encodeBatch([record, record], session, sequence));
@@ -113,8 +136,12 @@ describe('records that a broker rejects', () => {
   });
 
   it('for a missing topic fail within the admission timeout, and the topic is not created [K37]', async () => {
-    const real = await open('missing', 1, { maxBlockMs: 1500 });
-    expect(await real.send('k', 'a')).toMatchObject({
+    const timeout = manualTimeout();
+    const real = await open('missing', 1, { maxBlockMs: timeout.ms });
+    const outcome = real.send('k', 'a');
+    await untilMissing(real);
+    timeout.expire();
+    expect(await outcome).toMatchObject({
       kind: 'REJECTED',
       stage: 'METADATA',
       failureClass: 'DESTINATION_MISSING',
@@ -124,26 +151,55 @@ describe('records that a broker rejects', () => {
 
   it('for a deleted topic are not acknowledged, and sending resumes once it is recreated [K19]', async () => {
     await cluster.createTopic({ name: 'deleted' });
-    const real = await open('deleted', 1, { deliveryTimeoutMs: 5000, maxBlockMs: 1000 });
+    const timeout = manualTimeout();
+    const real = await open('deleted', 1, { deliveryTimeoutMs: timeout.ms, maxBlockMs: timeout.ms });
     await real.send('k', 'before');
     await cluster.deleteTopic('deleted');
-    const lost = await Promise.all([real.send('k', 'meanwhile'), real.send('k', 'and')]);
-    expect(lost.every(({ kind }) => kind !== 'ACKNOWLEDGED')).toBe(true);
-    expect(await real.send('k', 'behind')).toMatchObject({ kind: 'REJECTED', failureClass: 'DESTINATION_MISSING' });
+    const lost = Promise.all([real.send('k', 'meanwhile'), real.send('k', 'and')]);
+    await untilMissing(real);
+    timeout.expire();
+    expect((await lost).every(({ kind }) => kind !== 'ACKNOWLEDGED')).toBe(true);
+    const behind = real.send('k', 'behind');
+    await untilMissing(real);
+    timeout.expire();
+    expect(await behind).toMatchObject({ kind: 'REJECTED', failureClass: 'DESTINATION_MISSING' });
     await cluster.createTopic({ name: 'deleted' });
     expect((await real.send('k', 'after')).kind).toBe('ACKNOWLEDGED');
     expect((await readWithJava(cluster, 'deleted')).map(({ value }) => value?.toString())).toEqual(['after']);
   });
 });
 
+describe('a broker that throttles', () => {
+  it('receives its records slowly, and no request times out [K17]', async () => {
+    await cluster.createTopic({ name: 'throttled' });
+    await cluster.setQuota('client-id', CLIENT_ID, 'producer_byte_rate', 50_000);
+    const real = await open('throttled', 1, { batchMaxBytes: 110_000 });
+    try {
+      await Promise.all(Array.from({ length: 10 }, (_, place) => real.send('k', `${place}`.padEnd(100_000, '.'))));
+    } finally {
+      await cluster.setQuota('client-id', CLIENT_ID, 'producer_byte_rate', null);
+    }
+    expect(Math.max(...real.throttled)).toBeGreaterThan(0);
+    // The broker delays a request during the throttle time, which is how one could time out.
+    expect(real.requestsTooEarly).toBe(0);
+    expect(real.requests.map(({ result }) => result)).toEqual(Array.from({ length: 10 }, () => 'acknowledged'));
+    expectAllAcknowledged(await audit(cluster, 'throttled', real.sent), 10);
+  });
+});
+
 describe('a stalled broker', () => {
   it('leaves a record in flight indeterminate, and its acknowledgement is reported late [K11]', async () => {
     await cluster.createTopic({ name: 'still' });
-    const real = await open('still', 1, { deliveryTimeoutMs: 2000, requestTimeoutMs: 20_000 });
+    const timeout = manualTimeout();
+    const real = await open('still', 1, { deliveryTimeoutMs: timeout.ms });
     await real.send('k', 'before');
     cluster.pause(cluster.nodeIds[0] as number);
     try {
-      expect(await real.send('k', 'paused')).toMatchObject({
+      const { requestsStarted } = real;
+      const paused = real.send('k', 'paused');
+      await until(() => real.requestsStarted > requestsStarted);
+      timeout.expire();
+      expect(await paused).toMatchObject({
         kind: 'INDETERMINATE',
         stage: 'DEADLINE',
         failureClass: 'DEADLINE_EXCEEDED',
@@ -151,7 +207,7 @@ describe('a stalled broker', () => {
     } finally {
       cluster.resume(cluster.nodeIds[0] as number);
     }
-    await until(() => real.sent[1]?.late !== undefined);
+    await until(() => real.sent[1]?.late !== undefined, HANG_MS);
     expect((await real.send('k', 'after')).kind).toBe('ACKNOWLEDGED');
     expect(await audit(cluster, 'still', real.sent)).toMatchObject({
       ...FAULTLESS,
@@ -164,16 +220,15 @@ describe('a stalled broker', () => {
 
   it('fills the buffer, and records that do not fit are rejected [K15]', async () => {
     await cluster.createTopic({ name: 'full' });
-    const real = await open('full', 1, {
-      bufferMaxBytes: 100_000,
-      maxBlockMs: 1000,
-      deliveryTimeoutMs: 20_000,
-      requestTimeoutMs: 15_000,
-    });
+    const timeout = manualTimeout();
+    const real = await open('full', 1, { bufferMaxBytes: 100_000, maxBlockMs: timeout.ms });
     await real.send('k', 'before');
     cluster.pause(cluster.nodeIds[0] as number);
     const values = Array.from({ length: 30 }, (_, place) => `${place}`.padEnd(10_000, '.'));
+    const { requestsStarted } = real;
     const outcomes = values.map((value) => real.send('k', value));
+    await until(() => real.requestsStarted > requestsStarted);
+    timeout.expire();
     const blocked = await outcomes.at(-1);
     expect(real.producer.bufferedBytes).toBeLessThanOrEqual(100_000);
     cluster.resume(cluster.nodeIds[0] as number);
@@ -196,25 +251,5 @@ describe('a stalled broker', () => {
     await cluster.restart(cluster.nodeIds[0] as number);
     await Promise.all(outcomes);
     expectAllAcknowledged(await audit(cluster, 'restarted', real.sent), 22);
-  });
-});
-
-describe('a broker that throttles', () => {
-  it('receives its records slowly, and no request times out [K17]', async () => {
-    await cluster.createTopic({ name: 'throttled' });
-    await cluster.setQuota('client-id', CLIENT_ID, 'producer_byte_rate', 50_000);
-    const real = await open('throttled', 1, {
-      requestTimeoutMs: 2500,
-      deliveryTimeoutMs: 60_000,
-      batchMaxBytes: 110_000,
-    });
-    try {
-      await Promise.all(Array.from({ length: 10 }, (_, place) => real.send('k', `${place}`.padEnd(100_000, '.'))));
-    } finally {
-      await cluster.setQuota('client-id', CLIENT_ID, 'producer_byte_rate', null);
-    }
-    expect(Math.max(...real.throttled)).toBeGreaterThan(0);
-    expect(real.requests.map(({ result }) => result)).toEqual(Array.from({ length: 10 }, () => 'acknowledged'));
-    expectAllAcknowledged(await audit(cluster, 'throttled', real.sent), 10);
   });
 });

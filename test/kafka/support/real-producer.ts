@@ -1,4 +1,5 @@
 import { expect } from '@jest/globals';
+import { systemClock, type Clock } from '../../../src/common/async/index.js';
 import {
   KafkaProducer,
   type AttestedTopic,
@@ -38,7 +39,14 @@ export class RealProducer {
   readonly sent: Sent[] = [];
   readonly requests: RequestEvent[] = [];
   readonly throttled: number[] = [];
+  /** The failure class of each retry. */
+  readonly retries: string[] = [];
   sessionsEnded = 0;
+  requestsStarted = 0;
+  /** Requests that started before the producer had waited for a throttle time. */
+  requestsTooEarly = 0;
+  /** The throttle times that the producer has not waited for yet. */
+  private readonly owedMs = new Set<number>();
 
   private constructor(
     private readonly protocol: PlatformaticKafkaProtocol,
@@ -46,11 +54,13 @@ export class RealProducer {
     private readonly to: AttestedTopic,
   ) {}
 
+  /** @param transportTimeoutMs limits connecting, and requests other than produce */
   static async open(
     bootstrapServers: readonly string[],
     topic: string,
     partitions: number,
     settings: Partial<KafkaProducerSettings> = {},
+    transportTimeoutMs = 2000,
   ): Promise<RealProducer> {
     const protocol = await PlatformaticKafkaProtocol.open({
       bootstrapServers: bootstrapServers.map((server) => {
@@ -58,17 +68,35 @@ export class RealProducer {
         return { host, port: Number(port) };
       }),
       clientId: CLIENT_ID,
-      connectTimeoutMs: 2000,
-      requestTimeoutMs: 2000,
+      connectTimeoutMs: transportTimeoutMs,
+      requestTimeoutMs: transportTimeoutMs,
     });
+    const produce = protocol.produce.bind(protocol);
+    protocol.produce = (request) => {
+      opened.requestsStarted += 1;
+      if (opened.owedMs.size > 0) opened.requestsTooEarly += 1;
+      return produce(request);
+    };
+    const clock: Clock = {
+      ...systemClock,
+      sleep: async (ms, signal) => {
+        await systemClock.sleep(ms, signal);
+        if (!signal.aborted) opened.owedMs.delete(ms);
+      },
+    };
     const producer: KafkaProducer = new KafkaProducer(
       protocol,
       { ...REAL_SETTINGS, ...settings },
       {
         request: (event) => opened.requests.push(event),
-        throttled: ({ throttleTimeMs }) => opened.throttled.push(throttleTimeMs),
+        retry: ({ failureClass }) => opened.retries.push(failureClass),
+        throttled: ({ throttleTimeMs }) => {
+          opened.throttled.push(throttleTimeMs);
+          opened.owedMs.add(throttleTimeMs);
+        },
         sessionEnded: () => (opened.sessionsEnded += 1),
       },
+      clock,
     );
     const opened: RealProducer = new RealProducer(protocol, producer, { topic, partitions });
     return opened;
