@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { DueHeap } from '../../src/broker/delay/due-heap.js';
-import { HoldTable } from '../../src/broker/delay/hold-table.js';
+import { PendingTable } from '../../src/broker/delay/pending-table.js';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { below, type Random, seededRandom } from '../crash/seeded-random.js';
 import { DelayNode, JumpingClock } from '../support/delay-node.js';
@@ -180,7 +180,7 @@ describe('delayed messages on three unreliable nodes', () => {
 describe('the index of pending messages', () => {
   it('agrees with a sorted list while it grows over several pages and shrinks to nothing', () => {
     const random = seededRandom(1);
-    const table = new HoldTable();
+    const table = new PendingTable();
     const heap = new DueHeap(table);
     const model: { deliverAt: number; seq: number }[] = [];
     let nextSeq = 0;
@@ -200,7 +200,7 @@ describe('the index of pending messages', () => {
         model.pop();
       }
       const sorted = model.toSorted((a, b) => a.deliverAt - b.deliverAt || a.seq - b.seq);
-      expect(heap.earliest(1000, 4000).map((slot) => table.holdAt(slot))).toEqual(
+      expect(heap.earliest(1000, 4000).map((slot) => table.rowAt(slot))).toEqual(
         sorted.filter(({ deliverAt }) => deliverAt <= 4000).slice(0, 1000),
       );
       expect([table.size, heap.size]).toEqual([size, size]);

@@ -22,7 +22,7 @@ import { DelayState } from './delay-state.js';
 import { type Pending, withinBytes } from './pending-index.js';
 
 /** A pending message with its record. */
-export interface Held extends Pending {
+export interface DelayedEntry extends Pending {
   readonly id: string;
   /** The JSON object that its topic gets, without `timestamp`. */
   readonly message: Buffer;
@@ -88,13 +88,13 @@ export class DelayJournal {
   }
 
   /** Syncs, selects messages and reads their records. Corrupt records are left out and removed from the state. */
-  async read(select: (state: DelayState) => readonly Pending[]): Promise<Held[]> {
+  async read(select: (state: DelayState) => readonly Pending[]): Promise<DelayedEntry[]> {
     await this.sync();
     return this.readSynced(select);
   }
 
   /** Like {@link read}, for a caller that has just synced. */
-  async readSynced(select: (state: DelayState) => readonly Pending[]): Promise<Held[]> {
+  async readSynced(select: (state: DelayState) => readonly Pending[]): Promise<DelayedEntry[]> {
     for (let retries = 0; ; retries += 1) {
       try {
         return await this.#readHeld(select(this.#state));
@@ -216,9 +216,9 @@ export class DelayJournal {
     }
   }
 
-  async #readHeld(selected: readonly Pending[]): Promise<Held[]> {
+  async #readHeld(selected: readonly Pending[]): Promise<DelayedEntry[]> {
     const entries = await this.#entriesAt(selected.map(({ offset }) => offset).sort((a, b) => a - b));
-    return selected.flatMap((pending): Held[] => {
+    return selected.flatMap((pending): DelayedEntry[] => {
       const entry = entries.get(pending.offset) as LogEntry;
       if (entry.payload === undefined) {
         if (this.#state.index.removeLost(pending.topic, (offset) => offset === entry.offset) > 0)

@@ -115,10 +115,10 @@ export class DelayState {
     // Its `compact` record is corrupt. That must not cost every message of the round.
     if (round >= this.startOffset && round > (this.round ?? this.#compactedTo)) this.#beginRound(round, bytes);
     if (round !== this.#round?.offset) return false;
-    const hold = { deliverAt, seq, offset, bytes };
-    if (this.index.relocate(topic, id, hold)) return true;
+    const row = { deliverAt, seq, offset, bytes };
+    if (this.index.relocate(topic, id, row)) return true;
     if (seq >= this.startOffset) return false;
-    this.index.add(topic, id, hold);
+    this.index.add(topic, id, row);
     if (from !== undefined) this.index.beginRelease(topic, id, seq, from);
     for (const record of this.#round.changes.get(seq) ?? []) this.#change(record, id, seq);
     return true;

@@ -26,9 +26,9 @@ import {
 import { heldMessageOf, idProblem, type Message, PublishRefusedError } from '../../message/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
-import { APPEND_MAX_BYTES, DelayJournal, type Held } from './delay-journal.js';
+import { APPEND_MAX_BYTES, DelayJournal, type DelayedEntry } from './delay-journal.js';
 import type { DelayState } from './delay-state.js';
-import { type DelayReceipt, HoldQueue } from './hold-queue.js';
+import { type DelayReceipt, DelayWriter } from './delay-writer.js';
 import { type Pending, withinBytes } from './pending-index.js';
 import { Releaser } from './releaser.js';
 import { isRepeat } from './stored-copy.js';
@@ -40,7 +40,7 @@ const REBUILD_WAIT_MS = 5_000;
 
 interface OpenLog {
   readonly journal: DelayJournal;
-  readonly holds: HoldQueue;
+  readonly writer: DelayWriter;
 }
 
 /**
@@ -102,7 +102,7 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
     const topicQueue = await this.topicQueues.open(message.topic);
     const log = this.log ?? (await this.create());
     if (!log.journal.isReady) await this.loaded(log);
-    return log.holds.enqueue(message, deliverAt, topicQueue);
+    return log.writer.enqueue(message, deliverAt, topicQueue);
   }
 
   /**
@@ -136,8 +136,8 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
         return (topic === undefined ? index.topics : [topic]).flatMap((each) => index.candidates(each, id));
       return topic === undefined ? index.earliestOfAll(limit) : index.earliest(topic, limit);
     };
-    const held = await journal.read((state) => withinBytes(select(state).slice(0, limit), APPEND_MAX_BYTES));
-    const items = held
+    const entries = await journal.read((state) => withinBytes(select(state).slice(0, limit), APPEND_MAX_BYTES));
+    const items = entries
       .filter((each) => each.topic === (topic ?? each.topic) && each.id === (id ?? each.id))
       .map((each) => ({
         topic: each.topic,
@@ -183,10 +183,10 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
 
   /** Lets the messages in flight reach the log before it closes. */
   async beforeApplicationShutdown(): Promise<void> {
-    await this.log?.holds.idle();
+    await this.log?.writer.idle();
   }
 
-  private async isAnyInTopic(topic: string, copies: readonly Held[]): Promise<boolean> {
+  private async isAnyInTopic(topic: string, copies: readonly DelayedEntry[]): Promise<boolean> {
     const topicQueue = await this.topicQueues.open(topic);
     await topicQueue.refresh();
     for (const { id, message } of copies)
@@ -223,7 +223,7 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
   private attach(log: TopicLog): OpenLog {
     if (this.log !== undefined) return this.log;
     const journal = new DelayJournal(log, this.logger, (dueAt) => this.releaser?.notify(dueAt));
-    this.log = { journal, holds: new HoldQueue(journal, this.settings.delay.maxPending) };
+    this.log = { journal, writer: new DelayWriter(journal, this.settings.delay.maxPending) };
     log.onArrival(() => (log.isShared ? void this.poll() : undefined));
     void this.poll();
     return this.log;

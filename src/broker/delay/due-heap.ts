@@ -1,4 +1,4 @@
-import type { HoldTable, Slot } from './hold-table.js';
+import type { PendingTable, Slot } from './pending-table.js';
 
 const MIN_CAPACITY = 8;
 
@@ -7,7 +7,7 @@ export class DueHeap {
   #slots = new Uint32Array(MIN_CAPACITY);
   #size = 0;
 
-  constructor(private readonly table: HoldTable) {}
+  constructor(private readonly table: PendingTable) {}
 
   get size(): number {
     return this.#size;

@@ -1,14 +1,14 @@
 import { DueHeap } from './due-heap.js';
-import { type Hold, HoldTable, type Slot } from './hold-table.js';
+import { type PendingRow, PendingTable, type Slot } from './pending-table.js';
 
 /** A snapshot of a pending message, which stays valid across awaits. */
-export interface Pending extends Hold {
+export interface Pending extends PendingRow {
   readonly topic: string;
   /** The topic's next offset when the release began. Undefined while the message waits. */
   readonly from: number | undefined;
 }
 
-interface TopicHolds {
+interface TopicRows {
   readonly waiting: DueHeap;
   /** {@link Pending.from} by slot. */
   readonly releasing: Map<Slot, number>;
@@ -17,9 +17,9 @@ interface TopicHolds {
 /** The pending messages: by topic and id, and for each topic by time. */
 export class PendingIndex {
   #bytes = 0;
-  readonly #table = new HoldTable();
+  readonly #table = new PendingTable();
   /** Only topics with a pending message. */
-  readonly #topics = new Map<string, TopicHolds>();
+  readonly #topics = new Map<string, TopicRows>();
 
   get size(): number {
     return this.#table.size;
@@ -35,25 +35,25 @@ export class PendingIndex {
   }
 
   countOf(topic: string): number {
-    const holds = this.#topics.get(topic);
-    return holds === undefined ? 0 : holds.waiting.size + holds.releasing.size;
+    const rows = this.#topics.get(topic);
+    return rows === undefined ? 0 : rows.waiting.size + rows.releasing.size;
   }
 
   /** When the topic next needs a release: -Infinity if one is unfinished, Infinity if nothing is pending. */
   dueAt(topic: string): number {
-    const holds = this.#topics.get(topic);
-    if (holds === undefined) return Infinity;
-    return holds.releasing.size > 0 ? -Infinity : holds.waiting.dueAt;
+    const rows = this.#topics.get(topic);
+    if (rows === undefined) return Infinity;
+    return rows.releasing.size > 0 ? -Infinity : rows.waiting.dueAt;
   }
 
-  add(topic: string, id: string, hold: Hold): void {
-    let holds = this.#topics.get(topic);
-    if (holds === undefined) {
-      holds = { waiting: new DueHeap(this.#table), releasing: new Map() };
-      this.#topics.set(topic, holds);
+  add(topic: string, id: string, row: PendingRow): void {
+    let rows = this.#topics.get(topic);
+    if (rows === undefined) {
+      rows = { waiting: new DueHeap(this.#table), releasing: new Map() };
+      this.#topics.set(topic, rows);
     }
-    holds.waiting.add(this.#table.add(topic, id, hold));
-    this.#bytes += hold.bytes;
+    rows.waiting.add(this.#table.add(topic, id, row));
+    this.#bytes += row.bytes;
   }
 
   get(topic: string, id: string, seq: number): Pending | undefined {
@@ -67,10 +67,10 @@ export class PendingIndex {
   }
 
   /** Points to a new copy of the message. Returns false if it is not pending. */
-  relocate(topic: string, id: string, { seq, offset, bytes }: Hold): boolean {
+  relocate(topic: string, id: string, { seq, offset, bytes }: PendingRow): boolean {
     const slot = this.#table.find(topic, id, seq);
     if (slot === undefined) return false;
-    this.#bytes += bytes - this.#table.holdAt(slot).bytes;
+    this.#bytes += bytes - this.#table.rowAt(slot).bytes;
     this.#table.relocate(slot, offset, bytes);
     return true;
   }
@@ -78,10 +78,10 @@ export class PendingIndex {
   /** Returns false unless the message was waiting. */
   beginRelease(topic: string, id: string, seq: number, from: number): boolean {
     const slot = this.#table.find(topic, id, seq);
-    const holds = this.#topics.get(topic);
-    if (slot === undefined || holds === undefined || holds.releasing.has(slot)) return false;
-    holds.waiting.remove(slot);
-    holds.releasing.set(slot, from);
+    const rows = this.#topics.get(topic);
+    if (slot === undefined || rows === undefined || rows.releasing.has(slot)) return false;
+    rows.waiting.remove(slot);
+    rows.releasing.set(slot, from);
     return true;
   }
 
@@ -97,10 +97,10 @@ export class PendingIndex {
    * @returns the number removed
    */
   removeLost(topic: string, isLost: (offset: number) => boolean): number {
-    const holds = this.#topics.get(topic);
-    if (holds === undefined) return 0;
+    const rows = this.#topics.get(topic);
+    if (rows === undefined) return 0;
     const lost: Slot[] = [];
-    for (const slots of [holds.waiting.slots, holds.releasing.keys()])
+    for (const slots of [rows.waiting.slots, rows.releasing.keys()])
       for (const slot of slots) if (isLost(this.#table.offset(slot))) lost.push(slot);
     for (const slot of lost) this.#removeSlot(topic, slot);
     return lost.length;
@@ -108,10 +108,10 @@ export class PendingIndex {
 
   /** The topic's next messages in release order: those whose release has begun, then those due by `untilMs`. */
   earliest(topic: string, maxCount: number, untilMs: number = Infinity): Pending[] {
-    const holds = this.#topics.get(topic);
-    if (holds === undefined) return [];
-    const releasing = [...holds.releasing.keys()].sort((a, b) => this.#table.compare(a, b)).slice(0, maxCount);
-    const waiting = holds.waiting.earliest(maxCount - releasing.length, untilMs);
+    const rows = this.#topics.get(topic);
+    if (rows === undefined) return [];
+    const releasing = [...rows.releasing.keys()].sort((a, b) => this.#table.compare(a, b)).slice(0, maxCount);
+    const waiting = rows.waiting.earliest(maxCount - releasing.length, untilMs);
     return [...releasing, ...waiting].map((slot) => this.#pendingAt(topic, slot));
   }
 
@@ -127,15 +127,15 @@ export class PendingIndex {
   }
 
   #pendingAt(topic: string, slot: Slot): Pending {
-    const { deliverAt, seq, offset, bytes } = this.#table.holdAt(slot);
+    const { deliverAt, seq, offset, bytes } = this.#table.rowAt(slot);
     return { topic, deliverAt, seq, offset, bytes, from: this.#topics.get(topic)?.releasing.get(slot) };
   }
 
   #removeSlot(topic: string, slot: Slot): void {
-    const { waiting, releasing } = this.#topics.get(topic) as TopicHolds;
+    const { waiting, releasing } = this.#topics.get(topic) as TopicRows;
     if (!releasing.delete(slot)) waiting.remove(slot);
     if (waiting.size + releasing.size === 0) this.#topics.delete(topic);
-    this.#bytes -= this.#table.holdAt(slot).bytes;
+    this.#bytes -= this.#table.rowAt(slot).bytes;
     this.#table.remove(slot);
   }
 }
@@ -145,7 +145,7 @@ function byTime(a: Pending, b: Pending): number {
 }
 
 /** The leading messages whose records fit in `maxBytes`, and at least one. */
-export function withinBytes<Item extends Pick<Hold, 'bytes'>>(items: readonly Item[], maxBytes: number): Item[] {
+export function withinBytes<Item extends Pick<PendingRow, 'bytes'>>(items: readonly Item[], maxBytes: number): Item[] {
   let bytes = 0;
   return items.filter((item, index) => (bytes += item.bytes) <= maxBytes || index === 0);
 }

@@ -1,7 +1,7 @@
 import { ErrorCode, type Leadership, MmmqError } from '../../core/index.js';
 import { heldMessageOf, isStoredCopyOf, readStored } from '../../message/index.js';
 import { type TopicQueue, type TopicQueueService, VOIDED } from '../topic-queue/index.js';
-import { type DelayJournal, type Held, READ_LIMITS } from './delay-journal.js';
+import { type DelayJournal, type DelayedEntry, READ_LIMITS } from './delay-journal.js';
 import type { HoldName } from './delay-record.js';
 import { withinBytes } from './pending-index.js';
 import { isRepeat } from './stored-copy.js';
@@ -49,17 +49,17 @@ export async function releaseNext(deps: ReleaseDependencies, topic: string, nowM
 
 async function appendMissing(
   topicQueue: TopicQueue,
-  releasing: readonly Held[],
+  releasing: readonly DelayedEntry[],
   from: number,
   leadership: Leadership,
 ): Promise<void> {
-  let missing = releasing.map((held) => ({ held, message: heldMessageOf(held.topic, held.id, held.message) }));
+  let missing = releasing.map((entry) => ({ entry, message: heldMessageOf(entry.topic, entry.id, entry.message) }));
   for (let searchFrom = from; ;) {
     const checkedTo = topicQueue.nextOffset;
     const stored = await storedOf(topicQueue, releasing, searchFrom, checkedTo);
-    for (const { held, message } of missing)
-      if (!stored.has(held) && (await isRepeat(message, topicQueue))) stored.add(held);
-    missing = missing.filter(({ held }) => !stored.has(held));
+    for (const { entry, message } of missing)
+      if (!stored.has(entry) && (await isRepeat(message, topicQueue))) stored.add(entry);
+    missing = missing.filter(({ entry }) => !stored.has(entry));
     if (missing.length === 0) return;
     if (!leadership.isHeld()) throw new MmmqError(ErrorCode.FENCED, 'another node now releases delayed messages');
     const messages = missing.map(({ message }) => message);
@@ -75,11 +75,16 @@ async function appendMissing(
 }
 
 /** The messages that are among the topic's entries from `from` up to `end`. */
-async function storedOf(topicQueue: TopicQueue, held: readonly Held[], from: number, end: number): Promise<Set<Held>> {
-  const stored = new Set<Held>();
-  const byId = new Map<string | undefined, Held[]>();
-  for (const each of held) byId.set(each.id, [...(byId.get(each.id) ?? []), each]);
-  for (let next = Math.max(from, topicQueue.firstOffset); next < end && stored.size < held.length;) {
+async function storedOf(
+  topicQueue: TopicQueue,
+  wanted: readonly DelayedEntry[],
+  from: number,
+  end: number,
+): Promise<Set<DelayedEntry>> {
+  const stored = new Set<DelayedEntry>();
+  const byId = new Map<string | undefined, DelayedEntry[]>();
+  for (const each of wanted) byId.set(each.id, [...(byId.get(each.id) ?? []), each]);
+  for (let next = Math.max(from, topicQueue.firstOffset); next < end && stored.size < wanted.length;) {
     const entries = await topicQueue.read(next, READ_LIMITS);
     next += entries.length;
     for (const { payload } of entries) {
@@ -91,6 +96,6 @@ async function storedOf(topicQueue: TopicQueue, held: readonly Held[], from: num
   return stored;
 }
 
-function namesOf(held: readonly Held[]): HoldName[] {
-  return held.map(({ seq, id }) => [seq, id]);
+function namesOf(entries: readonly DelayedEntry[]): HoldName[] {
+  return entries.map(({ seq, id }) => [seq, id]);
 }

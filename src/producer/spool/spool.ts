@@ -9,7 +9,7 @@ import type { OutgoingMessage } from '../outgoing-message.js';
 import type { ProducerObserver } from '../producer.observer.js';
 import type { Publisher } from '../publisher.js';
 import { DeadFile } from './dead-file.js';
-import { HeldTopics } from './held-topics.js';
+import { SpooledTopics } from './spooled-topics.js';
 import { decodeCancel, decodeRecord, encodeCancel, encodeRecord } from './spool-record.js';
 import { SpoolSender } from './spool-sender.js';
 import type { SpooledMessage, SpoolSource, UnreadableRecord } from './spool-source.js';
@@ -43,7 +43,7 @@ interface SpoolDependencies {
  */
 export class Spool implements SpoolSource {
   readonly unreadCancels = new Map<string, number>();
-  private readonly held: HeldTopics;
+  private readonly topics: SpooledTopics;
   private readonly sender: SpoolSender;
   private putting = 0;
   private leftoverToRead: number;
@@ -52,7 +52,7 @@ export class Spool implements SpoolSource {
     private readonly queue: DiskQueue,
     private readonly deps: SpoolDependencies,
   ) {
-    this.held = new HeldTopics(queue.depth);
+    this.topics = new SpooledTopics(queue.depth);
     this.leftoverToRead = queue.depth;
     const { settings, ...others } = deps;
     const dead = new DeadFile(
@@ -89,7 +89,7 @@ export class Spool implements SpoolSource {
 
   /** Whether new messages of the topic must go through the spool to stay in order. */
   holds(topic: string): boolean {
-    return this.held.has(topic);
+    return this.topics.has(topic);
   }
 
   /**
@@ -123,12 +123,12 @@ export class Spool implements SpoolSource {
         `the spool has reached its limit of ${settings.maxMessages} messages (spool.maxMessages)`,
       );
     // Hold the topic before the write completes, so that later messages cannot overtake this one.
-    this.held.add(topic);
+    this.topics.add(topic);
     this.putting += 1;
     try {
       await this.queue.put(record);
     } catch (error) {
-      this.held.remove(topic);
+      this.topics.remove(topic);
       throw error;
     } finally {
       this.putting -= 1;
@@ -170,9 +170,9 @@ export class Spool implements SpoolSource {
     const { logger, settings, observer } = this.deps;
     const confirmed = inFlight.confirm();
     // No need to wait for the sync: the message is in the broker's log, so newer ones cannot overtake it.
-    if (isLeftover) this.held.removeLeftover();
-    else if (topic !== undefined) this.held.remove(topic);
-    if (this.queue.depth === 0 && this.putting === 0) this.held.clear();
+    if (isLeftover) this.topics.removeLeftover();
+    else if (topic !== undefined) this.topics.remove(topic);
+    if (this.queue.depth === 0 && this.putting === 0) this.topics.clear();
     observer.emit('spoolDepth', this.depth);
     try {
       await confirmed;

@@ -1,8 +1,8 @@
 /**
  * Tracks which topics have spooled messages, so that their newer messages are spooled too. The topics of messages found
- * at startup are unknown until read, so every topic counts as held until those are gone.
+ * at startup are unknown until read, so every topic counts as spooled until those are gone.
  */
-export class HeldTopics {
+export class SpooledTopics {
   private readonly counts = new Map<string, number>();
 
   /** @param leftover number of messages found at startup */

@@ -4,7 +4,7 @@ import { fingerprintOf } from '../../message/index.js';
 export type Slot = number;
 
 /** What memory holds about a pending message. Its topic, id and content stay in the log. */
-export interface Hold {
+export interface PendingRow {
   readonly deliverAt: number;
   /** The offset of its `hold` record, which identifies it and orders messages with the same time. */
   readonly seq: number;
@@ -29,7 +29,7 @@ const keyBytes = Buffer.alloc(512);
  * The pending messages by topic and id, at 44 to 48 bytes each and outside the JavaScript heap. Rows are allocated in
  * pages, so growing copies only the hash buckets.
  */
-export class HoldTable {
+export class PendingTable {
   #size = 0;
   #wide: Float64Array[] = [];
   #narrow: Uint32Array[] = [];
@@ -43,7 +43,7 @@ export class HoldTable {
     return this.#size;
   }
 
-  add(topic: string, id: string, { deliverAt, seq, offset, bytes }: Hold): Slot {
+  add(topic: string, id: string, { deliverAt, seq, offset, bytes }: PendingRow): Slot {
     if (this.#size >= this.#buckets.length) this.#rehash();
     const slot = this.#allocate();
     this.#setWide(slot, Wide.DELIVER_AT, deliverAt);
@@ -83,7 +83,7 @@ export class HoldTable {
     return this.candidates(topic, id).find((slot) => this.#getWide(slot, Wide.SEQ) === seq);
   }
 
-  holdAt(slot: Slot): Hold {
+  rowAt(slot: Slot): PendingRow {
     return {
       deliverAt: this.deliverAt(slot),
       seq: this.#getWide(slot, Wide.SEQ),

@@ -4,7 +4,7 @@ import { type Message, PublishRefusedError, readStored, type StoredMessage } fro
 import type { TopicQueue } from '../topic-queue/index.js';
 import { APPEND_MAX_BYTES, type DelayJournal } from './delay-journal.js';
 import { type EncodedRecord, encodeRecord } from './delay-record.js';
-import { keyOf } from './hold-table.js';
+import { keyOf } from './pending-table.js';
 import { withinBytes } from './pending-index.js';
 import { storedCopyOf } from './stored-copy.js';
 
@@ -33,7 +33,7 @@ interface Request extends EncodedRecord {
  * Stores delayed messages in arrival order, one group at a time. A message whose id is pending, or in its topic's
  * idempotency window, is not stored again.
  */
-export class HoldQueue {
+export class DelayWriter {
   #waiting: Request[] = [];
   #working: Promise<void> | undefined;
 
@@ -138,8 +138,8 @@ export class HoldQueue {
   async #pendingCopy({ topic, id }: DelayReceipt): Promise<StoredMessage | undefined> {
     if (this.journal.state.index.candidates(topic, id).length === 0) return undefined;
     const candidates = await this.journal.readSynced(({ index }) => index.candidates(topic, id));
-    const held = candidates.find((each) => each.topic === topic && each.id === id);
-    return held === undefined ? undefined : readStored(held.message);
+    const entry = candidates.find((each) => each.topic === topic && each.id === id);
+    return entry === undefined ? undefined : readStored(entry.message);
   }
 
   #assertBelowLimit(accepted: number): void {
