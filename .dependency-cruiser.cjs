@@ -53,7 +53,8 @@ const ALLOWED_IN_BROKER = {
   transactions: ['settings', 'topic-queue', 'delay'],
   'topic-queue': ['settings'],
   dispatcher: ['settings', 'topic-queue'],
-  delay: ['settings', 'topic-queue'],
+  journal: [],
+  delay: ['settings', 'topic-queue', 'journal'],
   auth: ['settings'],
   publish: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher'],
   management: ['settings', 'topic-queue', 'delay', 'dispatcher'],
@@ -158,7 +159,7 @@ module.exports = {
     rule('core-imports-no-package', { path: '^src/core/' }, { path: '(^|/)node_modules/' }),
     rule(
       'the-engine-port-hides-files',
-      { path: '^src/(broker/(topic-queue|delay|dispatcher|publish|management|operations)|consumer|kafka)/' },
+      { path: '^src/(broker/(topic-queue|journal|delay|dispatcher|publish|management|operations)|consumer|kafka)/' },
       { path: '^src/common/file-system/' },
     ),
     // Crash tests can simulate only the I/O that goes through the FileSystem port.

@@ -50,6 +50,8 @@ export {
   isDeadLetterTopic,
   isInternalLog,
   isReservedName,
+  JOURNAL_LOGS,
+  type JournalLog,
   topicProblem,
 } from './topic.js';
 export { ExactUrl } from './exact-url.js';

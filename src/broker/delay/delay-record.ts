@@ -1,4 +1,5 @@
 import { ErrorCode, MmmqError, type Payload } from '../../core/index.js';
+import type { Encoded, RoundRecord } from '../journal/index.js';
 
 /** Names a pending message within its topic: the offset of its `hold` record, and its id. */
 export type HoldName = readonly [seq: number, id: string];
@@ -26,14 +27,8 @@ export type ChangeRecord = { readonly topic: string; readonly holds: readonly Ho
   { readonly kind: 'cancel' | 'done' } | { readonly kind: 'release'; readonly from: number }
 );
 
-/** A record of the `@delay` log, without its message. docs/internals/delays.md describes the format. */
-export type DelayRecord =
-  MessageRecord | ChangeRecord | { readonly kind: 'compact' } | { readonly kind: 'compacted'; readonly round: number };
-
-export interface EncodedRecord {
-  readonly record: DelayRecord;
-  readonly payload: Payload;
-}
+/** A record about delayed messages, without its message. docs/internals/delays.md describes the format. */
+export type DelayRecord = MessageRecord | ChangeRecord;
 
 const KINDS: ReadonlySet<unknown> = new Set(['hold', 'move', 'cancel', 'release', 'done', 'compact', 'compacted']);
 /** The last field. No topic or id contains a quote, so its first occurrence is the right one. */
@@ -42,7 +37,7 @@ const MESSAGE_FIELD_BYTES = Buffer.from(MESSAGE_FIELD);
 const CLOSING_BRACE = 0x7d;
 
 /** @param message the JSON object of a `hold` or `move` record */
-export function encodeRecord(record: DelayRecord, message?: Payload): EncodedRecord {
+export function encodeRecord<Kind extends DelayRecord | RoundRecord>(record: Kind, message?: Payload): Encoded<Kind> {
   const json = `{"v":1,${JSON.stringify(record).slice(1)}`;
   if (message === undefined) return { record, payload: Buffer.from(json) };
   const head = json.slice(0, -1) + MESSAGE_FIELD;
@@ -59,12 +54,12 @@ export function encodeRecord(record: DelayRecord, message?: Payload): EncodedRec
  * Parses the fields before the message.
  * @throws {MmmqError} CORRUPT if another version wrote the record. Skipping it could undo a cancellation.
  */
-export function decodeRecord(payload: Buffer, offset: number): DelayRecord {
+export function decodeRecord(payload: Buffer, offset: number): DelayRecord | RoundRecord {
   const end = payload.indexOf(MESSAGE_FIELD_BYTES);
   let cause: unknown;
   try {
     const json = end === -1 ? payload.toString('latin1') : `${payload.toString('latin1', 0, end)}}`;
-    const record = JSON.parse(json) as DelayRecord & { readonly v: unknown };
+    const record = JSON.parse(json) as (DelayRecord | RoundRecord) & { readonly v: unknown };
     if (record.v === 1 && KINDS.has(record.kind)) return record;
   } catch (error) {
     cause = error;

@@ -1,57 +1,42 @@
-import type { ChangeRecord, DelayRecord, MoveRecord } from './delay-record.js';
+import type { Payload } from '../../core/index.js';
+import { type Encoded, JournalState, type RoundRecord } from '../journal/index.js';
+import {
+  type ChangeRecord,
+  decodeRecord,
+  type DelayRecord,
+  encodeRecord,
+  messageIn,
+  type MoveRecord,
+} from './delay-record.js';
 import { PendingIndex } from './pending-index.js';
 
-/** A compaction that has begun. Only the latest one counts, so a former leader's copies change nothing. */
-interface Round {
-  /** The offset of its `compact` record. */
-  readonly offset: number;
-  readonly bytesBefore: number;
-  /**
-   * The changes since then to messages whose `hold` record was trimmed before this state read the log. A copy may
-   * follow such a change, and must not undo it.
-   */
-  readonly changes: Map<number, ChangeRecord[]>;
-}
+/** The additional fields of a `move` record, its entry header and its index position. */
+const MOVE_EXTRA_BYTES = 64;
 
-/**
- * What the `@delay` log means. The state depends only on the records and their order, so all nodes agree on whether a
- * cancellation or a release came first. It is complete once it has read to the end, wherever the log was trimmed.
- */
-export class DelayState {
+/** What the `@delay` log means. All nodes agree on whether a cancellation or a release came first. */
+export class DelayState extends JournalState<DelayRecord> {
   readonly index = new PendingIndex();
-  #nextOffset: number;
-  #round: Round | undefined;
-  #compactedTo = 0;
-  #bytes = 0;
-  #compactedBytes = 0;
+  /**
+   * The changes since the round began to messages whose `hold` record was trimmed before this state read the log. A
+   * copy may follow such a change, and must not undo it. Undefined between rounds.
+   */
+  #changes: Map<number, ChangeRecord[]> | undefined;
   #newDueAt = Infinity;
 
   /** @param onLost called if a compaction could not read pending messages */
   constructor(
-    private readonly startOffset: number,
+    startOffset: number,
     private readonly onLost: (topic: string, count: number) => void,
   ) {
-    this.#nextOffset = startOffset;
+    super(startOffset);
   }
 
-  /** The offset of the next record to apply. */
-  get nextOffset(): number {
-    return this.#nextOffset;
+  get liveBytes(): number {
+    return this.index.bytes;
   }
 
-  /** The offset of the compaction in progress. */
-  get round(): number | undefined {
-    return this.#round?.offset;
-  }
-
-  /** The records below this offset are no longer needed. */
-  get compactedTo(): number {
-    return this.#compactedTo;
-  }
-
-  /** The bytes that a compaction would free. */
-  get garbageBytes(): number {
-    return this.#bytes - this.#compactedBytes - this.index.bytes;
+  get copyBytes(): number {
+    return this.index.bytes + this.index.size * MOVE_EXTRA_BYTES;
   }
 
   /** The earliest time at which the records since the last call need a release. */
@@ -61,19 +46,26 @@ export class DelayState {
     return dueAt;
   }
 
-  /** Passes a void or corrupt entry. */
-  skip(): void {
-    this.#nextOffset += 1;
+  encode(record: DelayRecord | RoundRecord): Payload {
+    return encodeRecord(record).payload;
   }
 
-  /**
-   * Applies the record at {@link nextOffset}.
-   * @returns false if an earlier record has decided otherwise, for at least one of its messages
-   */
-  apply(record: DelayRecord, bytes: number): boolean {
-    const offset = this.#nextOffset;
-    this.#nextOffset += 1;
-    this.#bytes += bytes;
+  decode(payload: Buffer, offset: number): DelayRecord | RoundRecord {
+    return decodeRecord(payload, offset);
+  }
+
+  copyOf(payload: Buffer, offset: number, round: number): Encoded<DelayRecord>[] {
+    const record = decodeRecord(payload, offset);
+    if (record.kind !== 'hold' && record.kind !== 'move') return [];
+    const { topic, id, deliverAt } = record;
+    const seq = record.kind === 'hold' ? offset : record.seq;
+    const pending = this.index.get(topic, id, seq);
+    if (pending?.offset !== offset) return [];
+    return [encodeRecord({ kind: 'move', topic, id, deliverAt, seq, round, from: pending.from }, messageIn(payload))];
+  }
+
+  /** @returns false if an earlier record has decided otherwise, for at least one of its messages */
+  protected apply(record: DelayRecord, offset: number, bytes: number): boolean {
     switch (record.kind) {
       case 'hold':
         this.index.add(record.topic, record.id, { deliverAt: record.deliverAt, seq: offset, offset, bytes });
@@ -81,18 +73,25 @@ export class DelayState {
         return true;
       case 'move':
         return this.#move(record, offset, bytes);
-      case 'compact':
-        this.#beginRound(offset, bytes);
-        return true;
-      case 'compacted':
-        return this.#endRound(record.round);
       default:
         return record.holds.filter(([seq, id]) => !this.#rememberAndChange(record, id, seq)).length === 0;
     }
   }
 
+  protected override onRoundBegin(): void {
+    this.#changes = new Map();
+  }
+
+  protected override onRoundEnd(round: number): void {
+    this.#changes = undefined;
+    for (const topic of this.index.topics) {
+      const count = this.index.removeLost(topic, (offset) => offset < round);
+      if (count > 0) this.onLost(topic, count);
+    }
+  }
+
   #rememberAndChange(record: ChangeRecord, id: string, seq: number): boolean {
-    const changes = this.#round?.changes;
+    const changes = this.#changes;
     if (seq < this.startOffset) changes?.set(seq, [...(changes.get(seq) ?? []), record]);
     return this.#change(record, id, seq);
   }
@@ -112,31 +111,13 @@ export class DelayState {
   }
 
   #move({ topic, id, deliverAt, seq, round, from }: MoveRecord, offset: number, bytes: number): boolean {
-    // Its `compact` record is corrupt. That must not cost every message of the round.
-    if (round >= this.startOffset && round > (this.round ?? this.#compactedTo)) this.#beginRound(round, bytes);
-    if (round !== this.#round?.offset) return false;
+    if (!this.acceptCopy(round, bytes)) return false;
     const row = { deliverAt, seq, offset, bytes };
     if (this.index.relocate(topic, id, row)) return true;
     if (seq >= this.startOffset) return false;
     this.index.add(topic, id, row);
     if (from !== undefined) this.index.beginRelease(topic, id, seq, from);
-    for (const record of this.#round.changes.get(seq) ?? []) this.#change(record, id, seq);
-    return true;
-  }
-
-  #beginRound(offset: number, recordBytes: number): void {
-    this.#round = { offset, bytesBefore: this.#bytes - recordBytes, changes: new Map() };
-  }
-
-  #endRound(round: number): boolean {
-    if (round !== this.#round?.offset) return false;
-    this.#compactedTo = round;
-    this.#compactedBytes = this.#round.bytesBefore;
-    this.#round = undefined;
-    for (const topic of this.index.topics) {
-      const count = this.index.removeLost(topic, (offset) => offset < round);
-      if (count > 0) this.onLost(topic, count);
-    }
+    for (const record of this.#changes?.get(seq) ?? []) this.#change(record, id, seq);
     return true;
   }
 }

@@ -1,11 +1,11 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { ErrorCode, type IdCheck, MESSAGE_MAX_BYTES, MmmqError } from '../../core/index.js';
 import { type Message, PublishRefusedError, readStored, type StoredMessage } from '../../message/index.js';
+import { APPEND_MAX_BYTES, type Encoded, withinBytes } from '../journal/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
-import { APPEND_MAX_BYTES, type DelayJournal } from './delay-journal.js';
-import { type EncodedRecord, encodeRecord } from './delay-record.js';
+import type { DelayJournal } from './delay-journal.js';
+import { type DelayRecord, encodeRecord } from './delay-record.js';
 import { keyOf } from './pending-table.js';
-import { withinBytes } from './pending-index.js';
 import { storedCopyOf } from './stored-copy.js';
 
 /** The result of storing a delayed message. */
@@ -20,7 +20,7 @@ export interface DelayReceipt {
 /** Leaves space for the broker's fields. Only an in-process publish can exceed it. */
 const RECORD_MAX_BYTES = MESSAGE_MAX_BYTES + 4096;
 
-interface Request extends EncodedRecord {
+interface Request extends Encoded<DelayRecord> {
   readonly message: Message;
   readonly topicQueue: TopicQueue;
   readonly receipt: DelayReceipt;
@@ -103,7 +103,7 @@ export class DelayWriter {
   /** @returns the requests whose entries are void */
   async #append(requests: readonly Request[], checkedTo: number): Promise<Request[]> {
     const idCheck: IdCheck = { checkedTo, idOf: (index) => entryIdOf((requests[index] as Request).message) };
-    const { offsets, voided, failure } = await this.journal.appendMessages(requests, idCheck);
+    const { offsets, voided, failure } = await this.journal.append(requests, idCheck);
     return requests.filter(({ receipt, resolve, reject }, index) => {
       if (voided?.has(index) === true) return true;
       if (index < offsets.length) resolve(receipt);

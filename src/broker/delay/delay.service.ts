@@ -8,7 +8,6 @@ import {
   type OnModuleDestroy,
 } from '@nestjs/common';
 import { DEFAULT_PAGE_LIMIT, type DelayedList, type DelayedQuery } from '../../admin-api/index.js';
-import { systemClock, WaitEnd } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
   DELAY_LOG,
@@ -16,32 +15,19 @@ import {
   type Engine,
   type EngineProblem,
   ErrorCode,
-  errorMessage,
-  type Leadership,
-  type Membership,
   MmmqError,
   topicProblem,
-  type TopicLog,
 } from '../../core/index.js';
 import { heldMessageOf, idProblem, type Message, PublishRefusedError } from '../../message/index.js';
+import { APPEND_MAX_BYTES, JournalFollower, withinBytes } from '../journal/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
-import { APPEND_MAX_BYTES, DelayJournal, type DelayedEntry } from './delay-journal.js';
+import { type DelayedEntry, DelayJournal } from './delay-journal.js';
 import type { DelayState } from './delay-state.js';
 import { type DelayReceipt, DelayWriter } from './delay-writer.js';
-import { type Pending, withinBytes } from './pending-index.js';
+import type { Pending } from './pending-index.js';
 import { Releaser } from './releaser.js';
 import { isRepeat } from './stored-copy.js';
-
-/** How often a node looks for what other nodes have stored. On files this touches no disk. */
-const POLL_MS = 500;
-/** How long a request waits for the index at startup. */
-const REBUILD_WAIT_MS = 5_000;
-
-interface OpenLog {
-  readonly journal: DelayJournal;
-  readonly writer: DelayWriter;
-}
 
 /**
  * Delayed messages. They wait in the `@delay` log, and are appended to their topics when they are due.
@@ -50,45 +36,51 @@ interface OpenLog {
  */
 @Injectable()
 export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, BeforeApplicationShutdown {
-  private readonly logger = new SafeLogger(new Logger('Delay'));
-  /** Undefined until some node has delayed a message. */
-  private log: OpenLog | undefined;
-  private opening: Promise<OpenLog> | undefined;
-  private loading: Promise<void> | undefined;
-  private membership: Membership | undefined;
-  private releaser: Releaser | undefined;
-  /** The end of earlier terms as leader. */
-  private stepDown: Promise<unknown> = Promise.resolve();
-  private timer: NodeJS.Timeout | undefined;
-  private polling: Promise<void> | undefined;
-  private pollProblem: string | undefined;
+  private readonly follower: JournalFollower<DelayJournal, Releaser>;
+  /** Undefined until this node has delayed a message. */
+  private writer: DelayWriter | undefined;
 
   /** @internal */
   constructor(
-    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(ENGINE) engine: Engine,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) private readonly settings: Pick<BrokerSettings, 'delay'>,
-  ) {}
+  ) {
+    const logger = new SafeLogger(new Logger('Delay'));
+    this.follower = new JournalFollower({
+      engine,
+      logger,
+      logName: DELAY_LOG,
+      role: 'delay',
+      contents: 'delayed messages',
+      newJournal: (log) => new DelayJournal(log, logger, (dueAt) => this.follower.term?.notify(dueAt)),
+      newTerm: (journal, leadership) => {
+        const { clock } = topicQueues;
+        const { compactBytes } = settings.delay;
+        return new Releaser({ engine, journal, topicQueues, leadership, clock, logger, compactBytes });
+      },
+    });
+  }
 
   /** The number of messages that wait or are being released, as this node last saw it. 0 while {@link isLoading}. */
   get pending(): number {
-    return this.log?.journal.state.index.size ?? 0;
+    return this.follower.journal?.state.index.size ?? 0;
   }
 
   /** The earliest `deliverAt` of a pending message. */
   get nextDueAt(): number | undefined {
-    return this.log?.journal.state.index.earliestOfAll(1)[0]?.deliverAt;
+    return this.follower.journal?.state.index.earliestOfAll(1)[0]?.deliverAt;
   }
 
   /** Whether the pending messages are still being read after startup. */
   get isLoading(): boolean {
-    return this.log?.journal.isReady === false;
+    return this.follower.isLoading;
   }
 
   /** Why due messages are not released, or space is not reclaimed. Only the leader knows about topics. */
   get problems(): readonly EngineProblem[] {
-    const own = this.pollProblem === undefined ? [] : [{ reason: this.pollProblem }];
-    return [...own, ...(this.releaser?.problems ?? [])];
+    const { problem, term } = this.follower;
+    return [...(problem === undefined ? [] : [{ reason: problem }]), ...(term?.problems ?? [])];
   }
 
   /**
@@ -100,9 +92,10 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
   async hold(message: Message): Promise<DelayReceipt> {
     const deliverAt = this.deliverAtOf(message);
     const topicQueue = await this.topicQueues.open(message.topic);
-    const log = this.log ?? (await this.create());
-    if (!log.journal.isReady) await this.loaded(log);
-    return log.writer.enqueue(message, deliverAt, topicQueue);
+    const journal = this.follower.journal ?? (await this.follower.create());
+    if (!journal.isReady) await this.follower.loaded(journal);
+    this.writer ??= new DelayWriter(journal, this.settings.delay.maxPending);
+    return this.writer.enqueue(message, deliverAt, topicQueue);
   }
 
   /**
@@ -115,7 +108,7 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
   async cancel(topic: string, id: string): Promise<boolean> {
     assertValid('topic', typeof topic === 'string' ? topicProblem(topic) : 'a topic must be a string');
     assertValid('id', typeof id === 'string' ? idProblem(id) : 'an id must be a string');
-    const journal = await this.readyJournal();
+    const journal = await this.follower.readyJournal();
     const candidates = (await journal?.read(({ index }) => index.candidates(topic, id))) ?? [];
     const copies = candidates.filter((each) => each.topic === topic && each.id === id);
     const waiting = copies.filter(({ from }) => from === undefined);
@@ -129,7 +122,7 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
 
   /** The earliest pending messages. Large messages make the list shorter than `limit`. */
   async list({ topic, id, limit = DEFAULT_PAGE_LIMIT }: DelayedQuery = {}): Promise<DelayedList> {
-    const journal = await this.readyJournal();
+    const journal = await this.follower.readyJournal();
     if (journal === undefined) return { pending: 0, items: [], problems: this.problems };
     const select = ({ index }: DelayState): Pending[] => {
       if (id !== undefined)
@@ -155,35 +148,25 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
    * @internal for test clocks
    */
   async settled(): Promise<void> {
-    await this.polling;
-    await this.poll();
+    await this.follower.polled();
     // Retries whose wait has just ended start first.
     await setImmediate();
-    await this.releaser?.settled();
+    await this.follower.term?.settled();
   }
 
   /** Reads the log in the background, so that a large one delays neither startup nor ordinary publishes. */
   async onApplicationBootstrap(): Promise<void> {
-    this.timer ??= setInterval(() => void this.poll(), POLL_MS).unref();
-    await this.find();
-    void this.poll();
+    await this.follower.start();
   }
 
   /** Stops releasing. Messages are still accepted until the HTTP server has closed. */
   async onModuleDestroy(): Promise<void> {
-    clearInterval(this.timer);
-    this.timer = undefined;
-    if (this.isLoading) await this.log?.journal.close();
-    await this.polling;
-    await this.releaser?.stop();
-    await this.stepDown;
-    await this.membership?.leave();
-    this.membership = this.releaser = undefined;
+    await this.follower.stop();
   }
 
   /** Lets the messages in flight reach the log before it closes. */
   async beforeApplicationShutdown(): Promise<void> {
-    await this.log?.writer.idle();
+    await this.writer?.idle();
   }
 
   private async isAnyInTopic(topic: string, copies: readonly DelayedEntry[]): Promise<boolean> {
@@ -206,85 +189,6 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
       delay.deliverAt === undefined ? 'delayMs' : 'deliverAt',
       `the delay is longer than mmmq.broker.delay.max-ms, which is ${maxMs}`,
     );
-  }
-
-  private create(): Promise<OpenLog> {
-    return (this.opening ??= this.engine
-      .create(DELAY_LOG)
-      .then((log) => this.attach(log))
-      .finally(() => (this.opening = undefined)));
-  }
-
-  private async find(): Promise<OpenLog | undefined> {
-    const log = this.log === undefined ? await this.engine.internalLog(DELAY_LOG) : undefined;
-    return log === undefined ? this.log : this.attach(log);
-  }
-
-  private attach(log: TopicLog): OpenLog {
-    if (this.log !== undefined) return this.log;
-    const journal = new DelayJournal(log, this.logger, (dueAt) => this.releaser?.notify(dueAt));
-    this.log = { journal, writer: new DelayWriter(journal, this.settings.delay.maxPending) };
-    log.onArrival(() => (log.isShared ? void this.poll() : undefined));
-    void this.poll();
-    return this.log;
-  }
-
-  private async readyJournal(): Promise<DelayJournal | undefined> {
-    const log = await this.find();
-    if (log?.journal.isReady === false) await this.loaded(log);
-    return log?.journal;
-  }
-
-  /** Requests share one wait, so they keep their order. */
-  private loaded({ journal }: OpenLog): Promise<void> {
-    if (this.loading !== undefined) return this.loading;
-    const timeout = new WaitEnd();
-    const tooLong = systemClock.sleep(REBUILD_WAIT_MS, timeout).then(() => {
-      throw new MmmqError(ErrorCode.CLOSED, 'the broker is still reading its delayed messages; retry later');
-    });
-    return (this.loading = Promise.race([journal.sync(), tooLong]).finally(() => {
-      timeout.end();
-      this.loading = undefined;
-    }));
-  }
-
-  /** Never rejects. Does nothing before bootstrap and after shutdown has begun. */
-  private async poll(): Promise<void> {
-    if (this.timer === undefined) return;
-    await (this.polling ??= this.follow().finally(() => (this.polling = undefined)));
-  }
-
-  private async follow(): Promise<void> {
-    // `polling` is set first, because finding the log polls.
-    await undefined;
-    try {
-      const journal = (await this.find())?.journal;
-      await journal?.sync();
-      // Only a node that has read the log offers to lead, so a restart does not hold up releases.
-      if (journal !== undefined && this.timer !== undefined)
-        this.membership ??= await this.engine.lead('delay', (leadership) => this.lead(journal, leadership));
-      this.pollProblem = undefined;
-    } catch (error) {
-      if (this.timer === undefined) return;
-      const problem = `cannot read the delayed messages: ${errorMessage(error)}`;
-      if (this.pollProblem === undefined) this.logger.error(`${problem}; retrying`);
-      this.pollProblem = problem;
-    }
-  }
-
-  private lead(journal: DelayJournal, leadership: Leadership): void {
-    const { engine, topicQueues, logger } = this;
-    const { clock } = topicQueues;
-    const { compactBytes } = this.settings.delay;
-    const releaser = new Releaser({ engine, journal, topicQueues, leadership, clock, logger, compactBytes });
-    const end = (): void => {
-      if (this.releaser === releaser) this.releaser = undefined;
-      this.stepDown = Promise.all([this.stepDown, releaser.stop().then(() => leadership.release())]);
-    };
-    if (this.timer === undefined || leadership.revoked.aborted) return end();
-    leadership.revoked.addEventListener('abort', end);
-    this.releaser = releaser;
-    releaser.notify(-Infinity);
   }
 }
 

@@ -143,9 +143,3 @@ export class PendingIndex {
 function byTime(a: Pending, b: Pending): number {
   return a.deliverAt - b.deliverAt || a.seq - b.seq;
 }
-
-/** The leading messages whose records fit in `maxBytes`, and at least one. */
-export function withinBytes<Item extends Pick<PendingRow, 'bytes'>>(items: readonly Item[], maxBytes: number): Item[] {
-  let bytes = 0;
-  return items.filter((item, index) => (bytes += item.bytes) <= maxBytes || index === 0);
-}

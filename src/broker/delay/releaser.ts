@@ -1,7 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import { backoffMs, type Clock, Semaphore, WaitEnd } from '../../common/async/index.js';
 import { type Engine, type EngineProblem, errorMessage } from '../../core/index.js';
-import { assertSpaceForCopies, compact, needsCompaction, trimCompacted } from './compaction.js';
+import { Compaction, type Term } from '../journal/index.js';
 import { type ReleaseDependencies, releaseNext } from './topic-release.js';
 
 export interface ReleaserDependencies extends ReleaseDependencies {
@@ -20,22 +20,29 @@ const COMPACTION_BACKOFF = { initialMs: 10_000, maxMs: 600_000 };
 const COMPACTION = '@compaction';
 
 /** One term of the leader: releases messages when they are due, and compacts the log. Each topic has its own task. */
-export class Releaser {
+export class Releaser implements Term {
   readonly #stop = new WaitEnd();
   readonly #permits = new Semaphore(MAX_CONCURRENT_TOPICS);
   readonly #tasks = new Map<string, Promise<void>>();
   /** The attempts in flight. A task that waits for a retry has none. They never reject. */
   readonly #attempts = new Set<Promise<unknown>>();
   readonly #problems = new Map<string, string>();
+  readonly #compaction: Compaction;
   #timer: WaitEnd | undefined;
   /** No topic without a task is due before this time. */
   #wakeAt = Infinity;
-  #hasTrimmed = false;
 
-  constructor(private readonly deps: ReleaserDependencies) {}
+  constructor(private readonly deps: ReleaserDependencies) {
+    const { journal, engine, compactBytes } = deps;
+    this.#compaction = new Compaction(journal, { engine, minBytes: compactBytes, contents: 'pending messages' });
+  }
 
   get problems(): EngineProblem[] {
     return Array.from(this.#problems, ([topic, reason]) => (topic === COMPACTION ? { reason } : { topic, reason }));
+  }
+
+  start(): void {
+    this.notify(-Infinity);
   }
 
   /** Called when the state has changed. @param dueAt the earliest time that the change needs a release */
@@ -84,11 +91,9 @@ export class Releaser {
   }
 
   #hasWork(task: string): boolean {
-    const { journal, clock, compactBytes } = this.deps;
+    const { journal, clock } = this.deps;
     if (this.#stop.aborted) return false;
-    return task === COMPACTION
-      ? !this.#hasTrimmed || needsCompaction(journal.state, compactBytes)
-      : journal.state.index.dueAt(task) <= clock.now();
+    return task === COMPACTION ? this.#compaction.isDue : journal.state.index.dueAt(task) <= clock.now();
   }
 
   #start(task: string): void {
@@ -117,7 +122,7 @@ export class Releaser {
     // The task is registered first, because the work notifies this releaser.
     await undefined;
     try {
-      if (task === COMPACTION) await this.#compact();
+      if (task === COMPACTION) await this.#compaction.run(this.#stop);
       else await this.#permits.run(() => releaseNext(this.deps, task, clock.now()), { signal: this.#stop });
       this.#problems.delete(task);
       return true;
@@ -129,17 +134,5 @@ export class Releaser {
       this.#problems.set(task, problem);
       return false;
     }
-  }
-
-  async #compact(): Promise<void> {
-    const { engine, journal, compactBytes } = this.deps;
-    this.#hasTrimmed = false;
-    await journal.sync();
-    await trimCompacted(journal);
-    if (needsCompaction(journal.state, compactBytes)) {
-      assertSpaceForCopies(journal.state, await engine.freeBytes());
-      await compact(journal, this.#stop);
-    }
-    this.#hasTrimmed = true;
   }
 }

@@ -1,9 +1,9 @@
 import { ErrorCode, type Leadership, MmmqError } from '../../core/index.js';
 import { heldMessageOf, isStoredCopyOf, readStored } from '../../message/index.js';
+import { READ_LIMITS, withinBytes } from '../journal/index.js';
 import { type TopicQueue, type TopicQueueService, VOIDED } from '../topic-queue/index.js';
-import { type DelayJournal, type DelayedEntry, READ_LIMITS } from './delay-journal.js';
+import type { DelayedEntry, DelayJournal } from './delay-journal.js';
 import type { HoldName } from './delay-record.js';
-import { withinBytes } from './pending-index.js';
 import { isRepeat } from './stored-copy.js';
 
 const MAX_MESSAGES = 1000;

@@ -7,7 +7,7 @@ import {
   withFile,
   type FileSystem,
 } from '../../../common/file-system/index.js';
-import { DELAY_LOG, ErrorCode, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
+import { ErrorCode, isDeadLetterTopic, JOURNAL_LOGS, MmmqError } from '../../../core/index.js';
 import { CHECKPOINTS_DIRECTORY, decodeCheckpoint, parseCheckpointFileName } from '../checkpoint/index.js';
 import { CONTROL_LOG } from '../../control/index.js';
 import { markerFileName } from '../segment/index.js';
@@ -19,7 +19,7 @@ import { sizeOfSegments } from './segment-sizes.js';
 import { verify, type VerificationReport } from './verification.js';
 
 /** The logs that refer to the content of topics. */
-const STATE_LOGS: readonly string[] = [CONTROL_LOG, DELAY_LOG];
+const STATE_LOGS: readonly string[] = [CONTROL_LOG, ...JOURNAL_LOGS];
 const COPY_CHUNK_BYTES = 1024 * 1024;
 /** Handles left for the target's files and for Node.js. */
 const SPARE_HANDLES = 128;
@@ -88,7 +88,7 @@ function assertStartable({ topics }: VerificationReport): void {
  * State is read before whatever it refers to, so it is never ahead of the copy:
  *
  * 1. Every segment is pinned, so that a trim cannot take a message that a checkpoint of step 3 still needs.
- * 2. The control log and the delay log are copied. They refer to checkpoints and messages. A delayed message that is
+ * 2. The control log and the journals are copied. They refer to checkpoints and messages. A delayed message that is
  *    released afterwards is still pending in the copy.
  * 3. The checkpoints are read. They refer to messages, and imply the dead letters of the messages they have passed.
  * 4. The topics and segments created meanwhile are pinned, and all logs are copied.

@@ -1,0 +1,4 @@
+export { Compaction } from './compaction.js';
+export { JournalFollower, type Term } from './journal-follower.js';
+export { type Encoded, JournalState, type RoundRecord } from './journal-state.js';
+export { APPEND_MAX_BYTES, Journal, READ_LIMITS, withinBytes } from './journal.js';

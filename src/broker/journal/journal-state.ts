@@ -1,0 +1,126 @@
+import type { Payload } from '../../core/index.js';
+
+export interface JournalRecord {
+  readonly kind: string;
+}
+
+/** The records that begin and end a round of compaction. A round is named by the offset of its `compact` record. */
+export type RoundRecord = { readonly kind: 'compact' } | { readonly kind: 'compacted'; readonly round: number };
+
+export interface Encoded<Decoded> {
+  readonly record: Decoded;
+  readonly payload: Payload;
+}
+
+/** Every record of a state's log. */
+export type RecordOf<State extends JournalState> = ReturnType<State['decode']> | RoundRecord;
+
+/** A compaction that has begun. Only the latest one counts, so a former leader's copies change nothing. */
+interface Round {
+  readonly offset: number;
+  readonly bytesBefore: number;
+}
+
+/**
+ * What the records of a journal mean. A subclass is the state machine, and this class tracks the position, the garbage
+ * and the rounds of compaction.
+ *
+ * The state must depend only on the records and their order, so that all nodes agree. It must be complete once it has
+ * read to the end, wherever the log was trimmed.
+ */
+export abstract class JournalState<Own extends JournalRecord = JournalRecord> {
+  #nextOffset: number;
+  #round: Round | undefined;
+  #compactedTo = 0;
+  #bytes = 0;
+  #compactedBytes = 0;
+
+  /** @param startOffset the first record that this state sees. Those before it were trimmed. */
+  constructor(protected readonly startOffset: number) {
+    this.#nextOffset = startOffset;
+  }
+
+  /** The size of the records that the state still needs. At 0, a compaction trims the whole log. */
+  abstract get liveBytes(): number;
+
+  /** The disk space that the copies of those records take. */
+  abstract get copyBytes(): number;
+
+  /** The offset of the next record to apply. */
+  get nextOffset(): number {
+    return this.#nextOffset;
+  }
+
+  /** The offset of the compaction in progress. */
+  get round(): number | undefined {
+    return this.#round?.offset;
+  }
+
+  /** The records below this offset are no longer needed. */
+  get compactedTo(): number {
+    return this.#compactedTo;
+  }
+
+  /** The bytes that a compaction would free. */
+  get garbageBytes(): number {
+    return this.#bytes - this.#compactedBytes - this.liveBytes;
+  }
+
+  abstract encode(record: Own | RoundRecord): Payload;
+
+  /** @throws if the format is unknown. The journal then stops at this record. */
+  abstract decode(payload: Buffer, offset: number): Own | RoundRecord;
+
+  /** The records that replace this one in a round of compaction. None if it is garbage. */
+  abstract copyOf(payload: Buffer, offset: number, round: number): Encoded<Own>[];
+
+  /** Passes a void or corrupt entry. */
+  skip(): void {
+    this.#nextOffset += 1;
+  }
+
+  /** Applies the record at {@link nextOffset}. @returns as {@link apply} */
+  advance(record: Own | RoundRecord, bytes: number): boolean {
+    const offset = this.#nextOffset;
+    this.#nextOffset += 1;
+    this.#bytes += bytes;
+    if (!isRoundRecord(record)) return this.apply(record, offset, bytes);
+    if (record.kind === 'compacted') return this.#endRound(record.round);
+    this.#beginRound(offset, bytes);
+    return true;
+  }
+
+  /** @returns false if an earlier record has decided otherwise. The writer of the record gets this result. */
+  protected abstract apply(record: Own, offset: number, bytes: number): boolean;
+
+  /** Called when a round begins. An unfinished one is abandoned. */
+  protected onRoundBegin?(): void;
+
+  /** Called when a round ends. A live record that is still before `round` was unreadable, and will be trimmed. */
+  protected onRoundEnd?(round: number): void;
+
+  /** Whether a copy belongs to the round in progress. {@link apply} must ignore any other copy. */
+  protected acceptCopy(round: number, bytes: number): boolean {
+    // Its `compact` record is corrupt. That must not cost every copy of the round.
+    if (round >= this.startOffset && round > (this.round ?? this.#compactedTo)) this.#beginRound(round, bytes);
+    return round === this.round;
+  }
+
+  #beginRound(offset: number, recordBytes: number): void {
+    this.#round = { offset, bytesBefore: this.#bytes - recordBytes };
+    this.onRoundBegin?.();
+  }
+
+  #endRound(round: number): boolean {
+    if (round !== this.#round?.offset) return false;
+    this.#compactedTo = round;
+    this.#compactedBytes = this.#round.bytesBefore;
+    this.#round = undefined;
+    this.onRoundEnd?.(round);
+    return true;
+  }
+}
+
+function isRoundRecord(record: JournalRecord): record is RoundRecord {
+  return record.kind === 'compact' || record.kind === 'compacted';
+}
