@@ -5,7 +5,7 @@ import {
   type FileSystem,
 } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
-import { DiskQueueLockedError } from './disk-queue-locked.error.js';
+import { DiskQueueLockedError } from './disk-queue.errors.js';
 
 /** A directory that this process holds while any of its queues is open. */
 interface Claim {

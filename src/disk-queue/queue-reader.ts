@@ -1,5 +1,5 @@
 import { FileError, OpenMode, readFully, type File } from '../common/file-system/index.js';
-import { CorruptFileError } from './corrupt-file.error.js';
+import { CorruptFileError } from './disk-queue.errors.js';
 import type { DataFiles } from './data-files.js';
 import type { FilePosition } from './file-position.js';
 import type { ConsumedFile, ConsumedFiles } from './consumed-files.js';

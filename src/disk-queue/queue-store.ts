@@ -1,7 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import { FileError, type FileSystem } from '../common/file-system/index.js';
 import { errorMessage } from '../core/index.js';
-import { CorruptFileError } from './corrupt-file.error.js';
+import { CorruptFileError } from './disk-queue.errors.js';
 import { DataFiles } from './data-files.js';
 import type { DiskQueueSettings } from './disk-queue.options.js';
 import type { FilePosition } from './file-position.js';

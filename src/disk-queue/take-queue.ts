@@ -1,4 +1,4 @@
-import { CorruptFileError } from './corrupt-file.error.js';
+import { CorruptFileError } from './disk-queue.errors.js';
 import type { QueueStore } from './queue-store.js';
 import type { WorkQueue } from './work-queue.js';
 

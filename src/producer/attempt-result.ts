@@ -1,7 +1,7 @@
 import { retryAfterMs as parseRetryAfter } from '../common/http-client/index.js';
 import { isObject } from '../common/options/index.js';
 import { Acknowledgement, acknowledgementsOf, topicProblem } from '../core/index.js';
-import type { Refusal } from './produce-refused.error.js';
+import type { Refusal } from './producer.errors.js';
 import type { TransportAnswer } from './transport/index.js';
 
 /** The result of one attempt for one message. */

@@ -1,7 +1,7 @@
 import { backoffMs, systemClock, WaitEnd } from '../common/async/index.js';
 import { ErrorCode, errorMessage, topicProblem } from '../core/index.js';
 import { idProblem } from '../message/index.js';
-import { CancelError } from './cancel.error.js';
+import { CancelError } from './producer.errors.js';
 import type { CancelReceipt } from './receipt.js';
 import type { Spool } from './spool/index.js';
 import type { SendQueueDependencies } from './topic-send-queue.js';

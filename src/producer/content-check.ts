@@ -1,7 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import { describeLoss, LossyContentWarnings } from '../message/index.js';
 import type { OutgoingMessage } from './outgoing-message.js';
-import { ProduceRefusedError } from './produce-refused.error.js';
+import { ProduceRefusedError } from './producer.errors.js';
 import type { LossyContent } from './producer.options.js';
 import { RawJson } from './raw-json.js';
 

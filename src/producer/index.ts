@@ -11,15 +11,19 @@ export {
   type Stamp,
 } from '../common/file-system/index.js';
 export type { BrokerCheck } from './broker-check.js';
-export { CancelError } from './cancel.error.js';
-export { DelayIgnoredError } from './delay-ignored.error.js';
-export { NotStoredError } from './not-stored.error.js';
 export type { MessageDetails, TraceHeaders } from './outgoing-message.js';
-export { ProduceIndeterminateError } from './produce-indeterminate.error.js';
-export { ProduceRefusedError, type Refusal } from './produce-refused.error.js';
-export { ProduceError, type LastAnswer } from './produce.error.js';
-export { ProducerClosedError } from './producer-closed.error.js';
-export { ProducerFullError } from './producer-full.error.js';
+export {
+  CancelError,
+  DelayIgnoredError,
+  type LastAnswer,
+  NotStoredError,
+  ProduceError,
+  ProduceIndeterminateError,
+  ProducerClosedError,
+  ProduceRefusedError,
+  ProducerFullError,
+  type Refusal,
+} from './producer.errors.js';
 export { ProducerModule, type ProducerModuleAsyncOptions, type ProducerModuleOptions } from './producer.module.js';
 export type {
   AcknowledgedEvent,

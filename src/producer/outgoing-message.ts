@@ -10,7 +10,7 @@ import {
   type TraceContext,
 } from '../message/index.js';
 import { messageId } from './message-id.js';
-import { ProduceRefusedError } from './produce-refused.error.js';
+import { ProduceRefusedError } from './producer.errors.js';
 import { RawJson } from './raw-json.js';
 import { deliverAtOf, type DelayOptions } from './timing.js';
 

@@ -1,11 +1,14 @@
 import { onAbort, type Cohort } from '../common/async/index.js';
 import type { SafeObserver } from '../common/telemetry/index.js';
-import { DelayIgnoredError } from './delay-ignored.error.js';
-import { NotStoredError } from './not-stored.error.js';
 import type { OutgoingMessage } from './outgoing-message.js';
-import { ProduceIndeterminateError } from './produce-indeterminate.error.js';
-import { ProduceRefusedError, type Refusal } from './produce-refused.error.js';
-import type { LastAnswer } from './produce.error.js';
+import {
+  DelayIgnoredError,
+  type LastAnswer,
+  NotStoredError,
+  ProduceIndeterminateError,
+  ProduceRefusedError,
+  type Refusal,
+} from './producer.errors.js';
 import type { ProducerObserver } from './producer.observer.js';
 import type { DelayedReceipt, Receipt } from './receipt.js';
 import { isInvalidMessageStatus, type Unsettled } from './attempt-result.js';

@@ -12,7 +12,7 @@ import {
 import { memoryBytesOf } from './message-memory.js';
 import { nextBatch } from './next-batch.js';
 import { PendingState, type PendingListener, type PendingMessage } from './pending-message.js';
-import { ProducerClosedError } from './producer-closed.error.js';
+import { ProducerClosedError } from './producer.errors.js';
 import type { Publisher } from './publisher.js';
 import type { Spool } from './spool/index.js';
 import type { AttemptResult } from './attempt-result.js';

@@ -1,6 +1,6 @@
 import { systemClock, type Clock } from '../async/index.js';
 import { errorMessage } from '../../core/index.js';
-import { isDatabaseOutage } from './database-outage.js';
+import { isDatabaseOutage } from './database-errors.js';
 
 /** The range of a wait for the database at startup. */
 export const STARTUP_WAIT = { min: 0, max: 3_600_000, byDefault: 0 };

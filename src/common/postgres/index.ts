@@ -1,13 +1,22 @@
-export { drizzleTransaction, type DrizzleSql, type DrizzleTransaction } from './adapters/drizzle.transaction.js';
-export { knexTransaction, type KnexTransaction } from './adapters/knex.transaction.js';
-export { mikroOrmTransaction, type MikroOrmEntityManager } from './adapters/mikro-orm.transaction.js';
-export { pgTransaction, type PgClient } from './adapters/pg.transaction.js';
-export { prismaTransaction, type PrismaTransaction } from './adapters/prisma.transaction.js';
-export { typeOrmTransaction, type TypeOrmManager } from './adapters/typeorm.transaction.js';
-export type { AppendValue, OutboxTransaction } from './outbox-transaction.port.js';
+export {
+  type AppendValue,
+  type DrizzleSql,
+  drizzleTransaction,
+  type DrizzleTransaction,
+  knexTransaction,
+  type KnexTransaction,
+  type MikroOrmEntityManager,
+  mikroOrmTransaction,
+  type OutboxTransaction,
+  type PgClient,
+  pgTransaction,
+  prismaTransaction,
+  type PrismaTransaction,
+  type TypeOrmManager,
+  typeOrmTransaction,
+} from './outbox-transaction.js';
 export { loadPg } from './pg.loader.js';
-export { serverErrorOf } from './sql-state.js';
-export { isDatabaseOutage } from './database-outage.js';
+export { isDatabaseOutage, serverErrorOf } from './database-errors.js';
 export { STARTUP_WAIT, whenAvailable } from './database-wait.js';
 export { isolatedClientClass } from './isolated-client.js';
 export { migrateSchema, NON_MIGRATION_FILE, type MigrationSet } from './migrate-schema.js';

@@ -1,7 +1,7 @@
 import { dirname } from 'node:path';
 import { OpenMode, writeFully, type File, type FileSystem } from '../../common/file-system/index.js';
 import type { OutgoingMessage } from '../outgoing-message.js';
-import type { Refusal } from '../produce-refused.error.js';
+import type { Refusal } from '../producer.errors.js';
 
 const LINE_FEED = 0x0a;
 

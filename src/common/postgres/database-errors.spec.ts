@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { CommitFailedError } from './postgres.database.js';
-import { isDatabaseOutage } from './database-outage.js';
+import { isDatabaseOutage } from './database-errors.js';
 
 const coded = (code: string): Error => Object.assign(new Error('x'), { code });
 

@@ -1,0 +1,130 @@
+import { ErrorCode, MmmqError } from '../../core/index.js';
+
+/**
+ * The application transaction in which an event is appended together with the business rows. Create one with an adapter
+ * from `mmmq/outbox`, such as `typeOrmTransaction(manager)`.
+ */
+export interface OutboxTransaction {
+  /**
+   * Runs one statement in the transaction. The result is ignored. On failure it must reject with the driver's or
+   * library's error, with the SQLSTATE on that error or one of its causes.
+   * @param text SQL with the parameters `$1`, `$2`, …, each used once and in order
+   * @param values strings, null, or one `Buffer`
+   */
+  query(text: string, values: readonly AppendValue[]): Promise<unknown>;
+}
+
+/** The parameter types that every library passes through unchanged. Numbers and timestamps are sent as strings. */
+export type AppendValue = string | Buffer | null;
+
+/**
+ * A `pg` client checked out of its pool, between BEGIN and COMMIT. Do not pass a `Pool`: each of its queries may use a
+ * different connection.
+ */
+export interface PgClient {
+  query(text: string, values: unknown[]): Promise<unknown>;
+}
+
+/** `await client.query('BEGIN'); await outbox.append(pgTransaction(client), draft);` */
+export function pgTransaction(client: PgClient): OutboxTransaction {
+  return { query: (text, values) => client.query(text, [...values]) };
+}
+
+/** The `EntityManager` from TypeORM's `dataSource.transaction`, or a `QueryRunner` with an open transaction. */
+export interface TypeOrmManager {
+  query(text: string, values?: unknown[]): Promise<unknown>;
+}
+
+/** `dataSource.transaction((manager) => outbox.append(typeOrmTransaction(manager), draft))` */
+export function typeOrmTransaction(manager: TypeOrmManager): OutboxTransaction {
+  return { query: (text, values) => manager.query(text, [...values]) };
+}
+
+/** The `trx` that `knex.transaction` passes to its callback. */
+export interface KnexTransaction {
+  // Method syntax makes the parameters bivariant, which Knex's overloads and value types require.
+  raw(sql: string, bindings: never): PromiseLike<unknown>;
+}
+
+/** `knex.transaction((trx) => outbox.append(knexTransaction(trx), draft))` */
+export function knexTransaction(transaction: KnexTransaction): OutboxTransaction {
+  return {
+    // Knex numbers parameters itself. Each appears in the SQL once and in order.
+    query: async (text, values) => transaction.raw(text.replaceAll(/\$\d+/g, '?'), [...values] as never),
+  };
+}
+
+/** The `EntityManager` that `em.transactional` passes to its callback (MikroORM 6 on PostgreSQL). */
+export interface MikroOrmEntityManager {
+  getTransactionContext(): unknown;
+}
+
+/**
+ * `em.transactional((em) => outbox.append(mikroOrmTransaction(em), draft))`. Persisted but unflushed entities are
+ * written after the event, in the same transaction.
+ * @throws {MmmqError} if the entity manager is not in a transaction
+ */
+export function mikroOrmTransaction(entityManager: MikroOrmEntityManager): OutboxTransaction {
+  return {
+    query: async (text, values) => {
+      // MikroORM's execute() inlines values into the SQL. The underlying Knex transaction binds them.
+      const context = entityManager.getTransactionContext();
+      if (!isKnex(context))
+        throw new MmmqError(
+          ErrorCode.OUTBOX_TRANSACTION,
+          'cannot append outside a transaction; use the entity manager that em.transactional(…) passes to its callback',
+        );
+      return knexTransaction(context).query(text, values);
+    },
+  };
+}
+
+function isKnex(context: unknown): context is KnexTransaction {
+  return typeof context === 'function' && typeof (context as { raw?: unknown }).raw === 'function';
+}
+
+/** The client that an interactive Prisma transaction passes to its callback. */
+export interface PrismaTransaction {
+  $executeRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>;
+}
+
+/**
+ * `prisma.$transaction((tx) => outbox.append(prismaTransaction(tx), draft))`. The transaction must be interactive,
+ * because the array form has no handle.
+ */
+export function prismaTransaction(transaction: PrismaTransaction): OutboxTransaction {
+  // Safe despite the name: the SQL is fixed and the values are bound. A raw query would fail on the function's result
+  // type.
+  return { query: async (text, values) => transaction.$executeRawUnsafe(text, ...values) };
+}
+
+/** The `tx` that Drizzle's `db.transaction` passes to its callback. */
+export interface DrizzleTransaction<Query> {
+  execute(query: Query): PromiseLike<unknown>;
+}
+
+/**
+ * The `sql` export of `drizzle-orm`. The caller passes it in, because a second copy of Drizzle would not recognize its
+ * query fragments.
+ */
+export interface DrizzleSql<Query> {
+  param(value: unknown): unknown;
+  (strings: TemplateStringsArray, ...values: unknown[]): Query;
+}
+
+/**
+ * `db.transaction((tx) => outbox.append(drizzleTransaction(tx, sql), draft))`, with `import { sql } from
+ * 'drizzle-orm'`.
+ */
+export function drizzleTransaction<Query>(
+  transaction: DrizzleTransaction<Query>,
+  sql: DrizzleSql<Query>,
+): OutboxTransaction {
+  return {
+    query: async (text, values) => {
+      const strings = text.split(/\$\d+/);
+      const template = Object.assign(strings, { raw: strings }) as unknown as TemplateStringsArray;
+      return transaction.execute(sql(template, ...values.map((value) => sql.param(value))));
+    },
+  };
+}
