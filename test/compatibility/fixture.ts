@@ -3,6 +3,7 @@ import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { INestApplication } from '@nestjs/common';
 import { TopicQueueService } from '../../src/index.js';
+import { until } from '../support/until.js';
 
 /** The stored messages of each topic, in offset order. */
 export type Topics = Record<string, string[]>;
@@ -12,6 +13,9 @@ export const RELEASES = [
   { commit: '5ef043d', folder: '.' },
   { commit: 'e32ff646', folder: 'e32ff646' },
 ];
+
+/** As a maximum age, it keeps the fixtures from expiring as the calendar advances. */
+export const CENTURY_MS = 100 * 365 * 86_400_000;
 
 export const fixturePath = (name: string): string => join(import.meta.dirname, 'fixtures', name);
 
@@ -44,3 +48,6 @@ export function withoutTimestamps(topics: Topics): Topics {
   const strip = (message: string) => message.replace(/,"timestamp":\d+\}$/, '}');
   return Object.fromEntries(Object.entries(topics).map(([topic, messages]) => [topic, messages.map(strip)]));
 }
+
+/** Like `until`, with a limit that allows for a shared server on a busy machine. */
+export const eventually = (condition: () => boolean | Promise<boolean>): Promise<void> => until(condition, 60_000);

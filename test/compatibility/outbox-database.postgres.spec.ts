@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import type { INestApplication } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
@@ -14,22 +13,25 @@ import { brokerApplication, SILENT } from '../support/broker-application.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
-import { fixturePath, readFixture, storedMessages, withoutTimestamps } from './fixture.js';
+import { loadDump } from './database-dump.js';
+import { readFixture, RELEASES, storedMessages, withoutTimestamps } from './fixture.js';
 
-const { dumpedAt, contracts, bindings, topics } = readFixture<{
-  dumpedAt: string;
-  contracts: AnyContract[];
-  bindings: DestinationBindingOptions[];
-  topics: { orders: string[]; mails: string[] };
-}>('outbox.json');
+interface OutboxFixture {
+  readonly dumpedAt: string;
+  readonly contracts: AnyContract[];
+  readonly bindings: DestinationBindingOptions[];
+  readonly topics: { orders: string[]; mails: string[] };
+}
+
+/** The migrations that each release's dump already has. */
+const APPLIED: Record<string, string[]> = { '5ef043d': ['0001_outbox'], e32ff646: ['0001_outbox', '0002_cdc'] };
 const temporaryDirectory = temporaryDirectories();
 
 /**
- * Loads the dump and moves the timestamps of its deliveries to the present. The relay limits the age of a delivery, so
- * the result would otherwise depend on the date of the test run. The events are not changed.
+ * Moves the timestamps of the deliveries to the present. The relay limits the age of a delivery, so the result would
+ * otherwise depend on the date of the test run. The events are not changed.
  */
-async function restore(client: Client): Promise<void> {
-  await client.query(await readFile(fixturePath('outbox.sql'), 'utf8'));
+async function moveToPresent(client: Client, dumpedAt: string): Promise<void> {
   const { rows } = await client.query<{ name: string }>(
     `SELECT column_name AS name FROM information_schema.columns
      WHERE table_name = 'outbox_delivery' AND data_type = 'timestamp with time zone' AND is_generated = 'NEVER'`,
@@ -45,12 +47,14 @@ function ofAggregate(messages: string[] | undefined, id: string): string[] | und
   return messages?.filter((message) => message.includes(`"note":"${id} `));
 }
 
-describe('an outbox database written by the released version', () => {
-  let server: PostgresServer;
-  beforeAll(async () => {
-    server = await PostgresServer.start();
-  });
-  afterAll(() => server.stop());
+let server: PostgresServer;
+beforeAll(async () => {
+  server = await PostgresServer.start();
+});
+afterAll(() => server.stop());
+
+describe.each(RELEASES)('an outbox database written by release $commit', ({ commit, folder }) => {
+  const { dumpedAt, contracts, bindings, topics } = readFixture<OutboxFixture>(`${folder}/outbox.json`);
 
   it.each([false, true])('starts and relays every pending event in order (CDC migration: %s)', async (cdc) => {
     const connectionString = await server.createDatabase();
@@ -61,10 +65,12 @@ describe('an outbox database written by the released version', () => {
     let app: INestApplication | undefined;
     try {
       await client.connect();
-      await restore(client);
+      await loadDump(connectionString, `${folder}/outbox.sql`);
+      await moveToPresent(client, dumpedAt);
       expect(await pending()).toBe(topics.orders.length + topics.mails.length);
-      // An upgrade runs the newer migrations, and must not repeat the released one.
-      expect(await migrateOutbox(connectionString, 'mmmq_outbox', { cdc })).toEqual(cdc ? ['0002_cdc'] : []);
+      // An upgrade runs the newer migrations, and must not repeat a released one.
+      const missing = (cdc ? ['0002_cdc'] : []).filter((name) => !APPLIED[commit]?.includes(name));
+      expect(await migrateOutbox(connectionString, 'mmmq_outbox', { cdc })).toEqual(missing);
 
       const imports = [
         ContractsModule.forRoot({ bindings }),

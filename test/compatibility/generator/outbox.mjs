@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { importDist, startApplication, startBroker, storedMessages, until, writeDump, writeJson } from './release.mjs';
 
-export const descriptor = (contractId, logicalDestination, ordering) => {
+const descriptor = (contractId, logicalDestination, ordering) => {
   const schema = JSON.stringify({
     $schema: 'https://json-schema.org/draft/2020-12/schema',
     $id: `https://contracts.invalid/${contractId}/v1.schema.json`,
@@ -46,7 +46,8 @@ export async function writeOutbox(url, client) {
         database: { connectionString: url },
         publisher: { broker: broker.url },
         operator: false,
-        relay,
+        // The default id has the host name.
+        relay: relay && { ...relay, instanceId: 'fixture' },
       }),
     ]);
   await migrateOutbox(url, 'mmmq_outbox', { cdc: true });

@@ -25,7 +25,7 @@ export const range = (length) => Array.from({ length }, (_, index) => index);
 export const logger = { log() {}, warn() {}, error() {} };
 
 export async function until(condition) {
-  const deadline = Date.now() + 20_000;
+  const deadline = Date.now() + 60_000;
   while (!(await condition())) {
     assert(Date.now() < deadline, `timed out waiting for ${condition}`);
     await setTimeout(10);
@@ -46,7 +46,8 @@ export async function startBroker(dispatchers, settings = {}) {
     join(cwd, 'mmmq.yaml'),
     JSON.stringify({ server: { port: 0 }, mmmq: { broker, dispatchers, ...settings } }),
   );
-  const child = spawn(process.execPath, [join(release, 'dist/main.js')], {
+  const preload = ['--import', new URL('fixed-machine.mjs', import.meta.url).href];
+  const child = spawn(process.execPath, [...preload, join(release, 'dist/main.js')], {
     cwd,
     env: { MMMQ_CONFIG_FILE: 'mmmq.yaml' },
   });
