@@ -6,12 +6,14 @@ import request from 'supertest';
 import { TasksService } from '../../src/broker/management/index.js';
 import { Dispatcher, Host, TopicPattern, type DispatcherOptions } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
+import { manualTimeouts } from '../support/manual-timeout.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { ack, answer, choose, silence, status, TestConsumer, type TestAnswer } from '../support/test-consumer.js';
 import { isOnFiles, storedCheckpoint, storedTexts } from '../support/test-engine.js';
 import { until } from '../support/until.js';
 
+const manualTimeout = manualTimeouts();
 const newDirectory = temporaryDirectories();
 const stops: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
@@ -287,17 +289,20 @@ describe('delivery from publish to consumer', () => {
 
   it('does not let a hanging consumer affect the others', async () => {
     const rootDir = await newDirectory();
-    const hanging = await startConsumer(silence);
+    const timeout = manualTimeout();
+    const hanging = await startConsumer(silence, status(503));
     const healthy = await startConsumer();
     const { app } = await startBroker({
       rootDir,
       dispatchers: [
-        dispatcher('hanging', hanging.url, ['**'], { timeoutMs: 100 }),
+        dispatcher('hanging', hanging.url, ['**'], { timeoutMs: timeout.ms }),
         dispatcher('healthy', healthy.url, ['**']),
       ],
     });
     for (let number = 0; number < 20; number += 1) await publish(app, 'order.created', number);
     await healthy.until((all) => all.length === 20);
+    await hanging.until((all) => all.length === 1);
+    timeout.expire();
     await hanging.until((all) => all.length >= 2);
     expect(offsetsOf(healthy)).toEqual(Array.from({ length: 20 }, (_, offset) => offset));
     expect(new Set(offsetsOf(hanging))).toEqual(new Set([0]));
