@@ -5,6 +5,18 @@ export { TasksService } from './tasks/index.js';
 export { ManagementModule } from './management.module.js';
 export { NodesService } from './overview/nodes.service.js';
 export { OverviewService } from './overview/overview.service.js';
+export {
+  fromDigits,
+  integer,
+  invalid,
+  list,
+  object,
+  oneOf,
+  optional,
+  text,
+  time,
+  type Field,
+} from './request-checks.js';
 export { RetentionService } from './retention/retention.service.js';
 export { TopicsService } from './topics/topics.service.js';
 export { Role } from './role.js';

@@ -14,7 +14,7 @@ import { TopicQueueService } from '../../topic-queue/index.js';
 import { matches, MAX_SCAN_BYTES, type DeadLetterLog } from './dead-letter-log.js';
 import { DeadLetterLogs } from './dead-letter-logs.js';
 import { ReasonCounts } from './reason-counts.js';
-import { check, checkedFilter, checkedPage } from './request-checks.js';
+import { check, checkedFilter, checkedPage } from '../request-checks.js';
 
 /** A page ends with the letter that reaches this size. */
 const MAX_PAGE_BYTES = 4 * 1024 * 1024;

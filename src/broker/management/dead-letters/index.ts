@@ -2,4 +2,3 @@ export { DeadLetterLog, matches, MAX_SCAN_BYTES, readUnlessTrimmed } from './dea
 export { DeadLetterLogs } from './dead-letter-logs.js';
 export { DeadLettersService } from './dead-letters.service.js';
 export type { OffsetRange } from './letter-states.js';
-export { check, checkCount, checkedFilter, checkedPage, checkTopic } from './request-checks.js';

@@ -1,15 +1,8 @@
 import type { DeadLetterSelection, ReplayRequest } from '../../../admin-api/index.js';
 import { OperationError } from '../../../core/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
-import {
-  check,
-  checkCount,
-  checkedFilter,
-  checkTopic,
-  matches,
-  MAX_SCAN_BYTES,
-  type DeadLetterLog,
-} from '../dead-letters/index.js';
+import { matches, MAX_SCAN_BYTES, type DeadLetterLog } from '../dead-letters/index.js';
+import { check, checkCount, checkedFilter, checkTopic } from '../request-checks.js';
 import type { TaskPlan } from './task.record.js';
 
 /** Every write of the task's record repeats the offsets that are left. */

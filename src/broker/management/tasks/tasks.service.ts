@@ -29,7 +29,8 @@ import {
 } from '../../../core/index.js';
 import { DispatcherRegistry, NodeReports, type Dispatcher } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
-import { check, checkedPage, DeadLetterLogs, DeadLettersService } from '../dead-letters/index.js';
+import { DeadLetterLogs, DeadLettersService } from '../dead-letters/index.js';
+import { check, checkedPage } from '../request-checks.js';
 import { TrimLock } from '../retention/trim-lock.js';
 import { Role } from '../role.js';
 import { TaskLeader } from './task.leader.js';

@@ -3,8 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { JSON_TYPE, mediaTypeRejectionOf } from '../../../common/http/index.js';
 import { OperationError } from '../../../core/index.js';
 import type { Principal } from '../../auth/index.js';
-import type { AuditService } from '../../management/index.js';
-import { type Field, invalid } from './fields.js';
+import { type AuditService, type Field, invalid } from '../../management/index.js';
 import { bodyOf, MAX_BODY_BYTES } from './request-body.js';
 
 export interface Action {

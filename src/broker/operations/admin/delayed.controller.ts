@@ -2,9 +2,9 @@ import { Controller, Delete, Get, Inject, Res, VERSION_NEUTRAL } from '@nestjs/c
 import { type CancelDelayedQuery, type DelayedQuery, MAX_PAGE_LIMIT } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { OperationError } from '../../../core/index.js';
+import { fromDigits, integer, object, optional, text } from '../../management/index.js';
 import { AdminEndpoint } from './admin.endpoint.js';
 import { ADMIN_PATH, AdminServices } from './admin.services.js';
-import { fromDigits, integer, object, optional, text } from './fields.js';
 
 const QUERY = object<DelayedQuery>({
   topic: optional(text(200)),

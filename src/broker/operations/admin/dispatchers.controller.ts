@@ -1,10 +1,9 @@
 import { Controller, Delete, Get, Inject, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { byName, type DispatcherView, pageByName } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
-import { dispatcherSettingsOf, withHiddenValues } from '../../management/index.js';
+import { dispatcherSettingsOf, withHiddenValues, type Field } from '../../management/index.js';
 import { AdminEndpoint } from './admin.endpoint.js';
 import { ADMIN_PATH, AdminServices } from './admin.services.js';
-import type { Field } from './fields.js';
 import { NOTHING, PAGE_QUERY, REMOVE_QUERY, RETRY, SEEK, SKIP } from './requests.js';
 
 /** Dispatchers and their control. */

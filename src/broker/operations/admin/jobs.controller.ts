@@ -1,9 +1,9 @@
 import { Controller, Delete, Get, Inject, Param, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import type { PlatformResponse } from '../../../common/http/index.js';
+import type { Field } from '../../management/index.js';
 import { AdminEndpoint } from './admin.endpoint.js';
 import { ADMIN_PATH, AdminServices } from './admin.services.js';
 import type { JobView } from '../../../admin-api/index.js';
-import type { Field } from './fields.js';
 import { DEAD_LETTER_QUERY, DISCARD, IDEMPOTENCY_KEY, PAGE_QUERY, REDRIVE, REPLAY } from './requests.js';
 
 /** Dead letters, and the tasks that redrive, discard and replay messages. The API calls a task a job. */

@@ -14,7 +14,18 @@ import {
   type SkipRequest,
   type TopicQuery,
 } from '../../../admin-api/index.js';
-import { type Field, fromDigits, integer, invalid, list, object, oneOf, optional, text, time } from './fields.js';
+import {
+  type Field,
+  fromDigits,
+  integer,
+  invalid,
+  list,
+  object,
+  oneOf,
+  optional,
+  text,
+  time,
+} from '../../management/index.js';
 
 /* The shapes of the requests. The services check what they mean. */
 
