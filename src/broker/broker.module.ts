@@ -22,6 +22,7 @@ import {
   PublishBodyReader,
   publishPathOf,
   PublishRouteClaim,
+  PublishService,
   RouteCollisionCheck,
 } from './publish/index.js';
 import { SchedulesModule } from './schedules/index.js';
@@ -159,6 +160,7 @@ export function brokerOn(settings: DynamicModule, path: string | undefined): Dyn
     controllers: path === undefined ? [] : [messagesControllerAt(path)],
     providers: [
       PublishBodyReader,
+      PublishService,
       ...(path === undefined ? [] : routeProviders(path)),
       openFilesCheck,
       TransactionalPublisher,
@@ -172,6 +174,7 @@ export function brokerOn(settings: DynamicModule, path: string | undefined): Dyn
       management,
       schedules,
       PublishBodyReader,
+      PublishService,
       TransactionalPublisher,
     ],
   };

@@ -1,3 +1,6 @@
+import { Principal } from '../broker/auth/index.js';
+import type { PublishService } from '../broker/publish/index.js';
+import { headersOf, type HttpAnswer } from '../common/http/index.js';
 import {
   type CancelRequest,
   type ProducerTransport,
@@ -5,25 +8,37 @@ import {
   TransportError,
   type TransportRequest,
 } from '../producer/index.js';
-import type { PublishEndpoint } from './publish.endpoint.js';
 
 /** Passes a producer's requests to the broker in the same process. */
 export class InProcessTransport implements ProducerTransport {
+  /** The application's own producer needs no token. */
+  private readonly principal = new Principal('anonymous', ['publish:**']);
+
   /** @param whilePublishing tracks each publish until it has a response */
   constructor(
-    private readonly endpoint: PublishEndpoint,
+    private readonly publishes: PublishService,
     private readonly whilePublishing: <T>(publish: Promise<T>) => Promise<T> = (publish) => publish,
   ) {}
 
   send({ path, headers, body, signal }: TransportRequest): Promise<TransportAnswer> {
     if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
-    return this.whilePublishing(this.endpoint.publish({ isBatch: path === '/messages/batch', headers, body }));
+    const request = { headers, rawHeaders: [] };
+    const answer =
+      path === '/messages/batch'
+        ? this.publishes.publishBatch(request, body, this.principal)
+        : this.publishes.publish(request, body, this.principal);
+    return this.whilePublishing(answer.then(transportAnswerOf));
   }
 
   cancel({ path, signal }: CancelRequest): Promise<TransportAnswer> {
     if (signal.aborted) return Promise.reject(new TransportError('aborted', false));
-    return this.whilePublishing(this.endpoint.cancel(path));
+    return this.whilePublishing(this.publishes.cancel(path, this.principal).then(transportAnswerOf));
   }
 
   async close(): Promise<void> {}
+}
+
+function transportAnswerOf({ status, headers, body }: HttpAnswer): TransportAnswer {
+  const sent = Object.entries(headersOf(body, headers)).map(([name, value]) => [name, String(value)] as const);
+  return { status, headers: Object.fromEntries(sent), body: Buffer.from(body) };
 }

@@ -1,3 +1,2 @@
 export { InProcessConsumerClient, timeoutReason } from './in-process.consumer-client.js';
 export { InProcessTransport } from './in-process.transport.js';
-export { PublishEndpoint } from './publish.endpoint.js';

@@ -8,9 +8,8 @@ import {
   type Provider,
 } from '@nestjs/common';
 import { brokerOn } from '../broker/broker.module.js';
-import { DelayService } from '../broker/delay/index.js';
 import { DispatcherGroup } from '../broker/dispatcher/index.js';
-import { publishPathOf } from '../broker/publish/index.js';
+import { publishPathOf, PublishService } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
 import { LOCK_WAIT_MS } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
@@ -18,7 +17,7 @@ import { systemClock } from '../common/async/index.js';
 import { distinctModule, OptionRules } from '../common/options/index.js';
 import { ConsumerEndpoint, consumerWithoutRoutes } from '../consumer/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
-import { InProcessTransport, PublishEndpoint } from '../in-process/index.js';
+import { InProcessTransport } from '../in-process/index.js';
 import { ProducerModule, type ProducerOptions } from '../producer/index.js';
 import { localDispatchers } from './local-dispatchers.js';
 import { LocalLifecycleModule } from './local-lifecycle.module.js';
@@ -128,7 +127,7 @@ function localOf(
       ProducerModule.forRootAsync({
         global: true,
         imports: [settings],
-        inject: [LOCAL_SETTINGS, TopicQueueService, DelayService],
+        inject: [LOCAL_SETTINGS, TopicQueueService, PublishService],
         useFactory: producerOptions,
       }),
       { module: LocalLifecycleModule, imports: [settings, consumer], providers: [client, dispatchers] },
@@ -139,12 +138,12 @@ function localOf(
 function producerOptions(
   { broker, producer }: LocalSettings,
   topicQueues: TopicQueueService,
-  delays: DelayService,
+  publishes: PublishService,
 ): ProducerOptions {
   return {
     ...producer,
     broker: BROKER_URL,
-    transport: new InProcessTransport(new PublishEndpoint(topicQueues, broker, delays)),
+    transport: new InProcessTransport(publishes),
     clock: topicQueues.clock,
     batch: {
       maxMessages: Math.min(BATCH.maxMessages, broker.batch.maxMessages),

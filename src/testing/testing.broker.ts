@@ -3,6 +3,7 @@ import type { INestApplicationContext } from '@nestjs/common';
 import type { TestingModule, TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
 import { Dispatcher, type Subscription, WorkerState } from '../broker/dispatcher/index.js';
+import { PublishService } from '../broker/publish/index.js';
 import { SchedulesService } from '../broker/schedules/index.js';
 import {
   brokerSettings,
@@ -13,7 +14,7 @@ import {
 import { type Backoff, systemClock } from '../common/async/index.js';
 import { ConsumerEndpoint } from '../consumer/index.js';
 import { DEAD_LETTER_PREFIX, ErrorCode, Host, MmmqError, TopicPattern } from '../core/index.js';
-import { InProcessTransport, PublishEndpoint } from '../in-process/index.js';
+import { InProcessTransport } from '../in-process/index.js';
 import { messageOf } from '../message/index.js';
 import { type DelayOptions, Producer, type ProducerTransport } from '../producer/index.js';
 import { type ConsumerFault, ConsumerFaults, type FaultOptions } from './consumer-fault.js';
@@ -88,7 +89,7 @@ interface Attached {
 
 /**
  * A broker for application tests that uses no files, ports or real time. It runs the real topic queues, dispatchers and
- * publish controller on an in-memory engine, and calls the application's `ConsumerModule` directly.
+ * publish service on an in-memory engine, and calls the application's `ConsumerModule` directly.
  *
  *     const broker = await TestingBroker.start();
  *     const module = await broker.compile(Test.createTestingModule({ imports: [AppModule] }));
@@ -123,7 +124,7 @@ export class TestingBroker {
     this.clock = clock;
     this.topicQueues = topicQueues;
     this.timed = new TimedMessages(delays, new SchedulesService(topicQueues.memory, topicQueues, settings));
-    this.transport = new InProcessTransport(new PublishEndpoint(topicQueues, settings, delays), (publish) =>
+    this.transport = new InProcessTransport(new PublishService(topicQueues, delays, settings), (publish) =>
       this.whilePublishing(publish),
     );
   }

@@ -9,7 +9,7 @@ import {
 } from '../settings/index.js';
 import { AuthError } from './auth.error.js';
 import { BoundedMap } from './bounded-map.js';
-import { JwtVerifier } from './jwt.verifier.js';
+import type { JwtVerifier } from './jwt.verifier.js';
 import { Principal } from './principal.js';
 import { TokenBucket } from './token-bucket.js';
 
@@ -95,7 +95,8 @@ export class Authenticator implements OnModuleInit {
   }
 
   private verifierOf(jwt: JwtSettings): Promise<JwtVerifier> {
-    return (this.verifier ??= JwtVerifier.open(jwt, this.clock));
+    // Every publish imports this folder, and few applications use JWTs.
+    return (this.verifier ??= import('./jwt.verifier.js').then(({ JwtVerifier }) => JwtVerifier.open(jwt, this.clock)));
   }
 }
 

@@ -1,5 +1,4 @@
-import type { IncomingMessage } from 'node:http';
-import { JSON_TYPE, mediaTypeRejectionOf } from '../../common/http/index.js';
+import { JSON_TYPE, mediaTypeRejectionOf, type RequestHead } from '../../common/http/index.js';
 import {
   type Message,
   messageOfEvent,
@@ -11,13 +10,13 @@ import {
 } from '../../message/index.js';
 
 /** Whether the body is in a CloudEvents format. The route has rejected the formats that it does not support. */
-export function hasEventFormat({ headers }: IncomingMessage): boolean {
+export function hasEventFormat({ headers }: RequestHead): boolean {
   const type = headers['content-type'];
   return type !== JSON_TYPE && type !== undefined && /^application\/cloudevents/i.test(type);
 }
 
 /** Whether the request is in the binary mode of CloudEvents, where the body can have any type. */
-export function hasEventHeaders(request: IncomingMessage): boolean {
+export function hasEventHeaders(request: RequestHead): boolean {
   return request.headers['ce-specversion'] !== undefined && !hasEventFormat(request);
 }
 
@@ -25,7 +24,7 @@ export function hasEventHeaders(request: IncomingMessage): boolean {
  * Parses the body of `POST /messages`, which is a message or a CloudEvent.
  * @throws {PublishRefusedError}
  */
-export function readSingle(request: IncomingMessage, body: Buffer, headers: PublishHeaders, maxBytes: number): Message {
+export function readSingle(request: RequestHead, body: Buffer, headers: PublishHeaders, maxBytes: number): Message {
   if (hasEventFormat(request)) return messageOfEvent(readStructuredEvent(body), headers, maxBytes);
   if (!hasEventHeaders(request)) return readPublish(body, headers);
   return (
@@ -35,7 +34,7 @@ export function readSingle(request: IncomingMessage, body: Buffer, headers: Publ
 }
 
 /** A valid message stays one even with `ce-*` headers, which a producer may be passing on from its own caller. */
-function ordinaryMessageIn(request: IncomingMessage, body: Buffer, headers: PublishHeaders): Message | undefined {
+function ordinaryMessageIn(request: RequestHead, body: Buffer, headers: PublishHeaders): Message | undefined {
   if (mediaTypeRejectionOf(request, [JSON_TYPE]) !== undefined) return undefined;
   try {
     // Copied, because the reader rewrites header names before it knows that the body is a message.

@@ -4,4 +4,5 @@ export { PublishBodyReader } from './publish-body.reader.js';
 export { publishHeadersOf } from './publish-headers.js';
 export { publishPathOf } from './publish-path.js';
 export { PublishRouteClaim } from './publish-route.claim.js';
+export { PublishService } from './publish.service.js';
 export { RouteCollisionCheck } from './route-collision.check.js';

@@ -1,21 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
 import { Inject, Injectable, Optional } from '@nestjs/common';
-import {
-  BodyReader,
-  intoBuffer,
-  JSON_TYPE,
-  mediaTypeOf,
-  NDJSON_TYPE,
-  respond,
-  respondWithoutReading,
-  type BodyRule,
-} from '../../common/http/index.js';
-import { type BatchParser, batchParserOf, EVENT_BATCH_TYPE, STRUCTURED_TYPE } from '../../message/index.js';
+import { BodyReader, respond, respondWithoutReading, type BodyRule } from '../../common/http/index.js';
+import type { BatchParser } from '../../message/index.js';
 import { AuthError, Authenticator, type Principal } from '../auth/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
-import { authResponse } from './auth-response.js';
-import { hasEventHeaders } from './event-requests.js';
+import { bodyRulesOf } from './publish.service.js';
+import { authResponse } from './responses.js';
 
 const IS_MEASURED = Symbol('mmmq.measured');
 
@@ -26,27 +17,14 @@ export class PublishBodyReader extends BodyReader<BatchParser> {
   onResponse: ((status: number, seconds: number) => void) | undefined;
 
   constructor(
-    @Inject(BROKER_SETTINGS) { message, batch, pending }: BrokerSettings,
+    @Inject(BROKER_SETTINGS) settings: BrokerSettings,
     @Optional()
     @Inject(Authenticator)
     private readonly authenticator: Authenticator = new Authenticator({ tokens: [] }),
   ) {
     super({
-      single: {
-        mediaTypes: [JSON_TYPE, STRUCTURED_TYPE],
-        allowsAnyType: hasEventHeaders,
-        maxBytes: message.maxBytes,
-        setting: 'message.max-bytes',
-        receive: intoBuffer,
-      },
-      batch: {
-        mediaTypes: [NDJSON_TYPE, JSON_TYPE, EVENT_BATCH_TYPE],
-        maxBytes: batch.maxBytes,
-        setting: 'batch.max-bytes',
-        receive: (request, maxBytes) =>
-          batchParserOf(mediaTypeOf(request) === NDJSON_TYPE ? 'ndjson' : 'array', batch.maxMessages, maxBytes),
-      },
-      pendingMaxBytes: pending.maxBytes,
+      ...bodyRulesOf(settings),
+      pendingMaxBytes: settings.pending.maxBytes,
       labels: { one: 'publish', many: 'publishes', place: 'the broker', module: 'BrokerModule' },
     });
   }

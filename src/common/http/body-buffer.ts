@@ -1,4 +1,4 @@
-import type { IncomingMessage } from 'node:http';
+import type { RequestHead } from './platform.js';
 
 const NO_BYTES = Buffer.alloc(0);
 
@@ -60,6 +60,6 @@ export class BodyBuffer implements ReceivedBody {
 }
 
 /** The {@link BodyRule.receive} function for a route that wants its body as one buffer. */
-export function intoBuffer(_request: IncomingMessage, maxBytes: number): BodyBuffer {
+export function intoBuffer(_request: RequestHead, maxBytes: number): BodyBuffer {
   return new BodyBuffer(maxBytes);
 }

@@ -8,6 +8,7 @@ import { respond, respondWithoutReading, type HttpAnswer, type Rejection, reject
 import { encodingRejectionOf, mediaTypeRejectionOf } from './media-type.js';
 import { onClose } from './on-close.js';
 import { MAX_PENDING_HEADER_BYTES, MAX_PENDING_REQUESTS, PendingRequests } from './pending-requests.js';
+import type { RequestHead } from './platform.js';
 
 /**
  * A request body. Its owner must call `release` once, after writing the response. The request stays pending until the
@@ -22,7 +23,7 @@ export interface RequestBody<Received extends ReceivedBody> {
 export interface BodyRule<Received extends ReceivedBody = ReceivedBody> {
   readonly mediaTypes: readonly string[];
   /** Exempts a request from `mediaTypes`. */
-  readonly allowsAnyType?: (request: IncomingMessage) => boolean;
+  readonly allowsAnyType?: (request: RequestHead) => boolean;
   readonly maxBytes: number;
   /** The name of the setting for `maxBytes`, for error messages. */
   readonly setting: string;
@@ -30,7 +31,7 @@ export interface BodyRule<Received extends ReceivedBody = ReceivedBody> {
    * Creates the collector for one request.
    * @param maxBytes the largest possible size of this body
    */
-  readonly receive: (request: IncomingMessage, maxBytes: number) => Received;
+  readonly receive: (request: RequestHead, maxBytes: number) => Received;
 }
 
 export const JSON_TYPE = 'application/json';
@@ -139,14 +140,14 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     });
   }
 
-  /** Returns the claimed body, or reads it now. Undefined if a response was sent or the client disconnected. */
+  /** Returns a claimed body synchronously, or reads one. Undefined if a response was sent or the client left. */
   bodyOf<Received extends ReceivedBody>(
     request: IncomingMessage & { readonly rawBody?: unknown },
     response: ServerResponse,
     rule: BodyRule<Received>,
-  ): Promise<RequestBody<Received> | undefined> {
+  ): RequestBody<Received> | Promise<RequestBody<Received> | undefined> {
     const claimed = this.take(request, rule);
-    if (claimed !== undefined) return Promise.resolve(claimed);
+    if (claimed !== undefined) return claimed;
     if (isUnread(request) && request.complete && request.readableLength > 0) {
       return Promise.resolve(this.acceptCompleteBody(request, response, rule, request.read() as Buffer));
     }
@@ -268,8 +269,7 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
     reservedBytes = 0,
     requester?: Transfer,
   ): Rejection | undefined {
-    if (length > rule.maxBytes)
-      return { status: 413, reason: `the body is larger than ${rule.setting}, which is ${rule.maxBytes}` };
+    if (length > rule.maxBytes) return tooLarge(rule);
     return this.reserveBytes(moreBytes, reservedBytes, requester) ? undefined : this.tooManyBytes();
   }
 
@@ -367,6 +367,10 @@ export class BodyReader<Batch extends ReceivedBody = ReceivedBody> {
       `parser handle the ${one} route before ${module}, or create the application with { rawBody: true }`;
     return { status: 500, body: JSON.stringify({ acknowledgement: Acknowledgement.NACK, reason }) };
   }
+}
+
+export function tooLarge({ setting, maxBytes }: BodyRule): Rejection {
+  return { status: 413, reason: `the body is larger than ${setting}, which is ${maxBytes}` };
 }
 
 function formatRejectionOf(request: IncomingMessage, rule: BodyRule): Rejection | undefined {

@@ -68,6 +68,6 @@ function canRespond(response: ServerResponse): boolean {
   return !response.headersSent && !response.writableEnded && !response.destroyed;
 }
 
-function headersOf(body: string, headers: OutgoingHttpHeaders | undefined): OutgoingHttpHeaders {
+export function headersOf(body: string, headers: OutgoingHttpHeaders | undefined): OutgoingHttpHeaders {
   return { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body), ...headers };
 }

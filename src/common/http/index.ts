@@ -1,10 +1,17 @@
 export { intoBuffer, type BodyBuffer, type ReceivedBody } from './body-buffer.js';
-export { BodyReader, JSON_TYPE, NDJSON_TYPE, type BodyRule, type RequestBody } from './body.reader.js';
-export { respond, respondWithoutReading, rejectionResponse, type HttpAnswer, type Rejection } from './http-response.js';
+export { BodyReader, JSON_TYPE, NDJSON_TYPE, tooLarge, type BodyRule, type RequestBody } from './body.reader.js';
+export {
+  headersOf,
+  respond,
+  respondWithoutReading,
+  rejectionResponse,
+  type HttpAnswer,
+  type Rejection,
+} from './http-response.js';
 export { mediaTypeOf, mediaTypeRejectionOf } from './media-type.js';
 export { onClose } from './on-close.js';
 export { MAX_PENDING_HEADER_BYTES, MAX_PENDING_REQUESTS } from './pending-requests.js';
-export { requestOf, responseOf, type PlatformRequest, type PlatformResponse } from './platform.js';
+export { requestOf, responseOf, type PlatformRequest, type PlatformResponse, type RequestHead } from './platform.js';
 export { BATCH_PATH, RoutePaths } from './route-paths.js';
 export { RouteClaim } from './route.claim.js';
 export { whenAdapterSet } from './when-adapter-set.js';

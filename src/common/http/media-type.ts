@@ -1,6 +1,6 @@
-import type { IncomingMessage } from 'node:http';
 import contentType from 'content-type';
 import type { Rejection } from './http-response.js';
+import type { RequestHead } from './platform.js';
 
 const TOKEN = "[!#$%&'*+.^_`|~0-9A-Za-z-]+";
 const PARAMETER = `(${TOKEN})=(?:${TOKEN}|"(?:[^"\\\\]|\\\\.)*")`;
@@ -15,12 +15,12 @@ const PARAMETERS = new RegExp(`;[ \\t]*${PARAMETER}`, 'g');
  * Returns a 415 rejection unless the body is unencoded UTF-8 of one of these types.
  * @param types lower-case media types, such as `application/json`
  */
-export function mediaTypeRejectionOf(request: IncomingMessage, types: readonly string[]): Rejection | undefined {
+export function mediaTypeRejectionOf(request: RequestHead, types: readonly string[]): Rejection | undefined {
   return contentTypeRejectionOf(request, types) ?? encodingRejectionOf(request);
 }
 
 /** Returns a 415 rejection if the body is compressed or otherwise encoded. */
-export function encodingRejectionOf(request: IncomingMessage): Rejection | undefined {
+export function encodingRejectionOf(request: RequestHead): Rejection | undefined {
   const codings = request.headers['content-encoding']?.split(',').map((coding) => coding.trim().toLowerCase());
   if (codings?.some((coding) => coding !== 'identity'))
     return unsupported('content-encoding', 'content encodings are not supported; send the body unencoded');
@@ -34,10 +34,7 @@ export function encodingRejectionOf(request: IncomingMessage): Rejection | undef
   return undefined;
 }
 
-function contentTypeRejectionOf(
-  { headers, rawHeaders }: IncomingMessage,
-  types: readonly string[],
-): Rejection | undefined {
+function contentTypeRejectionOf({ headers, rawHeaders }: RequestHead, types: readonly string[]): Rejection | undefined {
   const type = headers['content-type'];
   const expected = (): string => types.join(' or ');
   if (type === undefined) return unsupported('content-type', `the content type is missing; send ${expected()}`);
@@ -69,7 +66,7 @@ function isRepeated(name: string, rawHeaders: readonly string[]): boolean {
 }
 
 /** The media type of an accepted body. */
-export function mediaTypeOf({ headers }: IncomingMessage): string {
+export function mediaTypeOf({ headers }: RequestHead): string {
   return contentType.parse(headers['content-type'] ?? '').type;
 }
 

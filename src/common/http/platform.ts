@@ -1,5 +1,8 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 
+/** The headers of a request. A call in the same process has these too, but no stream or socket. */
+export type RequestHead = Pick<IncomingMessage, 'headers' | 'rawHeaders'>;
+
 /** The subset of a Fastify request used here. */
 export interface FastifyRequest {
   readonly raw: IncomingMessage;

@@ -1,9 +1,10 @@
 import type { LoggerService } from '@nestjs/common';
 import { type HttpAnswer, rejectionResponse } from '../../common/http/index.js';
-import { Acknowledgement, ErrorCode, errorStack, MmmqError } from '../../core/index.js';
+import { Acknowledgement, acknowledgementsOf, ErrorCode, errorStack, MmmqError } from '../../core/index.js';
 import { PublishRefusedError } from '../../message/index.js';
 import { AuthError } from '../auth/index.js';
-import { authResponse } from './auth-response.js';
+import type { DelayReceipt } from '../delay/index.js';
+import { receiptJsonOf } from './delayed-requests.js';
 
 /** Reasons sent to producers for broker-side failures. Paths appear only in the log and `GET /health/ready`. */
 const REASONS: Partial<Record<ErrorCode, string>> = {
@@ -37,4 +38,62 @@ export function failureResponse(error: unknown, logger: LoggerService): HttpAnsw
 
 function notStored(status: 503 | 507, reason: string): HttpAnswer {
   return { status, body: JSON.stringify({ acknowledgement: Acknowledgement.NACK, reason }) };
+}
+
+/** The response to a publish that is denied. */
+export function authResponse({ status, message, headers }: AuthError): HttpAnswer {
+  return { ...rejectionResponse({ status, reason: message }), headers };
+}
+
+/** Messages stored at consecutive offsets of one topic. */
+interface OffsetRange {
+  readonly topic: string;
+  readonly firstOffset: number;
+  count: number;
+}
+
+/** The response to a batch: one result per message, in order. The status is 200 or that of the first failure. */
+export class BatchResponse {
+  private items = '';
+  /** The latest stored messages, not yet in `items`. Usually the whole batch. */
+  private range: OffsetRange | undefined;
+  private firstFailure: HttpAnswer | undefined;
+
+  addStored(topic: string, offset: number): void {
+    const { range } = this;
+    if (range !== undefined && offset === range.firstOffset + range.count && topic === range.topic) {
+      range.count += 1;
+      return;
+    }
+    this.flushRange();
+    this.range = { topic, firstOffset: offset, count: 1 };
+  }
+
+  addDelayed(receipt: DelayReceipt): void {
+    this.flushRange();
+    this.add(receiptJsonOf(receipt));
+  }
+
+  /** @param failure the response that the message would get if published alone */
+  addFailed(failure: HttpAnswer): void {
+    this.flushRange();
+    this.firstFailure ??= failure;
+    this.add(`{"status":${failure.status},${failure.body.slice(1)}`);
+  }
+
+  get response(): HttpAnswer {
+    this.flushRange();
+    const { status, headers = {} } = this.firstFailure ?? { status: 200 };
+    return { status, headers, body: `[${this.items}]` };
+  }
+
+  private flushRange(): void {
+    const { range } = this;
+    this.range = undefined;
+    if (range !== undefined) this.add(acknowledgementsOf(range.topic, range.firstOffset, range.count));
+  }
+
+  private add(items: string): void {
+    this.items += this.items === '' ? items : `,${items}`;
+  }
 }
