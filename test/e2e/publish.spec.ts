@@ -9,6 +9,7 @@ import { brokerApplication } from '../support/broker-application.js';
 import { Gate } from '../support/gate.js';
 import { heapAfterCollection } from '../support/heap.js';
 import { MemoryEngine } from '../support/memory-engine.js';
+import { withoutTimeout } from '../support/manual-timeout.js';
 import { RawHttp } from '../support/raw-http.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
@@ -17,6 +18,8 @@ const MAX_BYTES = 4096;
 const PENDING_MAX_BYTES = 10_000;
 /** Reading or answering 10,000 requests takes seconds of CPU time, and several times as long on a busy machine. */
 const FLOOD_LIMIT_MS = 80_000;
+/** How long the broker reads the rest of a rejected body. */
+const DISCARD_TIMEOUT_MS = 5000;
 
 const messageJson = (content = '"x"', topic = 'order.created'): string => `{"topic":"${topic}","content":${content}}`;
 /** A message of exactly this size. */
@@ -381,11 +384,13 @@ describe('An oversized publish', () => {
     const bytes = 8 * 1024 * 1024;
     const http = await RawHttp.to(port);
     http.socket.pause();
-    http.send(head(`content-length: ${bytes}`));
-    for (let sent = 0; sent < bytes; sent += 64 * 1024) {
-      if (!http.socket.write('x'.repeat(64 * 1024)))
-        await new Promise<void>((resolve) => http.socket.once('drain', () => resolve()));
-    }
+    await withoutTimeout(DISCARD_TIMEOUT_MS, async () => {
+      http.send(head(`content-length: ${bytes}`));
+      for (let sent = 0; sent < bytes; sent += 64 * 1024) {
+        if (!http.socket.write('x'.repeat(64 * 1024)))
+          await new Promise<void>((resolve) => http.socket.once('drain', () => resolve()));
+      }
+    });
     http.socket.resume();
 
     expect(await http.answer()).toMatchObject({ status: 413 });
@@ -414,7 +419,7 @@ describe('An oversized publish', () => {
       http.send(head(`content-length: ${MAX_BYTES + 1}`));
       expect(await http.answer()).toMatchObject({ status: 413 });
       expect(http.socket.closed).toBe(false);
-      jest.advanceTimersByTime(5000);
+      jest.advanceTimersByTime(DISCARD_TIMEOUT_MS);
 
       await http.closed();
     } finally {

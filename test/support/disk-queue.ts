@@ -20,7 +20,8 @@ export function diskQueues(): (options: DiskQueueOptions) => Promise<DiskQueue> 
     await Promise.allSettled(opened.splice(0).map((queue) => queue.close()));
   });
   return async (options) => {
-    const queue = await DiskQueue.open({ logger: recordingLogger().logger, ...options });
+    // The periodic sync would add file operations to a slow test, or consume its injected fault.
+    const queue = await DiskQueue.open({ logger: recordingLogger().logger, syncTimeoutMs: 3_600_000, ...options });
     opened.push(queue);
     return queue;
   };

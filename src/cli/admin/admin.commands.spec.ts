@@ -236,13 +236,13 @@ describe('mmmq messages and topics', () => {
 describe('mmmq dispatchers', () => {
   it('adds, changes, pauses, moves and removes a dispatcher', async () => {
     await fill('life.a', 4);
-    expect(await addDispatcher('life', '--start end --timeout 5s --batch 7')).toBe(
+    expect(await addDispatcher('life', '--start end --timeout 50s --batch 7')).toBe(
       'Added life, with 0 messages waiting.\n',
     );
     expect(await run(`dispatchers add life --host ${consumer.url} --pattern x`)).toEqual(failure(2, 'already exists'));
     expect((await json('dispatchers set life --backoff-max 2m')).settings).toMatchObject({
       patterns: ['life.**'],
-      timeoutMs: 5000,
+      timeoutMs: 50_000,
       backoff: { maxMs: 120_000 },
       batch: { maxMessages: 7 },
     });
