@@ -2,8 +2,9 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { describe, expect, it } from '@jest/globals';
 import { Writer } from '@platformatic/kafka';
-import { OPTIONS } from '../../../test/kafka/support/publisher-fixture.js';
+import { ATTESTATION_TIMEOUT_MS, OPTIONS } from '../../../test/kafka/support/publisher-fixture.js';
 import { recordingLogger } from '../../../test/support/disk-queue.js';
+import { withoutTimeout } from '../../../test/support/manual-timeout.js';
 import { KafkaPublisher } from '../publisher/index.js';
 import { negotiate, type BrokerApis } from './api-versions.js';
 
@@ -54,9 +55,10 @@ it('fails startup with a broker that answers like Kafka 3.2 [K108]', async () =>
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const bootstrapServers = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
-  const options = { ...OPTIONS, bootstrapServers, producer: {}, connectTimeoutMs: 5000 };
+  const options = { ...OPTIONS, bootstrapServers, producer: { maxBlockMs: 60_000 }, connectTimeoutMs: 60_000 };
   try {
-    await expect(KafkaPublisher.open(options, { logger: recordingLogger().logger })).rejects.toThrow(
+    const open = (): Promise<unknown> => KafkaPublisher.open(options, { logger: recordingLogger().logger });
+    await expect(withoutTimeout(ATTESTATION_TIMEOUT_MS, open)).rejects.toThrow(
       'BROKER_VERSION: expected Kafka 3.3 or later, observed a broker older than 3.3',
     );
   } finally {

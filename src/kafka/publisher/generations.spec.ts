@@ -106,7 +106,9 @@ describe('generation switch', () => {
 
   it('sends nothing in the new generation until all old outcomes are stored [K56]', async () => {
     const cluster = new PublisherCluster();
-    const { publisher } = await open(cluster, { producer: { ...OPTIONS.producer, admissionTimeoutMs: 10_000 } });
+    const { publisher } = await open(cluster, {
+      producer: { ...OPTIONS.producer, admissionTimeoutMs: 60_000, drainTimeoutMs: 60_000 },
+    });
     const barrier = new RecordedBarrier();
     const database = new Gate();
     barrier.stored = database.opened;

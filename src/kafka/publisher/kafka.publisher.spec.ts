@@ -111,7 +111,7 @@ describe('KafkaPublisher', () => {
 
   it('reports INDETERMINATE if all responses are lost and REJECTED if no broker is reached', async () => {
     const cluster = new PublisherCluster();
-    const { publisher } = await open(cluster);
+    const { publisher } = await open(cluster, { producer: { ...OPTIONS.producer, deliveryTimeoutMs: 1000 } });
     cluster.behave = responseLost;
     expect(describeOutcome(await publisher.publish(publicationOf('in')))).toMatch(
       /^INDETERMINATE \w+ at DEADLINE, RETRY_WITHIN_BUDGET$/,

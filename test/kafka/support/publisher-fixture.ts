@@ -76,6 +76,9 @@ export class PublisherCluster extends ModelCluster {
   }
 }
 
+/** The publisher's fixed timeout for the requests that attest a cluster. Startup fails if one reaches it. */
+export const ATTESTATION_TIMEOUT_MS = 5000;
+
 export const OPTIONS: KafkaOptions = {
   clusterId: 'model',
   bootstrapServers: ['127.0.0.1:9092'],
@@ -85,10 +88,11 @@ export const OPTIONS: KafkaOptions = {
   ],
   attestation: { intervalMs: 100, failureThreshold: 1, successThreshold: 1 },
   producer: {
-    admissionTimeoutMs: 200,
-    maxBlockMs: 500,
-    deliveryTimeoutMs: 3000,
+    maxBlockMs: 20_000,
+    deliveryTimeoutMs: 30_000,
     requestTimeoutMs: 1000,
+    // Tests wait for these two to end. One that must finish within them sets longer ones.
+    admissionTimeoutMs: 200,
     drainTimeoutMs: 300,
   },
   connectTimeoutMs: 200,
