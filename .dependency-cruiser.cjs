@@ -69,9 +69,12 @@ const ALLOWED_IN_ENGINES = { control: [], file: ['control'], memory: ['control']
 const TOOL_ENTRY_POINTS =
   '^src/(broker/migration|engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
-/** Exporting these through their folder's index would make every application load the packages that they import. */
-const HEAVY_ENTRY_POINTS =
-  '^src/broker/(settings/standalone/index|dispatcher/consumer-client/http-service\\.consumer-client)\\.ts$';
+/** Going through the folder's index would make every application load code that few use. */
+const ON_DEMAND_ENTRY_POINTS = [
+  '^src/broker/settings/standalone/index\\.ts$',
+  '^src/broker/dispatcher/consumer-client/http-service\\.consumer-client\\.ts$',
+  '^src/disk-queue/disk-queue\\.errors\\.ts$',
+];
 
 /** These are built from the folders of `kafka`, each through its own index. */
 const KAFKA_CLIENTS = '^src/(kafka-consumer|engines/kafka)/';
@@ -122,7 +125,7 @@ module.exports = {
       rule(
         `${folder.slice('src/'.length).replaceAll('/', '-')}-is-imported-through-its-index`,
         { path: '^src/', pathNot: [`^${folder}/`, ...(folder === 'src/kafka' ? [KAFKA_CLIENTS] : [])] },
-        { path: `^${folder}/`, pathNot: [`^${folder}/index\\.ts$`, TOOL_ENTRY_POINTS, HEAVY_ENTRY_POINTS] },
+        { path: `^${folder}/`, pathNot: [`^${folder}/index\\.ts$`, TOOL_ENTRY_POINTS, ...ON_DEMAND_ENTRY_POINTS] },
       ),
     ),
     rule(

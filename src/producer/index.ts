@@ -1,6 +1,6 @@
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 export type { Backoff } from '../common/async/index.js';
-export { DiskQueueLockedError } from '../disk-queue/index.js';
+export { DiskQueueLockedError } from '../disk-queue/disk-queue.errors.js';
 export {
   FileError,
   OpenMode,

@@ -15,7 +15,7 @@ import type { ProducerOptions } from './producer.options.js';
 import { producerSettings, type ProducerSettings } from './producer.settings.js';
 import { Publisher } from './publisher.js';
 import type { CancelReceipt, DelayedReceipt, ProduceResult, Receipt } from './receipt.js';
-import { Spool } from './spool/index.js';
+import type { Spool } from './spool/index.js';
 import type { DelayOptions } from './timing.js';
 import { TopicSendQueue, type SendQueueDependencies } from './topic-send-queue.js';
 import {
@@ -121,7 +121,8 @@ export class Producer {
     const spoolDeps = { backoff, maxRetryAfterMs: deadlineMs, publisher, observer, logger, clock };
     try {
       const spool =
-        settings.spool === undefined ? undefined : await Spool.open({ settings: settings.spool, ...spoolDeps });
+        settings.spool &&
+        (await (await import('./spool/index.js')).Spool.open({ settings: settings.spool, ...spoolDeps }));
       const queueDeps = { settings, publisher, semaphore: new Semaphore(connections), budget, spool, clock };
       return new Producer({
         settings,

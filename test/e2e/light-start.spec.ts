@@ -35,6 +35,7 @@ const UNUSED_FOLDERS = [
   'inbox',
   'kafka',
   'outbox',
+  'producer/spool',
 ];
 
 const EMPTY_APPLICATION = `
