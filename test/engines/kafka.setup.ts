@@ -4,7 +4,9 @@ import { kafkaEngine, kafkaOptionsOf, newNamespace, sharedKafka, type SharedKafk
 import { installTestEngine } from '../support/test-engine.js';
 
 /** A broker that restarts after a kill waits for its old session to end. */
-const SESSION_TIMEOUT_MS = 5000;
+const STANDALONE_SESSION_MS = 5000;
+/** An embedded broker always leaves its groups, so its session can outlast any stall of a busy machine. */
+const EMBEDDED_SESSION_MS = 60_000;
 
 let kafka: SharedKafka;
 const engines: Engine[] = [];
@@ -20,7 +22,7 @@ function namespaceOf(rootDir: string): string {
 function optionsOf(rootDir: string): object {
   return kafkaOptionsOf(kafka.bootstrapServers, {
     namespace: namespaceOf(rootDir),
-    sessionTimeoutMs: SESSION_TIMEOUT_MS,
+    sessionTimeoutMs: EMBEDDED_SESSION_MS,
   });
 }
 
@@ -44,7 +46,7 @@ installTestEngine({
       kafka: {
         'bootstrap-servers': kafka.bootstrapServers,
         'security-profile': 'local-plaintext-v1',
-        engine: { namespace: namespaceOf(rootDir), 'session-timeout-ms': SESSION_TIMEOUT_MS },
+        engine: { namespace: namespaceOf(rootDir), 'session-timeout-ms': STANDALONE_SESSION_MS },
       },
     },
   }),

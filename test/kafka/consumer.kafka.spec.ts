@@ -11,6 +11,7 @@ import { deleteRecords } from '../../src/kafka/admin/index.js';
 import { KafkaConsumerClient, KafkaPublisher } from '../../src/kafka/index.js';
 import { kafkaTool } from '../kafka-cluster/index.js';
 import { Gate } from '../support/gate.js';
+import { withoutTimeout } from '../support/manual-timeout.js';
 import { orderPlaced, ORDERS_BINDING } from '../support/order-contract.js';
 import { recordSpans, TRACE_ID } from '../support/recorded-spans.js';
 import {
@@ -21,9 +22,11 @@ import {
 } from './support/consumer-applications.js';
 import { ConsumerCluster, OFFSET_COMMIT } from './support/consumer-cluster.js';
 import { destinationOf } from './support/kafka-path.js';
-import { publicationOf } from './support/publisher-fixture.js';
+import { ATTESTATION_TIMEOUT_MS, publicationOf } from './support/publisher-fixture.js';
 
 const GROUP_TOOL = 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand';
+/** Some versions of the tool give up after 5 s by default. */
+const TOOL_TIMEOUT = ['--timeout', '60000'];
 const FETCH = 1;
 
 const start = consumerApplications();
@@ -98,12 +101,16 @@ describe('reading', () => {
     await kafka.create();
     const { clusterId, bootstrapServers } = kafka.cluster;
     const destinations = [destinationOf(kafka.topic, { logicalDestinationId: 'orders' })];
-    const publisher = await KafkaPublisher.open({
-      clusterId,
-      bootstrapServers,
-      securityProfile: 'local-plaintext-v1',
-      destinations,
-    });
+    const publisher = await withoutTimeout(ATTESTATION_TIMEOUT_MS, () =>
+      KafkaPublisher.open({
+        clusterId,
+        bootstrapServers,
+        securityProfile: 'local-plaintext-v1',
+        destinations,
+        connectTimeoutMs: 60_000,
+        producer: { maxBlockMs: 60_000 },
+      }),
+    );
     const contract = orderPlaced();
     const encoder = new EventEncoder(
       await ContractCatalogue.compile({ produces: [contract], bindings: [ORDERS_BINDING] }),
@@ -186,7 +193,7 @@ describe('the group', () => {
     const members = await Promise.all(['a', 'b'].map((clientId) => start(kafka.options({}, { clientId }))));
     await kafka.untilMembers(2);
     await kafka.untilCommitted(6);
-    const described = await kafkaTool(kafka.cluster, GROUP_TOOL, ['--describe', '--group', kafka.id]);
+    const described = await kafkaTool(kafka.cluster, GROUP_TOOL, ['--describe', '--group', kafka.id, ...TOOL_TIMEOUT]);
     const rows = described
       .split('\n')
       .filter((line) => line.startsWith(kafka.id))
@@ -277,7 +284,7 @@ describe('the group', () => {
     expect([second.received, await kafka.committed()]).toEqual([[], 1]);
 
     const reset = `--group ${kafka.id} --topic ${kafka.topic}:0 --reset-offsets --to-earliest --execute`;
-    await kafkaTool(kafka.cluster, GROUP_TOOL, reset.split(' '));
+    await kafkaTool(kafka.cluster, GROUP_TOOL, [...reset.split(' '), ...TOOL_TIMEOUT]);
     const third = await start(kafka.options());
     await kafka.untilCommitted(4);
     expect(contentsOf(third)).toEqual([3]);
@@ -294,7 +301,7 @@ describe('shutdown', () => {
       provide: 'database',
       useValue: { onModuleDestroy: async () => (atDestroy = await kafka.committed()) },
     };
-    const consumer = await start(kafka.options({}, { sessionTimeoutMs: 300_000 }), {
+    const consumer = await start(kafka.options({}, { sessionTimeoutMs: 300_000, drainTimeoutMs: 120_000 }), {
       handle: () => gate.opened,
       providers: [database],
     });

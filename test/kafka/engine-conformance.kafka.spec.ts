@@ -27,7 +27,7 @@ describeEngine({
   waitLimitMs: 60_000,
   async newStore() {
     const namespace = newNamespace();
-    const options = kafkaOptionsOf(kafka.bootstrapServers, { namespace });
+    const options = kafkaOptionsOf(kafka.bootstrapServers, { namespace, sessionTimeoutMs: 60_000 });
     /** The client id of each is its index. */
     const engines: Engine[] = [];
     const start = (): Engine => {

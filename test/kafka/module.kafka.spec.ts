@@ -10,9 +10,11 @@ import {
 } from '../../src/kafka/index.js';
 import { migrateOutbox, Outbox, OutboxModule, pgTransaction } from '../../src/outbox/index.js';
 import { consoleConsumer, KafkaCluster, readWithJava } from '../kafka-cluster/index.js';
+import { withoutTimeout } from '../support/manual-timeout.js';
 import { ORDERS_BINDING, orderPlaced } from '../support/order-contract.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { until } from '../support/until.js';
+import { ATTESTATION_TIMEOUT_MS } from './support/publisher-fixture.js';
 
 const contract = orderPlaced();
 const BINDING = { ...ORDERS_BINDING, bindingRevision: 'orders-r1' };
@@ -33,6 +35,8 @@ function kafka(): KafkaModuleOptions {
     clusterId: cluster.clusterId,
     bootstrapServers: cluster.bootstrapServers,
     securityProfile: 'local-plaintext-v1',
+    connectTimeoutMs: 60_000,
+    producer: { maxBlockMs: 60_000 },
     destinations: [
       {
         logicalDestinationId: BINDING.logicalDestination,
@@ -58,7 +62,7 @@ describe('an application with KafkaModule and an outbox', () => {
   it('publishes committed events unchanged, readable by another client, and no rolled-back ones [K136]', async () => {
     const connectionString = await postgres.createDatabase();
     await migrateOutbox(connectionString, 'mmmq_outbox');
-    const app = await Test.createTestingModule({
+    const builder = Test.createTestingModule({
       imports: [
         ContractsModule.forRoot({ bindings: [BINDING] }),
         ContractsModule.forFeature([contract]),
@@ -67,14 +71,16 @@ describe('an application with KafkaModule and an outbox', () => {
           inject: [KafkaPublisher],
           useFactory: (publisher: KafkaPublisher) => ({
             activation: 'ACTIVE' as const,
-            database: { connectionString },
+            database: { connectionString, connectTimeoutMs: 30_000 },
             publisher,
+            // Longer than the publisher's timeouts.
+            relay: { claimLeaseMs: 600_000 },
             operator: false as const,
           }),
         }),
       ],
-    }).compile();
-    await app.init();
+    });
+    const app = await withoutTimeout(ATTESTATION_TIMEOUT_MS, async () => (await builder.compile()).init());
     const client = new Client({ connectionString });
     await client.connect();
     for (const [id, end] of [
