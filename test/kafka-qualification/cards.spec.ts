@@ -8,6 +8,7 @@ import { PublicationKind, PublisherReadiness } from '../../src/publication/index
 import packageJson from '../../package.json' with { type: 'json' };
 import { FIXED_PRODUCER_SETTINGS, PRODUCER_PROFILE } from '../../src/kafka/settings/index.js';
 import { DispatchProfile, relaySettings } from '../../src/outbox/relay/index.js';
+import { referencedTags } from '../evidence/tags.mjs';
 import { orderPlaced } from '../support/order-contract.js';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -30,6 +31,11 @@ describe('the capability cards', () => {
       expect(cardIds).toEqual(expect.arrayContaining(named.filter((cardId) => cardId !== undefined)));
       expect(card.runbookIds.filter((page) => !existsSync(join(ROOT, `docs/runbooks/${page}.md`)))).toEqual([]);
     }
+  });
+
+  it('require only tags that the evidence tables list, which test/evidence finds in the specs', () => {
+    const listed = referencedTags();
+    expect(CARDS.cards.flatMap((card) => card.requiredScenarios).filter((tag) => !listed.includes(tag))).toEqual([]);
   });
 
   it("match the producer's code", () => {

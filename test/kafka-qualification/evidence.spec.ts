@@ -5,7 +5,6 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { CARDS, EVIDENCE, fingerprintOf } from '../../src/kafka/cards/index.js';
 import { installedClientVersion } from '../../src/kafka/protocol/index.js';
 import { provenSourcesSha256 } from './proven-sources.js';
-import { failuresOf, type SpecResults } from './scenarios.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const RENEW =
@@ -53,20 +52,3 @@ it.each(['docs/guides/kafka.md', 'docs/guides/migrating-to-kafka.md', 'src/kafka
     expect(EVIDENCE.records.map(({ clientVersion }) => clientVersion)).toEqual(expect.arrayContaining(versions));
   },
 );
-
-describe('a scenario passes', () => {
-  const scenario = { spec: 'test/a.spec.ts', test: '${COUNT} events arrive (%s)' };
-  const resultsOf = (...tests: readonly [title: string, status: string][]): SpecResults => [
-    { name: '/somewhere/test/a.spec.ts', assertionResults: tests.map(([title, status]) => ({ title, status })) },
-  ];
-
-  it.each<[string, SpecResults, readonly string[]]>([
-    ['all passed', resultsOf(['12 events arrive (one)', 'passed'], ['12 events arrive (two)', 'passed']), []],
-    ['one failed', resultsOf(['12 events arrive (one)', 'passed'], ['12 events arrive (two)', 'failed']), ['failed']],
-    ['it was skipped', resultsOf(['12 events arrive (one)', 'pending']), ['pending']],
-    ['no test has its name', resultsOf(['12 events arrive', 'passed']), ['not there']],
-    ['its file did not run', [], ['not there']],
-  ])('only if every test with its name passed: %s', (_where, results, statuses) => {
-    expect(failuresOf([scenario], results).map(({ status }) => status)).toEqual(statuses);
-  });
-});

@@ -2,19 +2,13 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { format, resolveConfig } from 'prettier';
 import { ENVELOPE_SCHEMA_SHA256 } from '../../src/contracts/index.js';
-import {
-  CARDS,
-  fingerprintOf,
-  type Evidence,
-  type EvidenceRecord,
-  type Scenario,
-} from '../../src/kafka/cards/index.js';
+import { CARDS, fingerprintOf, type Evidence, type EvidenceRecord } from '../../src/kafka/cards/index.js';
 import { installedClientVersion } from '../../src/kafka/protocol/index.js';
 import { FIXED_PRODUCER_SETTINGS } from '../../src/kafka/settings/index.js';
 import { provenSourcesSha256 } from './proven-sources.js';
-import { failuresOf, patternOf, requiredScenarios, type SpecResults } from './scenarios.js';
 
 /*
  * npm run kafka:qualify
@@ -29,25 +23,36 @@ import { failuresOf, patternOf, requiredScenarios, type SpecResults } from './sc
 const EVIDENCE_FILE = 'src/kafka/cards/evidence.json';
 const POM = 'test/kafka-cluster/pom.xml';
 
-const scenarios = requiredScenarios();
+// Loaded from the source tree, because this file runs from dist and the module finds the specs relative to itself.
+const { tagUses, unprovenTags } = (await import(pathToFileURL('test/evidence/tags.mjs').href)) as {
+  tagUses(): readonly { readonly tag: string; readonly file: string }[];
+  unprovenTags(results: readonly unknown[], tags: readonly string[]): readonly string[];
+};
 
-function run(specs: readonly string[]): SpecResults {
+const scenarios = [...new Set(CARDS.cards.flatMap((card) => card.requiredScenarios))];
+const uses = tagUses();
+
+function specsOf(tags: readonly string[]): string[] {
+  return [...new Set(uses.filter(({ tag }) => tags.includes(tag)).map(({ file }) => file))];
+}
+
+/** Runs the tests with these tags, and returns Jest's `--json` output. */
+function run(tags: readonly string[]): unknown {
   const directory = mkdtempSync(join(tmpdir(), 'mmmq-qualification-'));
   const outputFile = join(directory, 'results.json');
   try {
-    const names = scenarios.map(patternOf).join('|');
     const jest = [
       '--experimental-vm-modules',
       'node_modules/jest/bin/jest.js',
       '--runInBand',
       '--runTestsByPath',
-      ...specs,
+      ...specsOf(tags),
     ];
-    const choice = ['--testNamePattern', `(${names})$`];
+    const choice = ['--testNamePattern', String.raw`\[(${tags.join('|')})\]`];
     spawnSync(process.execPath, [...jest, ...choice, '--json', '--outputFile', outputFile], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
-    return (JSON.parse(readFileSync(outputFile, 'utf8')) as { readonly testResults: SpecResults }).testResults;
+    return JSON.parse(readFileSync(outputFile, 'utf8'));
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
@@ -106,14 +111,16 @@ async function write(record: EvidenceRecord): Promise<void> {
   );
 }
 
-const specsOf = (of: readonly Scenario[]): string[] => [...new Set(of.map(({ spec }) => spec))];
+const missing = scenarios.filter((tag) => specsOf([tag]).length === 0);
+if (missing.length > 0) throw new Error(`no test title has the tag ${missing.join(' or ')}, which a card requires`);
 
-const repeatedSpecs = specsOf(failuresOf(scenarios, run(specsOf(scenarios))));
-const repeated = scenarios.filter(({ spec }) => repeatedSpecs.includes(spec));
-const failures = repeated.length === 0 ? [] : failuresOf(repeated, run(repeatedSpecs));
+const results = run(scenarios);
+const repeatedSpecs = specsOf(scenarios.filter((tag) => unprovenTags([results], [tag]).length > 0));
+const repeated = scenarios.filter((tag) => specsOf([tag]).some((spec) => repeatedSpecs.includes(spec)));
+const failures = repeated.length === 0 ? [] : unprovenTags([run(repeated)], repeated);
 if (failures.length > 0) {
   console.error('qualification failed; no evidence was written:');
-  for (const { status, spec, test } of failures) console.error(`${status}: ${spec}, ${test}`);
+  for (const failure of failures) console.error(failure);
   process.exitCode = 1;
 } else {
   const record = recordOf(repeatedSpecs);

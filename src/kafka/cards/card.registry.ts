@@ -11,12 +11,6 @@ export const Maturity = {
 } as const;
 export type Maturity = (typeof Maturity)[keyof typeof Maturity];
 
-/** A test against real Kafka or PostgreSQL: its file and exact title. */
-export interface Scenario {
-  readonly spec: string;
-  readonly test: string;
-}
-
 /** Capability card: a guarantee to applications (`messaging-….v1`), or a component that such guarantees depend on. */
 export interface Card {
   /** Name and version. */
@@ -45,8 +39,8 @@ export interface Card {
   readonly maturity: Maturity;
   readonly guarantees: readonly string[];
   readonly explicitNonGuarantees: readonly string[];
-  /** All must pass before the card is release-eligible. */
-  readonly requiredScenarios: readonly Scenario[];
+  /** Tags of the tests that must pass before the card is release-eligible, such as `K12`. See test/evidence. */
+  readonly requiredScenarios: readonly string[];
   /** Page names in docs/runbooks. */
   readonly runbookIds: readonly string[];
 }

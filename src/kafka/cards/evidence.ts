@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { ENVELOPE_SCHEMA_SHA256 } from '../../contracts/index.js';
 import { FIXED_PRODUCER_SETTINGS } from '../settings/index.js';
-import { cardsOf, type Card, type CardRegistry, type CardTuple, type Scenario } from './card.registry.js';
+import { cardsOf, type Card, type CardRegistry, type CardTuple } from './card.registry.js';
 import { evidence } from './card-files.cjs';
 
 /** Versions used in a qualification run. */
@@ -30,8 +30,8 @@ export interface EvidenceRecord extends QualifiedVersions {
   readonly envelopeSchemaSha256: string;
   /** Specs that failed once and passed when rerun alone. */
   readonly repeatedSpecs: readonly string[];
-  /** All passed; none was skipped. */
-  readonly scenarios: readonly Scenario[];
+  /** Tags of the required tests. All passed; none was skipped. */
+  readonly scenarios: readonly string[];
 }
 
 export interface Evidence {

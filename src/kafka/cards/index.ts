@@ -1,3 +1,3 @@
-export { CARDS, type Scenario } from './card.registry.js';
+export { CARDS } from './card.registry.js';
 export { EVIDENCE, fingerprintOf, type Evidence, type EvidenceRecord } from './evidence.js';
 export { EvidenceStatus, qualificationOf, type Qualification } from './qualification.js';
