@@ -15,9 +15,6 @@ import { provenSourcesSha256 } from './proven-sources.js';
  *
  * Runs the tests that the capability cards require, against a real Kafka and PostgreSQL. If all pass, it replaces the
  * record for the installed client version in src/kafka/cards/evidence.json.
- *
- * A three-node cluster on a busy machine sometimes misses a deadline. A failed spec runs once more, and the evidence
- * records that.
  */
 
 const EVIDENCE_FILE = 'src/kafka/cards/evidence.json';
@@ -75,7 +72,7 @@ function commit(): string {
   return `${git('rev-parse', 'HEAD')}${changed === '' ? '' : '+'}`;
 }
 
-function recordOf(repeatedSpecs: readonly string[]): EvidenceRecord {
+function recordOf(): EvidenceRecord {
   const provenWith = {
     clientVersion: installedClientVersion(),
     nodeMajor: Number.parseInt(process.versions.node, 10),
@@ -93,7 +90,6 @@ function recordOf(repeatedSpecs: readonly string[]): EvidenceRecord {
     nodeVersion: process.versions.node,
     producerSettings: FIXED_PRODUCER_SETTINGS,
     envelopeSchemaSha256: ENVELOPE_SCHEMA_SHA256,
-    repeatedSpecs,
     scenarios,
   };
 }
@@ -114,16 +110,13 @@ async function write(record: EvidenceRecord): Promise<void> {
 const missing = scenarios.filter((tag) => specsOf([tag]).length === 0);
 if (missing.length > 0) throw new Error(`no test title has the tag ${missing.join(' or ')}, which a card requires`);
 
-const results = run(scenarios);
-const repeatedSpecs = specsOf(scenarios.filter((tag) => unprovenTags([results], [tag]).length > 0));
-const repeated = scenarios.filter((tag) => specsOf([tag]).some((spec) => repeatedSpecs.includes(spec)));
-const failures = repeated.length === 0 ? [] : unprovenTags([run(repeated)], repeated);
+const failures = unprovenTags([run(scenarios)], scenarios);
 if (failures.length > 0) {
   console.error('qualification failed; no evidence was written:');
   for (const failure of failures) console.error(failure);
   process.exitCode = 1;
 } else {
-  const record = recordOf(repeatedSpecs);
+  const record = recordOf();
   await write(record);
   console.log(
     `${scenarios.length} scenarios passed with @platformatic/kafka ${record.clientVersion}. ` +

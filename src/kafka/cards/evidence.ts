@@ -28,8 +28,6 @@ export interface EvidenceRecord extends QualifiedVersions {
   readonly nodeVersion: string;
   readonly producerSettings: typeof FIXED_PRODUCER_SETTINGS;
   readonly envelopeSchemaSha256: string;
-  /** Specs that failed once and passed when rerun alone. */
-  readonly repeatedSpecs: readonly string[];
   /** Tags of the required tests. All passed; none was skipped. */
   readonly scenarios: readonly string[];
 }
