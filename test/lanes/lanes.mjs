@@ -126,6 +126,7 @@ export const LANES = {
       'src/kafka/',
       'src/local/',
       'src/producer/',
+      'test/package/',
     ],
     builds: ['package'],
     engine: 'memory',
@@ -162,6 +163,8 @@ export const LANES = {
     include: ['test/outbox/', 'test/postgres/', POSTGRES_SPECS],
     gate: specs(
       'conformance/engine.postgres',
+      'compatibility/engine.postgres',
+      'compatibility/inbox.postgres',
       'compatibility/outbox-database.postgres',
       'inbox/inbox.postgres',
       'outbox/append',
@@ -225,6 +228,7 @@ export const LANES = {
   kafka: {
     include: [KAFKA_SPECS, 'test/kafka-cluster/'],
     gate: specs(
+      'compatibility/engine.kafka',
       'kafka/engine-conformance.kafka',
       'kafka/module.kafka',
       'kafka/producer.kafka',
