@@ -1,18 +1,18 @@
 import { type DynamicModule, type FactoryProvider, Inject, Module, Optional, type Provider } from '@nestjs/common';
 import { ApplicationConfig, DiscoveryModule, HttpAdapterHost } from '@nestjs/core';
 import { RouteClaim } from '../common/http/index.js';
-import { distinctModule } from '../common/options/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 import {
   CONSUMER_OPTION_NAMES,
   CONSUMER_SETTINGS,
+  consumerSettings,
+  routeSettings,
+  settingsProvider,
   type ConsumerOptions,
   type ConsumerRouteOptions,
   type ConsumerSettings,
-  consumerSettings,
   type RouteSettings,
-  routeSettings,
 } from './consumer.options.js';
 import { deliveriesControllerOf } from './deliveries.controller.js';
 import { DeliveryBodyReader } from './delivery-body.reader.js';
@@ -41,11 +41,7 @@ export class ConsumerModule {
    * @internal
    */
   constructor(@Optional() @Inject(CONSUMER_SETTINGS) settings: ConsumerSettings | undefined) {
-    if (settings !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'ConsumerModule was imported without options; import ConsumerModule.forRoot() instead',
-    );
+    if (settings === undefined) throw importedWithoutOptions('ConsumerModule', '');
   }
 
   /** @throws {InvalidValueError} if an option is invalid */
@@ -58,12 +54,8 @@ export class ConsumerModule {
   /** Like `forRoot`, with options from a factory. Pass `path` and `guards` here, not from the factory. */
   static forRootAsync({ inject = [], useFactory, ...route }: ConsumerModuleAsyncOptions): DynamicModule {
     const origin = 'ConsumerModule.forRootAsync';
-    return consumerOf(routeSettings(route, ['inject', 'useFactory'], origin), {
-      provide: CONSUMER_SETTINGS,
-      inject,
-      useFactory: async (...dependencies) =>
-        consumerSettings(await useFactory(...dependencies), `the useFactory of ${origin}`),
-    });
+    const settings = settingsProvider({ inject, useFactory }, `the useFactory of ${origin}`);
+    return consumerOf(routeSettings(route, ['inject', 'useFactory'], origin), settings);
   }
 }
 
@@ -81,18 +73,13 @@ const endpoint: FactoryProvider<ConsumerEndpoint> = {
  */
 export function consumerWithoutRoutes(
   imports: readonly DynamicModule[],
-  { inject = [], useFactory }: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
+  factory: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
   origin: string,
 ): DynamicModule {
-  const settings: FactoryProvider<ConsumerSettings> = {
-    provide: CONSUMER_SETTINGS,
-    inject,
-    useFactory: async (...dependencies) => consumerSettings(await useFactory(...dependencies), origin),
-  };
   return distinctModule({
     module: ConsumerModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    providers: [settings, ListenerPipeline, ListenerExplorer, listenerCheck, endpoint],
+    providers: [settingsProvider(factory, origin), ListenerPipeline, ListenerExplorer, listenerCheck, endpoint],
     exports: [ConsumerEndpoint],
   });
 }

@@ -10,9 +10,9 @@ import { distinctModule } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import {
   CONSUMER_SETTINGS,
+  settingsProvider,
   type ConsumerOptions,
   type ConsumerSettings,
-  consumerSettings,
 } from './consumer.options.js';
 import { listenerCheck, ListenerExplorer } from './listener.explorer.js';
 import { ListenerPipeline } from './listener.pipeline.js';
@@ -33,14 +33,9 @@ class ExecutorModule implements OnModuleInit {
  */
 export function executorModule(
   imports: NonNullable<ModuleMetadata['imports']>,
-  { inject = [], useFactory }: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
+  factory: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
   origin: string,
 ): DynamicModule {
-  const settings: FactoryProvider<ConsumerSettings> = {
-    provide: CONSUMER_SETTINGS,
-    inject,
-    useFactory: async (...dependencies) => consumerSettings(await useFactory(...dependencies), origin),
-  };
   const executor: FactoryProvider<MessageExecutor> = {
     provide: MessageExecutor,
     inject: [CONSUMER_SETTINGS, ListenerExplorer],
@@ -49,7 +44,7 @@ export function executorModule(
   return distinctModule({
     module: ExecutorModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    providers: [settings, ListenerPipeline, ListenerExplorer, listenerCheck, executor],
+    providers: [settingsProvider(factory, origin), ListenerPipeline, ListenerExplorer, listenerCheck, executor],
     exports: [MessageExecutor],
   });
 }

@@ -3,11 +3,10 @@
  * undefined. The length limits are those of the outbox columns.
  */
 
-const EVENT_ID = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,95}$/;
+const IDENTIFIER = /^[A-Za-z0-9][A-Za-z0-9._:-]*$/;
+const IDENTIFIER_CHARACTERS = 'A-Z, a-z, 0-9, ".", "_", ":" and "-"';
 const NAME = /^[a-z][a-z0-9-]*(?:\.[a-z0-9][a-z0-9-]*)*$/;
-const AGGREGATE_TYPE = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,199}$/;
 const TRACKING_ID = /^[\x21-\x7e]{1,200}$/;
-const TENANT_ID = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,199}$/;
 const CONTROL_CHARACTER = /\p{Cc}/u;
 const LONE_SURROGATE = /\p{Cs}/u;
 
@@ -16,11 +15,7 @@ const MAX_AGGREGATE_ID_LENGTH = 512;
 export const MAX_EVENT_INDEX = 2 ** 31 - 1;
 
 export function eventIdProblem(value: unknown): string | undefined {
-  return matches(
-    EVENT_ID,
-    value,
-    'must be 1 to 96 characters from A-Z, a-z, 0-9, ".", "_", ":" and "-", starting with a letter or digit',
-  );
+  return identifierProblem(value, 96);
 }
 
 /** Contract ids and logical destinations. */
@@ -32,11 +27,7 @@ export function nameProblem(value: unknown): string | undefined {
 }
 
 export function aggregateTypeProblem(value: unknown): string | undefined {
-  return matches(
-    AGGREGATE_TYPE,
-    value,
-    'must be 1 to 200 characters from A-Z, a-z, 0-9, ".", "_", ":" and "-", starting with a letter or digit',
-  );
+  return identifierProblem(value, 200);
 }
 
 /** Requires NFC: two Unicode forms of one id would be two aggregates, with no ordering between their events. */
@@ -62,11 +53,7 @@ export function trackingIdProblem(value: unknown): string | undefined {
 }
 
 export function tenantIdProblem(value: unknown): string | undefined {
-  return matches(
-    TENANT_ID,
-    value,
-    'must be 1 to 200 characters from A-Z, a-z, 0-9, ".", "_", ":" and "-", starting with a letter or digit',
-  );
+  return identifierProblem(value, 200);
 }
 
 /** Accepts only the canonical format: UTC, milliseconds and a four-digit year. */
@@ -75,6 +62,11 @@ export function timeProblem(value: unknown): string | undefined {
   if (typeof value !== 'string' || value.length !== 24) return rule;
   const time = new Date(value);
   return !Number.isNaN(time.getTime()) && time.toISOString() === value ? undefined : rule;
+}
+
+function identifierProblem(value: unknown, max: number): string | undefined {
+  const rule = `must be 1 to ${max} characters from ${IDENTIFIER_CHARACTERS}, starting with a letter or digit`;
+  return typeof value === 'string' && value.length > max ? rule : matches(IDENTIFIER, value, rule);
 }
 
 function matches(pattern: RegExp, value: unknown, rule: string): string | undefined {

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
-import { FileError, OpenMode, writeFully, type File, type FileSystem } from '../common/file-system/index.js';
+import { ignoreMissing, OpenMode, writeFully, type File, type FileSystem } from '../common/file-system/index.js';
 import { badFileName, dataFileName, isForeignTemporaryFileName, parseDataFileName } from './file-name.js';
 
 /** The files of one queue found in its directory. */
@@ -78,13 +78,5 @@ export class DataFiles {
 
   syncDirectory(): Promise<void> {
     return this.fileSystem.syncDirectory(this.dir);
-  }
-}
-
-async function ignoreMissing(work: Promise<void>): Promise<void> {
-  try {
-    await work;
-  } catch (error) {
-    if (!(error instanceof FileError) || !error.isMissing) throw error;
   }
 }

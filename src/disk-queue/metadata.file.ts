@@ -1,5 +1,12 @@
 import { join } from 'node:path';
-import { FileError, OpenMode, readFully, writeFully, type FileSystem } from '../common/file-system/index.js';
+import {
+  ignoreMissing,
+  OpenMode,
+  readFully,
+  withFile,
+  writeFully,
+  type FileSystem,
+} from '../common/file-system/index.js';
 import { metadataFileName, temporaryMetadataFileName } from './file-name.js';
 import { formatMetadata, parseMetadata, type Metadata } from './metadata.js';
 
@@ -36,34 +43,24 @@ export class MetadataFile {
   }
 
   /** @returns undefined if the file does not exist; `parsed` is undefined if its content is invalid */
-  async read(): Promise<{ readonly parsed: Metadata | undefined } | undefined> {
-    try {
-      const file = await this.fileSystem.open(this.path, OpenMode.READING);
-      try {
-        const bytes = Buffer.alloc(MAX_BYTES);
-        const length = await readFully(file, bytes, 0);
-        this.current = length === MAX_BYTES ? undefined : parseMetadata(bytes.toString('latin1', 0, length));
-        return { parsed: this.current };
-      } finally {
-        await file.close();
-      }
-    } catch (error) {
-      if (error instanceof FileError && error.isMissing) return undefined;
-      throw error;
-    }
+  read(): Promise<{ readonly parsed: Metadata | undefined } | undefined> {
+    const reading = withFile(this.fileSystem, this.path, OpenMode.READING, async (file) => {
+      const bytes = Buffer.alloc(MAX_BYTES);
+      const length = await readFully(file, bytes, 0);
+      this.current = length === MAX_BYTES ? undefined : parseMetadata(bytes.toString('latin1', 0, length));
+      return { parsed: this.current };
+    });
+    return ignoreMissing(reading);
   }
 
   /** If this throws, the old metadata remains, or possibly the new if {@link isCertain} is false. Safe to retry. */
   async replace(metadata: Metadata): Promise<void> {
-    const file = await this.fileSystem.open(this.temporaryPath, OpenMode.EXISTING_OR_NEW);
-    try {
+    await withFile(this.fileSystem, this.temporaryPath, OpenMode.EXISTING_OR_NEW, async (file) => {
       // A crash or a failed attempt may have left a longer file.
       await file.truncate(0);
       await writeFully(file, Buffer.from(formatMetadata(metadata), 'latin1'), 0);
       await file.sync();
-    } finally {
-      await file.close();
-    }
+    });
     this.certain = false;
     await this.fileSystem.rename(this.temporaryPath, this.path);
     await this.fileSystem.syncDirectory(this.dir);

@@ -1,6 +1,15 @@
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
-import { FileError, OpenMode, readFully, writeFully, type File, type FileSystem } from '../common/file-system/index.js';
+import {
+  FileError,
+  ignoreMissing,
+  OpenMode,
+  readFully,
+  withFile,
+  writeFully,
+  type File,
+  type FileSystem,
+} from '../common/file-system/index.js';
 import { tailFileName } from './file-name.js';
 import { isSamePosition, type FilePosition } from './file-position.js';
 
@@ -47,19 +56,12 @@ export class TailFile {
   }
 
   /** @returns the entries, or undefined if there is no tail file */
-  async read(): Promise<TailEntries | undefined> {
-    try {
-      const file = await this.fileSystem.open(this.path, OpenMode.READING);
-      try {
-        const bytes = Buffer.alloc(Math.min(MAX_READ_BYTES, await file.size()));
-        return new TailEntries(bytes.subarray(0, await readFully(file, bytes, 0)));
-      } finally {
-        await file.close();
-      }
-    } catch (error) {
-      if (error instanceof FileError && error.isMissing) return undefined;
-      throw error;
-    }
+  read(): Promise<TailEntries | undefined> {
+    const reading = withFile(this.fileSystem, this.path, OpenMode.READING, async (file) => {
+      const bytes = Buffer.alloc(Math.min(MAX_READ_BYTES, await file.size()));
+      return new TailEntries(bytes.subarray(0, await readFully(file, bytes, 0)));
+    });
+    return ignoreMissing(reading);
   }
 
   hasClaimed(from: FilePosition): boolean {
@@ -113,11 +115,7 @@ export class TailFile {
 
   /** Call once the metadata covers all records. A queue that was only read has no tail file. */
   async remove(): Promise<void> {
-    try {
-      await this.fileSystem.remove(this.path);
-    } catch (error) {
-      if (!(error instanceof FileError) || !error.isMissing) throw error;
-    }
+    await ignoreMissing(this.fileSystem.remove(this.path));
   }
 }
 

@@ -11,9 +11,8 @@ import {
 } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE } from '../common/inbound/index.js';
-import { ASYNC_OPTION_NAMES, OptionRules } from '../common/options/index.js';
+import { ASYNC_OPTION_NAMES, importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { INBOX, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import { InboxHealthIndicator } from './inbox.health-indicator.js';
 import { type InboxOptions, inboxSettings } from './inbox.options.js';
 import { InboxRuntime } from './inbox.runtime.js';
@@ -40,11 +39,7 @@ export class InboxModule extends ConfigurableModuleClass implements OnApplicatio
     @Optional() @Inject(InboxRuntime) private readonly runtime: InboxRuntime | undefined,
   ) {
     super();
-    if (runtime !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'InboxModule was imported without options; import InboxModule.forRoot({ transactions }) instead',
-    );
+    if (runtime === undefined) throw importedWithoutOptions('InboxModule', '{ transactions }');
   }
 
   /** @throws {InvalidValueError} if an option is invalid */

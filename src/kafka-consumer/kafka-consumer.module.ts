@@ -9,9 +9,8 @@ import {
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE, type HoldStore } from '../common/inbound/index.js';
-import { distinctModule } from '../common/options/index.js';
+import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
 import { executorModule, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import { KafkaConsumerHealthIndicator } from './kafka-consumer.health-indicator.js';
 import { KafkaConsumerMetrics } from './kafka-consumer.metrics.js';
 import type { KafkaConsumerOptions } from './kafka-consumer.options.js';
@@ -42,11 +41,7 @@ const STARTER = Symbol('mmmq.kafka-consumer.starter');
 export class KafkaConsumerModule {
   /** @internal */
   constructor(@Optional() @Inject(OPTIONS) options: KafkaConsumerOptions | undefined) {
-    if (options !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'KafkaConsumerModule was imported without options; import KafkaConsumerModule.forRoot({ … }) instead',
-    );
+    if (options === undefined) throw importedWithoutOptions('KafkaConsumerModule', '{ … }');
   }
 
   /** @throws {InvalidValueError} if an option is invalid */

@@ -10,7 +10,7 @@ import {
   type LoggerService,
   type OnApplicationShutdown,
 } from '@nestjs/common';
-import { OptionRules } from '../common/options/index.js';
+import { importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { SafeLogger, type MetricsRegistry } from '../common/telemetry/index.js';
 import { EventEncoder } from '../contracts/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
@@ -66,11 +66,7 @@ export class KafkaModule extends ConfigurableModuleClass implements OnApplicatio
     @Optional() @Inject(KafkaPublisher) private readonly publisher: KafkaPublisher | undefined,
   ) {
     super();
-    if (options !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'KafkaModule was imported without options; import KafkaModule.forRoot({ … }) instead',
-    );
+    if (options === undefined) throw importedWithoutOptions('KafkaModule', '{ … }');
   }
 
   /** @throws {InvalidValueError} if an option is invalid */

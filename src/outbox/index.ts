@@ -70,12 +70,12 @@ export { WhenFull, type BacklogSnapshot } from './backlog/index.js';
 export type { MetricsRegistry } from '../common/telemetry/index.js';
 export {
   CommitFailedError,
-  OutboxDatabase,
+  PostgresDatabase as OutboxDatabase,
   type DatabaseOptions,
+  type MigrateOptions as SchemaMigrateOptions,
   type Queries,
   type Statement,
-} from './database/index.js';
-export type { MigrateOptions as SchemaMigrateOptions } from '../common/postgres/index.js';
+} from '../common/postgres/index.js';
 export { migrateOutbox, type MigrateOptions } from './migrate.js';
 export {
   DeliveryReader,

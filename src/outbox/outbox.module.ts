@@ -6,15 +6,15 @@ import {
   type ConfigurableModuleAsyncOptions,
   type DynamicModule,
   type FactoryProvider,
+  type InjectionToken,
   type OnApplicationBootstrap,
   type OnApplicationShutdown,
   type OnModuleDestroy,
   type Provider,
 } from '@nestjs/common';
 import { systemClock } from '../common/async/index.js';
-import { ASYNC_OPTION_NAMES, OptionRules } from '../common/options/index.js';
+import { ASYNC_OPTION_NAMES, importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import { BestEffortPublisher } from '../publication/index.js';
 import { Outbox, OutboxDisabledError } from './append/index.js';
 import { OPERATIONS_DEPENDENCIES, OperationsController } from './operator/index.js';
@@ -49,11 +49,7 @@ export class OutboxModule
     @Inject(RUNTIME) @Optional() private readonly runtime: OutboxRuntime | undefined,
   ) {
     super();
-    if (options !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'OutboxModule was imported without options; import OutboxModule.forRoot({ … }) instead',
-    );
+    if (options === undefined) throw importedWithoutOptions('OutboxModule', '{ … }');
   }
 
   /** @throws {InvalidValueError} naming the option, its value and the violated rule */
@@ -100,28 +96,18 @@ const runtime: FactoryProvider<OutboxRuntime | undefined> = {
   },
 };
 
+function fromRuntime(provide: InjectionToken, useFactory: (active?: OutboxRuntime) => unknown): Provider {
+  return { provide, inject: [{ token: RUNTIME, optional: true }], useFactory };
+}
+
 const runtimeProviders: Provider[] = [
-  {
-    provide: Outbox,
-    inject: [{ token: RUNTIME, optional: true }],
-    useFactory: (active?: OutboxRuntime) => active?.outbox ?? new Outbox(undefined),
-  },
-  {
-    provide: BestEffortPublisher,
-    inject: [{ token: RUNTIME, optional: true }],
-    useFactory: (active?: OutboxRuntime) =>
-      active?.bestEffort ?? new BestEffortPublisher(new OutboxDisabledError('best-effort publish')),
-  },
-  {
-    provide: OUTBOX_READINESS,
-    inject: [{ token: RUNTIME, optional: true }],
-    useFactory: (active?: OutboxRuntime) => active?.readiness ?? new OutboxReadiness(undefined),
-  },
-  {
-    provide: OPERATIONS_DEPENDENCIES,
-    inject: [{ token: RUNTIME, optional: true }],
-    useFactory: (active?: OutboxRuntime) => active?.operations,
-  },
+  fromRuntime(Outbox, (active) => active?.outbox ?? new Outbox(undefined)),
+  fromRuntime(
+    BestEffortPublisher,
+    (active) => active?.bestEffort ?? new BestEffortPublisher(new OutboxDisabledError('best-effort publish')),
+  ),
+  fromRuntime(OUTBOX_READINESS, (active) => active?.readiness ?? new OutboxReadiness(undefined)),
+  fromRuntime(OPERATIONS_DEPENDENCIES, (active) => active?.operations),
 ];
 
 function withOutbox({ providers = [], ...definition }: DynamicModule, isMounted: boolean): DynamicModule {

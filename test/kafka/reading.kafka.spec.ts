@@ -205,7 +205,7 @@ describe('GroupMember', () => {
     await until(() => cutOff.generation?.isHeld() === true);
   });
 
-  it('lets offsets be set and deleted from outside only while the group is empty', async () => {
+  it('lets offsets be set and the group be deleted from outside only while the group is empty', async () => {
     const coordinator = new GroupCoordinator(transport, 'outside');
     const inside = member('outside');
     await generationOf(inside, 1);
@@ -214,8 +214,6 @@ describe('GroupMember', () => {
     await inside.stop();
     await coordinator.commitWhileEmpty([{ ...target, offset: 4 }]);
     expect(await coordinator.committed([target])).toMatchObject([{ offset: 4 }]);
-    await coordinator.deleteOffsets([target]);
-    expect(await coordinator.committed()).toEqual([]);
     await coordinator.delete();
     expect(await coordinator.describe()).toMatchObject({ state: 'Dead' });
   });

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { Client } from 'pg';
 import { loadPg, pgTransaction } from '../../src/common/postgres/index.js';
 import { Outbox } from '../../src/outbox/append/index.js';
-import { OutboxDatabase } from '../../src/outbox/database/index.js';
+import { OutboxDatabase } from '../../src/outbox/index.js';
 import { migrateOutbox } from '../../src/outbox/migrate.js';
 import { DeliveryReader } from '../../src/outbox/operator/index.js';
 import { OutboxModule } from '../../src/outbox/outbox.module.js';

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import type { KafkaPublisher } from '../../src/kafka/publisher/index.js';
-import type { OutboxDatabase } from '../../src/outbox/database/index.js';
+import type { OutboxDatabase } from '../../src/outbox/index.js';
 import { Relay, type RelayOptions } from '../../src/outbox/relay/index.js';
 import type { GenerationBarrier } from '../../src/publication/index.js';
 import { after, requestLost } from '../kafka/support/model-cluster.js';

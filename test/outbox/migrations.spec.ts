@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { OutboxDatabase } from '../../src/outbox/database/index.js';
+import { OutboxDatabase } from '../../src/outbox/index.js';
 import { migrateOutbox } from '../../src/outbox/migrate.js';
 import { PostgresServer } from '../support/postgres-server.js';
 

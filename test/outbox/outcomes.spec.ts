@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { systemClock } from '../../src/common/async/index.js';
-import type { OutboxDatabase, Queries, Statement } from '../../src/outbox/database/index.js';
+import type { OutboxDatabase, Queries, Statement } from '../../src/outbox/index.js';
 import { Relay, type RelayObserver, type RelayStart } from '../../src/outbox/relay/index.js';
 import { recordingLogger } from '../support/disk-queue.js';
 import { outboxes, type OutboxFixture } from '../support/outbox-fixture.js';

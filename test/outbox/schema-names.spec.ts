@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Client } from 'pg';
 import { takeSnapshot } from '../../src/outbox/backlog/index.js';
-import { OutboxDatabase } from '../../src/outbox/database/index.js';
+import { OutboxDatabase } from '../../src/outbox/index.js';
 import { migrateOutbox } from '../../src/outbox/migrate.js';
 import { Relay } from '../../src/outbox/relay/index.js';
 import { openResource } from '../../src/outbox/resource/index.js';

@@ -1,3 +1,3 @@
-export { AuthError, type AuthStatus } from './auth.error.js';
+export { AuthError } from './auth.error.js';
 export { Authenticator, authProviders } from './authenticator.js';
 export { Principal } from './principal.js';

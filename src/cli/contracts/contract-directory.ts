@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path';
-import { OpenMode, readFully, writeFully, type FileSystem } from '../../common/file-system/index.js';
+import { OpenMode, readFully, withFile, writeFully, type FileSystem } from '../../common/file-system/index.js';
 import { asPublished, type ContractFiles } from '../../contracts/files/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 
@@ -49,13 +49,10 @@ export class ContractDirectory {
       const target = join(this.path, path);
       await this.createDirectories(dirname(target));
       const bytes = Buffer.from(text);
-      const file = await this.fileSystem.open(`${target}.new`, OpenMode.EXISTING_OR_NEW);
-      try {
+      await withFile(this.fileSystem, `${target}.new`, OpenMode.EXISTING_OR_NEW, async (file) => {
         await writeFully(file, bytes, 0);
         await file.truncate(bytes.length);
-      } finally {
-        await file.close();
-      }
+      });
       await this.fileSystem.rename(`${target}.new`, target);
     }
   }

@@ -39,3 +39,13 @@ function codeOf(cause: unknown): string {
   const { code, errno } = cause as NodeJS.ErrnoException;
   return Object.entries(constants.errno).find(([, number]) => number === -Number(errno))?.[0] ?? String(code);
 }
+
+/** Resolves to undefined if `work` fails because a file does not exist. */
+export async function ignoreMissing<T>(work: Promise<T>): Promise<T | undefined> {
+  try {
+    return await work;
+  } catch (error) {
+    if (error instanceof FileError && error.isMissing) return undefined;
+    throw error;
+  }
+}

@@ -10,7 +10,7 @@ export {
   type Room,
   type Stamp,
 } from './file-system.port.js';
-export { FileError } from './file.error.js';
+export { FileError, ignoreMissing } from './file.error.js';
 export { NodeFileSystem } from './node-file-system.js';
 export { openFileLimit } from './open-file-limit.js';
 export { MAX_IDLE_OPEN_FILES, OpenFiles } from './open-files.js';

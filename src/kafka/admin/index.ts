@@ -1,1 +1,1 @@
-export { createTopic, deleteRecords, deleteTopic, type NewTopic } from './topic-administration.js';
+export { createTopic, deleteRecords, deleteTopic } from './topic-administration.js';

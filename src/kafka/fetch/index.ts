@@ -1,3 +1,3 @@
-export type { FetchedRecord, FetchPosition, FetchResult, Isolation, UnreadableBatch } from './fetched-record.js';
-export { KafkaReader, type FetchOptions, type KafkaReaderOptions, type OffsetQuery } from './kafka-reader.js';
-export { TopicLeaders, type PartitionLeader } from './topic-leaders.js';
+export type { FetchedRecord, FetchPosition, FetchResult, UnreadableBatch } from './fetched-record.js';
+export { KafkaReader, type FetchOptions } from './kafka-reader.js';
+export { type PartitionLeader } from './topic-leaders.js';

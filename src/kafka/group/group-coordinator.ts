@@ -14,7 +14,6 @@ import {
   describeGroupRequest,
   findCoordinatorRequest,
   offsetCommitRequest,
-  offsetDeleteRequest,
   offsetFetchRequest,
   type Coded,
   type CommittedOffset,
@@ -56,11 +55,6 @@ export class GroupCoordinator {
     const { errorCode, ...description } = await this.send(describeGroupRequest(this.groupId));
     this.check('list the members', errorCode);
     return description;
-  }
-
-  async deleteOffsets(partitions: readonly TopicPartition[]): Promise<void> {
-    const { errorCode } = await this.send(offsetDeleteRequest(this.groupId, partitions));
-    if (errorCode !== KafkaCode.GROUP_ID_NOT_FOUND) this.check('delete offsets', errorCode);
   }
 
   /** Deletes the group with its offsets. Kafka returns NON_EMPTY_GROUP while it has members. */

@@ -214,17 +214,3 @@ export function deleteGroupRequest(groupId: string): KafkaRequest<Coded> {
     },
   );
 }
-
-export function offsetDeleteRequest(groupId: string, partitions: readonly TopicPartition[]): KafkaRequest<Coded> {
-  return {
-    name: 'OffsetDelete',
-    key: 47,
-    version: 0,
-    write: (body) => writePartitions(body.string(groupId), partitions),
-    // This response alone has its error code before the throttle time.
-    read: (body) => {
-      const codes = [readCode(body), ...readPartitions(body.skip(4), () => readCode(body))];
-      return { errorCode: codes.find(({ errorCode }) => errorCode !== 0)?.errorCode ?? 0 };
-    },
-  };
-}

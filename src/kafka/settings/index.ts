@@ -19,4 +19,4 @@ export {
   type ProvisioningOptions,
 } from './kafka.options.js';
 export { kafkaSettings, type AttestationSettings, type KafkaSettings } from './kafka.settings.js';
-export { FIXED_PRODUCER_SETTINGS, producerSettings, type ProducerSettings } from './producer.settings.js';
+export { FIXED_PRODUCER_SETTINGS, producerSettings } from './producer.settings.js';

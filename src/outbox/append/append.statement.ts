@@ -1,6 +1,5 @@
-import type { AppendValue } from '../../common/postgres/index.js';
+import { quotedName, type AppendValue } from '../../common/postgres/index.js';
 import type { ValidatedEvent } from '../../contracts/index.js';
-import { quotedName } from '../database/index.js';
 
 /** Values shared by every append in a process. */
 export interface AppendSettings {

@@ -1,5 +1,5 @@
 import { Loop, type Clock } from '../../common/async/index.js';
-import type { OutboxDatabase } from '../database/index.js';
+import type { PostgresDatabase } from '../../common/postgres/index.js';
 import { takeSnapshot, type BacklogSnapshot } from './backlog.snapshot.js';
 import type { WriteAdmission } from './write-admission.js';
 
@@ -14,7 +14,7 @@ export class BacklogSampler {
   private readonly loop: Loop;
 
   constructor(
-    private readonly database: Pick<OutboxDatabase, 'run'>,
+    private readonly database: Pick<PostgresDatabase, 'run'>,
     private readonly admission: WriteAdmission,
     private readonly intervalMs: number,
     private readonly clock: Clock,

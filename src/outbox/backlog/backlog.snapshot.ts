@@ -1,4 +1,4 @@
-import type { OutboxDatabase, Statement } from '../database/index.js';
+import type { PostgresDatabase, Statement } from '../../common/postgres/index.js';
 import { unresolved } from '../relay/index.js';
 
 /** The outbox backlog at one point in time. */
@@ -62,7 +62,7 @@ const snapshotStatement: Statement = {
 
 /** Scans all unresolved deliveries, which takes about 1 to 3 s per million. */
 export async function takeSnapshot(
-  database: Pick<OutboxDatabase, 'run'>,
+  database: Pick<PostgresDatabase, 'run'>,
   before: BacklogSnapshot | undefined,
   nowMs: number,
 ): Promise<BacklogSnapshot> {

@@ -1,5 +1,5 @@
+import type { Queries } from '../../common/postgres/index.js';
 import { CdcError, openGaps, openStream, row, rows, UNVERIFIED } from '../cdc/index.js';
-import type { Queries } from '../database/index.js';
 import { DispatchProfile } from '../relay/index.js';
 import { audit, exclusively, type CdcContext, type Operator } from './cdc.context.js';
 import { SENTINEL } from './cdc.setup.js';

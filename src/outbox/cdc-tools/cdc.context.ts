@@ -1,12 +1,11 @@
 import { systemClock } from '../../common/async/index.js';
-import { serverErrorOf } from '../../common/postgres/index.js';
+import { serverErrorOf, type PostgresDatabase, type Queries } from '../../common/postgres/index.js';
 import { CdcError, ConnectUnavailableError, rows, type ConnectClient } from '../cdc/index.js';
-import type { OutboxDatabase, Queries } from '../database/index.js';
 import type { TopicReader } from './topic-reader.port.js';
 
 /** What every CDC procedure works with. */
 export interface CdcContext {
-  readonly database: OutboxDatabase;
+  readonly database: PostgresDatabase;
   readonly connect: ConnectClient;
   readonly topics: TopicReader;
   /** Limit on each wait. */
@@ -72,7 +71,7 @@ function transient(error: unknown): string {
  * Runs one procedure at a time per outbox. The lock belongs to a transaction, so it works through a pooler and ends
  * with a killed process. That transaction writes nothing, so it does not delay the creation of a slot.
  */
-export function exclusively<T>(database: OutboxDatabase, work: () => Promise<T>): Promise<T> {
+export function exclusively<T>(database: PostgresDatabase, work: () => Promise<T>): Promise<T> {
   return database.transaction(async (queries) => {
     await rows(
       queries,

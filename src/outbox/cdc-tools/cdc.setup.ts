@@ -1,4 +1,5 @@
 import { unescape } from 'node:querystring';
+import type { PostgresDatabase } from '../../common/postgres/index.js';
 import { InvalidValueError } from '../../core/index.js';
 import {
   announcedContracts,
@@ -14,7 +15,6 @@ import {
   type ConnectorConfig,
   type Route,
 } from '../cdc/index.js';
-import type { OutboxDatabase } from '../database/index.js';
 
 /** The destination and contract of sentinel events. */
 export const SENTINEL = 'mmmq.cdc.sentinel';
@@ -46,7 +46,7 @@ export interface Setup {
 }
 
 /** @throws {InvalidValueError} an option is invalid, or a setting would change the records */
-export async function setupOf(database: OutboxDatabase, options: SetupOptions): Promise<Setup> {
+export async function setupOf(database: PostgresDatabase, options: SetupOptions): Promise<Setup> {
   const stream = await openStream(database);
   const next = await row<{ id: number; name: string }>(
     database,
@@ -78,7 +78,7 @@ export async function setupOf(database: OutboxDatabase, options: SetupOptions): 
   return { ...capture, streamId, routes: all, connection, config: { ...fixed, ...connection } };
 }
 
-async function wantedRoutes(database: OutboxDatabase, name: string): Promise<Route[]> {
+async function wantedRoutes(database: PostgresDatabase, name: string): Promise<Route[]> {
   const announced = await announcedContracts(database);
   return [
     ...announced
@@ -109,7 +109,7 @@ export function shadowNameOf(name: string): string {
 }
 
 /** The slots that a killed shadow run has left. */
-export async function shadowSlots(database: OutboxDatabase, name: string): Promise<string[]> {
+export async function shadowSlots(database: PostgresDatabase, name: string): Promise<string[]> {
   const slots = await rows<{ slot_name: string }>(
     database,
     'SELECT slot_name FROM pg_replication_slots WHERE starts_with(slot_name, $1) AND database = current_database()',

@@ -1,3 +1,4 @@
+import { quotedName, type PostgresDatabase } from '../../common/postgres/index.js';
 import {
   findSlot,
   PRODUCTION_ROWS,
@@ -8,7 +9,6 @@ import {
   SHADOW_ROWS,
   walLimitBytes,
 } from '../cdc/index.js';
-import { quotedName, type OutboxDatabase } from '../database/index.js';
 import { shadowNameOf, type Setup } from './cdc.setup.js';
 import { failed, passed, requiring, type Check } from './check.js';
 
@@ -23,7 +23,7 @@ interface Server {
 }
 
 /** Checks the server's settings, both roles and the publication. */
-export async function databaseChecks(database: OutboxDatabase, setup: Setup, isShadow: boolean): Promise<Check[]> {
+export async function databaseChecks(database: PostgresDatabase, setup: Setup, isShadow: boolean): Promise<Check[]> {
   const server = await row<Server>(
     database,
     `SELECT current_setting('wal_level') AS wal_level, pg_is_in_recovery() AS is_standby,
@@ -63,7 +63,7 @@ export async function databaseChecks(database: OutboxDatabase, setup: Setup, isS
   ];
 }
 
-async function connectorRoleCheck(database: OutboxDatabase, { connection }: Setup, server: Server): Promise<Check> {
+async function connectorRoleCheck(database: PostgresDatabase, { connection }: Setup, server: Server): Promise<Check> {
   const subject = 'connector role';
   const role = connection['database.user'];
   const example = `pass --connector-database postgresql://debezium:PASSWORD@HOST:5432/${server.database}`;
@@ -74,7 +74,7 @@ async function connectorRoleCheck(database: OutboxDatabase, { connection }: Setu
 }
 
 /** Amazon RDS grants replication through a role. */
-async function roleCheck(database: OutboxDatabase, subject: string, name: string): Promise<Check> {
+async function roleCheck(database: PostgresDatabase, subject: string, name: string): Promise<Check> {
   const [role] = await rows<{ is_able: boolean }>(
     database,
     `SELECT rolcanlogin AND (rolsuper OR rolreplication OR EXISTS (
@@ -91,7 +91,7 @@ async function roleCheck(database: OutboxDatabase, subject: string, name: string
 }
 
 async function publicationCheck(
-  database: OutboxDatabase,
+  database: PostgresDatabase,
   setup: Setup,
   { may_publish: mayCreate, role }: Server,
   isShadow: boolean,

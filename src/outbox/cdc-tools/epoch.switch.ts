@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
+import type { Queries } from '../../common/postgres/index.js';
 import { envelopeHashOf } from '../../contracts/index.js';
 import { activeEpoch, lsnText, rows, type Stream } from '../cdc/index.js';
-import type { Queries } from '../database/index.js';
 import { waitFor, type CdcContext, type Operator } from './cdc.context.js';
 import { SENTINEL } from './cdc.setup.js';
 

@@ -1,3 +1,4 @@
+import type { PostgresDatabase } from '../../common/postgres/index.js';
 import { takeSnapshot } from '../backlog/index.js';
 import {
   announcedContracts,
@@ -8,13 +9,12 @@ import {
   rows,
   type EmittedContract,
 } from '../cdc/index.js';
-import type { OutboxDatabase } from '../database/index.js';
 import { resolved } from '../relay/index.js';
 import { shadowSlots, type Setup } from './cdc.setup.js';
 import { failed, passed, requiring, warning, type Check } from './check.js';
 
 /** Checks that the application and the state of its outbox allow a cutover. */
-export async function outboxChecks(database: OutboxDatabase, setup: Setup): Promise<Check[]> {
+export async function outboxChecks(database: PostgresDatabase, setup: Setup): Promise<Check[]> {
   const contracts = await announcedContracts(database);
   const { stopped } = await takeSnapshot(database, undefined, 0);
   const gaps = await openGaps(database);
@@ -89,7 +89,7 @@ export function contractChecks(contracts: readonly EmittedContract[], { routes }
 }
 
 /** Recent deliveries reveal the contracts of instances that announce nothing, such as those of an older version. */
-async function orderingChecks(database: OutboxDatabase, contracts: readonly EmittedContract[]): Promise<Check[]> {
+async function orderingChecks(database: PostgresDatabase, contracts: readonly EmittedContract[]): Promise<Check[]> {
   const recent = await rows<{ id: string; destination: string; revision: string; is_ordered: boolean }>(
     database,
     `SELECT DISTINCT e.contract_id AS id, e.logical_destination_id AS destination,

@@ -1,3 +1,4 @@
+import type { Queries } from '../../common/postgres/index.js';
 import {
   CdcError,
   findSlot,
@@ -9,7 +10,6 @@ import {
   type Route,
   type RowFilter,
 } from '../cdc/index.js';
-import type { Queries } from '../database/index.js';
 import { waitFor, type CdcContext } from './cdc.context.js';
 
 /* Creates and removes what a connector needs. Each function can be repeated after an interruption. */

@@ -1,3 +1,4 @@
+import type { Queries } from '../../common/postgres/index.js';
 import { envelopeHashOf } from '../../contracts/index.js';
 import {
   currentLsn,
@@ -12,7 +13,6 @@ import {
   type Lsn,
   type Stream,
 } from '../cdc/index.js';
-import type { Queries } from '../database/index.js';
 import { untilTimeout, type CdcContext } from './cdc.context.js';
 import { eventIdOf, TopicScanner, type Position } from './topic.scanner.js';
 import type { TopicRecord } from './topic-reader.port.js';

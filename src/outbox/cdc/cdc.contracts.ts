@@ -1,6 +1,6 @@
+import type { Queries } from '../../common/postgres/index.js';
 import { OrderingRequirement, type ContractCatalogue } from '../../contracts/index.js';
 import { ErrorCode, MmmqError, shellWord } from '../../core/index.js';
-import type { Queries } from '../database/index.js';
 import { routes, type Route } from './cdc.state.js';
 import { rows } from './sql.js';
 

@@ -1,7 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import { Loop, type Clock } from '../../common/async/index.js';
+import type { PostgresDatabase } from '../../common/postgres/index.js';
 import { errorMessage } from '../../core/index.js';
-import type { OutboxDatabase } from '../database/index.js';
 import { announce, type EmittedContract } from './cdc.contracts.js';
 import { inspectCdc, type CdcStatus } from './cdc.status.js';
 import { ConnectClient } from './connect.client.js';
@@ -13,7 +13,7 @@ export interface CdcSettings {
 }
 
 export interface CdcMonitorDependencies {
-  readonly database: Pick<OutboxDatabase, 'run' | 'schema'>;
+  readonly database: Pick<PostgresDatabase, 'run' | 'schema'>;
   readonly contracts: readonly EmittedContract[];
   readonly settings: CdcSettings;
   readonly clock: Clock;

@@ -1,4 +1,4 @@
-import type { Queries } from '../database/index.js';
+import type { Queries } from '../../common/postgres/index.js';
 import type { CdcProblem } from './cdc.error.js';
 import { lsnText, optionalLsn, type Lsn } from './lsn.js';
 import { row, rows } from './sql.js';

@@ -1,4 +1,4 @@
-import type { OutboxDatabase } from '../database/index.js';
+import type { PostgresDatabase } from '../../common/postgres/index.js';
 import { GAP_REMEDY, gapSigns, readinessProblems, type ConnectorFacts, type StreamFacts } from './cdc.assessment.js';
 import { CdcError, type CdcProblem } from './cdc.error.js';
 import {
@@ -38,7 +38,7 @@ export interface CdcStatus {
   readonly lagBytes?: number | undefined;
 }
 
-type Database = Pick<OutboxDatabase, 'run' | 'schema'>;
+type Database = Pick<PostgresDatabase, 'run' | 'schema'>;
 
 /** The last step of a cutover. */
 export const CUTOVER_DONE = 'confirm';

@@ -1,4 +1,4 @@
-export { GAP_REMEDY, gapSigns, readinessProblems, rootCause, type StreamFacts } from './cdc.assessment.js';
+export { GAP_REMEDY, gapSigns, readinessProblems, rootCause } from './cdc.assessment.js';
 export {
   announce,
   announcedContracts,
@@ -8,7 +8,7 @@ export {
   orderedContractIds,
   type EmittedContract,
 } from './cdc.contracts.js';
-export { CdcError, type CdcProblem } from './cdc.error.js';
+export { CdcError } from './cdc.error.js';
 export { registerCdcMetrics } from './cdc.metrics.js';
 export { CdcMonitor, type CdcSettings } from './cdc.monitor.js';
 export {

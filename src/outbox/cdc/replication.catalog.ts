@@ -1,4 +1,4 @@
-import { quotedName, type Queries } from '../database/index.js';
+import { quotedName, type Queries } from '../../common/postgres/index.js';
 import { optionalLsn, parseLsn, type Lsn } from './lsn.js';
 import { row, rows } from './sql.js';
 

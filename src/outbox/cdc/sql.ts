@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { Queries } from '../database/index.js';
+import type { Queries } from '../../common/postgres/index.js';
 
 /** Runs a statement that is named after its text. */
 export function rows<Row extends object>(queries: Queries, text: string, ...values: unknown[]): Promise<Row[]> {

@@ -1,5 +1,5 @@
+import type { PostgresDatabase, Queries } from '../../common/postgres/index.js';
 import { InvalidValueError } from '../../core/index.js';
-import type { OutboxDatabase, Queries } from '../database/index.js';
 import { promoteHeads } from '../relay/index.js';
 import { auditValues, digestOf, recordOf, type AuditedDelivery, type AuditRow } from './disposition.audit.js';
 import {
@@ -49,7 +49,7 @@ const HOLDABLE: readonly string[] = ['READY', 'RETRY_WAIT', 'CLAIMED', 'EXHAUSTE
 export class DispositionApplier {
   /** @param maximumAutomaticAgeMs how long a new generation is retried without another disposition */
   constructor(
-    private readonly database: Pick<OutboxDatabase, 'transaction'>,
+    private readonly database: Pick<PostgresDatabase, 'transaction'>,
     private readonly maximumAutomaticAgeMs: number,
     /** Called after a disposition commits. Not called for idempotent replays. */
     private readonly onApplied: (disposition: Disposition) => void = () => undefined,

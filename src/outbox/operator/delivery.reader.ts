@@ -1,6 +1,5 @@
-import { serverErrorOf } from '../../common/postgres/index.js';
+import { serverErrorOf, type PostgresDatabase, type Statement } from '../../common/postgres/index.js';
 import type { InvalidValueError } from '../../core/index.js';
-import type { OutboxDatabase, Statement } from '../database/index.js';
 import { unresolved } from '../relay/index.js';
 import { EVENT_ID, RULES } from './request.rules.js';
 
@@ -115,7 +114,7 @@ const auditStatement: Statement = {
 
 /** Reads pending deliveries and event histories, without event content. */
 export class DeliveryReader {
-  constructor(private readonly database: Pick<OutboxDatabase, 'run'>) {}
+  constructor(private readonly database: Pick<PostgresDatabase, 'run'>) {}
 
   /**
    * Lists pending deliveries, oldest first.

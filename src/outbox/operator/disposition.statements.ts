@@ -1,4 +1,4 @@
-import type { Statement } from '../database/index.js';
+import type { Statement } from '../../common/postgres/index.js';
 
 /*
  * The statements of a disposition, in the order in which one READ COMMITTED transaction runs them. Each takes a new

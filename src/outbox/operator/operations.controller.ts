@@ -21,9 +21,9 @@ import {
   VERSION_NEUTRAL,
 } from '@nestjs/common';
 import type { Clock } from '../../common/async/index.js';
+import { isDatabaseOutage } from '../../common/postgres/index.js';
 import { InvalidValueError } from '../../core/index.js';
 import type { DispositionApplier } from './apply-disposition.js';
-import { isDatabaseOutage } from '../database/index.js';
 import type { DeliveryReader, EventHistory, WaitingPage } from './delivery.reader.js';
 import {
   DISPOSITION_PERMISSION,

@@ -1,8 +1,2 @@
 export { OutboxHealthIndicator } from './outbox.health-indicator.js';
-export {
-  OUTBOX_READINESS,
-  OutboxReadiness,
-  type Maintenance,
-  type ReadinessState,
-  type RelayState,
-} from './outbox.readiness.js';
+export { OUTBOX_READINESS, OutboxReadiness, type Maintenance, type ReadinessState } from './outbox.readiness.js';

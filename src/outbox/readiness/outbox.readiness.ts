@@ -1,7 +1,7 @@
 import { DebouncedStatus, systemClock, type Clock } from '../../common/async/index.js';
+import type { PostgresDatabase, Statement } from '../../common/postgres/index.js';
 import type { BacklogSampler, WriteAdmission } from '../backlog/index.js';
 import type { CdcMonitor } from '../cdc/index.js';
-import type { OutboxDatabase, Statement } from '../database/index.js';
 
 export const OUTBOX_READINESS = Symbol('mmmq outbox readiness');
 
@@ -16,7 +16,7 @@ export interface RelayState {
 }
 
 export interface ReadinessDependencies {
-  readonly database: Pick<OutboxDatabase, 'run'>;
+  readonly database: Pick<PostgresDatabase, 'run'>;
   readonly admission: WriteAdmission;
   readonly sampler: BacklogSampler;
   /** Returns undefined if this process has no relay. */

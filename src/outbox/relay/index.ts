@@ -8,4 +8,4 @@ export { relaySettings, type RelaySettings } from './relay.settings.js';
 export { Relay, type RelayStart } from './relay.js';
 export { resolved, unresolved } from './resolution.js';
 export type { FailureClassBackoff, RetryBackoff } from './retry-backoff.js';
-export { promoteHeads, promoteStatement } from './sql/promote.statement.js';
+export { promoteHeads } from './sql/promote.statement.js';

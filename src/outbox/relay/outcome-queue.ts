@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { backoffMs, WaitEnd } from '../../common/async/index.js';
-import type { Queries } from '../database/index.js';
+import type { Queries } from '../../common/postgres/index.js';
 import type { RelayDependencies } from './relay.dependencies.js';
 import { outcomeStatement, recordedStatement, type OutcomeRow, type RecordedRow } from './sql/outcome.statement.js';
 import { promoteHeads } from './sql/promote.statement.js';

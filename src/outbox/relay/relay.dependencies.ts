@@ -1,7 +1,7 @@
 import type { Clock, Semaphore } from '../../common/async/index.js';
+import type { PostgresDatabase } from '../../common/postgres/index.js';
 import type { SafeObserver } from '../../common/telemetry/index.js';
 import type { MessagePublisher, EventTracing } from '../../publication/index.js';
-import type { OutboxDatabase } from '../database/index.js';
 import type { PublisherGate } from './publisher-gate.js';
 import type { RelayHealthWatch } from './relay.health.js';
 import type { RelayLog } from './relay.log.js';
@@ -12,7 +12,7 @@ import type { WakeUp } from './wake-up.js';
 /** Shared by the components of a relay. */
 export interface RelayDependencies {
   readonly clock: Clock;
-  readonly database: OutboxDatabase;
+  readonly database: PostgresDatabase;
   readonly publisher: MessagePublisher;
   readonly settings: RelaySettings;
   readonly semaphore: Semaphore;

@@ -1,8 +1,8 @@
 import { Logger, type LoggerService } from '@nestjs/common';
 import { Semaphore, systemClock, type Clock } from '../../common/async/index.js';
+import type { PostgresDatabase } from '../../common/postgres/index.js';
 import { SafeLogger, SafeObserver } from '../../common/telemetry/index.js';
 import { type MessagePublisher, EventTracing } from '../../publication/index.js';
-import type { OutboxDatabase } from '../database/index.js';
 import { ClaimFloor } from './claim-floor.js';
 import { ClaimLoop } from './claim-loop.js';
 import { LateDrain } from './late-drain.js';
@@ -25,7 +25,7 @@ const OTHER_CONNECTIONS = TRANSACTIONS + 2;
 
 export interface RelayStart {
   /** The caller closes it after the relay has stopped. */
-  readonly database: OutboxDatabase;
+  readonly database: PostgresDatabase;
   /** The relay takes ownership and closes it on stop. */
   readonly publisher: MessagePublisher;
   readonly options?: RelayOptions | undefined;

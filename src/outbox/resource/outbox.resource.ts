@@ -1,7 +1,12 @@
-import { serverErrorOf, type OutboxTransaction } from '../../common/postgres/index.js';
+import {
+  quotedName,
+  serverErrorOf,
+  type OutboxTransaction,
+  type PostgresDatabase,
+  type Statement,
+} from '../../common/postgres/index.js';
 import { errorMessage, shellWord } from '../../core/index.js';
 import { OutboxDatabaseError } from '../append/index.js';
-import { quotedName, type OutboxDatabase, type Statement } from '../database/index.js';
 import { CDC_MIGRATION, MIGRATION_NAMES } from '../migrations-directory.js';
 
 /** Identifies the outbox's database and its current publication authority. */
@@ -42,7 +47,7 @@ const DIVISION_BY_ZERO = '22012';
  * Verifies the outbox database at startup.
  * @throws {OutboxDatabaseError} it is unreachable, is not migrated to this version, or has no usable epoch
  */
-export async function openResource(database: OutboxDatabase): Promise<OutboxResource> {
+export async function openResource(database: PostgresDatabase): Promise<OutboxResource> {
   const schema = JSON.stringify(database.schema);
   const applied = await appliedMigrations(database);
   const missing = MIGRATION_NAMES.filter((name) => !applied.has(name));
@@ -72,7 +77,7 @@ export async function openResource(database: OutboxDatabase): Promise<OutboxReso
   };
 }
 
-async function appliedMigrations(database: OutboxDatabase): Promise<ReadonlySet<string>> {
+async function appliedMigrations(database: PostgresDatabase): Promise<ReadonlySet<string>> {
   try {
     return new Set((await database.run<{ name: string }>(migrationsStatement)).map(({ name }) => name));
   } catch (error) {
@@ -85,7 +90,7 @@ async function appliedMigrations(database: OutboxDatabase): Promise<ReadonlySet<
   }
 }
 
-async function physicalId(database: OutboxDatabase): Promise<string | undefined> {
+async function physicalId(database: PostgresDatabase): Promise<string | undefined> {
   try {
     return (await database.run<{ id: string }>(physicalIdStatement))[0]?.id;
   } catch (error) {

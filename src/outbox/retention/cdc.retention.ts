@@ -1,4 +1,4 @@
-import type { OutboxDatabase, Statement } from '../database/index.js';
+import type { PostgresDatabase, Statement } from '../../common/postgres/index.js';
 import type { RetentionRun, RetentionSettings } from './retention.js';
 import { BATCH, enableDeletesStatement } from './retention.statements.js';
 
@@ -46,7 +46,7 @@ const deleteProvenStatement: Statement = {
  */
 export class CdcRetention {
   constructor(
-    private readonly database: Pick<OutboxDatabase, 'transaction'>,
+    private readonly database: Pick<PostgresDatabase, 'transaction'>,
     private readonly settings: Omit<RetentionSettings, 'intervalMs'>,
   ) {}
 

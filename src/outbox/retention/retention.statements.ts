@@ -1,4 +1,4 @@
-import type { Statement } from '../database/index.js';
+import type { Statement } from '../../common/postgres/index.js';
 import { resolved } from '../relay/index.js';
 
 /** Tells the triggers to allow deletes, for this transaction only. */

@@ -1,5 +1,4 @@
-import { serverErrorOf } from '../../common/postgres/index.js';
-import type { OutboxDatabase, Queries } from '../database/index.js';
+import { serverErrorOf, type PostgresDatabase, type Queries } from '../../common/postgres/index.js';
 import {
   BATCH,
   enableDeletesStatement,
@@ -55,7 +54,7 @@ const FOREIGN_KEY_VIOLATION = '23503';
  */
 export class Retention {
   constructor(
-    private readonly database: Pick<OutboxDatabase, 'transaction'>,
+    private readonly database: Pick<PostgresDatabase, 'transaction'>,
     private readonly settings: Pick<
       RetentionSettings,
       'auditMs' | 'replayHorizonMs' | 'heldEventIds' | 'heldContractIds'

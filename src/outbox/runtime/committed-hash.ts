@@ -1,5 +1,5 @@
+import type { PostgresDatabase, Statement } from '../../common/postgres/index.js';
 import type { CommittedHash } from '../append/index.js';
-import type { OutboxDatabase, Statement } from '../database/index.js';
 
 const committedHashStatement: Statement = {
   name: 'outbox_runtime_committed_hash',
@@ -7,6 +7,6 @@ const committedHashStatement: Statement = {
 };
 
 /** Looks up an event on the outbox's own pool. */
-export function committedHashOf(database: Pick<OutboxDatabase, 'run'>): CommittedHash {
+export function committedHashOf(database: Pick<PostgresDatabase, 'run'>): CommittedHash {
   return async (eventId) => (await database.run<{ hash: string }>(committedHashStatement, [eventId]))[0]?.hash;
 }

@@ -1,5 +1,6 @@
 import { Logger, type LoggerService } from '@nestjs/common';
 import type { Clock, Loop } from '../../common/async/index.js';
+import { PostgresDatabase, whenAvailable } from '../../common/postgres/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import type { ContractCatalogue, EventEncoder } from '../../contracts/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
@@ -7,7 +8,6 @@ import { type MessagePublisher, BestEffortPublisher, EventTracing } from '../../
 import { Outbox, OutboxDisabledError } from '../append/index.js';
 import { BacklogSampler, WriteAdmission } from '../backlog/index.js';
 import { CdcMonitor, checkCdcContracts, emittedContracts, registerCdcMetrics } from '../cdc/index.js';
-import { OutboxDatabase, whenAvailable } from '../database/index.js';
 import { describeOutbox } from '../descriptor/index.js';
 import { OutboxMetrics } from '../metrics/index.js';
 import { DeliveryReader, DispositionApplier, RequestRate, type OperationsDependencies } from '../operator/index.js';
@@ -43,7 +43,7 @@ export class OutboxRuntime {
   private constructor(
     private readonly options: OutboxModuleOptions,
     private readonly settings: OutboxSettings,
-    private readonly database: OutboxDatabase,
+    private readonly database: PostgresDatabase,
     private readonly publisher: MessagePublisher | undefined,
     private readonly metrics: OutboxMetrics | undefined,
     private readonly sampler: BacklogSampler,
@@ -111,7 +111,7 @@ export class OutboxRuntime {
     deps: RuntimeDependencies,
   ): Promise<OutboxRuntime> {
     const logger = new SafeLogger(new Logger('Outbox'));
-    const database = OutboxDatabase.open(settings.database, (error) =>
+    const database = PostgresDatabase.open(settings.database, (error) =>
       logger.warn(`an outbox database connection failed: ${error.message}`),
     );
     let publisher: MessagePublisher | undefined;

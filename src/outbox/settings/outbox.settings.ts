@@ -1,7 +1,7 @@
 import { isObject, OptionRules } from '../../common/options/index.js';
+import { checkedSchemaName, STARTUP_WAIT, type DatabaseOptions } from '../../common/postgres/index.js';
 import { WhenFull } from '../backlog/index.js';
 import { ConnectClient, type CdcSettings } from '../cdc/index.js';
-import { checkedSchemaName, STARTUP_WAIT, type DatabaseOptions } from '../database/index.js';
 import type { OperatorAuthorizer } from '../operator/index.js';
 import { Relay, relaySettings, type RelaySettings } from '../relay/index.js';
 import type { RetentionSettings } from '../retention/index.js';

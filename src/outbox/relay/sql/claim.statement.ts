@@ -1,4 +1,4 @@
-import type { Statement } from '../../database/index.js';
+import type { Statement } from '../../../common/postgres/index.js';
 import { unresolved } from '../resolution.js';
 
 /** Extra rows in the scan window beyond the in-flight limit, because rows that the head guard skips count too. */

@@ -1,4 +1,4 @@
-import type { Statement } from '../../database/index.js';
+import type { Statement } from '../../../common/postgres/index.js';
 
 /** An element of the statement's JSON array. Strings must fit their columns. */
 export interface OutcomeRow {

@@ -1,4 +1,4 @@
-import type { Statement } from '../../database/index.js';
+import type { Statement } from '../../../common/postgres/index.js';
 
 export interface PollRow {
   readonly has_wakes: boolean;

@@ -1,4 +1,4 @@
-import type { Queries, Statement } from '../../database/index.js';
+import type { Queries, Statement } from '../../../common/postgres/index.js';
 import { unresolved } from '../resolution.js';
 
 /**

@@ -1,4 +1,4 @@
-import type { Statement } from '../../database/index.js';
+import type { Statement } from '../../../common/postgres/index.js';
 
 /**
  * Renews a live claim between the claim transaction and the publish. Returns no row if the claim was lost or has

@@ -1,4 +1,4 @@
-import type { Statement } from '../../database/index.js';
+import type { Statement } from '../../../common/postgres/index.js';
 import { unresolved } from '../resolution.js';
 
 /** Maximum number of wakes per triage run. */
