@@ -12,7 +12,7 @@ import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/co
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
 import { distinctModule } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { settingsError } from '../core/index.js';
 import { DelayModule } from './delay/index.js';
 import { DispatcherCoreModule, DispatcherRegistry } from './dispatcher/index.js';
 import { ManagementModule } from './management/index.js';
@@ -65,10 +65,7 @@ export class BrokerModule implements OnModuleInit {
    */
   constructor(@Optional() @Inject(BROKER_SETTINGS) settings: BrokerSettings | undefined) {
     if (settings !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'BrokerModule was imported without settings: import BrokerModule.forRoot() instead',
-    );
+    throw settingsError('BrokerModule was imported without settings: import BrokerModule.forRoot() instead');
   }
 
   onModuleInit(): Promise<void> {

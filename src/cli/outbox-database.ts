@@ -11,12 +11,12 @@ export interface DatabaseTarget {
 }
 
 /** Adds a subcommand with the options of {@link DatabaseTarget}. */
-export function databaseCommand(parent: Command, name: string, description: string): Command {
+export function databaseCommand(parent: Command, name: string, description: string, tables = 'outbox'): Command {
   return parent
     .command(name)
     .description(description)
     .option('--database <url>', 'PostgreSQL connection URL (default: DATABASE_URL)')
-    .option('--schema <name>', 'schema that holds the outbox tables', 'mmmq_outbox');
+    .option('--schema <name>', `schema that holds the ${tables} tables`, `mmmq_${tables}`);
 }
 
 export async function withDatabase(

@@ -4,7 +4,7 @@ import {
   INTERCEPTORS_METADATA,
   PIPES_METADATA,
 } from '@nestjs/common/constants.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { settingsError } from '../core/index.js';
 import type { ListenerMethod } from './listener.js';
 
 const KEYS = [GUARDS_METADATA, INTERCEPTORS_METADATA, PIPES_METADATA, EXCEPTION_FILTERS_METADATA];
@@ -26,15 +26,13 @@ export function hasFilters({ prototype, handler }: ListenerMethod): boolean {
 export function assertEnhancersApply(listener: ListenerMethod): void {
   const { name, functions, handler, wrapper } = listener;
   if (enhancersOn(handler).length === 0 && functions.some((decorated) => enhancersOn(decorated).length > 0))
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `${name} is a @MessageListener, but a decorator or an override hides its guards, pipes, interceptors or ` +
         'filters; put them above that decorator, or repeat them on the override',
     );
   for (const enhancer of enhancersOf(listener))
     if (typeof enhancer === 'function' && wrapper.host?.injectables.has(enhancer) !== true)
-      throw new MmmqError(
-        ErrorCode.INVALID_SETTINGS,
+      throw settingsError(
         `${name} is a @MessageListener that uses ${enhancer.name}, but Nest does not create enhancers for a custom ` +
           `provider; list the listener's class itself in providers, or use an instance of ${enhancer.name}`,
       );

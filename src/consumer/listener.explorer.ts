@@ -2,7 +2,7 @@ import { type FactoryProvider, Inject, Injectable, type OnModuleInit, Optional }
 import { DiscoveryService } from '@nestjs/core';
 import { STARTUP_CHECK } from '../common/options/index.js';
 import { type AnyContract, ContractCatalogue, EventReader } from '../contracts/index.js';
-import { ErrorCode, MmmqError, TopicPattern } from '../core/index.js';
+import { MmmqError, settingsError, TopicPattern } from '../core/index.js';
 import { dtoLibraries } from './dto-libraries.js';
 import { INBOX, type InboxPort } from './inbox.port.js';
 import type { Listener, ListenerSource, Wrapper } from './listener.js';
@@ -106,5 +106,5 @@ export const listenerCheck: FactoryProvider<() => Promise<void>> = {
 };
 
 function invalid(name: string, problem: string): MmmqError {
-  return new MmmqError(ErrorCode.INVALID_SETTINGS, `${name} is a @MessageListener, but ${problem}`);
+  return settingsError(`${name} is a @MessageListener, but ${problem}`);
 }

@@ -1,5 +1,5 @@
 import type { EventReader, ReadEvent } from '../contracts/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { settingsError } from '../core/index.js';
 import type { InboundMessage } from './inbound-message.js';
 import type { Listener } from './listener.js';
 import { ListenerTable } from './listener.table.js';
@@ -67,8 +67,7 @@ function matches({ patterns }: Listener, topic: string): boolean {
 function assertDistinct(one: Listener, other: Listener): void {
   if (one.contract?.contractId !== other.contract?.contractId || one.options.name !== other.options.name) return;
   if (!haveCommonTopic(one, other)) return;
-  throw new MmmqError(
-    ErrorCode.INVALID_SETTINGS,
+  throw settingsError(
     `${one.name} and ${other.name} both listen to the contract ${one.contract?.contractId}, but an event is passed ` +
       'to only one listener; give them different names or topics',
   );
@@ -81,8 +80,7 @@ function assertSeparateEffects(one: Listener, other: Listener): void {
   // One method with several decorators serves one effect from several dispatchers or subscriptions.
   if (one.call === other.call || one.options.name === other.options.name) return;
   if (effectOf(one) !== effectOf(other) || !haveCommonTopic(one, other)) return;
-  throw new MmmqError(
-    ErrorCode.INVALID_SETTINGS,
+  throw settingsError(
     `${one.name} and ${other.name} both use the inbox name ${one.inbox?.consumer} for the same messages, so only ` +
       'the first to receive one would be called; give each its own inbox name',
   );

@@ -1,4 +1,4 @@
-import { ErrorCode, MmmqError, type TopicPattern } from '../core/index.js';
+import { settingsError, type TopicPattern } from '../core/index.js';
 import type { Listener } from './listener.js';
 import { commonTopic, isSpecialCase } from './pattern-comparison.js';
 
@@ -44,8 +44,7 @@ function compare(one: Entry, other: Entry): void {
   if (isOneSpecial !== isOtherSpecial || one.listener === other.listener) return;
   const why = isOneSpecial ? 'the patterns are equivalent' : 'neither pattern is more specific';
   const isTwice = one.listener.name === other.listener.name ? '; is its class a provider of two modules?' : '';
-  throw new MmmqError(
-    ErrorCode.INVALID_SETTINGS,
+  throw settingsError(
     `${one.listener.name} ("${a}") and ${other.listener.name} ("${b}") both listen to ${topic}, ` +
       `but only the listener with the most specific pattern is called and ${why}; change one of them${isTwice}`,
   );

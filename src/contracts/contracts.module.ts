@@ -10,7 +10,7 @@ import {
 } from '@nestjs/common';
 import { DiscoveryModule, DiscoveryService } from '@nestjs/core';
 import { distinctModule, ASYNC_OPTION_NAMES, OptionRules } from '../common/options/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { ErrorCode, MmmqError, settingsError } from '../core/index.js';
 import { ContractCatalogue, type CatalogueOptions } from './contract.catalogue.js';
 import { ContractContribution, type FeatureContracts } from './contract.contribution.js';
 import type { AnyContract } from './contract.js';
@@ -41,8 +41,7 @@ export class ContractsModule extends ConfigurableModuleClass implements OnModule
   ) {
     super();
     if (catalogue !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       'ContractsModule has no options: import ContractsModule.forRoot({ bindings: […] }) in the root module, once',
     );
   }

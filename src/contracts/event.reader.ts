@@ -4,10 +4,10 @@ import type { CompiledContract } from './contract.compiler.js';
 import type { AnyContract, Contract } from './contract.js';
 import { DocumentError, DocumentLimit } from './document/document.limits.js';
 import { readDocument } from './document/document.reader.js';
-import { ENVELOPE_VERSION } from './envelope/envelope.js';
+import { ENVELOPE_VERSION, type EnvelopeHead } from './envelope/envelope.js';
 import { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy } from './identity.js';
 import { eventIdProblem, nameProblem, timeProblem } from './identity.rules.js';
-import type { AggregateReference } from './validated-event.js';
+import type { AggregateReference, EventMetadata } from './validated-event.js';
 
 /**
  * Why an envelope is rejected. All reasons are permanent: a retry fails until the application or the sender changes.
@@ -43,19 +43,7 @@ export interface AccompanyingIdentity {
 }
 
 /** A parsed event that is valid against its contract. */
-export interface ReadEvent {
-  readonly eventId: string;
-  readonly envelopeVersion: number;
-  readonly contractId: string;
-  readonly payloadVersion: number;
-  readonly logicalDestinationId: string;
-  readonly aggregate: AggregateReference;
-  /** `system` if tenancy is disabled. Never null. */
-  readonly tenantScope: string;
-  readonly partitionKey: string;
-  readonly occurredAt: string;
-  readonly correlationId: string;
-  readonly causationId?: string | undefined;
+export interface ReadEvent extends EventMetadata {
   readonly payload: unknown;
   /** The same event id with a different hash is not a duplicate and must not be acknowledged as one. */
   readonly envelopeSha256: string;
@@ -85,9 +73,7 @@ export interface RefusedEnvelope {
 
 export type ReadOutcome = { readonly kind: 'EVENT'; readonly event: ReadEvent } | RefusedEnvelope;
 
-interface Envelope {
-  readonly eventId: string;
-  readonly contractId: string;
+interface Envelope extends EnvelopeHead {
   readonly payloadVersion: number;
   readonly logicalDestination: string;
   readonly aggregate: AggregateReference;
@@ -238,23 +224,13 @@ function identityRefusal(
 }
 
 function eventOf(envelope: Envelope, bytes: Buffer): ReadEvent {
-  const {
-    eventId,
-    contractId,
-    payloadVersion,
-    logicalDestination,
-    aggregate,
-    occurredAt,
-    correlationId,
-    causationId,
-    payload,
-  } = envelope;
+  const { eventId, contractId, payloadVersion, aggregate, occurredAt, correlationId, causationId, payload } = envelope;
   return {
     eventId,
     envelopeVersion: ENVELOPE_VERSION,
     contractId,
     payloadVersion,
-    logicalDestinationId: logicalDestination,
+    logicalDestinationId: envelope.logicalDestination,
     aggregate,
     tenantScope: envelope.tenantId ?? SYSTEM_TENANT_SCOPE,
     partitionKey: partitionKeyOf(scopeOf(envelope)),

@@ -37,7 +37,15 @@ export {
 export { errorMessage, errorStack } from './error-text.js';
 export { ENTRY_HEADER_BYTES, MESSAGE_MAX_BYTES, GROUP_COMMIT_MAX_BYTES } from './format-limits.js';
 export { Host, WebProtocol } from './host.js';
-export { conflictError, ErrorCode, InvalidValueError, isConflict, isTrimmed, MmmqError } from './mmmq.error.js';
+export {
+  conflictError,
+  ErrorCode,
+  InvalidValueError,
+  isConflict,
+  isTrimmed,
+  MmmqError,
+  settingsError,
+} from './mmmq.error.js';
 export { OperationError } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
 export { epochMsOf } from './rfc-3339.js';

@@ -116,6 +116,11 @@ function textOf(value: unknown): string {
   }
 }
 
+/** The error of settings or modules with which the application cannot start. */
+export function settingsError(message: string, options?: ErrorOptions): MmmqError {
+  return new MmmqError(ErrorCode.INVALID_SETTINGS, message, options);
+}
+
 /** Whether a read failed because its offset has been deleted. */
 export function isTrimmed(error: unknown): boolean {
   return error instanceof MmmqError && error.code === ErrorCode.TRIMMED;

@@ -1,4 +1,4 @@
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { settingsError } from '../core/index.js';
 import { DiskQueue } from './disk-queue.js';
 import type { DiskQueueOptions } from './disk-queue.options.js';
 
@@ -22,8 +22,7 @@ export class DiskQueueGroup {
     const queue = this.queues.find((each) => each.name === name);
     if (queue !== undefined) return queue;
     const names = this.queues.map((each) => each.name).join(', ') || 'none';
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `DiskQueueModule.forRootAsync: names lists ${name}, but the factory returned the queues ${names}: ` +
         'return that queue too, or remove it from names',
     );

@@ -9,7 +9,7 @@ import {
   type Provider,
 } from '@nestjs/common';
 import { distinctModule, OptionRules } from '../common/options/index.js';
-import { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
+import { InvalidValueError, settingsError } from '../core/index.js';
 import { getDiskQueueToken } from './disk-queue.decorators.js';
 import { DiskQueueGroup } from './disk-queue.group.js';
 import { diskQueueSettings, type DiskQueueOptions } from './disk-queue.options.js';
@@ -36,10 +36,7 @@ export class DiskQueueModule implements OnApplicationShutdown {
    */
   constructor(@Optional() @Inject(DiskQueueGroup) private readonly group: DiskQueueGroup | undefined) {
     if (group !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'DiskQueueModule was imported without queues: import DiskQueueModule.forRoot([…]) instead',
-    );
+    throw settingsError('DiskQueueModule was imported without queues: import DiskQueueModule.forRoot([…]) instead');
   }
 
   /**

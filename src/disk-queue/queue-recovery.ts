@@ -8,10 +8,7 @@ import { walkRecords, type MessageLimits } from './record.codec.js';
 import type { TailFile } from './tail.file.js';
 
 /** The recovered state from which a queue resumes. */
-export interface QueueStart {
-  readonly depth: number;
-  readonly read: FilePosition;
-  readonly write: FilePosition;
+export interface QueueStart extends Metadata {
   /** Whether the write file exists. */
   readonly writeFileExists: boolean;
   /** The files after the read file, ascending, including the write file. */

@@ -1,6 +1,6 @@
 import { serverErrorOf } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { ErrorCode, MmmqError, settingsError } from '../core/index.js';
 import { guarded } from './guarded-transaction.js';
 import { databaseProblem, type InboxDatabase, type Sql } from './inbox.database.js';
 import type { InboxMetrics } from './inbox.metrics.js';
@@ -55,8 +55,7 @@ export class PostgresInbox implements InboxPort {
   register({ consumer }: InboxConsumer, contract?: Parameters<InboxPort['register']>[1]): void {
     const { dedupeHorizonMs } = this.settings;
     if (contract !== undefined && contract.sameEventRequeueHorizonMs > dedupeHorizonMs)
-      throw new MmmqError(
-        ErrorCode.INVALID_SETTINGS,
+      throw settingsError(
         `an event of ${contract.contractId} may be published again for ${contract.sameEventRequeueHorizonMs} ms, ` +
           `but the inbox forgets it after ${dedupeHorizonMs} ms; raise the option dedupeHorizonMs of InboxModule`,
       );

@@ -1,6 +1,7 @@
 import { KafkaReader } from '../kafka/fetch/index.js';
 import { KafkaCode, PlatformaticKafkaProtocol, type KafkaTransport } from '../kafka/protocol/index.js';
 import type { SecurityMaterial } from '../kafka/security/index.js';
+import { protocolOptionsOf } from '../kafka/settings/index.js';
 import { ProblemCode, ProblemError } from './consumer-status.js';
 import { FailureWriter } from './failure.writer.js';
 import type { KafkaConsumerSettings } from './kafka-consumer.settings.js';
@@ -27,19 +28,12 @@ export class ClusterSession {
   /** @throws {Error} if no broker accepts the secrets, the cluster is another one, or the signal aborts */
   static async open(
     settings: KafkaConsumerSettings,
-    { tls, sasl }: SecurityMaterial,
+    material: SecurityMaterial,
     signal: AbortSignal,
   ): Promise<ClusterSession> {
     const { connection, requestTimeoutMs, subscriptions } = settings;
-    const { bootstrapServers, clientId, connectTimeoutMs, clusterId: expected } = connection;
-    const transport = await PlatformaticKafkaProtocol.open({
-      bootstrapServers,
-      clientId,
-      connectTimeoutMs,
-      requestTimeoutMs,
-      tls,
-      sasl,
-    });
+    const expected = connection.clusterId;
+    const transport = await PlatformaticKafkaProtocol.open(protocolOptionsOf(connection, material, requestTimeoutMs));
     const close = (): void => void transport.close();
     signal.addEventListener('abort', close);
     try {

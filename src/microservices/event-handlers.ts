@@ -4,7 +4,7 @@ import { isObservable, lastValueFrom } from 'rxjs';
 import { isObject } from '../common/options/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { type Listener, type MessageContext, Reject, RetryLater } from '../consumer/index.js';
-import { ErrorCode, errorMessage, MmmqError, TopicPattern } from '../core/index.js';
+import { errorMessage, MmmqError, settingsError, TopicPattern } from '../core/index.js';
 
 const OTHER_TRANSPORT = 'if it belongs to another transport, pass that transport as the second argument';
 
@@ -100,5 +100,5 @@ function topicPatternOf(name: string, pattern: string): TopicPattern {
 }
 
 function invalid(problem: string): MmmqError {
-  return new MmmqError(ErrorCode.INVALID_SETTINGS, `MmmqServer cannot start: ${problem}`);
+  return settingsError(`MmmqServer cannot start: ${problem}`);
 }

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server as HttpServer } from 'node:http';
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices';
 import { ConsumerEndpoint } from '../consumer/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../core/index.js';
+import { errorMessage, settingsError } from '../core/index.js';
 import { DeliveryRoutes } from './delivery.routes.js';
 import { EventHandlers } from './event-handlers.js';
 import { type MmmqServerOptions, type ServerSettings, serverSettings } from './server.options.js';
@@ -41,7 +41,7 @@ export class MmmqServer extends Server implements CustomTransportStrategy {
   /** @param callback gets an error if the port is taken, or if a handler is ambiguous or can never be called */
   async listen(callback: (error?: unknown) => void): Promise<void> {
     try {
-      if (this.running !== undefined) throw new MmmqError(ErrorCode.INVALID_SETTINGS, 'MmmqServer is already started');
+      if (this.running !== undefined) throw settingsError('MmmqServer is already started');
       await (this.running = this.start());
     } catch (error) {
       callback(error);

@@ -17,7 +17,7 @@ import {
   PUBLIC_CONTROLLERS,
 } from '../broker/operations/operations-core.module.js';
 import { respond } from '../common/http/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../core/index.js';
+import { errorMessage, settingsError } from '../core/index.js';
 
 @Module({})
 class AdminPortModule {}
@@ -64,8 +64,7 @@ export async function adminApplication(
 export async function listenForOperators(app: INestApplication, port: number, host: string): Promise<void> {
   await app.init();
   await app.listen(port, host).catch((error: unknown) => {
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `cannot open the admin port (${errorMessage(error)}): set --admin-port, mmmq.admin.port or mmmq.admin.host`,
     );
   });

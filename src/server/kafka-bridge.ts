@@ -1,6 +1,6 @@
 import type { BrokerMetrics } from '../broker/operations/metrics/index.js';
 import type { Settings } from '../broker/settings/index.js';
-import { ErrorCode, InvalidValueError, MmmqError, type ConsumerClient } from '../core/index.js';
+import { InvalidValueError, settingsError, type ConsumerClient } from '../core/index.js';
 import type { KafkaOptions, KafkaPublisher } from '../kafka/index.js';
 
 /** Publishes the messages of dispatchers with a Kafka target. */
@@ -24,7 +24,7 @@ export class KafkaBridge {
       return new KafkaBridge(publisher, new KafkaConsumerClient(publisher));
     } catch (error) {
       if (!(error instanceof InvalidValueError)) throw error;
-      throw new MmmqError(ErrorCode.INVALID_SETTINGS, `mmmq.kafka: ${error.message}`, { cause: error });
+      throw settingsError(`mmmq.kafka: ${error.message}`, { cause: error });
     }
   }
 }

@@ -4,7 +4,7 @@ import { Logger } from '@nestjs/common';
 import { readText, type TlsSettings } from '../broker/settings/index.js';
 import { repeatEvery, systemClock, WaitEnd, type Clock } from '../common/async/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../core/index.js';
+import { errorMessage, MmmqError, settingsError } from '../core/index.js';
 
 export const CHECK_INTERVAL_MS = 5000;
 /** A connection that has not finished its handshake delays a stop, so this is no longer than the drain. */
@@ -112,5 +112,5 @@ function orUnusable<T>(parse: () => T, setting: string, path: string, reason: st
 }
 
 function unusable(setting: string, path: string, reason: string): MmmqError {
-  return new MmmqError(ErrorCode.INVALID_SETTINGS, `cannot use ${path} as server.tls.${setting}: it ${reason}`);
+  return settingsError(`cannot use ${path} as server.tls.${setting}: it ${reason}`);
 }

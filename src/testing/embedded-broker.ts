@@ -6,7 +6,7 @@ import { SchedulesService } from '../broker/schedules/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { type Clock, systemClock, WaitEnd } from '../common/async/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
-import { ENGINE, ErrorCode, MmmqError } from '../core/index.js';
+import { ENGINE, ErrorCode, MmmqError, settingsError } from '../core/index.js';
 import { MemoryEngine } from '../engines/memory/index.js';
 import type { TestingClock } from './testing.clock.js';
 import { advanceInSteps, TimedMessages } from './timed-messages.js';
@@ -59,8 +59,7 @@ export async function advanceClock(
 ): Promise<void> {
   const clock = TESTING_CLOCKS.get(app.get(TopicQueueService, { strict: false }).clock);
   if (clock === undefined)
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       'the application has no test clock; use withMemoryStorage(builder, { clock: new TestingClock() })',
     );
   await advanceInSteps(clock, ms, async () => {

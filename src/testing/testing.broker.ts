@@ -13,7 +13,7 @@ import {
 } from '../broker/settings/index.js';
 import { type Backoff, systemClock } from '../common/async/index.js';
 import { ConsumerEndpoint } from '../consumer/index.js';
-import { DEAD_LETTER_PREFIX, ErrorCode, Host, MmmqError, TopicPattern } from '../core/index.js';
+import { DEAD_LETTER_PREFIX, ErrorCode, Host, MmmqError, settingsError, TopicPattern } from '../core/index.js';
 import { InProcessTransport } from '../in-process/index.js';
 import { messageOf } from '../message/index.js';
 import { type DelayOptions, Producer, type ProducerTransport } from '../producer/index.js';
@@ -187,8 +187,7 @@ export class TestingBroker {
     const endpoint = endpointOf(module);
     if (endpoint !== undefined) this.attach(endpoint, dispatchers ?? EVERYTHING);
     else if (dispatchers?.[0] !== undefined)
-      throw new MmmqError(
-        ErrorCode.INVALID_SETTINGS,
+      throw settingsError(
         `dispatcher ${dispatchers[0].name} cannot deliver: the application has no ConsumerModule; import it, ` +
           'or compile with []',
       );
@@ -245,8 +244,7 @@ export class TestingBroker {
     await this.settle();
     const [notInitialised] = this.notStarted;
     if (notInitialised !== undefined) {
-      throw new MmmqError(
-        ErrorCode.INVALID_SETTINGS,
+      throw settingsError(
         `the application of dispatcher ${notInitialised.dispatcher.name} is not listening; ` +
           'call app.init() or module.init() first',
       );
@@ -299,8 +297,7 @@ export class TestingBroker {
   private attach(endpoint: ConsumerEndpoint, dispatchers: readonly TestingDispatcher[]): void {
     for (const { name, patterns, ...options } of dispatchers) {
       if (this.attached.some(({ dispatcher }) => dispatcher.name.toLowerCase() === name.toLowerCase())) {
-        throw new MmmqError(
-          ErrorCode.INVALID_SETTINGS,
+        throw settingsError(
           `this TestingBroker already has a dispatcher named ${name}; give each application's dispatchers unique ` +
             `names, as in compile(builder, [{ name: 'mailer', patterns: ['order.**'] }])`,
         );

@@ -1,6 +1,6 @@
 import type { JWTPayload, JWTVerifyOptions } from 'jose';
 import type { Clock } from '../../common/async/index.js';
-import { ErrorCode, errorMessage, MmmqError, scopeProblem } from '../../core/index.js';
+import { errorMessage, scopeProblem, settingsError } from '../../core/index.js';
 import type { JwtSettings } from '../settings/index.js';
 import { AuthError } from './auth.error.js';
 import { BoundedMap } from './bounded-map.js';
@@ -57,7 +57,7 @@ export class JwtVerifier {
     if (settings.jwksFile === undefined) return verifier;
     await verifier.keySet.load().catch((error: unknown) => {
       const message = `cannot use ${settings.jwksFile} as mmmq.auth.jwt.jwks-file: ${errorMessage(error)}`;
-      throw new MmmqError(ErrorCode.INVALID_SETTINGS, message);
+      throw settingsError(message);
     });
     return verifier;
   }

@@ -1,6 +1,6 @@
 import type { OnApplicationBootstrap } from '@nestjs/common';
 import { OnEvent } from '@nestjs/event-emitter';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { settingsError } from '../../core/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/index.js';
 import type { Dispatcher } from './dispatcher.js';
 
@@ -22,8 +22,7 @@ export class DispatcherGroup implements OnApplicationBootstrap {
     const dispatcher = this.dispatchers.find((member) => member.name === name);
     if (dispatcher !== undefined) return dispatcher;
     const given = this.dispatchers.map((member) => `"${member.name}"`).join(', ') || 'none';
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `DispatcherModule.forRootAsync: names lists "${name}", but useFactory returned no dispatcher with that name ` +
         `(returned: ${given})`,
     );

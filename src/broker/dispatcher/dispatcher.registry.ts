@@ -3,11 +3,10 @@ import { DiscoveryService } from '@nestjs/core';
 import {
   DEAD_LETTER_PREFIX,
   deadLetterTopic,
-  ErrorCode,
   errorMessage,
   ExactUrl,
   isDeadLetterTopic,
-  MmmqError,
+  settingsError,
 } from '../../core/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { DispatcherSupervisor } from './control/index.js';
@@ -137,8 +136,7 @@ function assertUniqueNames(dispatchers: readonly Dispatcher[]): void {
   for (const { name } of dispatchers) {
     const other = names.get(name.toLowerCase());
     if (other !== undefined) {
-      throw new MmmqError(
-        ErrorCode.INVALID_SETTINGS,
+      throw settingsError(
         `dispatchers "${other}" and "${name}" have the same name (ignoring case) and would share checkpoints: ` +
           'rename one of them',
       );
@@ -154,8 +152,7 @@ function assertNoDeadLetterCaseClash(name: string, deadLetterTopics: readonly st
   if (deadLetterTopics.includes(own)) return;
   const other = deadLetterTopics.find((topic) => topic.toLowerCase() === own.toLowerCase());
   if (other === undefined) return;
-  throw new MmmqError(
-    ErrorCode.INVALID_SETTINGS,
+  throw settingsError(
     `dispatcher "${name}" differs only in case from "${other.slice(DEAD_LETTER_PREFIX.length)}", ` +
       `whose dead letters are in the topic ${other}: ` +
       'use that name, or one that differs in more than case',

@@ -2,16 +2,15 @@ import type { OnApplicationBootstrap } from '@nestjs/common';
 import { OnEvent } from '@nestjs/event-emitter';
 import type { Backoff, WaitSignal } from '../../common/async/index.js';
 import {
-  ErrorCode,
   ExactUrl,
   Host,
   KafkaTarget,
   LOCAL_TARGET,
-  MmmqError,
+  settingsError,
   TopicPattern,
-  type DeliveryTarget,
   type ConsumerClient,
   type ConsumerReply,
+  type DeliveryTarget,
 } from '../../core/index.js';
 import {
   accessOf,
@@ -152,8 +151,7 @@ export class Dispatcher implements OnApplicationBootstrap {
       throw this.invalid(settings.proxy === true ? 'proxy' : 'caSecret', rule);
     }
     if (client?.reaches?.(this.host) ?? (this.host instanceof Host || this.host instanceof ExactUrl)) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `dispatcher "${name}" delivers to ${this.host}, which its client does not reach: a kafka:<destination> ` +
         'target needs a KafkaConsumerClient (mmmq/kafka) with that destination, and an HTTP host needs an HTTP client',
     );
@@ -193,8 +191,7 @@ export class Dispatcher implements OnApplicationBootstrap {
    */
   attach(runtime: DispatcherRuntime, secrets: Secrets = Secrets.NONE): DispatcherRun {
     if (this.currentRun !== undefined) {
-      throw new MmmqError(
-        ErrorCode.INVALID_SETTINGS,
+      throw settingsError(
         `dispatcher "${this.name}" is already run by a broker: import BrokerModule once, ` +
           'and give each application its own Dispatcher',
       );
@@ -216,8 +213,7 @@ export class Dispatcher implements OnApplicationBootstrap {
   /** Fails startup if there is no broker, because the dispatcher would silently deliver nothing. */
   onApplicationBootstrap(): void {
     if (this.currentRun !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `dispatcher "${this.name}" has no broker to take messages from: ` +
         'import BrokerModule.forRoot() in this application',
     );

@@ -1,7 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import { systemClock } from '../../common/async/index.js';
 import { retryAfterMs } from '../../common/http-client/index.js';
-import { jsonElements } from '../../common/json/index.js';
+import { jsonElements, parseJson } from '../../common/json/index.js';
+import { isObject } from '../../common/options/index.js';
 import { Acknowledgement, type ConsumerReply } from '../../core/index.js';
 
 /** The result of an attempt for one message. */
@@ -122,14 +123,8 @@ export function verdictIn(object: Buffer, what: string): Verdict {
 function parsedObject(body: Buffer): Readonly<Record<string, unknown>> | undefined {
   // toString() would silently replace invalid bytes.
   if (!isUtf8(body)) return undefined;
-  try {
-    const value: unknown = JSON.parse(body.toString());
-    return typeof value === 'object' && value !== null && !Array.isArray(value)
-      ? (value as Record<string, unknown>)
-      : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = parseJson(body.toString());
+  return isObject(value) ? value : undefined;
 }
 
 const VERDICT_FIELDS: ReadonlySet<string> = new Set(['acknowledgement', 'retry']);

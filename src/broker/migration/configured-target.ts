@@ -1,5 +1,5 @@
 import { Logger } from '@nestjs/common';
-import { ErrorCode, type MigrationTarget, MmmqError } from '../../core/index.js';
+import { settingsError, type MigrationTarget } from '../../core/index.js';
 import { loadSharedEngine } from '../storage/index.js';
 import { loadSettings } from '../settings/standalone/index.js';
 
@@ -15,8 +15,7 @@ export async function configuredTarget(
   Logger.overrideLogger({ log: () => undefined, warn, error: warn });
   const shared = await loadSharedEngine(loadSettings({ cwd, env }).broker);
   if (shared !== undefined) return () => shared.migrationTarget();
-  throw new MmmqError(
-    ErrorCode.INVALID_SETTINGS,
+  throw settingsError(
     'the settings name no engine to migrate to: set mmmq.broker.engine to postgres or kafka, for example with ' +
       'MMMQ_BROKER_ENGINE=postgres and MMMQ_BROKER_POSTGRES_URL',
   );

@@ -15,7 +15,7 @@ import {
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
 import { OptionRules } from '../../common/options/index.js';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { settingsError } from '../../core/index.js';
 import { publishPathOf } from '../publish/index.js';
 import {
   OPERATIONS_SETTINGS,
@@ -56,8 +56,7 @@ export class OperationsModule implements OnModuleInit {
     @Optional() @Inject(MetricsExporter) private readonly exporter: MetricsExporter,
   ) {
     if (claim !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       'OperationsModule was imported without options: import OperationsModule.forRoot({ auth }) instead',
     );
   }
@@ -105,8 +104,7 @@ function settingsOf(
     throw new OptionRules(origin).invalid('admin.port', settings.admin.port, rule);
   }
   if (guards.length > 0 || settings.auth.tokens.length > 0 || settings.auth.jwt !== undefined) return settings;
-  throw new MmmqError(
-    ErrorCode.INVALID_SETTINGS,
+  throw settingsError(
     `${origin}: anyone who reaches the application could read and delete messages; ` +
       'set auth (create a token with "npx mmmq token create") or guards',
   );

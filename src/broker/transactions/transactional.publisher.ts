@@ -3,13 +3,12 @@ import { types } from 'node:util';
 import { Inject, Injectable, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import {
   ENGINE,
-  type Engine,
-  ErrorCode,
   InvalidValueError,
-  type Membership,
-  MmmqError,
-  type StagedMessage,
+  settingsError,
   stagingOf,
+  type Engine,
+  type Membership,
+  type StagedMessage,
   type StagingTransaction,
 } from '../../core/index.js';
 import { type Message, type MessageDraft, messageOf, PublishRefusedError, readPublish } from '../../message/index.js';
@@ -60,7 +59,7 @@ export class TransactionalPublisher implements OnApplicationBootstrap, OnModuleD
     const staging = stagingOf(this.engine);
     if (staging === undefined) {
       const rule = 'set mmmq.broker.engine (embedded: engine) to postgres, or use mmmq/outbox';
-      throw new MmmqError(ErrorCode.INVALID_SETTINGS, `this engine cannot publish in a transaction; ${rule}`);
+      throw settingsError(`this engine cannot publish in a transaction; ${rule}`);
     }
     if (typeof transaction?.query !== 'function')
       throw new InvalidValueError('transaction', undefined, 'it must come from an adapter such as pgTransaction');

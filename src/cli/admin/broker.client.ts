@@ -1,5 +1,6 @@
 import type { Agent } from 'undici';
 import { API_HEADER, MAX_PAGE_LIMIT, type Page } from '../../admin-api/index.js';
+import { parseJson } from '../../common/json/index.js';
 import type { Address } from './address.js';
 import { CommandError } from './command.error.js';
 import { connectionError, type Response, responseError } from './response.errors.js';
@@ -85,7 +86,7 @@ export class BrokerClient {
         bodyTimeout: READ_TIMEOUT_MS,
         signal,
       });
-      return { status: response.statusCode, headers: response.headers, body: parsed(await response.body.text()) };
+      return { status: response.statusCode, headers: response.headers, body: parseJson(await response.body.text()) };
     } catch (error) {
       throw connectionError(error, this.address);
     }
@@ -108,12 +109,4 @@ export function route(parts: TemplateStringsArray, ...values: readonly (string |
     return encodeURIComponent(value);
   });
   return String.raw(parts, ...segments);
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }

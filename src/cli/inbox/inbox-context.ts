@@ -5,14 +5,10 @@ import type { InboxDatabase } from '../../inbox/index.js';
 import { CommandError, type Shell } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
 import { formatJson } from '../format-lines.js';
+import { databaseCommand, type DatabaseTarget } from '../outbox-database.js';
 import type { Terminal } from '../terminal.js';
 
 export type InboxExports = typeof import('../../inbox/index.js');
-
-export interface DatabaseTarget {
-  readonly database?: string | undefined;
-  readonly schema: string;
-}
 
 /** What the `inbox` commands share. */
 export class InboxCommandContext {
@@ -24,11 +20,7 @@ export class InboxCommandContext {
   ) {}
 
   command(name: string, description: string): Command {
-    return this.parent
-      .command(name)
-      .description(description)
-      .option('--database <url>', 'PostgreSQL connection URL (default: DATABASE_URL)')
-      .option('--schema <name>', 'schema that holds the inbox tables', 'mmmq_inbox');
+    return databaseCommand(this.parent, name, description, 'inbox');
   }
 
   /** Loads the inbox only now, because the other commands do not need it. Reports a database error in one line. */

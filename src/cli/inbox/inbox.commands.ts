@@ -2,8 +2,9 @@ import { Argument, type Command } from 'commander';
 import { HoldState } from '../../common/inbound/index.js';
 import { count, positive, type Shell } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
+import type { DatabaseTarget } from '../outbox-database.js';
 import type { Terminal } from '../terminal.js';
-import { type DatabaseTarget, InboxCommandContext } from './inbox-context.js';
+import { InboxCommandContext } from './inbox-context.js';
 import { addReplayCommands } from './replay.commands.js';
 
 const DECISIONS = {

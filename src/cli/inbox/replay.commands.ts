@@ -3,7 +3,8 @@ import { FailureCode } from '../../common/inbound/index.js';
 import type { ReplayRequest, ReplaySelection } from '../../inbox/index.js';
 import { CommandError, count, duration, listOf, offset, positive, repeated, time } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
-import type { DatabaseTarget, InboxCommandContext } from './inbox-context.js';
+import type { DatabaseTarget } from '../outbox-database.js';
+import type { InboxCommandContext } from './inbox-context.js';
 import { ReplayFollower } from './replay.follower.js';
 
 const DEFAULT_RATE = 50;

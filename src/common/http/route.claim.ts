@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { HttpServer, OnModuleInit } from '@nestjs/common';
 import type { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { settingsError } from '../../core/index.js';
 import type { BodyReader, BodyRule } from './body.reader.js';
 import { claimFastifyRoutes, type FastifyInstance } from './fastify-route.claim.js';
 import { BATCH_PATH, RoutePaths } from './route-paths.js';
@@ -52,8 +52,7 @@ export class RouteClaim implements OnModuleInit {
     }
     if (this.isOn('express') || this.isOn('fastify')) return;
     const { module, many } = this.bodies.labels;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `${module} supports ${many} only on Express and Fastify, but this application runs on ` +
         `${this.host.httpAdapter.getType()}: create it with @nestjs/platform-express or @nestjs/platform-fastify`,
     );
@@ -93,15 +92,13 @@ function registerPaths(host: HttpAdapterHost, path: string, module: string): voi
     const owner = owners.get(each.toLowerCase());
     // Without HTTP nothing is served, so several brokers are allowed.
     if (owner === module && !isWithoutHttp(host)) {
-      throw new MmmqError(
-        ErrorCode.INVALID_SETTINGS,
+      throw settingsError(
         `${module} is imported twice, but POST /${each} can be served only once per application: ` +
           'import it in the root module only',
       );
     }
     if (owner !== undefined && owner !== module) {
-      throw new MmmqError(
-        ErrorCode.INVALID_SETTINGS,
+      throw settingsError(
         `${[owner, module].sort().join(' and ')} both serve POST /${each} in this application: give the consumer ` +
           `its own path, as in ConsumerModule.forRoot({ path: '/consumer/messages' }), ` +
           'and give its dispatchers the matching host, as in http://localhost:3000/consumer',

@@ -13,3 +13,12 @@ export function isSameToken(bytes: Buffer, { start, end }: Span, others: Buffer,
     if (bytes[at] !== others[otherAt]) return false;
   return true;
 }
+
+/** @returns undefined if the text is not JSON */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,4 +1,4 @@
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { MmmqError, settingsError } from '../../core/index.js';
 
 /** The options that `ConfigurableModuleBuilder` reads in `forRootAsync`. It would silently ignore any other. */
 export const ASYNC_OPTION_NAMES: readonly string[] = [
@@ -15,6 +15,5 @@ export const ASYNC_OPTION_NAMES: readonly string[] = [
  * @param example the arguments of `forRoot` to show
  */
 export function importedWithoutOptions(module: string, example: string): MmmqError {
-  const message = `${module} was imported without options; import ${module}.forRoot(${example}) instead`;
-  return new MmmqError(ErrorCode.INVALID_SETTINGS, message);
+  return settingsError(`${module} was imported without options; import ${module}.forRoot(${example}) instead`);
 }

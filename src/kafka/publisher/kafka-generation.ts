@@ -10,7 +10,7 @@ import {
 } from '../producer/index.js';
 import type { EncodedRecord, KafkaProtocol, KafkaProtocolOptions } from '../protocol/index.js';
 import type { SecurityMaterial } from '../security/index.js';
-import type { KafkaSettings } from '../settings/index.js';
+import { protocolOptionsOf, type KafkaSettings } from '../settings/index.js';
 import { attestDestinations, KafkaTopologyError } from '../topology/index.js';
 
 /** Opens a cluster client, like `PlatformaticKafkaProtocol.open`. */
@@ -52,16 +52,10 @@ export class KafkaGeneration {
     material: SecurityMaterial,
     { settings, openProtocol, observer, clock }: GenerationDependencies,
   ): Promise<KafkaGeneration> {
-    const { bootstrapServers, clientId, connectTimeoutMs, producer } = settings;
-    const { tls, sasl } = material;
+    const { producer } = settings;
     const requestTimeoutMs = Math.min(REQUEST_TIMEOUT_MS, producer.requestTimeoutMs);
     const protocol = await openProtocol({
-      bootstrapServers,
-      clientId,
-      connectTimeoutMs,
-      requestTimeoutMs,
-      tls,
-      sasl,
+      ...protocolOptionsOf(settings, material, requestTimeoutMs),
       compression: producer.compression,
     });
     return new KafkaGeneration(

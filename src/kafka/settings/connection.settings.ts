@@ -1,4 +1,10 @@
-import { checkSecurityProfile, SecurityProfile, type SecurityCredentials } from '../security/index.js';
+import type { KafkaProtocolOptions } from '../protocol/index.js';
+import {
+  checkSecurityProfile,
+  SecurityProfile,
+  type SecurityCredentials,
+  type SecurityMaterial,
+} from '../security/index.js';
 import { credentialsOf } from './credentials.settings.js';
 import { rules, type KafkaOptions } from './kafka.options.js';
 
@@ -81,6 +87,15 @@ export function connectionSettings(
     ...secretTimesOf(options),
     acceptedClientVersion,
   };
+}
+
+/** The options of a connection that uses these secrets. */
+export function protocolOptionsOf(
+  { bootstrapServers, clientId, connectTimeoutMs }: ConnectionSettings,
+  { tls, sasl }: SecurityMaterial,
+  requestTimeoutMs: number,
+): KafkaProtocolOptions {
+  return { bootstrapServers, clientId, connectTimeoutMs, requestTimeoutMs, tls, sasl };
 }
 
 export function identifierOf(option: string, value: string): string {

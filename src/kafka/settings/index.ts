@@ -1,6 +1,7 @@
 export {
   CONNECTION_OPTION_NAMES,
   connectionSettings,
+  protocolOptionsOf,
   type ConnectionSettings,
   type KafkaConnectionOptions,
 } from './connection.settings.js';

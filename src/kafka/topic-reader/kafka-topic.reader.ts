@@ -1,6 +1,6 @@
 import { retrying } from '../../common/async/index.js';
 import { OptionRules } from '../../common/options/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError, settingsError } from '../../core/index.js';
 import { KafkaReader, type FetchResult } from '../fetch/index.js';
 import {
   brokerError,
@@ -10,7 +10,12 @@ import {
   type KafkaTransport,
 } from '../protocol/index.js';
 import { resolveSecurity } from '../security/index.js';
-import { CONNECTION_OPTION_NAMES, connectionSettings, type KafkaConnectionOptions } from '../settings/index.js';
+import {
+  CONNECTION_OPTION_NAMES,
+  connectionSettings,
+  protocolOptionsOf,
+  type KafkaConnectionOptions,
+} from '../settings/index.js';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 /** About six seconds in all, which covers a leader election. */
@@ -31,21 +36,13 @@ export class KafkaTopicReader {
   static async open(options: KafkaConnectionOptions, signal: AbortSignal): Promise<KafkaTopicReader> {
     new OptionRules('Kafka').object('', options, CONNECTION_OPTION_NAMES);
     const settings = connectionSettings(options);
-    const { bootstrapServers, clientId, connectTimeoutMs, clusterId: expected } = settings;
-    const { tls, sasl } = await resolveSecurity(settings);
-    const connection = {
-      bootstrapServers,
-      clientId,
-      connectTimeoutMs,
-      requestTimeoutMs: REQUEST_TIMEOUT_MS,
-      tls,
-      sasl,
-    };
+    const expected = settings.clusterId;
+    const connection = protocolOptionsOf(settings, await resolveSecurity(settings), REQUEST_TIMEOUT_MS);
     const topics = new KafkaTopicReader(await PlatformaticKafkaProtocol.open(connection), signal);
     try {
       const found = await topics.clusterId();
       if (expected === undefined || found === expected) return topics;
-      throw new MmmqError(ErrorCode.INVALID_SETTINGS, `the brokers belong to cluster ${found}, not ${expected}`);
+      throw settingsError(`the brokers belong to cluster ${found}, not ${expected}`);
     } catch (error) {
       await topics.close();
       throw error;

@@ -1,6 +1,6 @@
 import type { Queries } from '../../common/postgres/index.js';
 import { OrderingRequirement, type ContractCatalogue } from '../../contracts/index.js';
-import { ErrorCode, MmmqError, shellWord } from '../../core/index.js';
+import { settingsError, shellWord } from '../../core/index.js';
 import { routes, type Route } from './cdc.state.js';
 import { rows } from './sql.js';
 
@@ -59,8 +59,7 @@ export function orderedContractIds(contracts: readonly EmittedContract[]): strin
 export async function checkCdcContracts(queries: Queries, contracts: readonly EmittedContract[]): Promise<void> {
   const ordered = orderedContractIds(contracts);
   if (ordered.length > 0)
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `the outbox publishes by CDC, which keeps commit order but not the aggregate order of ${ordered.join(', ')}; ` +
         'set ordering to NONE, or return to polling with "mmmq outbox cdc rollback"',
     );
@@ -68,8 +67,7 @@ export async function checkCdcContracts(queries: Queries, contracts: readonly Em
   const unrouted = contracts.find((contract) => !known.some((route) => isSameRoute(route, contract)));
   if (unrouted === undefined) return;
   const { contractId, destination, revision, topic } = unrouted;
-  throw new MmmqError(
-    ErrorCode.INVALID_SETTINGS,
+  throw settingsError(
     `the outbox publishes by CDC, and the connector has no route for ${contractId} to topic ${topic}; ` +
       `run "mmmq outbox cdc route ${[destination, revision, topic].map(shellWord).join(' ')}"`,
   );

@@ -1,4 +1,5 @@
 import { unescape } from 'node:querystring';
+import { parseJson } from '../../common/json/index.js';
 import { errorMessage, InvalidValueError } from '../../core/index.js';
 import { CdcError } from './cdc.error.js';
 import { latestLsn, type Lsn } from './lsn.js';
@@ -90,7 +91,7 @@ export class ConnectClient {
   async find<Body>(method: string, path: string, body?: unknown): Promise<Body | undefined> {
     const { status, text } = await this.send(method, path, body);
     if (status === 404) return undefined;
-    const parsed = text === '' ? {} : jsonOf(text);
+    const parsed = text === '' ? {} : parseJson(text);
     if (status < 300 && parsed !== undefined) return parsed as Body;
     const { message = 'the body is not a Connect response' } = (parsed ?? {}) as { message?: string };
     const failure =
@@ -114,13 +115,5 @@ export class ConnectClient {
       const reason = errorMessage((error as Error).cause ?? error);
       throw new ConnectUnavailableError(`Kafka Connect at ${this.url} does not respond: ${reason}`, { cause: error });
     }
-  }
-}
-
-function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
   }
 }

@@ -29,11 +29,7 @@ interface CurrentRow extends AuditedDelivery {
   readonly requeue_until: string;
 }
 
-interface PositionRow {
-  readonly delivery_generation: number;
-  readonly state: string;
-  readonly row_version: number;
-}
+type PositionRow = Pick<AuditedDelivery, 'delivery_generation' | 'state' | 'row_version'>;
 
 /** Target states of the dispositions that keep the current generation. */
 const TARGET_STATE = { HOLD: 'HOLD', SKIP_WITH_GAP: 'SKIPPED', COMPENSATE: 'COMPENSATED' } as const;

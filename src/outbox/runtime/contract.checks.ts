@@ -1,5 +1,5 @@
 import type { ContractCatalogue } from '../../contracts/index.js';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { MmmqError, settingsError } from '../../core/index.js';
 import type { MessagePublisher } from '../../publication/index.js';
 import { checkRelayBudget } from '../relay/index.js';
 import type { OutboxSettings } from '../settings/index.js';
@@ -42,5 +42,5 @@ export function checkDisabled(catalogue: ContractCatalogue): void {
 }
 
 function invalid(message: string): MmmqError {
-  return new MmmqError(ErrorCode.INVALID_SETTINGS, message);
+  return settingsError(message);
 }

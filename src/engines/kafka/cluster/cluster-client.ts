@@ -10,6 +10,7 @@ import {
   type ProducerSession,
 } from '../../../kafka/protocol/index.js';
 import { resolveSecurity, SecretRefresh, type SecurityMaterial } from '../../../kafka/security/index.js';
+import { protocolOptionsOf } from '../../../kafka/settings/index.js';
 import { failureText } from './failure-text.js';
 import type { KafkaEngineSettings } from './kafka-engine.settings.js';
 import { KafkaNames } from './kafka-names.js';
@@ -166,9 +167,9 @@ export class ClusterClient {
     return this.protocol;
   }
 
-  private async connect({ tls, sasl }: SecurityMaterial): Promise<KafkaTransport> {
-    const { bootstrapServers, clientId, connectTimeoutMs, clusterId: expected } = this.settings.connection;
-    const options = { bootstrapServers, clientId, connectTimeoutMs, requestTimeoutMs: REQUEST_TIMEOUT_MS, tls, sasl };
+  private async connect(material: SecurityMaterial): Promise<KafkaTransport> {
+    const expected = this.settings.connection.clusterId;
+    const options = protocolOptionsOf(this.settings.connection, material, REQUEST_TIMEOUT_MS);
     const protocol = await PlatformaticKafkaProtocol.open(options);
     try {
       const { clusterId } = await protocol.metadata([]);

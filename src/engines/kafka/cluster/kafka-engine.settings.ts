@@ -1,5 +1,5 @@
 import { OptionRules } from '../../../common/options/index.js';
-import { ErrorCode, InvalidValueError, MESSAGE_MAX_BYTES, MmmqError, topicProblem } from '../../../core/index.js';
+import { InvalidValueError, MESSAGE_MAX_BYTES, settingsError, topicProblem } from '../../../core/index.js';
 import {
   CONNECTION_OPTION_NAMES,
   connectionSettings,
@@ -55,7 +55,7 @@ export function kafkaEngineSettings(options: unknown, env: NodeJS.ProcessEnv = p
     return settingsOf(options, env);
   } catch (error) {
     if (!(error instanceof InvalidValueError)) throw error;
-    throw new MmmqError(ErrorCode.INVALID_SETTINGS, `mmmq.kafka (embedded: kafka): ${error.message}`, { cause: error });
+    throw settingsError(`mmmq.kafka (embedded: kafka): ${error.message}`, { cause: error });
   }
 }
 

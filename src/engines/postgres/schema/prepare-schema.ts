@@ -1,5 +1,5 @@
 import { serverErrorOf } from '../../../common/postgres/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError, settingsError } from '../../../core/index.js';
 import type { Database, EngineLogger } from '../database.js';
 import type { Row } from '../pipeline.js';
 import { settingName } from '../postgres.options.js';
@@ -70,7 +70,7 @@ export async function prepareSchema(database: Database, logger: EngineLogger): P
 }
 
 export function unusable(database: Database, problem: string): MmmqError {
-  return new MmmqError(ErrorCode.INVALID_SETTINGS, `${database.name} ${problem}`);
+  return settingsError(`${database.name} ${problem}`);
 }
 
 function connectionRemedy(reason: string): string {

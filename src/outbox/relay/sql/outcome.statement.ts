@@ -20,11 +20,7 @@ export interface OutcomeRow {
   readonly record_reference: string | null;
 }
 
-export interface RecordedRow {
-  readonly event_id: string;
-  readonly delivery_generation: number;
-  readonly publication_attempt_id: string;
-}
+export type RecordedRow = Pick<OutcomeRow, 'event_id' | 'delivery_generation' | 'publication_attempt_id'>;
 
 /**
  * The first statement of the outcome transaction. Stores and journals a batch of outcomes. A row missing from the
