@@ -10,7 +10,7 @@ import {
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
-import { distinctModule } from '../common/options/index.js';
+import { distinctModule, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import { settingsError } from '../core/index.js';
 import { DelayModule } from './delay/index.js';
@@ -84,16 +84,11 @@ export class BrokerModule implements OnModuleInit {
 
   /** Like {@link forRoot}, with options from a factory. Pass `path` here, not from the factory. */
   static forRootAsync({ path, imports = [], inject = [], useFactory }: BrokerModuleAsyncOptions): DynamicModule {
-    return brokerOf(
-      publishPathOf(path, 'BrokerModule.forRootAsync'),
-      {
-        provide: BROKER_SETTINGS,
-        inject,
-        useFactory: async (...dependencies) =>
-          brokerSettings(await useFactory(...dependencies), 'BrokerModule.forRootAsync'),
-      },
-      imports,
+    const origin = 'BrokerModule.forRootAsync';
+    const settings = providerFromFactory(BROKER_SETTINGS, { inject, useFactory }, (given) =>
+      brokerSettings(given, origin),
     );
+    return brokerOf(publishPathOf(path, origin), settings, imports);
   }
 }
 

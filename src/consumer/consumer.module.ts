@@ -1,14 +1,13 @@
 import { type DynamicModule, type FactoryProvider, Inject, Module, Optional, type Provider } from '@nestjs/common';
 import { ApplicationConfig, DiscoveryModule, HttpAdapterHost } from '@nestjs/core';
 import { RouteClaim } from '../common/http/index.js';
-import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
+import { distinctModule, importedWithoutOptions, providerFromFactory } from '../common/options/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 import {
   CONSUMER_OPTION_NAMES,
   CONSUMER_SETTINGS,
   consumerSettings,
   routeSettings,
-  settingsProvider,
   type ConsumerOptions,
   type ConsumerRouteOptions,
   type ConsumerSettings,
@@ -54,7 +53,9 @@ export class ConsumerModule {
   /** Like `forRoot`, with options from a factory. Pass `path` and `guards` here, not from the factory. */
   static forRootAsync({ inject = [], useFactory, ...route }: ConsumerModuleAsyncOptions): DynamicModule {
     const origin = 'ConsumerModule.forRootAsync';
-    const settings = settingsProvider({ inject, useFactory }, `the useFactory of ${origin}`);
+    const settings = providerFromFactory(CONSUMER_SETTINGS, { inject, useFactory }, (options) =>
+      consumerSettings(options, `the useFactory of ${origin}`),
+    );
     return consumerOf(routeSettings(route, ['inject', 'useFactory'], origin), settings);
   }
 }
@@ -76,10 +77,11 @@ export function consumerWithoutRoutes(
   factory: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
   origin: string,
 ): DynamicModule {
+  const settings = providerFromFactory(CONSUMER_SETTINGS, factory, (options) => consumerSettings(options, origin));
   return distinctModule({
     module: ConsumerModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    providers: [settingsProvider(factory, origin), ListenerPipeline, ListenerExplorer, listenerCheck, endpoint],
+    providers: [settings, ListenerPipeline, ListenerExplorer, listenerCheck, endpoint],
     exports: [ConsumerEndpoint],
   });
 }

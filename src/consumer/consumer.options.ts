@@ -1,4 +1,4 @@
-import type { CanActivate, FactoryProvider, ModuleMetadata, Type } from '@nestjs/common';
+import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
 import { OptionRules, type IntegerRule } from '../common/options/index.js';
 import type { Deduplication } from './deduplication.port.js';
 import { signingKeysOf } from './signature.verifier.js';
@@ -141,15 +141,3 @@ export function routeSettings(
 
 /** The option names that {@link consumerSettings} accepts. */
 export const CONSUMER_OPTION_NAMES: readonly string[] = OPTIONS;
-
-/** Provides the validated options that a factory returns. */
-export function settingsProvider(
-  { inject = [], useFactory }: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
-  origin: string,
-): FactoryProvider<ConsumerSettings> {
-  return {
-    provide: CONSUMER_SETTINGS,
-    inject,
-    useFactory: async (...dependencies) => consumerSettings(await useFactory(...dependencies), origin),
-  };
-}

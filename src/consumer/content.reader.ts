@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Type } from '@nestjs/common';
 import type { ValidationError } from 'class-validator';
+import { parseJson } from '../common/json/index.js';
 import { dtoLibraries } from './dto-libraries.js';
 import type { MessageListenerOptions } from './message-listener.decorator.js';
 import { Reject } from './reject.error.js';
@@ -19,12 +20,9 @@ export async function readContent(
 }
 
 function parsed(bytes: Buffer): unknown {
-  try {
-    if (isUtf8(bytes)) return JSON.parse(bytes.toString());
-  } catch {
-    // The parser's message quotes the content, which must not reach logs.
-  }
-  throw new Reject('content: must be UTF-8 JSON');
+  const content = isUtf8(bytes) ? parseJson(bytes.toString()) : undefined;
+  if (content === undefined) throw new Reject('content: must be UTF-8 JSON');
+  return content;
 }
 
 async function instanceOf(dto: Type<object>, content: unknown, whitelist: boolean): Promise<object> {

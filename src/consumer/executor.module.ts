@@ -6,11 +6,11 @@ import {
   type OnModuleInit,
 } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
-import { distinctModule } from '../common/options/index.js';
+import { distinctModule, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import {
   CONSUMER_SETTINGS,
-  settingsProvider,
+  consumerSettings,
   type ConsumerOptions,
   type ConsumerSettings,
 } from './consumer.options.js';
@@ -36,6 +36,7 @@ export function executorModule(
   factory: Pick<FactoryProvider<ConsumerOptions>, 'inject' | 'useFactory'>,
   origin: string,
 ): DynamicModule {
+  const settings = providerFromFactory(CONSUMER_SETTINGS, factory, (options) => consumerSettings(options, origin));
   const executor: FactoryProvider<MessageExecutor> = {
     provide: MessageExecutor,
     inject: [CONSUMER_SETTINGS, ListenerExplorer],
@@ -44,7 +45,7 @@ export function executorModule(
   return distinctModule({
     module: ExecutorModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    providers: [settingsProvider(factory, origin), ListenerPipeline, ListenerExplorer, listenerCheck, executor],
+    providers: [settings, ListenerPipeline, ListenerExplorer, listenerCheck, executor],
     exports: [MessageExecutor],
   });
 }

@@ -1,6 +1,6 @@
 import { integerProblem, isObject, objectProblem, unknownKeyProblem } from '../common/options/index.js';
+import { sha256 } from '../core/index.js';
 import { PartitionKeyPolicy, Sensitivity, type AnyContract } from './contract.js';
-import { sha256 } from './digest.js';
 import { DocumentLimit } from './document/document.limits.js';
 import { nameProblem } from './identity.rules.js';
 import type { ContractProblem } from './invalid-contract.error.js';

@@ -2,11 +2,6 @@ import { createHash } from 'node:crypto';
 
 const SEPARATOR = Buffer.of(0);
 
-/** Lower-case hexadecimal SHA-256. A string is hashed as UTF-8. */
-export function sha256(text: string | Buffer): string {
-  return createHash('sha256').update(text).digest('hex');
-}
-
 /**
  * Lower-case hexadecimal SHA-256 of the domain, a zero byte, and each part prefixed with its byte length (unsigned
  * 32-bit big-endian). Different domains or part lists never produce the same hash input. These digests are stored and

@@ -8,7 +8,7 @@ import {
   type OnApplicationShutdown,
   type Provider,
 } from '@nestjs/common';
-import { distinctModule, OptionRules } from '../common/options/index.js';
+import { distinctModule, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { InvalidValueError, settingsError } from '../core/index.js';
 import { getDiskQueueToken } from './disk-queue.decorators.js';
 import { DiskQueueGroup } from './disk-queue.group.js';
@@ -55,16 +55,8 @@ export class DiskQueueModule implements OnApplicationShutdown {
    */
   static forRootAsync(options: DiskQueueModuleAsyncOptions): DynamicModule {
     new OptionRules('DiskQueueModule.forRootAsync').object('', options, ['names', 'imports', 'inject', 'useFactory']);
-    const { names, imports = [], inject = [], useFactory } = options;
-    return moduleOf(
-      names,
-      {
-        provide: DiskQueueGroup,
-        inject,
-        useFactory: async (...dependencies) => DiskQueueGroup.open(await useFactory(...dependencies)),
-      },
-      imports,
-    );
+    const group = providerFromFactory(DiskQueueGroup, options, (queues) => DiskQueueGroup.open(queues));
+    return moduleOf(options.names, group, options.imports);
   }
 
   async onApplicationShutdown(): Promise<void> {

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
-import { createHash } from 'node:crypto';
 import { FailureCode, FailureHeader } from '../common/inbound/index.js';
 import type { InboundMessage } from '../consumer/index.js';
+import { sha256 } from '../core/index.js';
 import type { FetchedRecord, UnreadableBatch } from '../kafka/fetch/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
 import { traceContextOf } from '../message/index.js';
@@ -171,9 +171,7 @@ export function timestampOf({ headers, origin }: InboundRecord): number | undefi
 }
 
 export function sha256Of(bytes: Buffer | string | null): string {
-  return createHash('sha256')
-    .update(bytes ?? '')
-    .digest('hex');
+  return sha256(bytes ?? '');
 }
 
 /** Failure headers do not count, or a record could outgrow the limits on its way through the retry topics. */

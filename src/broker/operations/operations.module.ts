@@ -14,7 +14,7 @@ import {
   VERSION_NEUTRAL,
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
-import { OptionRules } from '../../common/options/index.js';
+import { OptionRules, providerFromFactory } from '../../common/options/index.js';
 import { settingsError } from '../../core/index.js';
 import { publishPathOf } from '../publish/index.js';
 import {
@@ -84,11 +84,9 @@ export class OperationsModule implements OnModuleInit {
   /** Like {@link forRoot}, with options from a factory. Pass `path` and `guards` here, not from the factory. */
   static forRootAsync({ inject = [], useFactory, ...routes }: OperationsModuleAsyncOptions): DynamicModule {
     const origin = 'OperationsModule.forRootAsync';
-    const settings: Provider = {
-      provide: OPERATIONS_SETTINGS,
-      inject,
-      useFactory: async (...dependencies) => settingsOf(await useFactory(...dependencies), routes, origin),
-    };
+    const settings = providerFromFactory(OPERATIONS_SETTINGS, { inject, useFactory }, (given) =>
+      settingsOf(given, routes, origin),
+    );
     return operationsOf(routes, settings, origin);
   }
 }

@@ -1,4 +1,6 @@
 import { buffer } from 'node:stream/consumers';
+import { parseJson } from '../../common/json/index.js';
+import { isObject } from '../../common/options/index.js';
 import { serverErrorOf } from '../../common/postgres/index.js';
 import { ErrorCode, errorMessage, MmmqError, shellWord } from '../../core/index.js';
 import type { KafkaTopicReader } from '../../kafka/topic-reader/index.js';
@@ -108,12 +110,8 @@ async function readJson(shell: Shell, path: string): Promise<Partial<KafkaOption
     .catch((error: unknown) => {
       throw invalid(`cannot read --kafka-config ${path}: ${errorMessage(error)}`);
     });
-  try {
-    const value: unknown = JSON.parse(new TextDecoder().decode(bytes));
-    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value;
-  } catch {
-    // Reported below.
-  }
+  const value = parseJson(new TextDecoder().decode(bytes));
+  if (isObject(value)) return value;
   throw invalid(`${path} must be a JSON object in UTF-8 with bootstrapServers, securityProfile and credentials`);
 }
 

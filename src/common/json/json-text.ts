@@ -14,7 +14,7 @@ export function isSameToken(bytes: Buffer, { start, end }: Span, others: Buffer,
   return true;
 }
 
-/** @returns undefined if the text is not JSON */
+/** Returns undefined if the text is not JSON. The parser's error is dropped, because it quotes the text. */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);

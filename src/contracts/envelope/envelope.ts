@@ -1,4 +1,4 @@
-import { sha256 } from '../digest.js';
+import { sha256 } from '../../core/index.js';
 import type { AggregateReference } from '../validated-event.js';
 import { ENVELOPE_V1_SCHEMA } from './envelope-v1.schema.js';
 

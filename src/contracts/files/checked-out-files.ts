@@ -1,4 +1,4 @@
-import { sha256 } from '../digest.js';
+import { sha256 } from '../../core/index.js';
 import type { ContractFiles } from './contract-files.js';
 import { manifestSums } from './manifest.js';
 

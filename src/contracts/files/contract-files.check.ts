@@ -1,6 +1,6 @@
+import { sha256 } from '../../core/index.js';
 import { ContractCatalogue } from '../contract.catalogue.js';
 import type { AnyContract } from '../contract.js';
-import { sha256 } from '../digest.js';
 import { DocumentError } from '../document/document.limits.js';
 import { readDocument } from '../document/document.reader.js';
 import { writeDocument } from '../document/document.writer.js';

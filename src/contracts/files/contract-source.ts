@@ -1,5 +1,5 @@
 import { missingPackage } from '../../common/options/index.js';
-import { sha256 } from '../digest.js';
+import { sha256 } from '../../core/index.js';
 import type { ContractFolder, SchemaFile } from './contract-files.js';
 
 /** Names that a module constant cannot have. All are lower case. */

@@ -1,4 +1,4 @@
-import { sha256 } from '../digest.js';
+import { sha256 } from '../../core/index.js';
 import type { ContractProblem } from '../invalid-contract.error.js';
 import { CONTRACT_FILE, jsonOf, MANIFEST, type ContractFiles, type ContractFolder } from './contract-files.js';
 

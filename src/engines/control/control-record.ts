@@ -1,3 +1,4 @@
+import { parseJson } from '../../common/json/index.js';
 import { isControlKey } from '../../core/index.js';
 
 /** A record of the control log. */
@@ -21,12 +22,7 @@ export function encodeRecord(record: ControlRecord): Buffer {
 
 /** @returns undefined if this version does not know the record */
 export function decodeRecord(payload: Buffer): ControlRecord | undefined {
-  let fields: Readonly<Record<string, unknown>> | null;
-  try {
-    fields = JSON.parse(payload.toString()) as typeof fields;
-  } catch {
-    return undefined;
-  }
+  const fields = parseJson(payload.toString()) as Readonly<Record<string, unknown>> | null | undefined;
   const { v, kind, name, value, deleted, version, from } = fields ?? {};
   if (v !== FORMAT || typeof kind !== 'string' || typeof name !== 'string') return undefined;
   if (kind === SNAPSHOT_KIND) return name === 'end' && isOffset(from) ? { snapshotFrom: from } : undefined;

@@ -1,9 +1,8 @@
-import { createHash } from 'node:crypto';
 import type { LoggerService } from '@nestjs/common';
 import { backoffMs, onAbort, systemClock } from '../../common/async/index.js';
 import type { ReplayRecord, ReplayScope, ReplaySource } from '../../common/inbound/index.js';
 import type { InboundMessage, MessageExecutor } from '../../consumer/index.js';
-import { errorMessage } from '../../core/index.js';
+import { errorMessage, sha256 } from '../../core/index.js';
 import { databaseProblem } from '../inbox.database.js';
 import type { InboxMetrics } from '../inbox.metrics.js';
 import type { Replay, ReplayedRecord, ReplayProgress, ReplaySelection } from './replay.js';
@@ -116,7 +115,7 @@ export class ReplayTask {
     progress.selected += 1;
     progress.outcomes[result.outcome] = (progress.outcomes[result.outcome] ?? 0) + 1;
     const link = `${progress.digest} ${partition} ${offset} ${documentSha256}`;
-    progress.digest = createHash('sha256').update(link).digest('hex');
+    progress.digest = sha256(link);
     this.unsaved.push({ partition, offset: String(offset), eventId, contractId, failure, ...result });
   }
 

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { sha256 } from '../../core/index.js';
 import type { Qualification } from '../cards/index.js';
 import type { SecretRefresh } from '../security/index.js';
 import { FIXED_PRODUCER_SETTINGS, type KafkaSettings } from '../settings/index.js';
@@ -61,8 +61,4 @@ function describeEvidence({
     clientVersion,
     cards: cards.map(({ cardId, maturity }) => ({ cardId, maturity })),
   };
-}
-
-function sha256(text: string): string {
-  return createHash('sha256').update(text).digest('hex');
 }

@@ -1,6 +1,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { systemClock, type Clock } from '../../common/async/index.js';
+import { parseJson } from '../../common/json/index.js';
 import { KafkaRequestError, KafkaRequestFailure } from '../protocol/index.js';
 import { isToken, MAX_TOKEN_BYTES, TOKEN_TIMEOUT_MS, tokenUnavailable } from './access-token.js';
 
@@ -106,9 +107,5 @@ async function post({
 }
 
 function fieldsOf(body: string): Readonly<Record<string, unknown>> {
-  try {
-    return { ...(JSON.parse(body) as object) };
-  } catch {
-    return {};
-  }
+  return { ...(parseJson(body) as object | undefined) };
 }

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { sha256 } from '../../core/index.js';
 import { secretReferenceProblem } from '../security/index.js';
 import {
   CONNECT_RULE,
@@ -101,7 +101,7 @@ export function kafkaSettings(options: KafkaOptions, env: NodeJS.ProcessEnv = pr
     provisioning: provisioningOf(options.provisioning, env),
     lateCapacity: rules.integer('lateCapacity', options.lateCapacity, LATE_RULE),
   };
-  return { ...settings, digest: createHash('sha256').update(JSON.stringify(settings)).digest('hex') };
+  return { ...settings, digest: sha256(JSON.stringify(settings)) };
 }
 
 function attestationOf(options: AttestationOptions): AttestationSettings {

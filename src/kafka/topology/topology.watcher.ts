@@ -1,5 +1,5 @@
-import { createHash } from 'node:crypto';
 import { backoffMs, Loop, systemClock, type Clock } from '../../common/async/index.js';
+import { sha256 } from '../../core/index.js';
 import type { KafkaProtocol } from '../protocol/index.js';
 import type { KafkaSettings } from '../settings/index.js';
 import { attestDestinations } from './attestation.js';
@@ -112,7 +112,7 @@ export class TopologyWatcher {
       lastLookAt: this.lastCheckMs === undefined ? null : new Date(this.lastCheckMs).toISOString(),
       destinations: this.watches.map((watch) => {
         const { logicalDestinationId, bindingRevision, topic, required } = watch.destination;
-        const topicSha256 = createHash('sha256').update(topic).digest('hex');
+        const topicSha256 = sha256(topic);
         return { logicalDestinationId, bindingRevision, topicSha256, required, ...watch.describe() };
       }),
       provisioning: this.provisioning?.describe() ?? null,

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { sha256 } from '../../core/index.js';
 import { takeSnapshot } from '../backlog/index.js';
 import {
   activeEpoch,
@@ -136,7 +136,7 @@ async function assertUnused(context: CdcContext, stream: Stream): Promise<string
       (connector.offset?.latestLsn === undefined ? undefined : `Connect already has an offset for ${name}`);
     if (reason !== undefined)
       throw new CdcError(`${reason}; no event is affected: run "mmmq outbox cdc rollback", then cut over again`);
-    digest = createHash('sha256').update(JSON.stringify(expectedConfig)).digest('hex');
+    digest = sha256(JSON.stringify(expectedConfig));
     return undefined;
   });
   return digest;

@@ -1,6 +1,7 @@
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import type { Queries } from '../../common/postgres/index.js';
 import { envelopeHashOf } from '../../contracts/index.js';
+import { sha256 } from '../../core/index.js';
 import { activeEpoch, lsnText, rows, type Stream } from '../cdc/index.js';
 import { waitFor, type CdcContext, type Operator } from './cdc.context.js';
 import { SENTINEL } from './cdc.setup.js';
@@ -68,7 +69,7 @@ async function appendSentinel(queries: Queries, { connector }: Stream, place: 'f
     eventId,
     SENTINEL,
     connector,
-    createHash('sha256').update(connector).digest('hex'),
+    sha256(connector),
     envelope,
     envelopeHashOf(envelope),
   );

@@ -1,9 +1,9 @@
-import { createHash } from 'node:crypto';
 import type { Queries } from '../../common/postgres/index.js';
+import { sha256 } from '../../core/index.js';
 
 /** Runs a statement that is named after its text. */
 export function rows<Row extends object>(queries: Queries, text: string, ...values: unknown[]): Promise<Row[]> {
-  const name = `outbox_cdc_${createHash('sha256').update(text).digest('hex').slice(0, 24)}`;
+  const name = `outbox_cdc_${sha256(text).slice(0, 24)}`;
   return queries.run<Row>({ name, text }, values);
 }
 

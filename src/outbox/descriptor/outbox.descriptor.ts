@@ -1,5 +1,5 @@
-import { createHash } from 'node:crypto';
 import type { ContractCatalogue } from '../../contracts/index.js';
+import { sha256 } from '../../core/index.js';
 import type { MessagePublisher } from '../../publication/index.js';
 import type { OutboxReadiness } from '../readiness/index.js';
 import type { OutboxResource } from '../resource/index.js';
@@ -97,8 +97,4 @@ export function describeOutbox({
     nonGuarantees: NON_GUARANTEES,
     runbooks: RUNBOOKS,
   };
-}
-
-function sha256(text: string): string {
-  return createHash('sha256').update(text).digest('hex');
 }

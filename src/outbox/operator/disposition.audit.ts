@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { sha256 } from '../../core/index.js';
 import type { ApplyDisposition, DeliveryPosition, Disposition, DispositionRecord } from './disposition.js';
 
 /** A row of `outbox_disposition_audit`. */
@@ -52,7 +52,7 @@ export function digestOf(command: ApplyDisposition): string {
     approvalReference,
     compensationEventId,
   ];
-  return createHash('sha256').update(JSON.stringify(fields)).digest('hex');
+  return sha256(JSON.stringify(fields));
 }
 
 export function auditValues(

@@ -1,9 +1,9 @@
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { Logger, type LoggerService } from '@nestjs/common';
 import { systemClock, WaitEnd, type Clock } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import type { DestinationBinding } from '../../contracts/index.js';
-import { InvalidValueError } from '../../core/index.js';
+import { InvalidValueError, sha256 } from '../../core/index.js';
 import {
   NotStoredError,
   ProduceIndeterminateError,
@@ -141,7 +141,7 @@ export class MmmqBrokerPublisher implements MessagePublisher {
   describe(): Readonly<Record<string, unknown>> {
     // The address may be as sensitive as the topic names, which the outbox descriptor also hashes.
     const origins = [this.options.broker].flat().map((url) => new URL(url).origin);
-    const brokerSha256 = createHash('sha256').update(origins.sort().join()).digest('hex');
+    const brokerSha256 = sha256(origins.sort().join());
     return { providerId: this.providerId, providerGeneration: this.providerGeneration, brokerSha256, ...this.settings };
   }
 

@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { isUtf8 } from 'node:buffer';
 import { JSON_TYPE, mediaTypeRejectionOf } from '../../../common/http/index.js';
+import { parseJson } from '../../../common/json/index.js';
 import { OperationError } from '../../../core/index.js';
 import type { Principal } from '../../auth/index.js';
 import { type AuditService, type Field, invalid } from '../../management/index.js';
@@ -68,10 +69,7 @@ export class AdminExchange {
 
 function parsed(bytes: Buffer): unknown {
   if (!isUtf8(bytes)) throw invalid('', 'must be UTF-8');
-  try {
-    return JSON.parse(new TextDecoder().decode(bytes));
-  } catch {
-    // The parser's message quotes the body.
-    throw invalid('', 'must be valid JSON');
-  }
+  const value = parseJson(new TextDecoder().decode(bytes));
+  if (value === undefined) throw invalid('', 'must be valid JSON');
+  return value;
 }

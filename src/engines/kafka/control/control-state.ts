@@ -1,3 +1,4 @@
+import { parseJson } from '../../../common/json/index.js';
 import { isObject } from '../../../common/options/index.js';
 import { ErrorCode, MmmqError, type ControlEntry } from '../../../core/index.js';
 
@@ -34,12 +35,7 @@ export type ControlRecord = ControlChange | SnapshotPart;
  * @throws {MmmqError} CORRUPT if a newer version has written it
  */
 export function parseControlRecord(bytes: Buffer | null): ControlRecord | undefined {
-  let record: unknown;
-  try {
-    record = JSON.parse(String(bytes));
-  } catch {
-    return undefined;
-  }
+  const record = parseJson(String(bytes));
   if (!isObject(record) || typeof record['mmmq'] !== 'number') return undefined;
   if (record['mmmq'] > CONTROL_FORMAT) {
     const reason = `a newer mmmq has written format ${record['mmmq']} to the control topic; upgrade this node`;

@@ -1,5 +1,4 @@
-import { createHash } from 'node:crypto';
-import { TopicPattern } from '../../../core/index.js';
+import { sha256, TopicPattern } from '../../../core/index.js';
 
 /** What a node offers to do. The work is a topic, or the name of a role. */
 export interface WorkCard {
@@ -25,7 +24,7 @@ export class Owners {
 
   constructor(groupId: string, cards: readonly WorkCard[]) {
     // A tie goes to the earlier member. The order differs between groups, so that not all roles go to one node.
-    const rankOf = ({ node }: WorkCard): string => createHash('sha256').update(`${groupId}/${node}`).digest('hex');
+    const rankOf = ({ node }: WorkCard): string => sha256(`${groupId}/${node}`);
     this.members = cards
       .toSorted((one, other) => (rankOf(one) < rankOf(other) ? -1 : 1))
       .map(({ node, patterns }) => ({ node, patterns: patterns.map((each) => TopicPattern.of(each)), load: 0 }));
