@@ -3,9 +3,9 @@ import { basename, dirname, join, resolve, sep } from 'node:path';
 import type { Command } from 'commander';
 import { backUp, hasFindings } from '../engines/file/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson, formatLines } from './format-lines.js';
+import { inputError } from './input.error.js';
 import type { Terminal } from './terminal.js';
 import { formatVerification } from './verify.command.js';
 
@@ -39,10 +39,7 @@ async function backupCommand(
 ): Promise<ExitCode> {
   const [sourceDir, targetDir] = [await withoutLinks(resolve(dir)), await withoutLinks(resolve(target))];
   if (join(targetDir, sep).startsWith(join(sourceDir, sep))) {
-    throw new MmmqError(
-      ErrorCode.INVALID_VALUE,
-      `${targetDir} is inside the data directory ${sourceDir}: choose a target outside it`,
-    );
+    throw inputError(`${targetDir} is inside the data directory ${sourceDir}: choose a target outside it`);
   }
   const { report, hasKeptAccess } = await backUp(fileSystem, sourceDir, targetDir, terminal.progress);
   if (!hasKeptAccess) {

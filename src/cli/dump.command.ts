@@ -1,10 +1,11 @@
 import { resolve } from 'node:path';
 import { DataDirectory, readTopic } from '../engines/file/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
-import { ErrorCode, MmmqError, shellWord } from '../core/index.js';
+import { shellWord } from '../core/index.js';
 import { readStored } from '../message/index.js';
 import { ExitCode } from './exit-code.js';
 import { jsonOnOneLine } from './format-lines.js';
+import { inputError } from './input.error.js';
 import type { Terminal } from './terminal.js';
 
 export interface DumpOptions {
@@ -28,7 +29,7 @@ export async function dumpCommand(
   const rootDir = resolve(dir);
   const work = async (directory: DataDirectory): Promise<ExitCode> => {
     if (!(await directory.list()).topics.includes(topic)) {
-      throw new MmmqError(ErrorCode.INVALID_VALUE, `topic ${JSON.stringify(topic)} does not exist in ${rootDir}`);
+      throw inputError(`topic ${JSON.stringify(topic)} does not exist in ${rootDir}`);
     }
     return printTopic(directory, terminal, topic, options);
   };

@@ -10,8 +10,8 @@ import {
   type FileSystem,
 } from '../common/file-system/index.js';
 import { packageFile } from '../common/packaging/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
+import { inputError } from './input.error.js';
 import type { Terminal } from './terminal.js';
 
 /** The broker reads this file without being told to. */
@@ -48,10 +48,8 @@ async function create(fileSystem: FileSystem, path: string): Promise<File> {
     return await fileSystem.open(path, OpenMode.NEW);
   } catch (error) {
     if (!(error instanceof FileError) || error.errno !== 'EEXIST') throw error;
-    throw new MmmqError(
-      ErrorCode.INVALID_VALUE,
-      `${path} already exists and was not changed: edit it, or name another file with --config`,
-      { cause: error },
-    );
+    throw inputError(`${path} already exists and was not changed: edit it, or name another file with --config`, {
+      cause: error,
+    });
   }
 }

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, type Command } from 'commander';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import type { OutboxDatabase, OutboxResource } from '../outbox/index.js';
 import type { ExitCode } from './exit-code.js';
+import { inputError } from './input.error.js';
 
 type OutboxExports = typeof import('../outbox/index.js');
 
@@ -52,8 +52,7 @@ export async function loadOutbox(): Promise<OutboxExports> {
 export function urlOf(database: string | undefined): string {
   const url = database ?? process.env['DATABASE_URL'];
   if (url === undefined || url === '')
-    throw new MmmqError(
-      ErrorCode.INVALID_VALUE,
+    throw inputError(
       'no database specified; pass --database postgresql://user:password@host:5432/database or set DATABASE_URL',
     );
   return url;

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import type { Shell } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson } from './format-lines.js';
+import { inputError } from './input.error.js';
 import { addCdcCommands } from './outbox-cdc/index.js';
 import {
   databaseCommand,
@@ -130,8 +130,7 @@ async function listCommand(terminal: Terminal, { limit, ...options }: ListOption
 async function showCommand(terminal: Terminal, eventId: string, target: DatabaseTarget): Promise<ExitCode> {
   return withDatabase(target, async (database, { DeliveryReader }) => {
     const history = await new DeliveryReader(database).history(eventId);
-    if (history === undefined)
-      throw new MmmqError(ErrorCode.INVALID_VALUE, `no event ${JSON.stringify(eventId)} in the outbox`);
+    if (history === undefined) throw inputError(`no event ${JSON.stringify(eventId)} in the outbox`);
     await terminal.print(formatJson(history, 2));
     return ExitCode.OK;
   });
@@ -171,9 +170,9 @@ async function disposeCommand(
       case 'invalid':
         throw outcome.error;
       case 'forbidden':
-        throw new MmmqError(ErrorCode.INVALID_VALUE, `${disposition} abandons the event; confirm with --destructive`);
+        throw inputError(`${disposition} abandons the event; confirm with --destructive`);
       case 'not-found':
-        throw new MmmqError(ErrorCode.INVALID_VALUE, `no event ${JSON.stringify(eventId)} in the outbox`);
+        throw inputError(`no event ${JSON.stringify(eventId)} in the outbox`);
       case 'conflict': {
         const { generation, state, rowVersion } = outcome.current;
         terminal.note(

@@ -9,8 +9,9 @@ import {
 } from '../engines/file/offline/index.js';
 import { systemClock } from '../common/async/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
-import { ErrorCode, MmmqError, shellWord } from '../core/index.js';
+import { shellWord } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
+import { inputError } from './input.error.js';
 import type { Terminal } from './terminal.js';
 import { formatLines } from './format-lines.js';
 import { formatVerification } from './verify.command.js';
@@ -67,8 +68,7 @@ export async function repairCommand(
 
 function selectTopics(rootDir: string, found: readonly string[], selected: string | undefined): readonly string[] {
   if (selected === undefined) return found;
-  if (!found.includes(selected))
-    throw new MmmqError(ErrorCode.INVALID_VALUE, `topic ${JSON.stringify(selected)} does not exist in ${rootDir}`);
+  if (!found.includes(selected)) throw inputError(`topic ${JSON.stringify(selected)} does not exist in ${rootDir}`);
   return [selected];
 }
 

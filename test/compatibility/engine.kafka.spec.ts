@@ -1,9 +1,10 @@
 import { afterAll, describe } from '@jest/globals';
 import { createTopic, deleteRecords } from '../../src/kafka/admin/index.js';
 import { KafkaReader } from '../../src/kafka/fetch/index.js';
-import { GroupCoordinator, type CommittedOffset } from '../../src/kafka/group/index.js';
+import type { CommittedOffset } from '../../src/kafka/group/index.js';
 import type { KafkaTransport } from '../../src/kafka/protocol/index.js';
 import { KafkaCluster } from '../kafka-cluster/index.js';
+import { GroupAdmin } from '../kafka/support/group-admin.js';
 import { openTransport, writeRecords } from '../kafka/support/raw-client.js';
 import { kafkaOptionsOf, newNamespace } from '../support/kafka-engine.js';
 import { eventually, readFixture } from './fixture.js';
@@ -50,7 +51,7 @@ async function restore(transport: KafkaTransport, namespace: string): Promise<vo
     await deleteRecords(transport, await reader.leaders.leaderOf(target), target, firstOffset);
   }
   for (const [suffix, commits] of Object.entries(groups)) {
-    const coordinator = new GroupCoordinator(transport, namespace + suffix);
+    const coordinator = new GroupAdmin(transport, namespace + suffix);
     // A new cluster creates its offsets topic on the first request.
     await eventually(() => succeeds(coordinator.committed()));
     await coordinator.commitWhileEmpty(commits.map((commit) => ({ ...commit, topic: namespace + commit.topic })));

@@ -12,6 +12,7 @@ import { readAll, readTexts } from '../support/file-engine.js';
 import { freePort } from '../support/free-port.js';
 import { kafkaEngine, kafkaOptionsOf, newNamespace } from '../support/kafka-engine.js';
 import { until as untilTrue } from '../support/until.js';
+import { GroupAdmin } from './support/group-admin.js';
 import { openTransport, writeRecords } from './support/raw-client.js';
 
 // What only the Kafka engine does. The engines reach Kafka through the fault proxy, and the tests reach it directly.
@@ -185,7 +186,7 @@ describe('an append', () => {
 
 describe('a checkpoint', () => {
   /** Deleting the group has the same effect as the expiry of its commits. */
-  const expireCommits = (): Promise<void> => new GroupCoordinator(transport, `${namespace}.d`).delete();
+  const expireCommits = (): Promise<void> => new GroupAdmin(transport, `${namespace}.d`).delete();
 
   it('outlives the commits of its group', async () => {
     const engine = await open();

@@ -3,7 +3,6 @@ import { Producer, stringSerializers } from '@platformatic/kafka';
 import { createTopic, deleteRecords, deleteTopic } from '../../src/kafka/admin/index.js';
 import { KafkaReader, type FetchedRecord } from '../../src/kafka/fetch/index.js';
 import {
-  GroupCoordinator,
   GroupFencedError,
   GroupMember,
   type Generation,
@@ -13,6 +12,7 @@ import { leaveGroupRequest } from '../../src/kafka/group/group.requests.js';
 import { KafkaCode, type KafkaTransport } from '../../src/kafka/protocol/index.js';
 import { eventually, KafkaCluster } from '../kafka-cluster/index.js';
 import { until } from '../support/until.js';
+import { GroupAdmin } from './support/group-admin.js';
 import { chosenKafka, openTransport, writeRecords } from './support/raw-client.js';
 
 let cluster: KafkaCluster;
@@ -206,7 +206,7 @@ describe('GroupMember', () => {
   });
 
   it('lets offsets be set and the group be deleted from outside only while the group is empty', async () => {
-    const coordinator = new GroupCoordinator(transport, 'outside');
+    const coordinator = new GroupAdmin(transport, 'outside');
     const inside = member('outside');
     await generationOf(inside, 1);
     await expect(coordinator.commitWhileEmpty([{ ...target, offset: 4 }])).rejects.toThrow('UNKNOWN_MEMBER_ID');

@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path';
 import { OpenMode, readFully, withFile, writeFully, type FileSystem } from '../../common/file-system/index.js';
 import { asPublished, type ContractFiles } from '../../contracts/files/index.js';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { inputError } from '../input.error.js';
 
 /** Far above the size of any valid contract file. */
 const MAX_FILE_BYTES = 8 * 1024 * 1024;
@@ -25,8 +25,7 @@ export class ContractDirectory {
       await this.readInto(files, '', 0);
     } catch (error) {
       if (!isMissing(error)) throw error;
-      throw new MmmqError(
-        ErrorCode.INVALID_VALUE,
+      throw inputError(
         `${this.path}: no such directory; create a contract with "mmmq contracts new <contractId> --owner <owner> ` +
           '--destination <destination>", or specify the directory with --dir',
       );
@@ -70,10 +69,7 @@ export class ContractDirectory {
     try {
       const size = await file.size();
       if (size > MAX_FILE_BYTES)
-        throw new MmmqError(
-          ErrorCode.INVALID_VALUE,
-          `cannot read ${file.path}: it has ${size} bytes and the limit is ${MAX_FILE_BYTES}`,
-        );
+        throw inputError(`cannot read ${file.path}: it has ${size} bytes and the limit is ${MAX_FILE_BYTES}`);
       const bytes = Buffer.alloc(size);
       return bytes.subarray(0, await readFully(file, bytes, 0));
     } finally {

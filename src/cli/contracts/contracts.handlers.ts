@@ -13,6 +13,7 @@ import {
 import { problemLine, type ContractProblem } from '../../contracts/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import { ExitCode } from '../exit-code.js';
+import { inputError } from '../input.error.js';
 import type { Terminal } from '../terminal.js';
 import type { ContractDirectory } from './contract-directory.js';
 
@@ -72,10 +73,7 @@ export async function showContract(
   const folder = folders.find((candidate) => candidate.contractId === contractId);
   if (folder === undefined) {
     const known = folders.map((candidate) => candidate.contractId).join(', ') || 'none';
-    throw new MmmqError(
-      ErrorCode.INVALID_VALUE,
-      `${directory.path} has no contract ${contractId}; available: ${known}`,
-    );
+    throw inputError(`${directory.path} has no contract ${contractId}; available: ${known}`);
   }
   const problems: ContractProblem[] = [];
   const catalogue = (await compiledFolders([folder], problems))?.DISABLED;
@@ -111,10 +109,7 @@ export async function generateContracts(
   const paths = replaced.map((text) => {
     const [, contractId, version] = REPLACED.exec(text) ?? [];
     if (version === undefined)
-      throw new MmmqError(
-        ErrorCode.INVALID_VALUE,
-        `--replace ${text}: must be <contractId>@<version>, as in order.placed@2`,
-      );
+      throw inputError(`--replace ${text}: must be <contractId>@<version>, as in order.placed@2`);
     return `${contractId}/v${version}.schema.json`;
   });
   return write(directory, terminal, await generateContractFiles(await directory.read(), new Set(paths)));
@@ -128,8 +123,7 @@ export async function newContract(
 ): Promise<ExitCode> {
   const before = await directory.readIfExists();
   if ([...before.keys()].some((path) => path.startsWith(`${options.contractId}/`)))
-    throw new MmmqError(
-      ErrorCode.INVALID_VALUE,
+    throw inputError(
       `${directory.path}/${options.contractId} already exists; to add a version, add v<version>.schema.json to it`,
     );
   const files = await scaffoldContract(options);

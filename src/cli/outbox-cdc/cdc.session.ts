@@ -2,12 +2,13 @@ import { buffer } from 'node:stream/consumers';
 import { parseJson } from '../../common/json/index.js';
 import { isObject } from '../../common/options/index.js';
 import { serverErrorOf } from '../../common/postgres/index.js';
-import { ErrorCode, errorMessage, MmmqError, shellWord } from '../../core/index.js';
+import { errorMessage, MmmqError, shellWord } from '../../core/index.js';
 import type { KafkaTopicReader } from '../../kafka/topic-reader/index.js';
 import type { CdcContext, TopicReader } from '../../outbox/cdc-tools/index.js';
 import { CommandError, type Shell } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
 import { escapeControls } from '../format-lines.js';
+import { inputError } from '../input.error.js';
 import { withDatabase, type DatabaseTarget } from '../outbox-database.js';
 import type { Terminal } from '../terminal.js';
 
@@ -38,7 +39,7 @@ export function withSession(
   return withDatabase(options, (database, _outbox, resource) =>
     shell.interruptible(async (signal) => {
       if (resource.hasCdc !== true)
-        throw invalid(
+        throw inputError(
           `the outbox lacks the CDC migration; run "mmmq outbox migrate --cdc --schema ${shellWord(options.schema)}"`,
         );
       const tools = await import('../../outbox/cdc-tools/index.js');
@@ -54,7 +55,7 @@ export function withSession(
           progress: (line) => terminal.note(escapeControls(line)),
           get connect() {
             if (url !== undefined) return new tools.ConnectClient(url);
-            throw invalid('no Kafka Connect specified; pass --connect http://host:8083 or set KAFKA_CONNECT_URL');
+            throw inputError('no Kafka Connect specified; pass --connect http://host:8083 or set KAFKA_CONNECT_URL');
           },
         };
         return await work(context, tools);
@@ -97,7 +98,7 @@ async function openKafka(shell: Shell, options: SessionOptions, signal: AbortSig
   const servers = options.kafka ?? (fromFile.bootstrapServers ? undefined : shell.env['KAFKA_BROKERS'] || undefined);
   const bootstrapServers = servers?.split(',') ?? fromFile.bootstrapServers;
   if (bootstrapServers === undefined)
-    throw invalid('no Kafka specified; pass --kafka host:port or --kafka-config <file>, or set KAFKA_BROKERS');
+    throw inputError('no Kafka specified; pass --kafka host:port or --kafka-config <file>, or set KAFKA_BROKERS');
   const { KafkaTopicReader: Reader } = await import('../../kafka/topic-reader/index.js');
   return Reader.open({ securityProfile: 'local-plaintext-v1', ...fromFile, bootstrapServers }, signal);
 }
@@ -108,13 +109,9 @@ async function readJson(shell: Shell, path: string): Promise<Partial<KafkaOption
     .open(path)
     .then(({ chunks }) => buffer(chunks))
     .catch((error: unknown) => {
-      throw invalid(`cannot read --kafka-config ${path}: ${errorMessage(error)}`);
+      throw inputError(`cannot read --kafka-config ${path}: ${errorMessage(error)}`);
     });
   const value = parseJson(new TextDecoder().decode(bytes));
   if (isObject(value)) return value;
-  throw invalid(`${path} must be a JSON object in UTF-8 with bootstrapServers, securityProfile and credentials`);
-}
-
-function invalid(message: string): MmmqError {
-  return new MmmqError(ErrorCode.INVALID_VALUE, message);
+  throw inputError(`${path} must be a JSON object in UTF-8 with bootstrapServers, securityProfile and credentials`);
 }

@@ -1,10 +1,7 @@
+import type { Revocation } from '../../core/index.js';
+
 /** Cancels a wait early: an `AbortSignal` or the much cheaper `WaitEnd`. */
-export interface WaitSignal {
-  readonly aborted: boolean;
-  readonly reason: unknown;
-  addEventListener(type: 'abort', listener: () => void): void;
-  removeEventListener(type: 'abort', listener: () => void): void;
-}
+export interface WaitSignal extends Revocation {}
 
 /** The time source. Tests replace it to skip minutes of back-off. */
 export interface Clock {

@@ -23,5 +23,4 @@ export { migrateSchema, NON_MIGRATION_FILE, type MigrationSet } from './migrate-
 export type { MigrateOptions } from './migrate.options.js';
 export { CommitFailedError, PostgresDatabase, type DatabaseOptions, type Queries } from './postgres.database.js';
 export { checkedSchemaName, quotedName } from './schema-name.js';
-export { BEGIN } from './session-settings.js';
 export type { Statement } from './session.js';

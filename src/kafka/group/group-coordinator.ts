@@ -10,10 +10,8 @@ import {
   type TopicPartition,
 } from '../protocol/index.js';
 import {
-  deleteGroupRequest,
   describeGroupRequest,
   findCoordinatorRequest,
-  offsetCommitRequest,
   offsetFetchRequest,
   type Coded,
   type CommittedOffset,
@@ -44,23 +42,10 @@ export class GroupCoordinator {
       .map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }));
   }
 
-  /** Sets offsets from outside the group. Kafka returns UNKNOWN_MEMBER_ID while the group has members. */
-  async commitWhileEmpty(offsets: readonly CommittedOffset[]): Promise<void> {
-    const identity = { groupId: this.groupId, generationId: -1, memberId: '' };
-    for (const one of await this.send(offsetCommitRequest(identity, offsets)))
-      this.check(`set the offset of ${partitionKey(one)}`, one.errorCode);
-  }
-
   async describe(): Promise<GroupDescription> {
     const { errorCode, ...description } = await this.send(describeGroupRequest(this.groupId));
     this.check('list the members', errorCode);
     return description;
-  }
-
-  /** Deletes the group with its offsets. Kafka returns NON_EMPTY_GROUP while it has members. */
-  async delete(): Promise<void> {
-    const { errorCode } = await this.send(deleteGroupRequest(this.groupId));
-    if (errorCode !== KafkaCode.GROUP_ID_NOT_FOUND) this.check('delete the state', errorCode);
   }
 
   /** Sends a request to the coordinator. Error codes in the response are left to the caller. */
@@ -80,7 +65,7 @@ export class GroupCoordinator {
     return brokerError(`${action} of group ${this.groupId}`, errorCode);
   }
 
-  private check(action: string, errorCode: number): void {
+  protected check(action: string, errorCode: number): void {
     if (errorCode !== KafkaCode.NONE) throw this.errorOf(action, errorCode);
   }
 

@@ -200,17 +200,3 @@ export function describeGroupRequest(groupId: string): KafkaRequest<Coded & Grou
     },
   );
 }
-
-export function deleteGroupRequest(groupId: string): KafkaRequest<Coded> {
-  return request(
-    'DeleteGroups',
-    42,
-    1,
-    (body) => body.int32(1).string(groupId),
-    (body) => {
-      // The length of an array of one, and the group id.
-      body.skip(4).string();
-      return readCode(body);
-    },
-  );
-}

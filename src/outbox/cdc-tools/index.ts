@@ -1,5 +1,4 @@
 export {
-  CdcError,
   ConnectClient,
   inspectCdc,
   openGaps,
@@ -18,5 +17,5 @@ export { checkPreconditions } from './preconditions.js';
 export { rollBack } from './rollback.js';
 export type { ShadowReport } from './shadow.comparison.js';
 export { cleanUpShadow, runShadow } from './shadow.js';
-export type { RecordBatch, TopicReader } from './topic-reader.port.js';
+export type { TopicReader } from './topic-reader.port.js';
 export { verifyEvents } from './verification.js';

@@ -1,18 +1,13 @@
-import { Controller, Get, Inject, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Get, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { pageByName, type Session } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
-import { AdminEndpoint } from './admin.endpoint.js';
-import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import { AdminController } from './admin.controller.js';
+import { ADMIN_PATH } from './admin.services.js';
 import { NOTHING, PAGE_QUERY } from './requests.js';
 
 /** The routes about the broker as a whole. */
 @Controller({ path: ADMIN_PATH, version: VERSION_NEUTRAL })
-export class BrokerController {
-  constructor(
-    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
-    @Inject(AdminServices) private readonly services: AdminServices,
-  ) {}
-
+export class BrokerController extends AdminController {
   @Get('session')
   session(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'any', ({ caller: { name, scopes } }): Session => ({

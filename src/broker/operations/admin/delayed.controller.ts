@@ -1,10 +1,10 @@
-import { Controller, Delete, Get, Inject, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Delete, Get, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { type CancelDelayedQuery, type DelayedQuery, MAX_PAGE_LIMIT } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { OperationError } from '../../../core/index.js';
 import { fromDigits, integer, object, optional, text } from '../../management/index.js';
-import { AdminEndpoint } from './admin.endpoint.js';
-import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import { AdminController } from './admin.controller.js';
+import { ADMIN_PATH } from './admin.services.js';
 
 const QUERY = object<DelayedQuery>({
   topic: optional(text(200)),
@@ -15,12 +15,7 @@ const CANCEL_QUERY = object<CancelDelayedQuery>({ topic: text(200), id: text(96)
 
 /** Delayed messages. */
 @Controller({ path: ADMIN_PATH, version: VERSION_NEUTRAL })
-export class DelayedController {
-  constructor(
-    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
-    @Inject(AdminServices) private readonly services: AdminServices,
-  ) {}
-
+export class DelayedController extends AdminController {
   @Get('delayed')
   list(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', (exchange) => this.services.delays.list(exchange.query(QUERY)));

@@ -1,19 +1,14 @@
-import { Controller, Delete, Get, Inject, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Delete, Get, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { byName, type DispatcherView, pageByName } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { dispatcherSettingsOf, withHiddenValues, type Field } from '../../management/index.js';
-import { AdminEndpoint } from './admin.endpoint.js';
-import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import { AdminController } from './admin.controller.js';
+import { ADMIN_PATH } from './admin.services.js';
 import { NOTHING, PAGE_QUERY, REMOVE_QUERY, RETRY, SEEK, SKIP } from './requests.js';
 
 /** Dispatchers and their control. */
 @Controller({ path: `${ADMIN_PATH}/dispatchers`, version: VERSION_NEUTRAL })
-export class DispatchersController {
-  constructor(
-    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
-    @Inject(AdminServices) private readonly services: AdminServices,
-  ) {}
-
+export class DispatchersController extends AdminController {
   @Get()
   list(@Res() response: PlatformResponse): Promise<void> {
     const nameOf = ({ name }: DispatcherView): string => name;

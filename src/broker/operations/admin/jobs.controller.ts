@@ -1,19 +1,14 @@
-import { Controller, Delete, Get, Inject, Param, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Delete, Get, Param, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import type { Field } from '../../management/index.js';
-import { AdminEndpoint } from './admin.endpoint.js';
-import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import { AdminController } from './admin.controller.js';
+import { ADMIN_PATH } from './admin.services.js';
 import type { JobView } from '../../../admin-api/index.js';
 import { DEAD_LETTER_QUERY, DISCARD, IDEMPOTENCY_KEY, PAGE_QUERY, REDRIVE, REPLAY } from './requests.js';
 
 /** Dead letters, and the tasks that redrive, discard and replay messages. The API calls a task a job. */
 @Controller({ path: ADMIN_PATH, version: VERSION_NEUTRAL })
-export class JobsController {
-  constructor(
-    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
-    @Inject(AdminServices) private readonly services: AdminServices,
-  ) {}
-
+export class JobsController extends AdminController {
   @Get('dispatchers/:name/dead-letters')
   deadLetters(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', (exchange) =>

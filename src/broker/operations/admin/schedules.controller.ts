@@ -1,19 +1,14 @@
-import { Controller, Delete, Get, Inject, Param, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Delete, Get, Param, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { pageByName } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { scheduleOfRequest } from '../../schedules/index.js';
-import { AdminEndpoint } from './admin.endpoint.js';
-import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import { AdminController } from './admin.controller.js';
+import { ADMIN_PATH } from './admin.services.js';
 import { PAGE_QUERY } from './requests.js';
 
 /** Cron schedules. */
 @Controller({ path: `${ADMIN_PATH}/schedules`, version: VERSION_NEUTRAL })
-export class SchedulesController {
-  constructor(
-    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
-    @Inject(AdminServices) private readonly services: AdminServices,
-  ) {}
-
+export class SchedulesController extends AdminController {
   @Get()
   list(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', async (exchange) => {

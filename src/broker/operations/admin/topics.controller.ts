@@ -1,20 +1,15 @@
-import { Controller, Delete, Get, Inject, Param, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Delete, Get, Param, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { Acknowledgement, OperationError } from '../../../core/index.js';
 import { readPublish } from '../../../message/index.js';
 import { publishHeadersOf } from '../../publish/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
-import { AdminEndpoint } from './admin.endpoint.js';
-import { ADMIN_PATH, AdminServices } from './admin.services.js';
+import { AdminController } from './admin.controller.js';
+import { ADMIN_PATH } from './admin.services.js';
 import { MESSAGE_QUERY, OFFSET_IN_PATH, PURGE, TOPIC_QUERY } from './requests.js';
 
 /** Topics and their messages. */
 @Controller({ path: ADMIN_PATH, version: VERSION_NEUTRAL })
-export class TopicsController {
-  constructor(
-    @Inject(AdminEndpoint) private readonly endpoint: AdminEndpoint,
-    @Inject(AdminServices) private readonly services: AdminServices,
-  ) {}
-
+export class TopicsController extends AdminController {
   @Get('topics')
   list(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', (exchange) => this.services.topics.list(exchange.query(TOPIC_QUERY)));

@@ -1,0 +1,6 @@
+import { ErrorCode, MmmqError } from '../core/index.js';
+
+/** The error of a command whose arguments or input files are invalid. */
+export function inputError(message: string, options?: ErrorOptions): MmmqError {
+  return new MmmqError(ErrorCode.INVALID_VALUE, message, options);
+}
