@@ -62,7 +62,7 @@ export function fieldsOf(group: object): ReadonlyMap<string, Field> {
   return new Map(prototype === null ? [] : [...(FIELDS.get(prototype) ?? []), ...fieldsOf(prototype)]);
 }
 
-/** Applies the defaults of a class. Unknown keys, and a value that is not a group, are left for validation to report. */
+/** Applies the defaults of a class. Validation reports unknown keys, and a value that is not a group. */
 export function instanceOf(type: GroupClass, given: unknown): unknown {
   if (groupProblem(given) !== undefined) return given;
   const group = new type() as Record<string, unknown>;
