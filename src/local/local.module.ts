@@ -14,9 +14,8 @@ import { BROKER_SETTINGS } from '../broker/settings/index.js';
 import { LOCK_WAIT_MS } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { systemClock } from '../common/async/index.js';
-import { distinctModule, OptionRules } from '../common/options/index.js';
+import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { ConsumerEndpoint, consumerWithoutRoutes } from '../consumer/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import { InProcessTransport } from '../in-process/index.js';
 import { ProducerModule, type ProducerOptions } from '../producer/index.js';
 import { localDispatchers } from './local-dispatchers.js';
@@ -56,11 +55,7 @@ export class LocalModule {
    * @internal
    */
   constructor(@Optional() @Inject(LOCAL_SETTINGS) settings: unknown) {
-    if (settings !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'LocalModule was imported without options: import LocalModule.forRoot() instead',
-    );
+    if (settings === undefined) throw importedWithoutOptions('LocalModule', '');
   }
 
   /** @throws {MmmqError} with the invalid option, its value and the rule */
@@ -75,12 +70,7 @@ export class LocalModule {
   static forRootAsync(options: LocalModuleAsyncOptions): DynamicModule {
     const origin = 'LocalModule.forRootAsync';
     new OptionRules(origin).object('', options, ['path', 'imports', 'inject', 'useFactory']);
-    const { inject = [], useFactory } = options;
-    const settings: Provider = {
-      provide: LOCAL_SETTINGS,
-      inject,
-      useFactory: async (...dependencies) => localSettings(await useFactory(...dependencies), origin),
-    };
+    const settings = providerFromFactory(LOCAL_SETTINGS, options, (given) => localSettings(given, origin));
     return localOf(settings, options, origin);
   }
 }

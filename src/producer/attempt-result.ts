@@ -1,4 +1,5 @@
 import { retryAfterMs as parseRetryAfter } from '../common/http-client/index.js';
+import { parseJson } from '../common/json/index.js';
 import { isObject } from '../common/options/index.js';
 import { Acknowledgement, acknowledgementsOf, topicProblem } from '../core/index.js';
 import type { Refusal } from './producer.errors.js';
@@ -67,7 +68,7 @@ export function deniedAsUnsettled<Result extends AttemptResult | CancelResult>(r
 
 /** Whether the response to a batch shows that the broker has no batch route, or reads a batch as one message. */
 export function lacksBatchRoute({ status, body }: TransportAnswer): boolean {
-  return NO_ROUTE_STATUSES.has(status) || isBareAck(parsed(body.toString()));
+  return NO_ROUTE_STATUSES.has(status) || isBareAck(parseJson(body.toString()));
 }
 
 /**
@@ -84,7 +85,7 @@ export function classifyResponse(
   const acknowledged = consecutiveAcks(text, topics);
   if (acknowledged !== undefined) return acknowledged;
   const retryAfterMs = retryAfterOf(response.headers['retry-after'], nowMs);
-  const body = parsed(text);
+  const body = parseJson(text);
   if (topics.length === 1 && !Array.isArray(body))
     return [classify(response.status, body, topics[0] ?? '', retryAfterMs)];
   if (Array.isArray(body) && body.length === topics.length) {
@@ -102,7 +103,7 @@ export function classifyResponse(
 /** A 404 counts as "not pending" only if a broker with delays sent it. Any other server responds with 404 too. */
 export function classifyCancel(response: TransportAnswer, nowMs: number): CancelResult {
   const { status, headers } = response;
-  const body = parsed(response.body.toString());
+  const body = parseJson(response.body.toString());
   const cancelled = isObject(body) ? body['cancelled'] : undefined;
   if (status === 200 && cancelled === true) return { kind: 'cancelled' };
   if (status === 404 && (cancelled === false || nackOf(body).isNack)) return { kind: 'not-pending' };
@@ -207,14 +208,6 @@ function retryAfterOf(header: string | string[] | undefined, nowMs: number): num
 function statusOf(item: unknown): number | undefined {
   const status = isObject(item) ? item['status'] : undefined;
   return typeof status === 'number' ? status : undefined;
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }
 
 /** Sanitizes a value for logs: one line of limited length. */

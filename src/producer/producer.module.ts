@@ -7,8 +7,7 @@ import {
   type ModuleMetadata,
   type OnApplicationShutdown,
 } from '@nestjs/common';
-import { distinctModule, OptionRules } from '../common/options/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { Producer } from './producer.js';
 import type { ProducerOptions } from './producer.options.js';
 import { producerSettings } from './producer.settings.js';
@@ -40,11 +39,7 @@ export class ProducerModule implements OnApplicationShutdown {
    * @internal
    */
   constructor(@Optional() @Inject(Producer) private readonly producer: Producer | undefined) {
-    if (producer !== undefined) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
-      'ProducerModule was imported without options; import ProducerModule.forRoot({ broker: … }) instead',
-    );
+    if (producer === undefined) throw importedWithoutOptions('ProducerModule', '{ broker: … }');
   }
 
   /**
@@ -62,12 +57,8 @@ export class ProducerModule implements OnApplicationShutdown {
    */
   static forRootAsync(options: ProducerModuleAsyncOptions): DynamicModule {
     new OptionRules('ProducerModule.forRootAsync').object('', options, ['global', 'imports', 'inject', 'useFactory']);
-    const { global = false, imports = [], inject = [], useFactory } = options;
-    const provider: FactoryProvider<Producer> = {
-      provide: Producer,
-      inject,
-      useFactory: async (...dependencies) => Producer.open(await useFactory(...dependencies)),
-    };
+    const { global = false, imports = [] } = options;
+    const provider = providerFromFactory(Producer, options, (given) => Producer.open(given));
     return moduleOf(provider, global, imports);
   }
 

@@ -1,6 +1,6 @@
 import type { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
 import { RouteClaim } from '../../common/http/index.js';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { settingsError } from '../../core/index.js';
 import type { PublishBodyReader } from './publish-body.reader.js';
 
 /** The path of each application's broker. Each application has one adapter host. */
@@ -14,8 +14,7 @@ export class PublishRouteClaim extends RouteClaim {
     const other = paths.get(host) ?? path;
     paths.set(host, path);
     if (other === path) return;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `BrokerModule is imported twice, for /${other} and /${path}, but an application has one broker: ` +
         'import it in the root module only',
     );

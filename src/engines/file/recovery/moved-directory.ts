@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { type DirectoryEntry, FileError, type FileSystem } from '../../../common/file-system/index.js';
-import { ErrorCode, isInternalLog, MmmqError, shellWord } from '../../../core/index.js';
+import { ErrorCode, isInternalLog, MmmqError, settingsError, shellWord } from '../../../core/index.js';
 import { CHECKPOINTS_DIRECTORY } from '../checkpoint/index.js';
 import { DirectoryNotes } from './directory-notes.js';
 
@@ -54,8 +54,7 @@ export async function assertNothingLeftBehind(fileSystem: FileSystem, rootDir: s
     const inside = kind === 'directory' ? await list(join(rootDir, name)) : [];
     if (!inside.some((entry) => entry.name === CHECKPOINTS_DIRECTORY)) continue;
     const found = isInternalLog(name) ? `delayed messages or other records in ${name}` : `topics such as ${name}`;
-    throw new MmmqError(
-      ErrorCode.INVALID_SETTINGS,
+    throw settingsError(
       `mmmq.broker.engine is "${engine}", but mmmq.broker.storage.root-dir (embedded: engine and storage.rootDir) ` +
         `is ${rootDir}, which has ${found}. Copy them with "npx mmmq migrate ${shellWord(rootDir)}", ` +
         'or move the directory away to start without them',
@@ -84,7 +83,7 @@ export async function checkMovedTo(
     "engine's settings. If they are right, move the directory away or change mmmq.broker.storage.root-dir " +
     '(embedded: storage.rootDir)';
   if (store.replace(SERVERS, '') === target.replace(SERVERS, '')) logger.warn(message);
-  else throw new MmmqError(ErrorCode.INVALID_SETTINGS, message);
+  else throw settingsError(message);
 }
 
 /** Undefined if the mark is missing, unreadable or empty. */
