@@ -9,17 +9,18 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 const newDirectory = temporaryDirectories();
 const brokers = brokerProcesses();
 
-/** Prints every script that V8 has compiled, whether it was imported or required. */
+/**
+ * Prints the scripts of the shared engines and their clients, whether they were imported or required. It must listen
+ * from the start, because garbage collection removes a script that has run.
+ */
 const LIST_SCRIPTS = `import { Session } from 'node:inspector';
-process.on('exit', () => {
-  const session = new Session();
-  session.connect();
-  session.on('Debugger.scriptParsed', ({ params }) => {
-    if (/dist.engines.\\w+.index|node_modules.(pg.lib.index|@platformatic.kafka)/.test(params.url))
-      console.log('loaded', params.url);
-  });
-  session.post('Debugger.enable');
-});`;
+const session = new Session();
+session.connect();
+session.on('Debugger.scriptParsed', ({ params }) => {
+  if (/dist.engines.(postgres|kafka|memory).index|node_modules.(pg.lib.index|@platformatic.kafka)/.test(params.url))
+    console.log('loaded', params.url);
+});
+session.post('Debugger.enable');`;
 
 async function spawn(env: Record<string, string>): Promise<BrokerProcess> {
   const cwd = await newDirectory();
