@@ -7,7 +7,7 @@ import { readDocument } from './document/document.reader.js';
 import { ENVELOPE_VERSION, type EnvelopeHead } from './envelope/envelope.js';
 import { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy } from './identity.js';
 import { eventIdProblem, nameProblem, timeProblem } from './identity.rules.js';
-import type { AggregateReference, EventMetadata } from './validated-event.js';
+import type { AggregateReference } from './validated-event.js';
 
 /**
  * Why an envelope is rejected. All reasons are permanent: a retry fails until the application or the sender changes.
@@ -43,7 +43,19 @@ export interface AccompanyingIdentity {
 }
 
 /** A parsed event that is valid against its contract. */
-export interface ReadEvent extends EventMetadata {
+export interface ReadEvent {
+  readonly eventId: string;
+  readonly envelopeVersion: number;
+  readonly contractId: string;
+  readonly payloadVersion: number;
+  readonly logicalDestinationId: string;
+  readonly aggregate: AggregateReference;
+  /** `system` if tenancy is disabled. Never null. */
+  readonly tenantScope: string;
+  readonly partitionKey: string;
+  readonly occurredAt: string;
+  readonly correlationId: string;
+  readonly causationId?: string | undefined;
   readonly payload: unknown;
   /** The same event id with a different hash is not a duplicate and must not be acknowledged as one. */
   readonly envelopeSha256: string;

@@ -16,13 +16,15 @@ export interface AggregateReference {
   readonly eventIndex?: number | undefined;
 }
 
-/** What the sender and the reader of an event both know about it. */
-export interface EventMetadata {
+/** An event that is valid against its contract. Its envelope bytes are stored and sent, never re-serialized. */
+export interface ValidatedEvent {
   readonly eventId: string;
   readonly envelopeVersion: number;
   readonly contractId: string;
   readonly payloadVersion: number;
   readonly logicalDestinationId: string;
+  readonly destinationBindingRevision: string;
+  readonly ordering: OrderingRequirement;
   readonly aggregate: AggregateReference;
   /** `system` if tenancy is disabled. Never null. */
   readonly tenantScope: string;
@@ -32,12 +34,6 @@ export interface EventMetadata {
   readonly occurredAt: string;
   readonly correlationId: string;
   readonly causationId?: string | undefined;
-}
-
-/** An event that is valid against its contract. Its envelope bytes are stored and sent, never re-serialized. */
-export interface ValidatedEvent extends EventMetadata {
-  readonly destinationBindingRevision: string;
-  readonly ordering: OrderingRequirement;
   readonly traceparent?: string | undefined;
   readonly tracestate?: string | undefined;
   readonly contentType: string;

@@ -1,7 +1,10 @@
-import type { Revocation } from '../../core/index.js';
-
 /** Cancels a wait early: an `AbortSignal` or the much cheaper `WaitEnd`. */
-export interface WaitSignal extends Revocation {}
+export interface WaitSignal {
+  readonly aborted: boolean;
+  readonly reason: unknown;
+  addEventListener(type: 'abort', listener: () => void): void;
+  removeEventListener(type: 'abort', listener: () => void): void;
+}
 
 /** The time source. Tests replace it to skip minutes of back-off. */
 export interface Clock {

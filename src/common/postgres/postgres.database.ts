@@ -3,7 +3,7 @@ import type { Pool, PoolClient } from 'pg';
 import { systemClock } from '../async/index.js';
 import { loadPg } from './pg.loader.js';
 import { isolatedClientClass, URL_OPTIONS_ONLY } from './isolated-client.js';
-import { sessionSettings, type ServerTimeouts } from './session-settings.js';
+import { sessionSettings } from './session-settings.js';
 import { Sessions, type Session, type Statement } from './session.js';
 
 /** Runs statements, either in a transaction or in autocommit mode. */
@@ -16,7 +16,7 @@ export interface Queries {
 }
 
 /** Options of the pool. The timeouts are nested: lock < statement < query. */
-export interface DatabaseOptions extends ServerTimeouts {
+export interface DatabaseOptions {
   /**
    * `postgresql://user:password@host:5432/database`, of the server or a pooler. Timeouts and `application_name` in the
    * URL are ignored in favor of these options. Its `options` apply, except for what the pool sets itself.
@@ -26,6 +26,9 @@ export interface DatabaseOptions extends ServerTimeouts {
   readonly schema: string;
   readonly maxConnections: number;
   readonly connectTimeoutMs: number;
+  readonly lockTimeoutMs: number;
+  readonly statementTimeoutMs: number;
+  readonly queryTimeoutMs: number;
   /** Names the connections in `pg_stat_activity`. */
   readonly applicationName: string;
 }
