@@ -1,14 +1,13 @@
 import { execFile } from 'node:child_process';
-import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
-import { beforeEach, describe, expect, it } from '@jest/globals';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import ts from 'typescript';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { compile, install, pack, REPOSITORY } from './installed-package.js';
-
-const TIMEOUT_MS = 120_000;
 
 const SPOOL = `
   import { DiskQueue, DiskQueueModule, FileError, type DiskQueueOptions, type InFlightMessage } from 'mmmq/disk-queue';
@@ -187,272 +186,232 @@ const start = nodeProcesses();
 
 /** Each test uses a user's application: an empty folder with its own package.json and the package installed. */
 describe('the package, installed from its tarball', () => {
+  let packed: string;
+  let tarball: string;
   let app: string;
   let unpacked: string;
+
+  beforeAll(async () => {
+    packed = await mkdtemp(join(tmpdir(), 'mmmq-test-'));
+    tarball = await pack(packed);
+  });
+  afterAll(() => rm(packed, { recursive: true, force: true }));
 
   beforeEach(async () => {
     app = await newDirectory();
     await writeFile(join(app, 'package.json'), JSON.stringify({ name: 'its-user', private: true, type: 'module' }));
-    unpacked = await install(await pack(await newDirectory()), app);
-  }, TIMEOUT_MS);
+    unpacked = await install(tarball, app);
+  });
 
-  it(
-    'compiles and runs in a Nest application that publishes, receives and exits with 0',
-    async () => {
-      for (const example of ['demo', 'orders'])
-        await cp(join(REPOSITORY, 'examples', example), join(app, 'src', example), { recursive: true });
-      // The demo's own spec needs the default ports, and may run at the same time.
-      const main = join(app, 'src/demo/main.ts');
-      await writeFile(main, (await readFile(main, 'utf8')).replaceAll(/_PORT = \d+/g, '_PORT = 0'));
-      expect(await compile(app)).toEqual([]);
+  it('compiles and runs in a Nest application that publishes, receives and exits with 0', async () => {
+    for (const example of ['demo', 'orders'])
+      await cp(join(REPOSITORY, 'examples', example), join(app, 'src', example), { recursive: true });
+    // The demo's own spec needs the default ports, and may run at the same time.
+    const main = join(app, 'src/demo/main.ts');
+    await writeFile(main, (await readFile(main, 'utf8')).replaceAll(/_PORT = \d+/g, '_PORT = 0'));
+    expect(await compile(app)).toEqual([]);
 
-      const demo = start(join(app, 'dist/demo/main.js'), { cwd: app, env: { TMPDIR: await newDirectory() } });
-      await demo.printed(/arrived {3}order\.created offset 1: .*\n/);
-      expect(await demo.end('SIGINT')).toEqual({ code: 0, signal: null });
-      expect(demo.errors).toBe('');
-    },
-    TIMEOUT_MS,
-  );
+    const demo = start(join(app, 'dist/demo/main.js'), { cwd: app, env: { TMPDIR: await newDirectory() } });
+    await demo.printed(/arrived {3}order\.created offset 1: .*\n/);
+    expect(await demo.end('SIGINT')).toEqual({ code: 0, signal: null });
+    expect(demo.errors).toBe('');
+  });
 
-  it(
-    'has a disk queue that works by itself',
-    async () => {
-      await mkdir(join(app, 'src'), { recursive: true });
-      await writeFile(join(app, 'src/spool.ts'), SPOOL);
-      expect(await compile(app)).toEqual([]);
-      const spool = start(join(app, 'dist/spool.js'), { cwd: app });
-      expect(await spool.ended()).toEqual({ code: 0, signal: null });
-      expect(spool.output).toBe('first\nsecond\n0\n');
-    },
-    TIMEOUT_MS,
-  );
+  it('has a disk queue that works by itself', async () => {
+    await mkdir(join(app, 'src'), { recursive: true });
+    await writeFile(join(app, 'src/spool.ts'), SPOOL);
+    expect(await compile(app)).toEqual([]);
+    const spool = start(join(app, 'dist/spool.js'), { cwd: app });
+    expect(await spool.ended()).toEqual({ code: 0, signal: null });
+    expect(spool.output).toBe('first\nsecond\n0\n');
+  });
 
-  it(
-    'has a producer that works by itself',
-    async () => {
-      await mkdir(join(app, 'src'), { recursive: true });
-      await writeFile(join(app, 'src/produce.ts'), PRODUCE);
-      expect(await compile(app)).toEqual([]);
-      const produce = start(join(app, 'dist/produce.js'), { cwd: app });
-      expect(await produce.ended()).toEqual({ code: 0, signal: null });
-      expect(produce.output).toBe('41\ntopic\n');
-    },
-    TIMEOUT_MS,
-  );
+  it('has a producer that works by itself', async () => {
+    await mkdir(join(app, 'src'), { recursive: true });
+    await writeFile(join(app, 'src/produce.ts'), PRODUCE);
+    expect(await compile(app)).toEqual([]);
+    const produce = start(join(app, 'dist/produce.js'), { cwd: app });
+    expect(await produce.ended()).toEqual({ code: 0, signal: null });
+    expect(produce.output).toBe('41\ntopic\n');
+  });
 
-  it(
-    'generates contracts from files that compile and run in a Nest application',
-    async () => {
-      const program = join(unpacked, 'dist/cli/main.js');
-      const words = [
-        'contracts',
-        'new',
-        'order.placed',
-        '--owner',
-        'orders',
-        '--destination',
-        'orders',
-        '--dir',
-        'src/contracts',
-      ];
-      await run(process.execPath, [program, ...words], { cwd: app });
-      await writeFile(join(app, 'src/contracted.ts'), CONTRACTED);
-      expect(await compile(app)).toEqual([]);
-      const contracted = start(join(app, 'dist/contracted.js'), { cwd: app });
-      expect(await contracted.ended()).toEqual({ code: 0, signal: null });
-      expect(contracted.output).toBe('42\n/aggregate/id\n');
-    },
-    TIMEOUT_MS,
-  );
+  it('generates contracts from files that compile and run in a Nest application', async () => {
+    const program = join(unpacked, 'dist/cli/main.js');
+    const words = [
+      'contracts',
+      'new',
+      'order.placed',
+      '--owner',
+      'orders',
+      '--destination',
+      'orders',
+      '--dir',
+      'src/contracts',
+    ];
+    await run(process.execPath, [program, ...words], { cwd: app });
+    await writeFile(join(app, 'src/contracted.ts'), CONTRACTED);
+    expect(await compile(app)).toEqual([]);
+    const contracted = start(join(app, 'dist/contracted.js'), { cwd: app });
+    expect(await contracted.ended()).toEqual({ code: 0, signal: null });
+    expect(contracted.output).toBe('42\n/aggregate/id\n');
+  });
 
-  it(
-    'needs ajv and json-schema-to-typescript only for contracts, and reports when they are missing',
-    async () => {
-      for (const name of ['ajv', 'ajv-formats', 'json-schema-to-typescript']) await rm(join(app, 'node_modules', name));
-      await writeFile(join(app, 'without.mjs'), WITHOUT_AJV);
-      const without = start(join(app, 'without.mjs'), { cwd: app });
-      expect(await without.ended()).toEqual({ code: 0, signal: null });
-      expect(without.output).toMatch(
-        /^true contracts need ajv, which is not installed: run "npm install ajv@8 ajv-formats@3"\n$/,
-      );
-      const program = join(unpacked, 'dist/cli/main.js');
-      expect((await run(process.execPath, [program, '--help'])).stdout).toContain('verify');
-      const words = [program, 'contracts', 'new', 'a.b', '--owner', 'o', '--destination', 'd'];
-      await expect(run(process.execPath, words, { cwd: app })).rejects.toMatchObject({
-        code: 2,
-        stderr: expect.stringContaining('run "npm install ajv@8'),
-      });
-    },
-    TIMEOUT_MS,
-  );
+  it('needs ajv and json-schema-to-typescript only for contracts, and reports when they are missing', async () => {
+    for (const name of ['ajv', 'ajv-formats', 'json-schema-to-typescript']) await rm(join(app, 'node_modules', name));
+    await writeFile(join(app, 'without.mjs'), WITHOUT_AJV);
+    const without = start(join(app, 'without.mjs'), { cwd: app });
+    expect(await without.ended()).toEqual({ code: 0, signal: null });
+    expect(without.output).toMatch(
+      /^true contracts need ajv, which is not installed: run "npm install ajv@8 ajv-formats@3"\n$/,
+    );
+    const program = join(unpacked, 'dist/cli/main.js');
+    expect((await run(process.execPath, [program, '--help'])).stdout).toContain('verify');
+    const words = [program, 'contracts', 'new', 'a.b', '--owner', 'o', '--destination', 'd'];
+    await expect(run(process.execPath, words, { cwd: app })).rejects.toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('run "npm install ajv@8'),
+    });
+  });
 
-  it(
-    'has outbox types that need neither pg nor prom-client, and accept a prom-client registry [O38]',
-    async () => {
-      await mkdir(join(app, 'src'), { recursive: true });
-      await writeFile(join(app, 'src/outboxed.ts'), OUTBOXED);
-      await writeFile(join(app, 'src/metered.ts'), METERED);
-      expect(await compile(app)).toEqual([]);
-      await rm(join(app, 'src/metered.ts'));
-      await rm(join(app, 'node_modules/prom-client'));
-      expect(await compile(app)).toEqual([]);
-    },
-    TIMEOUT_MS,
-  );
+  it('has outbox types that need neither pg nor prom-client, and accept a prom-client registry [O38]', async () => {
+    await mkdir(join(app, 'src'), { recursive: true });
+    await writeFile(join(app, 'src/outboxed.ts'), OUTBOXED);
+    await writeFile(join(app, 'src/metered.ts'), METERED);
+    expect(await compile(app)).toEqual([]);
+    await rm(join(app, 'src/metered.ts'));
+    await rm(join(app, 'node_modules/prom-client'));
+    expect(await compile(app)).toEqual([]);
+  });
 
-  it(
-    'needs pg for an active outbox, and reports when it is missing',
-    async () => {
-      await rm(join(app, 'node_modules/pg'));
-      await writeFile(join(app, 'without.mjs'), WITHOUT_PG);
-      const without = start(join(app, 'without.mjs'), { cwd: app });
-      expect(await without.ended()).toEqual({ code: 0, signal: null });
-      const expected = 'the outbox needs pg, which is not installed: run "npm install pg@8"';
-      expect(without.output).toBe(`true ${expected}\ntrue ${expected}\n`);
-      const words = [
-        join(unpacked, 'dist/cli/main.js'),
-        'outbox',
-        'list',
-        '--database',
-        'postgresql://nobody@127.0.0.1:1/none',
-      ];
-      await expect(run(process.execPath, words, { cwd: app })).rejects.toMatchObject({
-        code: 2,
-        stderr: expect.stringContaining(expected),
-      });
-    },
-    TIMEOUT_MS,
-  );
+  it('needs pg for an active outbox, and reports when it is missing', async () => {
+    await rm(join(app, 'node_modules/pg'));
+    await writeFile(join(app, 'without.mjs'), WITHOUT_PG);
+    const without = start(join(app, 'without.mjs'), { cwd: app });
+    expect(await without.ended()).toEqual({ code: 0, signal: null });
+    const expected = 'the outbox needs pg, which is not installed: run "npm install pg@8"';
+    expect(without.output).toBe(`true ${expected}\ntrue ${expected}\n`);
+    const words = [
+      join(unpacked, 'dist/cli/main.js'),
+      'outbox',
+      'list',
+      '--database',
+      'postgresql://nobody@127.0.0.1:1/none',
+    ];
+    await expect(run(process.execPath, words, { cwd: app })).rejects.toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(expected),
+    });
+  });
 
-  it(
-    'has a consumer that compiles and runs in a Nest application',
-    async () => {
-      await mkdir(join(app, 'src'), { recursive: true });
-      await writeFile(join(app, 'src/listener.ts'), LISTENER);
-      expect(await compile(app)).toEqual([]);
-      const listener = start(join(app, 'dist/listener.js'), { cwd: app });
-      expect(await listener.ended()).toEqual({ code: 0, signal: null });
-      expect(listener.output).toBe('order.created 7 1\n{"acknowledgement":"NACK","retry":false,"reason":"enough"}\n');
-    },
-    TIMEOUT_MS,
-  );
+  it('has a consumer that compiles and runs in a Nest application', async () => {
+    await mkdir(join(app, 'src'), { recursive: true });
+    await writeFile(join(app, 'src/listener.ts'), LISTENER);
+    expect(await compile(app)).toEqual([]);
+    const listener = start(join(app, 'dist/listener.js'), { cwd: app });
+    expect(await listener.ended()).toEqual({ code: 0, signal: null });
+    expect(listener.output).toBe('order.created 7 1\n{"acknowledgement":"NACK","retry":false,"reason":"enough"}\n');
+  });
 
-  it(
-    'has a testing kit that needs no port or file, and exits with 0',
-    async () => {
-      await mkdir(join(app, 'src'), { recursive: true });
-      await writeFile(join(app, 'src/tested.ts'), TESTED);
-      expect(await compile(app)).toEqual([]);
-      const tested = start(join(app, 'dist/tested.js'), { cwd: app });
-      expect(await tested.ended()).toEqual({ code: 0, signal: null });
-      expect(tested.output.split('\n').at(-2)).toBe('1 improper,2 ack');
-    },
-    TIMEOUT_MS,
-  );
+  it('has a testing kit that needs no port or file, and exits with 0', async () => {
+    await mkdir(join(app, 'src'), { recursive: true });
+    await writeFile(join(app, 'src/tested.ts'), TESTED);
+    expect(await compile(app)).toEqual([]);
+    const tested = start(join(app, 'dist/tested.js'), { cwd: app });
+    expect(await tested.ended()).toEqual({ code: 0, signal: null });
+    expect(tested.output.split('\n').at(-2)).toBe('1 improper,2 ack');
+  });
 
-  it(
-    'can be imported only through its entry points',
-    async () => {
-      await writeFile(
-        join(app, 'imports.mjs'),
-        importProgram([
-          'mmmq',
-          'mmmq/consumer',
-          'mmmq/contracts',
-          'mmmq/contracts/envelope/v1.schema.json',
-          'mmmq/disk-queue',
-          'mmmq/express',
-          'mmmq/inbox',
-          'mmmq/kafka-consumer',
-          'mmmq/local',
-          'mmmq/microservices',
-          'mmmq/outbox',
-          'mmmq/producer',
-          'mmmq/testing',
-          'mmmq/package.json',
-          'mmmq/dist/index.js',
-          'mmmq/dist/broker/storage/index.js',
-        ]),
-      );
-      const program = start(join(app, 'imports.mjs'), { cwd: app });
-      expect(await program.ended()).toEqual({ code: 0, signal: null });
-      expect(JSON.parse(program.output)).toEqual({
-        mmmq: 'found',
-        'mmmq/consumer': 'found',
-        'mmmq/contracts': 'found',
-        'mmmq/contracts/envelope/v1.schema.json': 'found',
-        'mmmq/disk-queue': 'found',
-        'mmmq/express': 'found',
-        'mmmq/inbox': 'found',
-        'mmmq/kafka-consumer': 'found',
-        'mmmq/local': 'found',
-        'mmmq/microservices': 'found',
-        'mmmq/outbox': 'found',
-        'mmmq/producer': 'found',
-        'mmmq/testing': 'found',
-        'mmmq/package.json': 'found',
-        'mmmq/dist/index.js': 'ERR_PACKAGE_PATH_NOT_EXPORTED',
-        'mmmq/dist/broker/storage/index.js': 'ERR_PACKAGE_PATH_NOT_EXPORTED',
-      });
-    },
-    TIMEOUT_MS,
-  );
+  it('can be imported only through its entry points', async () => {
+    await writeFile(
+      join(app, 'imports.mjs'),
+      importProgram([
+        'mmmq',
+        'mmmq/consumer',
+        'mmmq/contracts',
+        'mmmq/contracts/envelope/v1.schema.json',
+        'mmmq/disk-queue',
+        'mmmq/express',
+        'mmmq/inbox',
+        'mmmq/kafka-consumer',
+        'mmmq/local',
+        'mmmq/microservices',
+        'mmmq/outbox',
+        'mmmq/producer',
+        'mmmq/testing',
+        'mmmq/package.json',
+        'mmmq/dist/index.js',
+        'mmmq/dist/broker/storage/index.js',
+      ]),
+    );
+    const program = start(join(app, 'imports.mjs'), { cwd: app });
+    expect(await program.ended()).toEqual({ code: 0, signal: null });
+    expect(JSON.parse(program.output)).toEqual({
+      mmmq: 'found',
+      'mmmq/consumer': 'found',
+      'mmmq/contracts': 'found',
+      'mmmq/contracts/envelope/v1.schema.json': 'found',
+      'mmmq/disk-queue': 'found',
+      'mmmq/express': 'found',
+      'mmmq/inbox': 'found',
+      'mmmq/kafka-consumer': 'found',
+      'mmmq/local': 'found',
+      'mmmq/microservices': 'found',
+      'mmmq/outbox': 'found',
+      'mmmq/producer': 'found',
+      'mmmq/testing': 'found',
+      'mmmq/package.json': 'found',
+      'mmmq/dist/index.js': 'ERR_PACKAGE_PATH_NOT_EXPORTED',
+      'mmmq/dist/broker/storage/index.js': 'ERR_PACKAGE_PATH_NOT_EXPORTED',
+    });
+  });
 
-  it(
-    'exports every type that one of its declarations mentions',
-    () => {
-      for (const index of [
-        'index.d.ts',
-        'consumer/index.d.ts',
-        'contracts/index.d.ts',
-        'disk-queue/index.d.ts',
-        'express/index.d.ts',
-        'inbox/index.d.ts',
-        'local/index.d.ts',
-        'microservices/index.d.ts',
-        'outbox/index.d.ts',
-        'producer/index.d.ts',
-        'testing/index.d.ts',
-      ])
-        expect([index, unexportedTypes(join(unpacked, 'dist'), index)]).toEqual([index, []]);
-    },
-    TIMEOUT_MS,
-  );
+  it('exports every type that one of its declarations mentions', () => {
+    for (const index of [
+      'index.d.ts',
+      'consumer/index.d.ts',
+      'contracts/index.d.ts',
+      'disk-queue/index.d.ts',
+      'express/index.d.ts',
+      'inbox/index.d.ts',
+      'local/index.d.ts',
+      'microservices/index.d.ts',
+      'outbox/index.d.ts',
+      'producer/index.d.ts',
+      'testing/index.d.ts',
+    ])
+      expect([index, unexportedTypes(join(unpacked, 'dist'), index)]).toEqual([index, []]);
+  });
 
-  it(
-    'contains the build, declarations and settings, but no tests, source or data',
-    async () => {
-      const files = (await readdir(unpacked, { recursive: true, withFileTypes: true }))
-        .filter((entry) => entry.isFile())
-        .map((entry) => relative(unpacked, join(entry.parentPath, entry.name)).replaceAll('\\', '/'));
-      expect(files).toEqual(
-        expect.arrayContaining([
-          'package.json',
-          'LICENSE',
-          'config/mmmq.yaml',
-          'dist/index.js',
-          'dist/index.d.ts',
-          'dist/main.js',
-          'dist/console/index.html',
-        ]),
-      );
-      const allowed = [
-        /^dist\/.+(\.c?js|\.d\.c?ts)$/,
-        /^dist\/(cjs\/)?contracts\/envelope\/[a-z0-9.]+\.json$/,
-        /^dist\/(cjs\/)?kafka\/cards\/(registry|evidence)\.json$/,
-        /^dist\/console\/[\w-]+\.(html|css|svg|txt)$/,
-        /^docs\/images\/[\w-]+\.png$/,
-        /^dist\/cjs\/package\.json$/,
-        /^docs\/reference\/openapi\.json$/,
-        /^(docs\/.+|README|ARCHITECTURE|CHANGELOG)\.md$/,
-        /^(config\/mmmq\.yaml|scripts\/prepare\.mjs|package\.json|LICENSE)$/,
-      ];
-      expect(files.filter((file) => !allowed.some((pattern) => pattern.test(file)) || file.includes('.spec.'))).toEqual(
-        [],
-      );
-    },
-    TIMEOUT_MS,
-  );
+  it('contains the build, declarations and settings, but no tests, source or data', async () => {
+    const files = (await readdir(unpacked, { recursive: true, withFileTypes: true }))
+      .filter((entry) => entry.isFile())
+      .map((entry) => relative(unpacked, join(entry.parentPath, entry.name)).replaceAll('\\', '/'));
+    expect(files).toEqual(
+      expect.arrayContaining([
+        'package.json',
+        'LICENSE',
+        'config/mmmq.yaml',
+        'dist/index.js',
+        'dist/index.d.ts',
+        'dist/main.js',
+        'dist/console/index.html',
+      ]),
+    );
+    const allowed = [
+      /^dist\/.+(\.c?js|\.d\.c?ts)$/,
+      /^dist\/(cjs\/)?contracts\/envelope\/[a-z0-9.]+\.json$/,
+      /^dist\/(cjs\/)?kafka\/cards\/(registry|evidence)\.json$/,
+      /^dist\/console\/[\w-]+\.(html|css|svg|txt)$/,
+      /^docs\/images\/[\w-]+\.png$/,
+      /^dist\/cjs\/package\.json$/,
+      /^docs\/reference\/openapi\.json$/,
+      /^(docs\/.+|README|ARCHITECTURE|CHANGELOG)\.md$/,
+      /^(config\/mmmq\.yaml|scripts\/prepare\.mjs|package\.json|LICENSE)$/,
+    ];
+    expect(files.filter((file) => !allowed.some((pattern) => pattern.test(file)) || file.includes('.spec.'))).toEqual(
+      [],
+    );
+  });
 });
 
 /** Modules and their options are derived from these types. Users never need their names. */
