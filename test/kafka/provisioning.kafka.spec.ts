@@ -7,7 +7,7 @@ import { provisioningDocument, SignedProvisioning } from '../support/signed-prov
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { destinationOf, WAIT_TIMEOUT_MS } from './support/kafka-path.js';
-import { publicationOf, describeOutcome } from './support/publisher-fixture.js';
+import { publicationOf, describeOutcome, QUICK_ATTESTATION } from './support/publisher-fixture.js';
 
 const newDirectory = temporaryDirectories();
 const PUBLICATION = publicationOf('e-1', { logicalDestinationId: 'things' });
@@ -75,7 +75,7 @@ async function open(topic: string, evidence: SignedProvisioning): Promise<KafkaP
       clusterId: cluster.clusterId,
       bootstrapServers: cluster.bootstrapServers,
       securityProfile: 'local-plaintext-v1',
-      attestation: { intervalMs: 100, failureThreshold: 1, successThreshold: 1 },
+      attestation: QUICK_ATTESTATION,
       destinations: [destinationOf(topic)],
       provisioning: evidence.options,
     },

@@ -79,7 +79,7 @@ async function open(destinations: readonly KafkaDestination[] = [destinationOf('
     credentials: { username: 'env:KAFKA_USER', password: fileReference('password'), ca: fileReference('ca') },
     producer: { maxBlockMs: 15_000, deliveryTimeoutMs: 30_000, requestTimeoutMs: 15_000 },
     connectTimeoutMs: 10_000,
-    attestation: { intervalMs: 200, failureThreshold: 1, successThreshold: 1 },
+    attestation: { intervalMs: 200, failureThreshold: 1, successThreshold: 1, freshnessMs: 600_000 },
     secretRefreshMs: 1000,
     destinations,
   };

@@ -8,7 +8,7 @@ import { KafkaCluster, readWithJava, type NewTopic } from '../kafka-cluster/inde
 import { recordingLogger } from '../support/disk-queue.js';
 import { until } from '../support/until.js';
 import { destinationOf, WAIT_TIMEOUT_MS } from './support/kafka-path.js';
-import { publicationOf, describeOutcome } from './support/publisher-fixture.js';
+import { publicationOf, describeOutcome, QUICK_ATTESTATION } from './support/publisher-fixture.js';
 
 let cluster: KafkaCluster;
 let publisher: KafkaPublisher | undefined;
@@ -34,7 +34,7 @@ async function open(
     clusterId: cluster.clusterId,
     bootstrapServers: cluster.bootstrapServers,
     securityProfile: 'local-plaintext-v1',
-    attestation: { intervalMs: 100, failureThreshold: 1, successThreshold: 1 },
+    attestation: QUICK_ATTESTATION,
     destinations: [destinationOf(topic, destination)],
     ...more,
   };

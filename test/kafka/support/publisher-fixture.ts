@@ -79,6 +79,9 @@ export class PublisherCluster extends ModelCluster {
 /** The publisher's fixed timeout for the requests that attest a cluster. Startup fails if one reaches it. */
 export const ATTESTATION_TIMEOUT_MS = 5000;
 
+/** Readiness follows each check. With the default `freshnessMs`, a stall of 200 ms would also end it. */
+export const QUICK_ATTESTATION = { intervalMs: 100, failureThreshold: 1, successThreshold: 1, freshnessMs: 600_000 };
+
 export const OPTIONS: KafkaOptions = {
   clusterId: 'model',
   bootstrapServers: ['127.0.0.1:9092'],
@@ -86,7 +89,7 @@ export const OPTIONS: KafkaOptions = {
   destinations: [
     { logicalDestinationId: 'orders', bindingRevision: 'b1', topic: 't', maximumEnvelopeBytes: 1000, partitions: 1 },
   ],
-  attestation: { intervalMs: 100, failureThreshold: 1, successThreshold: 1 },
+  attestation: QUICK_ATTESTATION,
   producer: {
     maxBlockMs: 20_000,
     deliveryTimeoutMs: 30_000,
