@@ -6,8 +6,8 @@ import { join, relative } from 'node:path';
 
 const ROOT = join(import.meta.dirname, '../..');
 const TAG = /(?<=\[)[A-Z]\d+(?=\])/g;
-/** In source code, a tag ends a string. That tells it from an array and from a mention in a comment. */
-const TAG_IN_SOURCE = /(?<=[ '"`]\[)[A-Z]\d+(?=\]['"`])/g;
+/** In source code, tags end a string. That tells them from an array and from a mention in a comment. */
+const TAG_IN_SOURCE = /(?<=[ '"`]\[)[A-Z]\d+(?=\](?: \[[A-Z]\d+\])*['"`])/g;
 const COMMENT_LINE = /^\s*(?:\/\/|\/?\*)/;
 
 /** The rows of the tables, without their headers. */

@@ -28,6 +28,11 @@ describe('tagProblems', () => {
       { 'test/b.spec.ts': `\nit("other ${ONE}");` },
       [`${ONE} is used at src/a.spec.ts:1 and test/b.spec.ts:2`],
     ],
+    [
+      'a tag that is used twice, once before another tag',
+      { 'test/suite.ts': `it('both ${ONE} ${TEN}');` },
+      [`${ONE} is used at src/a.spec.ts:1 and test/suite.ts:1`],
+    ],
     ['a tag in no table', { 'test/evidence/a.md': TABLE.replace(TEN, '') }, [`${TEN} at test/suite.ts:1 is in no`]],
     ['a row without a tag', { 'test/evidence/a.md': `${TABLE}| Speed | K2 |\n` }, ['test/evidence/a.md has no tag']],
   ])('reports %s', async (_what, change, problems) => {
