@@ -159,7 +159,7 @@ module.exports = {
       { path: '^src/engines/', pathNot: ['^src/engines/file/'] },
       { path: '^src/common/file-system/' },
     ),
-    rule('core-imports-no-package', { path: '^src/core/' }, { path: '(^|/)node_modules/' }),
+    rule('the-lowest-layers-import-no-package', { path: '^src/(core|admin-api)/' }, { path: '(^|/)node_modules/' }),
     rule(
       'the-engine-port-hides-files',
       { path: '^src/(broker/(topic-queue|journal|delay|dispatcher|publish|management|operations)|consumer|kafka)/' },
