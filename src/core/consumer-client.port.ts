@@ -15,6 +15,8 @@ export interface ConsumerRequest {
   readonly maxAnswerBytes: number;
   /** Whether a larger response counts as its status with an empty body, instead of failing the attempt. */
   readonly isBodyOptional?: boolean | undefined;
+  /** Whether the message may have killed the consumer before. The client then reports `hasCrashed`, if it can tell. */
+  readonly isSuspect?: boolean | undefined;
   /** Aborts the attempt at broker shutdown. */
   readonly signal: AbortSignal;
 }
@@ -26,8 +28,17 @@ export type ConsumerReply =
       readonly status: number;
       readonly body: Buffer;
       readonly retryAfter?: string | undefined;
+      /** Set if a listener in the broker's process answered. No HTTP was involved, so `status` is not shown. */
+      readonly isLocal?: true | undefined;
+      /** The stack of the error that such a listener threw. */
+      readonly stack?: string | undefined;
     }
-  | { readonly kind: 'failure'; readonly reason: string };
+  | {
+      readonly kind: 'failure';
+      readonly reason: string;
+      /** Set if the consumer took a request with `isSuspect`, dropped it, and then refused connections. */
+      readonly hasCrashed?: true | undefined;
+    };
 
 /**
  * Sends a dispatcher's requests to its consumer: `POST {host}{path}`.

@@ -204,6 +204,8 @@ export interface Claim {
   readonly log: TopicLog;
   /** Aborts when the engine wants the claim back. The holder starts nothing new, commits and calls {@link release}. */
   readonly revoked: Revocation;
+  /** Whether the previous holder may have died or frozen while it held the claim. False after a clean release. */
+  readonly followsCrash?: boolean | undefined;
   /** False once the claim has ended. Ask before every attempt and dead letter. */
   isHeld(): boolean;
   /**

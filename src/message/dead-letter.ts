@@ -5,6 +5,17 @@ import { fingerprintOf } from './id-fingerprint.js';
 import { Message } from './message.js';
 import { MAX_CONTENT_DEPTH } from './publish.reader.js';
 
+/** One failed attempt to deliver a message. */
+export interface FailedAttempt {
+  /** From 1. */
+  readonly attempt: number;
+  /** When it failed, in epoch milliseconds. */
+  readonly at: number;
+  readonly error: string;
+  /** Only of a listener in the broker's process. */
+  readonly stack?: string | undefined;
+}
+
 /** A message that a dispatcher gave up on, and why. */
 export interface DeadLetter {
   readonly dispatcher: string;
@@ -20,6 +31,8 @@ export interface DeadLetter {
   readonly job?: string | undefined;
   /** The offset of the dead letter whose redrive failed. */
   readonly redriveOf?: number | undefined;
+  /** The latest failed attempts, oldest first. */
+  readonly history?: readonly FailedAttempt[] | undefined;
   /** The stored bytes of the message. */
   readonly message: Buffer;
 }
@@ -41,12 +54,12 @@ const MAX_STORED_DEPTH = MAX_CONTENT_DEPTH + 1;
  *
  * `{"topic":…,"offset":…,"attempts":…,"reason":…,"answer":{"status":…,"body":…},"message":<the stored bytes>}`
  *
- * `answer` is omitted if there was no response. `job` and `redriveOf` follow it if they are set. The stored bytes are
- * embedded unchanged. If they are not JSON (another program wrote them), they are embedded as a string so that a dead
- * letter is always valid JSON.
+ * `answer` is omitted if there was no response. `job`, `redriveOf` and `history` follow it if they are set. The stored
+ * bytes are embedded unchanged. If they are not JSON (another program wrote them), they are embedded as a string so that
+ * a dead letter is always valid JSON.
  */
 export function deadLetterOf(letter: DeadLetter, id?: string): Message {
-  const { dispatcher, topic, offset, attempts, reason, answer, job, redriveOf, message } = letter;
+  const { dispatcher, topic, offset, attempts, reason, answer, job, redriveOf, history, message } = letter;
   const ownTopic = deadLetterTopic(dispatcher);
   const fields = {
     topic,
@@ -56,6 +69,7 @@ export function deadLetterOf(letter: DeadLetter, id?: string): Message {
     answer: answer && { status: answer.status, body: leadingText(answer.body, MAX_RESPONSE_BODY_BYTES) },
     job,
     redriveOf,
+    history,
   };
   const opening = Buffer.from(`{"topic":${JSON.stringify(ownTopic)},"content":`);
   const description = Buffer.from(`${JSON.stringify(fields).slice(0, -1)},"message":`);

@@ -1,7 +1,7 @@
 export { BatchParser, batchParserOf, type BatchFormat } from './batch.parser.js';
 export { ATTRIBUTE_PREFIX, EVENT_BATCH_TYPE, STRUCTURED_TYPE } from './cloud-event.js';
 export { messageOfEvent, readBinaryEvent, readStructuredEvent } from './cloud-event.reader.js';
-export { deadLetterOf, type DeadLetter } from './dead-letter.js';
+export { deadLetterOf, type DeadLetter, type FailedAttempt } from './dead-letter.js';
 export { readDeadLetter, type StoredDeadLetter } from './dead-letter.reader.js';
 export { heldMessageOf, isStoredCopyOf } from './held-message.js';
 export { fingerprintOf } from './id-fingerprint.js';

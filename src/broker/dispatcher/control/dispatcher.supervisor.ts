@@ -210,6 +210,7 @@ export class DispatcherSupervisor {
     const guarded = (name: string, claim: Claim): Claim => ({
       log: claim.log,
       revoked: claim.revoked,
+      followsCrash: claim.followsCrash,
       isHeld: () => claim.isHeld(),
       commit: (checkpoint) => claim.commit(checkpoint),
       release: () => claim.release(),
