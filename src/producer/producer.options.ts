@@ -41,8 +41,8 @@ export interface ProducerOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** HTTP basic authentication. */
   readonly auth?: ProducerAuth | undefined;
-  /** An undici dispatcher, for mutual TLS or a proxy. The caller must close it. By default a private pool. */
-  readonly agent?: Dispatcher | undefined;
+  /** A dispatcher of undici 6 or later, for mutual TLS or a proxy. The caller closes it. By default a private pool. */
+  readonly agent?: Dispatcher | { dispatch(options: never, handler: never): boolean } | undefined;
   /** Maximum concurrent requests, one per connection and one per topic. 1 to 1024, default 32. */
   readonly connections?: number | undefined;
   /** Stores messages on disk while the broker cannot accept them. Without it, such produce calls fail. */

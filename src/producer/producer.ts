@@ -1,3 +1,4 @@
+import type { Dispatcher } from 'undici';
 import { Logger, type LoggerService } from '@nestjs/common';
 import { ByteBudget, Semaphore, systemClock } from '../common/async/index.js';
 import { inMessageSpan, isTraced, loadMessageTracing, SafeLogger, SafeObserver } from '../common/telemetry/index.js';
@@ -333,7 +334,12 @@ function transportOf(
   { agent, ca }: ProducerOptions,
 ): OwnTransport {
   // One extra connection for the spool sender, which does not take a permit.
-  const options = { connections: connections + 1, connectTimeoutMs: timeoutMs, agent, ca };
+  const options = {
+    connections: connections + 1,
+    connectTimeoutMs: timeoutMs,
+    agent: agent as Dispatcher | undefined,
+    ca,
+  };
   const nodes = hosts.map((host) => new UndiciTransport(host, options));
   return nodes.length === 1 ? (nodes[0] as OwnTransport) : new FailoverTransport(nodes);
 }

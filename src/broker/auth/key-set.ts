@@ -1,6 +1,7 @@
 import { Logger } from '@nestjs/common';
 import type { JSONWebKeySet, createLocalJWKSet } from 'jose';
 import type { Clock } from '../../common/async/index.js';
+import { USER_AGENT } from '../../common/http-client/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { errorMessage } from '../../core/index.js';
 import { readText, type JwtSettings } from '../settings/index.js';
@@ -82,8 +83,12 @@ export class KeySet {
       if (text === undefined) throw new Error(`it ${failure.reason}`);
       return text;
     }
-    // A redirect could lead to plain HTTP.
-    const response = await fetch(jwksUrl, { redirect: 'manual', signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) });
+    const response = await fetch(jwksUrl, {
+      headers: { 'user-agent': USER_AGENT },
+      // A redirect could lead to plain HTTP.
+      redirect: 'manual',
+      signal: AbortSignal.timeout(FETCH_TIMEOUT_MS),
+    });
     const text = await response.text();
     if (response.status !== 200) throw new Error(`the response has the status ${response.status}`);
     return text;

@@ -1,5 +1,6 @@
 import type { Agent } from 'undici';
 import { API_HEADER, MAX_PAGE_LIMIT, type Page } from '../../admin-api/index.js';
+import { USER_AGENT } from '../../common/http-client/index.js';
 import { parseJson } from '../../common/json/index.js';
 import type { Address } from './address.js';
 import { CommandError } from './command.error.js';
@@ -77,6 +78,7 @@ export class BrokerClient {
         path: target.pathname + target.search,
         method,
         headers: {
+          'user-agent': USER_AGENT,
           ...(body !== undefined && { 'content-type': 'application/json' }),
           ...(token !== undefined && { authorization: `Bearer ${token}` }),
           ...headers,

@@ -1,2 +1,3 @@
 export { retryAfterMs } from './retry-after.js';
 export { tolerateContinue } from './tolerate-continue.js';
+export { USER_AGENT, withUserAgent } from './user-agent.js';

@@ -1,6 +1,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { systemClock, type Clock } from '../../common/async/index.js';
+import { USER_AGENT } from '../../common/http-client/index.js';
 import { parseJson } from '../../common/json/index.js';
 import { KafkaRequestError, KafkaRequestFailure } from '../protocol/index.js';
 import { isToken, MAX_TOKEN_BYTES, TOKEN_TIMEOUT_MS, tokenUnavailable } from './access-token.js';
@@ -91,6 +92,7 @@ async function post({
       accept: 'application/json',
       authorization: `Basic ${client}`,
       'content-type': 'application/x-www-form-urlencoded',
+      'user-agent': USER_AGENT,
     },
     rejectUnauthorized: true,
     ...(ca === undefined ? {} : { ca }),

@@ -1,4 +1,5 @@
 import { unescape } from 'node:querystring';
+import { USER_AGENT } from '../../common/http-client/index.js';
 import { parseJson } from '../../common/json/index.js';
 import { errorMessage, InvalidValueError } from '../../core/index.js';
 import { CdcError } from './cdc.error.js';
@@ -29,7 +30,7 @@ export class ConnectUnavailableError extends CdcError {}
 export class ConnectClient {
   /** Without credentials, so it can be stored and printed. */
   readonly url: string;
-  private readonly headers: Record<string, string> = { 'content-type': 'application/json' };
+  private readonly headers: Record<string, string> = { 'content-type': 'application/json', 'user-agent': USER_AGENT };
 
   /**
    * @param url may contain a user and password for basic authentication

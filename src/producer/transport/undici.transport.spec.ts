@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer as createHttpServer, type RequestListener, type Server } from 'node:http';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from '@jest/globals';
-import { Agent } from 'undici';
+import { Agent, type Dispatcher } from 'undici';
 import { Host } from '../../core/index.js';
 import { TransportError, UndiciTransport, type TransportAnswer } from './index.js';
 
@@ -30,7 +30,7 @@ async function listening(server: Server | ReturnType<typeof createServer>): Prom
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-function transportTo(url: string, agent?: Agent): UndiciTransport {
+function transportTo(url: string, agent?: Dispatcher): UndiciTransport {
   const transport = new UndiciTransport(Host.of(url), { connections: 2, connectTimeoutMs: 10_000, agent });
   stops.push(() => transport.close());
   return transport;
@@ -160,6 +160,35 @@ describe('UndiciTransport', () => {
     await expect(send(transportTo(chunked))).rejects.toMatchObject({
       written: true,
       reason: 'the response is larger than 4194304 bytes',
+    });
+  });
+
+  it.each([
+    [{}, 'mmmq'],
+    [{ 'user-agent': 'orders/2' }, 'orders/2'],
+  ])('identifies itself, given the headers %j, as %s', async (headers, userAgent) => {
+    const url = await serve((request, response) => response.end(request.headersDistinct['user-agent']?.join()));
+    const { signal } = new AbortController();
+    const { body } = await transportTo(url).send({ path: '/messages', headers, body: Buffer.from('1'), signal });
+    expect(body.toString()).toBe(userAgent);
+  });
+
+  it('works with an agent that knows only the handler methods of undici 6', async () => {
+    const agent = new Agent();
+    stops.push(() => agent.close());
+    const older = {
+      dispatch: (options: Dispatcher.DispatchOptions, handler: Record<string, () => unknown>) => {
+        const names = ['onConnect', 'onHeaders', 'onData', 'onComplete', 'onError'];
+        return agent.dispatch(options, Object.fromEntries(names.map((name) => [name, handler[name]?.bind(handler)])));
+      },
+    } as unknown as Dispatcher;
+    const url = await serve((_request, response) => response.writeHead(429, { 'Retry-After': '3' }).end('later'));
+    const { status, headers, body } = await send(transportTo(url, older));
+    expect([status, headers['retry-after'], body.toString()]).toEqual([429, '3', 'later']);
+    const closing = await serve((request) => request.socket.destroy());
+    await expect(send(transportTo(closing, older))).rejects.toMatchObject({
+      written: true,
+      reason: expect.stringContaining('connection lost'),
     });
   });
 

@@ -1,6 +1,6 @@
 import type { buildConnector, Dispatcher, Pool } from 'undici';
 import type { WaitSignal } from '../../common/async/index.js';
-import { tolerateContinue } from '../../common/http-client/index.js';
+import { tolerateContinue, withUserAgent } from '../../common/http-client/index.js';
 import { requireUndici } from '../../common/packaging/index.js';
 import type { Host } from '../../core/index.js';
 import type { AttemptRequest, AttemptTransport, CancelAttempt } from './attempt-transport.port.js';
@@ -57,7 +57,10 @@ export class UndiciTransport implements AttemptTransport {
       const exchange = new Exchange(signal, resolve, reject);
       const { origin, path: base } = this.host;
       try {
-        this.dispatcher.dispatch({ origin, method, path: `${base}${path}`, headers: { ...headers }, body }, exchange);
+        this.dispatcher.dispatch(
+          { origin, method, path: `${base}${path}`, headers: withUserAgent(headers), body },
+          exchange,
+        );
       } catch (error) {
         exchange.fail(reasonOf(error), error);
       }
@@ -78,9 +81,11 @@ function connectorOf(timeoutMs: number, ca: string | Buffer | undefined): buildC
     });
 }
 
+type Controller = Pick<Dispatcher.DispatchController, 'abort'>;
+
 /** One request and its outcome. Events after the outcome are ignored. */
 class Exchange implements Dispatcher.DispatchHandler {
-  private controller: Dispatcher.DispatchController | undefined;
+  private controller: Controller | undefined;
   private isSettled = false;
   private status = 0;
   private headers: TransportAnswer['headers'] = {};
@@ -97,16 +102,12 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   /** Called when a connection is ready, just before the request is written. */
-  onRequestStart(controller: Dispatcher.DispatchController): void {
+  onRequestStart(controller: Controller): void {
     if (this.isSettled) controller.abort(new Error('aborted'));
     else this.controller = controller;
   }
 
-  onResponseStart(
-    _controller: Dispatcher.DispatchController,
-    status: number,
-    headers: Record<string, string | string[] | undefined>,
-  ): void {
+  onResponseStart(_controller: unknown, status: number, headers: Record<string, string | string[] | undefined>): void {
     // A 1xx response is only informational.
     if (status < 200) return;
     this.status = status;
@@ -114,7 +115,7 @@ class Exchange implements Dispatcher.DispatchHandler {
     if (Number(headers['content-length']) > MAX_RESPONSE_BYTES) this.failAsTooLarge();
   }
 
-  onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
+  onResponseData(_controller: unknown, chunk: Buffer): void {
     if (this.isSettled) return;
     this.bytes += chunk.length;
     if (this.bytes > MAX_RESPONSE_BYTES) this.failAsTooLarge();
@@ -125,8 +126,32 @@ class Exchange implements Dispatcher.DispatchHandler {
     if (this.settle()) this.resolve({ status: this.status, headers: this.headers, body: Buffer.concat(this.chunks) });
   }
 
-  onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
+  onResponseError(_controller: unknown, error: Error): void {
     this.fail(reasonOf(error), error);
+  }
+
+  // A dispatcher of undici 5 or 6 calls the next five methods instead. Later versions prefer those above.
+
+  onConnect(abort: (reason?: Error) => void): void {
+    this.onRequestStart({ abort });
+  }
+
+  onHeaders(status: number, rawHeaders: Buffer[]): boolean {
+    this.onResponseStart(undefined, status, requireUndici().util.parseHeaders(rawHeaders));
+    return true;
+  }
+
+  onData(chunk: Buffer): boolean {
+    this.onResponseData(undefined, chunk);
+    return true;
+  }
+
+  onComplete(): void {
+    this.onResponseEnd();
+  }
+
+  onError(error: Error): void {
+    this.onResponseError(undefined, error);
   }
 
   fail(reason: string, cause?: unknown): void {

@@ -2,6 +2,7 @@ import { request } from 'node:http';
 import { connect, isIPv6, type LookupFunction, type Socket } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import type { buildConnector } from 'undici';
+import { withUserAgent } from '../../../common/http-client/index.js';
 import { requireUndici } from '../../../common/packaging/index.js';
 import type { HttpProxy, Route } from '../../settings/index.js';
 import { PROXY_STATUS } from './failure-reason.js';
@@ -23,7 +24,7 @@ function tunnelThrough({ host, port, authorization }: HttpProxy, secure: buildCo
     const authority = `${isIPv6(hostname) ? `[${hostname}]` : hostname}:${options.port || 443}`;
     const headers = { host: authority, ...(authorization !== undefined && { 'proxy-authorization': authorization }) };
     const socket = connect({ host, port, noDelay: true });
-    request({ method: 'CONNECT', path: authority, headers, createConnection: () => socket })
+    request({ method: 'CONNECT', path: authority, headers: withUserAgent(headers), createConnection: () => socket })
       .on('error', (error) => callback(error, null))
       .on('connect', ({ statusCode = 0 }) => {
         // The request no longer listens, and an error without a listener would crash the process.

@@ -1026,3 +1026,16 @@ function split(request: Buffer | undefined): [head: string, body: Buffer] {
   const end = request.indexOf('\r\n\r\n');
   return [request.subarray(0, end).toString('latin1'), request.subarray(end + 4)];
 }
+
+describe('the User-Agent of the default client', () => {
+  it.each([
+    [{}, 'user-agent: mmmq'],
+    [{ 'User-Agent': 'shop/1' }, 'User-Agent: shop/1'],
+  ])('is sent once, given the headers %j', async (headers, line) => {
+    const consumer = await RawConsumer.start((socket) => socket.write(ACK_RESPONSE));
+    const client = new UndiciConsumerClient();
+    await client.post(requestTo(consumer.host(), { headers }));
+    await client.close();
+    expect(String(consumer.requests[0]).match(/^user-agent: .*/gim)).toEqual([line]);
+  });
+});

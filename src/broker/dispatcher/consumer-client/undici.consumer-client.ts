@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { Injectable } from '@nestjs/common';
 import type { buildConnector, Client, Dispatcher } from 'undici';
-import { tolerateContinue } from '../../../common/http-client/index.js';
+import { tolerateContinue, withUserAgent } from '../../../common/http-client/index.js';
 import { requireUndici } from '../../../common/packaging/index.js';
 import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../../../core/index.js';
 import { Attempt, type ResponseHeaders } from './attempt.js';
@@ -97,7 +97,10 @@ class Connection {
     this.attempt = attempt;
     this.maxAnswerBytes = maxAnswerBytes;
     this.bytesReadBefore = this.socket?.bytesRead ?? 0;
-    this.client.dispatch({ method: 'POST', path: `${host.path}${path}`, headers, body }, new ResponseHandler(attempt));
+    this.client.dispatch(
+      { method: 'POST', path: `${host.path}${path}`, headers: withUserAgent(headers), body },
+      new ResponseHandler(attempt),
+    );
   }
 
   /** The attempt counts only body bytes. Endless headers or framing would otherwise starve the event loop. */
