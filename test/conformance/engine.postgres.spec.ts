@@ -1,5 +1,6 @@
 import { afterAll, beforeAll } from '@jest/globals';
 import type { Engine } from '../../src/core/index.js';
+import type { Database } from '../../src/engines/postgres/database.js';
 import type { PostgresClaim } from '../../src/engines/postgres/lease.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
@@ -33,6 +34,12 @@ describeEngine({
     return {
       start,
       peer: start,
+      // The node's lease has run out, and it sends nothing more.
+      crash: async (engine) => {
+        (engine as unknown as { database: Database }).database.abandon('crashed');
+        await engine.close();
+        await sql(url, `UPDATE ${schema}.nodes SET expires_at = now()`);
+      },
       revoke: () => claims.find((claim) => claim.isHeld())?.revoke(),
       fence: async () => {
         await sql(url, `UPDATE ${schema}.claims SET owner = NULL, epoch = NULL`);

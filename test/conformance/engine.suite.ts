@@ -5,6 +5,7 @@ import {
   isTrimmed,
   type Claim,
   type Engine,
+  type Membership,
   type TopicLog,
 } from '../../src/core/index.js';
 import { readTexts } from '../support/file-engine.js';
@@ -277,6 +278,31 @@ export function describeEngine(subject: EngineUnderTest): void {
         const next = await claimOn(engine);
         await membership.leave();
         expect([claims.length, claim.isHeld(), await next.load()]).toEqual([1, false, { nextOffset: 2 }]);
+      });
+
+      it('follow a crash once, however often the crash repeats, and never follow a clean stop', async () => {
+        const seen: (boolean | undefined)[] = [];
+        const hold = async (): Promise<Membership> => {
+          const { claims, membership } = await joined(engine);
+          await until(() => claims.length > 0);
+          seen.push(claims[0]?.followsCrash);
+          await claims[0]?.load();
+          return membership;
+        };
+        const crash = async (): Promise<void> => {
+          await store.crash(engine);
+          engine = store.start();
+          await engine.open();
+        };
+        await hold();
+        await crash();
+        await hold();
+        await crash();
+        await (await hold()).leave();
+        await hold();
+        await restart();
+        await hold();
+        expect(seen).toEqual([false, true, true, false, false]);
       });
 
       it('end when the engine closes', async () => {

@@ -1,11 +1,14 @@
+import { NodeFileSystem, type File } from '../../src/common/file-system/index.js';
 import type { Engine } from '../../src/core/index.js';
 import { fileEngine } from '../support/file-engine.js';
 import { MemoryEngine } from '../support/memory-engine.js';
 
 /** One empty store of an engine. The suite opens and closes the engines that it returns. */
 export interface EngineStore {
-  /** The engine of a new process. The previous one has been closed. */
+  /** The engine of a new process. The previous one has been closed, or has crashed. */
   start(): Engine;
+  /** Leaves the store as the death of the running engine's process would. Then `start` is called. */
+  crash(engine: Engine): void | Promise<void>;
   /** Another node beside the running one. */
   peer?(): Engine;
   /** Makes the engine ask for a claim back. */
@@ -30,7 +33,22 @@ export const FILE_ENGINE: EngineUnderTest = {
   isShared: false,
   async newStore(temporaryDirectory) {
     const dir = await temporaryDirectory();
-    return { start: () => fileEngine(dir, { segmentMaxBytes: 200 }).engine };
+    let files: File[] = [];
+    const fileSystem = new NodeFileSystem();
+    const open = fileSystem.open.bind(fileSystem);
+    fileSystem.open = async (path, mode) => {
+      const file = await open(path, mode);
+      files.push(file);
+      return file;
+    };
+    return {
+      start: () => fileEngine(dir, { fileSystem, segmentMaxBytes: 200 }).engine,
+      // The kernel closes the files of a dead process.
+      crash: async () => {
+        await Promise.allSettled(files.map((file) => file.close()));
+        files = [];
+      },
+    };
   },
 };
 
@@ -41,6 +59,7 @@ export const MEMORY_ENGINE: EngineUnderTest = {
     let engine = new MemoryEngine();
     return {
       start: () => (engine = engine.restarted()),
+      crash: () => undefined,
       peer: () => engine.peer(),
       revoke: (dispatcher, topic) => engine.revoke(dispatcher, topic),
       fence: (dispatcher, topic) => engine.fence(dispatcher, topic),

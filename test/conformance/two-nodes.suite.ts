@@ -178,6 +178,7 @@ export function describeTwoNodes(subject: EngineUnderTest, firstNode: () => Firs
       claim.release();
       await until(() => all().length === 1);
       expect(await all()[0]?.load()).toEqual({ nextOffset: 0, state: Buffer.from('state') });
+      expect(all()[0]?.followsCrash).toBe(false);
     });
 
     it('refuses the commit of a fenced claim', async () => {
@@ -196,6 +197,7 @@ export function describeTwoNodes(subject: EngineUnderTest, firstNode: () => Firs
       await holder.membership.leave();
       await until(() => all().length === 1);
       expect(holder.claims).not.toContain(all()[0]);
+      expect(all()[0]?.followsCrash).toBe(false);
     });
   });
 }

@@ -8,12 +8,14 @@ import { readFully, writeFully } from './positional-io.js';
 export const LOCK_FILE_NAME = '.mmmq.lock';
 
 const MAX_OWNER_BYTES = 64;
+/** Follows the process ID after a clean shutdown. Its absence marks a crash, so that a full disk cannot hide one. */
+const CLOSED = 'closed';
 
 /** The data directory is locked by another broker or an offline tool. */
 export class DataDirectoryLockedError extends MmmqError {
   constructor(
     readonly rootDir: string,
-    /** Process ID of the last broker that held the lock, or empty if unknown. Offline tools do not update it. */
+    /** Process ID of the last broker that held the lock. Empty if it is unknown, or that broker has stopped cleanly. */
     readonly owner: string,
   ) {
     super(
@@ -70,6 +72,17 @@ export class DataDirectoryLock {
     }
   }
 
+  /** Whether the last process that signed the file ended without {@link signOff}. Ask before {@link sign}. */
+  async followsCrash(): Promise<boolean> {
+    return !this.createdFile && !(await textOf(this.file)).endsWith(CLOSED);
+  }
+
+  /** Records a clean shutdown. */
+  async signOff(): Promise<void> {
+    // After a failure the next startup assumes a crash, which is safe.
+    await writeFully(this.file, Buffer.from(`${process.pid} ${CLOSED}\n`), 0).catch(() => undefined);
+  }
+
   /** Whether the locked file is still the one another broker would open. A disk error does not count as a lost lock. */
   isHeld(): Promise<boolean> {
     return this.file.isAtItsPath().catch(() => true);
@@ -98,9 +111,12 @@ async function openLockFile(fileSystem: FileSystem, path: string): Promise<{ fil
 }
 
 async function ownerOf(file: File): Promise<string> {
+  return /^\d+$/.exec(await textOf(file))?.[0] ?? '';
+}
+
+async function textOf(file: File): Promise<string> {
   const bytes = Buffer.alloc(MAX_OWNER_BYTES);
   // On Windows the lock also blocks reading.
   const length = await readFully(file, bytes, 0).catch(() => 0);
-  const owner = bytes.toString('latin1', 0, length).trim();
-  return /^\d+$/.test(owner) ? owner : '';
+  return bytes.toString('latin1', 0, length).trim();
 }

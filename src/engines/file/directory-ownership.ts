@@ -14,6 +14,8 @@ const OWNERSHIP_CHECK_MS = 1_000;
 
 /** One broker's hold on its data directory, from startup to shutdown. */
 export class DirectoryOwnership {
+  /** Whether the previous broker left the directory without closing it. Set by {@link take}. */
+  followsCrash = false;
   private lock: DataDirectoryLock | undefined;
   private ownership: { readonly checkedAtMs: number; readonly isLost: boolean } = { checkedAtMs: 0, isLost: false };
 
@@ -40,6 +42,7 @@ export class DirectoryOwnership {
       throw error;
     }
     this.lock = lock;
+    this.followsCrash = await lock.followsCrash();
     await lock.sign();
   }
 
@@ -48,7 +51,10 @@ export class DirectoryOwnership {
     const { lock } = this;
     this.lock = undefined;
     if (lock === undefined) return;
-    if (!this.ownership.isLost && (await lock.isHeld())) await lastWrite();
+    if (!this.ownership.isLost && (await lock.isHeld())) {
+      await lastWrite();
+      await lock.signOff();
+    }
     await lock.release();
   }
 

@@ -121,6 +121,7 @@ export class FileEngine implements Engine {
     this.deps.logger.log(
       `the data directory ${this.rootDir} has ${topics.length} topic${topics.length === 1 ? '' : 's'}`,
     );
+    if (this.ownership.followsCrash) this.claims.suspect(topics.flatMap((log) => log.checkpoints.stored));
     for (const log of topics) this.announce(log);
     return topics;
   }

@@ -11,6 +11,7 @@ import {
   type Leadership,
   type Membership,
   type Revocation,
+  type StoredCheckpoint,
 } from '../../core/index.js';
 import type { FileTopicLog } from './file-topic-log.js';
 
@@ -35,8 +36,15 @@ export class LocalClaims {
   private readonly members = new Map<string, Member>();
   private readonly roles = new Map<string, Leadership>();
   private readonly logs: FileTopicLog[] = [];
+  /** `<dispatcher>/<topic>` of the claims that a crashed process may have held, until each is granted again. */
+  private readonly suspects = new Set<string>();
 
   constructor(private readonly logger: LoggerService) {}
+
+  /** A holder loads its checkpoint before it delivers, so only claims with a checkpoint can have caused a crash. */
+  suspect(checkpoints: readonly StoredCheckpoint[]): void {
+    for (const { dispatcher, topic } of checkpoints) this.suspects.add(`${dispatcher}/${topic}`);
+  }
 
   join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Membership {
     const problem = this.members.has(dispatcher) ? 'it has already joined' : dispatcherNameProblem(dispatcher);
@@ -93,7 +101,7 @@ export class LocalClaims {
 
   private offer(log: FileTopicLog, member: Member): void {
     if (member.hasLeft || !member.patterns.some((pattern) => pattern.matches(log.topic))) return;
-    const claim = new LocalClaim(log, member);
+    const claim = new LocalClaim(log, member, this.suspects.delete(`${member.dispatcher}/${log.topic}`));
     member.claims.push(claim);
     try {
       member.onClaim(claim);
@@ -109,6 +117,7 @@ class LocalClaim implements Claim {
   constructor(
     readonly log: FileTopicLog,
     private readonly member: Member,
+    readonly followsCrash: boolean,
   ) {}
 
   get revoked(): Revocation {

@@ -89,8 +89,10 @@ export class MemoryEngine implements Engine {
     return this.add(topic, data);
   }
 
+  /** A claim that is still held follows a crash there. Close this engine first for a clean restart. */
   restarted(): MemoryEngine {
     const engine = new MemoryEngine();
+    for (const [name, group] of this.cluster.groups) engine.cluster.groups.set(name, group.afterCrash());
     for (const [name, data] of this.cluster.data) engine.add(name, data.copy());
     return engine;
   }

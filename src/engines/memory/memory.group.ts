@@ -21,7 +21,17 @@ export class MemoryGroup {
   private members: MemoryMember[] = [];
   private readonly grants = new Map<string, Grant>();
 
-  constructor(private readonly dispatcher: string) {}
+  /** @param suspects the topics whose next claim follows a crash */
+  constructor(
+    private readonly dispatcher: string,
+    private readonly suspects = new Set<string>(),
+  ) {}
+
+  /** The group that a new process finds if all nodes die now. */
+  afterCrash(): MemoryGroup {
+    const held = this.members.flatMap((member) => this.heldBy(member));
+    return new MemoryGroup(this.dispatcher, new Set([...this.suspects, ...held]));
+  }
 
   join(member: MemoryMember): void {
     this.members.push(member);
@@ -63,6 +73,7 @@ export class MemoryGroup {
     const grant = this.grants.get(topic);
     if (grant === undefined) return;
     this.grants.delete(topic);
+    if (!grant.isReleased) this.suspects.add(topic);
     grant.revoked.end();
     this.assign(topic, grant.member);
   }
@@ -81,6 +92,7 @@ export class MemoryGroup {
     return {
       log,
       revoked: grant.revoked,
+      followsCrash: this.suspects.delete(log.topic),
       isHeld,
       load: async (): Promise<Checkpoint> => {
         assertHeld();

@@ -7,7 +7,7 @@ import type { Group } from './group.js';
 import type { Lease } from './lease.js';
 import type { Row, Value } from './pipeline.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
-import { Session } from './session.js';
+import { LOCK_CLUSTER, Session } from './session.js';
 
 const RETRY_MS = 250;
 const CHECK_MS = 1000;
@@ -20,6 +20,9 @@ const CLAIMS_PER_CALL = 1000;
  */
 const MEMBERS_AND_EPOCHS = `SELECT name, memberships, NULL::bigint FROM nodes
   UNION ALL SELECT NULL, NULL, epoch FROM claims WHERE owner = $1`;
+/** The subquery reads the snapshot of the statement, which is from before the function changed the row. */
+const ACQUIRE = `SELECT o_topic, o_epoch, (SELECT owner IS NOT NULL FROM claims WHERE topic_id = o_topic AND name = $3)
+  FROM acquire($1, $2, $3, $4)`;
 
 /** Makes the rows of `claims` that this node owns match what is assigned to it. Nodes never talk to each other. */
 export class Coordinator {
@@ -152,22 +155,26 @@ export class Coordinator {
   private async acquire(session: string, group: Group): Promise<void> {
     for (const ids of chunksOf([...group.missing])) {
       const values = [session, this.round, group.name, textArray(ids)];
-      for (const [id, epoch] of await this.call('SELECT * FROM acquire($1, $2, $3, $4)', values)) {
+      const rows = await this.database.transaction([LOCK_CLUSTER, { text: ACQUIRE, values }], { isUrgent: true });
+      for (const [id, epoch, wasOwned] of rows) {
         if (this.session.id === session && this.groups.get(group.name) === group)
-          this.grant(group, Number(id), epoch as string);
+          this.grant(group, Number(id), epoch as string, wasOwned === 't');
         else this.claimsChanged();
       }
     }
   }
 
-  private grant(group: Group, id: number, epoch: string): void {
+  private grant(group: Group, id: number, epoch: string, followsCrash: boolean): void {
     const onEnd = (isDeclined: boolean): void => {
       group.leaseEnded(id, isDeclined);
       this.revoked.delete(lease);
       this.unused.add(epoch);
       this.loop.wake();
     };
-    const { lease, handOver } = group.leaseOf({ epoch, session: this.session, onEnd }, group.assigned.get(id));
+    const { lease, handOver } = group.leaseOf(
+      { epoch, session: this.session, followsCrash, onEnd },
+      group.assigned.get(id),
+    );
     group.missing.delete(id);
     group.leases.set(id, lease);
     try {

@@ -8,6 +8,8 @@ import type { Session } from './session.js';
 export interface Grant {
   readonly epoch: string;
   readonly session: Session;
+  /** Whether the row still named its previous owner, whose session had ended. */
+  readonly followsCrash: boolean;
   /** Called once, when the lease ends. It is declined if the holder released it without a revocation. */
   readonly onEnd: (isDeclined: boolean) => void;
 }
@@ -63,6 +65,10 @@ export class PostgresClaim extends Lease implements Claim {
     private readonly database: Database,
   ) {
     super(grant, fencedError(dispatcher, log.topic));
+  }
+
+  get followsCrash(): boolean {
+    return this.grant.followsCrash;
   }
 
   async load(): Promise<Checkpoint> {

@@ -2,11 +2,15 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { Loop } from '../../common/async/index.js';
 import type { Database } from './database.js';
+import type { Statement } from './pipeline.js';
 
 /** The node stops using its claims after this part of the lease, well before another node can get them. */
 const TRUSTED_SHARE = 0.75;
 const RENEWALS_PER_LEASE = 10;
 const RETRY_MS = 250;
+
+/** Comes first in a transaction that changes several claims. */
+export const LOCK_CLUSTER: Statement = { text: 'SELECT FROM cluster FOR UPDATE' };
 
 /** This node's row in `nodes`. Its one lease covers all claims, so a renewal costs the same however many there are. */
 export class Session {
@@ -49,8 +53,14 @@ export class Session {
   async close(): Promise<void> {
     await this.loop.stop();
     const hasRow = this.trustedUntilMs > 0;
+    // A claim that keeps its owner tells the next holder of a crash.
+    const release = {
+      text: 'UPDATE claims SET owner = NULL, epoch = NULL WHERE owner = $1',
+      values: [this.id ?? null],
+    };
+    const remove = { text: 'SELECT remove_nodes($1)', values: [this.node] };
     this.end();
-    if (hasRow) await this.database.query('SELECT remove_nodes($1)', [this.node]).catch(() => undefined);
+    if (hasRow) await this.database.transaction([LOCK_CLUSTER, release, remove]).catch(() => undefined);
   }
 
   private async beat(): Promise<number> {
