@@ -12,14 +12,14 @@ export interface InboundMessage {
   readonly accompanying?: AccompanyingIdentity | undefined;
 }
 
-/** What became of a message. A `reason` has at most 1000 characters. */
+/** What became of a message. A `reason` has at most 1000 characters. A `stack` must not leave the process. */
 export type Result =
   /** The message is done. `ignored`: no listener matches, and the option `noListener` acknowledges such messages. */
   | { readonly kind: 'applied' | 'duplicate' | 'ignored' }
   /** The message cannot be handled now, through no fault of its own. `ms` is the requested delay, if any. */
   | { readonly kind: 'retry'; readonly ms?: number | undefined; readonly reason: string }
   /** The listener threw an unexpected error. Another attempt may succeed. */
-  | { readonly kind: 'error'; readonly reason: string }
+  | { readonly kind: 'error'; readonly reason: string; readonly stack?: string | undefined }
   /**
    * Another attempt would fail in the same way.
    * - `rejected`: the listener threw `Reject`.
@@ -27,7 +27,11 @@ export type Result =
    * - `collision`: the inbox has the same id with other content.
    * - `expired`: the message is older than what the inbox has purged, so it may be a duplicate.
    */
-  | { readonly kind: 'rejected' | 'invalid' | 'collision' | 'expired' | 'no-listener'; readonly reason: string };
+  | {
+      readonly kind: 'rejected' | 'invalid' | 'collision' | 'expired' | 'no-listener';
+      readonly reason: string;
+      readonly stack?: string | undefined;
+    };
 
 /** A result, with what is known about the message by then. */
 export type Outcome = Result & {

@@ -22,7 +22,7 @@ export type {
   RetiredVersion,
   Sensitivity,
 } from '../contracts/index.js';
-export type { InboxContext, MessageContext } from './message-context.js';
+export type { InboxContext, ListenerContext, MessageContext } from './message-context.js';
 export {
   MessageListener,
   type EventListenerDecorator,
@@ -33,6 +33,8 @@ export {
 export { Reject } from './reject.error.js';
 export { RetryLater } from './retry-later.error.js';
 
+/** @internal */
+export { ABANDON_AFTER_TIMEOUTS, CallDeadline } from './call-deadline.js';
 /** @internal */
 export { CONSUMER_OPTION_NAMES, consumerSettings, routeSettings, type ConsumerSettings } from './consumer.options.js';
 /** @internal */

@@ -32,10 +32,23 @@ export interface MessageContext {
   /** The job's id if an operator is replaying the topic. The listener may have handled the message before. */
   readonly replay?: string | undefined;
   /**
-   * Aborts when the dispatcher times out or stops, or 5 s after application shutdown begins. Pass it to slow
-   * operations: `fetch(url, { signal })`.
+   * Aborts at the timeout, when the dispatcher stops, or when the application's shutdown grace period ends. Pass it to
+   * slow operations: `fetch(url, { signal })`.
    */
   readonly signal: AbortSignal;
+  /** See {@link ListenerContext.extend}. Optional only so that tests can omit it. */
+  readonly extend?: (ms: number) => void;
+}
+
+/** The context as a listener receives it. Declare this type to call `extend` without a check. */
+export interface ListenerContext extends MessageContext {
+  /**
+   * Asks for more time: the timeout ends no earlier than `ms` from now, and the abandon limit moves with it. A signal
+   * that has aborted stays aborted.
+   * @param ms 0 to 86,400,000
+   * @throws {InvalidValueError} if `ms` is out of range
+   */
+  readonly extend: (ms: number) => void;
 }
 
 /** The context of a listener with the option `inbox`. */

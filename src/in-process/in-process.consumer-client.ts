@@ -50,6 +50,7 @@ export class InProcessConsumerClient implements ConsumerClient {
         status: response.status,
         body: bytes,
         retryAfter: response.headers?.['retry-after']?.toString(),
+        isLocal: true,
       };
     } catch (error) {
       return { kind: 'failure', reason: `the consumer failed unexpectedly (${String(error)})` };

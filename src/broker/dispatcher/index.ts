@@ -1,6 +1,6 @@
 export { BatchSize } from './batch-size.js';
 export { jsonOf, maxBatchResponseBytes } from './batch.sender.js';
-export { FailureReason, UndiciConsumerClient } from './consumer-client/index.js';
+export { FailureReason, isAbandoned, UndiciConsumerClient } from './consumer-client/index.js';
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
 export {
   AllowedHosts,

@@ -5,6 +5,7 @@ export const HOST_NOT_ALLOWED = 'HOST_NOT_ALLOWED';
 export const PROXY_STATUS = 'PROXY_STATUS_';
 
 const BLOCKED = 'nothing was sent: ';
+const ABANDONED = 'the listener was abandoned after ';
 
 /** Failures that the clients detect themselves. */
 export const FailureReason = {
@@ -15,7 +16,20 @@ export const FailureReason = {
   unexpectedUpgrade: 'unexpected protocol upgrade',
   responseLargerThan: (maxBytes: number): string => `response larger than ${maxBytes} bytes`,
   noResponseWithin: (timeoutMs: number): string => `no response within ${timeoutMs} ms`,
+  abandoned: (afterMs: number): string => `${ABANDONED}${afterMs} ms`,
 } as const;
+
+/** Whether the consumer stopped waiting for a listener that had not returned. In a batch, it is the first message's. */
+export function isAbandoned(reason: string): boolean {
+  return reason.startsWith(ABANDONED);
+}
+
+const DROPPED = /\((?:ECONNRESET|EPIPE|UND_ERR_SOCKET|HPE_INVALID_EOF_STATE|UND_ERR_RES_CONTENT_LENGTH_MISMATCH)\)$/;
+
+/** Whether the consumer closed the connection before its response was complete. */
+export function isDropped(reason: string): boolean {
+  return DROPPED.test(reason);
+}
 
 /** Whether the broker itself prevented or ended the attempt, which then says nothing about the message. */
 export function isBrokersOwn(reason: string): boolean {

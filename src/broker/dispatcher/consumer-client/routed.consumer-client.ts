@@ -8,5 +8,6 @@ export class RoutedConsumerClient extends UndiciConsumerClient {
   constructor(route: Route, lookup?: LookupFunction) {
     super();
     if ((route.ca ?? route.proxy ?? lookup) !== undefined) this.connector = connectorOf(route, lookup);
+    this.isProxied = route.proxy !== undefined;
   }
 }

@@ -5,7 +5,8 @@ import { tolerateContinue, withUserAgent } from '../../../common/http-client/ind
 import { requireUndici } from '../../../common/packaging/index.js';
 import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../../../core/index.js';
 import { Attempt, type ResponseHeaders } from './attempt.js';
-import { failureReason, FailureReason } from './failure-reason.js';
+import { hasStoppedListening } from './crash-probe.js';
+import { failureReason, FailureReason, isDropped } from './failure-reason.js';
 
 /** No timeout, because the attempt has its own. Shared, so that any connection can resume a TLS session. */
 let sharedConnector: buildConnector.connector | undefined;
@@ -26,6 +27,11 @@ export class UndiciConsumerClient implements ConsumerClient {
   private closed = false;
   /** @internal */
   protected connector: buildConnector.connector = (sharedConnector ??= requireUndici().buildConnector({ timeout: 0 }));
+  /**
+   * Whether connections go to a proxy, whose refusal says nothing about the consumer.
+   * @internal
+   */
+  protected isProxied = false;
 
   post(request: ConsumerRequest): Promise<ConsumerReply> {
     if (this.closed || request.signal.aborted)
@@ -38,7 +44,7 @@ export class UndiciConsumerClient implements ConsumerClient {
       else void connection.destroy();
     });
     connection.post(request, attempt);
-    return attempt.reply;
+    return request.isSuspect === true && !this.isProxied ? this.withCrashCheck(request, attempt.reply) : attempt.reply;
   }
 
   async close(): Promise<void> {
@@ -46,6 +52,13 @@ export class UndiciConsumerClient implements ConsumerClient {
     const connections = [...this.free.values()].flat();
     this.free.clear();
     await Promise.all(connections.map((connection) => connection.destroy()));
+  }
+
+  private async withCrashCheck(request: ConsumerRequest, pending: Promise<ConsumerReply>): Promise<ConsumerReply> {
+    const reply = await pending;
+    if (reply.kind === 'answer' || !isDropped(reply.reason)) return reply;
+    const hasCrashed = await hasStoppedListening(request.host.origin, this.connector, request.signal);
+    return hasCrashed ? { ...reply, hasCrashed } : reply;
   }
 
   private keep(origin: string, connection: Connection): void {
