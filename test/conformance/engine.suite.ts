@@ -10,6 +10,7 @@ import {
 } from '../../src/core/index.js';
 import { readTexts } from '../support/file-engine.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { describeDivergence } from './divergence.suite.js';
 import {
   ALL,
   checkpointsOf,
@@ -442,6 +443,7 @@ export function describeEngine(subject: EngineUnderTest): void {
       expect((await engine.freeBytes()) ?? 1).toBeGreaterThan(0);
     });
 
+    describeDivergence(subject, () => ({ store, engine, peers }));
     if (subject.isShared) describeTwoNodes(subject, () => ({ store, engine, log, peers }));
   });
 }

@@ -1,7 +1,16 @@
+import { cp, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { NodeFileSystem, type File } from '../../src/common/file-system/index.js';
 import type { Engine } from '../../src/core/index.js';
 import { fileEngine } from '../support/file-engine.js';
 import { MemoryEngine } from '../support/memory-engine.js';
+
+/**
+ * Makes the topic `t` lose what was appended after the backup. Checkpoints may go back with it or stay. The node of a
+ * shared engine keeps running, and that of any other has been closed.
+ * @param meanwhile appends through a new node. Call it after the loss, and before the running node can notice it.
+ */
+export type Restore = (meanwhile: () => Promise<void>) => Promise<void>;
 
 /** One empty store of an engine. The suite opens and closes the engines that it returns. */
 export interface EngineStore {
@@ -15,6 +24,8 @@ export interface EngineStore {
   revoke?(dispatcher: string, topic: string): void | Promise<void>;
   /** Ends a claim without waiting for its holder. */
   fence?(dispatcher: string, topic: string): void | Promise<void>;
+  /** Prepares one of the engine's `divergences`, beside the running node. */
+  backUp?(divergence: string): Promise<Restore>;
   /** Removes the store. All its engines have been closed. */
   dispose?(): Promise<void>;
 }
@@ -25,12 +36,15 @@ export interface EngineUnderTest {
   readonly isShared: boolean;
   /** The limit of each wait, for an engine whose takeovers take longer than 20 s. Raise Jest's timeout too. */
   readonly waitLimitMs?: number;
+  /** The ways in which a log can lose its end. Each needs the store's `backUp`. */
+  readonly divergences?: readonly string[];
   newStore(temporaryDirectory: () => Promise<string>): Promise<EngineStore>;
 }
 
 export const FILE_ENGINE: EngineUnderTest = {
   name: 'file',
   isShared: false,
+  divergences: ['a restore of the data directory', 'a restore of the segments without their checkpoints'],
   async newStore(temporaryDirectory) {
     const dir = await temporaryDirectory();
     let files: File[] = [];
@@ -47,6 +61,17 @@ export const FILE_ENGINE: EngineUnderTest = {
       crash: async () => {
         await Promise.allSettled(files.map((file) => file.close()));
         files = [];
+      },
+      async backUp(divergence) {
+        const copy = await temporaryDirectory();
+        await cp(dir, copy, { recursive: true });
+        return async (meanwhile) => {
+          if (divergence.includes('without'))
+            await cp(join(dir, 't', 'checkpoints'), join(copy, 't', 'checkpoints'), { recursive: true });
+          await rm(dir, { recursive: true });
+          await cp(copy, dir, { recursive: true });
+          await meanwhile();
+        };
       },
     };
   },
