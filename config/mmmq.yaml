@@ -23,6 +23,9 @@ mmmq:
     # Where messages are stored; several nodes can share postgres or kafka.
     # Must be file or postgres or kafka. Set by MMMQ_BROKER_ENGINE.
     engine: file
+    # Time in milliseconds that deliveries in flight get to finish when the broker or a dispatcher stops.
+    # Must be an integer from 0 to 3600000. Set by MMMQ_BROKER_SHUTDOWN_GRACE_MS.
+    shutdown-grace-ms: 5000
     # postgres:
     #   # Database of the postgres engine.
     #   # Must be a postgres:// URL. Set by MMMQ_BROKER_POSTGRES_URL.

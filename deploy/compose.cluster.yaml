@@ -6,7 +6,7 @@ x-node: &node
   restart: unless-stopped
   depends_on:
     postgres: { condition: service_healthy }
-  # A node needs up to 20 seconds to stop.
+  # A node needs up to shutdown-grace-ms (default 5 s) plus 15 s to stop.
   stop_grace_period: 30s
   read_only: true
   cap_drop: [ALL]

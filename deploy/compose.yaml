@@ -6,7 +6,7 @@ services:
       dockerfile: deploy/Dockerfile
     image: mmmq
     restart: unless-stopped
-    # The broker needs up to 20 seconds to stop.
+    # The broker needs up to shutdown-grace-ms (default 5 s) plus 15 s to stop.
     stop_grace_period: 30s
     read_only: true
     cap_drop: [ALL]

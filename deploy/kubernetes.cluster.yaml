@@ -46,7 +46,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: mmmq }
     spec:
-      # A node needs up to 20 seconds to stop, after the preStop hook.
+      # A node needs up to shutdown-grace-ms (default 5 s) plus 15 s to stop, after the preStop hook.
       terminationGracePeriodSeconds: 35
       topologySpreadConstraints:
         - maxSkew: 1

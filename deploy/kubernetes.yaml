@@ -45,7 +45,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: mmmq }
     spec:
-      # The broker needs up to 20 seconds to stop.
+      # The broker needs up to shutdown-grace-ms (default 5 s) plus 15 s to stop.
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       enableServiceLinks: false

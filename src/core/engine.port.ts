@@ -206,8 +206,14 @@ export interface Claim {
   readonly revoked: Revocation;
   /** Whether the previous holder may have died or frozen while it held the claim. False after a clean release. */
   readonly followsCrash?: boolean | undefined;
-  /** False once the claim has ended. Ask before every attempt and dead letter. */
+  /** False once the claim has ended, and while it is in doubt. Ask before every attempt and dead letter. */
   isHeld(): boolean;
+  /**
+   * Call it when {@link isHeld} is false. A claim is in doubt after this process could not run for a while. The engine
+   * then finds out whether another node has taken it. `load` and `commit` wait for that too. Never throws.
+   * @returns whether the claim is held
+   */
+  confirm?(): Promise<boolean>;
   /**
    * Reads the checkpoint. A missing or invalid one is durably set to `firstOffset`. A stored one may lie below
    * `firstOffset`. Safe to retry.

@@ -36,8 +36,8 @@ const DRAIN_DEADLINE_MS = 10_000;
 const CLOSE_IDLE_CONNECTIONS_EVERY_MS = 50;
 /** A signal within this time of the first counts as the same one. */
 const REPEATED_SIGNAL_MS = 500;
-/** The process exits unconditionally after this. The grace periods in deploy/ must be longer. */
-export const STOP_DEADLINE_MS = 20_000;
+/** The process exits unconditionally this long after `shutdownGraceMs`. The grace periods in deploy/ must be longer. */
+export const STOP_MARGIN_MS = 15_000;
 
 /**
  * Heap growth allowed before a full GC. In Node 20 and 22, V8 makes this very small after 30 s of idle time and keeps
@@ -74,7 +74,7 @@ export async function runBroker(signals: StopSignals): Promise<void> {
     await app.init();
     const { port: adminPort, host: adminHost } = settings.operations.admin;
     const admin = adminPort === undefined ? undefined : await adminApplication(app, options);
-    signals.setHandler(createStopHandler(app, admin));
+    signals.setHandler(createStopHandler(app, admin, settings.broker.shutdownGraceMs + STOP_MARGIN_MS));
     warnIfOpenToNetwork(settings);
     warnOfUnreadSettings(process.cwd(), process.env);
     await app.listen(settings.server.port, settings.server.host);
@@ -120,6 +120,7 @@ function urlOf(server: Server): string {
 function createStopHandler(
   app: INestApplication<Server>,
   admin: INestApplication<Server> | undefined,
+  deadlineMs: number,
 ): (signal: StopSignal) => void {
   let isStopping = false;
   let canForceExit = false;
@@ -133,7 +134,7 @@ function createStopHandler(
     // setImmediate lets a duplicate signal that was delayed by a busy event loop be handled first.
     setTimeout(() => setImmediate(() => (canForceExit = true)), REPEATED_SIGNAL_MS).unref();
     announce(`mmmq stops on ${signal}`);
-    setTimeout(() => exitWithError(`shutdown did not finish within ${STOP_DEADLINE_MS} ms`), STOP_DEADLINE_MS).unref();
+    setTimeout(() => exitWithError(`shutdown did not finish within ${deadlineMs} ms`), deadlineMs).unref();
     for (const each of [app, admin]) if (each !== undefined) drainConnections(each.getHttpServer());
     // A closed application resolves no providers. Nest swallows hook errors, so the result is read from the service.
     const topicQueues = app.get(TopicQueueService);

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { parse, parseAllDocuments } from 'yaml';
 import { loadSettings } from '../../src/broker/settings/standalone/index.js';
-import { STOP_DEADLINE_MS } from '../../src/server/broker.process.js';
+import { SETTINGS } from '../../src/broker/settings/index.js';
+import { STOP_MARGIN_MS } from '../../src/server/broker.process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 
 const read = (name: string) => readFileSync(new URL(`../../deploy/${name}`, import.meta.url), 'utf8');
@@ -62,7 +63,7 @@ describe.each([
   },
 ])('$name', ({ engine = 'file', graceSeconds, env, file }) => {
   it('waits longer than the broker needs to stop', () => {
-    expect(graceSeconds * 1000).toBeGreaterThan(STOP_DEADLINE_MS);
+    expect(graceSeconds * 1000).toBeGreaterThan(SETTINGS['mmmq.broker.shutdown-grace-ms'].default + STOP_MARGIN_MS);
   });
 
   it('has valid settings that open the admin port', async () => {

@@ -91,7 +91,7 @@ const REFERENCE_SECTIONS = [
   { heading: 'Server', keys: /^server\./, notes: 'If both `SERVER_PORT` and `PORT` are set, `SERVER_PORT` wins.' },
   {
     heading: 'Engine',
-    keys: /^mmmq\.broker\.(engine$|postgres\.)/,
+    keys: /^mmmq\.broker\.(engine$|shutdown-grace-ms$|postgres\.)/,
     notes: `The \`postgres\` group needs \`url\` and \`engine: postgres\`. With another engine than \`file\`,
 \`storage.reserve-bytes\` and \`segment.max-bytes\` must keep their defaults, and the data directory must not
 hold topics that were not [migrated](../operations/migrate.md). See [PostgreSQL](../guides/postgres-engine.md).`,

@@ -9,7 +9,7 @@ import {
   type TopicPattern,
 } from '../../core/index.js';
 import { DispatcherWorker } from './dispatcher-worker.js';
-import { logger, type DispatcherRuntime } from './dispatcher.runtime.js';
+import { graceMsOf, logger, type DispatcherRuntime } from './dispatcher.runtime.js';
 import { LaneWorker } from './lanes/lane-worker.js';
 import { MeteredClient } from './metered-client.js';
 import type { Directives } from './directives.js';
@@ -17,7 +17,7 @@ import { Pacer } from './pacer.js';
 import { postSafely } from './sender.js';
 import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
 import type { Assignment, WorkerOptions } from './topic-delivery.js';
-import { STOP_GRACE_MS, type TopicWorker } from './topic-worker.js';
+import type { TopicWorker } from './topic-worker.js';
 import { concurrencyOf, newWorkerGroup, type WorkerGroup } from './worker-group.js';
 
 /** A request outside the live order. */
@@ -171,7 +171,7 @@ export class DispatcherRun {
     if (this.sideRequests.size === 0) return;
     const ended = new WaitEnd();
     void Promise.all(this.sideRequests).then(() => ended.end());
-    await this.runtime.clock.sleep(STOP_GRACE_MS, ended);
+    await this.runtime.clock.sleep(graceMsOf(this.runtime), ended);
     if (!ended.aborted) this.group.aborting.abort();
   }
 
@@ -197,6 +197,13 @@ export class DispatcherRun {
     this.waitingClaims.set(topic, claim);
     this.running.get(topic)?.loseClaim();
     this.startWorker(topic);
+    if (this.waitingClaims.get(topic) !== claim) return;
+    // No worker would release it, and the next holder would wait.
+    claim.revoked.addEventListener('abort', () => {
+      if (this.waitingClaims.get(topic) !== claim) return;
+      this.waitingClaims.delete(topic);
+      claim.release();
+    });
   }
 
   private startWorker(topic: string): void {

@@ -1,4 +1,4 @@
-import { Inject, Injectable, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
+import { Inject, Injectable, Optional, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import {
   DEAD_LETTER_PREFIX,
@@ -8,11 +8,12 @@ import {
   isDeadLetterTopic,
   settingsError,
 } from '../../core/index.js';
+import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { DispatcherSupervisor } from './control/index.js';
 import { DispatcherGroup } from './dispatcher-group.js';
 import { Dispatcher } from './dispatcher.js';
-import { logger } from './dispatcher.runtime.js';
+import { graceMsOf, logger } from './dispatcher.runtime.js';
 
 /** Maximum dispatchers, and patterns per dispatcher, in the startup log line. */
 const MAX_LISTED = 10;
@@ -24,17 +25,24 @@ const MAX_LISTED = 10;
 @Injectable()
 export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
   private readonly attemptListeners: ((dispatcher: string, seconds: number) => void)[] = [];
+  private stopped: Promise<void> | undefined;
 
   /** @internal */
   constructor(
     @Inject(DiscoveryService) private readonly discovery: DiscoveryService,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
+    @Optional() @Inject(BROKER_SETTINGS) private readonly settings?: BrokerSettings,
   ) {}
 
   /** Empty until the modules are initialized. Keeps its content after shutdown. */
   get dispatchers(): readonly Dispatcher[] {
     return this.supervisor.dispatchers;
+  }
+
+  /** @internal */
+  get shutdownGraceMs(): number {
+    return graceMsOf(this.settings ?? {});
   }
 
   /** Finds a dispatcher by its case-sensitive name. */
@@ -66,8 +74,8 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
     }
   }
 
-  async onModuleDestroy(): Promise<void> {
-    await this.supervisor.stop();
+  onModuleDestroy(): Promise<void> {
+    return (this.stopped ??= this.supervisor.stop());
   }
 
   private async start(): Promise<void> {
@@ -81,6 +89,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
       topicQueues: this.topicQueues,
       clock: this.topicQueues.clock,
       random: Math.random,
+      shutdownGraceMs: this.shutdownGraceMs,
       onAttempt: (dispatcher, seconds) => {
         for (const listener of this.attemptListeners) listener(dispatcher, seconds);
       },

@@ -1,6 +1,7 @@
 import { Logger } from '@nestjs/common';
 import type { Clock } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
+import { SETTINGS } from '../settings/index.js';
 import type { TopicQueueService } from '../topic-queue/index.js';
 
 /** What a worker needs of the broker. */
@@ -10,6 +11,8 @@ export interface WorkerRuntime {
   readonly clock: Clock;
   /** Backoff jitter, from 0 (inclusive) to 1 (exclusive). */
   readonly random: () => number;
+  /** How long a stop waits for attempts in flight. Read it with {@link graceMsOf}. */
+  readonly shutdownGraceMs?: number | undefined;
 }
 
 /** Dependencies that the broker gives a dispatcher while the application runs. */
@@ -22,6 +25,10 @@ export interface DispatcherRuntime extends WorkerRuntime {
 
 /** Shared, because there is a worker for each dispatcher and topic. */
 export const logger = new SafeLogger(new Logger('Dispatcher'));
+
+export function graceMsOf({ shutdownGraceMs }: Pick<WorkerRuntime, 'shutdownGraceMs'>): number {
+  return shutdownGraceMs ?? SETTINGS['mmmq.broker.shutdown-grace-ms'].default;
+}
 
 /** The start of a worker's log line. */
 export function logPrefix(dispatcher: string, topic: string, offset: number | undefined): string {

@@ -28,7 +28,7 @@ export interface SenderDependencies {
   };
   readonly topicQueue: Pick<TopicQueue, 'topic' | 'read' | 'checkedFrom'>;
   readonly client: ConsumerClient;
-  readonly claim: Pick<Claim, 'isHeld'>;
+  readonly claim: Pick<Claim, 'isHeld' | 'confirm'>;
   readonly runtime: { readonly clock: Clock };
   /** Aborted when shutdown starts. Nothing is sent after that. */
   readonly stopping: WaitSignal;
@@ -94,7 +94,10 @@ export abstract class Sender {
     if ('offset' in request) return { unsendable: request };
     const { pacer } = this.deps.group;
     if (pacer?.isOpen === false) await this.waitFor(pacer, request);
-    if (!this.deps.claim.isHeld()) throw new ClaimEnded();
+    if (!this.deps.claim.isHeld()) {
+      if (!(await this.deps.claim.confirm?.())) throw new ClaimEnded();
+      this.assertMaySend();
+    }
     const { count } = request;
     const reply = await this.post(request, offset, this.sends.add(offset, count));
     pacer?.report(reply);

@@ -288,7 +288,7 @@ export class TopicDelivery {
       throw await this.supersededIfTrimmed(error, offset);
     });
     if (entry.payload === undefined) return this.outcomeOf(entry);
-    if (!claim.isHeld()) throw new ClaimEnded();
+    if (!claim.isHeld() && !(await claim.confirm?.())) throw new ClaimEnded();
     const message = entry.payload;
     const letter = { ...rejection, dispatcher: dispatcher.name, topic, offset, message };
     const occasion = claim.log.isShared ? (group.directives.pass ?? '') : undefined;

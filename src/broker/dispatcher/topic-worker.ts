@@ -1,6 +1,6 @@
 import { WaitEnd } from '../../common/async/index.js';
 import { WorkerState } from './dispatcher-worker.state.js';
-import { logger, logPrefix, Stopped } from './dispatcher.runtime.js';
+import { graceMsOf, logger, logPrefix, Stopped } from './dispatcher.runtime.js';
 import { isHalted } from './directives.js';
 import { Retrier, type RetryingWorker } from './retrier.js';
 import type { Problem, Subscription, WorkerCounters, WorkerStatus } from './subscription.js';
@@ -8,8 +8,8 @@ import type { DeliveryDependencies } from './topic-delivery.js';
 
 const STOPPED = new Stopped();
 
-/** How long shutdown waits for the attempts in flight and their commits. */
-export const STOP_GRACE_MS = 5_000;
+/** How long a handover waits for the commit of an attempt that has used its whole timeout. */
+const COMMIT_WAIT_MS = 5_000;
 /** How long shutdown waits for an aborted attempt. */
 const ABORT_GRACE_MS = 1_000;
 
@@ -84,19 +84,16 @@ export abstract class TopicWorker implements RetryingWorker {
     if (this.isStopping) return;
     this.end();
     // Deferred, because the worker's own loop may be the caller and not have returned its promise yet.
-    void Promise.resolve()
-      .then(() => this.ended())
-      .then(() => this.deps.claim.release())
-      .then(() => this.deps.group.onClaimLost(this.deps.topicQueue.topic));
+    void Promise.resolve().then(() => this.handOver());
   }
 
   /**
-   * Ends waits immediately and gives attempts in flight 5 s to complete and commit before aborting them. Returns in
-   * bounded time even if the consumer or the disk hangs.
+   * Ends waits immediately and gives attempts in flight the grace period to complete and commit before aborting them.
+   * Returns in bounded time even if the consumer or the disk hangs.
    */
   async stop(): Promise<void> {
     this.end();
-    if (this.state === WorkerState.STOPPED || (await this.endedWithin(STOP_GRACE_MS))) return;
+    if (this.state === WorkerState.STOPPED || (await this.endedWithin(graceMsOf(this.deps.runtime)))) return;
     this.deps.group.aborting.abort();
     if (await this.endedWithin(ABORT_GRACE_MS)) return;
     logger.warn(`${this.logPrefix}: worker did not stop in time and was abandoned`);
@@ -136,9 +133,24 @@ export abstract class TopicWorker implements RetryingWorker {
     this.onStopping();
   }
 
+  /** The next holder waits for calls that are within their timeout. This node's next worker waits for all of them. */
+  private async handOver(): Promise<void> {
+    const { claim, dispatcher, group, topicQueue } = this.deps;
+    if (!(await this.endedWithin(dispatcher.timeoutMs + COMMIT_WAIT_MS)) && claim.isHeld())
+      logger.warn(
+        `${this.logPrefix}: a call has outlasted timeoutMs; the topic moves to another node, which repeats it`,
+      );
+    claim.release();
+    await this.ended();
+    group.onClaimLost(topicQueue.topic);
+  }
+
   private async endedWithin(ms: number): Promise<boolean> {
+    const work = this.ended();
+    if (work === undefined) return true;
     const ended = new WaitEnd();
-    await Promise.race([this.ended()?.then(() => ended.end()), this.deps.runtime.clock.sleep(ms, ended)]);
+    // A timer holds at most 2^31 - 1 ms.
+    await Promise.race([work.then(() => ended.end()), this.deps.runtime.clock.sleep(Math.min(ms, 2 ** 31 - 1), ended)]);
     return ended.aborted;
   }
 }

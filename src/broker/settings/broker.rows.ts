@@ -16,6 +16,12 @@ export const BROKER_ROWS = {
     meaning: 'Where messages are stored; several nodes can share postgres or kafka',
     variables: ['MMMQ_BROKER_ENGINE'],
   },
+  'mmmq.broker.shutdown-grace-ms': {
+    default: 5000,
+    rule: integer(0, 3_600_000),
+    meaning: 'Time in milliseconds that deliveries in flight get to finish when the broker or a dispatcher stops',
+    variables: ['MMMQ_BROKER_SHUTDOWN_GRACE_MS'],
+  },
   'mmmq.broker.postgres.url': {
     default: undefined,
     rule: text('a postgres:// URL', postgresUrlProblem),

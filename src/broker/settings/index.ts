@@ -29,6 +29,7 @@ export {
 export type { ScheduleSettings } from './schedule.settings.js';
 export { HIDDEN } from './secret-values.js';
 export { Secrets } from './secrets.js';
+export { SETTINGS } from './settings.table.js';
 export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
 export { DispatcherSettings, type DispatcherBatch, type DispatcherRate } from './dispatcher.settings.js';
 export {

@@ -33,6 +33,7 @@ describe('broker options', () => {
   it('default if omitted or undefined, with an absolute root directory', () => {
     const expected = {
       engine: 'file',
+      shutdownGraceMs: 5000,
       storage: { rootDir: resolve('./data'), reserveBytes: 4 * MiB },
       segment: { maxBytes: 64 * MiB },
       message: { maxBytes: MiB },
@@ -67,7 +68,7 @@ describe('broker options', () => {
       group: 5,
     };
     expect(problems(() => broker(options))).toEqual([
-      '- group = 5: is unknown; expected one of engine, postgres, storage, segment, message, batch, pending, ' +
+      '- group = 5: is unknown; expected one of engine, shutdownGraceMs, postgres, storage, segment, message, batch, pending, ' +
         'topics, delay, retention (BrokerModule.forRoot)',
       '- storage.rootDir = "": must be a non-blank path without control characters (BrokerModule.forRoot)',
       '- segment."max-bytes" = 1: is unknown; expected one of maxBytes; did you mean maxBytes? (BrokerModule.forRoot)',
@@ -88,13 +89,13 @@ describe('broker options', () => {
     [{ segment: () => 5 }, '- segment = a function: must be a group of settings (BrokerModule.forRoot)'],
     [
       { toString: () => 'x' },
-      '- "toString" = a function: is unknown; expected one of engine, postgres, storage, ' +
+      '- "toString" = a function: is unknown; expected one of engine, shutdownGraceMs, postgres, storage, ' +
         'segment, message, batch, pending, ' +
         'topics, delay, retention (BrokerModule.forRoot)',
     ],
     [
       JSON.parse('{"__proto__":{"segment":5}}'),
-      '- "__proto__" = {"segment":5}: is unknown; expected one of engine, postgres, storage, ' +
+      '- "__proto__" = {"segment":5}: is unknown; expected one of engine, shutdownGraceMs, postgres, storage, ' +
         'segment, message, batch, pending, ' +
         'topics, delay, retention (BrokerModule.forRoot)',
     ],

@@ -170,6 +170,10 @@ export class BrokerSettings {
   @Checked('mmmq.broker.engine')
   readonly engine: 'file' | 'postgres' | 'kafka' = SETTINGS['mmmq.broker.engine'].default;
 
+  /** How long deliveries in flight get to finish when the broker or a dispatcher stops. Default 5,000 ms. */
+  @Checked('mmmq.broker.shutdown-grace-ms')
+  readonly shutdownGraceMs: number = SETTINGS['mmmq.broker.shutdown-grace-ms'].default;
+
   /** Required by the `postgres` engine, and invalid with any other. */
   @OptionalGroup(PostgresSettings)
   readonly postgres?: PostgresSettings | undefined;

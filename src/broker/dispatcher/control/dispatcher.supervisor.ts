@@ -212,6 +212,7 @@ export class DispatcherSupervisor {
       revoked: claim.revoked,
       followsCrash: claim.followsCrash,
       isHeld: () => claim.isHeld(),
+      confirm: async () => (await claim.confirm?.()) ?? claim.isHeld(),
       commit: (checkpoint) => claim.commit(checkpoint),
       release: () => claim.release(),
       load: async () => {

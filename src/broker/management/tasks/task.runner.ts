@@ -16,7 +16,7 @@ import type { StoredTask } from './task.store.js';
 export interface TaskRuntime {
   readonly control: ControlStore;
   readonly topicQueues: Pick<TopicQueueService, 'topicQueue' | 'append'>;
-  readonly registry: Pick<DispatcherRegistry, 'get'>;
+  readonly registry: Pick<DispatcherRegistry, 'get' | 'shutdownGraceMs'>;
   readonly clock: Clock;
   /** Whether this node may still run tasks. */
   readonly isLeader: () => boolean;
@@ -31,9 +31,9 @@ const STEP_MS = 250;
 const POLL_MS = 100;
 /** A shorter wait for the rate does not end the step, and a task may catch up on this much lateness. */
 const RATE_SLACK_MS = 20;
-/** How long a cancellation or shutdown waits for a response. */
+/** How long a cancellation waits for a response. */
 const RESPONSE_GRACE_MS = 1_000;
-/** How long shutdown then waits for the commit. */
+/** How long shutdown waits for the commit, after the grace period for the response. */
 const COMMIT_GRACE_MS = 4_000;
 const STORAGE_BACKOFF: Backoff = { initialMs: 100, maxMs: 10_000 };
 
@@ -121,20 +121,20 @@ export class TaskRunner {
   }
 
   requestCancel(): void {
-    if (!this.isCancelled) void this.end();
+    if (!this.isCancelled) void this.end(RESPONSE_GRACE_MS);
     this.isCancelled = true;
   }
 
-  /** Leaves the task running for the next leader. Returns within 5 s even if the consumer or the disk hangs. */
+  /** Leaves the task running for the next leader. Returns in bounded time even if the consumer or the disk hangs. */
   async stop(): Promise<void> {
     this.stopping.end();
-    await this.end();
+    await this.end(this.runtime.registry.shutdownGraceMs);
     await this.runtime.clock.sleep(COMMIT_GRACE_MS, this.finished);
   }
 
-  private async end(): Promise<void> {
+  private async end(graceMs: number): Promise<void> {
     this.ending.end();
-    await this.runtime.clock.sleep(RESPONSE_GRACE_MS, this.finished);
+    await this.runtime.clock.sleep(graceMs, this.finished);
     this.abandoning.end();
   }
 

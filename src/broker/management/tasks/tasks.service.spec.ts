@@ -70,9 +70,9 @@ async function stop(): Promise<void> {
 }
 
 /** Starts the broker, or restarts it. */
-async function start(defined = [dispatcherOf()]): Promise<void> {
+async function start(defined = [dispatcherOf()], shutdownGraceMs?: number): Promise<void> {
   await stop();
-  broker = await TasksBroker.start({ storage: { rootDir, reserveBytes: 0 } }, defined);
+  broker = await TasksBroker.start({ storage: { rootDir, reserveBytes: 0 }, shutdownGraceMs }, defined);
   isRunning = true;
 }
 
@@ -292,16 +292,13 @@ describe('a redrive', () => {
   });
 
   it('stops while the consumer hangs, and keeps its progress', async () => {
-    await start([dispatcherOf('orders', { timeoutMs: 600_000 })]);
+    await start([dispatcherOf('orders', { timeoutMs: 600_000 })], 0);
     await broker.addLetters(2);
-    let hangUp = (): unknown => undefined;
-    respond = at(1, (_message, response) => (hangUp = () => response.destroy()));
+    respond = at(1, () => undefined);
     const task = await broker.tasks.redrive('orders', ALL);
     await until(() => sent().length === 2);
     await broker.tasks.onModuleDestroy();
     expect(broker.tasks.get(task.id)).toMatchObject({ state: 'running', delivered: 1 });
-    // The dispatcher would wait five more seconds for the request.
-    hangUp();
     respond = ack;
     await start();
     expect(await broker.ended(task)).toMatchObject({ state: 'done', delivered: 2 });

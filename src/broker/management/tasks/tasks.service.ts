@@ -182,7 +182,8 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
 
   async onModuleDestroy(): Promise<void> {
     this.stopping.end();
-    await this.leader?.stop();
+    // The dispatchers stop meanwhile, so that one grace period covers both.
+    await Promise.all([this.leader?.stop(), this.registry.onModuleDestroy()]);
     await this.role.leave();
   }
 

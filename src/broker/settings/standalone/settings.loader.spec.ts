@@ -63,6 +63,7 @@ const defaults = {
   server: { host: '127.0.0.1', port: 8080, maxConnections: 10_000 },
   broker: {
     engine: 'file',
+    shutdownGraceMs: 5000,
     segment: { maxBytes: 67108864 },
     message: { maxBytes: 1048576 },
     batch: { maxMessages: 10000, maxBytes: 16777216 },
@@ -454,7 +455,7 @@ describe('an unknown key', () => {
     [
       'that later versions may have',
       'mmmq: { broker: { cache: { max-bytes: 5 } } }',
-      'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of engine, postgres, storage, ' +
+      'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of engine, shutdown-grace-ms, postgres, storage, ' +
         'segment, message, batch, ' +
         'pending, topics, delay, retention',
     ],
