@@ -22,6 +22,8 @@ export const ID_CHECK_MAX_DISTANCE = 10_000;
 export interface Engine {
   /** Usable after {@link open}. */
   readonly control: ControlStore;
+  /** Whether other nodes may use the same data, like {@link TopicLog.isShared}. Default false. */
+  readonly isShared?: boolean;
   /**
    * Opens and recovers the log.
    * @returns the existing topics, sorted by name, without internal logs
@@ -84,6 +86,8 @@ export interface EngineNode {
   readonly host: string;
   readonly startedAtMs: number;
   readonly isSelf: boolean;
+  /** Set on this node just after its start, while live nodes may still be missing from the list. */
+  readonly isJoining?: true;
   readonly roles: readonly string[];
   readonly claims: readonly { readonly dispatcher: string; readonly topic: string }[];
 }

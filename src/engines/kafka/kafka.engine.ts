@@ -52,6 +52,7 @@ const PRESERVE_INTERVAL_MS = 600_000;
  * writers, and a group decides who delivers. docs/internals/kafka-engine.md describes the formats.
  */
 export class KafkaEngine implements Engine {
+  readonly isShared: boolean = true;
   readonly control: KafkaControlStore;
   private readonly client: ClusterClient;
   private readonly topicListeners: Listeners<[log: TopicLog]>;

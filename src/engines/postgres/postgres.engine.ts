@@ -31,6 +31,7 @@ import { prepareSchema, unusable } from './schema/index.js';
 
 /** The engine on PostgreSQL. Any number of nodes share one schema. docs/internals/postgres-engine.md explains it. */
 export class PostgresEngine implements Engine {
+  readonly isShared: boolean = true;
   readonly staging: PostgresStaging;
   private readonly database: Database;
   private readonly feed: ChangeFeed;

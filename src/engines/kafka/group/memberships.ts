@@ -95,6 +95,7 @@ export class Memberships {
   /** Another node's holdings in a group are missing while that group rebalances. */
   async nodes(): Promise<EngineNode[]> {
     const { names } = this.client;
+    const isJoining = this.cards.length === 0;
     const others = this.cards.filter(({ id }) => id !== this.self.id);
     const groupIds = new Set([
       ...others.flatMap(({ dispatchers }) => dispatchers.map((name) => names.dispatcherGroup(name))),
@@ -106,6 +107,7 @@ export class Memberships {
     const self: EngineNode = {
       ...this.self,
       isSelf: true,
+      ...(isJoining && { isJoining }),
       roles: [...this.roles.values()].flatMap(({ holdings }) => holdings),
       claims: [...this.dispatchers].flatMap(([dispatcher, { holdings }]) =>
         holdings.map((topic) => ({ dispatcher, topic })),
