@@ -126,6 +126,7 @@ mmmq:
       server: { host: '0.0.0.0', port: 0, maxConnections: 50 },
       broker: {
         engine: 'file',
+        shutdownGraceMs: 5000,
         storage: { rootDir: '/srv/messages', reserveBytes: 0 },
         segment: { maxBytes: 1 },
         message: { maxBytes: 8388608 },
