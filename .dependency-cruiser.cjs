@@ -52,7 +52,7 @@ const ALLOWED_IN_BROKER = {
   migration: ['settings', 'storage'],
   transactions: ['settings', 'topic-queue', 'delay'],
   'topic-queue': ['settings'],
-  dispatcher: ['settings', 'topic-queue'],
+  dispatcher: ['settings', 'topic-queue', 'journal'],
   journal: [],
   delay: ['settings', 'topic-queue', 'journal'],
   auth: ['settings'],

@@ -1,8 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
-import { DueHeap } from '../../src/broker/delay/due-heap.js';
-import { PendingTable } from '../../src/broker/delay/pending-table.js';
+import { DueHeap, DueTable, hashOfOffset } from '../../src/broker/journal/index.js';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { below, type Random, seededRandom } from '../crash/seeded-random.js';
 import { DelayNode, JumpingClock } from '../support/delay-node.js';
@@ -180,27 +179,27 @@ describe('delayed messages on three unreliable nodes', () => {
 describe('the index of pending messages', () => {
   it('agrees with a sorted list while it grows over several pages and shrinks to nothing', () => {
     const random = seededRandom(1);
-    const table = new PendingTable();
+    const table = new DueTable(0);
     const heap = new DueHeap(table);
     const model: { deliverAt: number; seq: number }[] = [];
     let nextSeq = 0;
     for (const size of [40_000, 100, 20_000, 0, 50]) {
       while (model.length !== size) {
         if (model.length === 0 || random() < (model.length < size ? 0.9 : 0.1)) {
-          const hold = { deliverAt: below(random, 5000), seq: (nextSeq += 1), offset: 0, bytes: 0 };
-          heap.add(table.add('t', `m${hold.seq}`, hold));
+          const hold = { deliverAt: below(random, 5000), seq: (nextSeq += 1) };
+          heap.add(table.add(hashOfOffset(hold.seq), hold.deliverAt, hold.seq));
           model.push(hold);
           continue;
         }
         const index = below(random, model.length);
-        const slot = table.find('t', `m${model[index].seq}`, model[index].seq);
+        const slot = table.find(hashOfOffset(model[index].seq), model[index].seq);
         heap.remove(slot);
         table.remove(slot);
         model[index] = model.at(-1);
         model.pop();
       }
       const sorted = model.toSorted((a, b) => a.deliverAt - b.deliverAt || a.seq - b.seq);
-      expect(heap.earliest(1000, 4000).map((slot) => table.rowAt(slot))).toEqual(
+      expect(heap.earliest(1000, 4000).map((slot) => ({ deliverAt: table.dueAt(slot), seq: table.seq(slot) }))).toEqual(
         sorted.filter(({ deliverAt }) => deliverAt <= 4000).slice(0, 1000),
       );
       expect([table.size, heap.size]).toEqual([size, size]);

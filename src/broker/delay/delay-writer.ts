@@ -5,7 +5,7 @@ import { APPEND_MAX_BYTES, type Encoded, withinBytes } from '../journal/index.js
 import type { TopicQueue } from '../topic-queue/index.js';
 import type { DelayJournal } from './delay-journal.js';
 import { type DelayRecord, encodeRecord } from './delay-record.js';
-import { keyOf } from './pending-table.js';
+import { keyOf } from './pending-index.js';
 import { storedCopyOf } from './stored-copy.js';
 
 /** The result of storing a delayed message. */

@@ -6,7 +6,7 @@ import { MemoryEngine } from '../../../test/support/memory-engine.js';
 import { until } from '../../../test/support/until.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import { messageOf } from '../../message/index.js';
-import { hashOf } from './pending-table.js';
+import { hashOf } from './pending-index.js';
 
 const DAY_MS = 86_400_000;
 const REJECTED = { stored: 0, failure: new MmmqError(ErrorCode.TOPIC_REFUSING, 'broken') };

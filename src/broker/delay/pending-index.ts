@@ -1,5 +1,20 @@
-import { DueHeap } from './due-heap.js';
-import { type PendingRow, PendingTable, type Slot } from './pending-table.js';
+import { fingerprintOf } from '../../message/index.js';
+import { DueHeap, DueTable, type Slot } from '../journal/index.js';
+
+/** The table's only further column. Its count is the size of the record. */
+const OFFSET = 0;
+const keyBytes = Buffer.alloc(512);
+
+/** What memory holds about a pending message. Its topic, id and content stay in the log. */
+export interface PendingRow {
+  readonly deliverAt: number;
+  /** The offset of its `hold` record, which identifies it and orders messages with the same time. */
+  readonly seq: number;
+  /** The offset of its latest copy. */
+  readonly offset: number;
+  /** The size of that record. */
+  readonly bytes: number;
+}
 
 /** A snapshot of a pending message, which stays valid across awaits. */
 export interface Pending extends PendingRow {
@@ -17,7 +32,7 @@ interface TopicRows {
 /** The pending messages: by topic and id, and for each topic by time. */
 export class PendingIndex {
   #bytes = 0;
-  readonly #table = new PendingTable();
+  readonly #table = new DueTable(1);
   /** Only topics with a pending message. */
   readonly #topics = new Map<string, TopicRows>();
 
@@ -52,32 +67,33 @@ export class PendingIndex {
       rows = { waiting: new DueHeap(this.#table), releasing: new Map() };
       this.#topics.set(topic, rows);
     }
-    rows.waiting.add(this.#table.add(topic, id, row));
-    this.#bytes += row.bytes;
+    const slot = this.#table.add(hashOf(topic, id), row.deliverAt, row.seq);
+    this.#locate(slot, row);
+    rows.waiting.add(slot);
   }
 
   get(topic: string, id: string, seq: number): Pending | undefined {
-    const slot = this.#table.find(topic, id, seq);
+    const slot = this.#table.find(hashOf(topic, id), seq);
     return slot === undefined ? undefined : this.#pendingAt(topic, slot);
   }
 
   /** The messages that may have this topic and id. Read their records to confirm. */
   candidates(topic: string, id: string): Pending[] {
-    return this.#table.candidates(topic, id).map((slot) => this.#pendingAt(topic, slot));
+    return this.#table.candidates(hashOf(topic, id)).map((slot) => this.#pendingAt(topic, slot));
   }
 
   /** Points to a new copy of the message. Returns false if it is not pending. */
-  relocate(topic: string, id: string, { seq, offset, bytes }: PendingRow): boolean {
-    const slot = this.#table.find(topic, id, seq);
+  relocate(topic: string, id: string, row: PendingRow): boolean {
+    const slot = this.#table.find(hashOf(topic, id), row.seq);
     if (slot === undefined) return false;
-    this.#bytes += bytes - this.#table.rowAt(slot).bytes;
-    this.#table.relocate(slot, offset, bytes);
+    this.#bytes -= this.#table.count(slot);
+    this.#locate(slot, row);
     return true;
   }
 
   /** Returns false unless the message was waiting. */
   beginRelease(topic: string, id: string, seq: number, from: number): boolean {
-    const slot = this.#table.find(topic, id, seq);
+    const slot = this.#table.find(hashOf(topic, id), seq);
     const rows = this.#topics.get(topic);
     if (slot === undefined || rows === undefined || rows.releasing.has(slot)) return false;
     rows.waiting.remove(slot);
@@ -87,7 +103,7 @@ export class PendingIndex {
 
   /** Returns false if the message is not pending. */
   remove(topic: string, id: string, seq: number): boolean {
-    const slot = this.#table.find(topic, id, seq);
+    const slot = this.#table.find(hashOf(topic, id), seq);
     if (slot !== undefined) this.#removeSlot(topic, slot);
     return slot !== undefined;
   }
@@ -101,7 +117,7 @@ export class PendingIndex {
     if (rows === undefined) return 0;
     const lost: Slot[] = [];
     for (const slots of [rows.waiting.slots, rows.releasing.keys()])
-      for (const slot of slots) if (isLost(this.#table.offset(slot))) lost.push(slot);
+      for (const slot of slots) if (isLost(this.#table.column(slot, OFFSET))) lost.push(slot);
     for (const slot of lost) this.#removeSlot(topic, slot);
     return lost.length;
   }
@@ -127,19 +143,41 @@ export class PendingIndex {
   }
 
   #pendingAt(topic: string, slot: Slot): Pending {
-    const { deliverAt, seq, offset, bytes } = this.#table.rowAt(slot);
-    return { topic, deliverAt, seq, offset, bytes, from: this.#topics.get(topic)?.releasing.get(slot) };
+    const table = this.#table;
+    return {
+      topic,
+      deliverAt: table.dueAt(slot),
+      seq: table.seq(slot),
+      offset: table.column(slot, OFFSET),
+      bytes: table.count(slot),
+      from: this.#topics.get(topic)?.releasing.get(slot),
+    };
+  }
+
+  #locate(slot: Slot, { offset, bytes }: PendingRow): void {
+    this.#table.setColumn(slot, OFFSET, offset);
+    this.#table.setCount(slot, bytes);
+    this.#bytes += bytes;
   }
 
   #removeSlot(topic: string, slot: Slot): void {
     const { waiting, releasing } = this.#topics.get(topic) as TopicRows;
     if (!releasing.delete(slot)) waiting.remove(slot);
     if (waiting.size + releasing.size === 0) this.#topics.delete(topic);
-    this.#bytes -= this.#table.rowAt(slot).bytes;
+    this.#bytes -= this.#table.count(slot);
     this.#table.remove(slot);
   }
 }
 
 function byTime(a: Pending, b: Pending): number {
   return a.deliverAt - b.deliverAt || a.seq - b.seq;
+}
+
+/** Identifies a message among all topics. Neither part can contain a slash. */
+export function keyOf(topic: string, id: string): string {
+  return `${topic}/${id}`;
+}
+
+export function hashOf(topic: string, id: string): number {
+  return fingerprintOf(keyBytes, 0, keyBytes.write(keyOf(topic, id), 'latin1')) >>> 0;
 }

@@ -75,7 +75,7 @@ export class JournalFollower<Followed extends Journal, Leader extends Term> {
   /** Reads the log in the background, so that a large one does not delay startup. */
   async start(): Promise<void> {
     this.#timer ??= setInterval(() => void this.#poll(), POLL_MS).unref();
-    await this.#find();
+    await this.find();
     void this.#poll();
   }
 
@@ -101,7 +101,7 @@ export class JournalFollower<Followed extends Journal, Leader extends Term> {
 
   /** The journal after its replay, or undefined if there is no log. @throws as {@link loaded} */
   async readyJournal(): Promise<Followed | undefined> {
-    const journal = await this.#find();
+    const journal = await this.find();
     if (journal?.isReady === false) await this.loaded(journal);
     return journal;
   }
@@ -128,7 +128,8 @@ export class JournalFollower<Followed extends Journal, Leader extends Term> {
     await this.#poll();
   }
 
-  async #find(): Promise<Followed | undefined> {
+  /** The journal, which may not be ready yet, or undefined if there is no log. */
+  async find(): Promise<Followed | undefined> {
     const { engine, logName } = this.options;
     const log = this.#journal === undefined ? await engine.internalLog(logName) : undefined;
     return log === undefined ? this.#journal : this.#attach(log);
@@ -153,7 +154,7 @@ export class JournalFollower<Followed extends Journal, Leader extends Term> {
     // `polling` is set first, because finding the log polls.
     await undefined;
     try {
-      const journal = await this.#find();
+      const journal = await this.find();
       await journal?.sync();
       // Only a node that has read the log offers to lead, so a restart does not hold up the leader's work.
       if (journal !== undefined && this.#timer !== undefined)

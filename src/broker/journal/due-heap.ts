@@ -1,13 +1,13 @@
-import type { PendingTable, Slot } from './pending-table.js';
+import type { DueTable, Slot } from './due-table.js';
 
 const MIN_CAPACITY = 8;
 
-/** A binary heap of one topic's waiting messages, earliest first. Each topic has its own, so none can block another. */
+/** A binary heap of some rows of a table, earliest first. Each topic has its own, so none can block another. */
 export class DueHeap {
   #slots = new Uint32Array(MIN_CAPACITY);
   #size = 0;
 
-  constructor(private readonly table: PendingTable) {}
+  constructor(private readonly table: DueTable) {}
 
   get size(): number {
     return this.#size;
@@ -15,7 +15,7 @@ export class DueHeap {
 
   /** Infinity if the heap is empty. */
   get dueAt(): number {
-    return this.#size === 0 ? Infinity : this.table.deliverAt(this.#at(0));
+    return this.#size === 0 ? Infinity : this.table.dueAt(this.#at(0));
   }
 
   /** In no order. The view is invalid after a change. */
@@ -44,7 +44,7 @@ export class DueHeap {
     const frontier: Slot[] = this.#size === 0 ? [] : [this.#at(0)];
     while (found.length < maxCount) {
       const slot = frontier.pop();
-      if (slot === undefined || this.table.deliverAt(slot) > untilMs) break;
+      if (slot === undefined || this.table.dueAt(slot) > untilMs) break;
       found.push(slot);
       const left = 2 * this.table.position(slot) + 1;
       for (let child = left; child < Math.min(left + 2, this.#size); child += 1)
