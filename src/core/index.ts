@@ -48,7 +48,7 @@ export {
 } from './mmmq.error.js';
 export { OperationError } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
-export { epochMsOf } from './rfc-3339.js';
+export { epochMsOf, mistakenUnitOf } from './rfc-3339.js';
 export { sha256 } from './sha256.js';
 export { shellWord } from './shell-word.js';
 export { TopicPattern } from './topic-pattern.js';
@@ -87,3 +87,4 @@ export {
   type Staging,
   type StagingTransaction,
 } from './staging.port.js';
+export { withoutCredentials } from './url-credentials.js';

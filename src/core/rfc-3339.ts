@@ -7,3 +7,9 @@ export function epochMsOf(text: string): number | undefined {
   // Date.parse turns 30 February into a day in March.
   return day !== undefined && !Number.isNaN(ms) && new Date(day).toISOString().startsWith(day) ? ms : undefined;
 }
+
+/** The unit of a number that is a time from 2001 to 2286 in another unit than epoch milliseconds. */
+export function mistakenUnitOf(epochMs: number): 'seconds' | 'microseconds' | undefined {
+  if (epochMs >= 1e9 && epochMs < 1e10) return 'seconds';
+  return epochMs >= 1e15 && epochMs < Number.MAX_SAFE_INTEGER ? 'microseconds' : undefined;
+}

@@ -1,9 +1,7 @@
-import { epochMsOf } from '../core/index.js';
+import { epochMsOf, mistakenUnitOf } from '../core/index.js';
 
 /** The year 9999, where RFC 3339 ends. The sum of a time and a duration stays a safe integer. */
 const MAX_MS = 253_402_300_799_999;
-/** As seconds these are the years 2001 to 2286. As milliseconds they are in 1970, so the message would not wait. */
-const SECONDS = { from: 1e9, to: 1e10 };
 
 /** The timing fields of a publish. */
 export type TimingField = 'deliverAt' | 'delayMs' | 'ttlMs';
@@ -27,7 +25,7 @@ export function timingOf(field: TimingField, value: unknown): number | undefined
 /** Returns the rule that a published value violates, or undefined. */
 export function timingProblem(field: TimingField, value: unknown): string | undefined {
   if (timingOf(field, value) === undefined) return RULES[field];
-  if (field === 'deliverAt' && typeof value === 'number' && value >= SECONDS.from && value < SECONDS.to)
+  if (field === 'deliverAt' && typeof value === 'number' && mistakenUnitOf(value) === 'seconds')
     return `${value} looks like epoch seconds; send epoch milliseconds`;
   return undefined;
 }

@@ -1,6 +1,6 @@
 import { DEFAULT_PAGE_LIMIT, MAX_PAGE_LIMIT, type DeadLetterFilter, type PageQuery } from '../../admin-api/index.js';
 import { integerProblem, isObject, unknownKeyProblem } from '../../common/options/index.js';
-import { epochMsOf, OperationError, topicProblem } from '../../core/index.js';
+import { epochMsOf, mistakenUnitOf, OperationError, topicProblem } from '../../core/index.js';
 
 /* The admin routes check the shape of a request with `Field`s. The services check its meaning with `check…`. */
 
@@ -75,9 +75,17 @@ export function fromDigits(parse: Field<number>): Field<number> {
 /** Epoch milliseconds, or RFC 3339 with an offset. */
 export const time: Field<number> = (value, field) => {
   const ms = typeof value === 'string' ? epochMsOf(value) : value;
-  if (typeof ms === 'number' && Number.isSafeInteger(ms) && ms >= 0) return ms;
-  throw invalid(field, 'must be epoch milliseconds or an RFC 3339 time with an offset, such as 2030-01-31T09:00:00Z');
+  if (typeof ms !== 'number' || !Number.isSafeInteger(ms) || ms < 0)
+    throw invalid(field, 'must be epoch milliseconds or an RFC 3339 time with an offset, such as 2030-01-31T09:00:00Z');
+  checkTimeUnit(ms, field);
+  return ms;
 };
+
+/** Seconds would be read as January 1970 and select everything. Microseconds would select nothing. */
+export function checkTimeUnit(ms: number, field: string): void {
+  const unit = mistakenUnitOf(ms);
+  check(unit === undefined, field, `looks like epoch ${unit}; send epoch milliseconds or an RFC 3339 time`);
+}
 
 /** @throws {OperationError} 400 unless the condition holds */
 export function check(condition: boolean, field: string, rule: string): asserts condition {
@@ -96,7 +104,10 @@ export function checkTopic(topic: unknown, field: string): asserts topic is stri
 export function checkedFilter({ topic, reason, since }: DeadLetterFilter, prefix = ''): DeadLetterFilter {
   if (topic !== undefined) checkTopic(topic, `${prefix}topic`);
   check(reason === undefined || typeof reason === 'string', `${prefix}reason`, 'must be a string');
-  if (since !== undefined) checkCount(since, `${prefix}since`);
+  if (since !== undefined) {
+    checkCount(since, `${prefix}since`);
+    checkTimeUnit(since, `${prefix}since`);
+  }
   return { topic, reason, since };
 }
 

@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander';
-import { epochMsOf } from '../../core/index.js';
+import { epochMsOf, mistakenUnitOf } from '../../core/index.js';
 
 /* Parsers for the values of options and arguments. */
 
@@ -30,7 +30,7 @@ export function duration(text: string): number {
 export function time(text: string, nowMs: number): number {
   const agoMs = durationOf(text);
   if (agoMs !== undefined) return Math.max(0, nowMs - agoMs);
-  const epochMs = integerOf(text);
+  const epochMs = epochIntegerOf(text);
   if (epochMs !== undefined && (epochMs === 0 || epochMs >= MIN_EPOCH_MS)) return epochMs;
   return (
     epochMsOf(text) ??
@@ -40,7 +40,7 @@ export function time(text: string, nowMs: number): number {
 
 /** Like {@link time}, without ages: for a future time, `2h` would mean the opposite of what the user expects. */
 export function absoluteTime(text: string): number {
-  const epochMs = integerOf(text);
+  const epochMs = epochIntegerOf(text);
   if (epochMs !== undefined && epochMs >= MIN_EPOCH_MS) return epochMs;
   return epochMsOf(text) ?? reject('It must be an RFC 3339 time such as 2030-01-31T09:00:00Z, or epoch milliseconds.');
 }
@@ -62,6 +62,14 @@ export function header(text: string): readonly [name: string, value: string] {
 
 function integerOf(text: string): number | undefined {
   return /^\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined;
+}
+
+function epochIntegerOf(text: string): number | undefined {
+  const value = integerOf(text);
+  const unit = value === undefined ? undefined : mistakenUnitOf(value);
+  return unit === undefined
+    ? value
+    : reject(`It looks like epoch ${unit}. It must be an RFC 3339 time or epoch milliseconds.`);
 }
 
 function durationOf(text: string): number | undefined {

@@ -2,7 +2,7 @@ import type { DeadLetterSelection, ReplayRequest } from '../../../admin-api/inde
 import { OperationError } from '../../../core/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
 import { matches, MAX_SCAN_BYTES, type DeadLetterLog } from '../dead-letters/index.js';
-import { check, checkCount, checkedFilter, checkTopic } from '../request-checks.js';
+import { check, checkCount, checkedFilter, checkTimeUnit, checkTopic } from '../request-checks.js';
 import type { TaskPlan } from './task.record.js';
 
 /** Every write of the task's record repeats the offsets that are left. */
@@ -58,6 +58,7 @@ function checkedPosition(position: ReplayRequest['from'], field: string): Replay
     return position;
   }
   checkCount(position.time, `${field}.time`);
+  checkTimeUnit(position.time, `${field}.time`);
   return { time: position.time };
 }
 
