@@ -14,7 +14,8 @@ export const MAX_HEADERS_BYTES = 4096;
  */
 export const MAX_HEADERS = 64;
 
-const ID = /^[A-Za-z0-9._:-]{1,96}$/;
+/** Printable ASCII that needs no escape in JSON or in an HTTP header. A repeated header is joined with a space. */
+const ID = /^[\x21\x23-\x5b\x5d-\x7e]{1,96}$/;
 const HEADER_NAME = /^[A-Za-z0-9-]{1,64}$/;
 /** U+0000-001F and U+007F-009F. */
 const CONTROL_CHARACTER = /\p{Cc}/u;
@@ -24,7 +25,7 @@ const LONE_SURROGATE = /\p{Cs}/u;
 export function idProblem(id: string): string | undefined {
   return ID.test(id)
     ? undefined
-    : `an id must have 1 to ${MAX_ID_LENGTH} characters from A-Z, a-z, 0-9, ".", "_", ":" and "-"`;
+    : `an id must have 1 to ${MAX_ID_LENGTH} characters of printable ASCII, without spaces, double quotes or backslashes`;
 }
 
 /** 1 for each byte allowed in an id. */

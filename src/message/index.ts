@@ -5,6 +5,7 @@ export { deadLetterOf, type DeadLetter, type FailedAttempt } from './dead-letter
 export { readDeadLetter, type StoredDeadLetter } from './dead-letter.reader.js';
 export { heldMessageOf, isStoredCopyOf } from './held-message.js';
 export { fingerprintOf } from './id-fingerprint.js';
+export { batchDuplicateHeaders, DUPLICATE_HEADERS, duplicatesIn } from './duplicate-headers.js';
 export { headerNameProblem, idProblem } from './field-rules.js';
 export { describeLoss } from './lossy-content.js';
 export { LossyContentWarnings } from './lossy-content.warnings.js';

@@ -42,6 +42,11 @@ export class Message {
    * @internal
    */
   readonly idFingerprint: number | undefined;
+  /**
+   * Set when the message is acknowledged as a repeat of an earlier one, and so is not stored.
+   * @internal
+   */
+  isDuplicate = false;
   #id: string | Span | undefined;
   private readonly bytes: Buffer;
   private readonly contentSpan: Span;

@@ -304,7 +304,7 @@ describe('a rejected publish', () => {
       'id',
       'an id must have 1 to 96 characters',
     ],
-    ['an id with a slash', '{"topic":"t","content":1,"id":"a/b"}', 'id', 'an id must have 1 to 96 characters'],
+    ['an id with a space', '{"topic":"t","content":1,"id":"a b"}', 'id', 'an id must have 1 to 96 characters'],
     ['an id with a line break', '{"topic":"t","content":1,"id":"a\\n"}', 'id', 'an id must have 1 to 96 characters'],
 
     // Key
@@ -442,7 +442,7 @@ describe('a rejected publish', () => {
     expect(rejection(body)).toMatchObject({ status: 400, field: undefined, reason: 'the message is not valid UTF-8' });
   });
 
-  it.each(['', 'a b', '"a"', 'a, b', 'a/b', 'é', 'x'.repeat(97)])(
+  it.each(['', 'a b', '"a"', 'a, b', 'a"b', 'é', 'x'.repeat(97)])(
     'the Idempotency-Key %j: 400, field id',
     (idempotencyKey) => {
       const error = rejection('{"topic":"t","content":1}', { idempotencyKey });

@@ -39,7 +39,7 @@ export class StoredEvent {
     this.unquoted = headers.get(UNQUOTED_HEADER)?.split(',') ?? [];
     this.usedHeaders.push(UNQUOTED_HEADER, DATA_FORM_HEADER);
 
-    // No id of a message has an "@". The time tells apart the messages of different brokers.
+    // The time tells apart the messages of different brokers.
     this.attributes.set('specversion', SPEC_VERSION).set('id', id ?? `${offset}@${timestamp ?? 0}`);
     this.attributes.set('source', `/mmmq/${topic}`).set('type', topic);
     if (key !== undefined) this.attributes.set('partitionkey', key);

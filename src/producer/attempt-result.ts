@@ -2,13 +2,14 @@ import { retryAfterMs as parseRetryAfter } from '../common/http-client/index.js'
 import { parseJson } from '../common/json/index.js';
 import { isObject } from '../common/options/index.js';
 import { Acknowledgement, acknowledgementsOf, topicProblem } from '../core/index.js';
+import { duplicatesIn } from '../message/index.js';
 import type { Refusal } from './producer.errors.js';
 import type { TransportAnswer } from './transport/index.js';
 
 /** The result of one attempt for one message. */
 export type AttemptResult =
-  | { readonly kind: 'acknowledged'; readonly offset: number }
-  | { readonly kind: 'delayed'; readonly deliverAt: number }
+  | { readonly kind: 'acknowledged'; readonly offset: number; readonly isDuplicate?: true }
+  | { readonly kind: 'delayed'; readonly deliverAt: number; readonly isDuplicate?: true }
   /** Permanently rejected and not stored. Retrying it unchanged fails again. */
   | ({ readonly kind: 'refused' } & Refusal)
   | Unsettled
@@ -81,6 +82,17 @@ export function classifyResponse(
   topics: readonly string[],
   nowMs: number,
 ): readonly AttemptResult[] {
+  const results = classifyBody(response, topics, nowMs);
+  const isDuplicate = duplicatesIn(response.headers);
+  if (isDuplicate === undefined) return results;
+  return results.map((result, position) =>
+    (result.kind === 'acknowledged' || result.kind === 'delayed') && isDuplicate(position)
+      ? { ...result, isDuplicate: true }
+      : result,
+  );
+}
+
+function classifyBody(response: TransportAnswer, topics: readonly string[], nowMs: number): readonly AttemptResult[] {
   const text = response.body.toString();
   const acknowledged = consecutiveAcks(text, topics);
   if (acknowledged !== undefined) return acknowledged;

@@ -10,7 +10,7 @@ import {
   type Refusal,
 } from './producer.errors.js';
 import type { ProducerObserver } from './producer.observer.js';
-import type { DelayedReceipt, Receipt } from './receipt.js';
+import type { AcknowledgedReceipt, DelayedReceipt, Receipt } from './receipt.js';
 import { isInvalidMessageStatus, type Unsettled } from './attempt-result.js';
 
 export const PendingState = {
@@ -108,7 +108,7 @@ export class PendingMessage {
     else this.emit('repeated', this.reason);
   }
 
-  acknowledge(offset: number): void {
+  acknowledge(offset: number, isDuplicate: boolean = false): void {
     const { topic, id, deliverAt } = this.message;
     if (deliverAt !== undefined) {
       this.observer.emit('delayIgnored', { topic, id, source: 'produce', offset });
@@ -116,13 +116,13 @@ export class PendingMessage {
       return;
     }
     this.observer.emit('acknowledged', { topic, id, source: 'produce', offset });
-    this.settle(() => this.resolve({ outcome: 'acknowledged', topic, offset, id }));
+    this.succeed({ outcome: 'acknowledged', topic, offset, id }, isDuplicate);
   }
 
-  acknowledgeDelay(deliverAt: number): void {
+  acknowledgeDelay(deliverAt: number, isDuplicate: boolean = false): void {
     const { topic, id } = this.message;
     this.observer.emit('delayed', { topic, id, source: 'produce', deliverAt });
-    this.settle(() => this.resolve({ outcome: 'delayed', topic, id, deliverAt }));
+    this.succeed({ outcome: 'delayed', topic, id, deliverAt }, isDuplicate);
   }
 
   /** A rejection that is not about the message (such as 401) does not prove that an earlier attempt failed. */
@@ -182,6 +182,12 @@ export class PendingMessage {
 
   get abortReason(): unknown {
     return this.attemptRules.signal?.reason;
+  }
+
+  private succeed(receipt: AcknowledgedReceipt | DelayedReceipt, isDuplicate: boolean): void {
+    // The broker also reports a duplicate if an earlier attempt of this call stored the message.
+    const isReused = isDuplicate && !this.mayBeStored;
+    this.settle(() => this.resolve(isReused ? { ...receipt, duplicate: true } : receipt));
   }
 
   private settle(notifyCaller: () => void): void {

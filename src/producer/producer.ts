@@ -33,7 +33,7 @@ const CLOSE_GRACE_MS = 5000;
 
 /** Options of one produce call. All are optional. */
 export interface ProduceOptions extends MessageDetails, TraceHeaders {
-  /** Idempotency key: 1 to 96 characters of `A-Z a-z 0-9 . _ : -`. Defaults to a UUIDv7. */
+  /** Idempotency key: 1 to 96 printable ASCII characters, except space, `"` and `\`. Defaults to a UUIDv7. */
   readonly id?: string | undefined;
   /** Ordering key: 1 to 256 bytes. */
   readonly key?: string | undefined;

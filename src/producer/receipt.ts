@@ -8,6 +8,11 @@ export interface AcknowledgedReceipt {
    */
   readonly offset: number;
   readonly id: string;
+  /**
+   * Present if the broker already had this id, so that this call adds no delivery. Absent after an attempt with an
+   * unknown outcome, because the call may then have found its own message.
+   */
+  readonly duplicate?: true;
 }
 
 /**
@@ -27,6 +32,8 @@ export interface DelayedReceipt {
   readonly id: string;
   /** Epoch milliseconds. For a duplicate id, the time of the original message. */
   readonly deliverAt: number;
+  /** As in {@link AcknowledgedReceipt.duplicate}. */
+  readonly duplicate?: true;
 }
 
 /** The result of a produce call without a delay. Without a spool, `outcome` is always `acknowledged`. */

@@ -255,10 +255,10 @@ export class TopicSendQueue implements PendingListener {
   private applyResult(pending: PendingMessage, result: AttemptResult | undefined): boolean {
     switch (result?.kind) {
       case 'acknowledged':
-        pending.acknowledge(result.offset);
+        pending.acknowledge(result.offset, result.isDuplicate);
         return false;
       case 'delayed':
-        pending.acknowledgeDelay(result.deliverAt);
+        pending.acknowledgeDelay(result.deliverAt, result.isDuplicate);
         return false;
       case 'refused':
         pending.refuse(result);

@@ -131,6 +131,7 @@ export class DelayWriter {
         'id',
         'this id was used for different content; use a new id for a new message',
       );
+    message.isDuplicate = true;
     resolve({ ...receipt, deliverAt: first.deliverAt ?? first.timestamp ?? receipt.deliverAt });
     return true;
   }

@@ -18,6 +18,7 @@ import { acknowledgementOf } from '../../core/index.js';
 import {
   type BatchParser,
   batchParserOf,
+  DUPLICATE_HEADERS,
   EVENT_BATCH_TYPE,
   Message,
   messageOfEvent,
@@ -44,6 +45,15 @@ type Outcome = PromiseSettledResult<number | DelayReceipt>;
 /** Rejecting a message is much slower than accepting one, so a batch yields after this many rejections. */
 const REJECTIONS_PER_YIELD = 250;
 
+/** One format with many names. */
+const LINES_TYPES = [
+  NDJSON_TYPE,
+  'application/ndjson',
+  'application/jsonl',
+  'application/jsonlines',
+  'application/x-jsonlines',
+];
+
 interface BodyRules {
   readonly single: BodyRule<BodyBuffer>;
   readonly batch: BodyRule<BatchParser>;
@@ -59,11 +69,11 @@ export function bodyRulesOf({ message, batch }: BrokerSettings): BodyRules {
       receive: intoBuffer,
     },
     batch: {
-      mediaTypes: [NDJSON_TYPE, JSON_TYPE, EVENT_BATCH_TYPE],
+      mediaTypes: [...LINES_TYPES, JSON_TYPE, EVENT_BATCH_TYPE],
       maxBytes: batch.maxBytes,
       setting: 'batch.max-bytes',
       receive: (request, maxBytes) =>
-        batchParserOf(mediaTypeOf(request) === NDJSON_TYPE ? 'ndjson' : 'array', batch.maxMessages, maxBytes),
+        batchParserOf(LINES_TYPES.includes(mediaTypeOf(request)) ? 'ndjson' : 'array', batch.maxMessages, maxBytes),
     },
   };
 }
@@ -96,10 +106,10 @@ export class PublishService {
       principal.countMessages(1);
       if (message.delay !== undefined) {
         const receipt = await inStoreSpan(headers, message.topic, () => this.delays.hold(message));
-        return this.answer({ status: 200, body: receiptJsonOf(receipt) });
+        return this.answer(ackResponse(message, receiptJsonOf(receipt)));
       }
       const { topic, offset } = await inStoreSpan(headers, message.topic, () => this.topicQueues.append(message));
-      return this.answer({ status: 200, body: acknowledgementOf(topic, offset) });
+      return this.answer(ackResponse(message, acknowledgementOf(topic, offset)));
     } catch (error) {
       return this.answer(failureResponse(error, this.logger));
     }
@@ -165,13 +175,15 @@ export class PublishService {
     const outcomes = await inStoreSpan(headers, undefined, () => this.storeAll(valid), batchErrorTypeOf);
     const results = new BatchResponse();
     let next = 0;
-    for (const message of read) {
+    for (let position = 0; position < read.length; position += 1) {
+      const message = read[position] as Message | HttpAnswer;
       if (!(message instanceof Message)) {
         results.addFailed(message);
         continue;
       }
       const outcome = outcomes[next] as Outcome;
       next += 1;
+      if (message.isDuplicate) results.markDuplicate(position);
       if (outcome.status === 'rejected') results.addFailed(failureResponse(outcome.reason, this.logger));
       else if (typeof outcome.value === 'number') results.addStored(message.topic, outcome.value);
       else results.addDelayed(outcome.value);
@@ -216,6 +228,10 @@ export class PublishService {
     const isStopping = this.topicQueues.state !== TopicQueueServiceState.SERVING;
     return isStopping ? { ...result, headers: { ...result.headers, connection: 'close' } } : result;
   }
+}
+
+function ackResponse({ isDuplicate }: Message, body: string): HttpAnswer {
+  return isDuplicate ? { status: 200, body, headers: DUPLICATE_HEADERS } : { status: 200, body };
 }
 
 function isDelayed({ delay }: Message): boolean {

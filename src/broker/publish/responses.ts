@@ -1,7 +1,7 @@
 import type { LoggerService } from '@nestjs/common';
 import { type HttpAnswer, rejectionResponse } from '../../common/http/index.js';
 import { Acknowledgement, acknowledgementsOf, ErrorCode, errorStack, MmmqError } from '../../core/index.js';
-import { PublishRefusedError } from '../../message/index.js';
+import { batchDuplicateHeaders, PublishRefusedError } from '../../message/index.js';
 import { AuthError } from '../auth/index.js';
 import type { DelayReceipt } from '../delay/index.js';
 import { receiptJsonOf } from './delayed-requests.js';
@@ -58,6 +58,12 @@ export class BatchResponse {
   /** The latest stored messages, not yet in `items`. Usually the whole batch. */
   private range: OffsetRange | undefined;
   private firstFailure: HttpAnswer | undefined;
+  private readonly duplicates: number[] = [];
+
+  /** @param position in the batch, from 0 */
+  markDuplicate(position: number): void {
+    this.duplicates.push(position);
+  }
 
   addStored(topic: string, offset: number): void {
     const { range } = this;
@@ -84,7 +90,7 @@ export class BatchResponse {
   get response(): HttpAnswer {
     this.flushRange();
     const { status, headers = {} } = this.firstFailure ?? { status: 200 };
-    return { status, headers, body: `[${this.items}]` };
+    return { status, headers: { ...headers, ...batchDuplicateHeaders(this.duplicates) }, body: `[${this.items}]` };
   }
 
   private flushRange(): void {

@@ -30,6 +30,11 @@ interface Waiting {
   readonly reject: (failure: unknown) => void;
 }
 
+interface Copy extends FirstCopy {
+  /** The message that was just stored as this copy. Undefined if the copy was found in the log. */
+  readonly stored?: Message;
+}
+
 /** The appends in flight for one id. */
 interface PendingAppends {
   readonly all: Waiting[];
@@ -273,7 +278,7 @@ export class TopicQueue {
     const others = this.#pending.get(id)?.all ?? [];
     this.#forget(id);
     if (others.length === 0) return;
-    if (outcome.status === 'fulfilled') settleWith({ offset: outcome.value, content: first.content }, others);
+    if (outcome.status === 'fulfilled') settleWith(storedCopy(first, outcome.value), others);
     else for (const { reject } of others) reject(outcome.reason);
   }
 
@@ -312,7 +317,7 @@ export class TopicQueue {
   }
 
   /** Enqueues synchronously if no lookup is needed, so that one sender's messages keep their order. */
-  async #findOrStore(id: string, message: Message): Promise<FirstCopy> {
+  async #findOrStore(id: string, message: Message): Promise<Copy> {
     for (;;) {
       if (this.#window.isBehind) await this.#window.catchUp();
       // The window may be evicted again during the await.
@@ -321,7 +326,7 @@ export class TopicQueue {
       const offset = this.#window.find(message.idFingerprint);
       const copy = offset === undefined ? undefined : await this.#window.firstCopy(offset, id);
       try {
-        return copy ?? { offset: await this.#appendQueue.enqueue(message, checkedTo), content: message.content };
+        return copy ?? storedCopy(message, await this.#appendQueue.enqueue(message, checkedTo));
       } catch (failure) {
         if (failure !== VOIDED) throw failure;
       }
@@ -399,11 +404,17 @@ function shortFingerprintOf({ idFingerprint = 0 }: Message): number {
   return idFingerprint & 0x3f_ff_ff_ff;
 }
 
+function storedCopy(stored: Message, offset: number): Copy {
+  return { offset, content: stored.content, stored };
+}
+
 /** Resolves appends with equal content to the first copy's offset and rejects the others. */
-function settleWith(copy: FirstCopy, all: readonly Waiting[]): void {
+function settleWith(copy: Copy, all: readonly Waiting[]): void {
   for (const { message, resolve, reject } of all) {
-    if (message.content.equals(copy.content)) resolve(copy.offset);
-    else
+    if (message.content.equals(copy.content)) {
+      message.isDuplicate = message !== copy.stored;
+      resolve(copy.offset);
+    } else
       reject(
         new PublishRefusedError(
           422,
