@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { decodeFile } from '../../common/text/index.js';
 
 /** The content of a file, or why it cannot be read. */
 type FileText =
@@ -19,12 +20,8 @@ export function readText(path: string): FileText {
   } catch (error) {
     return { failure: failureOf(error) };
   }
-  const encoding = bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8';
-  try {
-    return { text: new TextDecoder(encoding, { fatal: true }).decode(bytes) };
-  } catch {
-    return { failure: { missing: false, reason: 'is not UTF-8' } };
-  }
+  const text = decodeFile(bytes);
+  return text === undefined ? { failure: { missing: false, reason: 'is not UTF-8' } } : { text };
 }
 
 function failureOf(error: unknown): FileFailure {

@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer';
 import { isJson } from '../../common/json/index.js';
 import { CommandError } from './command.error.js';
 
@@ -18,7 +17,6 @@ export interface BodyOptions {
  */
 export function bodyOf(topic: string, content: Buffer, options: BodyOptions): Buffer {
   const { id, key, header, text, delay: delayMs, deliverAt, ttl: ttlMs } = options;
-  if (!isUtf8(content)) throw new CommandError('the content is not UTF-8; convert it first');
   if (text !== true && !isJson(content))
     throw new CommandError(
       'the content is not one JSON value; use --text for a string, or --ndjson for a value per line',

@@ -1,20 +1,17 @@
 import { type Command, Option } from 'commander';
 import type { PublishResponse } from '../../admin-api/index.js';
 import { Acknowledgement, topicProblem } from '../../core/index.js';
+import { duplicatesIn } from '../../message/index.js';
 import type { ExitCode } from '../exit-code.js';
 import { ADMIN_PORT, PUBLISH_PORT } from './address.js';
 import { absoluteTime, duration, header, positive, repeated } from './arguments.js';
 import type { Commands, Context } from './command-context.js';
 import { CommandError } from './command.error.js';
 import { instant } from './human.js';
-import { openInput, readInput } from './input.js';
+import { openLines, readInput } from './input.js';
 import { assertDelayed, bodyOf } from './publish.body.js';
 import { LinePublisher, type LineOptions } from './publish.lines.js';
 import { sendPublish } from './publish.request.js';
-import type { Response } from './response.errors.js';
-
-/** The `Date` header has whole seconds, and servers cache it. */
-const DATE_TOLERANCE_MS = 3000;
 
 interface PublishOptions extends LineOptions {
   readonly file?: string;
@@ -67,7 +64,7 @@ async function publish(
       throw new CommandError('--id, --key, --header and --text need a topic; a whole message has its own fields');
     if (topic === undefined && (options.delay ?? options.deliverAt ?? options.ttl) !== undefined)
       throw new CommandError('--delay, --deliver-at and --ttl need a topic; a whole message has its own fields');
-    return new LinePublisher(context, topic).publish(await openInput(shell, file ?? '-'));
+    return new LinePublisher(context, topic).publish(await openLines(shell, file ?? '-'));
   }
   if (topic === undefined) throw new CommandError('give a topic, or --ndjson for whole messages');
   const bytes = argument === undefined ? await readInput(shell, file ?? '-') : Buffer.from(argument);
@@ -75,27 +72,16 @@ async function publish(
 }
 
 async function publishOne(context: Context<PublishOptions>, body: Buffer): Promise<void> {
-  const startMs = performance.now();
   const response = await sendPublish(context, 'messages', 'application/json', body);
   const receipt = response.body as Partial<PublishResponse> | undefined;
   if (receipt?.acknowledgement !== Acknowledgement.ACK) throw context.client.errorOf(response);
   assertDelayed(context.options, receipt);
   const { topic, offset, id, deliverAt } = receipt;
-  const isRepeat =
-    deliverAt !== undefined && isOtherTime(context.options, deliverAt, response, performance.now() - startMs);
-  const note = isRepeat ? ' This id was published before, so its first time stays.' : '';
+  const effect = deliverAt === undefined ? 'it is not delivered again' : 'its first time stays';
+  const note = duplicatesIn(response.headers) === undefined ? '' : ` This id was published before, so ${effect}.`;
   await context.output.result(receipt, () => [
     deliverAt === undefined
-      ? `Published to ${topic} at offset ${offset}.`
+      ? `Published to ${topic} at offset ${offset}.${note}`
       : `Delayed ${id} for ${topic} until ${instant(deliverAt)}.${note}`,
   ]);
-}
-
-/** The broker acknowledges a repeated id with the time of the first message, and does not mark it as a repeat. */
-function isOtherTime(options: PublishOptions, deliverAt: number, response: Response, elapsedMs: number): boolean {
-  if (options.id === undefined) return false;
-  if (options.delay === undefined) return deliverAt !== options.deliverAt;
-  // A delay counts on the broker's clock. Without the header, the comparison with NaN is false.
-  const brokerNowMs = Date.parse(String(response.headers['date']));
-  return Math.abs(deliverAt - options.delay - brokerNowMs) > elapsedMs + DATE_TOLERANCE_MS;
 }

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { dirname, join } from 'node:path';
 import { OpenMode, readFully, withFile, writeFully, type FileSystem } from '../../common/file-system/index.js';
 import { asPublished, type ContractFiles } from '../../contracts/files/index.js';
@@ -71,7 +72,11 @@ export class ContractDirectory {
       if (size > MAX_FILE_BYTES)
         throw inputError(`cannot read ${file.path}: it has ${size} bytes and the limit is ${MAX_FILE_BYTES}`);
       const bytes = Buffer.alloc(size);
-      return bytes.subarray(0, await readFully(file, bytes, 0));
+      const content = bytes.subarray(0, await readFully(file, bytes, 0));
+      // Hashes cover the bytes, so a file cannot be decoded from another encoding.
+      if (path.endsWith('.json') && !isUtf8(content))
+        throw inputError(`cannot read ${file.path}: it is not UTF-8; convert it to UTF-8`);
+      return content;
     } finally {
       await file.close();
     }

@@ -2,6 +2,7 @@ import { buffer } from 'node:stream/consumers';
 import { parseJson } from '../../common/json/index.js';
 import { isObject } from '../../common/options/index.js';
 import { serverErrorOf } from '../../common/postgres/index.js';
+import { decodeFile } from '../../common/text/index.js';
 import { errorMessage, MmmqError, shellWord } from '../../core/index.js';
 import type { KafkaTopicReader } from '../../kafka/topic-reader/index.js';
 import type { CdcContext, TopicReader } from '../../outbox/cdc-tools/index.js';
@@ -111,7 +112,7 @@ async function readJson(shell: Shell, path: string): Promise<Partial<KafkaOption
     .catch((error: unknown) => {
       throw inputError(`cannot read --kafka-config ${path}: ${errorMessage(error)}`);
     });
-  const value = parseJson(new TextDecoder().decode(bytes));
+  const value = parseJson(decodeFile(bytes) ?? '');
   if (isObject(value)) return value;
   throw inputError(`${path} must be a JSON object in UTF-8 with bootstrapServers, securityProfile and credentials`);
 }

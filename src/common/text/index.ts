@@ -1,1 +1,2 @@
 export { unicodeEscape } from './unicode-escape.js';
+export { decodeFile, FileDecoder, MARK_BYTES } from './file-decoder.js';
