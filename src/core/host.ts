@@ -6,8 +6,6 @@ export type WebProtocol = (typeof WebProtocol)[keyof typeof WebProtocol];
 
 const SCHEME = /^https?:\/\/(?!\/)/i;
 const NOT_IN_A_URL = /[\s\\\p{Cc}]/u;
-/** Credentials are rejected, and redacted from the error because it ends up in logs. */
-const CREDENTIALS = /\/\/[^/]*@/;
 const NOT_IN_A_NAME = /[\s\\/?#@\p{Cc}]/u;
 
 /**
@@ -64,7 +62,7 @@ export class Host implements DeliveryTarget {
 /** The URL class silently repairs spaces, backslashes and missing slashes, so those are rejected first. */
 function parse(value: string): URL {
   const reject = (rule: string): never => {
-    throw new InvalidValueError('host', value.replace(CREDENTIALS, '//…@'), rule);
+    throw new InvalidValueError('host', value, rule);
   };
   if (!SCHEME.test(value))
     return reject('a host must start with http:// or https:// and a name, as in http://localhost:8081');

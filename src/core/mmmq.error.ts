@@ -1,3 +1,5 @@
+import { withoutCredentials } from './url-credentials.js';
+
 /** All error codes of this package. A code never changes its meaning. */
 export const ErrorCode = {
   /** A topic, pattern, host, dispatcher name or option is invalid. The caller must fix the value. */
@@ -91,7 +93,7 @@ export class MmmqError extends Error {
 
 /** An invalid value. `what` names it (`topic`, `pattern`, …) and `rule` states the requirement. */
 export class InvalidValueError extends MmmqError {
-  /** The value as a string, or empty if there is none. */
+  /** The value as a string without the credentials of a URL, or empty if there is none. */
   readonly value: string;
 
   /** @param value pass undefined if there is none or it may contain a secret */
@@ -100,7 +102,7 @@ export class InvalidValueError extends MmmqError {
     value: unknown,
     readonly rule: string,
   ) {
-    const text = value === undefined ? '' : textOf(value);
+    const text = value === undefined ? '' : withoutCredentials(textOf(value));
     const shown = value === undefined ? '' : ` ${JSON.stringify(text.length > 256 ? `${text.slice(0, 256)}…` : text)}`;
     super(ErrorCode.INVALID_VALUE, `${what}${shown}: ${rule}`);
     this.value = text;

@@ -12,6 +12,7 @@ import { recordingLogger } from '../../../test/support/disk-queue.js';
 import { ManualClock } from '../../../test/support/manual-clock.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { until } from '../../../test/support/until.js';
+import { operationsSettings } from '../settings/index.js';
 import { BoundedMap } from './bounded-map.js';
 import { AuthError, Authenticator, Principal } from './index.js';
 
@@ -132,6 +133,35 @@ describe('a JWT', () => {
     { scope: ['read'], scp: 'publish:order.* read' },
   ])('has the known scopes of %j', async (claims) => {
     expect(await check(key.sign(claims))).toMatchObject({ name: 'jwt:shop', scopes: ['read', 'publish:order.*'] });
+  });
+
+  describe('of another common issuer', () => {
+    const configure = (jwt: object): void => {
+      const jwksUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}/keys`;
+      const { auth } = operationsSettings({ auth: { jwt: { issuer: ISSUER.issuer, jwksUrl, ...jwt } } }, 'test');
+      authenticator = new Authenticator(auth, clock);
+    };
+
+    it('is accepted by its client_id and prefixed scopes, as Cognito writes them', async () => {
+      configure({ clientIds: ['web', 'shop'], scopePrefix: 'https://mq.example/' });
+      const claims = { aud: undefined, scope: 'admin other/operate https://mq.example/publish:order.*' };
+      expect((await check(key.sign({ ...claims, client_id: 'shop' }))).scopes).toEqual(['publish:order.*']);
+      expect(await statusOf(key.sign({ ...claims, client_id: 'billing' }))).toBe(401);
+      // An ID token.
+      expect(await statusOf(key.sign({ ...claims, aud: 'shop' }))).toBe(401);
+    });
+
+    it('has its roles as scopes only if that is configured, as Entra ID needs', async () => {
+      const claims = { roles: ['operate', 'Other.Role'], scp: 'admin' };
+      expect((await check(key.sign(claims))).scopes).toEqual(['admin']);
+      configure({ audience: 'mmmq', scopeClaims: ['roles'] });
+      expect((await check(key.sign(claims))).scopes).toEqual(['operate']);
+      expect(await statusOf(key.sign({ ...claims, aud: 'billing' }))).toBe(401);
+    });
+
+    it('needs an audience or client ids', () => {
+      expect(() => configure({})).toThrow(/audience: is missing.*clientIds/);
+    });
   });
 
   it.each([

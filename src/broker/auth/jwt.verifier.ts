@@ -67,11 +67,13 @@ export class JwtVerifier {
     const claims = await this.claimsOf(token).catch((error: unknown) => {
       throw this.refusalOf(error);
     });
+    const { clientIds } = this.settings;
+    if (clientIds !== undefined && !clientIds.some((id) => id === claims['client_id'])) throw claimError('client_id');
     const subject = [claims.sub, claims['client_id'], claims['azp']].find((claim) => typeof claim === 'string') ?? '';
     // The prefix keeps a subject from passing for a configured token in the audit log.
     const name = `jwt:${subject.slice(0, MAX_NAME_LENGTH).replace(/\p{C}/gu, '?')}`;
     return {
-      principal: new Principal(name, scopesOf(claims), this.bucketOf(subject)),
+      principal: new Principal(name, scopesOf(claims, this.settings), this.bucketOf(subject)),
       expiresAtMs: ((claims.exp ?? 0) + CLOCK_TOLERANCE_SECONDS) * 1000,
     };
   }
@@ -88,9 +90,10 @@ export class JwtVerifier {
 
   private async claimsBy(keys: Keys, token: string): Promise<JWTPayload> {
     const { jwtVerify, errors } = this.jose;
+    const { issuer, audience } = this.settings;
     const options: JWTVerifyOptions = {
-      issuer: this.settings.issuer,
-      audience: this.settings.audience,
+      issuer,
+      ...(audience !== undefined && { audience }),
       algorithms: ALGORITHMS,
       requiredClaims: ['exp'],
       clockTolerance: CLOCK_TOLERANCE_SECONDS,
@@ -117,8 +120,7 @@ export class JwtVerifier {
     const { errors } = this.jose;
     if (error instanceof AuthError) return error;
     if (error instanceof errors.JWTExpired) return AuthError.invalidToken('the token has expired');
-    if (error instanceof errors.JWTClaimValidationFailed)
-      return AuthError.invalidToken(`the "${error.claim}" claim of the token is missing or not accepted`);
+    if (error instanceof errors.JWTClaimValidationFailed) return claimError(error.claim);
     return AuthError.invalidToken("the token is not a JWT with a valid signature by one of the issuer's keys");
   }
 
@@ -131,10 +133,16 @@ export class JwtVerifier {
   }
 }
 
-/** Issuers write `scope` or `scp`, as text or as a list. Scopes of other services are ignored. */
-function scopesOf(claims: JWTPayload): string[] {
-  const scopes = [claims['scope'], claims['scp']]
-    .flat()
-    .flatMap((each) => (typeof each === 'string' ? each.split(' ') : []));
+function claimError(claim: string): AuthError {
+  return AuthError.invalidToken(`the "${claim}" claim of the token is missing or not accepted`);
+}
+
+/** Issuers write scopes as text or as a list. Scopes of other services are ignored. */
+function scopesOf(claims: JWTPayload, { scopeClaims = ['scope', 'scp'], scopePrefix = '' }: JwtSettings): string[] {
+  const scopes = scopeClaims
+    .flatMap((name) => claims[name])
+    .flatMap((each) => (typeof each === 'string' ? each.split(' ') : []))
+    .filter((scope) => scope.startsWith(scopePrefix))
+    .map((scope) => scope.slice(scopePrefix.length));
   return [...new Set(scopes)].filter((scope) => scopeProblem(scope) === undefined);
 }

@@ -1,7 +1,14 @@
 import { scopeProblem, tokenNameProblem } from '../../core/index.js';
 import { DAY_MS, MAX_AGE_MS, ADDRESS, PATH, RATE, type SettingRows } from './setting-row.js';
 import { integer, text, textList } from './setting.rule.js';
-import { allowedHostProblem, blankProblem, jwksUrlProblem, patternProblem, sha256Problem } from './value-problems.js';
+import {
+  allowedHostProblem,
+  blankProblem,
+  jwksUrlProblem,
+  originProblem,
+  patternProblem,
+  sha256Problem,
+} from './value-problems.js';
 
 /** The rows of the settings table for the admin API, authentication and metrics. */
 export const OPERATIONS_ROWS = {
@@ -25,6 +32,14 @@ export const OPERATIONS_ROWS = {
     meaning: 'Hosts that a dispatcher added at run time may deliver to',
     variables: ['MMMQ_ADMIN_ALLOWED_HOSTS'],
     example: ['billing.internal', '10.0.0.0/8'],
+    isOptIn: true,
+  },
+  'mmmq.admin.origins': {
+    default: undefined,
+    rule: textList('a list of origins', originProblem, 0),
+    meaning: 'Origins at which a proxy that rewrites Host serves the console; not needed with tokens or HTTPS',
+    variables: ['MMMQ_ADMIN_ORIGINS'],
+    example: ['http://ops.internal:8000'],
     isOptIn: true,
   },
   'mmmq.admin.audit-max-age-ms': {
@@ -93,9 +108,33 @@ export const OPERATIONS_ROWS = {
   'mmmq.auth.jwt.audience': {
     default: undefined,
     rule: text('non-blank text', blankProblem),
-    meaning: 'Required "aud" claim',
+    meaning: 'Required "aud" claim; may be omitted with client-ids',
     variables: ['MMMQ_AUTH_JWT_AUDIENCE'],
     example: 'mmmq',
+  },
+  'mmmq.auth.jwt.client-ids': {
+    default: undefined,
+    rule: textList('a non-empty list of client ids', blankProblem),
+    meaning: 'Accepted values of the "client_id" claim, which Amazon Cognito sends in place of "aud"',
+    variables: ['MMMQ_AUTH_JWT_CLIENT_IDS'],
+    example: ['1example23456789'],
+    isOptIn: true,
+  },
+  'mmmq.auth.jwt.scope-claims': {
+    default: undefined,
+    rule: textList('a non-empty list of claim names', blankProblem),
+    meaning: 'Claims that hold the scopes; by default "scope" and "scp"',
+    variables: ['MMMQ_AUTH_JWT_SCOPE_CLAIMS'],
+    example: ['roles'],
+    isOptIn: true,
+  },
+  'mmmq.auth.jwt.scope-prefix': {
+    default: undefined,
+    rule: text('non-blank text', blankProblem),
+    meaning: 'Prefix that is removed from each scope; scopes without it are ignored',
+    variables: ['MMMQ_AUTH_JWT_SCOPE_PREFIX'],
+    example: 'mmmq/',
+    isOptIn: true,
   },
   'mmmq.auth.jwt.rate.per-second': {
     default: undefined,

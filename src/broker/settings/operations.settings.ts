@@ -15,6 +15,11 @@ export class AdminSettings {
   @Checked('mmmq.admin.allowed-hosts')
   readonly allowedHosts: readonly string[] = [];
 
+  /** Origins at which a proxy serves the console, such as `http://ops.internal:8000`. Default none. */
+  @Optional()
+  @Checked('mmmq.admin.origins')
+  readonly origins?: readonly string[] | undefined;
+
   /** How long audit entries are kept, in milliseconds. Default 366 days. */
   @Checked('mmmq.admin.audit-max-age-ms')
   readonly auditMaxAgeMs: number = SETTINGS['mmmq.admin.audit-max-age-ms'].default;
@@ -63,9 +68,25 @@ export class JwtSettings {
   @Checked('mmmq.auth.jwt.issuer')
   readonly issuer!: string;
 
-  /** The required `aud` claim. */
+  /** The required `aud` claim. It may be omitted if `clientIds` is set. */
+  @Optional()
   @Checked('mmmq.auth.jwt.audience')
-  readonly audience!: string;
+  readonly audience?: string | undefined;
+
+  /** The `client_id` claim must be one of these. The access tokens of Amazon Cognito have it in place of `aud`. */
+  @Optional()
+  @Checked('mmmq.auth.jwt.client-ids')
+  readonly clientIds?: readonly string[] | undefined;
+
+  /** The claims that hold scopes, such as `roles` for Microsoft Entra ID. Default `scope` and `scp`. */
+  @Optional()
+  @Checked('mmmq.auth.jwt.scope-claims')
+  readonly scopeClaims?: readonly string[] | undefined;
+
+  /** Only scopes that start with this text count, and it is removed from them. Default none. */
+  @Optional()
+  @Checked('mmmq.auth.jwt.scope-prefix')
+  readonly scopePrefix?: string | undefined;
 
   /** Applies to each subject separately. */
   @OptionalGroup(RateSettings)

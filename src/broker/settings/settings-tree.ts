@@ -1,3 +1,4 @@
+import { withoutCredentials } from '../../core/index.js';
 import { describeLoss } from '../../message/index.js';
 
 /*
@@ -104,7 +105,7 @@ export function valueAt(tree: unknown, path: TreePath): unknown {
   );
 }
 
-/** Formats a value for an error message, truncated and in the given key style. */
+/** Formats a value for an error message: without the credentials of URLs, truncated and in the given key style. */
 export function formatValue(value: unknown, keyStyle: KeyStyle): string {
   const own = treeOf(value, { property: keyStyle.key, key: keyStyle.property });
   const full = typeof own === 'string' || typeof own === 'object' ? JSON.stringify(own, plain) : plainText(own);
@@ -112,6 +113,7 @@ export function formatValue(value: unknown, keyStyle: KeyStyle): string {
 }
 
 function plain(_key: string, value: unknown): unknown {
+  if (typeof value === 'string') return withoutCredentials(value);
   return typeof value === 'symbol' || typeof value === 'bigint' ? plainText(value) : value;
 }
 

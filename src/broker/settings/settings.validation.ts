@@ -1,6 +1,6 @@
 import { suggestionFor } from '../../common/options/index.js';
 import { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
-import { HIDDEN, holdsCredentials, suggestsSecret } from './secret-values.js';
+import { HIDDEN, holdsCredentials, isTrivial, suggestsSecret } from './secret-values.js';
 import { fieldsOf, groupProblem, instanceOf, NOT_A_GROUP } from './setting.decorators.js';
 import { unitsHint } from './setting-text.js';
 import {
@@ -97,7 +97,14 @@ export class SettingsValidation {
     const known = this.knownKeys(group);
     const isBelow = group.length === 0 && this.knownKeys(['mmmq']).includes(property);
     const hint = isBelow ? '; it belongs under mmmq' : suggestionFor(property, known);
-    return this.given([...group, property], `is unknown; expected one of ${known.join(', ')}${hint}`);
+    const path = [...group, property];
+    const problem = this.given(path, `is unknown; expected one of ${known.join(', ')}${hint}`);
+    // In "{ name:value }" and "name=value", YAML reads the value as a part of the key.
+    const key = this.nameOf([...group, property.replace(/([:=]).+(")$/s, '$1…$2')]);
+    // Unless it is a misspelled setting, it may be a header or a secret that is indented too little.
+    const value = valueAt(this.tree, path);
+    const isHarmless = isTrivial(value) || (hint !== '' && typeof value !== 'object');
+    return isHarmless ? { ...problem, key } : { ...problem, key, value: HIDDEN };
   }
 
   /** Unknown keys come first, because a misspelled key explains a missing one. */
@@ -277,6 +284,18 @@ export class SettingsValidation {
       problems.push(this.given(url, `must be the URL of the issuer's keys, unless there is ${this.nameOf(file)}`));
     if (sources.length === 2)
       problems.push(this.given(url, `must not be set together with ${this.nameOf(file)}; remove one of them`));
+    const [audience, clientIds] = [
+      [...JWT, 'audience'],
+      [...JWT, 'clientIds'],
+    ];
+    // Otherwise a token that the issuer made for any other service would pass.
+    if (
+      groupProblem(jwt) === undefined &&
+      [audience, clientIds].every((path) => valueAt(this.document, path) === undefined)
+    )
+      problems.push(
+        this.given(audience, `must be the "aud" claim of the tokens, unless there is ${this.nameOf(clientIds)}`),
+      );
 
     const host = valueAt(this.document, ADMIN_HOST);
     if (typeof host === 'string' && !isLoopback(host) && jwt === undefined && this.groupsAt(TOKENS).length === 0) {

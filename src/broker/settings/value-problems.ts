@@ -30,6 +30,12 @@ export function allowedHostProblem(host: string): string | undefined {
   return 'must be a host name or an IP address, with or without a port, or a CIDR range such as 10.0.0.0/8';
 }
 
+export function originProblem(origin: string): string | undefined {
+  const url = /^https?:/i.test(origin) && URL.canParse(origin) ? new URL(origin) : undefined;
+  if (url !== undefined && url.href === `${url.origin}/` && !origin.includes('*')) return undefined;
+  return 'must be an origin without a path or a wildcard, such as http://ops.internal:8000';
+}
+
 export function pathProblem(path: string): string | undefined {
   return path.trim() === '' || /\p{Cc}/u.test(path) ? 'must be a non-blank path without control characters' : undefined;
 }

@@ -51,7 +51,7 @@ export class SettingsFile {
       content = this.document.toJS();
     } catch (error) {
       const position = this.lines.lineStarts.find((lineStart) => UNQUOTED_PATTERN.test(this.lineAt(lineStart)));
-      const rule = `has an unresolvable alias (quote a pattern that starts with *): ${errorMessage(error)}`;
+      const rule = `has an unresolvable alias (quote a pattern that starts with *): ${withoutSource(errorMessage(error))}`;
       return { tree: {}, problem: this.problem(position === undefined ? rule : QUOTE_THE_PATTERN, position) };
     }
     if (content === null || content === undefined) return { tree: {} };
@@ -63,7 +63,8 @@ export class SettingsFile {
     const position = error.pos[0];
     if (error.code !== 'DUPLICATE_KEY' && UNQUOTED_PATTERN.test(this.lineAt(position)))
       return this.problem(QUOTE_THE_PATTERN, position);
-    if (error.code !== 'DUPLICATE_KEY') return this.problem(`cannot be read as YAML 1.2: ${error.message}`, position);
+    if (error.code !== 'DUPLICATE_KEY')
+      return this.problem(`cannot be read as YAML 1.2: ${withoutSource(error.message)}`, position);
     const key = /^[^\s:]{0,100}/.exec(this.text.slice(position, position + 100))?.[0] ?? '';
     return { key, rule: 'appears twice in one group; remove one', origin: this.at(position) };
   }
@@ -79,6 +80,11 @@ export class SettingsFile {
   private at(position: number | undefined): string {
     return position === undefined ? this.path : `${this.path}:${this.lines.linePos(position).line}`;
   }
+}
+
+/** The parser quotes the text after a colon. A secret that starts with `!`, `*` or `|` is a syntax error. */
+function withoutSource(message: string): string {
+  return message.replace(/: .*/s, '');
 }
 
 function parse(text: string, lineCounter: LineCounter): Document {

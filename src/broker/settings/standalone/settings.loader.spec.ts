@@ -574,10 +574,7 @@ describe('an invalid value', () => {
     ['name: a..b', expect.stringMatching(/^name = "a\.\.b": .+/)],
     [`name: ${'a'.repeat(101)}`, expect.stringMatching(/^name = "a{99}…: .*100.*/)],
     ['host: localhost', expect.stringMatching(/^host = "localhost": .*http:\/\/.*/)],
-    [
-      'host: "http://user:secret@localhost"',
-      expect.stringMatching(/^host = "http:\/\/user:secret@localhost": .*credentials.*/),
-    ],
+    ['host: "http://user:secret@localhost"', expect.stringMatching(/^host = "http:\/\/…@localhost": .*credentials.*/)],
     ['host: [http://localhost]', 'host = ["http://localhost"]: must be the http:// or https:// URL of a consumer'],
     ['patterns: 7', 'patterns = 7: must be a non-empty list of topic patterns'],
     ['patterns: []', 'patterns = []: must be a non-empty list of topic patterns'],
