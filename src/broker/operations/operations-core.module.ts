@@ -2,7 +2,7 @@ import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Ty
 import { Authenticator, authProviders } from '../auth/index.js';
 import { DispatcherSupervisor } from '../dispatcher/index.js';
 import { AuditService } from '../management/index.js';
-import { OPERATIONS_SETTINGS } from '../settings/index.js';
+import { OPERATIONS_SETTINGS, type OperationsSettings } from '../settings/index.js';
 import {
   AdminEndpoint,
   AdminServices,
@@ -44,9 +44,20 @@ export class OperationsCoreModule {
   static register(settings: Provider, imports: ModuleMetadata['imports'], isGuarded: boolean): DynamicModule {
     const endpoint: Provider = {
       provide: AdminEndpoint,
-      inject: [Authenticator, AuditService, DispatcherSupervisor],
-      useFactory: (authenticator: Authenticator, audit: AuditService, supervisor: DispatcherSupervisor) =>
-        new AdminEndpoint(authenticator, audit, supervisor, isGuarded),
+      inject: [Authenticator, AuditService, DispatcherSupervisor, OPERATIONS_SETTINGS],
+      useFactory: (
+        authenticator: Authenticator,
+        audit: AuditService,
+        supervisor: DispatcherSupervisor,
+        { admin }: OperationsSettings,
+      ) =>
+        new AdminEndpoint(
+          authenticator,
+          audit,
+          supervisor,
+          isGuarded,
+          (admin.origins ?? []).map((origin) => new URL(origin).origin),
+        ),
     };
     return {
       module: OperationsCoreModule,

@@ -1,4 +1,4 @@
-import type { ProblemDetails } from '../../admin-api/index.js';
+import { CONSOLE_HEADER, type ProblemDetails } from '../../admin-api/index.js';
 import { type Parameters, withQuery } from '../state/route.js';
 import { signOut, token } from '../state/session.js';
 import { Store } from '../state/store.js';
@@ -56,7 +56,11 @@ async function request<T>(url: string, init: RequestInit, headers: Readonly<Reco
   let response: Response;
   let text: string;
   try {
-    response = await fetch(BASE + url, { ...init, cache: 'no-store', headers: { ...headers, ...authorization } });
+    response = await fetch(BASE + url, {
+      ...init,
+      cache: 'no-store',
+      headers: { ...headers, ...authorization, [CONSOLE_HEADER]: location.origin },
+    });
     text = await response.text();
   } catch (error) {
     if (error instanceof DOMException && error.name === 'AbortError') throw error;

@@ -10,6 +10,7 @@ import type { AuditService } from '../../management/index.js';
 import { AdminExchange } from './admin.exchange.js';
 import { assertLoopbackHost, assertSameOrigin } from './browser-checks.js';
 import { problemResponse, problemResponseOf } from './problem.js';
+import { AdminBody, newBodyBudget } from './request-body.js';
 
 /** `any` accepts every valid token. */
 export type RequiredScope = 'any' | AdminScope;
@@ -28,13 +29,18 @@ const HEADERS = {
  */
 export class AdminEndpoint {
   private readonly logger = new SafeLogger(new Logger('Admin'));
+  private readonly bodyBudget = newBodyBudget();
 
-  /** @param isGuarded whether the application's guards have already admitted each request */
+  /**
+   * @param isGuarded whether the application's guards have already admitted each request
+   * @param origins at which a proxy serves the console
+   */
   constructor(
     private readonly authenticator: Authenticator,
     private readonly audit: AuditService,
     private readonly supervisor: Pick<DispatcherSupervisor, 'refresh'>,
     private readonly isGuarded: boolean,
+    private readonly origins: readonly string[],
   ) {}
 
   /** Whether requests need a token. */
@@ -63,18 +69,21 @@ export class AdminEndpoint {
     const { req: request } = response;
     // Guards put the user on the platform's request, which on Fastify is not the Node.js one.
     const { user } = ('request' in platformResponse ? platformResponse.request : request) as { user?: unknown };
+    const body = new AdminBody(request, this.bodyBudget);
     let result: HttpAnswer;
     try {
-      result = await work(new AdminExchange(request, await this.authorize(request, scope, user), this.audit));
+      result = await work(new AdminExchange(request, await this.authorize(request, scope, user), this.audit, body));
     } catch (error) {
       result = problemResponseOf(error) ?? this.unexpected(error);
+    } finally {
+      body.release();
     }
     if (result.status === 204) response.writeHead(204, HEADERS).end();
     else respond(response, { ...result, headers: { ...HEADERS, ...result.headers } });
   }
 
   private async authorize({ headers }: IncomingMessage, scope: RequiredScope, user: unknown): Promise<Principal> {
-    assertSameOrigin(headers);
+    assertSameOrigin(headers, { origins: this.origins, needsToken: this.authenticator.isEnabled });
     if (!this.authenticator.isEnabled) {
       if (!this.isGuarded) assertLoopbackHost(headers);
       return new Principal(nameOf(user), ['admin', 'publish:**']);

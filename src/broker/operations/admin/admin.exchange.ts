@@ -5,7 +5,7 @@ import { parseJson } from '../../../common/json/index.js';
 import { OperationError } from '../../../core/index.js';
 import type { Principal } from '../../auth/index.js';
 import { type AuditService, type Field, invalid } from '../../management/index.js';
-import { bodyOf, MAX_BODY_BYTES } from './request-body.js';
+import type { AdminBody } from './request-body.js';
 
 export interface Action {
   readonly act: string;
@@ -23,6 +23,7 @@ export class AdminExchange {
     readonly request: IncomingMessage,
     readonly caller: Principal,
     private readonly audit: AuditService,
+    private readonly requestBody: AdminBody,
   ) {}
 
   /** @throws {OperationError} 400 */
@@ -43,14 +44,12 @@ export class AdminExchange {
     return shape(bytes.length === 0 ? {} : parsed(bytes), '');
   }
 
-  /** @throws {OperationError} 413 or 415 */
+  /** @throws {OperationError} 415, or as {@link AdminBody.bytes} */
   async bytes(): Promise<Buffer> {
     // Required even without a body: no HTML form can send this type.
     const rejection = mediaTypeRejectionOf(this.request, [JSON_TYPE]);
     if (rejection !== undefined) throw new OperationError(415, rejection.reason, rejection.field);
-    const bytes = await bodyOf(this.request);
-    if (bytes === undefined) throw new OperationError(413, `the body is larger than ${MAX_BODY_BYTES} bytes`);
-    return bytes;
+    return this.requestBody.bytes();
   }
 
   /** Runs an action between its two audit records. */

@@ -1,33 +1,86 @@
 import type { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
-import { MESSAGE_MAX_BYTES } from '../../../core/index.js';
+import { ByteBudget } from '../../../common/async/index.js';
+import { MESSAGE_MAX_BYTES, OperationError } from '../../../core/index.js';
+import { AuthError } from '../../auth/index.js';
 
 /** The largest body is a published message. */
-export const MAX_BODY_BYTES = MESSAGE_MAX_BYTES;
+const MAX_BODY_BYTES = MESSAGE_MAX_BYTES;
+const MAX_PENDING_BYTES = 32 * 1024 * 1024;
+/** About what a socket buffers anyway. Large uploads thus never block an operator's ordinary actions. */
+const UNCOUNTED_BYTES = 64 * 1024;
+const RETRY_AFTER_MS = 1000;
 
-const bodies = new WeakMap<IncomingMessage, Promise<Buffer | undefined>>();
+/** For each claimed request, a function that undoes the claim and returns the stream of its body. */
+const claimed = new WeakMap<IncomingMessage, () => Readable>();
 
-/**
- * Reads a request's body once, however often it is called. Never rejects.
- * @returns undefined if the body is too large or incomplete
- */
-export function bodyOf(request: IncomingMessage, source: Readable = request): Promise<Buffer | undefined> {
-  const body = bodies.get(request) ?? read(source);
-  bodies.set(request, body);
-  return body;
+/** Leaves a body unread until its request is authorized. */
+export function deferBody(request: IncomingMessage, open: () => Readable): void {
+  claimed.set(request, open);
 }
 
-/** Drains a body that is too large, so that the client can still read the response. */
-async function read(source: Readable): Promise<Buffer | undefined> {
-  const chunks: Buffer[] = [];
-  let length = 0;
-  try {
-    for await (const chunk of source as AsyncIterable<Buffer | string>) {
-      length += Buffer.byteLength(chunk);
-      if (length <= MAX_BODY_BYTES) chunks.push(typeof chunk === 'string' ? Buffer.from(chunk) : chunk);
-    }
-  } catch {
-    return undefined;
+/** The memory that the bodies of all admin requests share. */
+export function newBodyBudget(): ByteBudget {
+  return new ByteBudget(MAX_PENDING_BYTES);
+}
+
+/** The body of one authorized request. It counts against the budget until {@link release}. */
+export class AdminBody {
+  private readonly source: Readable;
+  private reading: Promise<Buffer> | undefined;
+  private reservedBytes = 0;
+
+  constructor(
+    request: IncomingMessage,
+    private readonly budget: ByteBudget,
+  ) {
+    this.source = claimed.get(request)?.() ?? request;
   }
-  return length <= MAX_BODY_BYTES ? Buffer.concat(chunks) : undefined;
+
+  /**
+   * Reads the body once, however often it is called.
+   * @throws {OperationError} 400 if it is incomplete, 413 if it is too large
+   * @throws {AuthError} 429 if other bodies fill the budget
+   */
+  bytes(): Promise<Buffer> {
+    return (this.reading ??= this.read());
+  }
+
+  release(): void {
+    this.budget.release(this.reservedBytes);
+    this.reservedBytes = 0;
+  }
+
+  /** Drains a rejected body, so that the client can still read the response. */
+  private async read(): Promise<Buffer> {
+    // The rest of a body must not pass for the whole.
+    if (this.source.readableDidRead)
+      throw new Error('the application has read the body of the request; exclude the admin API from that middleware');
+    let chunks: Buffer[] | undefined = [];
+    let length = 0;
+    try {
+      for await (const chunk of this.source as AsyncIterable<Buffer | string>) {
+        length += Buffer.byteLength(chunk);
+        if (chunks === undefined) continue;
+        if (length <= MAX_BODY_BYTES && this.reserve(length)) {
+          chunks.push(typeof chunk === 'string' ? Buffer.from(chunk) : chunk);
+        } else {
+          chunks = undefined;
+          this.release();
+        }
+      }
+    } catch {
+      throw new OperationError(400, 'the body is incomplete');
+    }
+    if (length > MAX_BODY_BYTES) throw new OperationError(413, `the body is larger than ${MAX_BODY_BYTES} bytes`);
+    if (chunks !== undefined) return Buffer.concat(chunks);
+    throw AuthError.later(429, 'too many bytes of admin requests are pending; retry later', RETRY_AFTER_MS);
+  }
+
+  private reserve(length: number): boolean {
+    if (length <= UNCOUNTED_BYTES) return true;
+    if (!this.budget.tryReserve(length - this.reservedBytes, this.reservedBytes)) return false;
+    this.reservedBytes = length;
+    return true;
+  }
 }
