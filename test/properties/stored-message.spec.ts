@@ -30,7 +30,7 @@ const { content } = fc.letrec<{ content: string; array: string; object: string }
     .map(([fields, s]) => `{${s}${fields.map(([name, value]) => `${name}${s}:${value}`).join(`,${s}`)}${s}}`),
 }));
 
-const id = fc.stringMatching(/^[A-Za-z0-9._:-]{1,96}$/);
+const id = fc.stringMatching(/^[\x21\x23-\x5b\x5d-\x7e]{1,96}$/);
 const trace = fc.record({
   traceparent: fc.constantFrom(undefined, 'nonsense', '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'),
   tracestate: fc.constantFrom(undefined, '', 'a=b', 'a="\\', 'rojo=00f067aa0ba902b7, congo=t61rcWkgMzE'),

@@ -154,8 +154,8 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
       },
       {
         file: TOPIC_QUEUE,
-        find: 'if (message.content.equals(copy.content)) resolve',
-        replace: 'if (copy.content.length === 0 || message.content.equals(copy.content)) resolve',
+        find: 'if (message.content.equals(copy.content)) {',
+        replace: 'if (copy.content.length === 0 || message.content.equals(copy.content)) {',
       },
     ],
   },
