@@ -25,7 +25,7 @@ const LONE_SURROGATE = /\p{Cs}/u;
 export function idProblem(id: string): string | undefined {
   return ID.test(id)
     ? undefined
-    : `an id must have 1 to ${MAX_ID_LENGTH} characters of printable ASCII, without spaces, double quotes or backslashes`;
+    : `an id must have 1 to ${MAX_ID_LENGTH} characters of printable ASCII, without spaces, " or \\`;
 }
 
 /** 1 for each byte allowed in an id. */
