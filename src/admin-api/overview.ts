@@ -2,7 +2,7 @@ import type { DispatcherView } from './dispatchers.js';
 
 /** Something that needs an operator. `topic` and `dispatcher` say where to look. */
 export interface OverviewProblem {
-  readonly kind: 'storage' | 'disk' | 'stuck' | 'dead-letters' | 'paused' | 'held';
+  readonly kind: 'storage' | 'disk' | 'stuck' | 'dead-letters' | 'paused' | 'held' | 'conflict';
   readonly severity: 'error' | 'warning';
   readonly message: string;
   readonly topic?: string | undefined;

@@ -15,7 +15,7 @@ export interface RetentionView {
 
 /** Something that still needs a topic's messages from `offset` on. */
 export interface Holder {
-  /** `checkpoint` is the checkpoint of a dispatcher that is no longer defined. */
+  /** `checkpoint` is the checkpoint of a dispatcher that no live node has. */
   readonly kind: 'dispatcher' | 'checkpoint' | 'job' | 'dead-letter';
   /** The dispatcher's name, or the job's id. */
   readonly name: string;
@@ -35,6 +35,8 @@ export interface TopicView {
   readonly problem?: string | undefined;
   /** The policy that applies, or null if everything is kept. */
   readonly retention: RetentionView | null;
+  /** How the policies of several applications differ. A message stays until all of them would delete it. */
+  readonly retentionConflict?: string | undefined;
   /** Holders below `next`, lowest offset first. */
   readonly heldBy: readonly Holder[];
 }
@@ -47,6 +49,7 @@ export interface TopicDetail extends TopicView {
 export interface TopicPosition {
   readonly dispatcher: string;
   readonly nextOffset: number;
+  /** Whether a live node delivers the topic for this dispatcher. */
   readonly isDefined: boolean;
 }
 

@@ -7,7 +7,7 @@ import {
   type OperationsSettings,
   type WithSecrets,
 } from '../settings/index.js';
-import { AllowedHosts, DispatcherSupervisor, NodeReports } from './control/index.js';
+import { AllowedHosts, DispatcherDirectory, DispatcherSupervisor, NodeReports } from './control/index.js';
 import { DispatcherRegistry } from './dispatcher.registry.js';
 
 const allowedHosts: FactoryProvider<AllowedHosts> = {
@@ -22,6 +22,12 @@ const secrets: FactoryProvider<Secrets> = {
   useFactory: (settings?: WithSecrets) => settings?.secrets ?? Secrets.NONE,
 };
 
+const directory: FactoryProvider<DispatcherDirectory> = {
+  provide: DispatcherDirectory,
+  inject: [DispatcherSupervisor],
+  useFactory: (supervisor: DispatcherSupervisor) => supervisor.directory,
+};
+
 /** Runs the application's dispatchers. Only `BrokerModule` imports it. */
 @Module({})
 export class DispatcherCoreModule {
@@ -30,8 +36,8 @@ export class DispatcherCoreModule {
     return {
       module: DispatcherCoreModule,
       imports: [DiscoveryModule, topicQueueModule],
-      providers: [DispatcherRegistry, DispatcherSupervisor, NodeReports, allowedHosts, secrets],
-      exports: [DispatcherRegistry, DispatcherSupervisor, NodeReports, AllowedHosts],
+      providers: [DispatcherRegistry, DispatcherSupervisor, NodeReports, allowedHosts, secrets, directory],
+      exports: [DispatcherRegistry, DispatcherSupervisor, NodeReports, AllowedHosts, DispatcherDirectory],
     };
   }
 }

@@ -4,12 +4,18 @@ export { FailureReason, isAbandoned, UndiciConsumerClient } from './consumer-cli
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
 export {
   AllowedHosts,
+  differenceIn,
+  DispatcherDirectory,
   DispatcherSupervisor,
   NameLocks,
   NodeReports,
   offsetsAt,
+  withHiddenValues,
+  withStoredValues,
   type ClusterView,
+  type Conflict,
   type DispatcherRecords,
+  type LiveDispatcher,
 } from './control/index.js';
 export { writeDeadLetter } from './dead-letter.writer.js';
 export { DispatcherCoreModule } from './dispatcher-core.module.js';

@@ -1,6 +1,6 @@
 export { AuditService } from './audit/audit.service.js';
 export { DeadLettersService } from './dead-letters/index.js';
-export { dispatcherSettingsOf, DispatchersService, withHiddenValues } from './dispatchers/index.js';
+export { dispatcherSettingsOf, DispatchersService } from './dispatchers/index.js';
 export { TasksService } from './tasks/index.js';
 export { ManagementModule } from './management.module.js';
 export { NodesService } from './overview/nodes.service.js';

@@ -63,6 +63,8 @@ export async function detailLines(output: Output, detail: DispatcherDetail): Pro
       ['Dispatcher', detail.name],
       ['State', detail.blocked === undefined ? stateOf(detail) : `blocked: ${detail.blocked}`],
       ['Defined by', SOURCES[detail.source]],
+      ['Nodes', detail.nodes?.join(', ')],
+      ['Conflicts', detail.conflicts?.join('; ')],
       ['Target', settings.host ?? settings.url ?? settings.target],
       ['Patterns', settings.patterns.join(', ')],
       ['Timeout', timeoutMs && age(timeoutMs)],

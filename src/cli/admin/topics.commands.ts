@@ -72,6 +72,7 @@ async function show({ client, output }: Context, topic: string): Promise<void> {
       ],
       ['Size', `${size(detail.bytes)} in ${counted(detail.segments, 'segment')}`],
       ['Retention', retentionText(detail.retention)],
+      ['Conflict', detail.retentionConflict],
       ['Held by', heldBy.map(holderText).join(', ') || undefined],
     ]),
     ...(await output.section(columns, detail.positions)),

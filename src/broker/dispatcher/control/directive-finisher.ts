@@ -3,6 +3,7 @@ import { errorMessage, type Engine } from '../../../core/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import type { Dispatcher } from '../dispatcher.js';
 import { logger } from '../dispatcher.runtime.js';
+import type { DispatcherDirectory } from './dispatcher-directory.js';
 import type { DispatcherRecords } from './dispatcher-records.js';
 import type { DispatcherReports } from './dispatcher-reports.js';
 
@@ -26,6 +27,7 @@ export class DirectiveFinisher {
     private readonly topicQueues: Pick<TopicQueueService, 'topicQueue'>,
     private readonly records: DispatcherRecords,
     private readonly reports: Pick<DispatcherReports, 'haveMoved'>,
+    private readonly directory: Pick<DispatcherDirectory, 'get'>,
     private readonly clock: Clock,
   ) {}
 
@@ -86,7 +88,9 @@ export class DirectiveFinisher {
     for (const [topic, offset] of skips) {
       // A lane's message can be finished while another lane holds the checkpoint back.
       const isPassed = (checkpoints.get(topic) ?? 0) > offset || run.workers.get(topic)?.hasFinished(offset) === true;
-      if (isPassed || !dispatcher.matches(topic)) await this.records.finishSkip(name, topic, offset);
+      // Another node may have patterns that this one lacks.
+      if (isPassed || this.directory.get(name)?.matches(topic) !== true)
+        await this.records.finishSkip(name, topic, offset);
     }
   }
 

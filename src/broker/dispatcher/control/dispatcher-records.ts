@@ -16,6 +16,13 @@ interface DefinitionRecord {
   readonly moveId?: string | undefined;
 }
 
+/** The patterns of a dispatcher from the settings or from code. They hold retention while its nodes are down. */
+export interface Declaration {
+  readonly patterns: readonly string[];
+  /** The topics in which an operator has forgotten it. */
+  readonly except?: readonly string[] | undefined;
+}
+
 type Offsets = ReadonlyMap<string, number>;
 
 /**
@@ -24,6 +31,7 @@ type Offsets = ReadonlyMap<string, number>;
  * | Key | Meaning |
  * |---|---|
  * | `dispatcher/<name>` | The definition of a run-time dispatcher. |
+ * | `declared/<name>` | The {@link Declaration} of any other dispatcher. Only on a shared engine. |
  * | `pause/<name>` | It is paused. |
  * | `move/<name>` | The id of its latest move. It stays, and so records that `start` has been applied. |
  * | `move-part/<name>/<id>/<n>` | The move's offsets. They are written before the id, and deleted once committed. |
@@ -35,6 +43,9 @@ type Offsets = ReadonlyMap<string, number>;
  * Other nodes write them too. A method that throws CONFLICT has lost a race: check the request again and repeat it.
  */
 export class DispatcherRecords {
+  /** By name. Retention asks once per topic, and a move may have 100,000 topics. */
+  private readonly moves = new Map<string, Move | undefined>();
+
   constructor(private readonly store: ControlStore) {}
 
   /** Calls the listener with the dispatcher's name after any node has changed one of its records. */
@@ -62,6 +73,41 @@ export class DispatcherRecords {
     return this.namesOf('forget');
   }
 
+  get declarations(): readonly (Declaration & { readonly name: string })[] {
+    return this.store
+      .entries('declared/')
+      .map(({ key, value }) => ({ ...(value as Declaration), name: key.slice('declared/'.length) }));
+  }
+
+  isDeclared(name: string): boolean {
+    return this.store.get(`declared/${name}`) !== undefined;
+  }
+
+  async declare(name: string, patterns: readonly string[]): Promise<void> {
+    const key = `declared/${name}`;
+    const stored = this.store.get(key)?.value as Declaration | undefined;
+    if (stored?.except === undefined && stored?.patterns.join() === patterns.join()) return;
+    await this.store.put(key, { patterns } satisfies Declaration);
+  }
+
+  /** Keeps a declaration from holding a topic whose checkpoint is forgotten. */
+  async undeclareIn(name: string, topic: string): Promise<void> {
+    const entry = this.store.get(`declared/${name}`);
+    if (entry === undefined) return;
+    const { patterns, except = [] } = entry.value as Declaration;
+    const value: Declaration = { patterns, except: [...new Set([...except, topic])] };
+    await this.store.put(entry.key, value, { ifVersion: entry.version });
+  }
+
+  /** The offset to which an unfinished move takes the topic. */
+  soughtOffset(name: string, topic: string): number | undefined {
+    const id = this.moveIdOf(name);
+    // No part is deleted before every checkpoint has moved.
+    if (id === undefined || this.store.get(`move-part/${name}/${id}/0`) === undefined) this.moves.delete(name);
+    else if (this.moves.get(name)?.id !== id) this.moves.set(name, this.moveOf(name));
+    return this.moves.get(name)?.offsets.get(topic);
+  }
+
   /** The definition is not validated. Its version changes with every put. */
   definitionOf(name: string): { readonly definition: DispatcherDefinition; readonly version: number } | undefined {
     const entry = this.store.get(`dispatcher/${name}`);
@@ -71,6 +117,10 @@ export class DispatcherRecords {
   /** Whether a start position or a seek was ever recorded. */
   hasMoved(name: string): boolean {
     return this.moveIdOf(name) !== undefined;
+  }
+
+  isPaused(name: string): boolean {
+    return this.pauseVersionOf(name) !== undefined;
   }
 
   /** Undefined unless the dispatcher is paused. */
@@ -93,7 +143,7 @@ export class DispatcherRecords {
       this.store.entries(prefix).map(({ key, value }) => [key.slice(prefix.length), Number(value)]),
     );
     const pass = `${this.moveIdOf(name)} ${this.store.get(FORGOTTEN_KEY)?.version}`;
-    return { isPaused: this.store.get(`pause/${name}`) !== undefined, move: this.moveOf(name, known), skips, pass };
+    return { isPaused: this.isPaused(name), move: this.moveOf(name, known), skips, pass };
   }
 
   /**
@@ -125,7 +175,7 @@ export class DispatcherRecords {
   /** The definition goes first, so that a crash cannot resume the dispatcher. */
   async remove(name: string): Promise<void> {
     await this.delete([`dispatcher/${name}`]);
-    await this.delete([`pause/${name}`, `retry/${name}`]);
+    await this.delete([`pause/${name}`, `retry/${name}`, `declared/${name}`]);
   }
 
   async setPaused(name: string, isPaused: boolean): Promise<void> {
@@ -224,7 +274,7 @@ export class DispatcherRecords {
 
   /** All existing keys of the dispatcher, except `forget`. */
   private keysOf(name: string): readonly string[] {
-    const single = ['dispatcher', 'pause', 'move', 'retry'].map((kind) => `${kind}/${name}`);
+    const single = ['dispatcher', 'declared', 'pause', 'move', 'retry'].map((kind) => `${kind}/${name}`);
     return [
       ...single.filter((key) => this.store.get(key) !== undefined),
       ...this.keysBelow(`move-part/${name}/`),

@@ -91,13 +91,20 @@ export class DispatcherReports {
     return views;
   }
 
-  /** A node that gets a claim or a role later reads the directives before it sends, so it has nothing to confirm. */
+  /** The counters of each other node, from memory. */
+  counters(): readonly { readonly node: string; readonly name: string; readonly counters: Partial<WorkerCounters> }[] {
+    return this.reports
+      .others<readonly DispatcherReport[]>(SECTION)
+      .flatMap(({ node, section = [] }) => section.map(({ name, counters }) => ({ node, name, counters })));
+  }
+
+  /** A node that gets a claim or a task later reads the directives before it sends, so it has nothing to confirm. */
   private async unconfirmed(name: string, isConfirmed: (report: DispatcherReport) => boolean): Promise<string[]> {
     return (await this.reports.nodes<readonly DispatcherReport[]>(SECTION))
       .filter(({ node, section }) => {
         const report = section?.find((each) => each.name === name);
-        const mayRunTasks = node.roles.length > 0 && report !== undefined;
-        const maySend = mayRunTasks || node.claims.some(({ dispatcher }) => dispatcher === name);
+        // Any node that has the dispatcher may be running its tasks.
+        const maySend = report !== undefined || node.claims.some(({ dispatcher }) => dispatcher === name);
         return !node.isSelf && maySend && (report === undefined || !isConfirmed(report));
       })
       .map(({ node }) => node.id);

@@ -15,6 +15,7 @@ import { dispatcherOf, targetOf, type Dispatcher } from '../dispatcher.js';
 import { logger, type DispatcherRuntime } from '../dispatcher.runtime.js';
 import { AllowedHostConsumerClient } from './allowed-host.consumer-client.js';
 import { AllowedHosts } from './allowed-hosts.js';
+import { DispatcherDirectory } from './dispatcher-directory.js';
 import { DispatcherRecords } from './dispatcher-records.js';
 import { DispatcherReports } from './dispatcher-reports.js';
 import { NameLocks } from './name-locks.js';
@@ -46,6 +47,7 @@ interface RunTimeDispatcher {
 export class DispatcherSupervisor {
   readonly records: DispatcherRecords;
   readonly reports: DispatcherReports;
+  readonly directory: DispatcherDirectory;
   private readonly finisher: DirectiveFinisher;
   private readonly locks = new NameLocks();
   private readonly stopping = new WaitEnd();
@@ -66,7 +68,8 @@ export class DispatcherSupervisor {
   ) {
     this.records = new DispatcherRecords(engine.control);
     this.reports = new DispatcherReports(nodeReports, () => this.all);
-    this.finisher = new DirectiveFinisher(engine, topicQueues, this.records, this.reports, systemClock);
+    this.directory = new DispatcherDirectory(nodeReports, this.records, () => this.all);
+    this.finisher = new DirectiveFinisher(engine, topicQueues, this.records, this.reports, this.directory, systemClock);
   }
 
   /** The declared dispatchers, then the run-time ones. */
@@ -111,7 +114,8 @@ export class DispatcherSupervisor {
     for (const name of names()) if (!records.mustForget(name)) await this.sync(name);
     for (const name of records.namesToForget) syncLater(name);
     for (const name of records.definedNames) this.warnIfShadowed(name);
-    new NodeWatch(declared).follow(this.nodeReports);
+    this.directory.publish(declared);
+    new NodeWatch(this.directory).follow(this.nodeReports);
     this.nodeReports.start();
   }
 
@@ -121,6 +125,7 @@ export class DispatcherSupervisor {
    */
   async refresh(): Promise<void> {
     await this.engine.refresh();
+    await this.nodeReports.refresh();
     const following = this.locks.pending();
     if (following === undefined) return;
     const ended = new WaitEnd();
@@ -157,6 +162,7 @@ export class DispatcherSupervisor {
   async forgetCheckpoints(name: string, topic?: string): Promise<void> {
     if (this.nodeReports.isShared) await this.records.noteForgetting();
     await this.engine.forget(name, topic);
+    if (topic !== undefined) await this.records.undeclareIn(name, topic);
   }
 
   /** Run-time dispatchers are not providers, so they get the event from here. */

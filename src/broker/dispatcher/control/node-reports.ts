@@ -1,8 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Loop, systemClock } from '../../../common/async/index.js';
-import { ENGINE, type ControlEntry, type Engine, type EngineNode, type TopicLog } from '../../../core/index.js';
+import { ENGINE, type ControlEntry, type Engine, type EngineNode } from '../../../core/index.js';
 
 const PREFIX = 'report/';
+/** The keys whose changes raise {@link NodeReports.revision}. */
+const ABOUT_NODES = /^(?:report|declared)\//;
 const REPORT_EVERY_MS = 1_000;
 const LOOK_EVERY_MS = 5_000;
 
@@ -14,6 +16,13 @@ export interface ReportingNode<Section> {
   readonly section: Section | undefined;
 }
 
+export interface ReportedSection<Section> {
+  /** The node's id. */
+  readonly node: string;
+  /** Undefined if the node's version has no such section. */
+  readonly section: Section | undefined;
+}
+
 /**
  * Tells the other nodes what only this one knows, such as why a delivery is stuck. Nodes never talk to each other, so
  * each keeps the control entry `report/<node>` current. It is written only when it changes, and never if no other node
@@ -21,22 +30,35 @@ export interface ReportingNode<Section> {
  */
 @Injectable()
 export class NodeReports {
+  /** Rises whenever what is known of the nodes may have changed, so that a reader can cache what it derives. */
+  revision = 0;
   private readonly sections = new Map<string, () => unknown>();
   /** The engine reports its own outage, and the next round tries again. */
   private readonly loop = new Loop(() => this.report().then(() => REPORT_EVERY_MS), {
     onFailure: () => REPORT_EVERY_MS,
   });
-  private anyLog: TopicLog | undefined;
-  private selfId: string | undefined;
+  private self: EngineNode | undefined;
+  private readonly preparations: (() => Promise<void>)[] = [];
+  /** By key: the versions of the reports whose nodes were gone at the last look. */
+  private gone: ReadonlyMap<string, number> = new Map();
   private readonly watchers: (() => void)[] = [];
   /** As of the last look at the engine's nodes. */
   private lastLook = { atMs: -Infinity, reportKeys: '', others: [] as readonly EngineNode[] };
 
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
-  /** False without topics too, when there is nothing to report. */
   get isShared(): boolean {
-    return this.anyLog?.isShared === true;
+    return this.engine.isShared === true;
+  }
+
+  /** Undefined before the first look, and while the engine takes this node for dead. */
+  get selfId(): string | undefined {
+    return this.self?.id;
+  }
+
+  /** Whether the engine could not yet tell, at the last look, which nodes are live. */
+  get isJoining(): boolean {
+    return this.self?.isJoining === true;
   }
 
   /** @param describe returns a small JSON value */
@@ -49,17 +71,24 @@ export class NodeReports {
     this.watchers.push(() => listener(this.withSection(this.lastLook.others, section)));
   }
 
+  /** Runs the task before each report. If it fails, the report is written all the same. */
+  beforeReport(task: () => Promise<void>): void {
+    this.preparations.push(task);
+  }
+
   /** Call it once the engine is open. */
   start(): void {
     const begin = (): void => {
       if (this.isShared) this.loop.start();
     };
-    const onTopic = (log: TopicLog): void => {
-      this.anyLog ??= log;
+    const onChange = (key: string): void => {
+      if (ABOUT_NODES.test(key)) this.revision += 1;
       begin();
     };
-    for (const unsubscribe of [this.engine.onTopic(onTopic), this.engine.control.onChange(begin)])
+    for (const unsubscribe of [this.engine.onTopic(begin), this.engine.control.onChange(onChange)])
       this.loop.signal.addEventListener('abort', unsubscribe);
+    this.revision += 1;
+    begin();
   }
 
   stop(): void {
@@ -76,11 +105,33 @@ export class NodeReports {
     return this.isShared ? this.withSection(await this.engine.nodes(), section) : [];
   }
 
-  /** The section of the node that reported it last. That node may have died since. */
-  latest<Section>(section: string): Section | undefined {
-    if (!this.isShared) return undefined;
-    const sections = this.engine.control.entries(PREFIX).map(({ value }) => (value as Report)[section]);
-    return sections.findLast((each) => each !== undefined) as Section | undefined;
+  /**
+   * The sections of the other nodes, from memory and sorted by id. A node that has died is included until the next
+   * look, which is at most five seconds away.
+   */
+  others<Section>(section: string): readonly ReportedSection<Section>[] {
+    return this.otherReports
+      .map(({ key, value }) => ({ node: key.slice(PREFIX.length), section: (value as Report)[section] as Section }))
+      .sort((a, b) => (a.node < b.node ? -1 : 1));
+  }
+
+  /** The id of the other node that had the role at the last look. */
+  otherHolderOf(role: string): string | undefined {
+    return this.lastLook.others.find(({ roles }) => roles.includes(role))?.id;
+  }
+
+  /**
+   * Looks now which of the other nodes are live.
+   * @throws {MmmqError} IO if the engine is unreachable
+   */
+  async refresh(): Promise<void> {
+    if (this.otherReports.length > 0) await this.look();
+  }
+
+  private get otherReports(): readonly ControlEntry[] {
+    if (!this.isShared) return [];
+    const entries = this.engine.control.entries(PREFIX);
+    return entries.filter(({ key, version }) => key !== PREFIX + this.selfId && this.gone.get(key) !== version);
   }
 
   private withSection<Section>(nodes: readonly EngineNode[], section: string): ReportingNode<Section>[] {
@@ -95,7 +146,9 @@ export class NodeReports {
     const { atMs, reportKeys } = this.lastLook;
     // A report that appears or disappears is the first sign that the nodes have changed.
     const isDue = systemClock.monotonicMs() - atMs >= LOOK_EVERY_MS || reportKeys !== keysOf(control.entries(PREFIX));
-    if (this.selfId === undefined || isDue) await this.look();
+    if (this.selfId === undefined || this.isJoining || isDue) await this.look();
+    if (this.loop.signal.aborted) return;
+    await Promise.allSettled(this.preparations.map((task) => task()));
     if (this.selfId === undefined || this.loop.signal.aborted) return;
     for (const watcher of this.watchers) watcher();
     const key = PREFIX + this.selfId;
@@ -108,10 +161,12 @@ export class NodeReports {
     const { control } = this.engine;
     const reports = control.entries(PREFIX);
     const nodes = await this.engine.nodes();
-    this.selfId = nodes.find(({ isSelf }) => isSelf)?.id;
+    this.self = nodes.find(({ isSelf }) => isSelf);
     const others = nodes.filter(({ isSelf }) => !isSelf);
     this.lastLook = { atMs: systemClock.monotonicMs(), reportKeys: keysOf(reports), others };
-    const gone = reports.filter(({ key }) => !nodes.some(({ id }) => PREFIX + id === key));
+    const gone = this.isJoining ? [] : reports.filter(({ key }) => !nodes.some(({ id }) => PREFIX + id === key));
+    this.gone = new Map(gone.map(({ key, version }) => [key, version]));
+    this.revision += 1;
     await Promise.allSettled(gone.map(({ key, version }) => control.put(key, undefined, { ifVersion: version })));
   }
 }

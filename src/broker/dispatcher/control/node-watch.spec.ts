@@ -22,9 +22,9 @@ async function rounds(node: MemoryNode): Promise<void> {
 
 it.each([
   { patterns: ['pay.*', 'order.*'], expected: [] },
-  { patterns: ['*.*'], expected: ['[*.*] here, but [order.*,pay.*]', '[order.*,pay.*] here, but [*.*]'] },
+  { patterns: ['*.*'], expected: Array(2).fill('[*.*] on node node-2, but [order.*,pay.*] on node node-1') },
 ])('each node warns once if the patterns of a dispatcher differ: $patterns', async ({ patterns, expected }) => {
-  const warnings = logged('warn', /^dispatcher billing has the patterns .*rolling deployment/);
+  const warnings = logged('warn', /^dispatcher billing has conflicting definitions.*rolling deployment/);
   const a = await cluster.start(cluster.engines[0], { billing: { patterns: ['order.*', 'pay.*'] } });
   const b = await cluster.start(cluster.engines[1], { billing: { patterns } });
   await a.publish();

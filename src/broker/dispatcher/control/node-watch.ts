@@ -1,32 +1,22 @@
 import { Logger } from '@nestjs/common';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import type { EngineNode } from '../../../core/index.js';
-import type { Dispatcher } from '../dispatcher.js';
-import type { NodeReports, ReportingNode } from './node-reports.js';
+import type { DispatcherDirectory } from './dispatcher-directory.js';
+import type { NodeReports } from './node-reports.js';
 
-const SECTION = 'patterns';
-
-/** A dispatcher's name and its sorted patterns. */
-type Patterns = readonly [name: string, patterns: string];
-
-/** Logs when another node joins or leaves, and when one gives a dispatcher other patterns than this node does. */
+/** Logs when another node joins or leaves, and when two nodes define a dispatcher differently. */
 export class NodeWatch {
   private readonly logger = new SafeLogger(new Logger('Nodes'));
   /** By id. Undefined before the first look. */
   private known: ReadonlyMap<string, EngineNode> | undefined;
   private conflicts: ReadonlySet<string> = new Set();
-  private readonly own: ReadonlyMap<string, string>;
 
-  /** @param declared not the run-time dispatchers, whose one definition all nodes share */
-  constructor(declared: readonly Dispatcher[]) {
-    this.own = new Map(declared.map(({ name, patterns }) => [name, [...new Set(patterns.map(String))].sort().join()]));
-  }
+  constructor(private readonly directory: DispatcherDirectory) {}
 
   follow(reports: NodeReports): void {
-    reports.add(SECTION, (): Patterns[] => [...this.own]);
-    reports.watch<readonly Patterns[]>(SECTION, (others) => {
+    reports.watch('definitions', (others) => {
       this.logChanges(new Map(others.map(({ node }) => [node.id, node])));
-      this.warnOfConflicts(others);
+      this.warnOfConflicts();
     });
   }
 
@@ -46,22 +36,18 @@ export class NodeWatch {
   }
 
   /** Warns once for as long as a difference lasts, however many nodes have it. */
-  private warnOfConflicts(others: readonly ReportingNode<readonly Patterns[]>[]): void {
-    const conflicts = new Set<string>();
-    for (const { node, section = [] } of others) {
-      for (const [name, theirs] of section) {
-        const ours = this.own.get(name);
-        const conflict = `${name} ${theirs}`;
-        if (ours === undefined || ours === theirs || conflicts.has(conflict)) continue;
-        conflicts.add(conflict);
-        if (this.conflicts.has(conflict)) continue;
-        this.logger.warn(
-          `dispatcher ${name} has the patterns [${ours}] here, but [${theirs}] on node ${node.id}, and only one node ` +
-            'gets each message. This is normal during a rolling deployment. Otherwise, give each application its own ' +
-            'listener or dispatcher names, or its own PostgreSQL schema or Kafka namespace',
-        );
-      }
+  private warnOfConflicts(): void {
+    const current = new Set<string>();
+    for (const { name, conflicts } of this.directory.live) {
+      for (const { key } of conflicts) current.add(name + key);
+      const texts = conflicts.flatMap(({ key, text }) => (this.conflicts.has(name + key) ? [] : [text]));
+      if (texts.length === 0) continue;
+      this.logger.warn(
+        `dispatcher ${name} has conflicting definitions, and only one node gets each message: ${texts.join('; ')}. ` +
+          'This is normal during a rolling deployment. Otherwise, give each application its own listener or ' +
+          'dispatcher names, or its own PostgreSQL schema or Kafka namespace',
+      );
     }
-    this.conflicts = conflicts;
+    this.conflicts = current;
   }
 }

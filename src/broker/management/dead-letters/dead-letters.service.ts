@@ -9,7 +9,7 @@ import type {
 } from '../../../admin-api/index.js';
 import { DEAD_LETTER_PREFIX, deadLetterTopic, isDeadLetterTopic, OperationError } from '../../../core/index.js';
 import type { StoredDeadLetter } from '../../../message/index.js';
-import { DispatcherRegistry } from '../../dispatcher/index.js';
+import { DispatcherDirectory } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { matches, MAX_SCAN_BYTES, type DeadLetterLog } from './dead-letter-log.js';
 import { DeadLetterLogs } from './dead-letter-logs.js';
@@ -30,7 +30,7 @@ export class DeadLettersService {
   constructor(
     @Inject(DeadLetterLogs) private readonly logs: DeadLetterLogs,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
-    @Inject(DispatcherRegistry) private readonly registry: DispatcherRegistry,
+    @Inject(DispatcherDirectory) private readonly directory: DispatcherDirectory,
   ) {}
 
   /**
@@ -81,7 +81,7 @@ export class DeadLettersService {
 
   /** By dispatcher: all defined ones, and all others that have a dead-letter topic. It does not read the disk. */
   openCounts(): ReadonlyMap<string, number> {
-    const counts = new Map(this.registry.dispatchers.map(({ name }) => [name, 0]));
+    const counts = new Map(this.directory.live.map(({ name }) => [name, 0]));
     for (const { topic } of this.topicQueues.topicQueues()) {
       if (!isDeadLetterTopic(topic)) continue;
       const dispatcher = topic.slice(DEAD_LETTER_PREFIX.length);
@@ -104,7 +104,7 @@ export class DeadLettersService {
    * @internal
    */
   logOf(dispatcher: string): DeadLetterLog {
-    if ((this.registry.get(dispatcher) ?? this.topicQueues.topicQueue(deadLetterTopic(dispatcher))) === undefined)
+    if ((this.directory.get(dispatcher) ?? this.topicQueues.topicQueue(deadLetterTopic(dispatcher))) === undefined)
       throw new OperationError(404, `there is no dispatcher ${JSON.stringify(dispatcher)}`);
     return this.logs.of(dispatcher);
   }

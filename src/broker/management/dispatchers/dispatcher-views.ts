@@ -13,14 +13,14 @@ import {
   addCounters,
   newCounters,
   type ClusterView,
-  type Dispatcher,
   type DispatcherSupervisor,
+  type LiveDispatcher,
+  type NodeReports,
   type Problem,
   type WorkerStatus,
 } from '../../dispatcher/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import { HeadReader, type Head, type HeadCache, type WantedHead } from './head-reader.js';
-import { withHiddenValues } from './hidden-values.js';
 
 /** Topics examined between two turns of the event loop. */
 const TOPICS_PER_TURN = 2000;
@@ -39,18 +39,20 @@ interface Row extends WantedHead {
 /** Describes dispatchers. Lag comes from the engine's checkpoints, and the rest from the nodes' reports. */
 export class DispatcherViews {
   private readonly heads: HeadReader;
-  private readonly caches = new WeakMap<Dispatcher, HeadCache>();
+  /** By dispatcher name. */
+  private readonly caches = new Map<string, HeadCache>();
 
   constructor(
     private readonly engine: Pick<Engine, 'checkpoints'>,
     private readonly topicQueues: Pick<TopicQueueService, 'topicQueues'>,
-    private readonly supervisor: Pick<DispatcherSupervisor, 'blockOf' | 'reports'>,
+    private readonly supervisor: Pick<DispatcherSupervisor, 'blockOf' | 'reports' | 'records' | 'directory'>,
+    private readonly nodeReports: Pick<NodeReports, 'selfId'>,
     private readonly clock: Clock,
   ) {
     this.heads = new HeadReader(clock);
   }
 
-  async of(dispatchers: readonly Dispatcher[]): Promise<DispatcherView[]> {
+  async of(dispatchers: readonly LiveDispatcher[]): Promise<DispatcherView[]> {
     const cluster = await this.supervisor.reports.views();
     const tables = await this.tablesOf(dispatchers, cluster);
     await this.heads.read(unreadOf([...tables.values()].flat()));
@@ -58,7 +60,10 @@ export class DispatcherViews {
   }
 
   /** The order changes as lag does, so the cursor is a position in it. */
-  async detailOf(dispatcher: Dispatcher, { limit = DEFAULT_PAGE_LIMIT, cursor }: PageQuery): Promise<DispatcherDetail> {
+  async detailOf(
+    dispatcher: LiveDispatcher,
+    { limit = DEFAULT_PAGE_LIMIT, cursor }: PageQuery,
+  ): Promise<DispatcherDetail> {
     if (cursor !== undefined && !/^\d{1,9}$/.test(cursor))
       throw new OperationError(400, 'cursor must be the "next" of the previous page', 'cursor');
     const cluster = await this.supervisor.reports.views();
@@ -66,33 +71,36 @@ export class DispatcherViews {
     const end = Number(cursor ?? 0) + limit;
     const page = rows.slice(end - limit, end);
     await this.heads.read([...unreadOf(page), ...unreadOf(rows)]);
-    const items = page.map((row) => subscriptionOf(row, dispatcher.isPaused, this.clock.now()));
     const view = this.viewOf(dispatcher, rows, cluster.get(dispatcher.name));
+    const items = page.map((row) => subscriptionOf(row, view.paused, this.clock.now()));
     return { ...view, topics: { items, next: end < rows.length ? String(end) : null } };
   }
 
   private async tablesOf(
-    dispatchers: readonly Dispatcher[],
+    dispatchers: readonly LiveDispatcher[],
     cluster: ReadonlyMap<string, ClusterView>,
-  ): Promise<Map<Dispatcher, Row[]>> {
+  ): Promise<Map<LiveDispatcher, Row[]>> {
+    for (const name of this.caches.keys())
+      if (this.supervisor.directory.get(name) === undefined) this.caches.delete(name);
     const checkpoints = new Map(dispatchers.map(({ name }) => [name, new Map<string, number>()]));
     for (const { dispatcher, topic, nextOffset } of await this.engine.checkpoints())
       checkpoints.get(dispatcher)?.set(topic, nextOffset);
     const topicQueues = this.topicQueues.topicQueues();
-    const tables = new Map<Dispatcher, Row[]>();
+    const tables = new Map<LiveDispatcher, Row[]>();
     let examined = 0;
     for (const dispatcher of dispatchers) {
       const rows: Row[] = [];
       const { owners, statuses } = cluster.get(dispatcher.name) ?? {};
-      const cache: HeadCache = this.caches.get(dispatcher) ?? new Map();
-      this.caches.set(dispatcher, cache);
+      const cache: HeadCache = this.caches.get(dispatcher.name) ?? new Map();
+      this.caches.set(dispatcher.name, cache);
+      const workers = dispatcher.local?.currentRun?.workers;
       for (const topicQueue of topicQueues) {
         examined += 1;
         if (examined % TOPICS_PER_TURN === 0) await setImmediate();
         const { topic, firstOffset, nextOffset } = topicQueue;
         if (!dispatcher.matches(topic)) continue;
         const offset = Math.max(checkpoints.get(dispatcher.name)?.get(topic) ?? 0, firstOffset);
-        const status = dispatcher.currentRun?.workers.get(topic)?.status ?? unlessPassed(statuses?.get(topic), offset);
+        const status = workers?.get(topic)?.status ?? unlessPassed(statuses?.get(topic), offset);
         const finishedAhead = status?.progress?.nextOffset === offset ? status.progress.finishedAhead : 0;
         const lag = Math.max(0, nextOffset - offset - finishedAhead);
         if (lag === 0) cache.delete(topic);
@@ -103,30 +111,38 @@ export class DispatcherViews {
     return tables;
   }
 
-  private viewOf(dispatcher: Dispatcher, rows: readonly Row[], cluster: ClusterView | undefined): DispatcherView {
-    const { name, ...settings } = withHiddenValues(dispatcher.definedAs);
+  private viewOf(dispatcher: LiveDispatcher, rows: readonly Row[], cluster: ClusterView | undefined): DispatcherView {
+    const { name, source, settings, local, conflicts } = dispatcher;
     const nowMs = this.clock.now();
     const stuck = rows.filter(isStuck);
     const latest = stuck.reduce((a, b) => (problemTime(b) > problemTime(a as Row) ? b : a), stuck[0]);
     const problem = latest?.status?.problem;
     const reports = cluster?.reports ?? [];
-    const counters = dispatcher.currentRun?.counters ?? newCounters();
+    const counters = local?.currentRun?.counters ?? newCounters();
     // A node of an older version may lack a counter.
     for (const report of reports) addCounters(counters, { ...newCounters(), ...report.counters });
     return {
       name,
-      source: dispatcher.definedIn,
+      source,
       settings,
-      paused: dispatcher.isPaused,
+      nodes: this.nodesOf(dispatcher),
+      conflicts: conflicts.length === 0 ? undefined : conflicts.map(({ text }) => text),
+      paused: this.supervisor.records.isPaused(name),
       blocked: this.supervisor.blockOf(name),
       lag: rows.reduce((sum, { lag }) => sum + lag, 0),
       oldestAgeMs: rows.reduce((oldest, row) => Math.max(oldest, ageOf(row, nowMs)), 0),
-      inFlight: reports.reduce((sum, { inFlight }) => sum + inFlight, dispatcher.currentRun?.inFlight ?? 0),
+      inFlight: reports.reduce((sum, { inFlight }) => sum + inFlight, local?.currentRun?.inFlight ?? 0),
       counters,
       topicCount: rows.length,
       stuckTopics: reports.reduce((sum, { unlistedStuck }) => sum + unlistedStuck, stuck.length),
       lastProblem: latest && problem && { ...problemOf(problem), topic: latest.topicQueue.topic },
     };
+  }
+
+  private nodesOf({ source, local, elsewhere }: LiveDispatcher): readonly string[] | undefined {
+    const { selfId } = this.nodeReports;
+    const nodes = local === undefined || selfId === undefined ? elsewhere : [selfId, ...elsewhere].sort();
+    return source === 'api' || nodes.length === 0 ? undefined : nodes;
   }
 }
 

@@ -23,18 +23,19 @@ import {
   AllowedHosts,
   DispatcherSupervisor,
   NameLocks,
+  NodeReports,
   offsetsAt,
   targetOf,
-  type Dispatcher,
+  withStoredValues,
   type DispatcherRecords,
   type Directives,
+  type LiveDispatcher,
 } from '../../dispatcher/index.js';
 import { accessOf, type DispatcherSettings } from '../../settings/index.js';
 import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
 import { TrimLock } from '../retention/trim-lock.js';
 import { assertValidName, settingsOf } from './dispatcher-request.js';
 import { DispatcherViews } from './dispatcher-views.js';
-import { withStoredValues } from './hidden-values.js';
 
 /** How long a seek or a skip waits for the workers. It is longer than an attempt's default timeout. */
 const FINISH_WITHIN_MS = 40_000;
@@ -44,9 +45,9 @@ const CONFIRMATION_POLL_MS = 50;
 const MAX_TRIES = 10;
 
 /**
- * What operators can see of dispatchers and do to them. An action checks the request, writes a durable record, and
- * waits until the {@link DispatcherSupervisor} has followed it. The actions on one dispatcher run one at a time on each
- * node. One that loses a race with another node is checked again and repeated.
+ * What operators can see of the dispatchers of all live nodes, and do to them. An action checks the request, writes a
+ * durable record, and waits until each {@link DispatcherSupervisor} has followed it. The actions on one dispatcher run
+ * one at a time on each node. One that loses a race with another node is checked again and repeated.
  *
  * Every method throws {@link OperationError} 404 for an unknown dispatcher or topic.
  */
@@ -63,14 +64,15 @@ export class DispatchersService implements OnModuleDestroy {
     @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
     @Inject(AllowedHosts) private readonly allowedHosts: AllowedHosts,
     @Inject(TrimLock) private readonly trimLock: TrimLock,
+    @Inject(NodeReports) reports: NodeReports,
   ) {
     this.records = supervisor.records;
-    this.views = new DispatcherViews(engine, topicQueues, supervisor, systemClock);
+    this.views = new DispatcherViews(engine, topicQueues, supervisor, reports, systemClock);
   }
 
   /** Sorted by name. */
   all(): Promise<readonly DispatcherView[]> {
-    return this.views.of(this.supervisor.dispatchers.toSorted(byName(({ name }) => name)));
+    return this.views.of(this.supervisor.directory.live.toSorted(byName(({ name }) => name)));
   }
 
   async get(name: string, query: PageQuery = {}): Promise<DispatcherDetail> {
@@ -85,6 +87,7 @@ export class DispatchersService implements OnModuleDestroy {
     const requested = settingsOf(name, request);
     const isCreated = await this.act(name, async () => {
       this.assertChangeable(name);
+      await this.assertNotElsewhere(name);
       const stored = this.records.definitionOf(name);
       if (stored === undefined) await this.assertNoCaseClash(name);
       const settings = withStoredValues(requested, stored?.definition);
@@ -103,12 +106,14 @@ export class DispatchersService implements OnModuleDestroy {
   /**
    * Removes a run-time dispatcher. Its checkpoints stay and hold back retention, unless `forget` is set. `forget` also
    * accepts a name that is no longer defined.
-   * @throws {OperationError} 409 for a dispatcher from the settings or from code
+   * @throws {OperationError} 409 for a dispatcher from the settings or the code of any live node
    */
   async remove(name: string, { forget = false }: { readonly forget?: boolean | undefined } = {}): Promise<void> {
     assertValidName(name);
     await this.act(name, async () => {
       this.assertChangeable(name);
+      // Removing a run-time dispatcher is how to end its conflict with an application's.
+      if (forget || this.records.definitionOf(name) === undefined) await this.assertNotElsewhere(name);
       if (!forget) return await this.records.remove(this.dispatcherOf(name).name);
       const checkpoints = await this.engine.checkpoints();
       if (!this.records.hasAny(name) && !checkpoints.some(({ dispatcher }) => dispatcher === name))
@@ -139,7 +144,8 @@ export class DispatchersService implements OnModuleDestroy {
     return this.act(name, async () => {
       const dispatcher = this.dispatcherOf(name);
       if (topic !== undefined) this.topicQueueOf(dispatcher, topic);
-      if (dispatcher.isPaused) throw new OperationError(409, `dispatcher ${name} is paused: resume it to retry`);
+      if (this.records.isPaused(name))
+        throw new OperationError(409, `dispatcher ${name} is paused: resume it to retry`);
       await this.records.requestRetry(name, topic);
     });
   }
@@ -157,7 +163,7 @@ export class DispatchersService implements OnModuleDestroy {
       const checkpoint = (await this.engine.checkpoints(topic)).find(({ dispatcher }) => dispatcher === name);
       const head = Math.max(checkpoint?.nextOffset ?? 0, firstOffset);
       if (head >= nextOffset) throw new OperationError(409, `no message of ${topic} waits for ${name}`, 'offset');
-      const { order } = this.dispatcherOf(name);
+      const { order = 'topic' } = this.dispatcherOf(name).settings;
       if (head !== offset && (offset < head || !(await this.isOpenHead(name, topic, offset)))) {
         const others = order === 'topic' ? '' : ', or a message that is listed as stuck';
         const message = `only the next message can be skipped, which is at offset ${head}${others}`;
@@ -176,7 +182,8 @@ export class DispatchersService implements OnModuleDestroy {
   async seek(name: string, request: SeekRequest): Promise<void> {
     await this.act(name, async () => {
       const dispatcher = this.dispatcherOf(name);
-      if (!dispatcher.isPaused) throw new OperationError(409, `dispatcher ${name} is running: pause it before a seek`);
+      if (!this.records.isPaused(name))
+        throw new OperationError(409, `dispatcher ${name} is running: pause it before a seek`);
       await this.trimLock.run(async () => this.records.requestMove(name, await this.offsetsOf(dispatcher, request)));
     });
     await this.assertCarriedOut(name, 'seek', ({ move }) => move === undefined);
@@ -218,13 +225,14 @@ export class DispatchersService implements OnModuleDestroy {
   }
 
   private async isOpenHead(name: string, topic: string, offset: number): Promise<boolean> {
-    if (this.dispatcherOf(name).currentRun?.workers.get(topic)?.isOpenHead(offset) === true) return true;
+    if (this.dispatcherOf(name).local?.currentRun?.workers.get(topic)?.isOpenHead(offset) === true) return true;
     const status = (await this.supervisor.reports.views()).get(name)?.statuses.get(topic);
     return status?.stuck.some((head) => head.offset === offset) === true;
   }
 
   private async pausedElsewhere(name: string): Promise<void> {
-    const endMs = systemClock.monotonicMs() + FINISH_WITHIN_MS + (this.supervisor.find(name)?.timeoutMs ?? 0);
+    const endMs =
+      systemClock.monotonicMs() + FINISH_WITHIN_MS + (this.supervisor.directory.get(name)?.settings.timeoutMs ?? 0);
     for (;;) {
       const version = this.records.pauseVersionOf(name);
       const nodes = version === undefined ? [] : await this.supervisor.reports.notPaused(name, version);
@@ -267,7 +275,10 @@ export class DispatchersService implements OnModuleDestroy {
     return check();
   }
 
-  private async offsetsOf(dispatcher: Dispatcher, { topic, to }: SeekRequest): Promise<ReadonlyMap<string, number>> {
+  private async offsetsOf(
+    dispatcher: LiveDispatcher,
+    { topic, to }: SeekRequest,
+  ): Promise<ReadonlyMap<string, number>> {
     if (typeof to === 'object' && to !== null && 'offset' in to) {
       if (topic === undefined) throw new OperationError(400, 'a seek to an offset needs a topic', 'topic');
       const { firstOffset, nextOffset } = await this.refreshedQueueOf(dispatcher, topic);
@@ -284,20 +295,22 @@ export class DispatchersService implements OnModuleDestroy {
     return await offsetsAt(to, topicQueues);
   }
 
-  private dispatcherOf(name: string): Dispatcher {
-    const dispatcher = this.supervisor.find(name);
-    if (dispatcher?.name !== name) throw new OperationError(404, `there is no dispatcher ${name}`);
-    return dispatcher;
+  private dispatcherOf(name: string): LiveDispatcher {
+    const { directory } = this.supervisor;
+    const dispatcher = directory.get(name);
+    if (dispatcher !== undefined) return dispatcher;
+    const where = directory.known(name) === undefined ? '' : ' on any live node';
+    throw new OperationError(404, `there is no dispatcher ${name}${where}`);
   }
 
-  private topicQueueOf(dispatcher: Dispatcher, topic: string): TopicQueue {
+  private topicQueueOf(dispatcher: LiveDispatcher, topic: string): TopicQueue {
     const topicQueue = this.topicQueues.topicQueue(topic);
     if (topicQueue === undefined || !dispatcher.matches(topic))
       throw new OperationError(404, `dispatcher ${dispatcher.name} delivers no topic ${topic}`, 'topic');
     return topicQueue;
   }
 
-  private async refreshedQueueOf(dispatcher: Dispatcher, topic: string): Promise<TopicQueue> {
+  private async refreshedQueueOf(dispatcher: LiveDispatcher, topic: string): Promise<TopicQueue> {
     const topicQueue = this.topicQueueOf(dispatcher, topic);
     await topicQueue.refresh();
     return topicQueue;
@@ -324,9 +337,20 @@ export class DispatchersService implements OnModuleDestroy {
     throw new OperationError(409, `dispatcher ${name} is defined in ${place}: change or remove it there`, 'name');
   }
 
+  private async assertNotElsewhere(name: string): Promise<void> {
+    const { directory } = this.supervisor;
+    const reported = directory.get(name)?.elsewhere ?? [];
+    const isRunTime = this.records.definitionOf(name) !== undefined;
+    const [node] = reported.length > 0 || isRunTime ? reported : await directory.unreportedNodesOf(name);
+    if (node === undefined) return;
+    const message = `dispatcher ${name} is running on node ${node}: change or remove it in that application`;
+    throw new OperationError(409, message, 'name');
+  }
+
   /** Such names would share checkpoints on some file systems, and only one could have a dead-letter topic. */
   private async assertNoCaseClash(name: string): Promise<void> {
     const owners = new Set((await this.engine.checkpoints()).map(({ dispatcher }) => dispatcher));
+    for (const each of this.supervisor.directory.live) owners.add(each.name);
     const own = deadLetterTopic(name).toLowerCase();
     for (const { topic } of this.topicQueues.topicQueues())
       if (topic.toLowerCase() === own) owners.add(topic.slice(-name.length));

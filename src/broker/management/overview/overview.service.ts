@@ -65,6 +65,12 @@ export class OverviewService implements OnApplicationBootstrap {
       ...(rejections === undefined ? [] : [{ kind: 'storage', severity: 'error', message: rejections } as const]),
       ...diskProblems(disk),
       ...dispatchers.flatMap(dispatcherProblems),
+      ...dispatchers.flatMap(conflictProblems),
+      ...this.retention.conflicts.all.map((each): OverviewProblem => ({
+        kind: 'conflict',
+        severity: 'warning',
+        ...each,
+      })),
       ...[...open].flatMap(([dispatcher, count]) => (count > 0 ? [deadLetterProblem(dispatcher, count)] : [])),
       ...[...this.retention.heldByUnused].map(([topic, { name }]) => heldProblem(topic, name)),
     ];
@@ -120,6 +126,12 @@ function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProb
   const others = stuckTopics > 1 ? ` and ${counted(stuckTopics - 1, 'other topic')}` : '';
   const message = `${dispatcher} is stuck in ${lastProblem.topic}${others}: ${lastProblem.reason}`;
   return [{ kind: 'stuck', severity: 'error', message, dispatcher, topic: lastProblem.topic }];
+}
+
+function conflictProblems({ name: dispatcher, conflicts }: Overview['dispatchers'][number]): OverviewProblem[] {
+  if (conflicts === undefined) return [];
+  const message = `${dispatcher} has conflicting definitions: ${conflicts.join('; ')}`;
+  return [{ kind: 'conflict', severity: 'warning', message, dispatcher }];
 }
 
 function deadLetterProblem(dispatcher: string, count: number): OverviewProblem {

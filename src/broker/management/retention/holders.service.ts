@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Holder, TopicPosition } from '../../../admin-api/index.js';
 import { ENGINE, type Engine } from '../../../core/index.js';
-import { DispatcherRegistry, type Dispatcher } from '../../dispatcher/index.js';
+import { DispatcherSupervisor } from '../../dispatcher/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
 import { TasksService } from '../tasks/index.js';
@@ -11,29 +11,31 @@ import { TasksService } from '../tasks/index.js';
 export class HoldersService {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
-    @Inject(DispatcherRegistry) private readonly registry: DispatcherRegistry,
+    @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
     @Inject(TasksService) private readonly tasks: TasksService,
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
   ) {}
 
   /**
-   * Includes stored checkpoints that no dispatcher uses. They may belong to another node, or to a dispatcher with a
-   * typing error in its name or patterns, which must not cost any data.
+   * Includes stored checkpoints that no live dispatcher uses. Their application may be down, or a name or a pattern may
+   * have a typing error, which must not cost any data. For the same reason it includes absent dispatchers in topics
+   * that they have not seen yet.
    */
   async positions({ topic, firstOffset }: TopicQueue): Promise<readonly TopicPosition[]> {
-    const dispatchers = (): readonly Dispatcher[] => this.registry.dispatchers.filter((each) => each.matches(topic));
+    const { directory, records } = this.supervisor;
+    const names = (): string[] =>
+      [...directory.live, ...directory.absent].flatMap((each) => (each.matches(topic) ? [each.name] : []));
     const seeks = (): [string, number | undefined][] =>
-      dispatchers().map(({ name, currentRun }) => [name, currentRun?.directives.move?.offsets.get(topic)]);
+      names().map((name) => [name, records.soughtOffset(name, topic)]);
     // A seek is recorded before the checkpoint moves. It may begin or finish while the checkpoints are read.
     const seeksBefore = seeks();
     const stored = new Map((await this.engine.checkpoints(topic)).map((each) => [each.dispatcher, each.nextOffset]));
     for (const [name, sought] of [...seeksBefore, ...seeks()])
       if (sought !== undefined) stored.set(name, Math.min(sought, stored.get(name) ?? sought));
-    const defined = new Set(dispatchers().map(({ name }) => name));
-    return [...new Set([...defined, ...stored.keys()])].sort().map((dispatcher) => ({
+    return [...new Set([...names(), ...stored.keys()])].sort().map((dispatcher) => ({
       dispatcher,
       nextOffset: Math.max(firstOffset, stored.get(dispatcher) ?? firstOffset),
-      isDefined: defined.has(dispatcher),
+      isDefined: directory.get(dispatcher)?.matches(topic) === true,
     }));
   }
 

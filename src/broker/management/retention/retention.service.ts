@@ -3,29 +3,35 @@ import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleD
 import type { Holder, PurgeRequest, RetentionView, TrimResult } from '../../../admin-api/index.js';
 import { Loop, Semaphore, systemClock, unreferencedClock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
-import {
-  ENGINE,
-  errorMessage,
-  OperationError,
-  TopicPattern,
-  type Engine,
-  type Leadership,
-} from '../../../core/index.js';
+import { ENGINE, errorMessage, OperationError, type Engine, type Leadership } from '../../../core/index.js';
+import { DispatcherDirectory, NodeReports } from '../../dispatcher/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
 import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import { Role } from '../role.js';
 import { existingTopic } from '../topics/existing-topic.js';
+import { ClusterPolicies, type TopicPolicy } from './cluster-policies.js';
 import { HoldersService } from './holders.service.js';
+import { PolicyConflicts } from './policy-conflicts.js';
 import { firstKept, firstNeededForIds, firstWithinLimits } from './retention.policy.js';
 import { TrimLock } from './trim-lock.js';
 
 const NOTHING: TrimResult = { topics: 0, messages: 0, bytes: 0, undelivered: 0, failed: 0 };
 /** A sweep that reads nothing from disk must still let publishes through. */
 const TOPICS_PER_YIELD = 100;
+const ROLE = 'retention';
+/** The time between two sweeps while the engine cannot tell which nodes are live. */
+const JOINING_INTERVAL_MS = 1_000;
+
+/** A policy, and the first offset of a topic that is within its limits. */
+interface Limit {
+  readonly policy: RetentionView;
+  readonly withinLimits: number;
+}
 
 /**
- * Deletes old messages by the retention policies, and purges topics. Every node sweeps, so that each can say what holds
- * a topic back. In a scheduled sweep only the node with the role `retention` deletes.
+ * Deletes old messages by the retention policies of all live nodes, and purges topics. Every node sweeps, so that each
+ * can say what holds a topic back. In a scheduled sweep only the node with the role `retention` deletes. If several
+ * applications have a policy for one topic, a message is deleted once all of them would delete it.
  */
 @Injectable()
 export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy {
@@ -34,10 +40,11 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   deletedUndelivered = 0;
   /** By topic: the unused checkpoint that kept the last sweep from deleting messages. */
   readonly heldByUnused = new Map<string, Holder>();
+  readonly conflicts: PolicyConflicts;
 
   private readonly logger = new SafeLogger(new Logger('Retention'));
   private readonly settings: BrokerSettings['retention'];
-  private readonly policies: readonly { patterns: readonly TopicPattern[]; policy: RetentionView }[];
+  private readonly policies: ClusterPolicies;
   /** One trim at a time, so that each is counted once. A purge waits for one topic, not for a whole sweep. */
   private readonly trimming = new Semaphore(1);
   /** Topics whose last trim failed. Files below their first offset may remain, and only another trim removes them. */
@@ -52,15 +59,28 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     @Inject(HoldersService) private readonly holders: HoldersService,
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(TrimLock) private readonly trimLock: TrimLock,
+    @Inject(NodeReports) private readonly reports: NodeReports,
+    @Inject(DispatcherDirectory) private readonly directory: DispatcherDirectory,
   ) {
-    this.role = new Role(engine, 'retention', this.logger);
+    this.role = new Role(engine, ROLE, this.logger);
     this.settings = retention;
-    this.policies = retention.policies.map((policy) => ({ patterns: policy.patterns.map(TopicPattern.of), policy }));
+    this.policies = new ClusterPolicies(retention, reports);
+    this.conflicts = new PolicyConflicts(this.policies, topicQueues, this.logger);
   }
 
   /** All dispatchers and tasks are known by now, so the first sweep sees every holder. */
   onApplicationBootstrap(): void {
-    if (this.policies.length === 0) return;
+    let known = this.policies.key;
+    if (known !== '') this.loop.start(0);
+    this.reports.watch(ROLE, () => {
+      this.conflicts.warn();
+      if (this.policies.key === known) return;
+      known = this.policies.key;
+      this.heldByUnused.clear();
+      this.loop.start(0);
+      this.loop.wake();
+    });
+    if (this.settings.policies.length === 0) return;
     this.role.offer((leadership) => {
       this.leadership = leadership;
       // A trim needs no handover: the trim lock keeps it apart from the next leader's.
@@ -68,7 +88,6 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
       if (leadership.revoked.aborted) leadership.release();
       this.loop.wake();
     });
-    this.loop.start(0);
   }
 
   async onModuleDestroy(): Promise<void> {
@@ -77,9 +96,9 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     await this.role.leave();
   }
 
-  /** The first policy that matches the topic. */
+  /** The first policy that matches the topic: this node's, or else another application's. */
   policyOf(topic: string): RetentionView | undefined {
-    return this.policies.find(({ patterns }) => patterns.some((pattern) => pattern.matches(topic)))?.policy;
+    return this.policies.of(topic)[0]?.policy;
   }
 
   /** Applies the policies to all topics. A topic that fails is logged and counted, and does not stop the others. */
@@ -89,14 +108,15 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
 
   private async sweep(mayDelete: () => boolean): Promise<TrimResult> {
     await this.engine.refresh();
+    await this.reports.refresh();
     let total = NOTHING;
     for (const [index, topicQueue] of this.topicQueues.topicQueues().entries()) {
       if (index % TOPICS_PER_YIELD === 0) await setImmediate();
       if (this.loop.signal.aborted) break;
-      const policy = this.policyOf(topicQueue.topic);
-      if (policy === undefined) continue;
+      const policies = this.policies.of(topicQueue.topic);
+      if (policies.length === 0) continue;
       try {
-        total = sumOf(total, await this.trimming.run(() => this.apply(policy, topicQueue, mayDelete)));
+        total = sumOf(total, await this.trimming.run(() => this.apply(policies, topicQueue, mayDelete)));
       } catch (error) {
         if (total.failed === 0) this.logger.error(`cannot trim topic ${topicQueue.topic}: ${errorMessage(error)}`);
         total = sumOf(total, { ...NOTHING, failed: 1 });
@@ -129,44 +149,57 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   }
 
   private async sweepOnSchedule(): Promise<number> {
+    if (this.policies.key === '') return this.settings.checkIntervalMs;
     const { leadership } = this;
     try {
-      await this.sweep(() => leadership?.isHeld() === true);
+      await this.sweep(() => !this.reports.isJoining && (leadership?.isHeld() === true || this.replacesOlderLeader));
     } catch (error) {
       this.logger.error(`cannot apply the retention policies: ${errorMessage(error)}`);
     }
-    return this.settings.checkIntervalMs;
+    return Math.min(this.policies.checkIntervalMs, this.reports.isJoining ? JOINING_INTERVAL_MS : Infinity);
   }
 
-  private async apply(policy: RetentionView, topicQueue: TopicQueue, mayDelete: () => boolean): Promise<TrimResult> {
+  /** A leader of the previous version applies only its own policies. The trim lock keeps the deleting nodes apart. */
+  private get replacesOlderLeader(): boolean {
+    const leader = this.reports.otherHolderOf(ROLE);
+    return leader !== undefined && this.settings.policies.length > 0 && this.directory.isOlderNode(leader);
+  }
+
+  private async apply(
+    policies: readonly TopicPolicy[],
+    topicQueue: TopicQueue,
+    mayDelete: () => boolean,
+  ): Promise<TrimResult> {
     if (this.loop.signal.aborted) return NOTHING;
     if (this.unfinished.has(topicQueue.topic)) await this.trim(topicQueue, topicQueue.firstOffset, []);
     const { firstOffset, nextOffset } = topicQueue;
     if (firstOffset === nextOffset) return NOTHING;
     const nowMs = systemClock.now();
-    const withinLimits = await firstWithinLimits(topicQueue, policy, nowMs);
-    if (withinLimits === firstOffset && !policy.delivered) return NOTHING;
+    const limits: Limit[] = [];
+    for (const { policy } of policies)
+      limits.push({ policy, withinLimits: await firstWithinLimits(topicQueue, policy, nowMs) });
+    if (limits.some(({ policy, withinLimits }) => withinLimits === firstOffset && !policy.delivered)) return NOTHING;
     // The search for ids reads the disk, which a topic that is held or has no dispatcher would pay for in every sweep.
-    if ((await this.kept(topicQueue, policy, withinLimits)).offset <= firstOffset) return NOTHING;
+    if ((await this.kept(topicQueue, limits)).offset <= firstOffset) return NOTHING;
     if (!mayDelete()) return NOTHING;
-    const neededForIds = await firstNeededForIds(topicQueue, nowMs - this.settings.idGraceMs, nowMs);
+    const graceMs = Math.max(...policies.map(({ idGraceMs }) => idGraceMs));
+    const neededForIds = await firstNeededForIds(topicQueue, nowMs - graceMs, nowMs);
     if (neededForIds <= firstOffset) return NOTHING;
     return this.trimLock.run(async () => {
       await topicQueue.refresh();
       // Read again, so that a seek or a replay that began during the reads above still holds its messages.
-      const { offset, holders } = await this.kept(topicQueue, policy, withinLimits);
+      const { offset, holders } = await this.kept(topicQueue, limits);
       return this.trim(topicQueue, Math.min(offset, neededForIds), holders);
     });
   }
 
-  /** The first offset that the holders and the policy keep. Also updates {@link heldByUnused}. */
+  /** The first offset that the holders and the policies keep. Also updates {@link heldByUnused}. */
   private async kept(
     topicQueue: TopicQueue,
-    policy: RetentionView,
-    withinLimits: number,
+    limits: readonly Limit[],
   ): Promise<{ offset: number; holders: readonly Holder[] }> {
     const holders = await this.holders.holders(topicQueue);
-    const offset = firstKept(withinLimits, policy, holders);
+    const offset = Math.min(...limits.map(({ policy, withinLimits }) => firstKept(withinLimits, policy, holders)));
     const [lowest] = holders;
     const isHeldByUnused = lowest?.kind === 'checkpoint' && offset === lowest.offset && offset < topicQueue.nextOffset;
     if (isHeldByUnused) this.heldByUnused.set(topicQueue.topic, lowest);

@@ -13,11 +13,13 @@ export interface TaskLeaderDependencies {
   readonly store: TaskStore;
   readonly logs: DeadLetterLogs;
   readonly runtime: Omit<TaskRuntime, 'isLeader'>;
+  /** Whether the tasks of the dispatcher are this leader's to run. */
+  readonly selects: (dispatcher: string) => boolean;
 }
 
 /**
- * Runs all tasks, for as long as this node has the role. A task's commits are conditional on its record's version, and
- * resuming it is a commit. So a leader that was frozen cannot undo the progress of the next one.
+ * Runs the selected tasks, for as long as the leadership lasts. A task's commits are conditional on its record's
+ * version, and resuming it is a commit. So a leader that was frozen cannot undo the progress of the next one.
  */
 export class TaskLeader {
   readonly runners = new Map<string, TaskRunner>();
@@ -49,16 +51,26 @@ export class TaskLeader {
     await Promise.all(Array.from(this.runners.values(), (runner) => runner.stop()));
   }
 
-  private get isActive(): boolean {
+  /** Call it when the selection may have changed. A task that is no longer selected ends by itself. */
+  wake(): void {
+    if (this.waiting.length > 0) void this.startTasks();
+  }
+
+  get isActive(): boolean {
     return !this.stopping.aborted && this.leadership.isHeld();
   }
 
   private get waiting(): readonly string[] {
-    return this.deps.store.running.map(({ id }) => id).filter((id) => !this.runners.has(id));
+    const { store, selects } = this.deps;
+    return store.running.flatMap(({ id, dispatcher }) => (this.runners.has(id) || !selects(dispatcher) ? [] : [id]));
   }
 
   private follow(id: string): void {
     const runner = this.runners.get(id);
+    const record = this.deps.store.get(id)?.record;
+    if (record?.state !== 'running') this.started.delete(id);
+    // Another leader runs it, and may leave it unfinished.
+    else if (!this.deps.selects(record.dispatcher)) this.started.add(id);
     if (runner === undefined) void this.startTasks();
     else if (this.deps.store.mustCancel(id)) runner.requestCancel();
   }
@@ -89,10 +101,10 @@ export class TaskLeader {
 
   /** Never throws. */
   private async run(id: string): Promise<void> {
-    const { store, logs, runtime } = this.deps;
+    const { store, logs, runtime, selects } = this.deps;
     const task = store.get(id);
-    if (task?.record.state !== 'running') return;
-    const isLeader = (): boolean => this.leadership.isHeld();
+    if (task?.record.state !== 'running' || !selects(task.record.dispatcher)) return;
+    const isLeader = (): boolean => this.leadership.isHeld() && selects(task.record.dispatcher);
     const runner = new TaskRunner(task, logs.of(task.record.dispatcher), { ...runtime, isLeader });
     const isResumed = this.started.has(id);
     this.started.add(id);

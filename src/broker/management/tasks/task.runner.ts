@@ -18,7 +18,9 @@ export interface TaskRuntime {
   readonly topicQueues: Pick<TopicQueueService, 'topicQueue' | 'append'>;
   readonly registry: Pick<DispatcherRegistry, 'get' | 'shutdownGraceMs'>;
   readonly clock: Clock;
-  /** Whether this node may still run tasks. */
+  /** Why a task waits for a dispatcher that this node lacks. Undefined if the task must be cancelled. */
+  readonly absenceOf: (dispatcher: string) => string | undefined;
+  /** Whether this node may still run the task. */
   readonly isLeader: () => boolean;
 }
 
@@ -170,6 +172,8 @@ export class TaskRunner {
     if (this.record.kind === 'discard') return this.isDue();
     const dispatcher = registry.get(this.record.dispatcher);
     if (dispatcher === undefined) {
+      const absence = this.runtime.absenceOf(this.record.dispatcher);
+      if (absence !== undefined) return this.waitFor(absence);
       this.isCancelled = true;
       this.ending.end();
       return false;
@@ -178,10 +182,13 @@ export class TaskRunner {
       this.sender = new TaskSender(dispatcher, this.record, clock);
       this.retryAtMs = 0;
     }
-    if (!dispatcher.isPaused) return this.isDue();
-    this.problem = 'the dispatcher is paused';
+    return dispatcher.isPaused ? this.waitFor('the dispatcher is paused') : this.isDue();
+  }
+
+  private async waitFor(problem: string): Promise<false> {
+    this.problem = problem;
     this.retryAtMs = 0;
-    await clock.sleep(POLL_MS, this.ending);
+    await this.runtime.clock.sleep(POLL_MS, this.ending);
     return false;
   }
 

@@ -18,22 +18,14 @@ import type {
 } from '../../../admin-api/index.js';
 import { Semaphore, systemClock, WaitEnd, type Clock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
-import {
-  ENGINE,
-  ErrorCode,
-  errorMessage,
-  MmmqError,
-  OperationError,
-  type Engine,
-  type Leadership,
-} from '../../../core/index.js';
-import { DispatcherRegistry, NodeReports, type Dispatcher } from '../../dispatcher/index.js';
+import { ENGINE, ErrorCode, errorMessage, MmmqError, OperationError, type Engine } from '../../../core/index.js';
+import { DispatcherDirectory, DispatcherRegistry, NodeReports } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { DeadLetterLogs, DeadLettersService } from '../dead-letters/index.js';
 import { check, checkedPage } from '../request-checks.js';
 import { TrimLock } from '../retention/trim-lock.js';
-import { Role } from '../role.js';
-import { TaskLeader } from './task.leader.js';
+import { TaskExecutor, type ExecutorRuntime } from './task.executor.js';
+import { TaskPlacement } from './task-placement.js';
 import { checkedRate, checkedReason, checkedReplay, checkedSelection, planLetters, planReplay } from './task-plans.js';
 import { applyResolved } from './task-progress.js';
 import { viewOf, type TaskPlan, type TaskRecord } from './task.record.js';
@@ -42,45 +34,50 @@ import { TaskStore } from './task.store.js';
 export const MAX_RUNNING_TASKS = 100;
 /** How long a cancellation waits for the node that runs the task. It is longer than a takeover. */
 const CANCEL_WITHIN_MS = 40_000;
-/** The name of the role, and of the section of the leader's report that has the problems of its tasks by id. */
-const ROLE = 'jobs';
+/** The section of a node's report that has the problems of its tasks by id. */
+const SECTION = 'jobs';
 const MAX_KEY_LENGTH = 255;
 
 /**
  * Redrives, discards and replays. A task is durable before its request is answered, and continues after a restart.
- * Any node makes, shows and cancels tasks, and the node with the role `jobs` runs them. Users know a task as a job,
- * so routes, stored names and messages use that word.
+ * Any node makes, shows and cancels tasks, and {@link TaskPlacement} decides which one runs them. Users know a task as a
+ * job, so routes, stored names and messages use that word.
  *
  * Methods that make a task throw `OperationError`: 400 for an invalid request, 404 for an unknown dispatcher or topic,
- * 409 if too many tasks are running, and 422 if the idempotency key was used for a different request.
+ * 409 if too many tasks are running or an older node would cancel it, and 422 if the idempotency key was used for a
+ * different request.
  */
 @Injectable()
 export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new SafeLogger(new Logger('Jobs'));
   private readonly store: TaskStore;
-  private readonly role: Role;
+  private readonly placement: TaskPlacement;
+  private readonly executor: TaskExecutor;
   /** Tasks are made one at a time, so that the limit holds and each gets its own sequence number. */
   private readonly creating = new Semaphore(1);
   private readonly stopping = new WaitEnd();
-  private leader: TaskLeader | undefined;
 
   /** @internal */
   constructor(
-    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(ENGINE) engine: Engine,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(DispatcherRegistry) private readonly registry: DispatcherRegistry,
+    @Inject(DispatcherDirectory) private readonly directory: DispatcherDirectory,
     @Inject(DeadLetterLogs) private readonly logs: DeadLetterLogs,
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
     @Inject(NodeReports) private readonly reports: NodeReports,
     @Inject(TrimLock) private readonly trimLock: TrimLock,
   ) {
-    this.role = new Role(engine, ROLE, this.logger);
     this.store = new TaskStore(
       engine.control,
       (record) => applyResolved(record, logs.of(record.dispatcher)),
       (error) => this.logger.error(`cannot follow a job (${errorMessage(error)})`),
     );
-    reports.add(ROLE, () => this.ownProblems());
+    this.placement = new TaskPlacement(engine.control, directory, reports);
+    const { store, placement, logger } = this;
+    const runtime = (): ExecutorRuntime => ({ control: engine.control, topicQueues, registry, clock: this.clock });
+    this.executor = new TaskExecutor({ engine, store, logs, placement, reports, logger, runtime });
+    reports.add(SECTION, () => this.executor.problems);
   }
 
   /** @internal overridden in tests */
@@ -141,7 +138,13 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
     const record = this.store.get(id)?.record;
     if (record === undefined) throw new OperationError(404, `there is no job ${JSON.stringify(id)}`);
     if (record.state !== 'running') return viewOf(record);
-    return viewOf(record, (this.ownProblems() ?? this.reports.latest<Record<string, string>>(ROLE))?.[id]);
+    const own = this.executor.runnerOf(id);
+    if (own !== undefined) return viewOf(record, own.problem);
+    const reported = this.reports.others<Record<string, string>>(SECTION).map(({ section }) => section?.[id]);
+    return viewOf(
+      record,
+      reported.find((problem) => problem !== undefined),
+    );
   }
 
   /**
@@ -152,8 +155,8 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
   async cancel(id: string): Promise<JobView> {
     const isRunning = (): boolean => this.get(id).state === 'running';
     // Before the bootstrap no task runs, and the caller may be what the bootstrap waits for.
-    this.offerToLead();
-    if (isRunning()) await this.leader?.runners.get(id)?.cancel();
+    this.executor.start();
+    if (isRunning()) await this.executor.runnerOf(id)?.cancel();
     if (isRunning() && !this.stopping.aborted) await this.cancelElsewhere(id);
     if (!isRunning()) return this.get(id);
     if (this.stopping.aborted) throw stoppingError();
@@ -177,33 +180,14 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
   }
 
   onApplicationBootstrap(): void {
-    this.offerToLead();
+    this.executor.start();
   }
 
   async onModuleDestroy(): Promise<void> {
     this.stopping.end();
     // The dispatchers stop meanwhile, so that one grace period covers both.
-    await Promise.all([this.leader?.stop(), this.registry.onModuleDestroy()]);
-    await this.role.leave();
-  }
-
-  private offerToLead(): void {
-    this.role.offer((leadership) => this.lead(leadership));
-  }
-
-  private lead(leadership: Leadership): void {
-    if (this.stopping.aborted) return;
-    const { engine, store, logs, topicQueues, registry, clock } = this;
-    const runtime = { control: engine.control, topicQueues, registry, clock };
-    void this.leader?.stop();
-    this.leader = new TaskLeader(leadership, { engine, store, logs, runtime });
-    this.leader.start();
-  }
-
-  /** Undefined unless this node runs tasks. */
-  private ownProblems(): Record<string, string | undefined> | undefined {
-    const runners = [...(this.leader?.runners ?? [])];
-    return runners.length === 0 ? undefined : Object.fromEntries(runners.map(([id, { problem }]) => [id, problem]));
+    await Promise.all([this.executor.stop(), this.registry.onModuleDestroy()]);
+    await this.executor.leave();
   }
 
   private async cancelElsewhere(id: string): Promise<void> {
@@ -263,10 +247,15 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
     });
   }
 
-  private dispatcher(name: string): Dispatcher {
-    const dispatcher = this.registry.get(name);
+  /** The dispatcher that a redrive or a replay sends through. If no live node has it, the task waits for one. */
+  private dispatcher(name: string): { readonly name: string; matches(topic: string): boolean } {
+    const dispatcher = this.directory.known(name);
     if (dispatcher === undefined) throw new OperationError(404, `there is no dispatcher ${JSON.stringify(name)}`);
-    return dispatcher;
+    const { olderLeader } = this.placement;
+    const live = this.directory.get(name);
+    if (olderLeader === undefined || live?.source === 'api' || live?.elsewhere.includes(olderLeader)) return dispatcher;
+    const problem = `node ${olderLeader} runs all jobs with an older version, and does not have dispatcher ${name}`;
+    throw new OperationError(409, `${problem}: upgrade or stop that node first`);
   }
 }
 

@@ -81,6 +81,7 @@ export class TopicsService {
       state: problem === undefined ? 'ok' : 'refusing',
       problem,
       retention: this.retention.policyOf(topic) ?? null,
+      retentionConflict: this.retention.conflicts.in(topic),
       heldBy: holders.filter(({ offset }) => offset < next),
     };
   }

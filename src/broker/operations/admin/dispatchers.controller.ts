@@ -1,7 +1,8 @@
 import { Controller, Delete, Get, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { byName, type DispatcherView, pageByName } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
-import { dispatcherSettingsOf, withHiddenValues, type Field } from '../../management/index.js';
+import { withHiddenValues } from '../../dispatcher/index.js';
+import { dispatcherSettingsOf, type Field } from '../../management/index.js';
 import { AdminController } from './admin.controller.js';
 import { ADMIN_PATH } from './admin.services.js';
 import { NOTHING, PAGE_QUERY, REMOVE_QUERY, RETRY, SEEK, SKIP } from './requests.js';

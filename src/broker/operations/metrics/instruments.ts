@@ -20,6 +20,13 @@ export class Instruments {
   readonly delayedLate = this.gauge('delayed_late_seconds', 'How long the earliest delayed message is overdue.');
   readonly schedulesLate = this.gauge('schedules_late_seconds', 'How long the earliest schedule is overdue.');
   readonly deliveries = this.counter('deliveries_total', 'Results of deliveries.', 'dispatcher', 'outcome');
+  readonly nodeDeliveries = this.counter(
+    'node_deliveries_total',
+    'Results of deliveries on each live node.',
+    'node',
+    'dispatcher',
+    'outcome',
+  );
   readonly deliverySeconds = this.histogram('delivery_seconds', 'Time of one request to a consumer.', 'dispatcher');
   readonly lag = this.gauge('lag_messages', 'Unfinished messages.', 'dispatcher', 'topic');
   readonly lagSeconds = this.gauge('lag_seconds', 'Age of the oldest unfinished message.', 'dispatcher');

@@ -4,7 +4,7 @@ import { systemClock, WaitEnd } from '../../../common/async/index.js';
 import { loadPromClient } from '../../../common/telemetry/index.js';
 import { ENGINE, type Engine, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
 import { DelayService } from '../../delay/index.js';
-import { DispatcherRegistry, newCounters } from '../../dispatcher/index.js';
+import { DispatcherRegistry, DispatcherSupervisor, newCounters } from '../../dispatcher/index.js';
 import { DeadLettersService, DispatchersService, NodesService, RetentionService } from '../../management/index.js';
 import { PublishBodyReader } from '../../publish/index.js';
 import { SchedulesService } from '../../schedules/index.js';
@@ -44,6 +44,7 @@ export class MetricsExporter {
     @Inject(PublishBodyReader) private readonly publishes: PublishBodyReader,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(DispatcherRegistry) private readonly registry: DispatcherRegistry,
+    @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
     @Inject(DispatchersService) private readonly dispatchers: DispatchersService,
     @Inject(DeadLettersService) private readonly deadLetters: DeadLettersService,
     @Inject(RetentionService) private readonly retention: RetentionService,
@@ -90,7 +91,17 @@ export class MetricsExporter {
     const instruments = await (this.opening as Promise<Instruments>);
     const { lag, lagSeconds, paused, stuck, deadLettersOpen, nodes, nodeTopics, nodeRole } = instruments;
     // Also drops the series of removed dispatchers.
-    const shared = [lag, lagSeconds, paused, stuck, deadLettersOpen, nodes, nodeTopics, nodeRole];
+    const shared = [
+      lag,
+      lagSeconds,
+      paused,
+      stuck,
+      deadLettersOpen,
+      nodes,
+      nodeTopics,
+      nodeRole,
+      instruments.nodeDeliveries,
+    ];
     for (const each of shared) each.reset();
     try {
       if (await this.refreshInTime()) {
@@ -138,13 +149,24 @@ export class MetricsExporter {
     for (const [dispatcher, count] of this.deadLetters.openCounts()) deadLettersOpen.set({ dispatcher }, count);
   }
 
-  private async copyNodes({ nodes, nodeTopics, nodeRole }: Instruments): Promise<void> {
+  private async copyNodes({ nodes, nodeTopics, nodeRole, nodeDeliveries }: Instruments): Promise<void> {
     const all = await this.nodes.all();
     const self = all.find(({ isSelf }) => isSelf);
     nodes.set(all.length);
     for (const { name } of this.registry.dispatchers) nodeTopics.set({ dispatcher: name }, 0);
     for (const { name, topics } of self?.dispatchers ?? []) nodeTopics.set({ dispatcher: name }, topics);
     for (const role of self?.roles ?? []) nodeRole.set({ role }, 1);
+    if (self === undefined || this.engine.isShared !== true) return;
+    // A worker may have no route for metrics.
+    const own = this.registry.dispatchers.map(({ name, currentRun }) => ({
+      node: self.id,
+      name,
+      counters: currentRun?.counters,
+    }));
+    for (const { node, name: dispatcher, counters } of [...own, ...this.supervisor.reports.counters()]) {
+      for (const [counter, outcome] of Object.entries(OUTCOMES))
+        nodeDeliveries.inc({ node, dispatcher, outcome }, counters?.[counter as keyof typeof OUTCOMES] ?? 0);
+    }
   }
 
   private async copyStorage(instruments: Instruments): Promise<void> {
@@ -169,7 +191,7 @@ export class MetricsExporter {
   }
 
   private async lagByLabel({ name, lag }: DispatcherView): Promise<ReadonlyMap<string, number>> {
-    if (!this.labels.isUsed || this.registry.get(name) === undefined) return new Map([['', lag]]);
+    if (!this.labels.isUsed || this.supervisor.directory.get(name) === undefined) return new Map([['', lag]]);
     const lags = new Map([['', 0]]);
     const { topics } = await this.dispatchers.get(name, { limit: Number.MAX_SAFE_INTEGER });
     for (const each of topics.items) add(lags, this.labels.of(each.topic), each.lag);

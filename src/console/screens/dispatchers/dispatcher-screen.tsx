@@ -38,6 +38,12 @@ export function DispatcherScreen({ name }: { readonly name: string }): VNode {
             {dispatcher.paused && (
               <Notice kind="warning">This dispatcher is paused. Its messages wait until you resume it.</Notice>
             )}
+            {dispatcher.conflicts && (
+              <Notice kind="warning">
+                The nodes define this dispatcher differently: {dispatcher.conflicts.join('; ')}. This is normal during a
+                rolling deployment.
+              </Notice>
+            )}
             <LastError dispatcher={dispatcher} />
             <Stats
               items={[

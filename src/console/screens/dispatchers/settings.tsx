@@ -13,7 +13,7 @@ const SOURCES: Record<DispatcherView['source'], string> = {
 };
 
 export function Settings({
-  dispatcher: { settings, source, counters },
+  dispatcher: { settings, source, counters, nodes },
 }: {
   readonly dispatcher: DispatcherView;
 }): VNode {
@@ -28,6 +28,7 @@ export function Settings({
               ['Consumer', target ?? url ?? host],
               ['Patterns', <Chips values={patterns} />],
               ['Defined in', SOURCES[source]],
+              ['Nodes', nodes && <Chips values={nodes} />],
               ['Start', start],
               ['Timeout', timeoutMs && duration(timeoutMs)],
               ['Resends after a NACK', maxResends],

@@ -17,6 +17,7 @@ const TITLES: Record<OverviewProblem['kind'], string> = {
   'dead-letters': 'Dead letters',
   paused: 'Paused',
   held: 'Retention held',
+  conflict: 'Conflicting definitions',
 };
 
 function linkOf({ kind, topic, dispatcher }: OverviewProblem): string {

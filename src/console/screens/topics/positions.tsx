@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import type { TopicDetail, TopicPosition } from '../../../admin-api/index.js';
 import { path, send } from '../../api/client.js';
 import { count, plural } from '../../format/numbers.js';
+import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
@@ -14,18 +15,21 @@ import { toast } from '../../ui/toasts.js';
 
 /** How far each dispatcher has come between the topic's first and next offset. */
 export function Positions({ topic: { first, next, positions } }: { readonly topic: TopicDetail }): VNode {
+  // A live dispatcher keeps its checkpoint in a topic that it no longer matches. Forgetting it would affect every topic.
+  const live = new Set(useLive().overview.dispatchers.map(({ name }) => name));
   const lagOf = ({ nextOffset }: TopicPosition): number => Math.max(next - Math.max(nextOffset, first), 0);
   const columns: Column<TopicPosition>[] = [
     {
       title: 'Dispatcher',
       cell: (position) =>
-        position.isDefined ? (
+        position.isDefined || live.has(position.dispatcher) ? (
           <a class="row-link" href={links.dispatcher(position.dispatcher)}>
             {position.dispatcher}
+            {!position.isDefined && <span class="muted"> (no longer matches)</span>}
           </a>
         ) : (
           <span class="actions">
-            {position.dispatcher} <span class="muted">(removed)</span>
+            {position.dispatcher} <span class="muted">(removed or not running)</span>
             <Button
               isSmall
               scope="admin"
@@ -79,7 +83,8 @@ function ForgetDialog({ name, lag }: { readonly name: string; readonly lag: numb
     <FormDialog title={`Forget ${name}?`} submit="Forget checkpoints" isDestructive onSubmit={forget}>
       <p>
         This deletes its checkpoints in every topic. Retention may then delete what it did not receive, including{' '}
-        <strong>{plural(lag, 'message')}</strong> of this topic.
+        <strong>{plural(lag, 'message')}</strong> of this topic. If its application is only down, it gets the stored
+        messages again when it starts.
       </p>
     </FormDialog>
   );

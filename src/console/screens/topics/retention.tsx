@@ -24,7 +24,7 @@ const HOLDER_COLUMNS: readonly Column<Holder>[] = [
   { title: 'From offset', kind: 'number', cell: ({ offset }) => offset },
 ];
 
-export function Retention({ topic: { retention, heldBy } }: { readonly topic: TopicView }): VNode {
+export function Retention({ topic: { retention, retentionConflict, heldBy } }: { readonly topic: TopicView }): VNode {
   return (
     <div class="columns">
       <Card title="Retention">
@@ -33,6 +33,7 @@ export function Retention({ topic: { retention, heldBy } }: { readonly topic: To
             items={[
               ['Policy', policyText(retention)],
               ['Applies to', retention === null ? undefined : <Chips values={retention.patterns} />],
+              ['Conflict', retentionConflict],
               ['Undelivered', retention?.undelivered === 'delete' ? 'Deleted when due' : 'Never deleted'],
             ]}
           />

@@ -1,0 +1,172 @@
+import type { DispatcherRequest, DispatcherView } from '../../../admin-api/index.js';
+import { TopicPattern } from '../../../core/index.js';
+import type { Dispatcher } from '../dispatcher.js';
+import { conflictsOf, type Conflict, type NodeDefinition } from './definition-conflicts.js';
+import type { DispatcherRecords } from './dispatcher-records.js';
+import { withHiddenValues } from './hidden-values.js';
+import type { NodeReports } from './node-reports.js';
+
+const SECTION = 'definitions';
+/** All that a node of the previous version reports of a definition. Such a node also reads it. */
+const PATTERNS_SECTION = 'patterns';
+
+/** A dispatcher's name and its sorted patterns. */
+type Patterns = readonly [name: string, patterns: string];
+type Definition = Omit<NodeDefinition, 'node'>;
+
+/** A dispatcher that at least one live node has. */
+export interface LiveDispatcher {
+  readonly name: string;
+  readonly source: DispatcherView['source'];
+  /** This node's, if it has the dispatcher. Credentials are hidden. */
+  readonly settings: DispatcherRequest;
+  readonly local: Dispatcher | undefined;
+  /** The ids of the other nodes that have it in their settings or code. */
+  readonly elsewhere: readonly string[];
+  readonly conflicts: readonly Conflict[];
+  /** Whether any node's patterns match the topic. */
+  matches(topic: string): boolean;
+}
+
+/** A dispatcher that no live node has, although one had it and no operator has forgotten it. */
+export interface AbsentDispatcher {
+  readonly name: string;
+  matches(topic: string): boolean;
+}
+
+interface Snapshot {
+  readonly revision: number;
+  readonly own: readonly Dispatcher[];
+  readonly live: ReadonlyMap<string, LiveDispatcher>;
+  readonly absent: readonly AbsentDispatcher[];
+}
+
+/**
+ * The dispatchers of all applications on the engine. It reads only memory. A node that has died stays in it for up to
+ * five seconds, or until {@link NodeReports.refresh}.
+ */
+export class DispatcherDirectory {
+  private snapshot: Snapshot | undefined;
+  private readonly remembered = new Set<string>();
+
+  constructor(
+    private readonly reports: NodeReports,
+    private readonly records: DispatcherRecords,
+    private readonly own: () => readonly Dispatcher[],
+  ) {}
+
+  get live(): readonly LiveDispatcher[] {
+    return [...this.current.live.values()];
+  }
+
+  /** Empty unless the engine is shared. */
+  get absent(): readonly AbsentDispatcher[] {
+    return this.current.absent;
+  }
+
+  /** Finds a live dispatcher by its case-sensitive name. */
+  get(name: string): LiveDispatcher | undefined {
+    return this.current.live.get(name);
+  }
+
+  /** Finds a dispatcher that is live or absent. */
+  known(name: string): LiveDispatcher | AbsentDispatcher | undefined {
+    return this.get(name) ?? this.absent.find((each) => each.name === name);
+  }
+
+  /** Whether the node runs the previous version, which knows only its own dispatchers and retention policies. */
+  isOlderNode(id: string): boolean {
+    return this.reports.others(SECTION).some(({ node, section }) => node === id && section === undefined);
+  }
+
+  /** The nodes that deliver for the dispatcher but have not written a report yet. */
+  async unreportedNodesOf(name: string): Promise<readonly string[]> {
+    return (await this.reports.nodes(PATTERNS_SECTION))
+      .filter(({ node, section }) => !node.isSelf && section === undefined)
+      .flatMap(({ node }) => (node.claims.some(({ dispatcher }) => dispatcher === name) ? [node.id] : []));
+  }
+
+  /** @param declared not the run-time dispatchers, whose one definition all nodes share */
+  publish(declared: readonly Dispatcher[]): void {
+    const definitions = declared.map(definitionOf);
+    const patterns = definitions.map(({ name, settings }): Patterns => [
+      name,
+      [...new Set(settings.patterns)].sort().join(),
+    ]);
+    this.reports.add(SECTION, () => definitions);
+    this.reports.add(PATTERNS_SECTION, () => patterns);
+    this.reports.beforeReport(() => this.remember(definitions));
+  }
+
+  /** Replaces a record only once, or two nodes with different patterns would take turns for ever. */
+  private async remember(definitions: readonly Definition[]): Promise<void> {
+    const missing = definitions.filter(({ name }) => !this.remembered.has(name) || !this.records.isDeclared(name));
+    await Promise.all(missing.map(({ name, settings }) => this.records.declare(name, settings.patterns)));
+    for (const { name } of missing) this.remembered.add(name);
+  }
+
+  private get current(): Snapshot {
+    const [own, { revision }] = [this.own(), this.reports];
+    if (this.snapshot?.own === own && this.snapshot.revision === revision) return this.snapshot;
+    const live = this.liveOf(own);
+    const absent = (this.reports.isShared ? this.records.declarations : [])
+      .filter(({ name }) => !live.has(name))
+      .map(({ name, patterns, except = [] }): AbsentDispatcher => {
+        const matches = matcherOf(patterns);
+        return { name, matches: (topic) => matches(topic) && !except.includes(topic) };
+      });
+    return (this.snapshot = { revision, own, live, absent });
+  }
+
+  private liveOf(own: readonly Dispatcher[]): Map<string, LiveDispatcher> {
+    const self = this.reports.selfId ?? '';
+    const all = [...own.map((each) => ({ ...definitionOf(each), node: self })), ...this.reported()];
+    const locals = new Map(own.map((each) => [each.name, each]));
+    const byLowerCase = new Map<string, NodeDefinition[]>();
+    for (const each of all) {
+      const key = each.name.toLowerCase();
+      byLowerCase.set(key, [...(byLowerCase.get(key) ?? []), each]);
+    }
+    const live = new Map<string, LiveDispatcher>();
+    for (const { name, source, settings } of all) {
+      if (live.has(name)) continue;
+      const similar = byLowerCase.get(name.toLowerCase()) ?? [];
+      const same = similar.filter((each) => each.name === name);
+      live.set(name, {
+        name,
+        source,
+        settings,
+        local: locals.get(name),
+        elsewhere: same.flatMap(({ node }) => (node === self ? [] : [node])),
+        conflicts: conflictsOf(name, similar),
+        matches: matcherOf(same.flatMap((each) => each.settings.patterns)),
+      });
+    }
+    return live;
+  }
+
+  /** Whole definitions come first. */
+  private reported(): NodeDefinition[] {
+    const whole = this.reports.others<readonly Definition[]>(SECTION);
+    const older = new Set(whole.flatMap(({ node, section }) => (section === undefined ? [node] : [])));
+    const partial = this.reports.others<readonly Patterns[]>(PATTERNS_SECTION).filter(({ node }) => older.has(node));
+    return [
+      ...whole.flatMap(({ node, section = [] }) => section.map((each) => ({ ...each, node }))),
+      ...partial.flatMap(({ node, section = [] }) =>
+        section.map(([name, patterns]): NodeDefinition => {
+          return { name, node, source: 'code', settings: { patterns: patterns.split(',') }, isPartial: true };
+        }),
+      ),
+    ];
+  }
+}
+
+function definitionOf({ definedAs, definedIn }: Dispatcher): Definition {
+  const { name, ...settings } = withHiddenValues(definedAs);
+  return { name, source: definedIn, settings };
+}
+
+function matcherOf(patterns: readonly string[]): (topic: string) => boolean {
+  const compiled = Array.from(new Set(patterns), (pattern) => TopicPattern.of(pattern));
+  return (topic) => compiled.some((pattern) => pattern.matches(topic));
+}

@@ -1,0 +1,106 @@
+import type { LoggerService } from '@nestjs/common';
+import { Loop, unreferencedClock, WaitEnd } from '../../../common/async/index.js';
+import { errorMessage, type Engine, type Leadership } from '../../../core/index.js';
+import type { NodeReports } from '../../dispatcher/index.js';
+import type { DeadLetterLogs } from '../dead-letters/index.js';
+import { Role } from '../role.js';
+import { TASKS_ROLE, type TaskPlacement } from './task-placement.js';
+import { TaskLeader } from './task.leader.js';
+import type { TaskRunner, TaskRuntime } from './task.runner.js';
+import type { TaskStore } from './task.store.js';
+
+/** Nodes come and go without a change of a task. */
+const PLACE_EVERY_MS = 1_000;
+
+export type ExecutorRuntime = Omit<TaskRuntime, 'isLeader' | 'absenceOf'>;
+
+export interface TaskExecutorDependencies {
+  readonly engine: Pick<Engine, 'lead' | 'refresh'>;
+  readonly store: TaskStore;
+  readonly logs: DeadLetterLogs;
+  readonly placement: TaskPlacement;
+  readonly reports: Pick<NodeReports, 'isShared'>;
+  readonly logger: Pick<LoggerService, 'warn'>;
+  readonly runtime: () => ExecutorRuntime;
+}
+
+/** Runs this node's share of the tasks: those of the role `jobs`, and those that its holder has delegated here. */
+export class TaskExecutor {
+  private readonly role: Role;
+  private readonly placing = new Loop(() => this.place(), {
+    clock: unreferencedClock,
+    onFailure: (error, previous) => {
+      if (previous === undefined) this.deps.logger.warn(`cannot hand a job to another node (${errorMessage(error)})`);
+      return PLACE_EVERY_MS;
+    },
+  });
+  private isStarted = false;
+  private leader: TaskLeader | undefined;
+  private delegate: TaskLeader | undefined;
+
+  constructor(private readonly deps: TaskExecutorDependencies) {
+    this.role = new Role(deps.engine, TASKS_ROLE, deps.logger);
+  }
+
+  /** By task id. Undefined unless this node runs tasks. */
+  get problems(): Record<string, string | undefined> | undefined {
+    const runners = [...(this.leader?.runners ?? []), ...(this.delegate?.runners ?? [])];
+    return runners.length === 0 ? undefined : Object.fromEntries(runners.map(([id, { problem }]) => [id, problem]));
+  }
+
+  runnerOf(id: string): TaskRunner | undefined {
+    return this.delegate?.runners.get(id) ?? this.leader?.runners.get(id);
+  }
+
+  /** Only the first call counts. */
+  start(): void {
+    if (this.isStarted || this.placing.signal.aborted) return;
+    this.isStarted = true;
+    const { store, placement, reports } = this.deps;
+    this.role.offer((leadership) => this.lead(leadership));
+    if (!reports.isShared) return;
+    const wake = (): void => this.placing.wake();
+    for (const unsubscribe of [store.onChange(wake), placement.onChange(wake)])
+      this.placing.signal.addEventListener('abort', unsubscribe);
+    this.placing.start();
+  }
+
+  /** Leaves the tasks running for another node. */
+  async stop(): Promise<void> {
+    void this.placing.stop();
+    await Promise.all([this.leader?.stop(), this.delegate?.stop()]);
+  }
+
+  /** Hands the role over. Call it after {@link stop}. */
+  leave(): Promise<void> {
+    return this.role.leave();
+  }
+
+  private lead(leadership: Leadership): void {
+    if (this.placing.signal.aborted) return;
+    void this.leader?.stop();
+    this.leader = this.leaderOf(leadership, (dispatcher) => this.deps.placement.isForLeader(dispatcher));
+    this.leader.start();
+    this.placing.wake();
+  }
+
+  private async place(): Promise<number> {
+    const { store, placement } = this.deps;
+    const dispatchers = new Set(store.running.map(({ dispatcher }) => dispatcher));
+    const isHere = (dispatcher: string): boolean => placement.isDelegatedHere(dispatcher);
+    if (this.delegate === undefined && [...dispatchers].some(isHere)) {
+      this.delegate = this.leaderOf({ revoked: new WaitEnd(), isHeld: () => true, release: () => undefined }, isHere);
+      this.delegate.start();
+    }
+    this.leader?.wake();
+    this.delegate?.wake();
+    await placement.update(this.leader?.isActive === true ? dispatchers : undefined);
+    return PLACE_EVERY_MS;
+  }
+
+  private leaderOf(leadership: Leadership, selects: (dispatcher: string) => boolean): TaskLeader {
+    const { engine, store, logs, placement, runtime } = this.deps;
+    const absenceOf = (dispatcher: string): string | undefined => placement.absenceOf(dispatcher);
+    return new TaskLeader(leadership, { engine, store, logs, selects, runtime: { ...runtime(), absenceOf } });
+  }
+}
