@@ -10,7 +10,7 @@ import {
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
-import { distinctModule, providerFromFactory } from '../common/options/index.js';
+import { distinctModule, isObject, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import { settingsError } from '../core/index.js';
 import { DelayModule } from './delay/index.js';
@@ -78,7 +78,7 @@ export class BrokerModule implements OnModuleInit {
     // Anything but an object with a path goes to validation as it is. Validation skips undefined values.
     const path = options?.path;
     const settings = path === undefined ? options : { ...options, path: undefined };
-    const provider = { provide: BROKER_SETTINGS, useValue: brokerSettings(settings, origin) };
+    const provider = { provide: BROKER_SETTINGS, useValue: brokerSettings(withoutLocalOptions(settings), origin) };
     return brokerOf(publishPathOf(path, origin), provider);
   }
 
@@ -86,10 +86,19 @@ export class BrokerModule implements OnModuleInit {
   static forRootAsync({ path, imports = [], inject = [], useFactory }: BrokerModuleAsyncOptions): DynamicModule {
     const origin = 'BrokerModule.forRootAsync';
     const settings = providerFromFactory(BROKER_SETTINGS, { inject, useFactory }, (given) =>
-      brokerSettings(given, origin),
+      brokerSettings(withoutLocalOptions(given), origin),
     );
     return brokerOf(publishPathOf(path, origin), settings, imports);
   }
+}
+
+/** The options that only `LocalModule` has. */
+const LOCAL_OPTIONS: ReadonlySet<string> = new Set(['delivery', 'listeners', 'consumer', 'producer', 'lockWaitMs']);
+
+/** Lets a web application use the settings object of its workers. Anything but an object is left to validation. */
+function withoutLocalOptions(options: BrokerOptions): BrokerOptions {
+  if (!isObject(options as unknown) || !Object.keys(options).some((key) => LOCAL_OPTIONS.has(key))) return options;
+  return Object.fromEntries(Object.entries(options).filter(([key]) => !LOCAL_OPTIONS.has(key)));
 }
 
 const openFilesCheck: FactoryProvider<OpenFilesCheck> = {

@@ -133,10 +133,17 @@ export const LANES = {
   },
   console: {
     include: ['test/console/'],
-    gate: specs('console/console'),
-    covers: ['src/console/', 'src/engines/memory/', 'test/console/'],
+    gate: specs('console/console', 'console/worker'),
+    covers: [
+      'src/console/',
+      'src/consumer/',
+      'src/engines/memory/',
+      'src/engines/postgres/',
+      'src/local/',
+      'test/console/',
+    ],
     builds: ['package'],
-    needs: ['chromium'],
+    needs: ['chromium', 'postgres'],
   },
   properties: {
     include: ['test/properties/'],

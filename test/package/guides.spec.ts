@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { freePort } from '../support/free-port.js';
 import { nodeProcesses } from '../support/node-process.js';
+import { untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { compiledExamples, firstExample } from './guide-examples.js';
@@ -43,6 +44,7 @@ const COMPILED = [
   guide('consumer'),
   guide('inbox'),
   guide('postgres-engine'),
+  guide('web-and-workers'),
   guide('outbox'),
 ];
 /** Run by the specs in test/kafka. */
@@ -124,6 +126,23 @@ describe('the first example of a page', () => {
       const program = start(programOf(guide('postgres-engine')), { cwd: await newDirectory(), env });
       await program.printed(/^mailing order 7$/m);
       await program.end();
+    } finally {
+      await server.stop();
+    }
+  });
+
+  it('works in the guide to a web application and workers', async () => {
+    const server = await PostgresServer.start();
+    try {
+      const options = { cwd: await newDirectory(), env: { DATABASE_URL: await server.createDatabase() } };
+      const web = start(programOf(guide('web-and-workers')), options);
+      const worker = start(programOf(guide('web-and-workers')), { ...options, arguments: ['worker'] });
+      const [, url] = await web.printed(/^console on (\S+)\/console$/m);
+      await worker.printed(/^mailing order 7$/m);
+      const shown = () => fetch(`${url}/admin/v1/dispatchers/mailer`).then((response) => response.json());
+      await untilTrue(async () => (await shown()).counters?.delivered === 1);
+      expect(await shown()).toMatchObject({ lag: 0, settings: { timeoutMs: 120_000 } });
+      await Promise.all([web.end(), worker.end()]);
     } finally {
       await server.stop();
     }

@@ -80,7 +80,7 @@ describe('a node without the dispatcher', () => {
       expect.arrayContaining([
         'mmmq_lag_messages{dispatcher="billing"} 2',
         'mmmq_stuck_topics{dispatcher="billing"} 1',
-        'mmmq_node_deliveries_total{node="node-2",dispatcher="billing",outcome="delivered"} 1',
+        'mmmq_cluster_deliveries_total{node_id="node-2",dispatcher="billing",outcome="delivered"} 1',
       ]),
     );
     await web.call('POST dispatchers/billing/retry');

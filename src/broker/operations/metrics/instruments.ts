@@ -20,10 +20,10 @@ export class Instruments {
   readonly delayedLate = this.gauge('delayed_late_seconds', 'How long the earliest delayed message is overdue.');
   readonly schedulesLate = this.gauge('schedules_late_seconds', 'How long the earliest schedule is overdue.');
   readonly deliveries = this.counter('deliveries_total', 'Results of deliveries.', 'dispatcher', 'outcome');
-  readonly nodeDeliveries = this.counter(
-    'node_deliveries_total',
+  readonly clusterDeliveries = this.counter(
+    'cluster_deliveries_total',
     'Results of deliveries on each live node.',
-    'node',
+    'node_id',
     'dispatcher',
     'outcome',
   );

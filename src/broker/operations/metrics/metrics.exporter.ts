@@ -100,7 +100,7 @@ export class MetricsExporter {
       nodes,
       nodeTopics,
       nodeRole,
-      instruments.nodeDeliveries,
+      instruments.clusterDeliveries,
     ];
     for (const each of shared) each.reset();
     try {
@@ -149,7 +149,7 @@ export class MetricsExporter {
     for (const [dispatcher, count] of this.deadLetters.openCounts()) deadLettersOpen.set({ dispatcher }, count);
   }
 
-  private async copyNodes({ nodes, nodeTopics, nodeRole, nodeDeliveries }: Instruments): Promise<void> {
+  private async copyNodes({ nodes, nodeTopics, nodeRole, clusterDeliveries }: Instruments): Promise<void> {
     const all = await this.nodes.all();
     const self = all.find(({ isSelf }) => isSelf);
     nodes.set(all.length);
@@ -165,7 +165,10 @@ export class MetricsExporter {
     }));
     for (const { node, name: dispatcher, counters } of [...own, ...this.supervisor.reports.counters()]) {
       for (const [counter, outcome] of Object.entries(OUTCOMES))
-        nodeDeliveries.inc({ node, dispatcher, outcome }, counters?.[counter as keyof typeof OUTCOMES] ?? 0);
+        clusterDeliveries.inc(
+          { node_id: node, dispatcher, outcome },
+          counters?.[counter as keyof typeof OUTCOMES] ?? 0,
+        );
     }
   }
 

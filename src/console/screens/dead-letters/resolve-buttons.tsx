@@ -31,7 +31,7 @@ export function ResolveButtons({ what = '', isInRow = false, ...props }: Resolve
         tone={isInRow ? undefined : 'primary'}
         isSmall={isInRow}
         scope="operate"
-        unavailable={isDefined ? undefined : 'This dispatcher is no longer defined.'}
+        unavailable={isDefined ? undefined : 'No live node has this dispatcher.'}
         onClick={redrive}
       >
         Redrive {what}
