@@ -10,6 +10,7 @@ export {
   NameLocks,
   NodeReports,
   offsetsAt,
+  TASK_NODE_PREFIX,
   withHiddenValues,
   withStoredValues,
   type ClusterView,

@@ -128,6 +128,24 @@ describe('a task of a dispatcher that the holder of the role lacks', () => {
     expect(cluster.consumer.offsets).toEqual([0, 1, 2, 0, 1, 2]);
   });
 
+  it('is waited for by a pause, although the worker has no claim and no role', async () => {
+    const [web, worker] = await withLetters();
+    const other = await cluster.start(web.engine.peer());
+    worker.engine.revoke('billing', 'order.a');
+    await until(async () => (await web.get('dispatchers/billing')).topics.items[0].node === other.engine.id);
+    const responses: (() => void)[] = [];
+    cluster.respond = (...request) => void responses.push(() => ack(...request));
+    await web.call('POST dispatchers/billing/redrives', { offsets: [0] });
+    await until(() => responses.length === 1);
+    let looks = 0;
+    const pausing = web.call('POST dispatchers/billing/pause');
+    await until(() => JSON.stringify(web.engine.control.get('report/node-3')).includes('pausedAt'));
+    web.engine.faults.nodes = () => void (looks += 1);
+    expect(await Promise.race([pausing, until(() => looks > 4)])).toBeUndefined();
+    responses[0]?.();
+    expect((await pausing).body).toMatchObject({ paused: true, inFlight: 0 });
+  });
+
   it('says why it waits while no node has the dispatcher, and continues on the next worker', async () => {
     const [web, worker] = await withLetters();
     cluster.respond = (message, response) => (message.offset === 1 ? status(500) : ack)(message, response);

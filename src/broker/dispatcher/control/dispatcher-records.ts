@@ -8,6 +8,9 @@ const MAX_TOPICS_PER_PART = 1000;
 
 const KINDS: ReadonlySet<string> = new Set(['dispatcher', 'pause', 'move', 'move-part', 'skip', 'retry', 'forget']);
 
+/** Followed by a dispatcher's name. The value is the id of the node to which its tasks are delegated. */
+export const TASK_NODE_PREFIX = 'job-node/';
+
 const FORGOTTEN_KEY = 'forgotten/checkpoints';
 
 interface DefinitionRecord {
@@ -126,6 +129,10 @@ export class DispatcherRecords {
   /** Undefined unless the dispatcher is paused. */
   pauseVersionOf(name: string): number | undefined {
     return this.store.get(`pause/${name}`)?.version;
+  }
+
+  taskNodeOf(name: string): string | undefined {
+    return this.store.get(TASK_NODE_PREFIX + name)?.value as string | undefined;
   }
 
   hasAny(name: string): boolean {

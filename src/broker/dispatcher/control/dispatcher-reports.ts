@@ -1,6 +1,7 @@
 import type { Dispatcher } from '../dispatcher.js';
 import type { DispatcherRun } from '../dispatcher-run.js';
 import type { WorkerCounters, WorkerStatus } from '../subscription.js';
+import type { DispatcherRecords } from './dispatcher-records.js';
 import type { NodeReports } from './node-reports.js';
 
 const SECTION = 'dispatchers';
@@ -45,6 +46,7 @@ export class DispatcherReports {
 
   constructor(
     private readonly reports: NodeReports,
+    private readonly records: Pick<DispatcherRecords, 'taskNodeOf'>,
     dispatchers: () => readonly Dispatcher[],
   ) {
     reports.add(SECTION, () => {
@@ -103,8 +105,9 @@ export class DispatcherReports {
     return (await this.reports.nodes<readonly DispatcherReport[]>(SECTION))
       .filter(({ node, section }) => {
         const report = section?.find((each) => each.name === name);
-        // Any node that has the dispatcher may be running its tasks.
-        const maySend = report !== undefined || node.claims.some(({ dispatcher }) => dispatcher === name);
+        const mayRunTasks = node.roles.length > 0 || this.records.taskNodeOf(name) === node.id;
+        const maySend =
+          (mayRunTasks && report !== undefined) || node.claims.some(({ dispatcher }) => dispatcher === name);
         return !node.isSelf && maySend && (report === undefined || !isConfirmed(report));
       })
       .map(({ node }) => node.id);

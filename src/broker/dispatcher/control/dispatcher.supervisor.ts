@@ -67,7 +67,7 @@ export class DispatcherSupervisor {
     @Inject(NodeReports) private readonly nodeReports: NodeReports,
   ) {
     this.records = new DispatcherRecords(engine.control);
-    this.reports = new DispatcherReports(nodeReports, () => this.all);
+    this.reports = new DispatcherReports(nodeReports, this.records, () => this.all);
     this.directory = new DispatcherDirectory(nodeReports, this.records, () => this.all);
     this.finisher = new DirectiveFinisher(engine, topicQueues, this.records, this.reports, this.directory, systemClock);
   }

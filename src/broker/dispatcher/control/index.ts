@@ -1,7 +1,7 @@
 export { AllowedHosts } from './allowed-hosts.js';
 export { differenceIn, type Conflict } from './definition-conflicts.js';
 export { DispatcherDirectory, type LiveDispatcher } from './dispatcher-directory.js';
-export { DispatcherRecords } from './dispatcher-records.js';
+export { DispatcherRecords, TASK_NODE_PREFIX } from './dispatcher-records.js';
 export type { ClusterView } from './dispatcher-reports.js';
 export { DispatcherSupervisor } from './dispatcher.supervisor.js';
 export { withHiddenValues, withStoredValues } from './hidden-values.js';

@@ -1,10 +1,8 @@
 import { isConflict, type ControlStore } from '../../../core/index.js';
-import type { DispatcherDirectory, NodeReports } from '../../dispatcher/index.js';
+import { TASK_NODE_PREFIX as PREFIX, type DispatcherDirectory, type NodeReports } from '../../dispatcher/index.js';
 
 /** The role whose holder runs the tasks, or delegates them. */
 export const TASKS_ROLE = 'jobs';
-
-const PREFIX = 'job-node/';
 
 /**
  * Decides which node runs the tasks of a dispatcher. They all run on one node, because they take turns at its dead

@@ -40,8 +40,8 @@ const MAX_KEY_LENGTH = 255;
 
 /**
  * Redrives, discards and replays. A task is durable before its request is answered, and continues after a restart.
- * Any node makes, shows and cancels tasks, and {@link TaskPlacement} decides which one runs them. Users know a task as a
- * job, so routes, stored names and messages use that word.
+ * Any node makes, shows and cancels tasks, and {@link TaskPlacement} decides which one runs them. Users know a task as
+ * a job, so routes, stored names and messages use that word.
  *
  * Methods that make a task throw `OperationError`: 400 for an invalid request, 404 for an unknown dispatcher or topic,
  * 409 if too many tasks are running or an older node would cancel it, and 422 if the idempotency key was used for a
