@@ -18,6 +18,8 @@ export interface CallDeadlineOptions {
   readonly abandonAfterTimeouts: number;
   /** The message of the signal's reason at the timeout. */
   readonly timeoutReason?: string | undefined;
+  /** Called once, after the signal has aborted for lack of time. */
+  readonly onTimeout?: (() => void) | undefined;
   /** Called once, at the abandon limit. The listener cannot be stopped, so the caller only stops waiting for it. */
   readonly onAbandon: (afterMs: number) => void;
 }
@@ -88,12 +90,15 @@ export class CallDeadline {
   }
 
   private check(): void {
-    const { clock, abandonAfterTimeouts, timeoutReason, onAbandon } = this.options;
+    const { clock, abandonAfterTimeouts, timeoutReason, onTimeout, onAbandon } = this.options;
     const timeoutMs = this.timeoutMs as number;
     const nowMs = clock.monotonicMs();
     const dueInMs = (): number => Math.max(this.timeoutAtMs, this.extendedToMs) - nowMs;
     if (dueInMs() > 0) return this.checkAfter(dueInMs());
-    this.abort(this.expiredBy ?? new Error(timeoutReason ?? `the listener exceeded its timeout of ${timeoutMs} ms`));
+    if (!this.aborted) {
+      this.abort(this.expiredBy ?? new Error(timeoutReason ?? `the listener exceeded its timeout of ${timeoutMs} ms`));
+      onTimeout?.();
+    }
     // A listener of the signal may have extended or ended the call.
     if (this.isEnded) return;
     const leftMs = Math.max(dueInMs(), this.startMs + timeoutMs - nowMs) + (abandonAfterTimeouts - 1) * timeoutMs;

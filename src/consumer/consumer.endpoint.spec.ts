@@ -99,6 +99,7 @@ describe('a single-message delivery', () => {
           timestamp: 1_767_225_600_000,
           ...trace,
           signal: expect.any(AbortSignal),
+          extend: expect.any(Function),
         },
       ],
     ]);

@@ -6,6 +6,8 @@ describe('ConsumerModule options', () => {
   it('have defaults', () => {
     expect(consumerSettings({}, 'here')).toEqual({
       concurrency: 32,
+      abandonAfterTimeouts: 10,
+      shutdownGraceMs: 5_000,
       maxBodyBytes: 16 * 1024 * 1024,
       noListener: 'reject',
       deduplication: undefined,

@@ -1,5 +1,6 @@
 import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
 import { OptionRules, type IntegerRule } from '../common/options/index.js';
+import { ABANDON_AFTER_TIMEOUTS } from './call-deadline.js';
 import type { Deduplication } from './deduplication.port.js';
 import { signingKeysOf } from './signature.verifier.js';
 
@@ -7,6 +8,8 @@ const MIB = 1024 * 1024;
 
 const NUMBERS = {
   concurrency: { min: 1, max: 10_000, byDefault: 32 },
+  abandonAfterTimeouts: ABANDON_AFTER_TIMEOUTS,
+  shutdownGraceMs: { min: 0, max: 3_600_000, byDefault: 5_000 },
   maxBodyBytes: { min: 1, max: 64 * MIB, byDefault: 16 * MIB },
   offsetIdsBefore: { min: 0, max: Number.MAX_SAFE_INTEGER, byDefault: 0 },
 } as const satisfies Record<string, IntegerRule>;
@@ -26,6 +29,13 @@ export type NoListener = (typeof NoListener)[keyof typeof NoListener];
 export interface ConsumerOptions {
   /** Maximum concurrent requests; others are queued. A batch counts as one. 1 to 10,000, default 32. */
   readonly concurrency?: number | undefined;
+  /**
+   * After this many of the dispatcher's timeouts, a listener that has not returned is abandoned: it loses its slot and
+   * its place in the order, and the attempt fails. 1 to 1,000,000, default 10.
+   */
+  readonly abandonAfterTimeouts?: number | undefined;
+  /** How long shutdown waits for running listeners before it aborts their signals. 0 to 3,600,000 ms, default 5,000. */
+  readonly shutdownGraceMs?: number | undefined;
   /** Maximum request body in bytes, 1 to 64 MiB. Default 16 MiB, the most that a dispatcher sends. */
   readonly maxBodyBytes?: number | undefined;
   /** What to do with a message whose topic matches no listener. Default `reject`. */
@@ -63,6 +73,8 @@ export interface ConsumerRouteOptions {
 /** Validated options with defaults applied. */
 export interface ConsumerSettings {
   readonly concurrency: number;
+  readonly abandonAfterTimeouts: number;
+  readonly shutdownGraceMs: number;
   readonly maxBodyBytes: number;
   readonly noListener: NoListener;
   readonly deduplication: Deduplication | undefined;
@@ -83,6 +95,8 @@ export const CONSUMER_SETTINGS = Symbol('mmmq.consumer.settings');
 
 const OPTIONS = [
   'concurrency',
+  'abandonAfterTimeouts',
+  'shutdownGraceMs',
   'maxBodyBytes',
   'noListener',
   'deduplication',

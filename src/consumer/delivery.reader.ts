@@ -1,19 +1,32 @@
 import type { Rejection } from '../common/http/index.js';
 import { jsonElements } from '../common/json/index.js';
-import { dispatcherNameProblem, topicProblem } from '../core/index.js';
+import { CallHeader, dispatcherNameProblem, topicProblem } from '../core/index.js';
 import { readStored, type StoredMessage } from '../message/index.js';
+import type { CallDeadline } from './call-deadline.js';
 import type { InboundMessage } from './inbound-message.js';
 
 /** Names are lower case, as in Node.js. */
 export type DeliveryHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
+/** Tells apart the sends of one message. */
+export interface Send {
+  readonly attempt: number;
+  /** Changes when an operator makes the dispatcher go over messages again. An older broker does not state it. */
+  readonly pass?: string | undefined;
+}
+
 /** One message, or consecutive messages of one topic. */
-export interface Delivery {
+export interface Delivery extends Send {
   readonly dispatcher: string;
   readonly topic: string;
   /** Offset of the first message. */
   readonly offset: number;
-  readonly attempt: number;
+  readonly isBatch: boolean;
+  /** Whether the request only asks for the verdict of the first message's call, and must not start one. */
+  readonly isJoin: boolean;
+  /** The dispatcher's settings. An older broker does not state them. */
+  readonly timeoutMs?: number | undefined;
+  readonly order?: 'topic' | 'key' | 'none' | undefined;
   /** The id of the job that sends the messages, if they are not live. */
   readonly redrive?: string | undefined;
   readonly replay?: string | undefined;
@@ -29,6 +42,7 @@ export const NO_OFFSET = -1;
 const DELIVERY_HEADERS = ['mmmq-dispatcher', 'mmmq-topic', 'mmmq-offset', 'mmmq-attempt'];
 /** A dispatcher sends at most 1000. */
 const MAX_COUNT = 10_000;
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 const INTEGER = /^\d{1,16}$/;
 /** A job's id becomes part of a deduplication id, so it is short and has no slash. */
 const JOB_ID = /^[\w-]{1,64}$/;
@@ -51,7 +65,7 @@ export class InvalidDeliveryError extends Error implements Rejection {
  */
 export function readDelivery(headers: DeliveryHeaders, body: Buffer): Delivery {
   return DELIVERY_HEADERS.some((name) => headers[name] !== undefined)
-    ? deliveryOf(headers, [body])
+    ? deliveryOf(headers, [body], false)
     : plainDeliveryOf(body);
 }
 
@@ -64,7 +78,7 @@ export function readBatch(headers: DeliveryHeaders, body: Buffer): Delivery {
       undefined,
       `the body is not a UTF-8 JSON array of ${count} messages, as mmmq-count declares`,
     );
-  return deliveryOf(headers, messages);
+  return deliveryOf(headers, messages, true);
 }
 
 /**
@@ -78,18 +92,40 @@ export function readMessage(bytes: Buffer): ReadMessage {
   return message as ReadMessage;
 }
 
+/** Where a message is in its dispatcher's work. Undefined if it came without delivery headers. */
+export function positionOf(
+  { dispatcher, topic, offset, redrive, replay }: Delivery,
+  index: number,
+): string | undefined {
+  if (offset === NO_OFFSET) return undefined;
+  const job = redrive === undefined ? (replay === undefined ? '' : `/replay=${replay}`) : `/redrive=${redrive}`;
+  return `${dispatcher}/${topic}/${offset + index}${job}`;
+}
+
 /**
- * @param index position of the message in the delivery
- * @throws {InvalidDeliveryError} if the message is malformed
+ * Whether a delivery repeats an earlier send of a message, instead of starting over after a seek or a restore. An
+ * older broker shows that only by its count of attempts.
+ * @param isUnanswered whether it is certain that the earlier send got no verdict
  */
-export function inboundMessageOf(delivery: Delivery, index: number, signal: AbortSignal): InboundMessage {
+export function isResendOf({ pass, attempt, isJoin }: Delivery, earlier: Send, isUnanswered: boolean): boolean {
+  if (pass === undefined || earlier.pass === undefined) return attempt > earlier.attempt;
+  return pass === earlier.pass && (isUnanswered || isJoin || attempt > earlier.attempt);
+}
+
+/** @param index position of the message in the delivery */
+export function inboundMessageOf(
+  delivery: Delivery,
+  index: number,
+  message: ReadMessage,
+  deadline: CallDeadline,
+): InboundMessage {
   const { topic, offset, attempt, dispatcher, redrive, replay } = delivery;
-  const message = readMessage(delivery.messages[index] as Buffer);
   const { id, key, timestamp, deliverAt, traceparent, tracestate, content } = message;
   const headers = Object.create(null) as Record<string, string>;
   for (const [name, value] of message.headers ?? []) headers[name] = value;
   return {
     content,
+    deadline,
     context: {
       transport: 'mmmq',
       topic,
@@ -105,7 +141,10 @@ export function inboundMessageOf(delivery: Delivery, index: number, signal: Abor
       tracestate,
       redrive,
       replay,
-      signal,
+      extend: deadline.extend,
+      get signal(): AbortSignal {
+        return deadline.signal;
+      },
     },
   };
 }
@@ -117,22 +156,30 @@ function plainDeliveryOf(body: Buffer): Delivery {
     throw new InvalidDeliveryError('topic', 'must be a string or {"name":"…"} in a request without mmmq-* headers');
   const rule = topicProblem(topic);
   if (rule !== undefined) throw new InvalidDeliveryError('topic', rule);
-  return { dispatcher: '', topic, offset: NO_OFFSET, attempt: 1, messages: [body] };
+  return { dispatcher: '', topic, offset: NO_OFFSET, attempt: 1, isBatch: false, isJoin: false, messages: [body] };
 }
 
-function deliveryOf(headers: DeliveryHeaders, messages: readonly Buffer[]): Delivery {
+function deliveryOf(headers: DeliveryHeaders, messages: readonly Buffer[], isBatch: boolean): Delivery {
+  const order = headers[CallHeader.ORDER];
+  const hasTimeout = headers[CallHeader.TIMEOUT] !== undefined;
   return {
     dispatcher: stringHeader(headers, 'mmmq-dispatcher', dispatcherNameProblem),
     topic: stringHeader(headers, 'mmmq-topic', topicProblem),
     offset: integerHeader(headers, 'mmmq-offset', 0, Number.MAX_SAFE_INTEGER),
     attempt: integerHeader(headers, 'mmmq-attempt', 1, Number.MAX_SAFE_INTEGER),
-    redrive: jobHeader(headers, 'mmmq-redrive'),
-    replay: jobHeader(headers, 'mmmq-replay'),
+    redrive: idHeader(headers, 'mmmq-redrive'),
+    replay: idHeader(headers, 'mmmq-replay'),
+    isBatch,
+    isJoin: headers[CallHeader.JOIN] !== undefined,
+    timeoutMs: hasTimeout ? integerHeader(headers, CallHeader.TIMEOUT, 1, MAX_TIMEOUT_MS) : undefined,
+    // A newer broker may have another order.
+    order: order === 'topic' || order === 'key' || order === 'none' ? order : undefined,
+    pass: idHeader(headers, CallHeader.PASS),
     messages,
   };
 }
 
-function jobHeader(headers: DeliveryHeaders, name: string): string | undefined {
+function idHeader(headers: DeliveryHeaders, name: string): string | undefined {
   if (headers[name] === undefined) return undefined;
   return stringHeader(headers, name, (text) =>
     JOB_ID.test(text) ? undefined : 'must be 1 to 64 letters, digits, "_" or "-"',

@@ -10,6 +10,8 @@ export interface InboundMessage {
   readonly content: Buffer;
   /** Values from the transport that an envelope must agree with. */
   readonly accompanying?: AccompanyingIdentity | undefined;
+  /** Shows the state of `context.signal` without creating that signal. */
+  readonly deadline?: { readonly aborted: boolean } | undefined;
 }
 
 /** What became of a message. A `reason` has at most 1000 characters. A `stack` must not leave the process. */

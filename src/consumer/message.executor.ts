@@ -124,7 +124,7 @@ export class MessageExecutor {
       const content = event ?? (await readContent(message.content, listener.options));
       isRead = true;
       // This call may have waited a long time for another request with the same message.
-      context.signal.throwIfAborted();
+      if ((message.deadline ?? context.signal).aborted) throw context.signal.reason;
       if (this.isStopping) return STOPPING;
       if (claim === undefined) {
         await listener.call(content, context);
@@ -163,7 +163,13 @@ function errorTypeOf(result: Result): string | undefined {
 }
 
 /** Identifies the message in logs. Never includes its content. */
-function describeMessage({ dispatcher, topic, partition, offset, attempt }: MessageContext): string {
+export function describeMessage({
+  dispatcher,
+  topic,
+  partition,
+  offset,
+  attempt,
+}: Pick<MessageContext, 'dispatcher' | 'topic' | 'partition' | 'offset' | 'attempt'>): string {
   if (offset === NO_OFFSET) return `topic ${topic}`;
   const position = `offset ${offset}, attempt ${attempt}`;
   return partition === undefined

@@ -1,3 +1,4 @@
+import type { CallReport } from '../core/index.js';
 import type { Result } from './inbound-message.js';
 import { Reject } from './reject.error.js';
 import { RetryLater } from './retry-later.error.js';
@@ -6,22 +7,35 @@ import { RetryLater } from './retry-later.error.js';
 export type Verdict =
   | { readonly kind: 'ack' }
   /** `retry` is false if the message is rejected permanently. */
-  | { readonly kind: 'nack'; readonly retry: boolean; readonly reason: string }
+  | { readonly kind: 'nack'; readonly retry: boolean; readonly reason: string; readonly stack?: string | undefined }
   /** The message cannot be handled now. `ms` is the requested delay, if any. */
-  | { readonly kind: 'later'; readonly ms?: number | undefined; readonly reason: string };
+  | { readonly kind: 'later'; readonly ms?: number | undefined; readonly reason: string; readonly report?: CallReport };
 
 /** A dispatcher truncates reasons to this length. */
 const MAX_REASON_LENGTH = 1000;
 
 const NEVER_ABORTED = new AbortController().signal;
 
+/** `Retry-After` for deliveries that can be retried right away. */
+export const RETRY_SOON_MS = 1_000;
+
 const ACK: Verdict = { kind: 'ack' };
+export const STARTING: Verdict = {
+  kind: 'later',
+  ms: RETRY_SOON_MS,
+  reason: 'the application is starting; retry later',
+};
+export const STOPPING: Verdict = {
+  kind: 'later',
+  ms: RETRY_SOON_MS,
+  reason: 'the application is stopping; retry later',
+};
 
 /** What a result means to a dispatcher. */
 export function verdictOf(result: Result): Verdict {
   if (!('reason' in result)) return ACK;
   if (result.kind === 'retry') return { kind: 'later', ms: result.ms, reason: result.reason };
-  return { kind: 'nack', retry: result.kind === 'error', reason: result.reason };
+  return { kind: 'nack', retry: result.kind === 'error', reason: result.reason, stack: result.stack };
 }
 
 /**
@@ -30,9 +44,9 @@ export function verdictOf(result: Result): Verdict {
  */
 export function failureOf(error: unknown, signal: AbortSignal): Extract<Result, { reason: string }> {
   const reason = truncate(reasonOf(error));
-  if (error instanceof Reject) return { kind: 'rejected', reason };
+  if (error instanceof Reject) return { kind: 'rejected', reason, stack: stackOf(error) };
   if (error instanceof RetryLater) return { kind: 'retry', ms: error.ms, reason };
-  return signal.aborted ? { kind: 'retry', reason } : { kind: 'error', reason };
+  return signal.aborted ? { kind: 'retry', reason } : { kind: 'error', reason, stack: stackOf(error) };
 }
 
 /**

@@ -10,6 +10,7 @@ export { Acknowledgement, acknowledgementOf, acknowledgementsOf } from './acknow
 export type { ConsumerClient, ConsumerReply, ConsumerRequest } from './consumer-client.port.js';
 export { KafkaTarget, LOCAL_TARGET, type DeliveryTarget } from './delivery-target.js';
 export { dispatcherNameProblem } from './dispatcher-name.js';
+export { CallHeader, type CallReport } from './call-report.js';
 export { assertCheckpoint, fencedError } from './checkpoint.js';
 export { controlChangeOf, isControlKey } from './control-change.js';
 export type { ControlEntry, ControlStore, PutOptions } from './control-store.port.js';

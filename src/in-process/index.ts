@@ -1,2 +1,2 @@
-export { InProcessConsumerClient, timeoutReason } from './in-process.consumer-client.js';
+export { InProcessConsumerClient } from './in-process.consumer-client.js';
 export { InProcessTransport } from './in-process.transport.js';

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import {
   Body,
   Controller,
@@ -22,6 +22,7 @@ import request from 'supertest';
 import { Gate } from '../../test/support/gate.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { until } from '../../test/support/until.js';
+import { systemClock } from '../common/async/index.js';
 import { type MessageContext, MessageListener, Reject, RetryLater } from '../consumer/index.js';
 import { BrokerModule, DispatcherRegistry, messageOf, OperationsModule, TopicQueueService } from '../index.js';
 import { Producer, ProduceRefusedError } from '../producer/index.js';
@@ -243,6 +244,44 @@ describe('LocalModule', () => {
     expect(attempts.slice(0, 2)).toEqual([1, 2]);
   });
 
+  it('acknowledges a late success, and starts the next message of its key only then', async () => {
+    const events: string[] = [];
+    const write = async (version: number, { signal }: MessageContext): Promise<void> => {
+      events.push(`start ${version}`);
+      if (version === 1) await until(() => signal.aborted);
+      events.push(`end ${version}`);
+    };
+    const delivery = { ...FAST, timeoutMs: 5, maxAttempts: 1, order: 'key' } as const;
+    const app = await inMemory([listener('a', write)], { delivery, consumer: { abandonAfterTimeouts: 100_000 } });
+    for (const version of [1, 2]) await app.get(Producer).produce('a', version, { key: 'k' });
+    await untilDelivered(app);
+    expect(events).toEqual(['start 1', 'end 1', 'start 2', 'end 2']);
+    expect(app.get(DispatcherRegistry).get('local')?.subscriptions[0]?.counters.delivered).toBe(2);
+  });
+
+  it('abandons a listener that never returns, and says so in the dead letter', async () => {
+    const letters: unknown[] = [];
+    const providers = [listener('a', () => new Gate().opened, 'mailer'), listener('dlq.**', (n) => letters.push(n))];
+    const app = await inMemory(providers, { listeners: { mailer: { timeoutMs: 2, maxAttempts: 1 } } });
+    await app.get(Producer).produce('a', 1);
+    await until(() => letters.length === 1);
+    expect(letters).toMatchObject([{ reason: expect.stringContaining('the listener was abandoned after') }]);
+  });
+
+  it("gives running listeners the broker's shutdownGraceMs", async () => {
+    let seen: AbortSignal | undefined;
+    const wait = (_: number, { signal }: MessageContext): Promise<void> =>
+      setTimeout(60_000, undefined, { signal: (seen = signal) });
+    const app = await inMemory([listener('a', wait)], { shutdownGraceMs: 7 });
+    await app.get(Producer).produce('a', 1);
+    await until(() => seen !== undefined);
+    const sleep = jest.spyOn(systemClock, 'sleep');
+    await close(app);
+    const [firstMs] = sleep.mock.calls[0] ?? [];
+    sleep.mockRestore();
+    expect([firstMs, seen?.reason]).toMatchObject([7, { message: 'the application is shutting down' }]);
+  });
+
   it("applies the broker's limits to the producer", async () => {
     const seen: number[] = [];
     const options = { message: { maxBytes: 1024 }, batch: { maxMessages: 2 }, delivery: { batch: { maxMessages: 3 } } };
@@ -377,6 +416,6 @@ describe('the testing kit', () => {
     const app = await inMemory([listener('a', () => Promise.reject(new RetryLater(60_000, 'busy')))]);
     await app.get(Producer).produce('a', 1);
     await until(() => app.get(DispatcherRegistry).get('local')?.subscriptions[0]?.lastProblem !== undefined);
-    await expect(untilDelivered(app, { timeoutMs: 1 })).rejects.toThrow(/dispatcher local, topic a, offset 0 .*503/);
+    await expect(untilDelivered(app, { timeoutMs: 1 })).rejects.toThrow(/local, topic a, offset 0 .*deferred: "busy"/);
   });
 });

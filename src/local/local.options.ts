@@ -7,13 +7,13 @@ import {
   type ExpiryOptions,
 } from '../broker/settings/index.js';
 import type { Backoff } from '../common/async/index.js';
-import { type IntegerRule, isObject, OptionRules } from '../common/options/index.js';
-import type { Deduplication } from '../consumer/index.js';
+import { isObject, OptionRules } from '../common/options/index.js';
+import type { ConsumerOptions, Deduplication } from '../consumer/index.js';
 import type { LossyContent } from '../producer/index.js';
 
 /** How messages are delivered to listeners. The options and defaults are those of a dispatcher. */
 export interface LocalDeliveryOptions extends ConcurrencyOptions, ExpiryOptions {
-  /** How long a listener may take before its signal aborts and the message is delivered again. Default 30,000. */
+  /** How long a listener may take before its signal aborts. A later success still counts. Default 30,000. */
   readonly timeoutMs?: number | undefined;
   /** Resends after a listener throws, before the message becomes a dead letter. Default 3. */
   readonly maxResends?: number | undefined;
@@ -31,6 +31,8 @@ export interface LocalDeliveryOptions extends ConcurrencyOptions, ExpiryOptions 
 export interface LocalConsumerOptions {
   /** Maximum concurrent deliveries over all listeners, 1 to 10,000. Default 32, unless a listener sets its own. */
   readonly concurrency?: number | undefined;
+  /** After this many timeouts, a listener that has not returned is abandoned. 1 to 1,000,000, default 10. */
+  readonly abandonAfterTimeouts?: number | undefined;
   /** Best-effort protection against calling a listener twice for one message. Default none. */
   readonly deduplication?: Deduplication | undefined;
   /** Also applies the application's global guards, interceptors, pipes and filters to listeners. Default false. */
@@ -57,7 +59,10 @@ export interface LocalOptions extends BrokerOptions {
   readonly listeners?: Readonly<Record<string, LocalDeliveryOptions>> | undefined;
   readonly consumer?: LocalConsumerOptions | undefined;
   readonly producer?: LocalProducerOptions | undefined;
-  /** How long startup waits for another process to release the data directory. 0 to 3,600,000 ms, default 15,000. */
+  /**
+   * How long startup waits for another process to release the data directory. 0 to 3,600,000 ms. The default is 10,000
+   * more than `shutdownGraceMs`, so 15,000.
+   */
   readonly lockWaitMs?: number | undefined;
 }
 
@@ -66,7 +71,7 @@ export interface LocalSettings {
   readonly broker: BrokerSettings;
   readonly delivery: LocalDeliveryOptions;
   readonly listeners: ReadonlyMap<string, LocalDeliveryOptions>;
-  readonly consumer: LocalConsumerOptions;
+  readonly consumer: ConsumerOptions;
   readonly producer: LocalProducerOptions;
   readonly lockWaitMs: number;
 }
@@ -74,8 +79,9 @@ export interface LocalSettings {
 /** Injection token for {@link LocalSettings}. */
 export const LOCAL_SETTINGS = Symbol('mmmq.local.settings');
 
-/** The default outlasts a graceful shutdown, which gives listeners 6 s and the producer 5 s. */
-const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
+const LOCK_WAIT = { min: 0, max: 3_600_000 };
+/** Lets the default of `lockWaitMs` outlast a shutdown: after the grace period, listeners get 1 s and the producer 5 s. */
+const LOCK_WAIT_MARGIN_MS = 10_000;
 const DELIVERY = [
   'timeoutMs',
   'maxResends',
@@ -91,7 +97,7 @@ const DELIVERY = [
   'expired',
 ];
 const MAX_SHARED_CONCURRENCY = 10_000;
-const CONSUMER = ['concurrency', 'deduplication', 'globalEnhancers'];
+const CONSUMER = ['concurrency', 'abandonAfterTimeouts', 'deduplication', 'globalEnhancers'];
 const PRODUCER = ['timeoutMs', 'deadlineMs', 'pendingMaxBytes', 'lossyContent'];
 
 /**
@@ -116,12 +122,16 @@ export function localSettings(options: LocalOptions, origin: string): LocalSetti
   rules.object('producer', producer, PRODUCER);
   // The shared default would silently cap a listener's own concurrency.
   const hasOwnLimit = [delivery, ...Object.values(listeners)].some(({ concurrency }) => concurrency !== undefined);
+  const concurrency = hasOwnLimit ? (consumer.concurrency ?? MAX_SHARED_CONCURRENCY) : consumer.concurrency;
+  const settings = brokerSettings(broker, origin);
+  const { shutdownGraceMs } = settings;
+  const lockWait = { ...LOCK_WAIT, byDefault: Math.min(shutdownGraceMs + LOCK_WAIT_MARGIN_MS, LOCK_WAIT.max) };
   return {
-    broker: brokerSettings(broker, origin),
+    broker: settings,
     delivery,
     listeners: new Map(Object.entries(listeners)),
-    consumer: hasOwnLimit ? { ...consumer, concurrency: consumer.concurrency ?? MAX_SHARED_CONCURRENCY } : consumer,
+    consumer: { ...consumer, concurrency, shutdownGraceMs },
     producer,
-    lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT),
+    lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, lockWait),
   };
 }

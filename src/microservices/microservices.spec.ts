@@ -72,7 +72,7 @@ beforeEach(() => {
 @Controller()
 @UseFilters(MmmqExceptionFilter)
 class Orders {
-  @EventPattern(['order.*', 'bulk.*', 'pair'])
+  @EventPattern(['order.*', 'bulk.*', 'slow.*', 'pair'])
   onOrder(@Payload() data: unknown, @Ctx() context: MessageContext): unknown {
     handled.push({ data, context });
     return act(data, context);
@@ -141,7 +141,7 @@ async function deliver(url: string, topic: string, path = '/messages'): Promise<
 }
 
 describe('a microservice with a broker', () => {
-  const server = new MmmqServer({ port: 0, maxBodyBytes: 10_000 });
+  const server = new MmmqServer({ port: 0, maxBodyBytes: 10_000, abandonAfterTimeouts: 1000 });
   let service: INestMicroservice;
   let broker: INestApplication;
   let brokerUrl: string;
@@ -157,6 +157,7 @@ describe('a microservice with a broker', () => {
     const common = { host: url, backoff: { initialMs: 1, maxMs: 5 }, maxResends: 1 };
     const dispatchers = DispatcherModule.forRoot([
       { ...common, name: 'single', patterns: ['order.*', 'dlq.**'] },
+      { ...common, name: 'slow', patterns: ['slow.*'], timeoutMs: 100 },
       { ...common, name: 'batch', patterns: ['bulk.*'], batch: { maxMessages: 10 } },
     ]);
     ({ app: broker, url: brokerUrl } = await brokerApplication({
@@ -193,6 +194,16 @@ describe('a microservice with a broker', () => {
       expect(handled[0]?.context.timestamp).toBeGreaterThanOrEqual(deliverAt);
     });
 
+    it('calls a handler once although it outlasts the timeout and its extension', async () => {
+      act = async (data, { extend, signal }) => {
+        extend?.(120);
+        if (data === 'pdf') await until(() => signal.aborted);
+      };
+      for (const data of ['pdf', 'next']) await lastValueFrom(client.emit('slow.render', data));
+      await until(() => handled.length === 2);
+      expect(handled.map(({ data }) => data)).toEqual(['pdf', 'next']);
+    });
+
     it('gets a failing message again, which then becomes a dead letter with the reason', async () => {
       act = () => Promise.reject(new Error('no stock'));
       client.emit('order.failing', 1);
@@ -208,8 +219,8 @@ describe('a microservice with a broker', () => {
       gate.open();
       await until(() => handled.length === 5);
       expect(handled.map(({ data }) => data)).toEqual([0, 1, 2, 2, 3]);
-      // The messages of one request share a signal.
-      expect(handled[1]?.context.signal).toBe(handled[2]?.context.signal);
+      // In a batch, a message has the attempt of the first one.
+      expect(handled[4]?.context.attempt).toBe(2);
     });
 
     const late = (thrown: unknown) => () =>

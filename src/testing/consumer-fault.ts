@@ -6,8 +6,8 @@ export type ConsumerFault =
   /** The connection is refused. The consumer does not see the request. */
   | { readonly kind: 'refused' }
   /**
-   * The consumer gets the request, its signal aborts, and its response is ignored. The clock advances by the
-   * dispatcher's timeout.
+   * The consumer gets the request, its signal aborts, and the attempt fails. The clock advances by the dispatcher's
+   * timeout. If the listener was still running, its verdict answers the resend.
    */
   | { readonly kind: 'timeout' }
   /** The consumer handles the request, but the connection is lost before the response arrives. */

@@ -111,6 +111,7 @@ describe('TestingBroker', () => {
     orders.act = async ({ signal, attempt }) => {
       signals.push(signal);
       if (attempt === 1) await until(() => signal.aborted);
+      signal.throwIfAborted();
     };
     await broker.produce('order.created', 1);
     await until(() => signals.length === 1);
@@ -118,6 +119,19 @@ describe('TestingBroker', () => {
     await broker.drain();
     expect(broker.deliveries).toMatchObject([
       { verdict: 'improper', reason: 'no response within 30000 ms' },
+      { verdict: 'ack' },
+    ]);
+  });
+
+  it('lets drain reach the abandon limit of a listener that ignores its timeout', async () => {
+    const orders = await open();
+    orders.act = ({ attempt }) => (attempt === 1 ? new Promise(() => undefined) : undefined);
+    await broker.produce('order.created', 1);
+    await until(() => orders.handled.length === 1);
+    broker.clock.advance(30_000);
+    await broker.drain();
+    expect(broker.deliveries).toMatchObject([
+      { verdict: 'improper', reason: 'the listener was abandoned after 300000 ms' },
       { verdict: 'ack' },
     ]);
   });

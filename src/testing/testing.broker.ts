@@ -273,7 +273,7 @@ export class TestingBroker {
       await this.timed.publishDue();
       await setImmediate();
       // While requests wait for the clock, the states do not show whether a commit is still to come.
-      if (this.attached.some(isPaced)) for (let turn = 0; turn < COMMIT_TURNS; turn += 1) await setImmediate();
+      if (this.attached.some(waitsForClock)) for (let turn = 0; turn < COMMIT_TURNS; turn += 1) await setImmediate();
     } while (this.isBusy);
   }
 
@@ -333,11 +333,11 @@ export class TestingBroker {
     }
   }
 
-  /** The topics that wait for the clock. One that waits for a rate limit or an outage probe is still draining. */
+  /** The topics that wait for the clock. One that waits for a rate limit, a probe or a hung call is still draining. */
   private get waiting(): readonly (Subscription & { readonly name: string })[] {
     return this.attached.flatMap((attached) =>
       attached.dispatcher.subscriptions
-        .filter(({ state }) => state === WorkerState.BACKING_OFF || isPaced(attached))
+        .filter(({ state }) => state === WorkerState.BACKING_OFF || waitsForClock(attached))
         .map((subscription) => ({ name: attached.dispatcher.name, ...subscription })),
     );
   }
@@ -350,7 +350,8 @@ export class TestingBroker {
     return this.attached.some(
       (attached) =>
         !attached.client.isIdle ||
-        (!isPaced(attached) && attached.dispatcher.subscriptions.some(({ state }) => state === WorkerState.DRAINING)),
+        (!waitsForClock(attached) &&
+          attached.dispatcher.subscriptions.some(({ state }) => state === WorkerState.DRAINING)),
     );
   }
 
@@ -374,8 +375,8 @@ export class TestingBroker {
   }
 }
 
-function isPaced({ dispatcher }: Attached): boolean {
-  return dispatcher.currentRun?.isPaced ?? false;
+function waitsForClock({ dispatcher, client }: Attached): boolean {
+  return client.hasHungAttempt || (dispatcher.currentRun?.isPaced ?? false);
 }
 
 function endpointOf(module: INestApplicationContext): ConsumerEndpoint | undefined {

@@ -1,46 +1,80 @@
 import { setImmediate } from 'node:timers/promises';
+import { FailureReason } from '../broker/dispatcher/index.js';
+import { systemClock, unreferencedClock, WaitEnd } from '../common/async/index.js';
 import type { ConsumerEndpoint } from '../consumer/index.js';
 import type { ConsumerReply, ConsumerRequest } from '../core/index.js';
-import { InProcessConsumerClient, timeoutReason } from '../in-process/index.js';
+import { InProcessConsumerClient } from '../in-process/index.js';
 import type { ConsumerFault, ConsumerFaults } from './consumer-fault.js';
 import { deliveriesOf, type TestingDelivery } from './testing-delivery.js';
 import type { TestingClock } from './testing.clock.js';
 
 interface TestingConsumerClientDependencies {
-  readonly endpoint: Pick<ConsumerEndpoint, 'deliver'>;
+  readonly endpoint: Pick<ConsumerEndpoint, 'deliverLocally'>;
   readonly clock: TestingClock;
   readonly faults: ConsumerFaults;
   readonly onDelivery: (delivery: TestingDelivery) => void;
 }
 
+/** The real time that a listener has to react to its aborted signal, before the clock may jump to its abandon limit. */
+const REACTION_MS = 1_000;
+
+interface Attempt {
+  readonly reply: Promise<ConsumerReply>;
+  readonly timeoutAtMs: number;
+  /** Whether it has outlasted its timeout and the reaction time, so that only the clock is expected to end it. */
+  isHung: boolean;
+}
+
 /** An in-process client that uses the test clock, injects faults and records each attempt. */
 export class TestingConsumerClient extends InProcessConsumerClient {
-  private readonly inFlight = new Set<Promise<ConsumerReply>>();
+  private readonly inFlight = new Set<Attempt>();
 
   constructor(private readonly deps: TestingConsumerClientDependencies) {
     super(deps.endpoint, deps.clock);
   }
 
-  /** Resolves when all attempts currently in flight have finished. */
+  /** Resolves when all attempts currently in flight have finished or are hung. */
   async settled(): Promise<void> {
-    await Promise.all(this.inFlight);
+    await Promise.all(Array.from(this.inFlight, (attempt) => this.finishedOrHung(attempt)));
   }
 
+  /** Whether no attempt is in flight, except for hung ones. */
   get isIdle(): boolean {
-    return this.inFlight.size === 0;
+    return [...this.inFlight].every(({ isHung }) => isHung);
+  }
+
+  get hasHungAttempt(): boolean {
+    return [...this.inFlight].some(({ isHung }) => isHung);
   }
 
   override async post(request: ConsumerRequest): Promise<ConsumerReply> {
     const { faults, clock, onDelivery } = this.deps;
     const fault = faults.take(String(request.headers['mmmq-topic']));
-    const attempt = fault === undefined ? super.post(request) : this.fail(fault, request);
+    const attempt: Attempt = {
+      reply: fault === undefined ? super.post(request) : this.fail(fault, request),
+      timeoutAtMs: clock.now() + request.timeoutMs,
+      isHung: false,
+    };
     this.inFlight.add(attempt);
     try {
-      const reply = await attempt;
+      const given = await attempt.reply;
+      // It stands in for a broker that uses HTTP.
+      const reply = given.kind === 'answer' ? { ...given, isLocal: undefined } : given;
       for (const delivery of deliveriesOf(request, reply, clock.now())) onDelivery(delivery);
       return reply;
     } finally {
       this.inFlight.delete(attempt);
+    }
+  }
+
+  /** Polls, because the test may advance the clock while it waits. */
+  private async finishedOrHung(attempt: Attempt): Promise<void> {
+    const finished = new WaitEnd();
+    void attempt.reply.then(() => finished.end());
+    while (!finished.aborted && !attempt.isHung) {
+      const isOverdue = this.deps.clock.now() >= attempt.timeoutAtMs;
+      await (isOverdue ? systemClock : unreferencedClock).sleep(REACTION_MS, finished);
+      attempt.isHung = isOverdue && !finished.aborted;
     }
   }
 
@@ -50,16 +84,16 @@ export class TestingConsumerClient extends InProcessConsumerClient {
         return { kind: 'failure', reason: 'connection refused (ECONNREFUSED)' };
       case 'timeout': {
         const disconnected = new AbortController();
-        const late = this.deliver(request, disconnected.signal);
+        const late = super.post({ ...request, signal: disconnected.signal });
         // Lets the listener start.
         await setImmediate();
         disconnected.abort(new Error('the dispatcher closed the connection'));
         await late;
         this.deps.clock.advance(request.timeoutMs);
-        return { kind: 'failure', reason: timeoutReason(request) };
+        return { kind: 'failure', reason: FailureReason.noResponseWithin(request.timeoutMs) };
       }
       case 'answerLost':
-        await this.deliver(request, new AbortController().signal);
+        await super.post(request);
         return { kind: 'failure', reason: 'connection reset (ECONNRESET)' };
       case 'status': {
         const { status, retryAfterSeconds } = fault;

@@ -164,7 +164,7 @@ describe.each(setups())('A broker %s', (_, openSetup) => {
 
   it.each<[ConsumerFault, number]>([
     [{ kind: 'refused' }, 1],
-    [{ kind: 'timeout' }, 3],
+    [{ kind: 'timeout' }, 1],
     [{ kind: 'answerLost' }, 3],
     [{ kind: 'status', status: 500 }, 1],
     [{ kind: 'status', status: 503, retryAfterSeconds: 0 }, 1],
@@ -185,7 +185,7 @@ describe.each(setups())('A broker %s', (_, openSetup) => {
       [0, 3, 'ack'],
     ]);
     await until(() => ended.length === calls);
-    expect(ended.slice(0, -1)).toEqual(Array.from({ length: calls - 1 }, () => fault.kind === 'timeout'));
+    expect(ended).toEqual(Array.from({ length: calls }, () => fault.kind === 'timeout'));
     expect(await setup.deadLetters()).toEqual([]);
   });
 

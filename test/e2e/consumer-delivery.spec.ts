@@ -12,7 +12,6 @@ import { IsInt } from 'class-validator';
 import request from 'supertest';
 import {
   type ConsumerModuleOptions,
-  InMemoryDeduplication,
   type MessageContext,
   MessageListener,
   Reject,
@@ -21,7 +20,6 @@ import {
 import { Dispatcher, type DispatcherOptions, DispatcherRegistry, Host, TopicPattern } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { consumerApplication, type ConsumerApplicationOptions } from '../support/consumer-application.js';
-import { manualTimeouts } from '../support/manual-timeout.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { storedTexts } from '../support/test-engine.js';
 import { until } from '../support/until.js';
@@ -52,7 +50,6 @@ class Listeners {
 }
 
 const newDirectory = temporaryDirectories();
-const newTimeout = manualTimeouts();
 const stops: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const stop of stops.splice(0).toReversed()) await stop();
@@ -218,32 +215,35 @@ describe('a consumer of a real broker', () => {
     expect(attempts(shop)).toEqual([1, 2, 3, 4, 5, 6]);
   });
 
-  it('sees its signal abort when the dispatcher times out, and gets the message again', async () => {
-    const timeout = newTimeout();
-    const shop = await open({ timeoutMs: timeout.ms });
-    const ended: unknown[] = [];
-    shop.listeners.act = async (_content, { attempt, signal }) => {
-      if (attempt > 1) return;
-      timeout.expire();
+  it('sees its signal abort at the timeout, and gets the message again if it then fails', async () => {
+    const shop = await open({ timeoutMs: 100, maxResends: 0 });
+    shop.listeners.act = async (_content, { signal }) => {
+      if (contents(shop).length > 1) return;
       await until(() => signal.aborted);
-      ended.push(signal.reason);
+      signal.throwIfAborted();
     };
     await publish(shop, 'order.created', 'slow');
     await until(() => counters(shop)?.delivered === 1);
-    expect(ended).toHaveLength(1);
-    expect(attempts(shop)).toEqual([1, 2]);
+    expect(contents(shop)).toEqual(['slow', 'slow']);
   });
 
-  it('handles a message once with deduplication, even if its response came too late', async () => {
-    const timeout = newTimeout();
-    const shop = await open({ timeoutMs: timeout.ms }, { deduplication: new InMemoryDeduplication() });
-    shop.listeners.act = (_content, { signal }) => {
-      timeout.expire();
-      return until(() => signal.aborted);
-    };
-    await publish(shop, 'order.created', 'slow');
+  it.each<DispatcherOptions>([{}, { batch: { maxMessages: 10 } }, { answer: 'status' }])(
+    'handles a message once although it outlasts the timeout, with %j',
+    async (options) => {
+      const shop = await open({ ...options, timeoutMs: 100 }, { abandonAfterTimeouts: 1000 });
+      shop.listeners.act = (content, { signal }) => content === 'slow' && until(() => signal.aborted);
+      await publish(shop, 'order.created', 'first', 'slow', 'next');
+      await until(() => counters(shop)?.delivered === 3);
+      expect(contents(shop)).toEqual(['first', 'slow', 'next']);
+    },
+  );
+
+  it('handles a message once although it blocks the event loop beyond the timeout', async () => {
+    const shop = await open({ timeoutMs: 100 });
+    shop.listeners.act = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150);
+    await publish(shop, 'order.created', 'busy');
     await until(() => counters(shop)?.delivered === 1);
-    expect(attempts(shop)).toEqual([1]);
+    expect(contents(shop)).toEqual(['busy']);
   });
 
   it('gets batches, stops at each NACK, and finally settles every message', async () => {

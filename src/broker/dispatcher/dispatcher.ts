@@ -26,7 +26,7 @@ import {
   type ExpiryOptions,
 } from '../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/index.js';
-import { RoutedConsumerClient } from './consumer-client/index.js';
+import { JoiningConsumerClient, RoutedConsumerClient } from './consumer-client/index.js';
 import { DispatcherRun, type SideRequest } from './dispatcher-run.js';
 import { logger, type DispatcherRuntime } from './dispatcher.runtime.js';
 import { EndpointClient } from './endpoint-client.js';
@@ -202,9 +202,10 @@ export class Dispatcher implements OnApplicationBootstrap {
       throw this.invalid(access.problem.property, access.problem.rule);
     // Each dispatcher has its own client, so a hanging consumer holds only its own connections.
     const client = this.givenClient ?? (this.ownClient = new RoutedConsumerClient(access));
+    const endpoint = EndpointClient.around(client, this.definedAs, access, runtime.clock);
     this.currentRun = new DispatcherRun(
       this,
-      EndpointClient.around(client, this.definedAs, access, runtime.clock),
+      new JoiningConsumerClient(endpoint, this.order, () => this.currentRun?.directives.pass, runtime.clock),
       runtime,
     );
     return this.currentRun;

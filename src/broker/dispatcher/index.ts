@@ -1,6 +1,6 @@
 export { BatchSize } from './batch-size.js';
 export { jsonOf, maxBatchResponseBytes } from './batch.sender.js';
-export { FailureReason, isAbandoned, UndiciConsumerClient } from './consumer-client/index.js';
+export { FailureReason, isAbandoned, UndiciConsumerClient, withCallFailure } from './consumer-client/index.js';
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
 export {
   AllowedHosts,
@@ -41,4 +41,4 @@ export {
   type WorkerCounters,
   type WorkerStatus,
 } from './subscription.js';
-export { batchVerdictsOf, verdictOf, type Verdict, type Verdicts } from './verdict.js';
+export { batchVerdictsOf, PLAIN_ACK, verdictOf, type Verdict, type Verdicts } from './verdict.js';

@@ -86,10 +86,17 @@ export function isSuccess(reply: ConsumerReply): reply is ConsumerReply & Consum
   return reply.kind === 'answer' && reply.status >= 200 && reply.status <= 299;
 }
 
-/** The verdict for a missing or non-2xx response, whose body is ignored. */
+/** The verdict for a missing or non-2xx response. Only a local listener's body is read. */
 export function failureVerdict(reply: ConsumerReply, nowMs: number): InvalidResponseVerdict {
   if (reply.kind === 'failure') return { kind: 'improper', reason: reply.reason };
-  return { kind: 'improper', reason: `status ${reply.status}`, retryAfterMs: retryAfterMs(reply.retryAfter, nowMs) };
+  const reason = reply.isLocal === true ? localReasonIn(reply.body) : `status ${reply.status}`;
+  return { kind: 'improper', reason, retryAfterMs: retryAfterMs(reply.retryAfter, nowMs) };
+}
+
+/** A listener in this process has no HTTP status, and has logged its reason here already. */
+function localReasonIn(body: Buffer): string {
+  const verdict = verdictIn(body, 'body');
+  return verdict.kind === 'nack' && verdict.reason !== undefined ? `deferred: "${verdict.reason}"` : 'deferred';
 }
 
 /**

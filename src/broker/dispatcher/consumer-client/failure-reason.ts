@@ -13,6 +13,7 @@ export const FailureReason = {
   hostNotAllowed: 'the host is not in mmmq.admin.allowed-hosts',
   blocked: (cause: string): string => `${BLOCKED}${cause}`,
   truncated: 'connection closed before the response was complete',
+  callLost: 'the consumer no longer has the call; it restarted, or a load balancer chose other replicas',
   unexpectedUpgrade: 'unexpected protocol upgrade',
   responseLargerThan: (maxBytes: number): string => `response larger than ${maxBytes} bytes`,
   noResponseWithin: (timeoutMs: number): string => `no response within ${timeoutMs} ms`,

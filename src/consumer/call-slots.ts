@@ -1,0 +1,110 @@
+/** Only the number of names matters, so a client that invents them cannot fill the memory. */
+const MAX_IDLE_NAMES = 1_000;
+
+interface Account {
+  /** Slots that it holds. */
+  held: number;
+  /** Slots that it holds or waits for. */
+  wanted: number;
+}
+
+interface NameAccount extends Account {
+  readonly topics: Map<string, Account>;
+}
+
+/** The right to run one call, or the wait for it. */
+export interface Slot {
+  readonly name: string;
+  readonly topic: string;
+  readonly ofName: NameAccount;
+  readonly ofTopic: Account;
+  /** Undefined if the slot was free. It also resolves if the wait is cancelled. */
+  granted: Promise<void> | undefined;
+}
+
+/**
+ * Limits the concurrent calls of a consumer, and keeps one dispatcher or topic from taking all of them. A listener
+ * cannot be interrupted, so the last free slots are kept for the dispatchers and topics that hold none. A consumer
+ * with one listener, one dispatcher and one topic keeps none back.
+ */
+export class CallSlots {
+  private readonly names = new Map<string, NameAccount>();
+  private readonly waiting = new Map<Slot, () => void>();
+  private free: number;
+  private busyNames = 0;
+  private listenerNames = 0;
+  private hasSeveralListeners = false;
+  private firstTopic: string | undefined;
+  private hasSeveralTopics = false;
+
+  constructor(private readonly limit: number) {
+    this.free = limit;
+  }
+
+  /** @param names the option `name` of each listener, which shows who may need a slot later */
+  expect(names: readonly (string | undefined)[]): void {
+    this.listenerNames = new Set(names).size;
+    this.hasSeveralListeners = names.length > 1;
+  }
+
+  /** Takes a slot, or queues for one. Pass it to {@link release} once in either case. */
+  request(name: string, topic: string): Slot {
+    if (topic !== (this.firstTopic ??= topic)) this.hasSeveralTopics = true;
+    let ofName = this.names.get(name);
+    if (ofName === undefined) this.names.set(name, (ofName = { held: 0, wanted: 0, topics: new Map() }));
+    let ofTopic = ofName.topics.get(topic);
+    if (ofTopic === undefined) ofName.topics.set(topic, (ofTopic = { held: 0, wanted: 0 }));
+    ofName.wanted += 1;
+    ofTopic.wanted += 1;
+    const slot: Slot = { name, topic, ofName, ofTopic, granted: undefined };
+    if (this.mayTake(slot)) this.count(slot, 1);
+    else slot.granted = new Promise((resolve) => this.waiting.set(slot, resolve));
+    return slot;
+  }
+
+  release(slot: Slot): void {
+    const { name, topic, ofName, ofTopic } = slot;
+    if ((ofTopic.wanted -= 1) === 0) ofName.topics.delete(topic);
+    if ((ofName.wanted -= 1) === 0 && this.names.size > MAX_IDLE_NAMES) this.names.delete(name);
+    if (this.endWait(slot)) return;
+    this.count(slot, -1);
+    for (let next = this.next(); next !== undefined; next = this.next()) {
+      this.count(next, 1);
+      this.endWait(next);
+    }
+  }
+
+  private endWait(slot: Slot): boolean {
+    this.waiting.get(slot)?.();
+    return this.waiting.delete(slot);
+  }
+
+  /** The waiter whose dispatcher, and then topic, holds the fewest slots. Among equals, the oldest. */
+  private next(): Slot | undefined {
+    if (this.free === 0 || this.waiting.size === 0) return undefined;
+    let best: Slot | undefined;
+    for (const slot of this.waiting.keys()) {
+      const lead = best && (best.ofName.held - slot.ofName.held || best.ofTopic.held - slot.ofTopic.held);
+      if ((lead ?? 1) > 0 && this.mayTake(slot)) best = slot;
+    }
+    return best;
+  }
+
+  private mayTake({ ofName, ofTopic }: Slot): boolean {
+    if (ofName.held === 0) return this.free > 0;
+    const { limit, hasSeveralListeners } = this;
+    // For dispatchers and topics that have not sent anything yet.
+    const spare = Math.floor(limit / 16);
+    const idleNames = Math.max(this.names.size, this.listenerNames) - this.busyNames;
+    const forNames = Math.max(Math.min(idleNames, Math.ceil(limit / 4)), hasSeveralListeners ? spare : 0);
+    const forTopics = ofTopic.held > 0 && (hasSeveralListeners || this.hasSeveralTopics) ? spare : 0;
+    return this.free > forNames + forTopics;
+  }
+
+  private count({ ofName, ofTopic }: Slot, change: 1 | -1): void {
+    if (ofName.held === 0 || ofName.held + change === 0) this.busyNames += change;
+    ofName.held += change;
+    ofTopic.held += change;
+    this.free -= change;
+  }
+}
