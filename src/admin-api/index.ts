@@ -2,6 +2,7 @@
 export type * from './delayed.js';
 export type * from './dispatchers.js';
 export * from './header.js';
+export * from './history.js';
 export type * from './jobs.js';
 export type * from './nodes.js';
 export type * from './overview.js';

@@ -1,4 +1,5 @@
 import type { PageQuery } from './page.js';
+import type { MessageSearch } from './topics.js';
 
 export type DeadLetterState = 'open' | 'redriven' | 'discarded';
 
@@ -11,8 +12,26 @@ export interface DeadLetterFilter {
   readonly since?: number | undefined;
 }
 
-export interface DeadLetterQuery extends DeadLetterFilter, PageQuery {
+/** The search applies to the original message. */
+export interface DeadLetterQuery extends DeadLetterFilter, MessageSearch, PageQuery {
   readonly state?: DeadLetterState | undefined;
+}
+
+export interface ConsumerAnswer {
+  readonly status: number;
+  readonly body: string;
+  /** Set for a listener in the broker's process. No HTTP was involved, so `status` means nothing to an operator. */
+  readonly isLocal?: true | undefined;
+}
+
+export interface AttemptView {
+  /** From 1. */
+  readonly attempt: number;
+  /** When it failed. */
+  readonly at: number;
+  readonly error: string;
+  /** Only of a listener in the broker's process. */
+  readonly stack?: string | undefined;
 }
 
 export interface DeadLetterView {
@@ -26,7 +45,13 @@ export interface DeadLetterView {
     readonly offset: number;
     readonly attempts: number;
     readonly reason: string;
-    readonly answer?: { readonly status: number; readonly body: string } | undefined;
+    readonly answer?: ConsumerAnswer | undefined;
+    /** The latest failed attempts, oldest first. Absent if none was recorded. */
+    readonly history?: readonly AttemptView[] | undefined;
+    /** The original message's id. */
+    readonly id?: string | undefined;
+    /** The original message's key. */
+    readonly key?: string | undefined;
     /** The redrive or replay that sent the message, if it was not live. */
     readonly job?: string | undefined;
     /** The offset of the dead letter whose redrive failed. */

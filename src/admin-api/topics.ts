@@ -53,13 +53,21 @@ export interface TopicPosition {
   readonly isDefined: boolean;
 }
 
-export interface MessageQuery extends PageQuery {
+/** A message must match all of the given fields. */
+export interface MessageSearch {
+  /** The message's exact id. */
+  readonly id?: string | undefined;
+  /** The message's exact key. */
+  readonly key?: string | undefined;
+  /** Text that the content's JSON contains, ignoring case. */
+  readonly content?: string | undefined;
+}
+
+export interface MessageQuery extends MessageSearch, PageQuery {
   /** The first offset to look at. Default: the oldest stored one. */
   readonly from?: number | undefined;
   /** Start at the first message stored at or after this time, in epoch milliseconds. */
   readonly since?: number | undefined;
-  readonly id?: string | undefined;
-  readonly key?: string | undefined;
 }
 
 export interface MessageView {

@@ -1,6 +1,6 @@
 import { JsonScanError, JsonScanner, MAX_SCAN_DEPTH, textOf } from '../common/json/index.js';
 import { topicProblem } from '../core/index.js';
-import type { DeadLetter } from './dead-letter.js';
+import type { DeadLetter, FailedAttempt } from './dead-letter.js';
 import { readStored } from './stored-message.reader.js';
 
 /** A dead letter as read from its topic. `message` is a view of the embedded bytes. */
@@ -39,9 +39,20 @@ export function readDeadLetter(payload: Buffer): StoredDeadLetter | undefined {
     answer: isCount(status) && typeof body === 'string' ? { status, body } : undefined,
     job: typeof job === 'string' ? job : undefined,
     redriveOf: isCount(redriveOf) ? redriveOf : undefined,
+    history: historyOf(valueOf('history')),
     message,
     timestamp,
   };
+}
+
+/** Leaves out malformed attempts, because another program may have written the log. */
+function historyOf(value: unknown): readonly FailedAttempt[] | undefined {
+  if (!Array.isArray(value)) return undefined;
+  return value.flatMap((each: unknown): FailedAttempt[] => {
+    const { attempt, at, error, stack } = (each ?? {}) as Record<string, unknown>;
+    if (!isCount(attempt) || !isCount(at) || typeof error !== 'string') return [];
+    return [{ attempt, at, error, stack: typeof stack === 'string' ? stack : undefined }];
+  });
 }
 
 /** Views of an object's values by name, or undefined if it is not an object. */

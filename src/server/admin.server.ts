@@ -9,7 +9,7 @@ import {
 } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ExpressAdapter, type NestExpressApplication } from '@nestjs/platform-express';
-import { problemResponse } from '../broker/operations/admin/index.js';
+import { AdminServices, problemResponse } from '../broker/operations/admin/index.js';
 import { BrokerMetrics, MetricsExporter } from '../broker/operations/metrics/index.js';
 import {
   CONTROLLER_DEPENDENCIES,
@@ -43,6 +43,7 @@ export async function adminApplication(
   broker: INestApplication,
   options: NestApplicationOptions,
 ): Promise<NestExpressApplication> {
+  broker.get(AdminServices).history.enable();
   const bridge = broker.get(BrokerMetrics);
   await broker.get(MetricsExporter).open(async (prom, register) => {
     prom.collectDefaultMetrics({ register });

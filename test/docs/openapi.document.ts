@@ -8,6 +8,7 @@ const DETAIL = 'DispatcherDetail';
 const ROUTES = [
   ['GET /session', 'any', 'Describe the caller', { response: 'Session' }],
   ['GET /overview', 'read', 'Summarize the broker and its problems', { response: 'Overview' }],
+  ['GET /history', 'read', 'List recent totals, for charts', { query: 'HistoryQuery', response: 'History' }],
   ['GET /nodes', 'read', 'List the live nodes and their work', { query: 'PageQuery', response: 'NodeView[]' }],
   ['GET /audit', 'admin', 'List the audit log, newest first', { query: 'PageQuery', response: 'AuditEntry[]' }],
   ['POST /retention/run', 'admin', 'Apply the retention policies now', { body: 'Empty', response: 'TrimResult' }],

@@ -128,6 +128,7 @@ describe('the admin API', () => {
       deadLettersOpen: 3,
       problems: [{ kind: 'stuck', dispatcher: 'd', topic: 'stuck' }, { kind: 'dead-letters' }],
     });
+    expect((await ok('GET /history?dispatcher=d')).samples[0]).toMatchObject({ delivered: 0 });
     expect((await ok('GET /nodes')).items).toMatchObject([{ isSelf: true, dispatchers: [{ name: 'd' }] }]);
     const page = await ok('GET /topics?limit=2');
     expect([...page.items, ...(await ok(`GET /topics?cursor=${page.next}`)).items].map(({ topic }) => topic)).toEqual([
@@ -137,6 +138,8 @@ describe('the admin API', () => {
     ]);
     expect(await ok('GET /topics/a')).toMatchObject({ first: 0, next: 3, retention: { maxAgeMs: 3_600_000 } });
     expect(offsetsOf(await ok('GET /topics/a/messages?key=k0'))).toEqual([0, 2]);
+    expect(offsetsOf(await ok('GET /topics/a/messages?key=k0&content=2'))).toEqual([2]);
+    expect(offsetsOf(await ok('GET /dispatchers/d/dead-letters?id=id1'))).toEqual([1]);
     expect(offsetsOf(await ok('GET /topics/a/messages?since=2999-01-01T00:00:00%2B02:00'))).toEqual([]);
     expect(await ok('GET /topics/a/messages/1')).toMatchObject({ id: 'id1', headers: { h: '<b>' } });
     expect((await ok('GET /dispatchers')).items).toMatchObject([
@@ -233,6 +236,7 @@ describe('the admin API', () => {
       ['POST /dispatchers/d/seek', { to: 'end' }, 409, undefined],
       ['POST /dispatchers/d/skip', { topic: 'stuck', offset: 1 }, 409, 'offset'],
       ['POST /dispatchers/d/discards', { filter: { topics: 'b' }, reason: 'x' }, 400, 'filter.topics'],
+      ['POST /dispatchers/d/discards', { filter: { key: 'k0' }, reason: 'x' }, 400, 'filter.key'],
       ['POST /dispatchers/d/discards', { all: true }, 400, 'reason'],
       ['POST /dispatchers/d/redrives', { offsets: [0, '1'] }, 400, 'offsets[1]'],
       ['POST /dispatchers/d/replays', { topic: 'a', from: null }, 400, 'from'],

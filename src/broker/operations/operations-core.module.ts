@@ -15,6 +15,7 @@ import {
 } from './admin/index.js';
 import { ConsoleController } from './console/index.js';
 import { DocsController } from './docs/index.js';
+import { HistoryService } from './history/index.js';
 import { MetricsExporter, ScrapeController } from './metrics/index.js';
 
 /** Controllers that serve the broker's data. */
@@ -63,7 +64,7 @@ export class OperationsCoreModule {
       module: OperationsCoreModule,
       global: true,
       imports: [...(imports ?? [])],
-      providers: [settings, ...authProviders, AdminServices, MetricsExporter, endpoint],
+      providers: [settings, ...authProviders, AdminServices, HistoryService, MetricsExporter, endpoint],
       exports: [OPERATIONS_SETTINGS, Authenticator, ...CONTROLLER_DEPENDENCIES],
     };
   }

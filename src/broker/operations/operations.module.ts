@@ -23,7 +23,7 @@ import {
   type OperationsSettings,
   operationsSettings,
 } from '../settings/index.js';
-import { ADMIN_PATH, AdminBodyClaim } from './admin/index.js';
+import { ADMIN_PATH, AdminBodyClaim, AdminServices } from './admin/index.js';
 import { MetricsExporter } from './metrics/index.js';
 import { OperationsCoreModule, PROTECTED_CONTROLLERS, PUBLIC_CONTROLLERS } from './operations-core.module.js';
 
@@ -54,6 +54,7 @@ export class OperationsModule implements OnModuleInit {
   constructor(
     @Optional() @Inject(AdminBodyClaim) claim: AdminBodyClaim | undefined,
     @Optional() @Inject(MetricsExporter) private readonly exporter: MetricsExporter,
+    @Optional() @Inject(AdminServices) private readonly services: AdminServices,
   ) {
     if (claim !== undefined) return;
     throw settingsError(
@@ -62,6 +63,7 @@ export class OperationsModule implements OnModuleInit {
   }
 
   onModuleInit(): Promise<void> {
+    this.services.history.enable();
     return this.exporter.open();
   }
 

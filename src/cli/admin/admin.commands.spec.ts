@@ -205,6 +205,7 @@ describe('mmmq messages and topics', () => {
     ]);
     expect(await offsetsOf('messages paged --cursor 2 --limit 2')).toEqual([2, 3]);
     expect((await ok('messages paged --all')).match(/"n"/g)).toHaveLength(250);
+    expect(await offsetsOf('messages paged --content :249}')).toEqual([249]);
     expect(await offsetsOf('messages paged --since 1h --from 248')).toEqual([248, 249]);
     expect(await json('messages paged --since 2999-01-01T00:00:00Z')).toEqual({ items: [], next: null });
     await ok(`publish paged ${'x'.repeat(500)} --text --id long`);
@@ -296,6 +297,7 @@ describe('mmmq dead-letters and jobs', () => {
     await untilLag('dead', 0);
     expect(await ok('dead-letters summary dead')).toMatch(/^dead has 5 open dead letters\.\n\nCOUNT +REASON\n +5 /);
     expect(await ok('dead-letters list dead --topic dead.b')).toMatch(/open .* dead\.b@1 .*\{"n":1\}\n$/);
+    expect(await offsetsOf('dead-letters list dead --content "n":2')).toHaveLength(1);
     expect(await ok('dead-letters show dead 0')).toMatch(/Response +200 .*\\u009b31m\\u202e/);
     expect(await run('dead-letters show dead 9')).toEqual(failure(5, 'no dead letter at offset 9'));
     expect(await run('dead-letters redrive dead')).toEqual(failure(2, 'select dead letters'));

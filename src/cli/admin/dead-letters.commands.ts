@@ -1,10 +1,12 @@
 import { type Command, Option } from 'commander';
 import type {
+  AttemptView,
   DeadLetterFilter,
   DeadLetterSelection,
   DeadLetterState,
   DeadLetterSummary,
   DeadLetterView,
+  MessageSearch,
   Page,
 } from '../../admin-api/index.js';
 import { ExitCode } from '../exit-code.js';
@@ -15,7 +17,7 @@ import { CommandError } from './command.error.js';
 import { answerText } from './dispatcher.views.js';
 import { age, amount, counted, instant } from './human.js';
 import { type JobOptions, PER_SECOND, runJob, startsJob } from './job.runner.js';
-import { contentOf } from './messages.command.js';
+import { contentOf, searching } from './messages.command.js';
 import { fieldLines } from './output.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
 import type { Column } from './table.js';
@@ -63,13 +65,17 @@ export function addDeadLetterCommands(program: Command, commands: Commands): voi
   ]);
 
   commands.define(
-    paged(filtered('list <dispatcher>', 'list dead letters, oldest first').addOption(state.default('open'))),
+    paged(
+      searching(filtered('list <dispatcher>', 'list and search dead letters, oldest first')).addOption(
+        state.default('open'),
+      ),
+    ),
     list,
   );
   commands.define(
     letters
       .command('show <dispatcher>')
-      .description("show one dead letter in full, with the consumer's response")
+      .description("show one dead letter in full, with each attempt and the consumer's response")
       .argument('<offset>', 'its offset, as "dead-letters list" prints it', offset),
     show,
   );
@@ -94,13 +100,14 @@ export function addDeadLetterCommands(program: Command, commands: Commands): voi
 }
 
 function list(
-  context: Context<FilterOptions & PageOptions & { state: DeadLetterState | 'any' }>,
+  context: Context<FilterOptions & MessageSearch & PageOptions & { state: DeadLetterState | 'any' }>,
   dispatcher: string,
 ): Promise<void> {
   const state = context.options.state === 'any' ? undefined : context.options.state;
+  const { id, key, content } = context.options;
   return printList(context, {
     path: route`dispatchers/${dispatcher}/dead-letters`,
-    query: { ...filterOf(context.options), state },
+    query: { ...filterOf(context.options), id, key, content, state },
     columns: LETTER_COLUMNS,
     noun: state === undefined ? 'dead letters' : `${state} dead letters`,
   });
@@ -112,12 +119,14 @@ async function show({ client, output }: Context, dispatcher: string, at: number)
   if (view?.offset !== at)
     throw new CommandError(`${dispatcher} has no dead letter at offset ${at}`, ExitCode.NOT_FOUND);
   const letter = view.letter ?? undefined;
-  await output.result(view, () =>
-    fieldLines([
+  await output.result(view, () => [
+    ...fieldLines([
       ['Offset', view.offset],
       ['State', view.state],
       ['Time', instant(view.timestamp)],
       ['Original', letter && `${letter.topic} at offset ${letter.offset}`],
+      ['Id', letter?.id],
+      ['Key', letter?.key],
       ['Attempts', letter?.attempts],
       ['Reason', letter?.reason ?? '(unreadable entry)'],
       ['Response', answerText(letter?.answer)],
@@ -125,7 +134,17 @@ async function show({ client, output }: Context, dispatcher: string, at: number)
       ['Redrive of', letter?.redriveOf],
       ['Content', letter && contentOf(letter)],
     ]),
-  );
+    ...historyLines(letter?.history ?? []),
+  ]);
+}
+
+/** A stack that repeats the previous attempt's is left out. */
+function historyLines(history: readonly AttemptView[]): string[] {
+  return history.flatMap(({ attempt, at, error, stack }, index) => [
+    ...(index === 0 ? [''] : []),
+    `Attempt ${attempt}  ${instant(at)}  ${error}`,
+    ...(stack === history[index - 1]?.stack ? [] : (stack?.split(/\r?\n/) ?? [])).map((line) => `    ${line}`),
+  ]);
 }
 
 async function summary({ client, output }: Context, dispatcher: string): Promise<void> {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { MessageView } from '../../admin-api/index.js';
+import type { MessageSearch, MessageView } from '../../admin-api/index.js';
 import { readStored } from '../../message/index.js';
 import { jsonOnOneLine } from '../format-lines.js';
 import { offset } from './arguments.js';
@@ -11,11 +11,9 @@ import { type Field, fieldLines } from './output.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
 import type { Column } from './table.js';
 
-interface MessagesOptions extends PageOptions {
+interface MessagesOptions extends PageOptions, MessageSearch {
   readonly from?: number;
   readonly since?: number;
-  readonly id?: string;
-  readonly key?: string;
 }
 
 const MESSAGE_COLUMNS: readonly Column<MessageView>[] = [
@@ -33,10 +31,16 @@ export function addMessagesCommand(program: Command, commands: Commands): void {
     .argument('<topic>', 'the topic')
     .argument('[offset]', 'show only this message', offset)
     .option('--from <offset>', 'start at this offset', offset)
-    .option('--since <time>', 'start at this time: RFC 3339, epoch milliseconds or an age such as 2h', commands.time)
+    .option('--since <time>', 'start at this time: RFC 3339, epoch milliseconds or an age such as 2h', commands.time);
+  commands.define(paged(searching(command)), messages);
+}
+
+/** Adds the options of a {@link MessageSearch}. */
+export function searching(command: Command): Command {
+  return command
     .option('--id <id>', 'only messages with this id')
-    .option('--key <key>', 'only messages with this key');
-  commands.define(paged(command), messages);
+    .option('--key <key>', 'only messages with this key')
+    .option('--content <text>', 'only messages whose content contains this text, ignoring case');
 }
 
 /** The content as it was published, on one line. It is not parsed, so no number is rounded. */
@@ -52,12 +56,12 @@ export function contentOf({
 }
 
 async function messages(context: Context<MessagesOptions>, topic: string, at: number | undefined): Promise<void> {
-  const { from, since, id, key } = context.options;
-  const query = { from, since, id, key };
+  const { from, since, id, key, content } = context.options;
+  const query = { from, since, id, key, content };
   const path = route`topics/${topic}/messages`;
   if (at === undefined) return printList(context, { path, query, columns: MESSAGE_COLUMNS, noun: 'messages' });
   if (Object.values(query).some((value) => value !== undefined))
-    throw new CommandError('give either an offset, or --from, --since, --id and --key');
+    throw new CommandError('give either an offset, or --from, --since, --id, --key and --content');
   const message = await context.client.get<MessageView>(`${path}/${at}`);
   return context.output.result(message, () =>
     fieldLines([

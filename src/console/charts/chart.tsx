@@ -2,7 +2,6 @@ import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import { clockTime } from '../format/time.js';
-import { useLive } from '../state/live.js';
 import { useStore } from '../state/store.js';
 import { theme } from '../state/theme.js';
 import { Card } from '../ui/card.js';
@@ -11,14 +10,14 @@ import type { Values } from './series.js';
 
 interface ChartProps {
   readonly title: string;
-  /** Each has one value per live sample. */
+  readonly samples: readonly { readonly at: number }[];
+  /** Each has one value per sample. */
   readonly series: readonly { readonly label: string; readonly color: SeriesColor; readonly values: Values }[];
   readonly format: (value: number) => string;
 }
 
 /** A live chart. Its legend states the latest values, or those under the pointer. */
-export function Chart({ title, series, format }: ChartProps): VNode {
-  const { samples } = useLive();
+export function Chart({ title, samples, series, format }: ChartProps): VNode {
   const box = useRef<HTMLDivElement>(null);
   const [plot, setPlot] = useState<uPlot>();
   const [hovered, setHovered] = useState<number>();

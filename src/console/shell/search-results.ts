@@ -37,17 +37,21 @@ export async function search(
     ...SECTIONS.filter(({ title }) => matches(title)).map(({ title, icon, screen }) =>
       result(title, 'Page', icon, `#/${screen}`),
     ),
-    ...inCurrentTopic(text),
+    ...onCurrentScreen(text),
   ];
 }
 
-function inCurrentTopic(value: string): SearchResult[] {
+function onCurrentScreen(value: string): SearchResult[] {
   const { screen, name, query } = route.value;
+  const ways = ['id', 'key', 'content'];
+  if (screen === 'dead-letters' && name !== undefined) {
+    return ways.map((by) =>
+      result(value, `Find ${by} in dead letters`, 'search', links.deadLetters(name, { by, value })),
+    );
+  }
   const topic = screen === 'topics' ? name : query['topic'];
   if (topic === undefined) return [];
-  return ['id', 'key'].map((by) =>
-    result(value, `Find ${by} in ${topic}`, 'search', links.messages(topic, { by, value })),
-  );
+  return ways.map((by) => result(value, `Find ${by} in ${topic}`, 'search', links.messages(topic, { by, value })));
 }
 
 function result(title: string, kind: string, icon: IconName, href: string): SearchResult {

@@ -1,18 +1,17 @@
-import type { DeliveryCounters, Overview } from '../../admin-api/index.js';
+import type { DispatcherView, Overview } from '../../admin-api/index.js';
 import { get } from '../api/client.js';
 import { type Loaded, useLoad } from '../api/use-load.js';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 
-/** How far back the charts go. The broker keeps no history, so they start when the console opens. */
-export const HISTORY_MS = 300_000;
+/** The broker's history has the older samples. */
+const KEEP_MS = 120_000;
 
 /** The totals of one overview. */
 export interface Sample {
   readonly at: number;
   readonly published: number;
-  readonly delivered: number;
-  readonly dispatchers: ReadonlyMap<string, DeliveryCounters & { readonly lag: number }>;
+  readonly dispatchers: readonly Pick<DispatcherView, 'name' | 'counters' | 'lag'>[];
 }
 
 export interface Live {
@@ -33,13 +32,13 @@ export function now(): number {
 export function useLivePolling(): Loaded<Live> {
   return useLoad<Live>('live', async (signal, previous) => {
     const overview = await get<Overview>('overview', {}, signal);
-    const { at, published, delivered } = overview;
+    const { at, published } = overview;
     clockSkewMs = at - Date.now();
-    const kept = (previous?.samples ?? []).filter((sample) => sample.at > at - HISTORY_MS && sample.at <= at);
+    const kept = (previous?.samples ?? []).filter((sample) => sample.at > at - KEEP_MS && sample.at <= at);
     // A reload after an action may follow a poll closely, and a rate over so short a time is noise.
     if (at - (kept.at(-1)?.at ?? 0) < 1000) return { overview, samples: kept };
-    const dispatchers = new Map(overview.dispatchers.map(({ name, counters, lag }) => [name, { ...counters, lag }]));
-    return { overview, samples: [...kept, { at, published, delivered, dispatchers }] };
+    const dispatchers = overview.dispatchers.map(({ name, counters, lag }) => ({ name, counters, lag }));
+    return { overview, samples: [...kept, { at, published, dispatchers }] };
   });
 }
 

@@ -1,8 +1,10 @@
+import { setImmediate } from 'node:timers/promises';
 import type { DeadLetterFilter, DeadLetterState } from '../../../admin-api/index.js';
 import { Semaphore } from '../../../common/async/index.js';
 import { deadLetterTopic, ErrorCode, MmmqError, type LogEntry, type ReadLimits } from '../../../core/index.js';
 import { readDeadLetter, type StoredDeadLetter } from '../../../message/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
+import type { SearchSignal } from '../topics/message-matcher.js';
 import type { LetterStates } from './letter-states.js';
 
 /** The most that one request reads. */
@@ -22,6 +24,8 @@ export interface Scan {
   readonly state?: DeadLetterState | undefined;
   /** The scan subtracts what it reads, and ends when nothing is left. */
   readonly budget: { bytes: number };
+  /** Ends the scan like a used-up budget. */
+  readonly signal?: SearchSignal | undefined;
 }
 
 /** @returns false to end the scan after this entry */
@@ -108,12 +112,12 @@ export class DeadLetterLog {
    * Visits entries in order. It passes over void entries, and those that retention deletes meanwhile.
    * @returns the offset at which to continue, which is `to` if the scan is complete
    */
-  async scan({ from, to, state, budget }: Scan, visit: Visitor): Promise<number> {
+  async scan({ from, to, state, budget, signal }: Scan, visit: Visitor): Promise<number> {
     for (let next = from; ;) {
       next = Math.max(next, this.firstOffset);
       if (state !== undefined) next = this.states.next(state, next, to);
       if (next >= Math.min(to, this.nextOffset)) return to;
-      if (budget.bytes <= 0) return next;
+      if (budget.bytes <= 0 || signal?.aborted === true) return next;
       const limits = { maxCount: Math.min(READ.maxCount, to - next), maxBytes: Math.min(READ.maxBytes, budget.bytes) };
       for (const { offset, payload, isVoid } of await readUnlessTrimmed(this.queue as TopicQueue, next, limits)) {
         next = offset + 1;
@@ -122,6 +126,8 @@ export class DeadLetterLog {
         if (isVoid || (state !== undefined && this.states.stateOf(offset) !== state)) continue;
         if (!visit(offset, payload && readDeadLetter(payload))) return next;
       }
+      // A read from memory or the page cache may never leave the microtask queue, and publishes would wait.
+      if (next < to) await setImmediate();
     }
   }
 }

@@ -41,6 +41,29 @@ describe('DeadLettersService', () => {
     expect(await pages({ since: Date.now() + 60_000 })).toEqual([[]]);
   });
 
+  it('searches the original messages, and stops when its client has left', async () => {
+    await broker.addLetters(600, (n) => ({
+      reason: 'needle',
+      message: Buffer.from(JSON.stringify({ id: `id${n}`, key: `k${n % 300}`, content: n === 599 ? 'Needle' : n })),
+    }));
+    expect(await pages({ id: 'id7' })).toEqual([[7]]);
+    expect(await pages({ key: 'k7' })).toEqual([[7, 307]]);
+    expect(await pages({ key: 'k7', content: '30' })).toEqual([[307]]);
+    expect(await pages({ content: 'needle' })).toEqual([[599]]);
+
+    const client = new AbortController();
+    setImmediate(() => client.abort());
+    const page = await broker.deadLetters.list('orders', { content: 'needle' }, client.signal);
+    expect(page).toEqual({ items: [], next: expect.any(String) });
+  });
+
+  it('shows the well-formed attempts of a letter', async () => {
+    const attempt = { attempt: 1, at: 5, error: 'boom' };
+    const malformed = [null, 'text', { ...attempt, at: 'never' }] as never[];
+    await broker.addLetters(1, () => ({ history: [attempt, ...malformed, { ...attempt, attempt: 2, stack: 'at a' }] }));
+    expect((await broker.letters())[0]?.letter?.history).toEqual([attempt, { ...attempt, attempt: 2, stack: 'at a' }]);
+  });
+
   it('rejects an unknown dispatcher and an invalid query', async () => {
     await expect(broker.deadLetters.list('orders')).rejects.toMatchObject({ status: 404 });
     await expect(broker.deadLetters.summary('orders')).rejects.toMatchObject({ status: 404 });

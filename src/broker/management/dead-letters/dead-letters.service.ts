@@ -7,14 +7,21 @@ import type {
   Holder,
   Page,
 } from '../../../admin-api/index.js';
-import { DEAD_LETTER_PREFIX, deadLetterTopic, isDeadLetterTopic, OperationError } from '../../../core/index.js';
-import type { StoredDeadLetter } from '../../../message/index.js';
+import {
+  DEAD_LETTER_PREFIX,
+  deadLetterTopic,
+  isDeadLetterTopic,
+  LOCAL_TARGET,
+  OperationError,
+} from '../../../core/index.js';
+import { readStored, type StoredDeadLetter } from '../../../message/index.js';
 import { DispatcherDirectory } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { matches, MAX_SCAN_BYTES, type DeadLetterLog } from './dead-letter-log.js';
 import { DeadLetterLogs } from './dead-letter-logs.js';
 import { ReasonCounts } from './reason-counts.js';
 import { check, checkedFilter, checkedPage } from '../request-checks.js';
+import { matcherOf } from '../topics/message-matcher.js';
 
 /** A page ends with the letter that reaches this size. */
 const MAX_PAGE_BYTES = 4 * 1024 * 1024;
@@ -35,23 +42,31 @@ export class DeadLettersService {
 
   /**
    * Oldest first. One call reads at most 64 MiB, so a short or empty page may still have a `next`.
+   * @param signal ends the call early, with a `next`
    * @throws {OperationError} 400 or 404
    */
-  async list(dispatcher: string, query: DeadLetterQuery = {}): Promise<Page<DeadLetterView>> {
+  async list(
+    dispatcher: string,
+    query: DeadLetterQuery = {},
+    signal?: Pick<AbortSignal, 'aborted'>,
+  ): Promise<Page<DeadLetterView>> {
     const { limit, cursor } = checkedPage(query);
     const filter = checkedFilter(query);
     const { state } = query;
     check(state === undefined || STATES.includes(state), 'state', `must be one of ${STATES.join(', ')}`);
+    for (const field of ['id', 'key', 'content'] as const)
+      check(query[field] === undefined || typeof query[field] === 'string', field, 'must be a string');
+    const matcher = matcherOf(query);
     const log = this.logOf(dispatcher);
+    const isLocal = this.directory.get(dispatcher)?.settings.target === String(LOCAL_TARGET);
     const to = log.nextOffset;
     const from = cursor ?? (await log.startOf(filter));
     const items: DeadLetterView[] = [];
     let bytes = 0;
-    const end = await log.scan({ from, to, state, budget: { bytes: MAX_SCAN_BYTES } }, (offset, letter) => {
-      if (!matches(filter, letter)) return true;
-      items.push(viewOf(offset, log.states.stateOf(offset), letter));
-      if (letter !== undefined)
-        bytes += letter.message.length + letter.reason.length + (letter.answer?.body.length ?? 0);
+    const end = await log.scan({ from, to, state, budget: { bytes: MAX_SCAN_BYTES }, signal }, (offset, letter) => {
+      if (!matches(filter, letter) || matcher?.(letter?.message) === false) return true;
+      items.push(viewOf(offset, log.states.stateOf(offset), letter, isLocal));
+      if (letter !== undefined) bytes += sizeOf(letter);
       return items.length < limit && bytes < MAX_PAGE_BYTES;
     });
     const next = state === undefined ? end : log.states.next(state, end, to);
@@ -110,8 +125,22 @@ export class DeadLettersService {
   }
 }
 
-function viewOf(offset: number, state: DeadLetterState, letter: StoredDeadLetter | undefined): DeadLetterView {
+function viewOf(
+  offset: number,
+  state: DeadLetterState,
+  letter: StoredDeadLetter | undefined,
+  hasLocalTarget: boolean,
+): DeadLetterView {
   if (letter === undefined) return { offset, state, letter: null };
   const { timestamp, message, ...fields } = letter;
-  return { offset, state, timestamp, letter: { ...fields, message: message.toString() } };
+  const { id, key } = readStored(message) ?? {};
+  // Only a local listener leaves a stack, which still tells once its dispatcher is gone.
+  const isLocal = hasLocalTarget || fields.history?.some(({ stack }) => stack !== undefined) === true;
+  const answer = fields.answer && isLocal ? { ...fields.answer, isLocal } : fields.answer;
+  return { offset, state, timestamp, letter: { ...fields, answer, id, key, message: message.toString() } };
+}
+
+function sizeOf({ message, reason, answer, history = [] }: StoredDeadLetter): number {
+  const attempts = history.reduce((sum, { error, stack = '' }) => sum + error.length + stack.length, 0);
+  return message.length + reason.length + (answer?.body.length ?? 0) + attempts;
 }

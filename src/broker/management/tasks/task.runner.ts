@@ -3,7 +3,7 @@ import { Logger } from '@nestjs/common';
 import { backoffMs, Semaphore, untilAborted, WaitEnd, type Backoff, type Clock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { errorMessage, isConflict, isDeadLetterTopic, type ControlStore } from '../../../core/index.js';
-import type { DeadLetter } from '../../../message/index.js';
+import type { DeadLetter, FailedAttempt } from '../../../message/index.js';
 import { exhaustionOf, writeDeadLetter, type DispatcherRegistry, type Verdicts } from '../../dispatcher/index.js';
 import type { TopicQueueService } from '../../topic-queue/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
@@ -37,6 +37,8 @@ const RATE_SLACK_MS = 20;
 const RESPONSE_GRACE_MS = 1_000;
 /** How long shutdown waits for the commit, after the grace period for the response. */
 const COMMIT_GRACE_MS = 4_000;
+/** The failed attempts that a dead letter lists. */
+const MAX_HISTORY = 10;
 const STORAGE_BACKOFF: Backoff = { initialMs: 100, maxMs: 10_000 };
 
 /** The failed attempts at the task's first unfinished item. */
@@ -45,6 +47,7 @@ interface Head {
   attempts: number;
   nacks: number;
   invalid: number;
+  history: readonly FailedAttempt[];
 }
 
 /**
@@ -296,6 +299,11 @@ export class TaskRunner {
     const head = this.headAt(item.offset);
     // The item was not the first of its batch.
     head.attempts ||= 1;
+    if (other !== undefined) {
+      const error = other.reason || 'NACK';
+      const failed = { attempt: head.attempts, at: this.runtime.clock.now(), error, stack: sender.lastStack };
+      head.history = [...head.history, failed].slice(-MAX_HISTORY);
+    }
     const attempt = `offset ${item.offset}, attempt ${head.attempts}`;
     const exhaustion = other && exhaustionOf(maxAttempts, head.attempts, other, sender.lastCount);
     if (other?.kind !== 'nack') {
@@ -331,7 +339,8 @@ export class TaskRunner {
     if (this.progress.hasChanged || !this.runtime.isLeader()) await this.commit();
     const { id, kind, dispatcher, createdAt } = this.record;
     const redriveOf = kind === 'redrive' ? item.offset : undefined;
-    const letter = { ...rejection, dispatcher, topic, offset, job: id, redriveOf, message };
+    const { history } = this.headAt(item.offset);
+    const letter = { ...rejection, dispatcher, topic, offset, job: id, redriveOf, history, message };
     const { topicQueues } = this.runtime;
     const occasion = topicQueues.topicQueue(this.record.topic)?.isShared === true ? `${createdAt}` : undefined;
     await this.retry('cannot write the dead letter', async (isRetry) => {
@@ -384,7 +393,7 @@ export class TaskRunner {
   }
 
   private headAt(offset: number): Head {
-    if (this.head?.offset !== offset) this.head = { offset, attempts: 0, nacks: 0, invalid: 0 };
+    if (this.head?.offset !== offset) this.head = { offset, attempts: 0, nacks: 0, invalid: 0, history: [] };
     return this.head;
   }
 

@@ -17,6 +17,7 @@ import type { TaskItem, TaskMessage } from './task-items.js';
 import type { TaskRecord } from './task.record.js';
 
 const CONTENT_TOO_LARGE = 413;
+const MAX_STACK_LENGTH = 2_000;
 
 /**
  * Sends a task's messages in the form that the dispatcher's consumer expects, with the task's mark. A consumer of
@@ -25,6 +26,8 @@ const CONTENT_TOO_LARGE = 413;
 export class TaskSender {
   /** The number of messages in the last request. */
   lastCount = 1;
+  /** The stack of the error that a local listener threw in the last request. */
+  lastStack: string | undefined;
   private readonly size: BatchSize;
 
   constructor(
@@ -55,17 +58,23 @@ export class TaskSender {
       const { payload: body } = first;
       const headers = { ...common, ...messageHeaders(body) };
       const request = { path: '/messages', headers, body, maxAnswerBytes: MAX_RESPONSE_BYTES };
-      return singleVerdictsOf(await dispatcher.post(request, signal), clock.now());
+      return singleVerdictsOf(await this.post(request, signal), clock.now());
     }
     const { body, count } = this.batchOf(items, first, dispatcher.batch.maxBytes);
     this.lastCount = count;
     const headers = { ...common, ...batchHeaders(count) };
     const request = { path: '/messages/batch', headers, body, maxAnswerBytes: maxBatchResponseBytes(count) };
-    const reply = await dispatcher.post(request, signal);
+    const reply = await this.post(request, signal);
     const verdicts = batchVerdictsOf(reply, count, clock.now());
     if (verdicts.acks > 0 || verdicts.other?.kind !== 'improper') this.size.succeeded(count);
     else this.size.failed(count, reply.kind === 'answer' && reply.status === CONTENT_TOO_LARGE);
     return verdicts;
+  }
+
+  private async post(...request: Parameters<Dispatcher['post']>): Promise<ConsumerReply> {
+    const reply = await this.dispatcher.post(...request);
+    this.lastStack = reply.kind === 'answer' ? reply.stack?.slice(0, MAX_STACK_LENGTH).toWellFormed() : undefined;
+    return reply;
   }
 
   /** The batch protocol needs consecutive offsets of one topic. */

@@ -125,6 +125,10 @@ describe('a redrive', () => {
       { offset: 1, redriveOf: 1, job: task.id, attempts: 1, reason: 'still no', answer: { status: 200, body: REJECT } },
       { offset: 2, redriveOf: 2, attempts: 3, reason: 'NACK after 2 resends' },
     ]);
+    expect((await broker.letters()).slice(4).map(({ letter }) => letter?.history)).toEqual([
+      [{ attempt: 1, at: expect.any(Number), error: 'still no' }],
+      [1, 2, 3].map((attempt) => ({ attempt, at: expect.any(Number), error: 'NACK' })),
+    ]);
   });
 
   it('selects open letters by offsets or by a filter', async () => {

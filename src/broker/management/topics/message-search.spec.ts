@@ -1,4 +1,4 @@
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { MemoryEngine } from '../../../../test/support/memory-engine.js';
 import { messageAt, SEARCH_LIMITS, searchMessages } from './message-search.js';
 
@@ -23,9 +23,37 @@ describe('a message search', () => {
   it('stops at its limits with a cursor, also without a match', async () => {
     const { log } = topicOf();
     const limits = { ...SEARCH_LIMITS, readBytes: 5 * stored(0).length };
-    expect(offsetsOf(await searchMessages(log, { id: 'id7' }, limits))).toEqual([[], '5']);
-    expect(offsetsOf(await searchMessages(log, { id: 'id7', cursor: '5' }, limits))).toEqual([[7], null]);
-    expect(offsetsOf(await searchMessages(log, {}, { ...SEARCH_LIMITS, pageBytes: 1 }))).toEqual([[0], '1']);
+    expect(offsetsOf(await searchMessages(log, { id: 'id7' }, undefined, limits))).toEqual([[], '5']);
+    expect(offsetsOf(await searchMessages(log, { id: 'id7', cursor: '5' }, undefined, limits))).toEqual([[7], null]);
+    expect(offsetsOf(await searchMessages(log, {}, undefined, { ...SEARCH_LIMITS, pageBytes: 1 }))).toEqual([[0], '1']);
+  });
+
+  it.each([
+    ['KIM@example', [0]],
+    ['"order": 7', [0, 1]],
+    ['"order":70', [1]],
+    ['김철수 😀', [1]],
+    ['say "hi" to c:\\users', [2]],
+    ['say \\"hi', [2]],
+    ['a.*', []],
+    ['topic', []],
+  ])('finds %s in the content', async (content, offsets) => {
+    const contents = [
+      '{"order":7,"to":"Kim@Example.com"}',
+      String.raw`{"order": 70, "to": "\uae40\ucca0\uc218 \ud83d\ude00"}`,
+      String.raw`"say \"hi\" to C:\\users"`,
+    ];
+    const { log } = topicOf(contents.map((each) => Buffer.from(`{"topic":"a","content":${each}}`)));
+    expect(offsetsOf(await searchMessages(log, { content }))).toEqual([offsets, null]);
+  });
+
+  it('lets other work run between reads, and stops when its client has left', async () => {
+    const { log } = topicOf(Array.from({ length: 3000 }, (_, n) => stored(n)));
+    const read = jest.spyOn(log, 'read');
+    const client = new AbortController();
+    setImmediate(() => client.abort());
+    expect(offsetsOf(await searchMessages(log, { content: 'absent' }, client.signal))).toEqual([[], '1000']);
+    expect(read).toHaveBeenCalledTimes(1);
   });
 
   it('continues at the first offset if retention overtakes its cursor', async () => {

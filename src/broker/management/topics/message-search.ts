@@ -1,8 +1,10 @@
 import { isUtf8 } from 'node:buffer';
+import { setImmediate } from 'node:timers/promises';
 import { DEFAULT_PAGE_LIMIT, type MessageQuery, type MessageView, type Page } from '../../../admin-api/index.js';
 import { isTrimmed, type LogEntry, OperationError } from '../../../core/index.js';
 import { readStored } from '../../../message/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
+import { matcherOf, type SearchSignal } from './message-matcher.js';
 
 const MIB = 1024 * 1024;
 
@@ -10,31 +12,35 @@ const MIB = 1024 * 1024;
 export const SEARCH_LIMITS = { readBytes: 64 * MIB, readCount: 250_000, pageBytes: 4 * MIB };
 
 /** Small reads, so that publishes run in between. */
-const READ = { maxCount: 1000, maxBytes: MIB };
+const READ = { maxCount: 1000, maxBytes: MIB / 4 };
 
 /** @throws {OperationError} 410 if the search starts at a deleted offset */
 export async function searchMessages(
   topicQueue: TopicQueue,
   query: MessageQuery,
+  signal?: SearchSignal,
   limits: typeof SEARCH_LIMITS = SEARCH_LIMITS,
 ): Promise<Page<MessageView>> {
   const { limit = DEFAULT_PAGE_LIMIT } = query;
-  const isSearch = query.id !== undefined || query.key !== undefined;
+  const matcher = matcherOf(query);
   const items: MessageView[] = [];
   const left = { ...limits };
   const isFull = (): boolean => items.length >= limit || Math.min(left.readBytes, left.readCount, left.pageBytes) <= 0;
   const end = topicQueue.nextOffset;
   let next = await startOf(topicQueue, query);
   while (next < end && !isFull()) {
-    for (const entry of await readOrSkip(topicQueue, next, isSearch ? READ.maxCount : limit - items.length)) {
+    if (signal?.aborted === true) break;
+    for (const entry of await readOrSkip(topicQueue, next, matcher ? READ.maxCount : limit - items.length)) {
       if (isFull()) break;
       next = entry.offset + 1;
       left.readCount -= 1;
       left.readBytes -= entry.payload?.length ?? 0;
-      if (!matches(entry, query)) continue;
+      if (entry.isVoid === true || matcher?.(entry.payload) === false) continue;
       items.push(messageViewOf(entry));
       left.pageBytes -= entry.payload?.length ?? 0;
     }
+    // A read from memory or the page cache may never leave the microtask queue.
+    await setImmediate();
     next = Math.max(next, topicQueue.firstOffset);
   }
   return { items, next: next < topicQueue.nextOffset ? String(next) : null };
@@ -73,12 +79,6 @@ async function readOrSkip(topicQueue: TopicQueue, offset: number, maxCount: numb
     if (isTrimmed(error) && offset < topicQueue.firstOffset) return [];
     throw error;
   }
-}
-
-function matches(entry: LogEntry, { id, key }: MessageQuery): boolean {
-  if (id === undefined && key === undefined) return entry.isVoid !== true;
-  const stored = entry.payload && readStored(entry.payload);
-  return stored !== undefined && (id === undefined || stored.id === id) && (key === undefined || stored.key === key);
 }
 
 function messageViewOf({ offset, payload, corruption }: LogEntry): MessageView {

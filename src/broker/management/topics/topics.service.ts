@@ -15,6 +15,7 @@ import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import { HoldersService } from '../retention/holders.service.js';
 import { RetentionService } from '../retention/retention.service.js';
 import { existingTopic } from './existing-topic.js';
+import type { SearchSignal } from './message-matcher.js';
 import { messageAt, searchMessages } from './message-search.js';
 
 /** Describes topics and reads their messages. */
@@ -42,8 +43,8 @@ export class TopicsService {
     return { ...view, positions: await this.holders.positions(topicQueue) };
   }
 
-  async messages(topic: string, query: MessageQuery): Promise<Page<MessageView>> {
-    return searchMessages(await this.refreshed(topic), query);
+  async messages(topic: string, query: MessageQuery, signal?: SearchSignal): Promise<Page<MessageView>> {
+    return searchMessages(await this.refreshed(topic), query, signal);
   }
 
   async message(topic: string, offset: number): Promise<MessageView> {

@@ -26,6 +26,16 @@ export class AdminExchange {
     private readonly requestBody: AdminBody,
   ) {}
 
+  /** Aborted once the client has closed the connection. */
+  get signal(): Pick<AbortSignal, 'aborted'> {
+    const { socket } = this.request;
+    return {
+      get aborted(): boolean {
+        return socket.destroyed;
+      },
+    };
+  }
+
   /** @throws {OperationError} 400 */
   query<T>(shape: Field<T>): T {
     const url = this.request.url ?? '';

@@ -13,6 +13,7 @@ import {
 import { SchedulesService } from '../../schedules/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
+import { HistoryService } from '../history/index.js';
 
 /** The path of the admin API. */
 export const ADMIN_PATH = 'admin/v1';
@@ -25,6 +26,7 @@ export const ADMIN_PATH = 'admin/v1';
 export class AdminServices {
   constructor(
     @Inject(OverviewService) readonly overview: OverviewService,
+    @Inject(HistoryService) readonly history: HistoryService,
     @Inject(NodesService) readonly nodes: NodesService,
     @Inject(TopicsService) readonly topics: TopicsService,
     @Inject(RetentionService) readonly retention: RetentionService,

@@ -3,7 +3,7 @@ import { pageByName, type Session } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { AdminController } from './admin.controller.js';
 import { ADMIN_PATH } from './admin.services.js';
-import { NOTHING, PAGE_QUERY } from './requests.js';
+import { HISTORY_QUERY, NOTHING, PAGE_QUERY } from './requests.js';
 
 /** The routes about the broker as a whole. */
 @Controller({ path: ADMIN_PATH, version: VERSION_NEUTRAL })
@@ -20,6 +20,11 @@ export class BrokerController extends AdminController {
   @Get('overview')
   overview(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', () => this.services.overview.get());
+  }
+
+  @Get('history')
+  history(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', (exchange) => this.services.history.get(exchange.query(HISTORY_QUERY)));
   }
 
   @Get('nodes')

@@ -12,7 +12,7 @@ export class JobsController extends AdminController {
   @Get('dispatchers/:name/dead-letters')
   deadLetters(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', (exchange) =>
-      this.services.deadLetters.list(name, exchange.query(DEAD_LETTER_QUERY)),
+      this.services.deadLetters.list(name, exchange.query(DEAD_LETTER_QUERY), exchange.signal),
     );
   }
 

@@ -3,6 +3,7 @@ import {
   type DeadLetterFilter,
   type DeadLetterQuery,
   type DiscardRequest,
+  type HistoryQuery,
   type MessageQuery,
   type PageQuery,
   type PurgeRequest,
@@ -38,6 +39,7 @@ const perSecond = optional(integer(1, 1_000_000));
 const page = { limit: optional(fromDigits(integer(1, MAX_PAGE_LIMIT))), cursor: optional(text(256)) };
 const atTime = object({ time });
 const filter = { topic: optional(topic), reason: optional(reason), since: optional(time) };
+const search = { id: optional(text(1024)), key: optional(text(1024)), content: optional(text(1024)) };
 const selection = {
   offsets: optional(list(offset, MAX_OFFSETS)),
   filter: optional(object<DeadLetterFilter>(filter)),
@@ -64,15 +66,16 @@ export const MESSAGE_QUERY = object<MessageQuery>({
   ...page,
   from: optional(fromDigits(offset)),
   since: optional(fromDigits(time)),
-  id: optional(text(1024)),
-  key: optional(text(1024)),
+  ...search,
 });
 export const DEAD_LETTER_QUERY = object<DeadLetterQuery>({
   ...page,
   ...filter,
+  ...search,
   since: optional(fromDigits(time)),
   state: optional(oneOf('open', 'redriven', 'discarded')),
 });
+export const HISTORY_QUERY = object<HistoryQuery>({ dispatcher: optional(text(200)) });
 export const REMOVE_QUERY = object({ forget: optional(oneOf('true', 'false')) });
 
 export const PURGE = object<PurgeRequest>({ confirm: topic });

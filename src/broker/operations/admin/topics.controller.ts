@@ -23,7 +23,7 @@ export class TopicsController extends AdminController {
   @Get('topics/:topic/messages')
   messages(@Param('topic') topic: string, @Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', (exchange) =>
-      this.services.topics.messages(topic, exchange.query(MESSAGE_QUERY)),
+      this.services.topics.messages(topic, exchange.query(MESSAGE_QUERY), exchange.signal),
     );
   }
 

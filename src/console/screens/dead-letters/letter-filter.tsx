@@ -13,10 +13,16 @@ const STATES = [
   ['discarded', 'Discarded'],
 ] as const;
 
+const WAYS = [
+  ['content', 'Content'],
+  ['id', 'Id'],
+  ['key', 'Key'],
+] as const;
+
 export function LetterFilter({ reasons }: { readonly reasons: DeadLetterSummary['reasons'] }): VNode {
-  const { state = 'open', reason = '', topic = '', since } = useRoute().query;
-  const [form, bind] = useFields({ topic, since: since ? inputTime(Number(since)) : '' });
-  const change = (name: string) => (value: string) => setQuery({ [name]: value, cursor: undefined });
+  const { state = 'open', reason = '', topic = '', since, by = 'content', value = '' } = useRoute().query;
+  const [form, bind] = useFields({ topic, by, value, since: since ? inputTime(Number(since)) : '' });
+  const change = (name: string) => (chosen: string) => setQuery({ [name]: chosen, cursor: undefined });
   const options = new Map([['', 'Any reason']]);
   if (reason !== '') options.set(reason, visible(reason));
   for (const group of reasons) {
@@ -24,7 +30,13 @@ export function LetterFilter({ reasons }: { readonly reasons: DeadLetterSummary[
   }
   const submit = (event: Event): void => {
     event.preventDefault();
-    setQuery({ topic: form.topic.trim(), since: form.since && new Date(form.since).getTime(), cursor: undefined });
+    const search = { by: form.value && form.by, value: form.value };
+    setQuery({
+      topic: form.topic.trim(),
+      since: form.since && new Date(form.since).getTime(),
+      ...search,
+      cursor: undefined,
+    });
   };
   return (
     <form class="toolbar" onSubmit={submit}>
@@ -32,6 +44,8 @@ export function LetterFilter({ reasons }: { readonly reasons: DeadLetterSummary[
       <Field label="Reason" options={[...options]} value={reason} onChange={change('reason')} />
       <Field label="Topic" placeholder="Any topic" {...bind('topic')} />
       <Field label="Failed since" type="datetime-local" {...bind('since')} />
+      <Field label="Search by" options={WAYS} {...bind('by')} />
+      <Field label="Search for" placeholder="Anything" {...bind('value')} />
       <Button isSubmit>Filter</Button>
     </form>
   );

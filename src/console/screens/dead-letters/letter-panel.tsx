@@ -7,6 +7,7 @@ import { Modal } from '../../ui/modal.js';
 import { Notice } from '../../ui/notice.js';
 import { Time } from '../../ui/time.js';
 import { ConsumerResponse } from '../dispatchers/consumer-response.js';
+import { Attempts } from './attempts.js';
 import { ResolveButtons } from './resolve-buttons.js';
 
 export function LetterPanel({
@@ -32,6 +33,8 @@ export function LetterPanel({
                   'Original',
                   <a href={links.message(letter.topic, letter.offset)}>{`${letter.topic}@${letter.offset}`}</a>,
                 ],
+                ['Id', letter.id],
+                ['Key', letter.key],
                 ['Attempts', letter.attempts],
                 ['Failed', <Time at={timestamp} />],
                 ['State', state],
@@ -42,6 +45,7 @@ export function LetterPanel({
               <Code title="Message" text={letter.message} />
               <ConsumerResponse answer={letter.answer} />
             </div>
+            {letter.history?.[0] && <Attempts history={letter.history} />}
           </>
         )}
       </div>

@@ -1,8 +1,9 @@
 import type { VNode } from 'preact';
-import type { DeliveryProblem } from '../../../admin-api/index.js';
+import type { ConsumerAnswer } from '../../../admin-api/index.js';
 import { Code } from '../../ui/code.js';
 
-export function ConsumerResponse({ answer }: { readonly answer: DeliveryProblem['answer'] }): VNode {
+export function ConsumerResponse({ answer }: { readonly answer: ConsumerAnswer | undefined }): VNode {
+  if (answer?.isLocal === true) return <Code title="Listener's result" text={answer.body} />;
   if (answer !== undefined) return <Code title={`Consumer's response: HTTP ${answer.status}`} text={answer.body} />;
   return (
     <div class="code">

@@ -8,6 +8,7 @@ export const PARAMETER_OF: Readonly<Record<string, string | undefined>> = {
   time: 'since',
   id: 'id',
   key: 'key',
+  content: 'content',
 };
 
 /**

@@ -12,6 +12,7 @@ const WAYS = [
   ['time', 'From time'],
   ['id', 'By id'],
   ['key', 'By key'],
+  ['content', 'By content'],
 ] as const;
 
 const VALUE_FIELDS: Record<string, { label: string; type: 'number' | 'datetime-local' | 'text' } | undefined> = {
@@ -19,6 +20,7 @@ const VALUE_FIELDS: Record<string, { label: string; type: 'number' | 'datetime-l
   time: { label: 'Local time', type: 'datetime-local' },
   id: { label: 'Id', type: 'text' },
   key: { label: 'Key', type: 'text' },
+  content: { label: 'Text', type: 'text' },
 };
 
 /** The address holds a time as epoch milliseconds, so that a link means the same in every time zone. */

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import type { MessageView, Page } from '../../../admin-api/index.js';
-import { get, path } from '../../api/client.js';
+import { path } from '../../api/client.js';
+import { searchPages } from '../../api/search-pages.js';
 import { ONCE, useLoad } from '../../api/use-load.js';
 import { contentPreview } from '../../format/json.js';
 import { bytes } from '../../format/numbers.js';
@@ -15,7 +16,7 @@ import { WhenLoaded } from '../../ui/when-loaded.js';
 import { loadLatest, PARAMETER_OF } from './load-messages.js';
 
 const TAIL_MS = 1000;
-const NEXT_LABELS: Readonly<Record<string, string>> = { '': 'Older', id: 'Search further', key: 'Search further' };
+const NEXT_LABELS: Readonly<Record<string, string>> = { '': 'Older', offset: 'Next', time: 'Next' };
 
 const COLUMNS: readonly Column<MessageView>[] = [
   {
@@ -65,7 +66,7 @@ export function MessageList({ topic }: { readonly topic: string }): VNode {
       // The rows stay as they are while one is open, so that the focus can return to it.
       if (open !== undefined && previous !== undefined) return previous;
       if (parameter === undefined) return loadLatest(topic, cursor, previous, signal);
-      return get(path`topics/${topic}/messages`, { [parameter]: value, cursor, limit: PAGE_SIZE }, signal);
+      return searchPages(path`topics/${topic}/messages`, { [parameter]: value, cursor, limit: PAGE_SIZE }, signal);
     },
     live === undefined ? ONCE : TAIL_MS,
   );
@@ -80,7 +81,7 @@ export function MessageList({ topic }: { readonly topic: string }): VNode {
             keyOf={({ offset }) => offset}
             empty={<NoMessages isSearch={parameter !== undefined} hasMore={next !== null} />}
           />
-          {live === undefined && <Pager next={next} nextLabel={NEXT_LABELS[by] ?? 'Next'} />}
+          {live === undefined && <Pager next={next} nextLabel={NEXT_LABELS[by] ?? 'Search further'} />}
         </>
       )}
     </WhenLoaded>

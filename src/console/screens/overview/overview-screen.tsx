@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { Overview } from '../../../admin-api/index.js';
 import { Chart } from '../../charts/chart.js';
-import { ratesOf } from '../../charts/series.js';
+import { ratesOf, useSamples } from '../../charts/series.js';
 import { bytes, count, plural, rate } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import { useLive } from '../../state/live.js';
@@ -16,10 +16,11 @@ import { Problems } from './problems.js';
 const SHOWN_DISPATCHERS = 8;
 
 export function OverviewScreen(): VNode {
-  const { overview, samples } = useLive();
+  const { overview } = useLive();
+  const samples = useSamples();
   const { dispatchers } = overview;
   const oldestAgeMs = dispatchers[0]?.oldestAgeMs ?? 0;
-  const lags = samples.map((sample) => [...sample.dispatchers.values()].reduce((sum, { lag }) => sum + lag, 0));
+  const lags = samples.map(({ lag }) => lag);
   return (
     <Screen title="Overview">
       <Problems problems={overview.problems} />
@@ -42,13 +43,19 @@ export function OverviewScreen(): VNode {
       <div class="columns">
         <Chart
           title="Throughput"
+          samples={samples}
           format={rate}
           series={[
-            { label: 'In', color: 'accent', values: ratesOf(samples, ({ published }) => published) },
-            { label: 'Out', color: 'good', values: ratesOf(samples, ({ delivered }) => delivered) },
+            { label: 'In', color: 'accent', values: ratesOf(samples, 'published') },
+            { label: 'Out', color: 'good', values: ratesOf(samples, 'delivered') },
           ]}
         />
-        <Chart title="Lag" format={count} series={[{ label: 'Messages', color: 'warning', values: lags }]} />
+        <Chart
+          title="Lag"
+          samples={samples}
+          format={count}
+          series={[{ label: 'Messages', color: 'warning', values: lags }]}
+        />
       </div>
       <Card
         title="Dispatchers by lag age"
