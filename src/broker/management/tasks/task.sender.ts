@@ -73,7 +73,7 @@ export class TaskSender {
 
   private async post(...request: Parameters<Dispatcher['post']>): Promise<ConsumerReply> {
     const reply = await this.dispatcher.post(...request);
-    this.lastStack = reply.kind === 'answer' ? reply.stack?.slice(0, MAX_STACK_LENGTH).toWellFormed() : undefined;
+    this.lastStack = reply.kind === 'answer' ? reply.stack?.slice(0, MAX_STACK_LENGTH) : undefined;
     return reply;
   }
 
