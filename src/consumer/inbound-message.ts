@@ -12,6 +12,8 @@ export interface InboundMessage {
   readonly accompanying?: AccompanyingIdentity | undefined;
   /** Shows the state of `context.signal` without creating that signal. */
   readonly deadline?: { readonly aborted: boolean } | undefined;
+  /** Set if `context.id` is a position, which another message gets after a truncation. This id tells them apart. */
+  readonly alternativeId?: string | undefined;
 }
 
 /** What became of a message. A `reason` has at most 1000 characters. A `stack` must not leave the process. */

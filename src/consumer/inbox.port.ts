@@ -24,7 +24,8 @@ export interface InboxClaim extends InboxConsumer {
 
 export type InboxResult =
   | { readonly kind: 'applied' | 'duplicate' }
-  | { readonly kind: 'collision' | 'expired'; readonly reason: string }
+  /** `isOtherContent`: the id belongs to another message, and not to this one under another effect version. */
+  | { readonly kind: 'collision' | 'expired'; readonly reason: string; readonly isOtherContent?: boolean }
   /** The database failed, or the result of the commit is unknown. */
   | { readonly kind: 'retry'; readonly reason: string };
 

@@ -134,6 +134,10 @@ export class MessageExecutor {
         listener.call(content, { ...context, transaction } as InboxContext<unknown>);
       const result = await (this.source.inbox as InboxPort).once(claim, work, context.signal);
       if (!('reason' in result)) return result;
+      // The inbox has rows under the usual id, so the alternative is used only once that id is taken.
+      const { alternativeId: id, ...rest } = message;
+      if (result.kind === 'collision' && result.isOtherContent === true && id !== undefined)
+        return await this.call(listener, { ...rest, context: { ...context, id } }, event);
       this.logger.warn(`${describeMessage(context)}: ${listener.name}: ${result.reason}`);
       return { kind: result.kind, reason: truncate(result.reason) };
     } catch (thrown) {

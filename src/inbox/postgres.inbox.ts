@@ -11,7 +11,11 @@ type Work = (transaction: unknown) => Promise<void>;
 const RESULTS = {
   NEW: { kind: 'applied' },
   DUPLICATE: { kind: 'duplicate' },
-  OTHER_CONTENT: { kind: 'collision', reason: 'the inbox has applied a message with this id and other content' },
+  OTHER_CONTENT: {
+    kind: 'collision',
+    reason: 'the inbox has applied a message with this id and other content',
+    isOtherContent: true,
+  },
   OTHER_EFFECT: { kind: 'collision', reason: 'the inbox has applied this message with another effectVersion' },
   EXPIRED: {
     kind: 'expired',

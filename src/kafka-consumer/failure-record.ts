@@ -15,7 +15,7 @@ export interface Failure extends Defect {
 }
 
 export interface FailureRecordOptions {
-  readonly subscription: Pick<SubscriptionSettings, 'id' | 'idHeader'>;
+  readonly subscription: Pick<SubscriptionSettings, 'id' | 'idHeader' | 'keepHeaders' | 'omitHeaders'>;
   readonly id: string;
   readonly isSanitized: boolean;
   readonly retryAtMs?: number | undefined;
@@ -31,16 +31,23 @@ const IDENTITY_HEADERS = [
   BridgeHeader.ID,
 ];
 
+/** Matches the end of a name in lower case, so `proxy-authorization`, `set-cookie` and `accessToken` too. */
+const CREDENTIAL = new RegExp(
+  '(?:authorization|authentication|cookies?|token|secret|passw(?:or)?d|credentials?|jwt|bearer|session[-_.]?id|' +
+    '(?:api|access|private|secret|subscription)[-_.]?key)$',
+);
+
 /** @param retryTopic the topic that the record goes to, unless it is the dead-letter topic */
 export function failureIdOf(
-  { origin }: InboundRecord,
+  { origin, record }: InboundRecord,
   clusterId: string,
   subscription: string,
   retryTopic = '',
 ): string {
-  return sha256Of(
-    JSON.stringify([clusterId, origin.topicId, origin.partition, origin.offset, subscription, retryTopic]),
-  );
+  const { topicId, partition, offset, timestampMs } = origin;
+  // After a truncation, another record has the same position.
+  const identity = [clusterId, topicId, partition, offset, timestampMs, sha256Of(record.value)];
+  return sha256Of(JSON.stringify([...identity, subscription, retryTopic]));
 }
 
 /** The reason as it may be stored. A listener's error may quote the content, so `SANITIZED` omits it. */
@@ -68,6 +75,7 @@ export function failureRecordOf(
   const kept = isSanitized
     ? identityHeadersOf(inbound, subscription.idHeader)
     : record.headers.filter(([name]) => !FAILURE_HEADERS.has(name));
+  const copied = kept.filter(([name]) => isCopied(name, subscription));
   const intact = isBatch ? 'BATCH' : 'RAW';
   const added = {
     [FailureHeader.ID]: id,
@@ -89,9 +97,16 @@ export function failureRecordOf(
   return {
     key: isSanitized ? null : record.key,
     value: isSanitized ? Buffer.alloc(0) : record.value,
-    headers: [...kept, ...Object.entries(added).map(([name, value]) => [name, String(value)] as const)],
+    headers: [...copied, ...Object.entries(added).map(([name, value]) => [name, String(value)] as const)],
     timestampMs: failure.lastAtMs,
   };
+}
+
+/** A dead-letter or retry topic has other readers than the original topic, and often keeps its records longer. */
+function isCopied(name: string, { idHeader, keepHeaders, omitHeaders }: FailureRecordOptions['subscription']): boolean {
+  const lowerCase = name.toLowerCase();
+  if (name === idHeader || keepHeaders.includes(lowerCase)) return true;
+  return !omitHeaders.includes(lowerCase) && !CREDENTIAL.test(lowerCase);
 }
 
 function identityHeadersOf({ headers }: InboundRecord, idHeader: string): RawKafkaRecord['headers'] {

@@ -26,6 +26,31 @@ function failing(outcome: Outcome, options: ModelOptions = {}): ModelPartition {
   return partition;
 }
 
+describe('credentials', () => {
+  const secret = ['Authorization', 'proxy-authorization', 'cookie', 'Set-Cookie', 'x-api-key', 'accessToken', 'pin'];
+  const headers = {
+    ...Object.fromEntries(secret.map((name) => [name, 'hunter2'])),
+    tenant: 'x',
+    'Page-Token': '2',
+    'request-token': 'the id',
+  };
+  const options = { omitHeaders: ['PIN'], keepHeaders: ['page-token'], idHeader: 'request-token' };
+
+  it.each([
+    ['orders.billing.dlt', REJECTED],
+    ['retry-1', ERROR],
+  ])('reach the listener, but not %s', async (topic, outcome) => {
+    const partition = partitionOf({ ...options, retryTopics });
+    let received: unknown;
+    partition.records = [recordAt(0, '{}', headers)];
+    partition.listener = ({ context }) => ((received = { ...context.headers }), outcome);
+    await partition.start();
+    expect([received, partition.written[0]?.topic]).toEqual([headers, topic]);
+    const copied = Object.keys(partition.headersOf(0)).filter((name) => name in headers);
+    expect(copied).toEqual(['tenant', 'Page-Token', 'request-token']);
+  });
+});
+
 describe('a dead letter', () => {
   it.each([
     ['rejected', 'REJECTED'],

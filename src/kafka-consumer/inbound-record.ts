@@ -37,7 +37,7 @@ export interface InboundRecord {
   readonly isBatch?: boolean;
 }
 
-type ReadingSettings = Pick<SubscriptionSettings, 'id' | 'idHeader' | 'maxRecordBytes'>;
+type ReadingSettings = Pick<SubscriptionSettings, 'id' | 'idHeader' | 'defaultId' | 'maxRecordBytes'>;
 
 /** The headers that the Kafka bridge adds to a broker's message. */
 export const BridgeHeader = {
@@ -152,17 +152,20 @@ export function messageOf(
           payloadVersion: headers.get(RecordHeader.PAYLOAD_VERSION),
           partitionKey: key,
         };
-  return { context, content: record.value as Buffer, accompanying };
+  const timedId = idOf(inbound, { ...settings, defaultId: 'POSITION_AND_TIME' });
+  const alternativeId = timedId === context.id ? undefined : timedId;
+  return { context, content: record.value as Buffer, accompanying, alternativeId };
 }
 
 /** The producer's id. A record without one is identified by its position, which no redelivery or retry changes. */
-export function idOf({ headers, origin }: InboundRecord, { idHeader }: ReadingSettings): string {
+export function idOf({ headers, origin }: InboundRecord, { idHeader, defaultId }: ReadingSettings): string {
   const bridgedOffset = headers.has(BridgeHeader.TOPIC) ? headers.get(BridgeHeader.OFFSET) : undefined;
   // The bridge may write a message twice, at two Kafka offsets. The append time tells apart a topic that was recreated.
   if (bridgedOffset !== undefined)
     return headers.get(BridgeHeader.ID) ?? `mmmq:${bridgedOffset}:${headers.get(BridgeHeader.TIMESTAMP) ?? ''}`;
   const given = headers.get(headers.has(RecordHeader.CONTRACT_ID) ? RecordHeader.ID : idHeader);
-  return given || `kafka:${origin.topicId}:${origin.partition}:${origin.offset}`;
+  const time = defaultId === 'POSITION' ? '' : `:${origin.timestampMs}`;
+  return given || `kafka:${origin.topicId}:${origin.partition}:${origin.offset}${time}`;
 }
 
 export function timestampOf({ headers, origin }: InboundRecord): number | undefined {

@@ -45,6 +45,13 @@ export interface KafkaSubscription {
   /** `SANITIZED` omits the key, the value, the headers and the error's message. `RAW` by default. */
   readonly deadLetterContent?: 'RAW' | 'SANITIZED' | undefined;
   /**
+   * Dead letters and retry records omit headers that are named like credentials, such as `authorization` and `cookie`.
+   * This names more headers to omit. Case is ignored.
+   */
+  readonly omitHeaders?: readonly string[] | undefined;
+  /** Headers to copy although they are named like credentials. Case is ignored. */
+  readonly keepHeaders?: readonly string[] | undefined;
+  /**
    * What follows when a listener keeps throwing an error other than `Reject` or `RetryLater`. The default is `HOLD` if
    * there is a hold store and no retry topic, and `DEAD_LETTER` otherwise.
    */
@@ -53,6 +60,11 @@ export interface KafkaSubscription {
   readonly noListener?: 'DEAD_LETTER' | 'SKIP' | undefined;
   /** The header with the id of a plain record. `id` by default. */
   readonly idHeader?: string | undefined;
+  /**
+   * The id of a record that has none. `POSITION`, the default, is used again after a truncation of the partition.
+   * `POSITION_AND_TIME` adds the record's timestamp. A change gives records that were delivered before a new id.
+   */
+  readonly defaultId?: 'POSITION' | 'POSITION_AND_TIME' | undefined;
   readonly retry?: KafkaRetryOptions | undefined;
   /** Up to 10 topics that a failing record moves through, so that its partition continues. Not with `STRICT`. */
   readonly retryTopics?: readonly KafkaRetryTopic[] | undefined;

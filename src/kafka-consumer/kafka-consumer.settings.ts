@@ -60,6 +60,7 @@ const CHOICES = {
   deadLetterContent: ['RAW', 'SANITIZED'],
   onListenerFailure: ['HOLD', 'DEAD_LETTER'],
   noListener: ['DEAD_LETTER', 'SKIP'],
+  defaultId: ['POSITION', 'POSITION_AND_TIME'],
   required: [true, false],
 } as const;
 const OPTION_NAMES = [
@@ -76,6 +77,8 @@ const SUBSCRIPTION_NAMES = [
   'groupId',
   'deadLetterTopic',
   'idHeader',
+  'omitHeaders',
+  'keepHeaders',
   'retry',
   'retryTopics',
   ...Object.keys(CHOICES),
@@ -139,6 +142,9 @@ function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSet
     topic: topicOf(topic, `${at}.topic`),
     groupId,
     idHeader,
+    defaultId: options.defaultId ?? 'POSITION',
+    omitHeaders: headerNamesOf(options.omitHeaders ?? [], `${at}.omitHeaders`),
+    keepHeaders: headerNamesOf(options.keepHeaders ?? [], `${at}.keepHeaders`),
     startAt,
     ordering,
     deadLetterTopic: topicOf(options.deadLetterTopic ?? `${topic}.${id}.dlt`, `${at}.deadLetterTopic`),
@@ -150,6 +156,12 @@ function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSet
     retryTopics,
     ...rules.integers(at, options, SUBSCRIPTION_RULES),
   };
+}
+
+function headerNamesOf(names: readonly string[], at: string): readonly string[] {
+  if (Array.isArray(names) && names.every((name) => typeof name === 'string' && name !== ''))
+    return names.map((name: string) => name.toLowerCase());
+  throw rules.invalid(at, undefined, 'must be an array of header names');
 }
 
 function topicOf(topic: string, at: string): string {

@@ -36,13 +36,15 @@ export class PartitionHold {
   }
 
   /** Whether an operator has decided to skip this record, or the gap that starts at this offset. */
-  skips(offset: number, isGap: boolean): boolean {
+  skips(offset: number, isGap: boolean, sha256: () => string): boolean {
     const { latest } = this;
     return (
       latest?.offset === BigInt(offset) &&
       (latest.state === HoldState.ADVANCED_WITH_GAP || latest.state === HoldState.COMPENSATED) &&
       // Permission to skip one record does not cover everything that retention has deleted since.
-      (latest.code === FailureCode.OFFSET_OUT_OF_RANGE) === isGap
+      (latest.code === FailureCode.OFFSET_OUT_OF_RANGE) === isGap &&
+      // After a truncation, another record has the offset.
+      (latest.documentSha256 === undefined || latest.documentSha256 === sha256())
     );
   }
 

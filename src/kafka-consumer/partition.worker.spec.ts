@@ -201,6 +201,76 @@ describe('an offset out of range', () => {
   });
 });
 
+describe('a log that has diverged', () => {
+  it('stays stopped when it grows past a position that had no mark', async () => {
+    const partition = partitionOf({ committed: { offset: 5 } });
+    await partition.start();
+    partition.records = [0, 1, 2, 3, 4, 5, 6].map((offset) => recordAt(offset));
+    await partition.pass(3);
+    expect([partition.journal, partition.problem]).toEqual([[], 'OFFSET_OUT_OF_RANGE']);
+  });
+
+  it.each([
+    ['mmmq/2 cluster id-of-orders 7 1001', []],
+    ['mmmq/2 another-cluster another-id 7 1001', ['call 2', 'commit 3']],
+    ['', ['call 2', 'commit 3']],
+  ])('is compared only with a mark of this cluster ("%s")', async (metadata, journal) => {
+    const partition = partitionOf({ committed: { offset: 2, leaderEpoch: 4, metadata } });
+    partition.divergence = ({ leaderEpoch }) => (leaderEpoch === 4 ? 1 : undefined);
+    await partition.start();
+    expect(partition.journal).toEqual(journal);
+  });
+
+  it('is not crossed by the decision on an earlier divergence at the same position', async () => {
+    const holds = new MemoryHolds();
+    for (const checksum of [7, 8]) {
+      const committed = { offset: 2, leaderEpoch: 4, metadata: `mmmq/2 cluster id-of-orders ${checksum} 1001` };
+      const partition = partitionOf({ holds, committed });
+      partition.divergence = ({ leaderEpoch }) => (leaderEpoch === 4 ? 1 : undefined);
+      await partition.start();
+      expect([partition.journal, partition.problem]).toEqual([[], 'OFFSET_OUT_OF_RANGE']);
+      holds.decide('ADVANCED_WITH_GAP');
+      await partition.pass();
+      expect(partition.journal.slice(0, 2)).toEqual(['commit 1', 'call 1']);
+    }
+  });
+
+  it('does not skip another record at the offset of a skipped one', async () => {
+    const holds = new MemoryHolds();
+    const first = partitionOf({ holds, ordering: 'STRICT' });
+    first.listener = () => ({ kind: 'rejected', reason: 'no' });
+    await first.start();
+    await first.revoke();
+    holds.decide('ADVANCED_WITH_GAP');
+    const second = partitionOf({ holds, ordering: 'STRICT' });
+    second.records = [recordAt(0, '"other"')];
+    await second.start();
+    expect(second.journal).toEqual(['call 0', 'commit 1']);
+  });
+
+  it('gives the dead letters of two records at one offset different ids', async () => {
+    const partitions = [partitionOf(), partitionOf()];
+    for (const [index, partition] of partitions.entries()) {
+      partition.records = [recordAt(0, String(index))];
+      partition.listener = () => ({ kind: 'rejected', reason: 'no' });
+      await partition.start();
+    }
+    expect(new Set(partitions.map((partition) => partition.headersOf(0)['id'])).size).toBe(2);
+  });
+
+  it.each([
+    ['POSITION', 'kafka:id-of-orders:3:0', 'kafka:id-of-orders:3:0:1000'],
+    ['POSITION_AND_TIME', 'kafka:id-of-orders:3:0:1000', undefined],
+  ] as const)('can be told by the ids with defaultId %s', async (defaultId, id, alternativeId) => {
+    const partition = partitionOf({ defaultId });
+    const ids: unknown[] = [];
+    partition.records = [recordAt(0), recordAt(1, '{}', { id: 'own' })];
+    partition.listener = (message) => (ids.push(message.context.id, message.alternativeId), APPLIED);
+    await partition.start();
+    expect(ids).toEqual([id, alternativeId, 'own', undefined]);
+  });
+});
+
 describe('an unreadable batch', () => {
   const batch = { reason: 'damaged', baseOffset: 3, nextOffset: 7, bytes: Buffer.from('batch') };
 

@@ -2,9 +2,9 @@ import { setImmediate } from 'node:timers/promises';
 import { untilAborted } from '../common/async/index.js';
 import { FailureCode, type HoldStore } from '../common/inbound/index.js';
 import { errorMessage, errorStack } from '../core/index.js';
-import type { FetchResult, KafkaReader } from '../kafka/fetch/index.js';
+import { markAfter, NO_EPOCH, type FetchResult } from '../kafka/fetch/index.js';
 import type { CommittedOffset } from '../kafka/group/index.js';
-import { KafkaCode, kafkaCodeOf, partitionKey } from '../kafka/protocol/index.js';
+import { partitionKey } from '../kafka/protocol/index.js';
 import { ProblemCode, ProblemError, type PartitionStatus } from './consumer-status.js';
 import { FailureRouter, type RouterDependencies } from './failure.router.js';
 import { readFailedRecord, readRecord, readUnreadable, sha256Of, type InboundRecord } from './inbound-record.js';
@@ -12,14 +12,13 @@ import type { RecordResult } from './kafka-consumer.observer.js';
 import { consumedTopicsOf } from './kafka-consumer.settings.js';
 import { PartitionHold } from './partition-hold.js';
 import { isOfEarlierTopic, PartitionPosition, type SourcePartition } from './partition-position.js';
+import { PartitionReader, type Gap, type ReaderDependencies } from './partition-reader.js';
 import { PartitionRun, RevokedError, type Ownership, type PartitionRunDependencies } from './partition-run.js';
 import { RecordAttempts, type AttemptDependencies } from './record.attempts.js';
 
-export interface WorkerDependencies extends AttemptDependencies, RouterDependencies, PartitionRunDependencies {
-  readonly reader: Pick<KafkaReader, 'fetch' | 'offsetOf'>;
+export interface WorkerDependencies
+  extends AttemptDependencies, RouterDependencies, PartitionRunDependencies, Omit<ReaderDependencies, 'subscription'> {
   readonly holds: HoldStore | undefined;
-  /** Checks that the topics are still the ones that were assigned, and revokes the assignment if not. */
-  readonly checkTopics: () => Promise<void>;
 }
 
 export interface PartitionAssignment {
@@ -44,6 +43,7 @@ export class PartitionWorker {
   /** 0 for the subscription's topic, and from 1 for its retry topics. */
   private readonly stage: number;
   private readonly hold: PartitionHold | undefined;
+  private readonly reader: PartitionReader;
   private readonly attempts: RecordAttempts;
   private readonly failures: FailureRouter;
   private position: PartitionPosition | undefined;
@@ -59,6 +59,7 @@ export class PartitionWorker {
     this.stage = consumedTopicsOf(subscription).indexOf(source.topic);
     this.run = new PartitionRun(`subscription ${subscription.id}, ${partitionKey(source)}`, ownership, cancelled, deps);
     this.hold = holds && new PartitionHold(holds, subscription.id, source, this.run, deps.checkIntervalMs);
+    this.reader = new PartitionReader(source, this.run, deps);
     const nextTopic = subscription.retryTopics[this.stage];
     this.attempts = new RecordAttempts(this.run, nextTopic !== undefined, deps);
     this.failures = new FailureRouter(this.run, { clusterId: source.clusterId, hold: this.hold, nextTopic }, deps);
@@ -109,8 +110,9 @@ export class PartitionWorker {
     const { source, run, deps } = this;
     const { committed: found } = this.assignment;
     const isRecreated = isOfEarlierTopic(found?.metadata, source);
-    const committed = isRecreated ? undefined : found?.offset;
-    const offset = committed ?? (await run.persist(ProblemCode.KAFKA_FAILED, () => this.firstOffset(isRecreated)));
+    const committed = isRecreated ? undefined : found;
+    const offset =
+      committed?.offset ?? (await run.persist(ProblemCode.KAFKA_FAILED, () => this.firstOffset(isRecreated)));
     this.position = new PartitionPosition(offset, committed, source, run, deps);
     // Without this commit, a restart would choose the start again and could pass over records.
     await this.position.commit();
@@ -130,8 +132,9 @@ export class PartitionWorker {
 
   private async consumeFetch(position: PartitionPosition): Promise<void> {
     const { source, deps } = this;
-    const fetched = await this.run.persist(ProblemCode.KAFKA_FAILED, () => this.fetch(position.offset));
-    if ('firstOffset' in fetched) return await this.crossGap(position, fetched);
+    const fetched = await this.run.persist(ProblemCode.KAFKA_FAILED, () => this.fetch(position));
+    if ('resumeAt' in fetched) return await this.crossGap(position, fetched);
+    this.endOffset = fetched.endOffset;
     const read = this.stage === 0 ? readRecord : readFailedRecord;
     let yieldAtMs = deps.clock.monotonicMs() + MAX_BUSY_MS;
     for (const record of fetched.records) {
@@ -140,79 +143,52 @@ export class PartitionWorker {
       await setImmediate();
       yieldAtMs = deps.clock.monotonicMs() + MAX_BUSY_MS;
     }
-    position.offset = fetched.nextOffset;
-    const { unreadable } = fetched;
+    const { nextOffset: offset, leaderEpoch = NO_EPOCH, unreadable } = fetched;
+    if (offset > position.offset) position.moveTo(offset, { offset, leaderEpoch });
     // A damaged batch is fetched again, as the first one.
     if (unreadable !== undefined && unreadable.kind !== 'CHECKSUM')
       await this.consume(readUnreadable(unreadable, position.offset, source, deps.subscription), position);
     await position.commit();
   }
 
-  private async fetch(offset: number): Promise<FetchResult | Gap> {
-    const { source, run, deps } = this;
-    run.checkOwned();
-    let fetched: FetchResult;
-    try {
-      const options = { maxBytes: deps.subscription.fetchBytes, signal: run.ownership.revoked };
-      fetched = await deps.reader.fetch({ topic: source.topic, partition: source.partition, offset }, options);
-    } catch (error) {
-      run.checkOwned();
-      // The topic may have been recreated. If no fetch fails meanwhile, only the periodic check notices that.
-      await deps.checkTopics();
-      run.checkOwned();
-      if (kafkaCodeOf(error) === KafkaCode.OFFSET_OUT_OF_RANGE) return await this.gapAt(offset, error);
-      throw error;
-    }
-    this.endOffset = fetched.endOffset;
-    if (fetched.unreadable?.kind !== 'CHECKSUM' || fetched.nextOffset > offset) return fetched;
-    throw new ProblemError(
-      ProblemCode.CORRUPT_BATCH,
-      `the batch at offset ${offset} does not match its checksum on any in-sync replica`,
-    );
-  }
-
-  private async gapAt(offset: number, outOfRange: unknown): Promise<Gap> {
-    const { reader } = this.deps;
-    const [firstOffset, end] = await Promise.all([
-      reader.offsetOf(this.source, 'earliest'),
-      reader.offsetOf(this.source, 'latest'),
-    ]);
-    // A leader that has been replaced, and does not know it yet, reports the new leader's offsets as out of range.
-    if (offset >= firstOffset && offset <= end) throw outOfRange;
-    const what =
-      offset < firstOffset
-        ? `offsets ${offset} to ${firstOffset - 1} were deleted before they were consumed`
-        : `the position ${offset} is past the end ${end}, so the log was truncated`;
-    if (this.hold !== undefined)
-      return { firstOffset, reason: `${what}; skipping the hold continues at the first remaining record` };
+  private async fetch(position: PartitionPosition): Promise<FetchResult | Gap> {
+    const read = await this.reader.read(position);
+    if (!('resumeAt' in read) || this.hold !== undefined) return read;
     throw new ProblemError(
       ProblemCode.OFFSET_OUT_OF_RANGE,
-      `${what}; stop the group and set its offset with kafka-consumer-groups.sh`,
+      `${read.reason}; stop the group and set its offset to ${read.resumeAt} with kafka-consumer-groups.sh`,
     );
   }
 
   /** Only an operator's decision moves the position over records that are gone. */
-  private async crossGap(position: PartitionPosition, { firstOffset, reason }: Gap): Promise<void> {
+  private async crossGap(position: PartitionPosition, { resumeAt, reason, sha256 }: Gap): Promise<void> {
     const hold = this.hold as PartitionHold;
-    if (hold.skips(position.offset, true)) {
+    if (hold.skips(position.offset, true, () => sha256)) {
       this.deps.logger.warn(
-        `${this.run.name}: moved from offset ${position.offset} to ${firstOffset}, as an operator decided`,
+        `${this.run.name}: moved from offset ${position.offset} to ${resumeAt}, as an operator decided`,
       );
-      position.offset = firstOffset;
+      position.moveTo(resumeAt);
       return await position.commit();
     }
-    const code = FailureCode.OFFSET_OUT_OF_RANGE;
-    const unknown = { eventId: undefined, documentSha256: sha256Of(null), attempts: 0, deadLetterId: undefined };
-    await hold.place({ offset: BigInt(position.offset), code, reason, ...unknown });
+    await hold.place({
+      offset: BigInt(position.offset),
+      code: FailureCode.OFFSET_OUT_OF_RANGE,
+      reason: `${reason}; skipping the hold continues at offset ${resumeAt}`,
+      documentSha256: sha256,
+      eventId: undefined,
+      attempts: 0,
+      deadLetterId: undefined,
+    });
     await hold.awaitDecision();
   }
 
   private async consume(inbound: InboundRecord, position: PartitionPosition): Promise<void> {
     this.run.checkOwned();
+    const { record, nextOffset, isBatch = false } = inbound;
     const commit = (): Promise<void> => position.commit();
     if (inbound.retryAtMs !== undefined) await this.awaitRetryTime(inbound.retryAtMs, commit);
     for (;;) {
-      if (this.hold?.skips(inbound.record.offset, false) === true) {
+      if (this.hold?.skips(record.offset, false, () => sha256Of(record.value)) === true) {
         this.count('skipped');
         break;
       }
@@ -227,7 +203,8 @@ export class PartitionWorker {
       if (result !== 'held') break;
       await this.hold?.awaitDecision();
     }
-    if (position.finish(inbound.nextOffset)) await commit();
+    const mark = isBatch ? { offset: nextOffset, leaderEpoch: NO_EPOCH } : markAfter(record);
+    if (position.finish(mark)) await commit();
   }
 
   /** The wait is limited to the topic's delay, in case the writer's clock was ahead. */
@@ -242,10 +219,4 @@ export class PartitionWorker {
   private count(result: RecordResult, code?: FailureCode): void {
     this.deps.observer.emit('finished', { subscription: this.deps.subscription.id, result, code });
   }
-}
-
-/** The partition does not have the position's offset. */
-interface Gap {
-  readonly firstOffset: number;
-  readonly reason: string;
 }

@@ -183,6 +183,6 @@ describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
       { ...scope, ...hold, eventId: undefined, documentSha256: '', attempts: 1, deadLetterId: undefined },
       0,
     );
-    expect(await store.find(scope)).toEqual([{ ...hold, state: 'HOLD', version: 1 }]);
+    expect(await store.find(scope)).toEqual([{ ...hold, state: 'HOLD', version: 1, documentSha256: '' }]);
   });
 });

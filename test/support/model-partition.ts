@@ -13,6 +13,7 @@ import type {
   FetchOptions,
   FetchPosition,
   FetchResult,
+  LogMark,
   UnreadableBatch,
 } from '../../src/kafka/fetch/index.js';
 import type { CommittedOffset } from '../../src/kafka/group/index.js';
@@ -63,6 +64,8 @@ export class ModelPartition {
   /** The next fetches fail with these. */
   readonly fetchFailures: Error[] = [];
   isHeld = true;
+  /** Where the log no longer leads to a mark. */
+  divergence: (mark: LogMark) => number | undefined = () => undefined;
   listener: (message: InboundMessage) => Outcome | Promise<Outcome> = () => ({ kind: 'applied' });
   onCommit: (offset: number) => unknown = () => undefined;
   onWrite: (record: RawKafkaRecord, topic: string) => WriteResult | Promise<WriteResult> = () => ({
@@ -100,6 +103,7 @@ export class ModelPartition {
         },
         reader: {
           fetch: (position, fetchOptions) => this.fetch(position, fetchOptions),
+          history: { markAt: async () => undefined, divergenceFrom: async (_partition, mark) => this.divergence(mark) },
           offsetOf: async (_partition, query) => (query === 'earliest' ? this.firstOffset : this.endOffset),
         },
         writer: {

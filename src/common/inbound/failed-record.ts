@@ -15,7 +15,7 @@ export const FailureCode = {
   RETRIES_EXHAUSTED: 'RETRIES_EXHAUSTED',
   /** The listener kept throwing another error, or kept exceeding its deadline. */
   LISTENER_FAILED: 'LISTENER_FAILED',
-  /** Only in a hold: the partition no longer has the offset. Skipping continues at its first remaining record. */
+  /** Only in a hold: records before or at the offset are gone. Skipping continues at the first record not yet read. */
   OFFSET_OUT_OF_RANGE: 'OFFSET_OUT_OF_RANGE',
 } as const;
 export type FailureCode = (typeof FailureCode)[keyof typeof FailureCode];

@@ -43,6 +43,8 @@ export interface Hold {
   readonly state: HoldState;
   readonly code: FailureCode;
   readonly reason: string;
+  /** As requested. Without it, a decision also applies to another record that gets the offset after a truncation. */
+  readonly documentSha256?: string | undefined;
   /** Starts at 1 and increases with every change of the partition's hold. */
   readonly version: number;
 }

@@ -33,7 +33,9 @@ export class PostgresHoldStore implements HoldStore {
 
 async function holdsOf(sql: Sql, { subscription, clusterId, topic, topicId }: HoldScope): Promise<Hold[]> {
   const rows = await sql<Omit<Hold, 'offset'> & { readonly offset: string }>`
-    SELECT partition, failed_offset::text AS offset, state, code, reason, row_version AS version FROM inbox_hold
+    SELECT partition, failed_offset::text AS offset, state, code, reason, row_version AS version,
+      document_sha256 AS "documentSha256"
+    FROM inbox_hold
     WHERE (subscription, cluster_id, topic, topic_id) = (${subscription}, ${clusterId}, ${topic}, ${topicId})
     ORDER BY partition`;
   return rows.map((row) => ({ ...row, offset: BigInt(row.offset) }));

@@ -1,10 +1,10 @@
 import { readPartitions, writePartitions, type KafkaRequest, type TopicPartition } from '../protocol/index.js';
 import type { FetchPosition, Isolation } from './fetched-record.js';
+import { NO_EPOCH } from './log-mark.js';
 import type { AbortedTransaction } from './record-batch.decoder.js';
 
 /** Identifies a client, as opposed to a follower. */
 const NO_REPLICA = -1;
-const NO_EPOCH = -1;
 const THROTTLE_TIME_BYTES = 4;
 
 export interface PartitionFetch extends FetchPosition {
@@ -91,6 +91,34 @@ export function listOffsetsRequest(
         body.skip(4);
         return { errorCode, offset };
       }),
+  };
+}
+
+export interface EpochEnd {
+  readonly errorCode: number;
+  /** The highest epoch of the log that is not above the requested one. */
+  readonly leaderEpoch: number;
+  /** The offset after that epoch, or -1 if the requested one is newer than the leader's. */
+  readonly offset: number;
+}
+
+/** @param currentEpoch makes a leader with another epoch reject the request */
+export function epochEndRequest(
+  target: TopicPartition,
+  currentEpoch: number,
+  leaderEpoch: number,
+): KafkaRequest<EpochEnd> {
+  return {
+    name: 'OffsetForLeaderEpoch',
+    key: 23,
+    version: 3,
+    write: (body) =>
+      writePartitions(body.int32(NO_REPLICA), [target], () => body.int32(currentEpoch).int32(leaderEpoch)),
+    read: (body) => {
+      // Two arrays of one. Unlike in other responses, the error code comes before the partition's number.
+      body.skip(THROTTLE_TIME_BYTES + 4).string();
+      return { errorCode: body.skip(4).int16(), leaderEpoch: body.skip(4).int32(), offset: body.int64() };
+    },
   };
 }
 

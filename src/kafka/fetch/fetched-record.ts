@@ -11,6 +11,8 @@ export interface FetchedRecord {
   readonly offset: number;
   /** Epoch milliseconds, or -1 if the writer set none. */
   readonly timestampMs: number;
+  /** The epoch of the leader that appended it. */
+  readonly leaderEpoch?: number;
   readonly key: Buffer | null;
   readonly value: Buffer | null;
   /** Names may repeat. */
@@ -34,6 +36,8 @@ export interface DecodedRecords {
   readonly records: readonly FetchedRecord[];
   /** Where to fetch next. It is past transaction markers and aborted records, and never past an unreadable batch. */
   readonly nextOffset: number;
+  /** The leader epoch of the batch that ends at `nextOffset`, if the fetch has passed one. */
+  readonly leaderEpoch?: number | undefined;
   /** The batch that follows `records`, if it stopped the decoding. */
   readonly unreadable?: UnreadableBatch;
 }

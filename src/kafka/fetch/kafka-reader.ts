@@ -10,6 +10,7 @@ import {
 import { endOffsetOf, FetchQueue, type FetchQueueSettings, type PendingFetch } from './fetch-queue.js';
 import { fetchRequest, listOffsetsRequest, type ListedOffset } from './fetch.requests.js';
 import type { DecodedRecords, FetchPosition, FetchResult, Isolation } from './fetched-record.js';
+import { LogHistory } from './log-history.js';
 import { decodeBatches } from './record-batch.decoder.js';
 import { TopicLeaders } from './topic-leaders.js';
 
@@ -43,6 +44,7 @@ const TIMESTAMPS = { latest: -1, earliest: -2 } as const;
  */
 export class KafkaReader {
   readonly leaders: TopicLeaders;
+  readonly history: LogHistory;
   private readonly queues = new Map<string, FetchQueue>();
   private readonly listings = new Map<string, Coalescer<TopicPartition, ReadonlyMap<string, ListedOffset>>>();
   private readonly closed = new AbortController();
@@ -54,6 +56,7 @@ export class KafkaReader {
     { isolation = 'read_committed', maxWaitMs = 500, maxDecompressedBytes = 64 * MIB }: KafkaReaderOptions = {},
   ) {
     this.leaders = new TopicLeaders(transport);
+    this.history = new LogHistory(transport, this);
     this.settings = { isolation, maxWaitMs, maxResponseBytes: 16 * MIB };
     this.maxDecompressedBytes = maxDecompressedBytes;
   }

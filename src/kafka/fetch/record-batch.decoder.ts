@@ -34,6 +34,7 @@ export function decodeBatches(
   const upcoming = [...aborted].sort((one, other) => other.firstOffset - one.firstOffset);
   const aborting = new Set<bigint>();
   let nextOffset = fromOffset;
+  let leaderEpoch: number | undefined;
   let decodedBytes = 0;
   for (let at = 0; at + AT.LEADER_EPOCH_AT <= bytes.length && decodedBytes < maxBytes;) {
     const end = at + AT.LEADER_EPOCH_AT + bytes.readUInt32BE(at + AT.LENGTH_AT);
@@ -42,7 +43,7 @@ export function decodeBatches(
     const batch = bytes.subarray(at, end);
     at = end;
     const fault = faultOf(batch);
-    if (fault !== undefined) return { records, nextOffset, unreadable: unreadable(batch, ...fault) };
+    if (fault !== undefined) return { records, nextOffset, leaderEpoch, unreadable: unreadable(batch, ...fault) };
 
     const batchEnd = endOf(batch);
     const attributes = batch.readInt16BE(AT.ATTRIBUTES_AT);
@@ -64,11 +65,11 @@ export function decodeBatches(
       }
     } catch (error) {
       const kind = error instanceof OutputLimitError ? 'TOO_LARGE' : 'MALFORMED';
-      return { records, nextOffset, unreadable: unreadable(batch, kind, errorMessage(error)) };
+      return { records, nextOffset, leaderEpoch, unreadable: unreadable(batch, kind, errorMessage(error)) };
     }
-    nextOffset = Math.max(nextOffset, batchEnd);
+    if (batchEnd > nextOffset) [nextOffset, leaderEpoch] = [batchEnd, batch.readInt32BE(AT.LEADER_EPOCH_AT)];
   }
-  return { records, nextOffset };
+  return { records, nextOffset, leaderEpoch };
 }
 
 function faultOf(batch: Buffer): readonly [UnreadableBatch['kind'], string] | undefined {
@@ -101,6 +102,7 @@ function int64(buffer: Buffer, at: number): number {
 function readRecords(batch: Buffer, body: Buffer): FetchedRecord[] {
   const baseOffset = int64(batch, 0);
   const batchEnd = endOf(batch);
+  const leaderEpoch = batch.readInt32BE(AT.LEADER_EPOCH_AT);
   const baseTimestampMs = int64(batch, AT.BASE_TIMESTAMP_AT);
   const appendTimeMs =
     batch.readInt16BE(AT.ATTRIBUTES_AT) & LOG_APPEND_TIME ? int64(batch, AT.MAX_TIMESTAMP_AT) : undefined;
@@ -120,7 +122,7 @@ function readRecords(batch: Buffer, body: Buffer): FetchedRecord[] {
     const headers: [string, Buffer | null][] = [];
     for (let count = cursor.varint(); count > 0; count -= 1) headers.push([cursor.text(), cursor.field()]);
     if (cursor.at !== end) throw new RangeError('a record does not have its declared length');
-    records.push({ offset, timestampMs: appendTimeMs ?? createTimeMs, key, value, headers });
+    records.push({ offset, timestampMs: appendTimeMs ?? createTimeMs, leaderEpoch, key, value, headers });
   }
   if (cursor.at !== body.length) throw new RangeError('the batch has bytes after its last record');
   return records;

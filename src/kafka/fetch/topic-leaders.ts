@@ -7,9 +7,12 @@ import {
   type KafkaProtocol,
   type TopicPartition,
 } from '../protocol/index.js';
+import { NO_EPOCH } from './log-mark.js';
 
 export interface PartitionLeader extends BrokerAddress {
   readonly nodeId: number;
+  /** As of the look-up. The leader's own may be higher. */
+  readonly leaderEpoch: number;
   /** Changes when the topic is recreated. */
   readonly topicId: string;
 }
@@ -27,10 +30,10 @@ export class TopicLeaders {
     try {
       const { topics, brokers } = await (this.known.get(topic) ?? this.lookUp(topic));
       const found = topics.get(topic);
-      const leaderId = found?.partitions[partition]?.leaderId;
+      const { leaderId, leaderEpoch = NO_EPOCH } = found?.partitions[partition] ?? {};
       const leader = leaderId === undefined ? undefined : brokers.get(leaderId);
       if (found !== undefined && leaderId !== undefined && leader !== undefined)
-        return { ...leader, nodeId: leaderId, topicId: found.topicId };
+        return { ...leader, nodeId: leaderId, leaderEpoch, topicId: found.topicId };
       const code = leaderId === undefined ? KafkaCode.UNKNOWN_TOPIC_OR_PARTITION : KafkaCode.LEADER_NOT_AVAILABLE;
       throw brokerError(`find the leader of ${partitionKey(target)}`, found?.errorCode || code);
     } catch (error) {

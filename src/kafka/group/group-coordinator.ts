@@ -39,7 +39,13 @@ export class GroupCoordinator {
     for (const one of offsets) this.check(`read the offset of ${partitionKey(one)}`, one.errorCode);
     return offsets
       .filter(({ offset }) => offset >= 0)
-      .map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }));
+      .map(({ topic, partition, offset, metadata, leaderEpoch = -1 }) => ({
+        topic,
+        partition,
+        offset,
+        metadata,
+        ...(leaderEpoch >= 0 && { leaderEpoch }),
+      }));
   }
 
   async describe(): Promise<GroupDescription> {

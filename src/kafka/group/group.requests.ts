@@ -28,6 +28,8 @@ export interface JoinedMember {
 export interface CommittedOffset extends TopicPartition {
   /** The next offset to read. */
   readonly offset: number;
+  /** The leader epoch of the record before `offset`, or -1 if it is unknown. */
+  readonly leaderEpoch?: number | undefined;
   /** At most 4,096 characters with Kafka's default settings. */
   readonly metadata?: string | undefined;
 }
@@ -149,9 +151,8 @@ export function offsetCommitRequest(
     8,
     6,
     (body) =>
-      // The leader epoch is unknown (-1).
-      writePartitions(writeIdentity(body, identity), offsets, ({ offset, metadata = '' }) =>
-        body.int64(offset).int32(-1).string(metadata),
+      writePartitions(writeIdentity(body, identity), offsets, ({ offset, leaderEpoch = -1, metadata = '' }) =>
+        body.int64(offset).int32(leaderEpoch).string(metadata),
       ),
     (body) => readPartitions(body, () => readCode(body)),
   );
@@ -168,10 +169,10 @@ export function offsetFetchRequest(
     5,
     (body) => (partitions ? writePartitions(body.string(groupId), partitions) : body.string(groupId).int32(-1)),
     (body) => ({
-      // The leader epoch is skipped.
       offsets: readPartitions(body, () => ({
         offset: body.int64(),
-        metadata: body.skip(4).string(),
+        leaderEpoch: body.int32(),
+        metadata: body.string(),
         errorCode: body.int16(),
       })),
       errorCode: body.int16(),
