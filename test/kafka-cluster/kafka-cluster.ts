@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, realpath } from 'node:fs/promises';
+import { cp, mkdtemp, readdir, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Admin } from '@platformatic/kafka';
@@ -197,6 +197,28 @@ export class KafkaCluster extends KafkaAdministration {
     await this.kill(...nodeIds.filter((id) => this.node(id).isRunning));
     if (this.nodes.size === 1) for (const id of nodeIds) await this.node(id).configure(SHORT_BROKER_SESSION);
     await this.launch(nodeIds);
+  }
+
+  /**
+   * Copies a node's log directory, or only the partitions of some topics, while the node is paused.
+   * @returns a function that kills the node, puts the copy back and starts the node
+   */
+  async backUp(nodeId: number, topics?: readonly string[]): Promise<() => Promise<void>> {
+    const { dataDirectory } = this.node(nodeId);
+    const copy = await mkdtemp(join(this.directory, 'backup-'));
+    const namesIn = async (directory: string): Promise<string[]> =>
+      (await readdir(directory)).filter((name) => topics?.includes(name.replace(/-\d+$/, '')) ?? true);
+    const copyAll = async (from: string, to: string): Promise<void> => {
+      for (const name of await namesIn(from)) await cp(join(from, name), join(to, name), { recursive: true });
+    };
+    this.pause(nodeId);
+    await copyAll(dataDirectory, copy).finally(() => this.resume(nodeId));
+    return async () => {
+      await this.kill(nodeId);
+      for (const name of await namesIn(dataDirectory)) await rm(join(dataDirectory, name), { recursive: true });
+      await copyAll(copy, dataDirectory);
+      await this.restart(nodeId);
+    };
   }
 
   /** Kills all nodes and removes their files. */

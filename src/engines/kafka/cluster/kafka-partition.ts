@@ -1,6 +1,14 @@
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { deleteRecords } from '../../../kafka/admin/index.js';
-import type { FetchOptions, FetchResult, PartitionLeader } from '../../../kafka/fetch/index.js';
+import {
+  checksumOf,
+  markAfter,
+  NO_EPOCH,
+  type FetchOptions,
+  type FetchResult,
+  type LogMark,
+  type PartitionLeader,
+} from '../../../kafka/fetch/index.js';
 import {
   BATCH_HEADER_BYTES,
   brokerError,
@@ -13,6 +21,7 @@ import {
   type TopicPartition,
 } from '../../../kafka/protocol/index.js';
 import { REQUEST_TIMEOUT_MS, type ClusterClient } from './cluster-client.js';
+import { HistoryWatch } from './history-watch.js';
 
 /** Fits Kafka's default `max.message.bytes`. A read of one record fetches its whole batch. */
 const BATCH_MAX_BYTES = 1_000_000;
@@ -21,6 +30,12 @@ const MAX_SEQUENCE = 2 ** 31 - 1;
 const SESSION_CODES: ReadonlySet<number | undefined> = new Set([45, 47, 59]);
 /** The slowest transfer that a write waits for: 1 MB/s. */
 const BYTES_PER_MS = 1000;
+
+interface Stored {
+  readonly offset: number;
+  /** As known before the request. The batch's own may be higher. */
+  readonly leaderEpoch: number;
+}
 
 /** Splits records that have one timestamp into batches. A record above the limit forms its own. */
 export function batchesOf(records: readonly EncodedRecord[]): EncodedRecord[][] {
@@ -41,11 +56,15 @@ export function batchesOf(records: readonly EncodedRecord[]): EncodedRecord[][] 
 
 /**
  * The only partition of a Kafka topic, in Kafka's offsets. It is tied to the topic's id, so that a topic of the same
- * name is not mistaken for it. Except for `write`, each method is one attempt.
+ * name is not mistaken for it. It fails for good once it has lost records that this node has seen. Except for `write`,
+ * each method is one attempt.
  */
 export class KafkaPartition {
   /** Set while the topic is known to be deleted or replaced. */
-  loss: string | undefined;
+  deletion: string | undefined;
+  private divergence: string | undefined;
+  private readonly history = new HistoryWatch((mark) => this.assertLeadsTo(mark));
+  private leaderEpoch = NO_EPOCH;
   private readonly target: TopicPartition;
   private session: ProducerSession | undefined;
   /** Undefined if the session must not be used again. */
@@ -59,14 +78,79 @@ export class KafkaPartition {
     this.target = { topic, partition: 0 };
   }
 
+  /** Why the partition cannot be used. */
+  get loss(): string | undefined {
+    return this.deletion ?? this.divergence;
+  }
+
+  /** Whether what this node remembers of the partition may be used without {@link confirm}. */
+  get isTrusted(): boolean {
+    return this.loss === undefined && this.history.isTrusted;
+  }
+
+  /** @throws unless the partition still has what this node has seen */
+  async confirm(seen?: LogMark): Promise<void> {
+    await this.leader();
+    await this.history.confirm(seen);
+  }
+
+  /** Stops this node's use of the partition, because its cache and its id window no longer match. */
+  diverge(): MmmqError {
+    if (this.divergence === undefined) {
+      this.divergence =
+        `Kafka topic ${this.topic} has lost records that this node has seen, through an unclean election or a ` +
+        'restore; restart the node, which then continues with what the topic holds now';
+      this.client.logger.error(this.divergence);
+    }
+    return new MmmqError(ErrorCode.IO, this.divergence);
+  }
+
+  /** A mark at or after the offset, as a writer's, unless the partition has no record there. */
+  async markFrom(offset: number): Promise<LogMark | undefined> {
+    if ((this.history.mark?.offset ?? 0) < offset) {
+      await this.leader();
+      await this.history.confirm(await this.client.reader.history.markAt(this.target, offset));
+    }
+    const { mark } = this.history;
+    return mark && { offset: mark.offset, leaderEpoch: mark.leaderEpoch, checksum: mark.checksum };
+  }
+
+  /**
+   * Checks a stored mark, which may be another node's.
+   * @returns the offset from which the partition may have other records, or undefined if it has not diverged
+   */
+  async divergenceFrom(mark: LogMark): Promise<number | undefined> {
+    const offset = await this.compare(mark);
+    if (offset !== undefined) this.history.doubt();
+    await this.history.confirm(offset === undefined ? mark : undefined);
+    return offset;
+  }
+
   async fetch(offset: number, options: FetchOptions): Promise<FetchResult> {
     await this.leader();
-    return this.client.reader.fetch({ ...this.target, offset }, options);
+    const fetched = await this.client.reader
+      .fetch({ ...this.target, offset }, options)
+      .catch(async (error: unknown) => {
+        this.history.doubt();
+        if (kafkaCodeOf(error) === KafkaCode.OFFSET_OUT_OF_RANGE) await this.confirm();
+        throw error;
+      });
+    const last = fetched.records.at(-1);
+    // An idle topic is not checked again and again.
+    if (last !== undefined || this.history.isDoubted) await this.history.confirm(last && markAfter(last));
+    return fetched;
   }
 
   async offsetOf(query: 'earliest' | 'latest'): Promise<number> {
     await this.leader();
-    return this.client.reader.offsetOf(this.target, query);
+    const seenTo = query === 'latest' ? (this.history.mark?.offset ?? 0) : 0;
+    const offset = await this.client.reader.offsetOf(this.target, query).catch((error: unknown) => {
+      this.history.doubt();
+      throw error;
+    });
+    if (offset < seenTo) this.history.doubt();
+    if (query === 'latest' && this.history.isDoubted) await this.history.confirm();
+    return offset;
   }
 
   /** @returns the first offset afterwards */
@@ -76,10 +160,18 @@ export class KafkaPartition {
 
   /**
    * Stores one batch on all in-sync replicas, at most once. Calls must not overlap.
+   * @param lastValue the value of the last record, unless the caller reads the batch back
    * @returns the offset of the first record
    * @throws if the batch is not acknowledged in time; it may then be stored, now or later
    */
-  async write(records: readonly EncodedRecord[]): Promise<number> {
+  async write(records: readonly EncodedRecord[], lastValue?: Buffer): Promise<number> {
+    const { offset, leaderEpoch } = await this.store(records);
+    const seen = lastValue && { offset: offset + records.length, leaderEpoch, checksum: checksumOf(lastValue) };
+    await this.client.retrying(() => this.history.confirm(seen));
+    return offset;
+  }
+
+  private async store(records: readonly EncodedRecord[]): Promise<Stored> {
     const isResumed = this.sequence !== undefined;
     const attempts = { count: 0 };
     try {
@@ -91,23 +183,26 @@ export class KafkaPartition {
     }
   }
 
-  private async writeInSession(records: readonly EncodedRecord[], attempts: { count: number }): Promise<number> {
+  private async writeInSession(records: readonly EncodedRecord[], attempts: { count: number }): Promise<Stored> {
     const { client } = this;
     let { sequence } = this;
     // If this batch is given up, the next one would take its sequence and be dropped as its duplicate.
     this.sequence = undefined;
     let batch: Buffer | undefined;
-    const offset = await client.retrying(async () => {
+    const stored = await client.retrying(async () => {
       if (this.session === undefined || sequence === undefined || sequence + records.length > MAX_SEQUENCE) {
         this.session = await client.sessionAfter(this.session);
         sequence = 0;
       }
       const bytes = (batch ??= encodeBatch(records, this.session, sequence));
       attempts.count += 1;
-      return this.atLeader(({ nodeId }) => client.writePermitsOf(nodeId).run(() => this.produce(nodeId, bytes)));
+      return this.atLeader(async ({ nodeId, leaderEpoch }) => ({
+        offset: await client.writePermitsOf(nodeId).run(() => this.produce(nodeId, bytes)),
+        leaderEpoch,
+      }));
     });
     this.sequence = (sequence ?? 0) + records.length;
-    return offset;
+    return stored;
   }
 
   private async produce(leaderId: number, batch: Buffer): Promise<number> {
@@ -131,14 +226,29 @@ export class KafkaPartition {
       return await request(leader);
     } catch (error) {
       this.client.reader.leaders.forget(this.topic);
+      this.history.doubt();
       throw error;
     }
+  }
+
+  private async assertLeadsTo(mark: LogMark): Promise<void> {
+    if ((await this.compare(mark)) !== undefined) throw this.diverge();
+  }
+
+  private async compare(mark: LogMark): Promise<number | undefined> {
+    await this.leader();
+    const offset = await this.client.reader.history.divergenceFrom(this.target, mark);
+    // A topic that was replaced has another remedy.
+    if (offset !== undefined) await this.leader();
+    return offset;
   }
 
   private async leader(): Promise<PartitionLeader> {
     if (this.loss !== undefined) throw new MmmqError(ErrorCode.IO, this.loss);
     const { leaders } = this.client.reader;
     const leader = await leaders.leaderOf(this.target);
+    if (leader.leaderEpoch !== this.leaderEpoch) this.history.doubt();
+    this.leaderEpoch = leader.leaderEpoch;
     if (leader.topicId === this.topicId) return leader;
     // One broker's metadata may be outdated, so this is retried like an unknown topic.
     leaders.forget(this.topic);

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Checkpoint } from '../../../core/index.js';
+import type { LogMark } from '../../../kafka/fetch/index.js';
 
 // The engine's own entries in the control log.
 
@@ -24,6 +25,8 @@ export interface CheckpointEntry {
   readonly nextOffset: number;
   /** In base64. */
   readonly state?: string | undefined;
+  /** The end of what the writer had seen, in Kafka's offsets. The checkpoint holds if the log leads to it. */
+  readonly mark?: LogMark | undefined;
 }
 
 export interface MigrationEntry {
@@ -47,6 +50,19 @@ export function checkpointEntryOf(
   epoch = randomBytes(9).toString('base64url'),
 ): CheckpointEntry {
   return { epoch, nextOffset, state: state?.toString('base64') };
+}
+
+/** `<epoch>:<state>:<mark>`, without empty fields at the end. */
+export function commitMetadataOf({ epoch, state = '', mark }: CheckpointEntry): string {
+  if (mark !== undefined) return `${epoch}:${state}:${mark.offset},${mark.leaderEpoch},${mark.checksum}`;
+  return state === '' ? epoch : `${epoch}:${state}`;
+}
+
+export function entryOfCommit(nextOffset: number, metadata = ''): CheckpointEntry {
+  const [epoch = '', state, markText] = metadata.split(':');
+  const [offset = 0, leaderEpoch = 0, checksum] = markText?.split(',').map(Number) ?? [];
+  const mark = checksum === undefined ? undefined : { offset, leaderEpoch, checksum };
+  return { epoch, nextOffset, state: state || undefined, mark };
 }
 
 export function checkpointOf({ nextOffset, state }: CheckpointEntry): Checkpoint {

@@ -15,8 +15,16 @@ import {
   checkpointKey,
   checkpointOf,
   checkpointOwner,
+  commitMetadataOf,
+  entryOfCommit,
   type CheckpointEntry,
 } from '../control/engine-entries.js';
+import type { LogView } from '../log/log-view.js';
+
+/** A log whose history can be checked. */
+export interface CheckedLog extends TopicLog {
+  readonly view: LogView;
+}
 
 /** The commits of one group, by Kafka topic. */
 type Commits = ReadonlyMap<string, CommittedOffset>;
@@ -35,33 +43,46 @@ export class CheckpointStore {
     private readonly control: ControlLog,
   ) {}
 
-  /** Creates the checkpoint if it is missing. */
-  async load(dispatcher: string, log: TopicLog): Promise<Checkpoint> {
+  /** Creates the checkpoint if it is missing, and rewinds it if the log has diverged. */
+  async load(dispatcher: string, log: CheckedLog): Promise<Checkpoint> {
     await Promise.all([this.control.refresh(), log.refresh()]);
-    const entry = await this.entryOf(dispatcher, log);
-    const commits = await this.commitsOf(dispatcher, [log.topic]);
-    return checkpointOf(this.overlay(entry, log.topic, commits));
+    for (;;) {
+      const entry = await this.entryOf(dispatcher, log);
+      const current = this.overlay(entry, log.topic, await this.commitsOf(dispatcher, [log.topic]));
+      if (!(await this.rewind(dispatcher, log, current))) return checkpointOf(current);
+    }
+  }
+
+  /** @returns whether the log had diverged from any of its checkpoints */
+  async rewindAll(log: CheckedLog): Promise<boolean> {
+    const owners = this.ownersOf(CHECKPOINT_PREFIX).filter(({ topic }) => topic === log.topic);
+    const results = owners.map(async ({ dispatcher, topic }) => {
+      const current = (await this.currentOf(dispatcher, [topic])).get(topic);
+      return current !== undefined && this.rewind(dispatcher, log, current);
+    });
+    return (await Promise.all(results)).includes(true);
   }
 
   /** One attempt. Kafka rejects it if the generation has ended. */
-  async commit(generation: Generation, dispatcher: string, log: TopicLog, checkpoint: Checkpoint): Promise<void> {
+  async commit(generation: Generation, dispatcher: string, log: CheckedLog, checkpoint: Checkpoint): Promise<void> {
     const entry = await this.entryOf(dispatcher, log);
-    const { epoch, nextOffset, state } = checkpointEntryOf(checkpoint, entry.epoch);
-    const metadata = state === undefined ? epoch : `${epoch}:${state}`;
+    const next = await markedEntryOf(log, checkpoint, entry.epoch);
+    const { nextOffset } = next;
     await generation.commit({
       topic: this.client.names.topicOf(log.topic),
       partition: 0,
       offset: nextOffset,
-      metadata,
+      metadata: commitMetadataOf(next),
     });
     // A copy that is ahead would undo a seek once the commit has expired.
-    if (nextOffset < entry.nextOffset) await this.copy(dispatcher, log.topic, { epoch, nextOffset, state });
+    if (nextOffset < entry.nextOffset) await this.copy(dispatcher, log.topic, next);
   }
 
   /** Replaces the checkpoint from outside the group. */
-  async set(dispatcher: string, topic: string, checkpoint: Checkpoint): Promise<void> {
+  async set(dispatcher: string, log: CheckedLog, checkpoint: Checkpoint): Promise<void> {
     assertCheckpoint(checkpoint);
-    await this.control.put({ key: checkpointKey(dispatcher, topic), value: checkpointEntryOf(checkpoint) });
+    const value = await this.client.call(() => markedEntryOf(log, checkpoint));
+    await this.control.put({ key: checkpointKey(dispatcher, log.topic), value });
   }
 
   async list(topic?: string): Promise<StoredCheckpoint[]> {
@@ -88,6 +109,29 @@ export class CheckpointStore {
     if (topics.length === 0) return;
     const current = await this.currentOf(dispatcher, topics);
     await Promise.all(Array.from(current, ([topic, entry]) => this.copy(dispatcher, topic, entry)));
+  }
+
+  /**
+   * Moves a checkpoint back to where the log has diverged from its mark. It drops the state, which names offsets.
+   * @returns false if the checkpoint holds
+   */
+  private async rewind(dispatcher: string, log: CheckedLog, current: CheckpointEntry): Promise<boolean> {
+    const { client } = this;
+    const { mark } = current;
+    const { partition, base } = log.view;
+    const divergence = mark && (await client.call(() => partition.divergenceFrom(mark)));
+    if (divergence === undefined) return false;
+    const nextOffset = Math.min(current.nextOffset, base + divergence);
+    const value = await client.call(() => markedEntryOf(log, { nextOffset }));
+    const key = checkpointKey(dispatcher, log.topic);
+    // Another node was first, and its dispatcher may have moved on.
+    if (this.stored(dispatcher, log.topic)?.epoch !== current.epoch) return true;
+    await this.putIf(key, value, this.control.get(key)?.version);
+    client.logger.error(
+      `dispatcher ${dispatcher}, topic ${log.topic}: Kafka has lost records from offset ${base + divergence} on; ` +
+        `the checkpoint was ${current.nextOffset}, and delivery continues at offset ${nextOffset}`,
+    );
+    return true;
   }
 
   private ownersOf(prefix: string): { readonly dispatcher: string; readonly topic: string }[] {
@@ -134,8 +178,8 @@ export class CheckpointStore {
 
   private overlay(entry: CheckpointEntry, topic: string, commits: Commits): CheckpointEntry {
     const commit = commits.get(this.client.names.topicOf(topic));
-    const [epoch, state] = commit?.metadata?.split(':') ?? [];
-    return commit !== undefined && epoch === entry.epoch ? { epoch, nextOffset: commit.offset, state } : entry;
+    const committed = commit && entryOfCommit(commit.offset, commit.metadata);
+    return committed?.epoch === entry.epoch ? committed : entry;
   }
 
   private commitsOf(dispatcher: string, topics: readonly string[]): Promise<Commits> {
@@ -155,4 +199,10 @@ export class CheckpointStore {
     }
     return reader.run(topics);
   }
+}
+
+/** The mark is the node's furthest, because the state may name offsets after `nextOffset`. */
+async function markedEntryOf({ view }: CheckedLog, checkpoint: Checkpoint, epoch?: string): Promise<CheckpointEntry> {
+  const mark = await view.partition.markFrom(Math.min(checkpoint.nextOffset, view.nextOffset) - view.base);
+  return { ...checkpointEntryOf(checkpoint, epoch), mark };
 }

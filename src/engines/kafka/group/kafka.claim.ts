@@ -1,14 +1,14 @@
-import { assertCheckpoint, fencedError, type Checkpoint, type Claim, type TopicLog } from '../../../core/index.js';
+import { assertCheckpoint, fencedError, type Checkpoint, type Claim } from '../../../core/index.js';
 import { GroupFencedError } from '../../../kafka/group/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
-import type { CheckpointStore } from './checkpoint-store.js';
+import type { CheckedLog, CheckpointStore } from './checkpoint-store.js';
 import type { Grant } from './work-group.js';
 
 export function claimOf(
   client: ClusterClient,
   checkpoints: CheckpointStore,
   dispatcher: string,
-  log: TopicLog,
+  log: CheckedLog,
   { generation, revoked, isHeld, release }: Grant,
 ): Claim {
   const assertHeld = (): void => {

@@ -17,7 +17,7 @@ import { GroupCoordinator, type GroupMember } from '../../../kafka/group/index.j
 import { brokerError, isRetriable, KafkaCode } from '../../../kafka/protocol/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
 import type { TopicCatalog } from '../log/topic-catalog.js';
-import type { CheckpointStore } from './checkpoint-store.js';
+import type { CheckedLog, CheckpointStore } from './checkpoint-store.js';
 import { claimOf } from './kafka.claim.js';
 import { Owners, type WorkCard } from './owners.js';
 import { rosterMember } from './roster.js';
@@ -79,7 +79,7 @@ export class Memberships {
       patterns: [...patterns],
       list: () => catalog.announced,
       onGrant: (topic, grant) =>
-        onClaim(claimOf(client, checkpoints, dispatcher, catalog.logs.get(topic) as TopicLog, grant)),
+        onClaim(claimOf(client, checkpoints, dispatcher, catalog.logs.get(topic) as CheckedLog, grant)),
     });
   }
 

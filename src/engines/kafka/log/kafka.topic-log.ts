@@ -91,6 +91,9 @@ export class KafkaTopicLog implements TopicLog {
     const { view, firstOffset } = this;
     const target = Math.min(offset, view.nextOffset);
     if (target <= firstOffset) return 0;
+    // The caller's offset may come from a checkpoint that has passed records which are no longer the same.
+    if (await this.checkpoints.rewindAll(this)) return 0;
+    await this.client.call(() => view.partition.confirm());
     view.advance(view.base + (await this.client.call(() => view.partition.deleteBelow(target - view.base))), 0);
     return Math.round((target - firstOffset) * view.meanEntryBytes);
   }
@@ -115,7 +118,7 @@ export class KafkaTopicLog implements TopicLog {
   }
 
   commit(dispatcher: string, nextOffset: number): Promise<void> {
-    return this.checkpoints.set(dispatcher, this.topic, { nextOffset });
+    return this.checkpoints.set(dispatcher, this, { nextOffset });
   }
 
   /** Rejects later appends, and waits for the one in flight. */
@@ -162,12 +165,8 @@ export class KafkaTopicLog implements TopicLog {
   private async write(batch: readonly EncodedRecord[], values: readonly Buffer[], checkedTo?: number): Promise<Span> {
     const { view } = this;
     const knownEnd = view.nextOffset;
-    const from = view.base + (await view.partition.write(batch));
-    if (from < knownEnd) {
-      // The cache and the id window no longer match the topic.
-      view.partition.loss = `Kafka topic ${view.partition.topic} has lost records or was replaced; restart all nodes`;
-      throw new MmmqError(ErrorCode.IO, view.partition.loss);
-    }
+    const from = view.base + (await view.partition.write(batch, values[batch.length - 1]));
+    if (from < knownEnd) throw view.partition.diverge();
     const span = new Span(
       from,
       batch.map(({ key }, index) => spanRecord(from + index, values[index] as Buffer, key, checkedTo)),

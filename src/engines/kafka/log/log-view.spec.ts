@@ -34,7 +34,13 @@ function viewOf(written: readonly Written[], countOf: () => number, cacheBytes?:
     return { records, nextOffset: from + records.length, logStartOffset: 0, endOffset: written.length };
   };
   const client = { call: (attempt: () => unknown) => attempt() } as ClusterClient;
-  const view = new LogView(client, new SpanCache(cacheBytes), 't', { fetch } as unknown as KafkaPartition, base);
+  const view = new LogView(
+    client,
+    new SpanCache(cacheBytes),
+    't',
+    { fetch, isTrusted: true } as unknown as KafkaPartition,
+    base,
+  );
   view.advance(base, base + written.length);
   return view;
 }

@@ -66,6 +66,8 @@ export class LogView {
 
   /** See `TopicLog.read`. */
   async read(offset: number, { maxCount, maxBytes }: ReadLimits): Promise<readonly LogEntry[]> {
+    // A cached entry that Kafka has lost would make the retry of its publish look like a duplicate.
+    if (offset < this.nextOffset && !this.partition.isTrusted) await this.client.call(() => this.partition.confirm());
     if (offset < this.firstOffset) throw this.trimmed(offset);
     const end = Math.min(this.nextOffset, offset + Math.max(1, maxCount));
     const entries: LogEntry[] = [];

@@ -91,15 +91,15 @@ export class TopicCatalog {
       return errorCode === KafkaCode.NONE ? found !== topicId : errorCode === KafkaCode.UNKNOWN_TOPIC_OR_PARTITION;
     });
     for (const partition of missing) {
-      if (!this.missing.has(partition) || partition.loss !== undefined) continue;
+      if (!this.missing.has(partition) || partition.deletion !== undefined) continue;
       const remedy =
         partition === own
           ? 'the checkpoints and dispatchers are lost; restart all nodes to go on without them'
           : `to go on without it, add ${names.get(partition)} to engine.acceptLostTopics and restart all nodes`;
-      partition.loss = `Kafka topic ${partition.topic} was deleted or replaced; ${remedy}`;
-      this.client.logger.error(partition.loss);
+      partition.deletion = `Kafka topic ${partition.topic} was deleted or replaced; ${remedy}`;
+      this.client.logger.error(partition.deletion);
     }
-    for (const partition of this.missing) if (!missing.includes(partition)) partition.loss = undefined;
+    for (const partition of this.missing) if (!missing.includes(partition)) partition.deletion = undefined;
     this.missing = new Set(missing);
   }
 
