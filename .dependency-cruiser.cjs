@@ -62,8 +62,15 @@ const ALLOWED_IN_BROKER = {
   operations: ['settings', 'auth', 'schedules', 'topic-queue', 'delay', 'dispatcher', 'publish', 'management'],
 };
 
-/** The engines know nothing of each other. Those of one node keep their control records in a log. */
-const ALLOWED_IN_ENGINES = { control: [], file: ['control'], memory: ['control'], postgres: [], kafka: [] };
+/** The engines know nothing of each other. Those of one node share a control log, and the others the balancing. */
+const ALLOWED_IN_ENGINES = {
+  control: [],
+  balance: [],
+  file: ['control'],
+  memory: ['control'],
+  postgres: ['balance'],
+  kafka: ['balance'],
+};
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS =

@@ -146,7 +146,8 @@ describe('several nodes on PostgreSQL', () => {
     const late = zombie.commit({ nextOffset: 1 }).catch((error: unknown) => error);
     const held = await joined(await node());
     await untilTrue(() => held().length === 1);
-    expect([zombie.isHeld(), zombie.revoked.aborted]).toEqual([false, true]);
+    expect(zombie.isHeld()).toBe(false);
+    await untilTrue(() => zombie.revoked.aborted);
     await held()[0]?.commit({ nextOffset: 3 });
     await held()[0]?.load();
     // Each claim counts its commits from 1, so only the epoch stops this one.

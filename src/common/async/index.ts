@@ -8,6 +8,7 @@ export { Listeners } from './listeners.js';
 export { Loop, repeatEvery } from './loop.js';
 export { onAbort } from './on-abort.js';
 export { retrying, retryingUntilAborted, type RetryPolicy } from './retrying.js';
+export { RunningTimer } from './running-timer.js';
 export { Semaphore } from './semaphore.js';
 export { untilAborted } from './until-aborted.js';
 export { WaitEnd } from './wait-end.js';

@@ -1,11 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import { TopicPattern } from '../../core/index.js';
-
-/** A node that has joined a dispatcher. */
-export interface Member {
-  readonly node: string;
-  readonly patterns: readonly string[];
-}
+import type { WorkCard } from '../balance/index.js';
 
 interface Candidate {
   readonly node: string;
@@ -24,7 +19,7 @@ const SLACK = 0.1;
 export class Assignment {
   private readonly candidates: readonly Candidate[];
 
-  constructor(dispatcher: string, members: readonly Member[]) {
+  constructor(dispatcher: string, members: readonly WorkCard[]) {
     this.candidates = members
       .toSorted((a, b) => (a.node < b.node ? -1 : 1))
       .map(({ node, patterns }) => ({

@@ -1,18 +1,20 @@
 import { Loop } from '../../common/async/index.js';
 import { errorMessage, InvalidValueError, type Membership } from '../../core/index.js';
+import { Balance, type Ranks, type WorkCard } from '../balance/index.js';
 import { textArray } from './array-values.js';
-import type { Member } from './assignment.js';
 import type { Database, EngineLogger } from './database.js';
-import type { Group } from './group.js';
-import type { Lease } from './lease.js';
+import { ROLE_PREFIX, type Group } from './group.js';
 import type { Row, Value } from './pipeline.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
 import { LOCK_CLUSTER, Session } from './session.js';
 
 const RETRY_MS = 250;
 const CHECK_MS = 1000;
-/** How long a holder has to release a revoked lease. A dispatcher gives its attempts 5 s. */
-const RELEASE_WAIT_MS = 10_000;
+/**
+ * Every node that knows ranks lists this among its memberships. A dispatcher uses ranks only if all its nodes do,
+ * because nodes that compute different owners would leave topics without one.
+ */
+const KNOWS_RANKS = '@@ranks';
 const CLAIMS_PER_CALL = 1000;
 /**
  * `survey` returns the same, but under the lock on `cluster`. The server would keep that lock for as long as a frozen
@@ -36,8 +38,10 @@ export class Coordinator {
     },
   });
   /** By dispatcher, as of the last survey. */
-  private members = new Map<string, Member[]>();
-  private readonly revoked = new Set<Lease>();
+  private members = new Map<string, WorkCard[]>();
+  private readonly balance = new Balance();
+  /** Undefined after a change of the members or the topics. */
+  private ranks: Ranks | undefined;
   /** The epochs of rows that this node owns and does not use. */
   private readonly unused = new Set<string>();
   private round = 0;
@@ -51,9 +55,15 @@ export class Coordinator {
     private readonly topics: readonly PostgresTopicLog[],
     private readonly logger: EngineLogger,
   ) {
-    this.session = new Session(database, () => {
-      if (this.session.id === undefined) for (const group of this.groups.values()) fenceAll(group);
-      this.claimsChanged();
+    this.session = new Session(database, logger, {
+      onChange: () => {
+        if (this.session.id === undefined) for (const group of this.groups.values()) fenceAll(group);
+        this.claimsChanged();
+      },
+      // A leader stops for good when its role is not held, so it gets the role again.
+      onLapse: () => {
+        for (const group of this.groups.values()) if (group.isRole) fenceAll(group);
+      },
     });
   }
 
@@ -71,6 +81,7 @@ export class Coordinator {
   }
 
   topicsAdded(): void {
+    this.ranks = undefined;
     this.mayAcquire = true;
     this.loop.wake();
   }
@@ -102,17 +113,13 @@ export class Coordinator {
 
   private async reconcile(): Promise<number> {
     const session = this.session.id;
-    if (session === undefined) return CHECK_MS;
+    if (session === undefined || !this.session.isRenewed) return CHECK_MS;
     try {
       if (this.needsSurvey) await this.survey(session);
-      for (const group of this.groups.values()) {
-        for (const lease of group.update(this.session.node, this.members.get(group.name) ?? [], this.topics)) {
-          this.revoked.add(lease);
+      // The holder limits the wait for its release, because only it knows how long its calls may take.
+      for (const group of this.groups.values())
+        for (const lease of group.update(this.session.node, this.rankedMembers(group.name), this.topics))
           lease.revoke();
-        }
-      }
-      for (const lease of this.revoked)
-        if (performance.now() - (lease.revokedAtMs ?? 0) > RELEASE_WAIT_MS) lease.fence();
       await this.releaseUnused(session);
       if (this.mayAcquire) {
         this.mayAcquire = false;
@@ -126,15 +133,29 @@ export class Coordinator {
     return CHECK_MS;
   }
 
+  private rankedMembers(name: string): readonly WorkCard[] {
+    const members = this.members.get(name) ?? [];
+    const knowing = this.members.get(KNOWS_RANKS) ?? [];
+    this.ranks ??= this.balance.ranks(
+      new Map([...this.members].filter(([each]) => !each.startsWith(ROLE_PREFIX))),
+      this.topics,
+    );
+    const ranks = this.ranks.get(name);
+    if (ranks === undefined || !members.every(({ node }) => knowing.some((each) => each.node === node))) return members;
+    return members.map((member) => ({ ...member, rank: ranks.get(member.node) }));
+  }
+
   private async survey(session: string): Promise<void> {
+    const { term } = this.session;
     this.needsSurvey = false;
     this.round += 1;
     const joined = Object.fromEntries(Array.from(this.groups.values(), ({ name, patterns }) => [name, patterns]));
-    const values = [session, this.round, JSON.stringify(joined)];
+    const values = [session, this.round, JSON.stringify({ ...joined, [KNOWS_RANKS]: [] })];
     const isRegistered = (await this.call('SELECT 1 FROM survey($1, $2, $3) LIMIT 1', values)).length > 0;
     const rows = await this.call(MEMBERS_AND_EPOCHS, [session]);
     if (this.session.id !== session) return;
-    if (!isRegistered) this.session.end();
+    if (!isRegistered && this.session.term === term) this.session.lapse();
+    this.ranks = undefined;
     this.members = membersOf(rows.filter(([, memberships]) => memberships !== null));
     const owned = new Set(rows.flatMap(([, , epoch]) => epoch ?? []));
     for (const { leases } of this.groups.values())
@@ -142,6 +163,7 @@ export class Coordinator {
     this.unused.clear();
     for (const epoch of owned) this.unused.add(epoch);
     this.mayAcquire = true;
+    this.session.surveyed(term);
   }
 
   private async releaseUnused(session: string): Promise<void> {
@@ -167,7 +189,6 @@ export class Coordinator {
   private grant(group: Group, id: number, epoch: string, followsCrash: boolean): void {
     const onEnd = (isDeclined: boolean): void => {
       group.leaseEnded(id, isDeclined);
-      this.revoked.delete(lease);
       this.unused.add(epoch);
       this.loop.wake();
     };
@@ -181,6 +202,7 @@ export class Coordinator {
       handOver();
     } catch (error) {
       this.logger.error(`${group.name} cannot use its claim: ${errorMessage(error)}`);
+      lease.revoked.addEventListener('abort', () => lease.release());
     }
   }
 
@@ -193,8 +215,8 @@ function fenceAll({ leases }: Group): void {
   for (const lease of leases.values()) lease.fence();
 }
 
-function membersOf(nodes: readonly Row[]): Map<string, Member[]> {
-  const members = new Map<string, Member[]>();
+function membersOf(nodes: readonly Row[]): Map<string, WorkCard[]> {
+  const members = new Map<string, WorkCard[]>();
   for (const [node, memberships] of nodes.toSorted(([a], [b]) => (String(a) < String(b) ? -1 : 1))) {
     for (const [name, patterns] of Object.entries(JSON.parse(memberships as string) as Record<string, string[]>))
       members.set(name, [...(members.get(name) ?? []), { node: node as string, patterns }]);

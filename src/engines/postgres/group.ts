@@ -1,4 +1,5 @@
-import { Assignment, type Member } from './assignment.js';
+import { Owners, type WorkCard } from '../balance/index.js';
+import { Assignment } from './assignment.js';
 import type { Grant, Lease } from './lease.js';
 import type { PostgresTopicLog } from './postgres.topic-log.js';
 
@@ -17,7 +18,7 @@ export class Group {
   /** Assigned, but not held. */
   readonly missing: Set<number> = new Set();
   private readonly declined = new Set<number>();
-  private assignment: Assignment | undefined;
+  private assignment: Assignment | Owners | undefined;
   private members = '';
   private topicCount = 0;
 
@@ -31,20 +32,21 @@ export class Group {
     if (this.isRole) this.assign(NO_TOPIC, undefined);
   }
 
-  private get isRole(): boolean {
+  get isRole(): boolean {
     return this.name.startsWith(ROLE_PREFIX);
   }
 
   /**
-   * Assigns the new topics, or all topics if the members have changed.
+   * Assigns the new topics, or all topics if the members or their ranks have changed.
    * @returns the leases that now belong to another node
    */
-  update(node: string, members: readonly Member[], topics: readonly PostgresTopicLog[]): Lease[] {
+  update(node: string, members: readonly WorkCard[], topics: readonly PostgresTopicLog[]): Lease[] {
     if (this.isRole) return [];
     const signature = JSON.stringify(members);
     const isChanged = signature !== this.members;
     if (this.assignment === undefined || isChanged) {
-      this.assignment = new Assignment(this.name, members);
+      const isRanked = members.every(({ rank }) => rank !== undefined);
+      this.assignment = new (isRanked ? Owners : Assignment)(this.name, members);
       [this.members, this.topicCount] = [signature, 0];
       this.assigned.clear();
       this.missing.clear();

@@ -17,8 +17,6 @@ export interface Grant {
 /** The right to a role or a topic, until it is released, taken away, or the node's session ends. */
 export class Lease implements Leadership {
   readonly revoked: WaitEnd;
-  /** On the monotonic clock. */
-  revokedAtMs: number | undefined;
   private isEnded = false;
 
   constructor(
@@ -32,13 +30,17 @@ export class Lease implements Leadership {
     return !this.isEnded && this.grant.session.isLive;
   }
 
+  async confirm(): Promise<boolean> {
+    while (!this.isEnded && !this.isHeld()) await this.grant.session.nextChange();
+    return !this.isEnded;
+  }
+
   release(): void {
     this.end(!this.revoked.aborted && this.isHeld());
   }
 
   /** Asks the holder to commit and release. */
   revoke(): void {
-    this.revokedAtMs ??= performance.now();
     this.revoked.end();
   }
 
@@ -72,17 +74,25 @@ export class PostgresClaim extends Lease implements Claim {
   }
 
   async load(): Promise<Checkpoint> {
-    return (this.isHeld() ? await this.log.load(this.dispatcher, this.grant.epoch) : undefined) ?? this.fenced();
+    return (
+      ((await this.confirm()) ? await this.log.load(this.dispatcher, this.grant.epoch) : undefined) ?? this.fenced()
+    );
   }
 
   async commit(checkpoint: Checkpoint): Promise<void> {
     assertCheckpoint(checkpoint);
-    if (!this.isHeld()) this.fenced();
-    this.revision += 1;
+    const { session, epoch } = this.grant;
     const { nextOffset, state = null } = checkpoint;
-    const values = [this.log.id, this.dispatcher, this.grant.epoch, this.revision, nextOffset, state];
-    const [row] = await this.database.query('SELECT commit_checkpoint($1, $2, $3, $4, $5, $6)', values);
-    if (row?.[0] !== 't') this.fenced();
+    while (this.isHeld() || (await this.confirm())) {
+      const { term } = session;
+      this.revision += 1;
+      const values = [this.log.id, this.dispatcher, epoch, this.revision, nextOffset, state];
+      const [row] = await this.database.query('SELECT commit_checkpoint($1, $2, $3, $4, $5, $6)', values);
+      if (row?.[0] === 't') return;
+      // The server also rejects a commit while the lease is expired, and the session may yet resume.
+      if (session.isLive && session.term === term) break;
+    }
+    this.fenced();
   }
 
   private fenced(): never {

@@ -10,6 +10,6 @@ export interface PostgresOptions {
 }
 
 /** Names a setting in the settings file and as an option, for error messages. */
-export function settingName(key: 'url' | 'schema'): string {
-  return `mmmq.broker.postgres.${key} (embedded: postgres.${key})`;
+export function settingName(key: 'url' | 'schema' | 'lease-ms'): string {
+  return `mmmq.broker.postgres.${key} (embedded: postgres.${key.replace('-ms', 'Ms')})`;
 }

@@ -1,8 +1,9 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import { Loop } from '../../common/async/index.js';
-import type { Database } from './database.js';
+import { Loop, RunningTimer } from '../../common/async/index.js';
+import type { Database, EngineLogger } from './database.js';
 import type { Statement } from './pipeline.js';
+import { settingName } from './postgres.options.js';
 
 /** The node stops using its claims after this part of the lease, well before another node can get them. */
 const TRUSTED_SHARE = 0.75;
@@ -11,27 +12,54 @@ const RETRY_MS = 250;
 
 /** Comes first in a transaction that changes several claims. */
 export const LOCK_CLUSTER: Statement = { text: 'SELECT FROM cluster FOR UPDATE' };
+const START = 'SELECT start_session($1, $2, $3, $4, $5)';
+const RENEW = 'SELECT renew_session($1, $2)';
+/** A claim names its owner until another node takes it, so a row with the same id gets the remaining ones back. */
+const RESUME = 'SELECT CASE WHEN renew_session($1, $2) THEN true ELSE start_session($1, $2, $3, $4, $5) END';
 
-/** This node's row in `nodes`. Its one lease covers all claims, so a renewal costs the same however many there are. */
+export interface SessionListener {
+  /** A session has started, resumed or ended. */
+  onChange(): void;
+  /** The lease has lapsed, so other nodes may have taken claims. */
+  onLapse(): void;
+}
+
+/**
+ * This node's row in `nodes`. Its one lease covers all claims, so a renewal costs the same however many there are.
+ *
+ * If the lease lapses because the database is unreachable, the session ends. If it lapses because this process could
+ * not run, the claims are only in doubt: the session resumes, and a survey shows which of them are left.
+ */
 export class Session {
   /** Stays the same when the node starts a new session. */
   readonly node: string = `${hostname()}-${randomBytes(4).toString('hex')}`;
   /** Undefined between the end of a session and the start of the next. */
   id: string | undefined;
+  /** Increases with each resumption. */
+  term = 0;
+  private surveyedTerm = 0;
   private readonly startedAtMs = Date.now();
   private readonly loop = new Loop(() => this.beat(), { onFailure: () => RETRY_MS });
-  private trustedUntilMs = 0;
-  private expiry: NodeJS.Timeout | undefined;
+  private hasRow = false;
+  private renewedAtMs = -Infinity;
+  private isLapsed = false;
+  private expiry: RunningTimer | undefined;
+  private waiters: (() => void)[] = [];
 
-  /** @param onChange called when a session starts or ends */
   constructor(
     private readonly database: Database,
-    private readonly onChange: () => void,
+    private readonly logger: EngineLogger,
+    private readonly listener: SessionListener,
   ) {}
 
   /** Checks the clock, because a process that was frozen runs other code before its timers. */
+  get isRenewed(): boolean {
+    return this.id !== undefined && !this.isLapsed && performance.now() < this.renewedAtMs + this.trustedMs;
+  }
+
+  /** Whether the claims may be used. */
   get isLive(): boolean {
-    return this.id !== undefined && performance.now() < this.trustedUntilMs;
+    return this.surveyedTerm === this.term && this.isRenewed;
   }
 
   async start(): Promise<void> {
@@ -40,19 +68,43 @@ export class Session {
     await first;
   }
 
+  /** Resolves when the claims may be live again, or the session has ended. */
+  nextChange(): Promise<void> {
+    return new Promise((resolve) => this.waiters.push(resolve));
+  }
+
+  /** Call it after the claims that other nodes took before this term have been fenced. */
+  surveyed(term: number): void {
+    this.surveyedTerm = term;
+    this.notify();
+  }
+
+  /** Puts the claims in doubt until the session has resumed. */
+  lapse(): void {
+    if (this.id === undefined || this.isLapsed) return;
+    this.isLapsed = true;
+    this.logger.warn(
+      `the lease of this node has lapsed: it was last renewed ${Math.round(performance.now() - this.renewedAtMs)} ms ` +
+        'ago. The node keeps the topics that no other node has taken. If a listener blocks the event loop, move its ' +
+        `work to a worker thread, or set ${settingName('lease-ms')} to twice its longest run`,
+    );
+    this.listener.onLapse();
+    this.loop.wake();
+  }
+
   /** Gives up all claims. The next heartbeat starts a new session. */
   end(): void {
-    clearTimeout(this.expiry);
+    this.expiry?.clear();
     if (this.id === undefined) return;
     this.id = undefined;
-    this.onChange();
+    this.listener.onChange();
+    this.notify();
     this.loop.wake();
   }
 
   /** Lets other nodes take over without waiting for the lease, if the database is available. */
   async close(): Promise<void> {
     await this.loop.stop();
-    const hasRow = this.trustedUntilMs > 0;
     // A claim that keeps its owner tells the next holder of a crash.
     const release = {
       text: 'UPDATE claims SET owner = NULL, epoch = NULL WHERE owner = $1',
@@ -60,34 +112,49 @@ export class Session {
     };
     const remove = { text: 'SELECT remove_nodes($1)', values: [this.node] };
     this.end();
-    if (hasRow) await this.database.transaction([LOCK_CLUSTER, release, remove]).catch(() => undefined);
+    if (this.hasRow) await this.database.transaction([LOCK_CLUSTER, release, remove]).catch(() => undefined);
+  }
+
+  private get trustedMs(): number {
+    return TRUSTED_SHARE * this.database.options.leaseMs;
+  }
+
+  private notify(): void {
+    for (const resolve of this.waiters.splice(0)) resolve();
   }
 
   private async beat(): Promise<number> {
     const { leaseMs } = this.database.options;
-    if (!this.isLive) this.end();
+    if (!this.isRenewed) this.lapse();
     const current = this.id;
+    const isRenewal = this.isRenewed;
     const id = current ?? randomUUID();
     const sentAtMs = performance.now();
     const [row] = await this.database.probe(
       'heartbeat',
-      current === undefined
-        ? {
-            text: 'SELECT start_session($1, $2, $3, $4, $5)',
+      isRenewal
+        ? { text: RENEW, values: [id, leaseMs] }
+        : {
+            text: current === undefined ? START : RESUME,
             values: [id, leaseMs, this.node, hostname(), this.startedAtMs],
-          }
-        : { text: 'SELECT renew_session($1, $2)', values: [id, leaseMs] },
+          },
     );
+    this.hasRow = true;
     // A claim that was once reported as lost must not come back.
-    if (current !== undefined && (row?.[0] !== 't' || !this.isLive)) {
-      this.end();
+    if (this.id !== current) return 0;
+    this.expiry?.clear();
+    this.expiry = new RunningTimer(this.trustedMs, () => this.end());
+    if (isRenewal && (row?.[0] !== 't' || !this.isRenewed)) {
+      this.lapse();
       return 0;
     }
-    this.trustedUntilMs = sentAtMs + TRUSTED_SHARE * leaseMs;
-    clearTimeout(this.expiry);
-    this.expiry = setTimeout(() => this.end(), this.trustedUntilMs - performance.now());
-    this.id = id;
-    if (current === undefined) this.onChange();
-    return leaseMs / RENEWALS_PER_LEASE;
+    [this.id, this.renewedAtMs, this.isLapsed] = [id, sentAtMs, false];
+    if (!isRenewal) {
+      // A new session has no claims to doubt.
+      if (current === undefined) this.surveyedTerm = this.term;
+      else this.term += 1;
+      this.listener.onChange();
+    }
+    return this.isRenewed ? leaseMs / RENEWALS_PER_LEASE : 0;
   }
 }

@@ -15,11 +15,11 @@ import {
 } from '../../../core/index.js';
 import { GroupCoordinator, type GroupMember } from '../../../kafka/group/index.js';
 import { brokerError, isRetriable, KafkaCode } from '../../../kafka/protocol/index.js';
+import { Owners, type WorkCard } from '../../balance/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
 import type { TopicCatalog } from '../log/topic-catalog.js';
 import type { CheckedLog, CheckpointStore } from './checkpoint-store.js';
 import { claimOf } from './kafka.claim.js';
-import { Owners, type WorkCard } from './owners.js';
 import { rosterMember } from './roster.js';
 import { WorkGroup, type WorkOffer } from './work-group.js';
 

@@ -1,8 +1,8 @@
 import { systemClock, untilAborted, WaitEnd } from '../../../common/async/index.js';
 import { errorStack, type Leadership } from '../../../core/index.js';
 import type { Generation, GroupMember } from '../../../kafka/group/index.js';
+import { Owners, type WorkCard } from '../../balance/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
-import { Owners, type WorkCard } from './owners.js';
 import { rosterMember } from './roster.js';
 
 /** The right to do one piece of work during one generation. */

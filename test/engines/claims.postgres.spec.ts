@@ -1,0 +1,52 @@
+import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import type { Claim } from '../../src/core/index.js';
+import { Assignment } from '../../src/engines/postgres/assignment.js';
+import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
+import { PostgresServer } from '../support/postgres-server.js';
+import { describeSharedClaims } from './shared-claims.suite.js';
+
+let server: PostgresServer;
+let url: string;
+let schema: string;
+
+beforeAll(async () => {
+  server = await PostgresServer.start();
+  url = await server.createDatabase();
+});
+afterAll(() => server.stop());
+
+describeSharedClaims({
+  name: 'PostgreSQL',
+  shortLeaseMs: 1500,
+  advice: 'postgres.leaseMs',
+  newStore() {
+    schema = newSchemaName();
+    return (leaseMs, logged) => postgresEngine(postgresOptions(url, schema, { leaseMs }), logged);
+  },
+  peerSource: () => `import { PostgresEngine } from './dist/engines/postgres/index.js';
+    const options = ${JSON.stringify(postgresOptions(url, schema, { leaseMs: 5000 }))};
+    const engine = new PostgresEngine(options, { log() {}, warn() {}, error() {} });`,
+});
+
+it('assigns topics as a node without ranks does, while one is among the members', async () => {
+  schema = newSchemaName();
+  const engine = postgresEngine(postgresOptions(url, schema));
+  try {
+    await engine.open();
+    const names = Array.from({ length: 20 }, (_, n) => `d${n}`);
+    for (const name of names) await engine.create(name);
+    const memberships = JSON.stringify(Object.fromEntries(names.map((name) => [name, [name]])));
+    await sql(url, `INSERT INTO ${schema}.nodes VALUES (gen_random_uuid(), 'old', 'h', 0, 'infinity', 0, $1)`, [
+      memberships,
+    ]);
+    const claims: Claim[] = [];
+    for (const name of names) await engine.join(name, [name], (claim) => claims.push(claim));
+    const nodes = (await engine.nodes()).map(({ id }) => id);
+    const membersOf = (name: string) => nodes.map((node) => ({ node, patterns: [name] }));
+    const expected = names.filter((name) => new Assignment(name, membersOf(name)).add(name) !== 'old');
+    await untilTrue(() => claims.length >= expected.length);
+    expect(claims.map(({ log }) => log.topic)).toEqual(expected);
+  } finally {
+    await engine.close();
+  }
+});
