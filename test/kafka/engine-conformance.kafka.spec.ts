@@ -1,7 +1,10 @@
+import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll } from '@jest/globals';
-import type { Engine } from '../../src/core/index.js';
+import type { Claim, Engine } from '../../src/core/index.js';
+import type { ClusterClient } from '../../src/engines/kafka/cluster/cluster-client.js';
 import { KafkaNames } from '../../src/engines/kafka/cluster/kafka-names.js';
-import { GroupCoordinator } from '../../src/kafka/group/index.js';
+import { rosterMember } from '../../src/engines/kafka/group/roster.js';
+import { GroupCoordinator, type GroupMember } from '../../src/kafka/group/index.js';
 import { leaveGroupRequest } from '../../src/kafka/group/group.requests.js';
 import type { KafkaTransport } from '../../src/kafka/protocol/index.js';
 import { KafkaCluster } from '../kafka-cluster/index.js';
@@ -34,10 +37,19 @@ describeEngine({
     const namespace = newNamespace();
     /** The client id of each is its index. */
     const engines: Engine[] = [];
+    const claims: Claim[] = [];
+    const olderNodes: GroupMember[] = [];
+    const groupOf = (dispatcher: string): string => new KafkaNames(namespace).dispatcherGroup(dispatcher);
     const start = (servers: readonly string[] = kafka.bootstrapServers): Engine => {
       const options = kafkaOptionsOf(servers, { namespace, sessionTimeoutMs: 60_000 });
       const engine = kafkaEngine({ ...options, clientId: String(engines.length) });
       engines.push(engine);
+      const join = engine.join.bind(engine);
+      engine.join = (dispatcher, patterns, onClaim) =>
+        join(dispatcher, patterns, (claim) => {
+          claims.push(claim);
+          onClaim(claim);
+        });
       return engine;
     };
     return {
@@ -54,24 +66,49 @@ describeEngine({
             .finally(() => proxy.heal());
         };
       },
-      // A third node that wants no topic starts a rebalance.
+      // The node's commits can no longer be sent, and Kafka removes it from its groups.
+      async crash(engine) {
+        await (engine as unknown as { client: ClusterClient }).client.close();
+        await engine.close();
+        for (const groupId of [groupOf('d'), new KafkaNames(namespace).nodesGroup]) {
+          const group = new GroupCoordinator(transport, groupId);
+          for (const { memberId } of (await group.describe()).members)
+            await group.send(leaveGroupRequest(groupId, memberId));
+        }
+      },
+      // With a node of an older version in the group, a rebalance revokes every claim.
       async revoke(dispatcher) {
-        const third = start();
-        await third.open();
-        await third.join(dispatcher, ['nothing'], () => undefined);
+        const held = claims.filter((claim) => claim.isHeld());
+        let node = 0;
+        const client = { transport, settings: { sessionTimeoutMs: 60_000 }, closed: AbortSignal.abort() };
+        const older = rosterMember(client as unknown as ClusterClient, groupOf(dispatcher), {
+          card: () => ({ node: String((node += 1)), patterns: [] }),
+          onRoster: () => undefined,
+          onRevoked: () => undefined,
+        });
+        olderNodes.push(older);
+        older.start();
+        while (!held.some(({ revoked }) => revoked.aborted)) {
+          if (older.generation !== undefined && held.every((claim) => claim.isHeld())) older.rejoin();
+          await setTimeout(100);
+        }
       },
       // As when the holder's session expires.
       async fence(dispatcher) {
         const holds = await Promise.all(
           engines.map(async (engine) =>
-            (await engine.nodes()).some(({ isSelf, claims }) => isSelf && claims.length > 0),
+            (await engine.nodes()).some((node) => node.isSelf && node.claims.length > 0),
           ),
         );
-        const group = new GroupCoordinator(transport, new KafkaNames(namespace).dispatcherGroup(dispatcher));
+        const group = new GroupCoordinator(transport, groupOf(dispatcher));
         for (const { memberId, clientId } of (await group.describe()).members)
           if (holds[Number(clientId)]) await group.send(leaveGroupRequest(group.groupId, memberId));
       },
-      dispose: async () => void (await Promise.all(engines.map((engine) => engine.close()))),
+      dispose: async () =>
+        void (await Promise.all([
+          ...engines.map((engine) => engine.close()),
+          ...olderNodes.map((each) => each.stop()),
+        ])),
     };
   },
 });

@@ -197,7 +197,7 @@ describe('a checkpoint', () => {
     expect(await (await claimOn(await open())).load()).toEqual({ nextOffset: 7, state: Buffer.from('state') });
   });
 
-  it('is not moved by a node that Kafka has removed from the group, before the node knows', async () => {
+  it('is not moved by a node that Kafka has removed from the group, once another node has had the topic', async () => {
     const engine = await open({ sessionTimeoutMs: 60_000 });
     await logWith(engine, 9);
     const claim = await claimOn(engine);
@@ -207,6 +207,11 @@ describe('a checkpoint', () => {
     const group = new GroupCoordinator(transport, `${namespace}.d`);
     for (const { memberId } of (await group.describe()).members)
       await group.send(leaveGroupRequest(group.groupId, memberId));
+    const other = kafkaEngine(kafkaOptionsOf(cluster.bootstrapServers, { namespace }));
+    engines.push(other);
+    await other.open();
+    await (await claimOn(other)).load();
+    await other.close();
     expect(claim.isHeld()).toBe(true);
     await expect(claim.commit({ nextOffset: 8 })).rejects.toMatchObject({ code: ErrorCode.FENCED });
     expect(await engine.checkpoints()).toEqual([{ dispatcher: 'd', topic: 't', nextOffset: 2 }]);

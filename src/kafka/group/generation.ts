@@ -43,6 +43,8 @@ const FENCING_CODES: ReadonlySet<number> = new Set([KafkaCode.ILLEGAL_GENERATION
 
 /** The rest of the session is the margin in which work that has just started can finish. */
 const TRUSTED_SHARE = 0.75;
+/** Kafka stores a request as one batch of at most 1 MB, and a commit can have 4 KB of metadata. */
+const MAX_COMMITS_PER_REQUEST = 200;
 
 /** Sends the heartbeats and commits of one generation. */
 export class ActiveGeneration implements Generation {
@@ -132,8 +134,7 @@ export class ActiveGeneration implements Generation {
     while (this.pending.length > 0) {
       // The callers of the last response get a turn to join this request.
       await new Promise((resolve) => setImmediate(resolve));
-      const commits = this.pending;
-      this.pending = [];
+      const commits = this.pending.splice(0, MAX_COMMITS_PER_REQUEST);
       try {
         await this.send(commits);
       } catch (error) {

@@ -1,6 +1,6 @@
 import { KafkaRequestError, KafkaRequestFailure } from '../protocol/index.js';
 
-/** A commit was not stored, because its generation has ended. It must not be repeated under a later one. */
+/** A commit was not stored, because its generation has ended. Repeat it only if no other member had the partition. */
 export class GroupFencedError extends KafkaRequestError {
   constructor(groupId: string, errorCode?: number) {
     super(

@@ -6,7 +6,7 @@ import {
   type StoredCheckpoint,
   type TopicLog,
 } from '../../../core/index.js';
-import { GroupCoordinator, type CommittedOffset, type Generation } from '../../../kafka/group/index.js';
+import { GroupCoordinator, type Generation } from '../../../kafka/group/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
 import type { ControlLog } from '../control/control-log.js';
 import {
@@ -20,6 +20,7 @@ import {
   type CheckpointEntry,
 } from '../control/engine-entries.js';
 import type { LogView } from '../log/log-view.js';
+import { splitHolder, type HeldCommit } from './holder-suffix.js';
 
 /** A log whose history can be checked. */
 export interface CheckedLog extends TopicLog {
@@ -27,7 +28,7 @@ export interface CheckedLog extends TopicLog {
 }
 
 /** The commits of one group, by Kafka topic. */
-type Commits = ReadonlyMap<string, CommittedOffset>;
+type Commits = ReadonlyMap<string, HeldCommit>;
 
 /**
  * A checkpoint is an entry in the control log, overlaid by the last commit of the dispatcher's Kafka group.
@@ -64,7 +65,12 @@ export class CheckpointStore {
   }
 
   /** One attempt. Kafka rejects it if the generation has ended. */
-  async commit(generation: Generation, dispatcher: string, log: CheckedLog, checkpoint: Checkpoint): Promise<void> {
+  async commit(
+    generation: Pick<Generation, 'commit'>,
+    dispatcher: string,
+    log: CheckedLog,
+    checkpoint: Checkpoint,
+  ): Promise<void> {
     const entry = await this.entryOf(dispatcher, log);
     const next = await markedEntryOf(log, checkpoint, entry.epoch);
     const { nextOffset } = next;
@@ -95,6 +101,11 @@ export class CheckpointStore {
       return Array.from(current, ([name, { nextOffset }]) => ({ dispatcher, topic: name, nextOffset }));
     });
     return (await Promise.all(lists)).flat();
+  }
+
+  /** The group's commit, whether it counts or not. */
+  async lastCommit(dispatcher: string, topic: string): Promise<HeldCommit | undefined> {
+    return (await this.commitsOf(dispatcher, [topic])).get(this.client.names.topicOf(topic));
   }
 
   /** Kafka keeps the commits until they expire, but they no longer count. */
@@ -177,7 +188,7 @@ export class CheckpointStore {
   }
 
   private overlay(entry: CheckpointEntry, topic: string, commits: Commits): CheckpointEntry {
-    const commit = commits.get(this.client.names.topicOf(topic));
+    const commit = commits.get(this.client.names.topicOf(topic))?.commit;
     const committed = commit && entryOfCommit(commit.offset, commit.metadata);
     return committed?.epoch === entry.epoch ? committed : entry;
   }
@@ -193,7 +204,7 @@ export class CheckpointStore {
           partition: 0,
         }));
         const commits = await client.call(() => coordinator.committed(wanted));
-        return new Map(commits.map((commit) => [commit.topic, commit]));
+        return new Map(commits.map((commit) => [commit.topic, splitHolder(commit)]));
       });
       this.readers.set(dispatcher, reader);
     }

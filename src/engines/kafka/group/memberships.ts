@@ -3,6 +3,7 @@ import { hostname } from 'node:os';
 import {
   dispatcherNameProblem,
   ErrorCode,
+  errorStack,
   InvalidValueError,
   MmmqError,
   TopicPattern,
@@ -15,11 +16,12 @@ import {
 } from '../../../core/index.js';
 import { GroupCoordinator, type GroupMember } from '../../../kafka/group/index.js';
 import { brokerError, isRetriable, KafkaCode } from '../../../kafka/protocol/index.js';
-import { Owners, type WorkCard } from '../../balance/index.js';
+import { Balance, Owners, type WorkCard } from '../../balance/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
 import type { TopicCatalog } from '../log/topic-catalog.js';
 import type { CheckedLog, CheckpointStore } from './checkpoint-store.js';
-import { claimOf } from './kafka.claim.js';
+import type { Grant } from './holding.js';
+import { KafkaClaim } from './kafka.claim.js';
 import { rosterMember } from './roster.js';
 import { WorkGroup, type WorkOffer } from './work-group.js';
 
@@ -27,6 +29,8 @@ import { WorkGroup, type WorkOffer } from './work-group.js';
 interface NodeCard extends Pick<EngineNode, 'id' | 'host' | 'startedAtMs'> {
   readonly dispatchers: readonly string[];
   readonly roles: readonly string[];
+  /** Those of each dispatcher, in the same order. An older node sends none. */
+  readonly patterns?: readonly (readonly string[])[];
 }
 
 /** The groups that this node is in: that of all nodes, and one per dispatcher and role. */
@@ -41,6 +45,8 @@ export class Memberships {
   private readonly leaving = new Set<Promise<void>>();
   private readonly presence: GroupMember;
   private cards: readonly NodeCard[] = [];
+  private readonly balance = new Balance();
+  private ranking: NodeJS.Immediate | undefined;
   private isClosed = false;
 
   constructor(
@@ -50,8 +56,18 @@ export class Memberships {
   ) {
     this.presence = rosterMember<NodeCard>(client, client.names.nodesGroup, {
       card: () => this.card(),
-      onRoster: (cards) => (this.cards = cards),
-      onRevoked: () => undefined,
+      onRoster: (cards) => {
+        this.cards = cards;
+        this.rankSoon();
+      },
+      onRevoked: (generation) => {
+        if (generation.isHeld() || client.outage !== undefined) return;
+        client.logger.warn(
+          'the Kafka session of this node has lapsed. The node keeps the topics that no other node has taken. If a ' +
+            'listener blocks the event loop, move its work to a worker thread, or set ' +
+            'mmmq.kafka.engine.session-timeout-ms (embedded: kafka.engine.sessionTimeoutMs) to twice its longest run',
+        );
+      },
     });
   }
 
@@ -69,17 +85,18 @@ export class Memberships {
   /** Call it after the listeners have heard of the topic. */
   onTopic({ topic }: TopicLog): void {
     for (const group of this.dispatchers.values()) group.consider(topic);
+    this.rankSoon();
   }
 
   join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Membership {
     for (const pattern of patterns) TopicPattern.of(pattern);
-    const { client, catalog, checkpoints } = this;
+    const { client, catalog } = this;
     return this.enter('dispatcher', dispatcher, {
       groupId: client.names.dispatcherGroup(dispatcher),
       patterns: [...patterns],
+      isCooperative: true,
       list: () => catalog.announced,
-      onGrant: (topic, grant) =>
-        onClaim(claimOf(client, checkpoints, dispatcher, catalog.logs.get(topic) as CheckedLog, grant)),
+      onGrant: (topic, grant) => this.claim(dispatcher, topic, grant, onClaim),
     });
   }
 
@@ -87,8 +104,10 @@ export class Memberships {
     return this.enter('role', role, {
       groupId: this.client.names.roleGroup(role),
       patterns: ['**'],
+      isCooperative: false,
       list: () => [role],
-      onGrant: (_role, { revoked, isHeld, release }) => onLead({ revoked, isHeld, release }),
+      onGrant: (_role, grant) =>
+        void onLead({ revoked: grant.revoked, isHeld: () => grant.isHeld(), release: () => grant.release() }),
     });
   }
 
@@ -115,13 +134,15 @@ export class Memberships {
     };
     return [
       self,
-      ...others.map(({ dispatchers, roles, ...node }) => ({
-        ...node,
+      ...others.map(({ id, host, startedAtMs, dispatchers, roles }) => ({
+        id,
+        host,
+        startedAtMs,
         isSelf: false,
-        roles: roles.filter((role) => owners.get(names.roleGroup(role))?.add(role) === node.id),
+        roles: roles.filter((role) => owners.get(names.roleGroup(role))?.add(role) === id),
         claims: dispatchers.flatMap((dispatcher) =>
           topics
-            .filter((topic) => owners.get(names.dispatcherGroup(dispatcher))?.add(topic) === node.id)
+            .filter((topic) => owners.get(names.dispatcherGroup(dispatcher))?.add(topic) === id)
             .map((topic) => ({ dispatcher, topic })),
         ),
       })),
@@ -152,7 +173,42 @@ export class Memberships {
   }
 
   private card(): NodeCard {
-    return { ...this.self, dispatchers: [...this.dispatchers.keys()], roles: [...this.roles.keys()] };
+    const patterns = Array.from(this.dispatchers.values(), (group) => group.patterns);
+    return { ...this.self, dispatchers: [...this.dispatchers.keys()], roles: [...this.roles.keys()], patterns };
+  }
+
+  private claim(dispatcher: string, topic: string, grant: Grant, onClaim: (claim: Claim) => void): KafkaClaim {
+    const { client, catalog, checkpoints } = this;
+    const claim = new KafkaClaim(client, checkpoints, dispatcher, catalog.logs.get(topic) as CheckedLog, grant);
+    void claim
+      .prepare()
+      .then(async () => ((await claim.confirm()) && !claim.revoked.aborted ? onClaim(claim) : claim.release()))
+      .catch((error: unknown) => {
+        client.logger.error(`dispatcher ${dispatcher} cannot take topic ${topic}`, errorStack(error));
+        claim.revoked.addEventListener('abort', () => claim.release());
+      });
+    return claim;
+  }
+
+  /** Each node puts only its own rank on its card, so a group agrees on the owners even while the views differ. */
+  private rankSoon(): void {
+    if (this.isClosed || this.cards.length === 0) return;
+    this.ranking ??= setImmediate(() => {
+      this.ranking = undefined;
+      const groups = new Map<string, WorkCard[]>();
+      for (const { id: node, dispatchers, patterns: all } of this.cards) {
+        for (const [index, name] of dispatchers.entries()) {
+          const groupId = this.client.names.dispatcherGroup(name);
+          groups.set(groupId, [...(groups.get(groupId) ?? []), { node, patterns: all?.[index] ?? [] }]);
+        }
+      }
+      const ranks = this.balance.ranks(
+        groups,
+        this.catalog.announced.map((topic) => ({ topic })),
+      );
+      for (const [name, group] of this.dispatchers)
+        group.setRank(ranks.get(this.client.names.dispatcherGroup(name))?.get(this.self.id) ?? 0);
+    });
   }
 
   private enter(kind: 'dispatcher' | 'role', name: string, offer: Omit<WorkOffer, 'node'>): Membership {
