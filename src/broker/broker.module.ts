@@ -10,6 +10,7 @@ import {
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
+import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, isObject, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import { settingsError } from '../core/index.js';
@@ -57,7 +58,7 @@ class BrokerSettingsModule {}
  * Import it once, in the root module. Its exports ({@link TopicQueueService}, {@link DispatcherRegistry}) are global. A
  * second import would be a second broker, which cannot start on the same data directory.
  */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class BrokerModule implements OnModuleInit {
   /**
    * Fails startup if the class is imported without `forRoot`, because it would silently do nothing.

@@ -1,6 +1,7 @@
 import { type DynamicModule, type FactoryProvider, Inject, Module, Optional, type Provider } from '@nestjs/common';
 import { ApplicationConfig, DiscoveryModule, HttpAdapterHost } from '@nestjs/core';
 import { RouteClaim } from '../common/http/index.js';
+import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, providerFromFactory } from '../common/options/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 import {
@@ -33,7 +34,7 @@ export interface ConsumerModuleAsyncOptions
  * Receives deliveries on `POST /messages` and `POST /messages/batch` and passes them to the `@MessageListener` methods
  * of all providers and controllers. Import it once, in the root module.
  */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class ConsumerModule {
   /**
    * Throws if the class is imported without `forRoot`, because it would silently have no routes.

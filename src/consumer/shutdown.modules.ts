@@ -1,5 +1,6 @@
 import { Inject, Module, type OnModuleDestroy } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
+import { FailedStartModule } from '../common/lifecycle/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 
 /** Injection token for a function that stops a receiver which is not a provider of `ConsumerEndpoint`. */
@@ -29,14 +30,14 @@ abstract class ShutdownModule implements OnModuleDestroy {
   }
 }
 
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class NearestShutdownModule extends ShutdownModule {
   constructor(@Inject(ModulesContainer) modules: ModulesContainer) {
     super(modules, Number.NEGATIVE_INFINITY);
   }
 }
 
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class FarthestShutdownModule extends ShutdownModule {
   constructor(@Inject(ModulesContainer) modules: ModulesContainer) {
     super(modules, Number.POSITIVE_INFINITY);

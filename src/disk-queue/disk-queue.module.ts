@@ -8,6 +8,7 @@ import {
   type OnApplicationShutdown,
   type Provider,
 } from '@nestjs/common';
+import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { InvalidValueError, settingsError } from '../core/index.js';
 import { getDiskQueueToken } from './disk-queue.decorators.js';
@@ -28,7 +29,7 @@ export interface DiskQueueModuleAsyncOptions
  * Opens disk queues before the application starts and provides each globally under its name. Closes them in the last
  * shutdown phase, when no request is in flight. Can be imported several times with different queues.
  */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class DiskQueueModule implements OnApplicationShutdown {
   /**
    * Throws if the class is imported without `forRoot`, because it would silently provide no queues.

@@ -11,6 +11,7 @@ import {
 } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE } from '../common/inbound/index.js';
+import { FailedStartModule } from '../common/lifecycle/index.js';
 import { ASYNC_OPTION_NAMES, importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { INBOX, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
 import { InboxHealthIndicator } from './inbox.health-indicator.js';
@@ -31,7 +32,7 @@ const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN: OPTIONS } = new Configura
  * Serves the listeners that have the option `inbox`, for every transport. For a Kafka consumer it also stores holds and
  * runs replays. Import it once, in the root module.
  */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class InboxModule extends ConfigurableModuleClass implements OnApplicationBootstrap, OnModuleDestroy {
   /** @internal */
   constructor(

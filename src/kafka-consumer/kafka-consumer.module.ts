@@ -9,6 +9,7 @@ import {
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE, type HoldStore } from '../common/inbound/index.js';
+import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
 import { executorModule, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
 import { KafkaConsumerHealthIndicator } from './kafka-consumer.health-indicator.js';
@@ -37,7 +38,7 @@ const STARTER = Symbol('mmmq.kafka-consumer.starter');
  *
  * It exports {@link KafkaConsumer} and {@link KafkaConsumerHealthIndicator}. It does not need `ConsumerModule`.
  */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class KafkaConsumerModule {
   /** @internal */
   constructor(@Optional() @Inject(OPTIONS) options: KafkaConsumerOptions | undefined) {

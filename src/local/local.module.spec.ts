@@ -295,9 +295,7 @@ describe('LocalModule', () => {
     const [rootDir, seen] = [await newDirectory(), [] as number[]];
     const dying = await onDisk(rootDir, []);
     const next = onDisk(rootDir, [listener('a', (n) => seen.push(n))]);
-    await expect(onDisk(rootDir, [], { lockWaitMs: 100 })).rejects.toThrow(
-      /in use by another broker.*failed during startup/,
-    );
+    await expect(onDisk(rootDir, [], { lockWaitMs: 100 })).rejects.toThrow(/in use by another broker.*was not closed/);
     await dying.get(Producer).produce('a', 1);
     await close(dying);
     await untilDelivered(await next);

@@ -13,6 +13,7 @@ import {
   type Provider,
 } from '@nestjs/common';
 import { systemClock } from '../common/async/index.js';
+import { FailedStartModule } from '../common/lifecycle/index.js';
 import { ASYNC_OPTION_NAMES, importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
 import { BestEffortPublisher } from '../publication/index.js';
@@ -38,7 +39,7 @@ const RUNTIME = Symbol('mmmq outbox runtime');
  * Provides `Outbox` and `BestEffortPublisher` globally. Import it once in the root module, next to
  * `ContractsModule.forRoot`, whose contracts it publishes.
  */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class OutboxModule
   extends ConfigurableModuleClass
   implements OnApplicationBootstrap, OnModuleDestroy, OnApplicationShutdown

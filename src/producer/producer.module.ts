@@ -7,6 +7,7 @@ import {
   type ModuleMetadata,
   type OnApplicationShutdown,
 } from '@nestjs/common';
+import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { Producer } from './producer.js';
 import type { ProducerOptions } from './producer.options.js';
@@ -32,7 +33,7 @@ export interface ProducerModuleAsyncOptions
  * Provides a `Producer`. It opens before startup and closes in the last shutdown phase, after all requests have
  * finished. Each import creates its own producer, so the module can be imported once per broker.
  */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class ProducerModule implements OnApplicationShutdown {
   /**
    * Throws if the class is imported without `forRoot`, because it would silently have no producer.

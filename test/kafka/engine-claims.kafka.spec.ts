@@ -1,5 +1,6 @@
-import { afterAll, beforeAll } from '@jest/globals';
+import { afterAll, beforeAll, it } from '@jest/globals';
 import { describeSharedClaims } from '../engines/shared-claims.suite.js';
+import { expectRecoveryFromFailedStart } from '../support/failed-start.js';
 import { kafkaEngine, kafkaOptionsOf, newNamespace, sharedKafka, type SharedKafka } from '../support/kafka-engine.js';
 
 let kafka: SharedKafka;
@@ -25,4 +26,13 @@ describeSharedClaims({
   peerSource: () => `import { KafkaEngine, kafkaEngineSettings } from './dist/engines/kafka/index.js';
     const logger = { log() {}, warn() {}, error() {} };
     const engine = new KafkaEngine(kafkaEngineSettings(${JSON.stringify(optionsOf(10_000))}), { logger });`,
+});
+
+it('leaves its groups after an error in a bootstrap hook', async () => {
+  namespace = newNamespace();
+  const kafkaOptions = JSON.stringify(optionsOf(300_000));
+  await expectRecoveryFromFailedStart(
+    'onApplicationBootstrap',
+    `LocalModule.forRoot({ engine: 'kafka', kafka: ${kafkaOptions} })`,
+  );
 });

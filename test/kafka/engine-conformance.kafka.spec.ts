@@ -96,9 +96,7 @@ describeEngine({
       // As when the holder's session expires.
       async fence(dispatcher) {
         const holds = await Promise.all(
-          engines.map(async (engine) =>
-            (await engine.nodes()).some((node) => node.isSelf && node.claims.length > 0),
-          ),
+          engines.map(async (engine) => (await engine.nodes()).some((node) => node.isSelf && node.claims.length > 0)),
         );
         const group = new GroupCoordinator(transport, groupOf(dispatcher));
         for (const { memberId, clientId } of (await group.describe()).members)

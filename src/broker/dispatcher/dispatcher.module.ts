@@ -9,6 +9,7 @@ import {
   type Provider,
   type Type,
 } from '@nestjs/common';
+import { FailedStartModule } from '../../common/lifecycle/index.js';
 import { distinctModule } from '../../common/options/index.js';
 import type { ConsumerClient } from '../../core/index.js';
 import { dispatcherSettings, type DispatcherDefinition } from '../settings/index.js';
@@ -47,7 +48,7 @@ const CONSUMER_CLIENT = Symbol('mmmq.dispatcher.consumer-client');
  * Declares dispatchers in an application that imports `BrokerModule`. It can be imported several times with different
  * dispatcher names.
  */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class DispatcherModule implements OnApplicationShutdown {
   constructor(@Optional() @Inject(CONSUMER_CLIENT) private readonly client: ConsumerClient | undefined) {}
 

@@ -1,13 +1,6 @@
 import { Inject, Injectable, Optional, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
-import {
-  DEAD_LETTER_PREFIX,
-  deadLetterTopic,
-  errorMessage,
-  ExactUrl,
-  isDeadLetterTopic,
-  settingsError,
-} from '../../core/index.js';
+import { DEAD_LETTER_PREFIX, deadLetterTopic, ExactUrl, isDeadLetterTopic, settingsError } from '../../core/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { DispatcherSupervisor } from './control/index.js';
@@ -65,20 +58,6 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
    *   only in case from an existing one
    */
   async onModuleInit(): Promise<void> {
-    try {
-      await this.start();
-    } catch (error) {
-      // Nest calls no shutdown hook after a failed startup, so the data directory would stay locked.
-      await this.release().catch((cause: unknown) => logger.warn(`cannot close the log: ${errorMessage(cause)}`));
-      throw error;
-    }
-  }
-
-  onModuleDestroy(): Promise<void> {
-    return (this.stopped ??= this.supervisor.stop());
-  }
-
-  private async start(): Promise<void> {
     const found = this.discover();
     assertUniqueNames(found);
     const deadLetterTopics = this.topicQueues
@@ -98,9 +77,8 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
     for (const dispatcher of this.dispatchers) warnAtStartup(dispatcher);
   }
 
-  private async release(): Promise<void> {
-    await this.supervisor.stop();
-    await this.topicQueues.onApplicationShutdown();
+  onModuleDestroy(): Promise<void> {
+    return (this.stopped ??= this.supervisor.stop());
   }
 
   /** Returns each dispatcher once, even if it is provided under several tokens. */

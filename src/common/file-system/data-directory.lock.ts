@@ -22,8 +22,8 @@ export class DataDirectoryLockedError extends MmmqError {
       ErrorCode.LOCKED,
       owner === String(process.pid)
         ? `the data directory ${rootDir} is in use by another broker in this process (${owner}): ` +
-            'import BrokerModule once, or give each its own directory; an earlier application that failed during ' +
-            'startup or was not closed also keeps the lock until the process exits'
+            'import BrokerModule once, or give each its own directory; an earlier application that was not ' +
+            'closed also keeps the lock until the process exits'
         : `the data directory ${rootDir} is in use by another broker${owner === '' ? '' : ` (process ${owner})`} ` +
             'or an offline tool: stop it, or give this broker its own directory (--data-dir or ' +
             'mmmq.broker.storage.root-dir; embedded: storage.rootDir of BrokerModule)',

@@ -1,8 +1,8 @@
 import type { ModulesContainer } from '@nestjs/core';
 
 /**
- * Injection token for a function that throws if its module cannot start. Nest calls no shutdown hook after a failed
- * startup, so a broker runs these functions before it locks its data directory.
+ * Injection token for a function that throws if its module cannot start. A broker runs these functions before
+ * it locks its data directory, so that such a startup changes nothing there.
  */
 export const STARTUP_CHECK = Symbol('mmmq.startup-check');
 

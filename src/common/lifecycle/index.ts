@@ -1,0 +1,1 @@
+export { FailedStartModule } from './failed-start.module.js';

@@ -1,0 +1,30 @@
+import { expect, it } from '@jest/globals';
+import { migrateOutbox } from '../../src/outbox/index.js';
+import { expectRecoveryFromFailedStart } from '../support/failed-start.js';
+import { sql } from '../support/postgres-engine.js';
+import { PostgresServer } from '../support/postgres-server.js';
+
+it('gives up its lease and stops the outbox after an error in a bootstrap hook', async () => {
+  const server = await PostgresServer.start();
+  try {
+    const url = await server.createDatabase();
+    await migrateOutbox(url, 'mmmq_outbox');
+    const connectionString = JSON.stringify(url);
+    await expectRecoveryFromFailedStart(
+      'onApplicationBootstrap',
+      `LocalModule.forRoot({ engine: 'postgres', postgres: { url: ${connectionString}, schema: 's', leaseMs: 600000 } }),
+      (await load('contracts')).ContractsModule.forRoot({
+        bindings: [{ logicalDestination: 'orders', topic: 'orders', maximumEnvelopeBytes: 131072 }],
+      }),
+      (await load('outbox')).OutboxModule.forRoot({
+        activation: 'ACTIVE',
+        database: { connectionString: ${connectionString} },
+        publisher: { broker: 'http://127.0.0.1:1' },
+        operator: false,
+      })`,
+    );
+    expect(await sql(url, 'SELECT name FROM s.nodes')).toEqual([]);
+  } finally {
+    await server.stop();
+  }
+});
