@@ -1,4 +1,4 @@
-import { WaitEnd, type Clock, type WaitSignal } from '../common/async/index.js';
+import { RunningTimer, WaitEnd, type Clock, type WaitSignal } from '../common/async/index.js';
 import type { TraceContext } from '../message/index.js';
 import { brokerCheckOf, CHECK_BODY, failedBrokerCheck, type BrokerCheck } from './broker-check.js';
 import type { BatchLimits } from './next-batch.js';
@@ -147,23 +147,23 @@ function unanswered(error: unknown, { isTimedOut }: AttemptTimeout, timeoutMs: n
 class AttemptTimeout {
   isTimedOut = false;
   readonly signal = new WaitEnd();
-  private readonly timer: NodeJS.Timeout;
+  private readonly timer: RunningTimer;
 
   constructor(
     timeoutMs: number,
     private readonly callerSignal: WaitSignal,
   ) {
     // Real time, because it limits network I/O. The injected clock may skip waits.
-    this.timer = setTimeout(() => {
+    this.timer = new RunningTimer(timeoutMs, () => {
       this.isTimedOut = true;
       this.signal.end();
-    }, timeoutMs);
+    });
     if (callerSignal.aborted) this.signal.end();
     callerSignal.addEventListener('abort', this.onCallerAbort);
   }
 
   clear(): void {
-    clearTimeout(this.timer);
+    this.timer.clear();
     this.callerSignal.removeEventListener('abort', this.onCallerAbort);
   }
 

@@ -14,12 +14,12 @@ it('gives up its lease and stops the outbox after an error in a bootstrap hook',
       'onApplicationBootstrap',
       `LocalModule.forRoot({ engine: 'postgres', postgres: { url: ${connectionString}, schema: 's', leaseMs: 600000 } }),
       (await load('contracts')).ContractsModule.forRoot({
-        bindings: [{ logicalDestination: 'orders', topic: 'orders', maximumEnvelopeBytes: 131072 }],
+        bindings: [{ logicalDestination: 'orders', topic: 'orders', maximumEnvelopeBytes: 131072, takesNewEvents: false }],
       }),
       (await load('outbox')).OutboxModule.forRoot({
         activation: 'ACTIVE',
         database: { connectionString: ${connectionString} },
-        publisher: { broker: 'http://127.0.0.1:1' },
+        publisher: { broker: 'http://broker.test', transport: { send: () => Promise.reject(new Error('unavailable')), close: async () => {} } },
         operator: false,
       })`,
     );

@@ -14,12 +14,16 @@ it('fires after its time, unless it is cleared', () => {
   expect([fired, jest.getTimerCount()]).toEqual([['kept'], 0]);
 });
 
-it('does not count the time for which the event loop was blocked', () => {
+it.each([
+  ['waits again if the event loop was blocked when it was due', 1, 2000],
+  ['expires in the end although the event loop is always blocked', Infinity, 11_000],
+])('%s', (_what, stalls, expectedMs) => {
   const fired = jest.fn();
   const timer = new RunningTimer(1000, fired);
   const now = performance.now.bind(performance);
-  jest.spyOn(performance, 'now').mockImplementation(() => now() + 60_000);
-  jest.advanceTimersByTime(899);
+  let count = 0;
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + 60_000 * Math.min((count += 1), stalls));
+  jest.advanceTimersByTime(expectedMs - 1);
   expect(fired).not.toHaveBeenCalled();
   jest.advanceTimersByTime(1);
   expect(fired).toHaveBeenCalledTimes(1);

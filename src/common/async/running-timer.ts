@@ -1,33 +1,34 @@
-const SLICES = 10;
+/** A timer that fires this late shows that the process could not run. */
+const STALL_MS = 100;
+const MAX_EXTENSION_MS = 5_000;
+/** A process that is always late must still notice a dead peer. */
+const MAX_EXTENSIONS = 10;
 
 /**
- * A timeout that counts only the time in which this process could run. After a blocked event loop or a freeze, a plain
- * timer fires before the response that arrived meanwhile is read, and fails work that is fine. Here one stall uses up
- * at most a fifth of the time.
+ * A timeout that expires only while this process can run. After a blocked event loop or a freeze, a plain timer fires
+ * before the response that arrived meanwhile is read, and fails work that is fine. This one then waits again.
  */
 export class RunningTimer {
-  private timer: NodeJS.Timeout | undefined;
-  private readonly sliceMs: number;
+  private timer: NodeJS.Timeout;
+  private extensions = 0;
 
   constructor(
-    private remainingMs: number,
+    ms: number,
     private readonly onTimeout: () => void,
   ) {
-    this.sliceMs = Math.ceil(remainingMs / SLICES);
-    this.waitSlice();
+    this.timer = this.wait(ms);
   }
 
   clear(): void {
     clearTimeout(this.timer);
   }
 
-  private waitSlice(): void {
-    const waitMs = Math.min(this.sliceMs, Math.ceil(this.remainingMs));
-    const startMs = performance.now();
-    this.timer = setTimeout(() => {
-      this.remainingMs -= Math.max(waitMs, Math.min(performance.now() - startMs, 2 * waitMs));
-      if (this.remainingMs > 0) this.waitSlice();
-      else this.onTimeout();
-    }, waitMs);
+  private wait(ms: number): NodeJS.Timeout {
+    const dueAtMs = performance.now() + ms;
+    return setTimeout(() => {
+      if (performance.now() - dueAtMs < STALL_MS || this.extensions === MAX_EXTENSIONS) return this.onTimeout();
+      this.extensions += 1;
+      this.timer = this.wait(Math.min(ms, MAX_EXTENSION_MS));
+    }, ms);
   }
 }

@@ -44,7 +44,7 @@ export class FailedStartModule implements OnModuleInit, OnApplicationBootstrap {
   /** In the order of their shutdown. */
   private ownModules(): NestModule[] {
     const own = [...this.modules.values()].filter(({ imports }) => [...imports].some(isThisModule));
-    return own.sort((one, other) => other.distance - one.distance).reverse();
+    return own.sort((one, other) => other.distance - one.distance).toReversed();
   }
 
   /** @returns the function that undoes it, unless the instance has no such hook or is frozen */

@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
 import type { Connection, ConnectionOptions } from '@platformatic/kafka';
-import { onAbort } from '../../common/async/index.js';
+import { onAbort, RunningTimer } from '../../common/async/index.js';
 import { API_VERSIONS_KEY, negotiate, readBrokerApis, type BrokerApis, type RequestVersions } from './api-versions.js';
 import { bearerOptions } from './bearer-authentication.js';
 import type { KafkaClient } from './kafka-client.loader.js';
@@ -167,7 +167,7 @@ export class BrokerConnections {
         reject(closed());
         return;
       }
-      const timer = setTimeout(() => {
+      const timer = new RunningTimer(timeoutMs, () => {
         reject(
           new KafkaRequestError(
             `no response from ${endpoint} within ${timeoutMs} ms`,
@@ -176,15 +176,15 @@ export class BrokerConnections {
             undefined,
           ),
         );
-      }, timeoutMs);
+      });
       try {
         send((error, response) => {
-          clearTimeout(timer);
+          timer.clear();
           if (error === null || error === undefined) resolve(response as T);
           else reject(this.isClosed ? closed({ cause: error }, true) : requestFailure(error, endpoint));
         });
       } catch (error) {
-        clearTimeout(timer);
+        timer.clear();
         throw error;
       }
     });

@@ -1,4 +1,4 @@
-import { onAbort } from '../../../common/async/index.js';
+import { onAbort, RunningTimer } from '../../../common/async/index.js';
 import type { ConsumerReply, ConsumerRequest } from '../../../core/index.js';
 import { FailureReason } from './failure-reason.js';
 
@@ -12,7 +12,7 @@ export class Attempt {
   readonly reply: Promise<ConsumerReply>;
   private resolve!: (reply: ConsumerReply) => void;
   private settled = false;
-  private readonly timer: NodeJS.Timeout;
+  private readonly timer: RunningTimer;
   private readonly removeAbortListener: () => void;
   private status = 0;
   private retryAfter: string | undefined;
@@ -26,7 +26,9 @@ export class Attempt {
     private readonly free: (isComplete: boolean) => void,
   ) {
     this.reply = new Promise((resolve) => (this.resolve = resolve));
-    this.timer = setTimeout(() => this.fail(FailureReason.noResponseWithin(request.timeoutMs)), request.timeoutMs);
+    this.timer = new RunningTimer(request.timeoutMs, () =>
+      this.fail(FailureReason.noResponseWithin(request.timeoutMs)),
+    );
     this.removeAbortListener = onAbort(request.signal, () => this.fail(FailureReason.stopping));
   }
 
@@ -79,7 +81,7 @@ export class Attempt {
   private settle(reply: ConsumerReply, isComplete: boolean = reply.kind === 'answer'): void {
     if (this.settled) return;
     this.settled = true;
-    clearTimeout(this.timer);
+    this.timer.clear();
     this.removeAbortListener();
     this.body = EMPTY;
     this.free(isComplete);
