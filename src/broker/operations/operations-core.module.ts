@@ -1,4 +1,5 @@
 import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
+import { FailedStartModule } from '../../common/lifecycle/index.js';
 import { Authenticator, authProviders } from '../auth/index.js';
 import { DispatcherSupervisor } from '../dispatcher/index.js';
 import { AuditService } from '../management/index.js';
@@ -36,7 +37,7 @@ export const PUBLIC_CONTROLLERS: readonly Type[] = [ConsoleController, DocsContr
 export const CONTROLLER_DEPENDENCIES: readonly Type[] = [AdminEndpoint, AdminServices, MetricsExporter];
 
 /** The providers of `OperationsModule`, without routes. Global, because the broker injects its settings. */
-@Module({})
+@Module({ imports: [FailedStartModule] })
 export class OperationsCoreModule {
   /**
    * @param settings provides {@link OPERATIONS_SETTINGS}
