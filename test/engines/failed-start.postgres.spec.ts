@@ -9,17 +9,19 @@ it('gives up its lease and stops the outbox after an error in a bootstrap hook',
   try {
     const url = await server.createDatabase();
     await migrateOutbox(url, 'mmmq_outbox');
-    const connectionString = JSON.stringify(url);
+    const local = { engine: 'postgres', postgres: { url, schema: 's', leaseMs: 600_000 } };
+    const binding = { logicalDestination: 'a', topic: 'a', maximumEnvelopeBytes: 131_072, takesNewEvents: false };
     await expectRecoveryFromFailedStart(
       'onApplicationBootstrap',
-      `LocalModule.forRoot({ engine: 'postgres', postgres: { url: ${connectionString}, schema: 's', leaseMs: 600000 } }),
-      (await load('contracts')).ContractsModule.forRoot({
-        bindings: [{ logicalDestination: 'orders', topic: 'orders', maximumEnvelopeBytes: 131072, takesNewEvents: false }],
-      }),
+      `LocalModule.forRoot(${JSON.stringify(local)}),
+      (await load('contracts')).ContractsModule.forRoot({ bindings: [${JSON.stringify(binding)}] }),
       (await load('outbox')).OutboxModule.forRoot({
         activation: 'ACTIVE',
-        database: { connectionString: ${connectionString} },
-        publisher: { broker: 'http://broker.test', transport: { send: () => Promise.reject(new Error('unavailable')), close: async () => {} } },
+        database: { connectionString: ${JSON.stringify(url)} },
+        publisher: {
+          broker: 'http://broker.test',
+          transport: { send: () => Promise.reject(new Error('unavailable')), close: async () => {} },
+        },
         operator: false,
       })`,
     );

@@ -68,7 +68,8 @@ describe('broker options', () => {
       group: 5,
     };
     expect(problems(() => broker(options))).toEqual([
-      '- group = 5: is unknown; expected one of engine, shutdownGraceMs, postgres, storage, segment, message, batch, pending, ' +
+      '- group = 5: is unknown; expected one of engine, shutdownGraceMs, postgres, ' +
+        'storage, segment, message, batch, pending, ' +
         'topics, delay, retention (BrokerModule.forRoot)',
       '- storage.rootDir = "": must be a non-blank path without control characters (BrokerModule.forRoot)',
       '- segment."max-bytes" = 1: is unknown; expected one of maxBytes; did you mean maxBytes? (BrokerModule.forRoot)',

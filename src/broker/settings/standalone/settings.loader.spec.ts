@@ -456,7 +456,8 @@ describe('an unknown key', () => {
     [
       'that later versions may have',
       'mmmq: { broker: { cache: { max-bytes: 5 } } }',
-      'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of engine, shutdown-grace-ms, postgres, storage, ' +
+      'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of engine, shutdown-grace-ms, ' +
+        'postgres, storage, ' +
         'segment, message, batch, ' +
         'pending, topics, delay, retention',
     ],
