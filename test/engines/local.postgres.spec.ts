@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { Injectable, type INestApplicationContext, Module } from '@nestjs/common';
+import { Injectable, type INestApplicationContext, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessageListener } from '../../src/consumer/index.js';
 import { LocalModule } from '../../src/local/index.js';
@@ -17,9 +17,29 @@ class Listeners {
   }
 }
 
-function replica(url: string): Promise<INestApplicationContext> {
-  const postgres = { url, timeoutMs: 30_000, leaseMs: 60_000 };
-  @Module({ imports: [LocalModule.forRoot({ engine: 'postgres', postgres })], providers: [Listeners] })
+const blocked: string[] = [];
+
+@Injectable()
+class BlockingListeners {
+  @MessageListener('report')
+  compute(content: string): void {
+    blocked.push(content);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2500);
+    if (content === 'fails') throw new Error('no');
+  }
+
+  @MessageListener('dlq.**')
+  onDeadLetter(): void {
+    blocked.push('dead letter');
+  }
+}
+
+function replica(url: string, listeners: Type = Listeners, leaseMs = 60_000): Promise<INestApplicationContext> {
+  const postgres = { url, timeoutMs: 30_000, leaseMs };
+  @Module({
+    imports: [LocalModule.forRoot({ engine: 'postgres', postgres, delivery: { maxResends: 0 } })],
+    providers: [listeners],
+  })
   class AppModule {}
   return NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
 }
@@ -41,6 +61,19 @@ describe('LocalModule on PostgreSQL', () => {
       expect(heard.toSorted()).toEqual(['a1', 'a2', 'b1', 'b2']);
     } finally {
       await Promise.all([first.close(), second.close()]);
+      await server.stop();
+    }
+  });
+
+  it('counts the verdicts of a listener that blocks the event loop past the lease', async () => {
+    const server = await PostgresServer.start();
+    const app = await replica(await server.createDatabase(), BlockingListeners, 2000);
+    try {
+      await Promise.all(['succeeds', 'fails'].map((content) => app.get(Producer).produce('report', content)));
+      await untilTrue(() => blocked.length >= 3);
+      expect(blocked).toEqual(['succeeds', 'fails', 'dead letter']);
+    } finally {
+      await app.close();
       await server.stop();
     }
   });
