@@ -49,8 +49,8 @@ describe('KafkaReader', () => {
     await writeRecords(transport, codec, written);
     const position = { topic: codec, partition: 0, offset: 5 };
     const { records, ...rest } = await reader.fetch(position, { maxBytes: 100 });
-    expect(rest).toEqual({ nextOffset: 3000, endOffset: 3000, logStartOffset: 0 });
-    const expected = written.map((record, offset) => ({ offset, ...record })).slice(5);
+    expect(rest).toEqual({ nextOffset: 3000, leaderEpoch: 0, endOffset: 3000, logStartOffset: 0 });
+    const expected = written.map((record, offset) => ({ offset, leaderEpoch: 0, ...record })).slice(5);
     const inHex = (record: object): string => JSON.stringify(Object.entries(record).sort());
     expect(records.map(inHex)).toEqual(expected.map(inHex));
     const { unreadable } = await new KafkaReader(transport, { maxDecompressedBytes: 100_000 }).fetch(position);

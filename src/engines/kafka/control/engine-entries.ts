@@ -52,17 +52,20 @@ export function checkpointEntryOf(
   return { epoch, nextOffset, state: state?.toString('base64') };
 }
 
-/** `<epoch>:<state>:<mark>`, without empty fields at the end. */
-export function commitMetadataOf({ epoch, state = '', mark }: CheckpointEntry): string {
-  if (mark !== undefined) return `${epoch}:${state}:${mark.offset},${mark.leaderEpoch},${mark.checksum}`;
-  return state === '' ? epoch : `${epoch}:${state}`;
+/** Not base64, so it differs from an empty state. */
+const NO_STATE = '.';
+
+/** `<epoch>:<state>:<mark>`, without missing fields at the end. */
+export function commitMetadataOf({ epoch, state, mark }: CheckpointEntry): string {
+  if (mark !== undefined) return `${epoch}:${state ?? NO_STATE}:${mark.offset},${mark.leaderEpoch},${mark.checksum}`;
+  return state === undefined ? epoch : `${epoch}:${state}`;
 }
 
 export function entryOfCommit(nextOffset: number, metadata = ''): CheckpointEntry {
   const [epoch = '', state, markText] = metadata.split(':');
   const [offset = 0, leaderEpoch = 0, checksum] = markText?.split(',').map(Number) ?? [];
   const mark = checksum === undefined ? undefined : { offset, leaderEpoch, checksum };
-  return { epoch, nextOffset, state: state || undefined, mark };
+  return { epoch, nextOffset, state: state === NO_STATE ? undefined : state, mark };
 }
 
 export function checkpointOf({ nextOffset, state }: CheckpointEntry): Checkpoint {
