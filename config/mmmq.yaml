@@ -125,6 +125,9 @@ mmmq:
     # # Hosts that a dispatcher added at run time may deliver to.
     # # Must be a list of host names, IP addresses and CIDR ranges. Set by MMMQ_ADMIN_ALLOWED_HOSTS.
     # allowed-hosts: [billing.internal, 10.0.0.0/8]
+    # # Origins at which a proxy that rewrites Host serves the console; not needed with tokens or HTTPS.
+    # # Must be a list of origins. Set by MMMQ_ADMIN_ORIGINS.
+    # origins: [http://ops.internal:8000]
     # Time in milliseconds that audit entries are kept.
     # Must be an integer from 1 to 3162240000000. Set by MMMQ_ADMIN_AUDIT_MAX_AGE_MS.
     audit-max-age-ms: 31622400000
@@ -156,9 +159,18 @@ mmmq:
     #   # Required "iss" claim.
     #   # Must be non-blank text. Set by MMMQ_AUTH_JWT_ISSUER.
     #   issuer: https://login.example.com/
-    #   # Required "aud" claim.
+    #   # Required "aud" claim; may be omitted with client-ids.
     #   # Must be non-blank text. Set by MMMQ_AUTH_JWT_AUDIENCE.
     #   audience: mmmq
+    #   # # Accepted values of the "client_id" claim, which Amazon Cognito sends in place of "aud".
+    #   # # Must be a non-empty list of client ids. Set by MMMQ_AUTH_JWT_CLIENT_IDS.
+    #   # client-ids: [1example23456789]
+    #   # # Claims that hold the scopes; by default "scope" and "scp".
+    #   # # Must be a non-empty list of claim names. Set by MMMQ_AUTH_JWT_SCOPE_CLAIMS.
+    #   # scope-claims: [roles]
+    #   # # Prefix that is removed from each scope; scopes without it are ignored.
+    #   # # Must be non-blank text. Set by MMMQ_AUTH_JWT_SCOPE_PREFIX.
+    #   # scope-prefix: mmmq/
     #   # rate:
     #   #   # Messages per second that each subject may publish; further ones are rejected with 429.
     #   #   # Must be an integer from 1 to 1000000000. Set by MMMQ_AUTH_JWT_RATE_PER_SECOND.
@@ -248,7 +260,8 @@ mmmq:
   #     # # Maximum attempts in flight over all topics; by default 128 in topic order, otherwise 16.
   #     # # Must be an integer from 1 to 1024.
   #     # concurrency: 128
-  #     # # Maximum unfinished keys per topic, unless the order is topic; a message without a key counts as one.
+  #     # # Maximum keys in progress per topic, unless the order is topic; a key that waits for a retry makes
+  #     # # room.
   #     # # Must be an integer from 1 to 2048, at least the concurrency.
   #     # window: 1024
   #     # rate:
@@ -270,9 +283,13 @@ mmmq:
   #     # Resends after a NACK before the message becomes a dead letter.
   #     # Must be an integer from 0 to 1000.
   #     max-resends: 3
-  #     # # Attempts of any outcome before the message becomes a dead letter; counted since startup.
+  #     # # Attempts of any outcome before the message becomes a dead letter.
   #     # # Must be an integer from 1 to 1000000.
   #     # max-attempts: 10
+  #     # # Consecutive attempts during which the consumer's process ends, before the message becomes a dead
+  #     # # letter.
+  #     # # Must be an integer from 2 to 1000000.
+  #     # max-crashes: 5
   #     # # What acknowledges a message: an ACK in the body, or any 2xx status without a NACK.
   #     # # Must be verdict or status.
   #     # answer: verdict

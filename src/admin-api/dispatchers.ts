@@ -21,6 +21,7 @@ export interface DispatcherRequest {
   readonly timeoutMs?: number | undefined;
   readonly maxResends?: number | undefined;
   readonly maxAttempts?: number | undefined;
+  readonly maxCrashes?: number | undefined;
   readonly answer?: 'verdict' | 'status' | undefined;
   readonly body?: 'message' | 'content' | 'cloudevents-binary' | 'cloudevents-structured' | undefined;
   /** Responses show each text as `(hidden)`. Sending that back keeps the text. */

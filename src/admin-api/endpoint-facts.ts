@@ -29,6 +29,7 @@ export function endpointFacts(settings: DispatcherRequest): (readonly [label: st
     ['Time to live', ttlMs === undefined ? '' : `${ttlMs / 1000} s`],
     ['Expired', expired === 'drop' ? 'dropped' : ''],
     ['Attempts', maxAttempts === undefined ? '' : `at most ${maxAttempts}`],
+    ['Crashes', settings.maxCrashes === undefined ? '' : `at most ${settings.maxCrashes}`],
     ['Answer', answer === 'status' ? 'any 2xx status' : ''],
     ['Body', BODIES[body ?? 'message']],
     ['Headers', sent.join(', ')],

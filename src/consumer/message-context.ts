@@ -10,7 +10,7 @@ export interface MessageContext {
    * restored from a backup.
    */
   readonly offset: number;
-  /** Delivery attempt, from 1. Resets when the broker restarts. In a batch, the attempt of the first message. */
+  /** Delivery attempt, from 1. Failed attempts count across restarts. In a batch, the attempt of the first message. */
   readonly attempt: number;
   /** Name of the sending dispatcher, or id of the Kafka subscription. Empty if the request had no `mmmq-*` headers. */
   readonly dispatcher: string;

@@ -15,8 +15,8 @@ export interface ConsumerRequest {
   readonly maxAnswerBytes: number;
   /** Whether a larger response counts as its status with an empty body, instead of failing the attempt. */
   readonly isBodyOptional?: boolean | undefined;
-  /** Whether the message may have killed the consumer before. The client then reports `hasCrashed`, if it can tell. */
-  readonly isSuspect?: boolean | undefined;
+  /** Asks the client to report `hasCrashed`, if it can tell. */
+  readonly detectsCrash?: boolean | undefined;
   /** Aborts the attempt at broker shutdown. */
   readonly signal: AbortSignal;
 }
@@ -36,7 +36,7 @@ export type ConsumerReply =
   | {
       readonly kind: 'failure';
       readonly reason: string;
-      /** Set if the consumer took a request with `isSuspect`, dropped it, and then refused connections. */
+      /** Set if the consumer took a request with `detectsCrash`, dropped it, and then refused connections. */
       readonly hasCrashed?: true | undefined;
     };
 

@@ -61,6 +61,7 @@ export {
   isInternalLog,
   isReservedName,
   JOURNAL_LOGS,
+  RETRY_LOG,
   type JournalLog,
   topicProblem,
 } from './topic.js';

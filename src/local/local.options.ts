@@ -19,6 +19,8 @@ export interface LocalDeliveryOptions extends ConcurrencyOptions, ExpiryOptions 
   readonly maxResends?: number | undefined;
   /** Attempts of any outcome, including timeouts and `RetryLater`, before a dead letter. Default: no limit. */
   readonly maxAttempts?: number | undefined;
+  /** How often in a row a message may kill the process before it becomes a dead letter. Default 5. */
+  readonly maxCrashes?: number | undefined;
   /** Delay between attempts. By default 1,000 ms, doubling up to 60,000 ms. */
   readonly backoff?: Partial<Backoff> | undefined;
   /** Commits several messages at once. The listener is still called once per message. Default: one at a time. */
@@ -86,6 +88,7 @@ const DELIVERY = [
   'timeoutMs',
   'maxResends',
   'maxAttempts',
+  'maxCrashes',
   'backoff',
   'batch',
   'start',

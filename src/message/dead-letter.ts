@@ -55,8 +55,8 @@ const MAX_STORED_DEPTH = MAX_CONTENT_DEPTH + 1;
  * `{"topic":…,"offset":…,"attempts":…,"reason":…,"answer":{"status":…,"body":…},"message":<the stored bytes>}`
  *
  * `answer` is omitted if there was no response. `job`, `redriveOf` and `history` follow it if they are set. The stored
- * bytes are embedded unchanged. If they are not JSON (another program wrote them), they are embedded as a string so that
- * a dead letter is always valid JSON.
+ * bytes are embedded unchanged. If they are not JSON (another program wrote them), they are embedded as a string so
+ * that a dead letter is always valid JSON.
  */
 export function deadLetterOf(letter: DeadLetter, id?: string): Message {
   const { dispatcher, topic, offset, attempts, reason, answer, job, redriveOf, history, message } = letter;

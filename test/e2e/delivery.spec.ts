@@ -201,6 +201,7 @@ describe('delivery from publish to consumer', () => {
       attempts: 4,
       reason: 'NACK after 3 resends',
       answer: { status: 202, body: nack },
+      history: [1, 2, 3, 4].map((attempt) => ({ attempt, at: expect.any(Number), error: 'NACK' })),
       message: JSON.parse(consumer.received[1]?.body ?? '') as object,
     });
     expect(stored).toContain(`"message":${consumer.received[1]?.body}`);

@@ -4,6 +4,7 @@ import { Logger } from '@nestjs/common';
 import { decodeLaneState, encodeLaneState, headsFit } from '../../src/broker/dispatcher/lanes/lane-state.js';
 import { LaneTable, type Lane } from '../../src/broker/dispatcher/lanes/lane-table.js';
 import { NO_DIRECTIVES } from '../../src/broker/dispatcher/directives.js';
+import { RetryJournal } from '../../src/broker/dispatcher/retries/retry-journal.js';
 import { CHECKPOINT_STATE_MAX_BYTES, type Checkpoint } from '../../src/core/index.js';
 import { seededRandom, type Random } from '../crash/seeded-random.js';
 import * as fc from '../support/fast-check.js';
@@ -101,7 +102,13 @@ describe('a dispatcher with lanes', () => {
     const order = seed % 5 === 0 ? 'none' : 'key';
     const keys = randomKeys(random, 300);
     const concurrency = 1 + below(random, 8);
-    const options = { order, concurrency, window: concurrency + below(random, 10), maxResends: 1000 } as const;
+    const options = {
+      order,
+      concurrency,
+      window: concurrency + below(random, 10),
+      maxResends: 1000,
+      compactBytes: 4096,
+    } as const;
     const payloads = keyed(keys);
     const received: number[] = [];
     const acknowledged = new Set<number>();
@@ -126,7 +133,7 @@ describe('a dispatcher with lanes', () => {
         if (isAlive) received.push(offset);
         if (isAlive && earlier.has(offset)) repeats.add(offset);
         await pause();
-        const reply = [REPLIES.nack, REPLIES.busy, REPLIES.down][below(random, 25)] ?? REPLIES.ack;
+        const reply = [REPLIES.nack, REPLIES.busy, REPLIES.down][below(random, seed % 2 === 0 ? 25 : 6)] ?? REPLIES.ack;
         if (isAlive && reply === REPLIES.ack) acknowledged.add(offset);
         return reply;
       });
@@ -140,33 +147,33 @@ describe('a dispatcher with lanes', () => {
       // The crash: what the old process still does reaches neither the consumer nor the new engine.
       isAlive = false;
       engine = engine.restarted();
-      await scripted.dispatcher.stop();
+      await scripted.stop();
+      const isStoredAsFinished = await storedProgress(engine, keys, order);
       expect(scripted.maxInFlight).toBeLessThanOrEqual(concurrency);
-      const lostVerdicts = [...acknowledged].filter((offset) => !isStoredAsFinished(engine, keys, order, offset));
+      const lostVerdicts = [...acknowledged].filter((offset) => !isStoredAsFinished(offset));
       expect(lostVerdicts.length).toBeLessThanOrEqual(concurrency);
       for (const offset of lostVerdicts) acknowledged.delete(offset);
-      expect(
-        [...keys.keys()].filter((at) => isStoredAsFinished(engine, keys, order, at) !== acknowledged.has(at)),
-      ).toEqual([]);
+      expect([...keys.keys()].filter((at) => isStoredAsFinished(at) !== acknowledged.has(at))).toEqual([]);
       expect([...repeats]).toEqual([]);
     }
     expectKeyOrder(order === 'key' ? keys : keys.map(() => undefined), received);
   });
 });
 
-/** What the stored checkpoint says of a message. */
-function isStoredAsFinished(
-  engine: MemoryEngine,
-  keys: (string | undefined)[],
-  order: 'key' | 'none',
-  offset: number,
-): boolean {
+/** What the stored checkpoint and `@retry` say of each message. */
+async function storedProgress(engine: MemoryEngine, keys: (string | undefined)[], order: 'key' | 'none') {
   const checkpoint = engine.logs.get('t')!.load('d');
   const state = decodeLaneState(order, checkpoint);
-  if (state === undefined) return offset < checkpoint.nextOffset;
-  const isSameLane = (head: number): boolean =>
-    order === 'key' && keys[head] !== undefined && keys[head] === keys[offset];
-  const holds = (head: { offset: number; isFinished: boolean }): boolean =>
-    head.offset === offset ? !head.isFinished : head.offset < offset && isSameLane(head.offset);
-  return offset < state.next && !state.heads.some(holds);
+  if (state === undefined) return (offset: number) => offset < checkpoint.nextOffset;
+  const retries = new RetryJournal(engine);
+  await retries.sync();
+  const noted = state.extension?.parked ? [...retries.offsetsOf('d/t')] : [];
+  const heads = [...state.heads, ...noted.map((offset) => ({ offset, isFinished: false }))];
+  return (offset: number): boolean => {
+    const isSameLane = (head: number): boolean =>
+      order === 'key' && keys[head] !== undefined && keys[head] === keys[offset];
+    const holds = (head: { offset: number; isFinished: boolean }): boolean =>
+      head.offset === offset ? !head.isFinished : head.offset < offset && isSameLane(head.offset);
+    return offset < state.next && !heads.some(holds);
+  };
 }

@@ -1,9 +1,9 @@
 import { afterEach, beforeAll, beforeEach } from '@jest/globals';
 import { Logger } from '@nestjs/common';
-import type { DispatcherOptions } from '../../src/broker/dispatcher/index.js';
 import type { Directives } from '../../src/broker/dispatcher/directives.js';
+import { ManualClock } from './manual-clock.js';
 import { MemoryEngine } from './memory-engine.js';
-import { REPLIES, ScriptedDispatcher, type Script } from './scripted-dispatcher.js';
+import { REPLIES, ScriptedDispatcher, type Script, type ScriptedOptions } from './scripted-dispatcher.js';
 
 /** A consumer that is busy for one key and acknowledges the others. */
 export function failing(bad: string): Script {
@@ -13,14 +13,17 @@ export function failing(bad: string): Script {
 /** Gives each test a new memory engine, and stops the dispatcher that the test starts on it. */
 export class LaneFixture {
   engine = new MemoryEngine();
+  /** Every dispatcher of a test has it, so time continues across restarts. */
+  clock = new ManualClock();
   private running: ScriptedDispatcher | undefined;
 
   constructor() {
     beforeAll(() => Logger.overrideLogger(false));
     beforeEach(() => {
       this.engine = new MemoryEngine();
+      this.clock = new ManualClock();
     });
-    afterEach(() => this.running?.dispatcher.stop());
+    afterEach(() => this.running?.kill());
   }
 
   /** The log of the topic `t`. */
@@ -29,14 +32,14 @@ export class LaneFixture {
   }
 
   /** Starts a dispatcher, by default with `order: key`, and does not wait for it to settle. */
-  async launch(options: DispatcherOptions = {}, script?: Script, directives?: Directives): Promise<ScriptedDispatcher> {
+  async launch(options: ScriptedOptions = {}, script?: Script, directives?: Directives): Promise<ScriptedDispatcher> {
     await this.engine.open();
-    this.running = new ScriptedDispatcher(this.engine, { order: 'key', ...options }, script);
+    this.running = new ScriptedDispatcher(this.engine, { order: 'key', ...options }, script, this.clock);
     if (directives !== undefined) this.running.run.follow(directives);
     return this.running;
   }
 
-  async start(options?: DispatcherOptions, script?: Script, directives?: Directives): Promise<ScriptedDispatcher> {
+  async start(options?: ScriptedOptions, script?: Script, directives?: Directives): Promise<ScriptedDispatcher> {
     const scripted = await this.launch(options, script, directives);
     await scripted.settle();
     return scripted;
@@ -44,12 +47,20 @@ export class LaneFixture {
 
   /** Stops the dispatcher, and replaces the engine with one that has the same stored data. */
   async stop(): Promise<void> {
-    await this.running?.dispatcher.stop();
+    await this.running?.stop();
     this.engine = this.engine.restarted();
   }
 
-  async restart(options?: DispatcherOptions, script?: Script): Promise<ScriptedDispatcher> {
+  async restart(options?: ScriptedOptions, script?: Script): Promise<ScriptedDispatcher> {
     await this.stop();
+    return await this.start(options, script);
+  }
+
+  /** Like {@link restart}, but nothing that the old dispatcher still does is stored. */
+  async crash(options?: ScriptedOptions, script?: Script): Promise<ScriptedDispatcher> {
+    const old = this.running!;
+    this.engine = this.engine.restarted();
+    await old.kill();
     return await this.start(options, script);
   }
 

@@ -1,7 +1,11 @@
 import { setImmediate } from 'node:timers/promises';
 import type { DispatcherRun } from '../../src/broker/dispatcher/dispatcher-run.js';
 import { Dispatcher, type DispatcherOptions } from '../../src/broker/dispatcher/index.js';
+import { Isolation } from '../../src/broker/dispatcher/retries/isolation.js';
+import { RetryJournal } from '../../src/broker/dispatcher/retries/retry-journal.js';
 import { Host, TopicPattern, type ConsumerReply, type Engine, type TopicLog } from '../../src/core/index.js';
+import type { FailedAttempt } from '../../src/message/index.js';
+import { Gate } from './gate.js';
 import { ManualClock } from './manual-clock.js';
 
 const answer = (status: number, body: string): ConsumerReply => ({ kind: 'answer', status, body: Buffer.from(body) });
@@ -11,8 +15,14 @@ export const REPLIES = {
   nack: answer(200, '{"acknowledgement":"NACK"}'),
   reject: answer(200, '{"acknowledgement":"NACK","retry":false}'),
   busy: answer(503, ''),
+  died: { kind: 'failure', reason: 'connection reset (ECONNRESET)', hasCrashed: true },
   down: { kind: 'failure', reason: 'connection refused (ECONNREFUSED)' },
 } as const;
+
+const STOPPING: ConsumerReply = { kind: 'failure', reason: 'broker is stopping' };
+
+/** The reply of a consumer that never answers. */
+export const hang = (): Promise<ConsumerReply> => new Promise(() => {});
 
 export interface Attempt {
   readonly topic: string;
@@ -22,6 +32,12 @@ export interface Attempt {
   readonly count: number;
   /** On the dispatcher's clock, since it started. */
   readonly atMs: number;
+}
+
+export interface ScriptedOptions extends DispatcherOptions {
+  /** Whether the consumer counts as part of the broker's process. */
+  readonly isInProcess?: boolean;
+  readonly compactBytes?: number;
 }
 
 export type Script = (attempt: Attempt) => ConsumerReply | Promise<ConsumerReply>;
@@ -34,15 +50,17 @@ export function keyed(keys: readonly (string | undefined)[], fields: object = {}
 /** The dispatcher `d` on an open engine, with a manual clock and a function as its consumer. */
 export class ScriptedDispatcher {
   readonly attempts: Attempt[] = [];
-  readonly deadLetters: { offset: number; reason: string; attempts: number }[] = [];
+  readonly deadLetters: { offset: number; reason: string; attempts: number; history?: FailedAttempt[] }[] = [];
   readonly dispatcher: Dispatcher;
   readonly run: DispatcherRun;
+  readonly retries: RetryJournal;
   maxInFlight = 0;
   private inFlight = 0;
+  private readonly killed = new Gate();
 
   constructor(
     engine: Engine,
-    options: DispatcherOptions,
+    { isInProcess = false, compactBytes, ...options }: ScriptedOptions,
     public script: Script = () => REPLIES.ack,
     readonly clock = new ManualClock(),
   ) {
@@ -56,13 +74,14 @@ export class ScriptedDispatcher {
       this.attempts.push(sent);
       this.maxInFlight = Math.max(this.maxInFlight, (this.inFlight += 1));
       try {
-        return await this.script(sent);
+        return await Promise.race([this.script(sent), this.killed.opened.then(() => STOPPING)]);
       } finally {
         this.inFlight -= 1;
       }
     };
     const client = { post, close: async () => {} };
-    this.dispatcher = new Dispatcher('d', Host.of('http://consumer.test'), [TopicPattern.of('**')], {
+    const host = Host.of(isInProcess ? 'http://localhost' : 'http://consumer.test');
+    this.dispatcher = new Dispatcher('d', host, [TopicPattern.of('**')], {
       ...options,
       client,
     });
@@ -73,7 +92,10 @@ export class ScriptedDispatcher {
         offset: this.deadLetters.push(JSON.parse(String(bytes)).content) - 1,
       }),
     };
-    this.run = this.dispatcher.attach({ topicQueues: topicQueues as never, clock, random: () => 0 });
+    const retries = (this.retries = new RetryJournal(engine, compactBytes));
+    void retries.start();
+    const runtime = { clock, random: () => 0, retries, isolation: new Isolation() };
+    this.run = this.dispatcher.attach({ topicQueues: topicQueues as never, ...runtime });
     engine.onTopic((log: TopicLog) => this.run.subscribe(Object.assign(log, { checkedFrom: 0 })));
   }
 
@@ -84,6 +106,18 @@ export class ScriptedDispatcher {
   get status() {
     const [worker] = this.run.workers.values();
     return worker?.status;
+  }
+
+  async stop(): Promise<void> {
+    await this.dispatcher.stop();
+    await this.retries.stop();
+  }
+
+  /** Stops it, and ends the calls that hang. */
+  kill(): Promise<void> {
+    const stopped = this.stop();
+    this.killed.open();
+    return stopped;
   }
 
   /** Waits until only the clock or a held response can cause progress. */

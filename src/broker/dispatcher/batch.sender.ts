@@ -12,6 +12,7 @@ import {
   type DeliveryRequest,
   type SendResult,
   type SenderDependencies,
+  type Suspect,
 } from './sender.js';
 import { batchVerdictsOf, type Verdicts } from './verdict.js';
 
@@ -45,9 +46,9 @@ export class BatchSender extends Sender {
     this.size = new BatchSize(batch.maxMessages);
   }
 
-  override async send(offset: number): Promise<SendResult> {
+  override async send(offset: number, suspect?: Suspect): Promise<SendResult> {
     try {
-      return await super.send(offset);
+      return await super.send(offset, suspect);
     } finally {
       this.shrinkReservation(0);
     }
@@ -60,9 +61,9 @@ export class BatchSender extends Sender {
 
   releaseMessages(): void {}
 
-  protected async buildRequest(offset: number): Promise<DeliveryRequest | UnsendableEntry> {
+  protected async buildRequest(offset: number, isAlone: boolean): Promise<DeliveryRequest | UnsendableEntry> {
     this.reservedBytes = this.budget.reserve(this.batch.maxBytes);
-    const entries = await this.readBatch(offset);
+    const entries = await this.readBatch(offset, isAlone ? 1 : this.size.messages);
     const [first] = entries;
     if (first.payload === undefined) return first;
     const { headerFilter, ttlMs } = this.deps.dispatcher;
@@ -88,8 +89,7 @@ export class BatchSender extends Sender {
   }
 
   /** Shrinks the batch after a failed read, so that the messages before an unreadable one are still delivered. */
-  private async readBatch(offset: number): Promise<readonly [LogEntry, ...LogEntry[]]> {
-    const { messages: maxCount } = this.size;
+  private async readBatch(offset: number, maxCount: number): Promise<readonly [LogEntry, ...LogEntry[]]> {
     try {
       return await this.readFrom(offset, { maxCount, maxBytes: this.reservedBytes });
     } catch (error) {

@@ -64,6 +64,9 @@ describe('a running dispatcher', () => {
       gate.open();
       await one.settled();
       fixture.engine.revoke('billing', 'order.a');
+      await until(() => two.registry.get('billing')?.subscriptions[0]?.state === 'backingOff');
+      expect((await two.service.get('billing')).topics.items[0]?.stuck).toMatchObject([{ offset: 0, attempts: 1 }]);
+      await two.service.retry('billing', {});
       await delivered();
       await two.close();
       await one.publish('order.a');

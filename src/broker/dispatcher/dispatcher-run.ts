@@ -10,10 +10,12 @@ import {
 } from '../../core/index.js';
 import { DispatcherWorker } from './dispatcher-worker.js';
 import { graceMsOf, logger, type DispatcherRuntime } from './dispatcher.runtime.js';
+import type { LaneOrder } from './lanes/lane-state.js';
 import { LaneWorker } from './lanes/lane-worker.js';
 import { MeteredClient } from './metered-client.js';
 import type { Directives } from './directives.js';
 import { Pacer } from './pacer.js';
+import { Permits, type Share } from './permits.js';
 import { postSafely } from './sender.js';
 import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
 import type { Assignment, WorkerOptions } from './topic-delivery.js';
@@ -29,6 +31,8 @@ export type SideRequest = Pick<ConsumerRequest, 'path' | 'headers' | 'body' | 'm
  */
 export class DispatcherRun {
   private readonly group: WorkerGroup;
+  /** That of the requests outside the live order. */
+  private readonly sideShare: Share;
   private readonly stopping = new WaitEnd();
   private readonly client: ConsumerClient;
   private readonly topicQueues = new Map<string, Assignment['topicQueue']>();
@@ -42,15 +46,25 @@ export class DispatcherRun {
   private membership: Promise<Membership | undefined> | undefined;
 
   constructor(
-    private readonly dispatcher: WorkerOptions & { readonly patterns: readonly TopicPattern[] },
+    private readonly dispatcher: WorkerOptions & {
+      readonly patterns: readonly TopicPattern[];
+      readonly mayBeInProcess?: boolean;
+    },
     client: ConsumerClient,
     private readonly runtime: DispatcherRuntime,
   ) {
-    const { order = 'topic', rate, backoff } = dispatcher;
+    const { order = 'topic', rate, backoff, timeoutMs } = dispatcher;
     // In topic order each topic probes the consumer for itself.
     const outageBackoff = order === 'topic' ? undefined : backoff;
     const pacer = (rate ?? outageBackoff) && new Pacer({ rate, outageBackoff }, runtime);
-    this.group = newWorkerGroup((topic) => this.retire(topic), concurrencyOf(dispatcher), pacer);
+    this.group = newWorkerGroup({
+      permits: new Permits(concurrencyOf(dispatcher), timeoutMs, runtime.clock),
+      pacer,
+      isolation: dispatcher.mayBeInProcess === true ? runtime.isolation : undefined,
+      onClaimLost: (topic) => this.retire(topic),
+      onRestart: (claim, formerOrder) => this.restart(claim, formerOrder),
+    });
+    this.sideShare = this.group.permits.newShare();
     this.client = new MeteredClient(client, dispatcher.name, this.group.activity, runtime);
   }
 
@@ -126,8 +140,8 @@ export class DispatcherRun {
   }
 
   async post(request: SideRequest, signal: WaitSignal): Promise<ConsumerReply> {
-    const { permits, aborting, activity } = this.group;
-    if ((await permits.acquireUpTo(1, { signal })) === 0) return { kind: 'failure', reason: 'cancelled' };
+    const { aborting, activity } = this.group;
+    if (!(await this.sideShare.acquire(signal))) return { kind: 'failure', reason: 'cancelled' };
     activity.enter();
     try {
       await this.pace(Number(request.headers['mmmq-count'] ?? 1), signal);
@@ -142,7 +156,7 @@ export class DispatcherRun {
       return ended;
     } finally {
       activity.leave();
-      permits.release();
+      this.sideShare.release();
     }
   }
 
@@ -206,13 +220,13 @@ export class DispatcherRun {
     });
   }
 
-  private startWorker(topic: string): void {
+  private startWorker(topic: string, formerOrder?: LaneOrder): void {
     const claim = this.waitingClaims.get(topic);
     const topicQueue = this.topicQueues.get(topic);
     if (claim === undefined || topicQueue === undefined || this.running.has(topic) || this.stopping.aborted) return;
     this.waitingClaims.delete(topic);
     const { dispatcher, client, runtime, group } = this;
-    const { order = 'topic' } = dispatcher;
+    const order = formerOrder ?? dispatcher.order ?? 'topic';
     const worker =
       order === 'topic'
         ? new DispatcherWorker(dispatcher, { topicQueue, claim }, client, runtime, group)
@@ -221,9 +235,17 @@ export class DispatcherRun {
     worker.start();
   }
 
-  private retire(topic: string): void {
+  private restart(claim: Claim, formerOrder: LaneOrder | undefined): void {
+    const { topic } = claim.log;
+    const isReplaced = this.waitingClaims.has(topic);
+    if (isReplaced) claim.release();
+    else this.waitingClaims.set(topic, claim);
+    this.retire(topic, isReplaced ? undefined : formerOrder);
+  }
+
+  private retire(topic: string, formerOrder?: LaneOrder): void {
     addCounters(this.retired, this.running.get(topic)?.counters ?? newCounters());
     this.running.delete(topic);
-    this.startWorker(topic);
+    this.startWorker(topic, formerOrder);
   }
 }

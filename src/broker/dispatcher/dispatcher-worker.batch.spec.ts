@@ -16,7 +16,6 @@ import {
 } from '../../../test/support/test-consumer.js';
 import { until } from '../../../test/support/until.js';
 import { assignmentOf } from '../../../test/support/worker-assignment.js';
-import { Semaphore } from '../../common/async/index.js';
 import type { ConsumerClient, ConsumerReply } from '../../core/index.js';
 import type { Message } from '../../message/index.js';
 import { MAX_BATCH_BYTES_IN_FLIGHT, BatchBudget } from './batch-budget.js';
@@ -24,6 +23,7 @@ import { UndiciConsumerClient } from './consumer-client/index.js';
 import { DispatcherWorker } from './dispatcher-worker.js';
 import { WorkerState } from './dispatcher-worker.state.js';
 import type { WorkerOptions } from './topic-delivery.js';
+import { Permits } from './permits.js';
 import { newWorkerGroup } from './worker-group.js';
 
 const NAME = 'order-dispatcher';
@@ -112,7 +112,7 @@ describe('DispatcherWorker with batches', () => {
       assignmentOf(topicLog, NAME, checkedFrom),
       client,
       { clock, random: () => 0, topicQueues: { append: appendDeadLetter } },
-      { ...newWorkerGroup(), permits: new Semaphore(4), batchBudget },
+      { ...newWorkerGroup(), permits: new Permits(4, Infinity, clock), batchBudget },
     );
     workers.push(worker);
     worker.start();
@@ -299,6 +299,7 @@ describe('DispatcherWorker with batches', () => {
           attempts: 3,
           reason: 'NACK after 2 resends',
           answer: { status: 200, body: '{"acknowledgement":"NACK","note":"no stock"}' },
+          history: [1, 2, 3].map((attempt) => ({ attempt, at: expect.any(Number), error: 'NACK' })),
           message: { topic: 'order.created', content: 2 },
         },
       ]);

@@ -18,13 +18,13 @@ import {
 } from '../../../test/support/test-consumer.js';
 import { until } from '../../../test/support/until.js';
 import { assignmentOf } from '../../../test/support/worker-assignment.js';
-import { Semaphore } from '../../common/async/index.js';
 import { ErrorCode, MmmqError, type TopicLog, type ConsumerClient, type ConsumerReply } from '../../core/index.js';
 import type { Message } from '../../message/index.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
 import { DispatcherWorker } from './dispatcher-worker.js';
 import { WorkerState } from './dispatcher-worker.state.js';
 import type { WorkerOptions } from './topic-delivery.js';
+import { Permits } from './permits.js';
 import { newWorkerGroup } from './worker-group.js';
 
 const NAME = 'order-dispatcher';
@@ -53,7 +53,7 @@ describe('DispatcherWorker', () => {
   let consumers: TestConsumer[];
   let workers: DispatcherWorker[];
   let client: ConsumerClient;
-  let permits: Semaphore;
+  let permits: Permits;
 
   beforeEach(() => {
     engine = new MemoryEngine();
@@ -73,7 +73,7 @@ describe('DispatcherWorker', () => {
     consumers = [];
     workers = [];
     client = new UndiciConsumerClient();
-    permits = new Semaphore(4);
+    permits = new Permits(4, Infinity, clock);
     const keep = (line: unknown): void => void logged.push(String(line));
     const logger: LoggerService = { log: keep, warn: keep, error: keep, debug: keep };
     Logger.overrideLogger(logger);
@@ -263,6 +263,7 @@ describe('DispatcherWorker', () => {
         attempts: 4,
         reason: 'NACK after 3 resends',
         answer: { status: 200, body: '{"acknowledgement":"NACK"}' },
+        history: [0, 1000, 3000, 7000].map((ms, index) => ({ attempt: index + 1, at: 1.7e12 + ms, error: 'NACK' })),
         message: { topic: 'order.created', content: 'poison' },
       });
       expect(worker.subscription.counters).toEqual({
@@ -614,7 +615,7 @@ describe('DispatcherWorker', () => {
     const posts: { readonly body: string; readonly answer: () => void }[] = [];
 
     beforeEach(() => {
-      permits = new Semaphore(1);
+      permits = new Permits(1, Infinity, clock);
       posts.length = 0;
       const body = Buffer.from('{"acknowledgement":"ACK"}');
       client = {

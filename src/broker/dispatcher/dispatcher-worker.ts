@@ -4,6 +4,7 @@ import { transition, WorkerState } from './dispatcher-worker.state.js';
 import { ClaimEnded, Stopped, Superseded, type WorkerRuntime } from './dispatcher.runtime.js';
 import { MessageSender } from './message.sender.js';
 import { isHalted } from './directives.js';
+import { laneOrderOf } from './lanes/lane-state.js';
 import type { Retry } from './retrier.js';
 import type { Sender } from './sender.js';
 import type { WorkerCounters, WorkerStatus } from './subscription.js';
@@ -18,7 +19,7 @@ import type { WorkerGroup } from './worker-group.js';
  * Failures are retried with backoff indefinitely; a disk or consumer outage never skips a message. A waiting or idle
  * worker holds no message in memory, because thousands may wait for one consumer. It rereads after the wait.
  *
- * The workers of a dispatcher share a semaphore that limits concurrent reads and sends. Waiting for a permit does not
+ * The workers of a dispatcher share permits that limit concurrent reads and sends. Waiting for a permit does not
  * count toward the attempt's timeout.
  */
 export class DispatcherWorker extends TopicWorker {
@@ -45,7 +46,7 @@ export class DispatcherWorker extends TopicWorker {
   get status(): WorkerStatus {
     const { problem, isStuck, nextTryAt } = this.retrier;
     const offset = this.nextOffset ?? 0;
-    const stuck = isStuck ? [{ offset, attempts: this.sender.attemptsOf(offset), nextTryAt }] : [];
+    const stuck = isStuck ? [{ offset, ...this.delivery.countsOf(offset), nextTryAt }] : [];
     return { state: this.state, problem, stuck };
   }
 
@@ -126,7 +127,7 @@ export class DispatcherWorker extends TopicWorker {
     const { topicQueue, group } = this.deps;
     const offset = delivery.nextOffset;
     if (this.isStopping) return undefined;
-    if (offset === undefined) return delivery.load();
+    if (offset === undefined) return this.load();
     if (group.directives.move !== undefined) {
       const target = this.pendingMove;
       return target === undefined ? undefined : this.move(group.directives.move.id, target);
@@ -135,6 +136,12 @@ export class DispatcherWorker extends TopicWorker {
     if (offset >= topicQueue.nextOffset) return undefined;
     if (this.mustSkip) return delivery.skip(offset);
     return group.directives.isPaused ? undefined : delivery.attempt(offset);
+  }
+
+  private async load(): Promise<void> {
+    const formerOrder = laneOrderOf(await this.delivery.load());
+    // Only lanes know which messages after the checkpoint are finished.
+    if (formerOrder !== undefined && this.pendingMove === undefined) this.restart(formerOrder);
   }
 
   private async move(id: string, offset: number): Promise<void> {

@@ -3,6 +3,8 @@ import type { Clock } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { SETTINGS } from '../settings/index.js';
 import type { TopicQueueService } from '../topic-queue/index.js';
+import type { Isolation } from './retries/isolation.js';
+import type { RetryJournal } from './retries/retry-journal.js';
 
 /** What a worker needs of the broker. */
 export interface WorkerRuntime {
@@ -13,12 +15,16 @@ export interface WorkerRuntime {
   readonly random: () => number;
   /** How long a stop waits for attempts in flight. Read it with {@link graceMsOf}. */
   readonly shutdownGraceMs?: number | undefined;
+  /** @internal without it, attempts are counted only in memory */
+  readonly retries?: RetryJournal | undefined;
 }
 
 /** Dependencies that the broker gives a dispatcher while the application runs. */
 export interface DispatcherRuntime extends WorkerRuntime {
   /** @internal the declarations leave out `join` */
   readonly topicQueues: Pick<TopicQueueService, 'append' | 'join'>;
+  /** @internal for the dispatchers whose consumer is in this process */
+  readonly isolation?: Isolation | undefined;
   /** Called after each request, with its duration. It must not throw. */
   readonly onAttempt?: ((dispatcher: string, seconds: number) => void) | undefined;
 }

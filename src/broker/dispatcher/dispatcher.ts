@@ -16,6 +16,7 @@ import {
   accessOf,
   dispatcherSettings,
   InvalidSettingsError,
+  isLoopback,
   Secrets,
   type ConcurrencyOptions,
   type DispatcherBatch,
@@ -87,6 +88,8 @@ export class Dispatcher implements OnApplicationBootstrap {
   readonly batch: DispatcherBatch | undefined;
   /** Undefined if a message without a valid response is retried indefinitely. */
   readonly maxAttempts: number | undefined;
+  /** Undefined for the default of 5. */
+  readonly maxCrashes: number | undefined;
   readonly order: NonNullable<DispatcherSettings['order']>;
   /** The limit of attempts in flight, over all topics. */
   readonly concurrency: number;
@@ -119,10 +122,10 @@ export class Dispatcher implements OnApplicationBootstrap {
    */
   constructor(name: string, host: DeliveryTarget, patterns: readonly TopicPattern[], options: DispatcherOptions = {}) {
     const { timeoutMs, maxResends, backoff, batch, start, client, source = 'code' } = options;
-    const { maxAttempts, answer, body, headers, signingSecrets, caSecret, proxy, filter } = options;
+    const { maxAttempts, maxCrashes, answer, body, headers, signingSecrets, caSecret, proxy, filter } = options;
     const { order, concurrency, window, rate, ttlMs, expired } = options;
     const flow = { order, concurrency, window, rate, ttlMs, expired };
-    const delivery = { timeoutMs, maxResends, maxAttempts, backoff, batch, start, filter, ...flow };
+    const delivery = { timeoutMs, maxResends, maxAttempts, maxCrashes, backoff, batch, start, filter, ...flow };
     const endpoint = { ...placeOf(host), answer, body, headers, signingSecrets, caSecret, proxy };
     const definition = { name, patterns: patterns.map(String), ...delivery, ...endpoint };
     const [settings] = dispatcherSettings([definition], `new Dispatcher(${JSON.stringify(name)})`);
@@ -135,6 +138,7 @@ export class Dispatcher implements OnApplicationBootstrap {
     this.backoff = settings.backoff;
     this.batch = settings.batch;
     this.maxAttempts = settings.maxAttempts;
+    this.maxCrashes = settings.maxCrashes;
     this.order = settings.order ?? 'topic';
     this.concurrency = concurrencyOf(settings);
     this.window = settings.window;
@@ -168,6 +172,17 @@ export class Dispatcher implements OnApplicationBootstrap {
    */
   get isPaused(): boolean {
     return this.currentRun?.directives.isPaused ?? false;
+  }
+
+  /**
+   * Whether a listener may run in the broker's process: that of `LocalModule`, or an application's own at a loopback
+   * address.
+   * @internal
+   */
+  get mayBeInProcess(): boolean {
+    const { host } = this;
+    if (!(host instanceof Host)) return host === LOCAL_TARGET;
+    return this.definedIn === 'code' && isLoopback(new URL(host.origin).hostname.replace(/^\[|\]$/g, ''));
   }
 
   /** Whether one of its patterns matches the topic. */

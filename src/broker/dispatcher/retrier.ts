@@ -14,6 +14,8 @@ export interface Retry {
   readonly problem: string;
   /** The delay that the consumer requested. It can only lengthen the wait, up to `backoff.maxMs`. */
   readonly retryAfterMs?: number | undefined;
+  /** The exact delay, in place of the backoff. */
+  readonly waitMs?: number | undefined;
   readonly response?: ResponseExcerpt | undefined;
 }
 
@@ -36,6 +38,8 @@ export class Retrier {
   isStuck = false;
   /** In epoch milliseconds. Set only while it waits. */
   nextTryAt: number | undefined;
+  /** The same on the monotonic clock. Cleared as soon as the wait is cut short. */
+  dueAt: number | undefined;
   private wait: WaitEnd | undefined;
 
   constructor(
@@ -73,8 +77,22 @@ export class Retrier {
     return Promise.resolve();
   }
 
+  /** The wait before a retry. It is longer after each consecutive failure. */
+  delayOf({ run, retryAfterMs = 0, waitMs }: Retry): number {
+    const { backoff } = this;
+    const { random } = this.runtime;
+    return (
+      waitMs ??
+      Math.max(
+        backoffMs(run, backoff, { random }),
+        backoffMs(1, { initialMs: retryAfterMs, maxMs: backoff.maxMs }, { random }),
+      )
+    );
+  }
+
   /** Ends the current wait, if there is one. */
   endWait(): void {
+    this.dueAt = undefined;
     this.wait?.end();
   }
 
@@ -92,20 +110,17 @@ export class Retrier {
   }
 
   /**
-   * Waits longer after each consecutive failure. Logs while the delay grows and then every tenth time, so that a
-   * lasting failure stays visible without flooding the log.
+   * Logs while the delay grows and then every tenth time, so that a lasting failure stays visible without flooding the
+   * log.
    */
   private async backOff(retry: Retry, level: 'warn' | 'error'): Promise<void> {
-    const { run, problem, retryAfterMs = 0 } = retry;
+    const { run, problem } = retry;
     const { backoff, worker } = this;
-    const { clock, random } = this.runtime;
+    const { clock } = this.runtime;
     this.note(retry);
     if (worker.isStopping) throw new Stopped();
 
-    const waitMs = Math.max(
-      backoffMs(run, backoff, { random }),
-      backoffMs(1, { initialMs: retryAfterMs, maxMs: backoff.maxMs }, { random }),
-    );
+    const waitMs = this.delayOf(retry);
     const shouldLog =
       run === 1 ||
       run % LOG_EVERY_FAILURES === 0 ||
@@ -115,10 +130,11 @@ export class Retrier {
 
     this.wait = new WaitEnd();
     this.nextTryAt = clock.now() + waitMs;
+    this.dueAt = clock.monotonicMs() + waitMs;
     worker.setBackingOff(true);
     await clock.sleep(waitMs, this.wait);
     this.wait = undefined;
-    this.nextTryAt = undefined;
+    this.nextTryAt = this.dueAt = undefined;
     // Also when stopping, because a worker with lanes counts these calls.
     worker.setBackingOff(false);
     if (worker.isStopping) throw new Stopped();

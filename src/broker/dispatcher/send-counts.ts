@@ -28,6 +28,12 @@ export class SendCounts {
     return this.of(first);
   }
 
+  /** Continues from the stored count of the first uncommitted message. */
+  restore(first: number, sends: number): void {
+    if (sends <= this.of(first)) return;
+    this.runs = [{ until: first + 1, sends }, ...this.runs.filter(({ until }) => until > first + 1)];
+  }
+
   of(offset: number): number {
     return this.runs.find(({ until }) => until > offset)?.sends ?? 0;
   }

@@ -13,9 +13,11 @@ import { deliveryHeaders } from './delivery-headers.js';
 import type { HeaderFilter } from './header-filter.js';
 import { isHalted } from './directives.js';
 import type { Pacer } from './pacer.js';
+import type { Call } from './permits.js';
+import type { Company } from './retries/isolation.js';
 import { SendCounts } from './send-counts.js';
 import { ClaimEnded, Stopped, Superseded } from './dispatcher.runtime.js';
-import type { ConsumerResponse, Verdicts } from './verdict.js';
+import type { Verdicts } from './verdict.js';
 import type { WorkerGroup } from './worker-group.js';
 
 export interface SenderDependencies {
@@ -32,7 +34,7 @@ export interface SenderDependencies {
   readonly runtime: { readonly clock: Clock };
   /** Aborted when shutdown starts. Nothing is sent after that. */
   readonly stopping: WaitSignal;
-  readonly group: Pick<WorkerGroup, 'aborting' | 'directives' | 'pacer'>;
+  readonly group: Pick<WorkerGroup, 'aborting' | 'directives' | 'isolation' | 'pacer' | 'permits'>;
 }
 
 /** A corrupt or void entry, or the first of `filtered` consecutive messages that the filter excludes. */
@@ -63,8 +65,14 @@ export type SendResult =
       readonly unsendable?: undefined;
       readonly count: number;
       readonly verdicts: Verdicts;
-      readonly response: ConsumerResponse | undefined;
+      readonly reply: ConsumerReply;
     };
+
+/** A message that may have killed the consumer. */
+export interface Suspect {
+  /** Waits until nothing else runs in the consumer. */
+  isolate(): Promise<void>;
+}
 
 /** Reads messages of one topic, sends them to a consumer and parses the verdicts in the response. */
 export abstract class Sender {
@@ -80,28 +88,43 @@ export abstract class Sender {
     return this.sends.of(offset);
   }
 
+  /** Continues from the stored send count of the first uncommitted message. */
+  restoreAttempts(offset: number, attempts: number): void {
+    this.sends.restore(offset, attempts);
+  }
+
   /**
-   * Sends one request, starting at the first uncommitted message.
+   * Sends one request, starting at the first uncommitted message. The caller holds a permit.
+   * @param suspect given if that message must be sent alone
    * @throws {Stopped} on shutdown, or if the claim has ended
    * @throws {Superseded} if the dispatcher is paused, or a wait for the pacer was interrupted
    * @throws {Error} if the message cannot be read; the caller should retry
    */
-  async send(offset: number): Promise<SendResult> {
+  async send(offset: number, suspect?: Suspect): Promise<SendResult> {
     // Also checked before the read, so that a seek can get past a message that cannot be read.
     this.assertMaySend();
-    const request = await this.buildRequest(offset);
+    const request = await this.buildRequest(offset, suspect !== undefined);
     this.assertMaySend();
     if ('offset' in request) return { unsendable: request };
-    const { pacer } = this.deps.group;
+    const { claim, group, stopping } = this.deps;
+    const { isolation, pacer, permits } = group;
     if (pacer?.isOpen === false) await this.waitFor(pacer, request);
-    if (!this.deps.claim.isHeld()) {
-      if (!(await this.deps.claim.confirm?.())) throw new ClaimEnded();
+    let company: Company | undefined;
+    let call: Call | undefined;
+    try {
+      if (suspect === undefined) company = isolation.tryJoin() ?? (await isolation.join(stopping));
+      else await suspect.isolate();
+      if (!claim.isHeld() && !(await claim.confirm?.())) throw new ClaimEnded();
       this.assertMaySend();
+      const { count } = request;
+      call = permits.beginCall();
+      const reply = await this.post(request, offset, this.sends.add(offset, count));
+      pacer?.report(reply);
+      return { count, verdicts: this.verdictsOf(reply, count), reply };
+    } finally {
+      company?.leave();
+      if (call !== undefined) permits.endCall(call);
     }
-    const { count } = request;
-    const reply = await this.post(request, offset, this.sends.add(offset, count));
-    pacer?.report(reply);
-    return { count, verdicts: this.verdictsOf(reply, count), response: reply.kind === 'answer' ? reply : undefined };
   }
 
   /** Forgets the messages and their send counts, after the checkpoint was moved. */
@@ -116,7 +139,7 @@ export abstract class Sender {
   /** Drops the messages held in memory. */
   abstract releaseMessages(): void;
 
-  protected abstract buildRequest(offset: number): Promise<DeliveryRequest | UnsendableEntry>;
+  protected abstract buildRequest(offset: number, isAlone: boolean): Promise<DeliveryRequest | UnsendableEntry>;
 
   protected abstract verdictsOf(reply: ConsumerReply, count: number): Verdicts;
 
@@ -152,7 +175,7 @@ export abstract class Sender {
       deliveryHeaders({ dispatcher: name, topic: topicQueue.topic, offset, attempt }),
       extraHeaders,
     );
-    return postSafely(client, { host, path, headers, body, timeoutMs, maxAnswerBytes, signal });
+    return postSafely(client, { host, path, headers, body, timeoutMs, maxAnswerBytes, detectsCrash: true, signal });
   }
 }
 

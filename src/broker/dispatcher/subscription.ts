@@ -51,6 +51,10 @@ export interface StuckHead {
   readonly attempts: number;
   /** Set while it waits. */
   readonly nextTryAt: number | undefined;
+  /** In epoch milliseconds. */
+  readonly firstFailedAt?: number | undefined;
+  /** The consecutive attempts during which the consumer's process ended. Omitted if there was none. */
+  readonly crashes?: number | undefined;
   /** Omitted if it is the worker's own. */
   readonly problem?: Problem | undefined;
 }
@@ -62,6 +66,8 @@ export interface WorkerStatus {
   readonly problem: Problem | undefined;
   /** In offset order. */
   readonly stuck: readonly StuckHead[];
+  /** With lanes: how many messages have failed and are unfinished. `stuck` may list only some of them. */
+  readonly waiting?: number | undefined;
   /** With lanes: the durable checkpoint, and the number of finished messages after it. */
   readonly progress?: { readonly nextOffset: number; readonly finishedAhead: number } | undefined;
 }

@@ -3,20 +3,27 @@ import {
   deadLetterTopic,
   isDeadLetterTopic,
   isTrimmed,
+  type Checkpoint,
   type Claim,
   type ConsumerClient,
+  type ConsumerReply,
   type DeliveryTarget,
 } from '../../core/index.js';
 import type { DeadLetter } from '../../message/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
+import { isBrokersOwn, isUnreachable } from './consumer-client/index.js';
 import { writeDeadLetter } from './dead-letter.writer.js';
 import { ClaimEnded, logger, logPrefix, Stopped, Superseded, type WorkerRuntime } from './dispatcher.runtime.js';
 import type { HeaderFilter } from './header-filter.js';
 import { exhaustionOf } from './max-attempts.js';
+import type { Share } from './permits.js';
+import { Failures } from './retries/failures.js';
+import type { RetryNote } from './retries/retry-record.js';
+import type { TopicRetries } from './retries/topic-retries.js';
 import type { Retrier, Retry } from './retrier.js';
 import type { PassedEntry, Sender, SendResult, UnsendableEntry } from './sender.js';
-import { newCounters, type WorkerCounters } from './subscription.js';
+import { newCounters, type StuckHead, type WorkerCounters } from './subscription.js';
 import type { ConsumerResponse, InvalidResponseVerdict, NackVerdict } from './verdict.js';
 import type { WorkerGroup } from './worker-group.js';
 
@@ -27,6 +34,7 @@ export interface WorkerOptions extends Pick<
   | 'timeoutMs'
   | 'maxResends'
   | 'maxAttempts'
+  | 'maxCrashes'
   | 'backoff'
   | 'batch'
   | 'order'
@@ -55,6 +63,8 @@ export interface DeliveryDependencies extends Assignment {
   readonly runtime: WorkerRuntime;
   readonly group: WorkerGroup;
   readonly stopping: WaitSignal;
+  readonly share: Share;
+  readonly retries: TopicRetries;
 }
 
 /** The counter for the entries that a commit passes. Undefined if they are not counted. */
@@ -63,6 +73,7 @@ type Outcome = Exclude<keyof WorkerCounters, 'nacked' | 'improper'> | undefined;
 /** Makes a {@link TopicDelivery} deliver the head of one lane. Its caller holds the permit. */
 export interface AsLane {
   readonly offset: number;
+  readonly key: RetryNote['key'];
   readonly counters: WorkerCounters;
   /** Replaces the commit of the checkpoint. */
   commit(): Promise<void>;
@@ -83,16 +94,14 @@ const EXPIRED = 'expired';
  *
  * The checkpoint is the only record of progress. It is committed after a message's verdict and its dead letter, if any,
  * and before the next send. The leading ACKs of a batch share one commit. A crash before the commit repeats the last
- * send but never skips a message.
+ * send but never skips a message. {@link Failures} stores the attempts of a message that fails.
  */
 export class TopicDelivery {
   readonly counters: WorkerCounters;
   /** Undefined until {@link load} has succeeded. */
   nextOffset: number | undefined;
-  /** NACKs received for the message at `nextOffset`. */
-  private nacks = 0;
-  /** Consecutive attempts without a valid response. */
-  private consecutiveInvalid = 0;
+  /** Of the message at `nextOffset`. Undefined unless it has failed or is a suspect. */
+  failures: Failures | undefined;
 
   constructor(
     private readonly deps: DeliveryDependencies,
@@ -105,34 +114,89 @@ export class TopicDelivery {
   }
 
   /** Reads the checkpoint, or creates it. */
-  async load(): Promise<void> {
+  async load(): Promise<Checkpoint> {
+    const { claim, dispatcher, group, retries, topicQueue } = this.deps;
     const loaded = await this.retrier.forever('cannot read or create the checkpoint', () => this.deps.claim.load());
+    // Without the notes, only the counts start again.
+    await retries.open(loaded.nextOffset).catch(() => undefined);
+    if (claim.followsCrash === true && group.isInProcess)
+      retries.suspect(dispatcher.batch?.maxMessages ?? 1, topicQueue.nextOffset);
     this.nextOffset = loaded.nextOffset;
     this.retrier.succeeded();
+    return loaded;
+  }
+
+  /** For operators. */
+  countsOf(offset: number): Pick<StuckHead, 'attempts' | 'firstFailedAt' | 'crashes'> {
+    const { firstFailedAt, crashes } = this.failures ?? {};
+    return { attempts: this.sender.attemptsOf(offset), firstFailedAt, crashes: crashes || undefined };
+  }
+
+  /** Whether {@link recall} must come before the message's first attempt. */
+  needsRecall(offset: number): boolean {
+    const { retries } = this.deps;
+    return this.failures === undefined && (retries.isSuspect(offset) || retries.has(offset));
+  }
+
+  /**
+   * Continues from what an earlier process has stored about the message.
+   * @param due its note, if that has been read and the wait is over
+   * @returns the wait before the next attempt
+   */
+  async recall(offset: number, due?: RetryNote): Promise<Retry | undefined> {
+    const { retries } = this.deps;
+    const [note] = due === undefined && retries.has(offset) ? await retries.read([offset]).catch(() => []) : [due];
+    const failures = this.failuresOf(offset);
+    const retry = failures.recall(note, due !== undefined);
+    this.sender.restoreAttempts(offset, failures.attempts);
+    return retry;
   }
 
   /**
    * Runs one attempt and handles its result, except for the backoff. Commits the acknowledged messages first, then
    * applies the verdict on the next one. A failed commit does not cause a resend.
    */
-  async attempt(offset: number): Promise<Retry | undefined> {
-    const sent = await this.send(offset);
+  attempt(offset: number): Promise<Retry | undefined> {
+    if (this.needsRecall(offset)) return this.recall(offset).then((retry) => retry ?? this.attempt(offset));
+    const { failures } = this;
+    return failures?.isSuspect === true ? this.attemptAlone(failures) : this.sendAndSettle(offset);
+  }
+
+  /** The wait after a lane's message could not be read. */
+  afterUnreadable(offset: number, problem: string): Retry {
+    return this.kept(offset, { run: (this.failuresOf(offset).invalid += 1), problem }, false);
+  }
+
+  private async attemptAlone(failures: Failures): Promise<Retry | undefined> {
+    const { offset, fatality: cause } = failures;
+    try {
+      if (cause === undefined) return await this.sendAndSettle(offset, failures);
+      await this.giveUp(offset, { attempts: failures.attempts, cause, reason: cause, answer: undefined });
+      return undefined;
+    } finally {
+      await failures.endIsolation(this.failures !== failures);
+    }
+  }
+
+  private async sendAndSettle(offset: number, suspect?: Failures): Promise<Retry | undefined> {
+    const sent = await this.send(offset, suspect);
     if (sent.unsendable !== undefined) {
       await this.passUnsendable(sent.unsendable);
       return undefined;
     }
-    const { count, verdicts, response } = sent;
+    const { count, verdicts, reply } = sent;
     const { acks, other, answer } = verdicts;
     if (acks > 0 || other?.kind === 'nack') this.noteValidResponse(offset);
     const next = offset + acks;
     if (acks > 0) await this.commit(next, 'delivered');
-    if (other?.kind === 'improper') return await this.afterInvalidResponse(next, count, other, response);
-    if (other?.kind === 'nack') return await this.afterNack(next, other, answer);
+    if (other?.kind === 'improper') return await this.afterInvalidResponse(next, count, other, reply);
+    if (other?.kind === 'nack') return await this.afterNack(next, other, answer, reply);
     return undefined;
   }
 
   /** Gives up on the next message without another attempt. */
   async skip(offset: number, cause: string = SKIPPED): Promise<void> {
+    if (this.needsRecall(offset)) await this.recall(offset);
     const response = this.retrier.problem?.response;
     const answer = response && { status: response.status, body: Buffer.from(response.body) };
     await this.giveUp(offset, { attempts: this.sender.attemptsOf(offset), cause, reason: cause, answer });
@@ -146,8 +210,8 @@ export class TopicDelivery {
     const { claim, topicQueue } = this.deps;
     await this.retrier.forever('reading failed', () => claim.log.refresh());
     const target = Math.min(Math.max(offset, topicQueue.firstOffset), topicQueue.nextOffset);
+    await this.deps.retries.reset();
     await this.commit(target, undefined);
-    this.consecutiveInvalid = 0;
     this.sender.reset();
   }
 
@@ -169,15 +233,20 @@ export class TopicDelivery {
     this.counters.expired += 1;
   }
 
-  private send(offset: number): Promise<SendResult> {
-    if (this.lane !== undefined) return this.sender.send(offset);
-    const { group, stopping } = this.deps;
+  private send(offset: number, suspect?: Failures): Promise<SendResult> {
+    if (this.lane !== undefined) return this.sender.send(offset, suspect);
+    const { share, stopping } = this.deps;
     return this.retrier.forever('reading failed', async () => {
-      if (!group.permits.hasFree) this.sender.releaseMessages();
+      if (!share.tryAcquire()) {
+        this.sender.releaseMessages();
+        if (!(await share.acquire(stopping))) throw new Stopped();
+      }
       try {
-        return await group.permits.run(() => this.sender.send(offset), { signal: stopping });
+        return await this.sender.send(offset, suspect);
       } catch (error) {
         throw await this.supersededIfTrimmed(error, offset);
+      } finally {
+        share.release();
       }
     });
   }
@@ -196,8 +265,24 @@ export class TopicDelivery {
     );
     if (outcome !== undefined) this.counters[outcome] += nextOffset - (this.nextOffset ?? 0);
     this.nextOffset = nextOffset;
-    this.nacks = 0;
+    // A lane has ended its note before the commit. Here a note that is left is below the checkpoint, and is ignored.
+    if (this.failures !== undefined && this.lane === undefined) void this.deps.retries.end([this.failures.offset]);
+    this.failures = undefined;
     this.retrier.succeeded();
+  }
+
+  private failuresOf(offset: number): Failures {
+    return (this.failures ??= new Failures(this.deps, offset, this.lane?.key));
+  }
+
+  /**
+   * Fixes the length of a wait, and stores it with the attempts.
+   * @param hasReached whether the consumer saw the message. If not, a restart is often the remedy, and retries at once.
+   */
+  private kept(offset: number, retry: Retry, hasReached: boolean): Retry {
+    const waitMs = this.retrier.delayOf(retry);
+    this.failuresOf(offset).keep({ problem: retry.problem, waitMs: hasReached ? waitMs : 0 });
+    return { ...retry, waitMs };
   }
 
   private outcomeOf(entry: PassedEntry): Outcome {
@@ -205,16 +290,18 @@ export class TopicDelivery {
   }
 
   private noteValidResponse(offset: number): void {
-    if (this.consecutiveInvalid > 0)
+    const { failures } = this;
+    if (failures === undefined) return;
+    if (failures.invalid > 0)
       logger.log(`${this.logPrefix(offset)}, attempt ${this.sender.attemptsOf(offset)}: the consumer has recovered`);
-    this.consecutiveInvalid = 0;
+    failures.invalid = 0;
   }
 
   private async afterInvalidResponse(
     offset: number,
     count: number,
     verdict: InvalidResponseVerdict,
-    response: ConsumerResponse | undefined,
+    reply: ConsumerReply,
   ): Promise<Retry | undefined> {
     const { reason, retryAfterMs } = verdict;
     const { dispatcher, group } = this.deps;
@@ -222,38 +309,57 @@ export class TopicDelivery {
     if (group.aborting.signal.aborted) throw new Stopped();
     this.counters.improper += 1;
     const attempts = this.sender.attemptsOf(offset);
-    const cause = exhaustionOf(dispatcher.maxAttempts, attempts, verdict, count);
+    const failures = this.failuresOf(offset);
+    const run = (failures.invalid += 1);
+    if (reply.kind === 'failure' && reply.hasCrashed === true) return this.afterCrash(failures, attempts, count);
+    const response = reply.kind === 'answer' ? reply : undefined;
+    const hasReached = response !== undefined || !isUnreachable(reason);
+    if (hasReached) failures.crashes = 0;
+    if (response === undefined && isBrokersOwn(reason)) failures.excuse(attempts);
+    else failures.add(attempts, reason, response?.stack);
+    const cause = exhaustionOf(dispatcher.maxAttempts, attempts - failures.excused, verdict, count);
     if (cause !== undefined) {
-      this.consecutiveInvalid = 0;
       await this.giveUp(offset, { attempts, cause, reason: cause, answer: response });
       return undefined;
     }
-    const run = (this.consecutiveInvalid += 1);
     const attempt = `attempt ${attempts}${count > 1 ? ` with ${count} messages` : ''}`;
     const isSuccess = response !== undefined && response.status >= 200 && response.status <= 299;
     const hint = isSuccess && dispatcher.batch === undefined ? STATUS_HINT : '';
-    return {
-      run,
-      problem: `${attempt}: no valid response from ${dispatcher.host.url(this.sender.path)} (${reason})${hint}`,
-      retryAfterMs,
-      response: response && group.excerpts.of(response),
-    };
+    const problem = `${attempt}: no valid response from ${dispatcher.host.url(this.sender.path)} (${reason})${hint}`;
+    const excerpt = response && group.excerpts.of(response);
+    return this.kept(offset, { run, problem, retryAfterMs, response: excerpt }, hasReached);
+  }
+
+  /** A consumer in another process has died during the attempt. Any message of a batch may be the cause. */
+  private afterCrash(failures: Failures, attempts: number, count: number): Retry | undefined {
+    const { offset } = failures;
+    failures.addCrash(attempts);
+    if (count > 1) this.deps.retries.suspect(count - 1, offset + count);
+    const retry = { run: failures.invalid, problem: `attempt ${attempts}: ${failures.crashProblem}` };
+    const kept = this.kept(offset, retry, false);
+    // The next step makes the dead letter.
+    return failures.fatality === undefined ? kept : { ...kept, waitMs: 0 };
   }
 
   private async afterNack(
     offset: number,
     verdict: NackVerdict,
     answer: ConsumerResponse | undefined,
+    reply: ConsumerReply,
   ): Promise<Retry | undefined> {
     const { retry, reason } = verdict;
     const { maxResends, maxAttempts } = this.deps.dispatcher;
     const attempts = this.sender.attemptsOf(offset);
     this.counters.nacked += 1;
-    const run = (this.nacks += 1);
-    const exhaustion = exhaustionOf(maxAttempts, attempts, verdict);
+    const failures = this.failuresOf(offset);
+    const run = (failures.nacks += 1);
+    failures.crashes = 0;
+    failures.add(attempts, reason || 'NACK', reply.kind === 'answer' ? reply.stack : undefined);
+    const exhaustion = exhaustionOf(maxAttempts, attempts - failures.excused, verdict);
     if (retry && run <= maxResends && exhaustion === undefined) {
       const response = answer && this.deps.group.excerpts.of(answer, reason);
-      return { run, problem: `attempt ${attempts}: NACK, resend ${run} of ${maxResends} follows`, response };
+      const problem = `attempt ${attempts}: NACK, resend ${run} of ${maxResends} follows`;
+      return this.kept(offset, { run, problem, response }, true);
     }
     const cause = retry ? (exhaustion ?? `NACK after ${maxResends} resends`) : 'NACK with retry: false';
     await this.giveUp(offset, { attempts, cause, reason: reason || cause, answer });
@@ -290,7 +396,8 @@ export class TopicDelivery {
     if (entry.payload === undefined) return this.outcomeOf(entry);
     if (!claim.isHeld() && !(await claim.confirm?.())) throw new ClaimEnded();
     const message = entry.payload;
-    const letter = { ...rejection, dispatcher: dispatcher.name, topic, offset, message };
+    const history = this.failures?.history.length ? this.failures.history : undefined;
+    const letter = { ...rejection, dispatcher: dispatcher.name, topic, offset, history, message };
     const occasion = claim.log.isShared ? (group.directives.pass ?? '') : undefined;
     const kept = await writeDeadLetter(runtime.topicQueues, letter, occasion);
     logger.error(

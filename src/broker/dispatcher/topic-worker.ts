@@ -2,6 +2,8 @@ import { WaitEnd } from '../../common/async/index.js';
 import { WorkerState } from './dispatcher-worker.state.js';
 import { graceMsOf, logger, logPrefix, Stopped } from './dispatcher.runtime.js';
 import { isHalted } from './directives.js';
+import type { LaneOrder } from './lanes/lane-state.js';
+import { TopicRetries } from './retries/topic-retries.js';
 import { Retrier, type RetryingWorker } from './retrier.js';
 import type { Problem, Subscription, WorkerCounters, WorkerStatus } from './subscription.js';
 import type { DeliveryDependencies } from './topic-delivery.js';
@@ -13,7 +15,7 @@ const COMMIT_WAIT_MS = 5_000;
 /** How long shutdown waits for an aborted attempt. */
 const ABORT_GRACE_MS = 1_000;
 
-export type WorkerDependencies = Omit<DeliveryDependencies, 'stopping'>;
+export type WorkerDependencies = Omit<DeliveryDependencies, 'stopping' | 'share' | 'retries'>;
 
 /**
  * Delivers one topic to one dispatcher's consumer, for as long as it has the claim. This class starts and ends the
@@ -29,8 +31,11 @@ export abstract class TopicWorker implements RetryingWorker {
   private readonly stopping = new WaitEnd(STOPPED);
   private unsubscribe: (() => void) | undefined;
 
-  constructor({ dispatcher, topicQueue, claim, client, runtime, group }: WorkerDependencies) {
-    this.deps = { dispatcher, topicQueue, claim, client, runtime, group, stopping: this.stopping };
+  /** @param maxInFlight a lower limit than the dispatcher's */
+  constructor({ dispatcher, topicQueue, claim, client, runtime, group }: WorkerDependencies, maxInFlight?: number) {
+    const share = group.permits.newShare(maxInFlight);
+    const retries = new TopicRetries(runtime.retries, dispatcher.name, claim);
+    this.deps = { dispatcher, topicQueue, claim, client, runtime, group, stopping: this.stopping, share, retries };
     this.retrier = new Retrier(this, dispatcher.backoff, runtime);
   }
 
@@ -93,7 +98,8 @@ export abstract class TopicWorker implements RetryingWorker {
    */
   async stop(): Promise<void> {
     this.end();
-    if (this.state === WorkerState.STOPPED || (await this.endedWithin(graceMsOf(this.deps.runtime)))) return;
+    const isDone = this.state === WorkerState.STOPPED && this.deps.retries.written() === undefined;
+    if (isDone || (await this.endedWithin(graceMsOf(this.deps.runtime)))) return;
     this.deps.group.aborting.abort();
     if (await this.endedWithin(ABORT_GRACE_MS)) return;
     logger.warn(`${this.logPrefix}: worker did not stop in time and was abandoned`);
@@ -125,6 +131,16 @@ export abstract class TopicWorker implements RetryingWorker {
     return this.retrier.problem;
   }
 
+  /** Ends the worker, so that a new one loads the checkpoint. See {@link WorkerGroup.onRestart}. */
+  protected restart(formerOrder?: LaneOrder): void {
+    if (this.isStopping) return;
+    this.end();
+    void Promise.resolve()
+      .then(() => this.ended())
+      .then(() => this.deps.retries.written())
+      .then(() => this.deps.group.onRestart(this.deps.claim, formerOrder));
+  }
+
   protected end(): void {
     this.unsubscribe?.();
     this.unsubscribe = undefined;
@@ -146,7 +162,8 @@ export abstract class TopicWorker implements RetryingWorker {
   }
 
   private async endedWithin(ms: number): Promise<boolean> {
-    const work = this.ended();
+    // The next holder needs the attempts so far.
+    const work = this.ended()?.then(() => this.deps.retries.written());
     if (work === undefined) return true;
     const ended = new WaitEnd();
     // A timer holds at most 2^31 - 1 ms.

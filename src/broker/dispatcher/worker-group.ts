@@ -1,12 +1,16 @@
 import { setMaxListeners } from 'node:events';
-import { Semaphore } from '../../common/async/index.js';
+import { systemClock } from '../../common/async/index.js';
+import type { Claim } from '../../core/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 import { Activity } from './activity.js';
 import { BatchBudget } from './batch-budget.js';
+import type { LaneOrder } from './lanes/lane-state.js';
 import type { WaitingBudget } from './lanes/lane-table.js';
 import { NO_DIRECTIVES, type Directives } from './directives.js';
 import type { Pacer } from './pacer.js';
+import { Permits } from './permits.js';
 import { ResponseExcerpts } from './response-excerpts.js';
+import { Isolation } from './retries/isolation.js';
 
 /**
  * The default limit of attempts in flight per dispatcher, each on its own connection. Without a limit, a hanging
@@ -19,9 +23,11 @@ const MAX_WAITING_OFFSETS = 100_000;
 
 /** What all workers of a dispatcher share. */
 export interface WorkerGroup {
-  readonly permits: Semaphore;
-  /** A lane needs one of these too, from its second attempt on. */
-  readonly resendPermits: Semaphore;
+  readonly permits: Permits;
+  /** Whether the consumer may run in this process, so that a message can kill both. */
+  readonly isInProcess: boolean;
+  /** Shared by all dispatchers whose consumer is in this process. */
+  readonly isolation: Isolation;
   /** Undefined if requests never wait for it. */
   readonly pacer: Pacer | undefined;
   readonly waitingBudget: WaitingBudget;
@@ -34,6 +40,11 @@ export interface WorkerGroup {
   directives: Directives;
   /** Called when a worker has ended because its claim was revoked or fenced. */
   readonly onClaimLost: (topic: string) => void;
+  /**
+   * Called when a worker has ended so that a new one continues with its claim.
+   * @param formerOrder set if the new one must first finish the messages that were begun in this order
+   */
+  readonly onRestart: (claim: Claim, formerOrder?: LaneOrder) => void;
 }
 
 /** The attempts in flight that a dispatcher allows, over all its topics. */
@@ -44,17 +55,25 @@ export function concurrencyOf({
   return concurrency ?? (order === 'topic' ? MAX_CONCURRENT_ATTEMPTS : DEFAULT_LANE_CONCURRENCY);
 }
 
-export function newWorkerGroup(
-  onClaimLost: WorkerGroup['onClaimLost'] = () => undefined,
-  concurrency: number = MAX_CONCURRENT_ATTEMPTS,
-  pacer?: Pacer,
-): WorkerGroup {
+type GroupOptions = Pick<WorkerGroup, 'permits' | 'pacer' | 'onClaimLost' | 'onRestart'> & {
+  /** Of this process, if the consumer runs in it. */
+  readonly isolation: Isolation | undefined;
+};
+
+export function newWorkerGroup({
+  permits = new Permits(MAX_CONCURRENT_ATTEMPTS, Infinity, systemClock),
+  pacer,
+  isolation,
+  onClaimLost = () => undefined,
+  onRestart = () => undefined,
+}: Partial<GroupOptions> = {}): WorkerGroup {
   const aborting = new AbortController();
   // Every attempt in flight may add a listener, and Node.js warns of a leak above ten.
-  setMaxListeners(Math.max(concurrency, MAX_CONCURRENT_ATTEMPTS), aborting.signal);
+  setMaxListeners(0, aborting.signal);
   return {
-    permits: new Semaphore(concurrency),
-    resendPermits: new Semaphore(Math.ceil(concurrency / 2)),
+    permits,
+    isInProcess: isolation !== undefined,
+    isolation: isolation ?? new Isolation(),
     pacer,
     waitingBudget: { free: MAX_WAITING_OFFSETS },
     batchBudget: new BatchBudget(),
@@ -63,5 +82,6 @@ export function newWorkerGroup(
     excerpts: new ResponseExcerpts(),
     directives: NO_DIRECTIVES,
     onClaimLost,
+    onRestart,
   };
 }

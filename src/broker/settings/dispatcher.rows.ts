@@ -70,7 +70,7 @@ export const DISPATCHER_ROWS = {
   'mmmq.dispatchers[].window': {
     default: 1024,
     rule: integer(1, 2048, ', at least the concurrency'),
-    meaning: 'Maximum unfinished keys per topic, unless the order is topic; a message without a key counts as one',
+    meaning: 'Maximum keys in progress per topic, unless the order is topic; a key that waits for a retry makes room',
     variables: [],
     isOptIn: true,
   },
@@ -117,9 +117,16 @@ export const DISPATCHER_ROWS = {
   'mmmq.dispatchers[].max-attempts': {
     default: undefined,
     rule: integer(1, 1_000_000),
-    meaning: 'Attempts of any outcome before the message becomes a dead letter; counted since startup',
+    meaning: 'Attempts of any outcome before the message becomes a dead letter',
     variables: [],
     example: 10,
+    isOptIn: true,
+  },
+  'mmmq.dispatchers[].max-crashes': {
+    default: 5,
+    rule: integer(2, 1_000_000),
+    meaning: "Consecutive attempts during which the consumer's process ends, before the message becomes a dead letter",
+    variables: [],
     isOptIn: true,
   },
   'mmmq.dispatchers[].answer': {

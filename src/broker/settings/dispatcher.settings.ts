@@ -117,6 +117,11 @@ export class DispatcherSettings {
   @Checked('mmmq.dispatchers[].max-attempts')
   readonly maxAttempts?: number | undefined;
 
+  /** Consecutive attempts during which the consumer's process ends, before a dead letter. Default 5. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].max-crashes')
+  readonly maxCrashes?: number | undefined;
+
   /** With `status`, any 2xx response without a NACK is an ACK. Default `verdict`. */
   @Optional()
   @Checked('mmmq.dispatchers[].answer')

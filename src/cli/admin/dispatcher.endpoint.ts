@@ -9,6 +9,7 @@ export interface EndpointFlags {
   readonly host?: string;
   readonly endpoint?: string;
   readonly maxAttempts?: number | false;
+  readonly maxCrashes?: number;
   readonly answer?: DispatcherRequest['answer'];
   readonly body?: DispatcherRequest['body'];
   readonly header?: Pairs;
@@ -35,6 +36,7 @@ export function withEndpointFlags(command: Command): Command {
       ]),
     )
     .option('--max-attempts <count>', 'attempts of any outcome, before the message becomes a dead letter', positive)
+    .option('--max-crashes <count>', 'crashes of the consumer, before the message becomes a dead letter', positive)
     .option('--header <name=value>', 'a request header; may be repeated', pairs)
     .option('--secret-header <name=secret>', 'a request header from mmmq.secrets; may be repeated', pairs)
     .option('--signing-secret <secret>', 'the name of a secret that signs requests; may be repeated', listOf(String))
@@ -59,6 +61,7 @@ export function endpointSettings(flags: EndpointFlags, old: DispatcherRequest): 
   return {
     ...((host ?? endpoint) !== undefined && { host, url: endpoint }),
     maxAttempts: changed(flags.maxAttempts, old.maxAttempts),
+    maxCrashes: flags.maxCrashes ?? old.maxCrashes,
     answer: flags.answer ?? old.answer,
     body: flags.body ?? old.body,
     headers: headersOf(flags, old),

@@ -2,7 +2,7 @@ import type { Mutant } from '../mutant.js';
 
 const DELIVERY = 'src/broker/dispatcher/topic-delivery.ts';
 const SENDER = 'src/broker/dispatcher/sender.ts';
-const SEND = 'const sent = await this.send(offset);';
+const SEND = 'const sent = await this.send(offset, suspect);';
 const COMMIT = `await this.retrier.forever(
       'the commit failed',
       () => this.lane?.commit() ?? this.deps.claim.commit({ nextOffset }),
@@ -10,7 +10,7 @@ const COMMIT = `await this.retrier.forever(
 const READ_CHECKPOINT =
   "await this.retrier.forever('cannot read or create the checkpoint', () => this.deps.claim.load());";
 const COMMIT_ACKS = "if (acks > 0) await this.commit(next, 'delivered');";
-const AFTER_NACK = "if (other?.kind === 'nack') return await this.afterNack(next, other, answer);";
+const AFTER_NACK = "if (other?.kind === 'nack') return await this.afterNack(next, other, answer, reply);";
 const WRITE_DEAD_LETTER = 'writeDeadLetter(runtime.topicQueues, letter, occasion)';
 const APPEND_DEAD_LETTER = `const kept = await ${WRITE_DEAD_LETTER};`;
 const seenIn = 'dispatching';
@@ -66,7 +66,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: DELIVERY,
-        find: "if (other?.kind === 'improper') return await this.afterInvalidResponse(next, count, other, response);",
+        find: "if (other?.kind === 'improper') return await this.afterInvalidResponse(next, count, other, reply);",
         replace: "if (other?.kind === 'improper') await this.commit(next + 1, 'delivered');",
       },
     ],
@@ -122,9 +122,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: SENDER,
-        find: 'const request = await this.buildRequest(offset);',
+        find: 'const request = await this.buildRequest(offset, suspect !== undefined);',
         replace:
-          "const request = await this.buildRequest(offset).catch(() => ({ offset, corruption: 'reading failed' }));",
+          "const request = await this.buildRequest(offset, false).catch(() => ({ offset, corruption: 'unread' }));",
       },
     ],
   },

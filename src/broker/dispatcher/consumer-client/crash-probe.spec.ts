@@ -19,10 +19,10 @@ function die(socket: Socket): void {
   socket.destroy();
 }
 
-function post(origin: string, isSuspect: boolean, client = new RoutedConsumerClient({})): Promise<ConsumerReply> {
+function post(origin: string, detectsCrash: boolean, client = new RoutedConsumerClient({})): Promise<ConsumerReply> {
   const { signal } = new AbortController();
   const request = { path: '/messages', headers: {}, body: Buffer.from('{}'), timeoutMs: 20_000, maxAnswerBytes: 100 };
-  return client.post({ ...request, host: Host.of(origin), signal, isSuspect });
+  return client.post({ ...request, host: Host.of(origin), signal, detectsCrash });
 }
 
 const PLAIN_FAILURE = { kind: 'failure', reason: expect.any(String) };

@@ -44,7 +44,9 @@ export class UndiciConsumerClient implements ConsumerClient {
       else void connection.destroy();
     });
     connection.post(request, attempt);
-    return request.isSuspect === true && !this.isProxied ? this.withCrashCheck(request, attempt.reply) : attempt.reply;
+    return request.detectsCrash === true && !this.isProxied
+      ? this.withCrashCheck(request, attempt.reply)
+      : attempt.reply;
   }
 
   async close(): Promise<void> {

@@ -13,6 +13,8 @@ import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized, TopicQueueService } fro
 import { FailureReason } from '../consumer-client/index.js';
 import { dispatcherOf, targetOf, type Dispatcher } from '../dispatcher.js';
 import { logger, type DispatcherRuntime } from '../dispatcher.runtime.js';
+import { Isolation } from '../retries/isolation.js';
+import { RetryJournal } from '../retries/retry-journal.js';
 import { AllowedHostConsumerClient } from './allowed-host.consumer-client.js';
 import { AllowedHosts } from './allowed-hosts.js';
 import { DispatcherDirectory } from './dispatcher-directory.js';
@@ -29,6 +31,9 @@ const FORGET_RETRIES = { tries: 12, backoff: { initialMs: 20, maxMs: 1500 } };
 
 /** A changed dispatcher restarts within milliseconds, unless its consumer hangs. */
 const CATCH_UP_MS = 1_000;
+
+/** A node reports this section if it understands parked lanes. */
+const RETRIES_SECTION = 'retries';
 
 interface RunTimeDispatcher {
   readonly dispatcher: Dispatcher;
@@ -49,6 +54,7 @@ export class DispatcherSupervisor {
   readonly reports: DispatcherReports;
   readonly directory: DispatcherDirectory;
   private readonly finisher: DirectiveFinisher;
+  private readonly retries: RetryJournal;
   private readonly locks = new NameLocks();
   private readonly stopping = new WaitEnd();
   /** From the settings or from code, by lower-case name. */
@@ -67,6 +73,11 @@ export class DispatcherSupervisor {
     @Inject(NodeReports) private readonly nodeReports: NodeReports,
   ) {
     this.records = new DispatcherRecords(engine.control);
+    this.retries = new RetryJournal(engine);
+    nodeReports.add(RETRIES_SECTION, () => 1);
+    nodeReports.watch(RETRIES_SECTION, (others) => {
+      this.retries.isKnownEverywhere = others.every(({ section }) => section !== undefined);
+    });
     this.reports = new DispatcherReports(nodeReports, this.records, () => this.all);
     this.directory = new DispatcherDirectory(nodeReports, this.records, () => this.all);
     this.finisher = new DirectiveFinisher(engine, topicQueues, this.records, this.reports, this.directory, systemClock);
@@ -90,12 +101,13 @@ export class DispatcherSupervisor {
   /** Call it before the topic queues are announced, so that nothing is delivered before the records are read. */
   async start(declared: readonly Dispatcher[], given: DispatcherRuntime): Promise<void> {
     const { records } = this;
-    const runtime = this.withCurrentDirectives(given);
+    const runtime = this.withCurrentDirectives({ ...given, retries: this.retries, isolation: new Isolation() });
     for (const dispatcher of declared) dispatcher.attach(runtime, this.secrets);
     this.runtime = runtime;
     this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
     this.all = declared;
     await this.engine.refresh();
+    await this.retries.start();
     for (const name of records.namesToForget) {
       if (this.declared.has(name.toLowerCase())) await this.forget(name);
       // No dispatcher needs this to finish, so a failure must not block the start. It is retried below.
@@ -162,6 +174,7 @@ export class DispatcherSupervisor {
   async forgetCheckpoints(name: string, topic?: string): Promise<void> {
     if (this.nodeReports.isShared) await this.records.noteForgetting();
     await this.engine.forget(name, topic);
+    await this.retries.forget(name, topic);
     if (topic !== undefined) await this.records.undeclareIn(name, topic);
   }
 
@@ -180,6 +193,7 @@ export class DispatcherSupervisor {
       ...Array.from(this.declared.values(), (dispatcher) => dispatcher.stop()),
       ...Array.from(this.runTime.values(), stopRunTime),
     ]);
+    await this.retries.stop();
   }
 
   private async recordStart(settings: DispatcherSettings): Promise<void> {

@@ -89,6 +89,8 @@ describe('operators and a dispatcher with lanes', () => {
     const two = await fixture.start(byKey(), fixture.engine.peer());
     fixture.respond = ack;
     fixture.engine.revoke('billing', 'order.a');
+    await until(() => two.registry.get('billing')?.subscriptions[0]?.state === 'backingOff');
+    await two.service.retry('billing', {});
     await until(async () => (await two.checkpoints('billing'))['order.a'] === 6);
     expect(fixture.consumer.offsets.toSorted()).toEqual([0, 2, 3, 4]);
   });

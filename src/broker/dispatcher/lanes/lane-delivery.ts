@@ -1,8 +1,9 @@
-import type { WaitSignal } from '../../../common/async/index.js';
+import type { Semaphore, WaitSignal } from '../../../common/async/index.js';
 import { errorMessage, isTrimmed, type LogEntry } from '../../../core/index.js';
 import { logPrefix } from '../dispatcher.runtime.js';
 import { MessageSender } from '../message.sender.js';
 import { isHalted } from '../directives.js';
+import type { RetryNote } from '../retries/retry-record.js';
 import { Retrier, type Retry, type RetryingWorker } from '../retrier.js';
 import type { StuckHead, WorkerCounters } from '../subscription.js';
 import { TopicDelivery, type AsLane, type DeliveryDependencies } from '../topic-delivery.js';
@@ -14,12 +15,16 @@ export interface LaneOwner {
   readonly counters: WorkerCounters;
   /** Ends when the directives change, and on shutdown. */
   readonly waits: WaitSignal;
+  /** A lane needs one of these too, from its second attempt on. */
+  readonly resendPermits: Semaphore;
   /** Makes the verdict on the lane's head durable. Safe to retry. */
   commitHead(lane: Lane): Promise<void>;
   /** Called before and after each backoff. */
   setBackingOff(isBackingOff: boolean): void;
   /** @returns whether the failures of this delivery are logged */
   onStuck(delivery: LaneDelivery): boolean;
+  /** Called when a waiting delivery's note has become durable. */
+  onParkable(): void;
 }
 
 /**
@@ -32,23 +37,29 @@ export class LaneDelivery implements RetryingWorker {
   readonly offset: number;
   readonly retrier: Retrier;
   isQuiet = false;
+  /** Whether its lane has left the window. The delivery is then over. */
+  isParked = false;
   private readonly sender: MessageSender;
   private readonly delivery: TopicDelivery;
   /** The permit that it holds. A resend holds one of each kind. */
   private permit: 'first' | 'resend' | undefined;
   private isSkipping = false;
+  /** Set while it waits after an attempt. */
+  private wait: { isNoted: boolean } | undefined;
 
   constructor(
     private readonly deps: DeliveryDependencies,
     private readonly owner: LaneOwner,
     private readonly reader: LaneReader,
     readonly lane: Lane,
+    usesKeys: boolean,
   ) {
     this.offset = lane.head;
     this.sender = new MessageSender(deps);
     this.retrier = new Retrier(this, deps.dispatcher.backoff, deps.runtime);
     const asLane: AsLane = {
       offset: lane.head,
+      key: usesKeys ? (lane.key ?? null) : undefined,
       counters: owner.counters,
       commit: () => owner.commitHead(lane),
       tryDeadLetter: (write) => this.tryDeadLetter(write),
@@ -70,9 +81,20 @@ export class LaneDelivery implements RetryingWorker {
   }
 
   get asStuck(): StuckHead {
-    const { offset, lane, sender, retrier } = this;
+    const { offset, lane, delivery, retrier } = this;
     const { nextTryAt, problem } = retrier;
-    return { offset, key: lane.key, attempts: sender.attemptsOf(offset), nextTryAt, problem };
+    return { offset, key: lane.key, ...delivery.countsOf(offset), nextTryAt, problem };
+  }
+
+  /** When its retry is due on the monotonic clock, if it may be parked until then. */
+  get parkableUntil(): number | undefined {
+    return this.wait?.isNoted === true ? this.retrier.dueAt : undefined;
+  }
+
+  /** Ends the wait and the delivery. */
+  park(): void {
+    this.isParked = true;
+    this.retrier.endWait();
   }
 
   setBackingOff(isBackingOff: boolean): void {
@@ -90,20 +112,24 @@ export class LaneDelivery implements RetryingWorker {
    * @throws {Superseded} if a directive arrived during an attempt
    */
   async run(): Promise<void> {
-    this.permit = 'first';
+    this.permit ??= 'first';
     this.isSkipping = false;
-    for (let run = 1; ; run += 1) {
+    for (;;) {
       let retry: Retry | undefined;
       try {
-        retry = await this.attempt(run);
+        retry = await this.attempt();
       } finally {
         this.sender.releaseMessages();
         this.releasePermit();
       }
-      if (retry === undefined) return;
-      await this.retrier.afterAttempt(retry);
-      if (this.hasDirective || !(await this.acquireForResend())) return;
+      if (retry === undefined || !(await this.waitToResend(retry))) return;
     }
+  }
+
+  /** Like {@link run}, for a parked lane that is due. The caller holds no permit. */
+  async resume(note: RetryNote): Promise<void> {
+    this.retrier.problem = { reason: note.problem, atMs: note.history.at(-1)?.at ?? note.firstFailedAt };
+    if (await this.waitToResend(await this.delivery.recall(this.offset, note))) await this.run();
   }
 
   /** Makes a dead letter of the message without another attempt. */
@@ -112,9 +138,25 @@ export class LaneDelivery implements RetryingWorker {
     return this.delivery.skip(this.offset);
   }
 
-  private async attempt(run: number): Promise<Retry | undefined> {
+  /** @returns whether it has the permits for the next attempt */
+  private async waitToResend(retry: Retry | undefined): Promise<boolean> {
+    if (retry !== undefined) {
+      const wait = { isNoted: false };
+      this.wait = wait;
+      void this.delivery.failures?.saved?.then((isSaved) => {
+        wait.isNoted = isSaved;
+        return this.parkableUntil === undefined ? undefined : this.owner.onParkable();
+      });
+      await this.retrier.afterAttempt(retry).finally(() => (this.wait = undefined));
+    }
+    return !this.isParked && !this.hasDirective && (await this.acquireForResend());
+  }
+
+  private async attempt(): Promise<Retry | undefined> {
     const { claim, topicQueue } = this.deps;
     if (this.offset < topicQueue.firstOffset) return undefined;
+    const recalled = this.delivery.needsRecall(this.offset) ? await this.delivery.recall(this.offset) : undefined;
+    if (recalled !== undefined) return recalled;
     let entry: LogEntry;
     try {
       entry = this.reader.held(this.offset) ?? (await this.reader.readOne(this.offset));
@@ -123,7 +165,7 @@ export class LaneDelivery implements RetryingWorker {
       // An unreadable message waits without a permit, like one that the consumer cannot handle.
       return this.offset < topicQueue.firstOffset
         ? undefined
-        : { run, problem: `reading failed (${errorMessage(error)})` };
+        : this.delivery.afterUnreadable(this.offset, `reading failed (${errorMessage(error)})`);
     }
     this.sender.hold(entry);
     return await this.delivery.attempt(this.offset);
@@ -142,18 +184,16 @@ export class LaneDelivery implements RetryingWorker {
   }
 
   private releasePermit(): void {
-    const { permits, resendPermits } = this.deps.group;
-    if (this.permit !== undefined) permits.release();
-    if (this.permit === 'resend') resendPermits.release();
+    if (this.permit !== undefined) this.deps.share.release();
+    if (this.permit === 'resend') this.owner.resendPermits.release();
     this.permit = undefined;
   }
 
-  /** Resends get at most half of the permits, so that failing keys cannot crowd out the others. */
+  /** A topic's resends get at most half of the permits, so that failing keys cannot crowd out the others. */
   private async acquireForResend(): Promise<boolean> {
-    const { permits, resendPermits } = this.deps.group;
-    const options = { signal: this.owner.waits };
-    if ((await resendPermits.acquireUpTo(1, options)) === 0) return false;
-    if ((await permits.acquireUpTo(1, options)) === 1) this.permit = 'resend';
+    const { resendPermits, waits: signal } = this.owner;
+    if ((await resendPermits.acquireUpTo(1, { signal })) === 0) return false;
+    if (await this.deps.share.acquire(signal)) this.permit = 'resend';
     else resendPermits.release();
     return this.permit !== undefined;
   }

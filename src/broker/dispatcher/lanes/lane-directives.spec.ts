@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from '@jest/globals';
 import { Gate } from '../../../../test/support/gate.js';
 import { failing, LaneFixture } from '../../../../test/support/lane-fixture.js';
@@ -25,7 +24,10 @@ describe('directives for lanes during a failure', () => {
     const gate = new Gate();
     scripted.script = () => gate.opened.then(() => REPLIES.ack);
     fixture.engine.revoke('d', 't');
-    while (scripted.attempts.length < 2) await setImmediate();
+    while (scripted.attempts.length < 2) {
+      await scripted.settle();
+      scripted.run.nudge();
+    }
     scripted.run.follow(PAUSED);
     const inFlightAtPause = scripted.run.paused().then(() => scripted.run.inFlight);
     await scripted.settle();
@@ -78,6 +80,7 @@ describe('directives for lanes during a failure', () => {
     await fixture.start({}, failsBad);
     await fixture.stop();
     fixture.breakReadsOf(1);
+    fixture.clock.advance(1000);
     const scripted = await fixture.start();
     expect([scripted.offsets, scripted.run.workers.get('t')?.hasFinished(1)]).toEqual([[0], false]);
   });

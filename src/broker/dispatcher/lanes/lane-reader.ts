@@ -41,7 +41,9 @@ export class LaneReader {
     const { maxCount } = this;
     // After a failure, the entries before an unreadable one are still delivered.
     this.maxCount = MIN_ENTRIES;
-    const entries = await this.read(from, maxCount);
+    const entries = await this.read(from, maxCount).catch((error: unknown) =>
+      maxCount > MIN_ENTRIES ? this.read(from, MIN_ENTRIES) : Promise.reject(error),
+    );
     this.maxCount = Math.min(MAX_ENTRIES, entries.length * 4);
     const newest = { from, entries, bytes: entries.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0) };
     let { bytes } = newest;

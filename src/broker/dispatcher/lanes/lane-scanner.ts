@@ -1,26 +1,35 @@
 import { setImmediate } from 'node:timers/promises';
 import { crc32c } from '@node-rs/crc32';
-import { isTrimmed, type Checkpoint, type LogEntry } from '../../../core/index.js';
+import { errorMessage, isTrimmed, type LogEntry } from '../../../core/index.js';
 import { readStored } from '../../../message/index.js';
 import { logger, logPrefix } from '../dispatcher.runtime.js';
 import type { WorkerCounters } from '../subscription.js';
 import { outcomeOfUnsendable, type DeliveryDependencies } from '../topic-delivery.js';
 import { LaneReader } from './lane-reader.js';
-import { decodeLaneState, type LaneOrder } from './lane-state.js';
+import type { LaneOrder } from './lane-state.js';
 import { LaneTable, type LaneTableOptions } from './lane-table.js';
 
-const DEFAULT_WINDOW = 1024;
+export const DEFAULT_WINDOW = 1024;
+/** The failed reads of an entry before the scan continues without it. */
+const MAX_FAILED_READS = 3;
+/** A bad block of a disk covers few entries. If none this near can be read, the fault is not the entry's. */
+const MAX_UNREADABLE_RUN = 64;
+const SET_ASIDE = Infinity;
 
 /** Fills a topic's lane table from the log. It reads only until a lane is ready, so the table stays small. */
 export class LaneScanner {
   readonly reader: LaneReader;
-  private readonly options: LaneTableOptions;
+  readonly options: LaneTableOptions;
+  /** By offset. Undefined until a read fails. */
+  private failedReads: Map<number, number> | undefined;
   private didSearchLast = false;
 
+  /** @param isFinishing whether it only completes the lanes of a former order, and scans no further */
   constructor(
     private readonly deps: DeliveryDependencies,
     order: LaneOrder,
     private readonly counters: WorkerCounters,
+    private readonly isFinishing: boolean,
   ) {
     const { window = DEFAULT_WINDOW } = deps.dispatcher;
     this.reader = new LaneReader(deps.topicQueue);
@@ -29,24 +38,6 @@ export class LaneScanner {
 
   emptyTable(next: number): LaneTable {
     return new LaneTable(this.options, next);
-  }
-
-  /** @returns undefined if the checkpoint has no state that matches the order and the log */
-  async restoredTable(checkpoint: Checkpoint): Promise<LaneTable | undefined> {
-    const { claim, topicQueue } = this.deps;
-    const state = decodeLaneState(this.options.order, checkpoint);
-    if (state === undefined) return undefined;
-    await claim.log.refresh();
-    if (state.next > topicQueue.nextOffset || state.next <= topicQueue.firstOffset) return undefined;
-    if (checksumOf(await this.reader.readOne(state.next - 1)) !== state.lastChecksum) return undefined;
-    const keys: (string | undefined)[] = [];
-    for (const { offset } of this.options.order === 'key' ? state.heads : []) {
-      const entry = offset < topicQueue.firstOffset ? undefined : await this.reader.readOne(offset);
-      // Without the head's key, the lane's other messages cannot be told from finished ones.
-      if (entry?.payload === undefined) return undefined;
-      keys.push(this.keyOf(entry.payload));
-    }
-    return LaneTable.restore(this.options, state, keys);
   }
 
   canRead(table: LaneTable): boolean {
@@ -68,8 +59,34 @@ export class LaneScanner {
     if (!table.hasReady && this.canRead(table)) await setImmediate();
   }
 
+  /**
+   * Reads from an offset, or gives up on that entry if it keeps failing while later ones can be read.
+   * @returns undefined if the entry is set aside. It is then sent in no order, once it can be read.
+   */
+  async readUnlessSetAside(offset: number): Promise<readonly LogEntry[] | undefined> {
+    const failed = this.failedReads?.get(offset) ?? 0;
+    if (failed === SET_ASIDE) return undefined;
+    try {
+      const entries = await this.reader.readAhead(offset);
+      this.failedReads?.delete(offset);
+      return entries;
+    } catch (error) {
+      if (isTrimmed(error)) throw error;
+      const failedReads = (this.failedReads ??= new Map()).set(offset, failed + 1);
+      const isLasting = failed + 1 >= MAX_FAILED_READS || failedReads.get(offset - 1) === SET_ASIDE;
+      if (!isLasting || !(await this.canReadAfter(offset))) throw error;
+      failedReads.set(offset, SET_ASIDE);
+      logger.error(
+        `${logPrefix(this.deps.dispatcher.name, this.deps.topicQueue.topic, offset)}: reading failed ` +
+          `(${errorMessage(error)}); later messages continue, also those of its key, and it is tried again`,
+      );
+      return undefined;
+    }
+  }
+
   /** Scans the entries in memory, up to the next message that opens a lane. */
   scanHeld(table: LaneTable): void {
+    if (this.isFinishing) return;
     let last: LogEntry | undefined;
     for (let entry = this.reader.held(table.next); entry !== undefined; entry = this.reader.held(table.next)) {
       this.scanEntry(table, entry);
@@ -81,7 +98,15 @@ export class LaneScanner {
   }
 
   private canScan(table: LaneTable): boolean {
-    return !table.isFull && table.next < this.deps.topicQueue.nextOffset;
+    return !table.isFull && !this.isFinishing && table.next < this.deps.topicQueue.nextOffset;
+  }
+
+  private async canReadAfter(offset: number): Promise<boolean> {
+    for (let distance = 1; distance <= MAX_UNREADABLE_RUN; distance *= 2) {
+      if (offset + distance >= this.deps.topicQueue.nextOffset) break;
+      if ((await this.reader.readOne(offset + distance).catch(() => undefined)) !== undefined) return true;
+    }
+    return false;
   }
 
   private async scan(table: LaneTable): Promise<void> {
@@ -92,19 +117,22 @@ export class LaneScanner {
       if (!table.isFull) this.reportLost(lost);
       return;
     }
-    if (this.reader.held(table.next) === undefined) await this.reader.readAhead(table.next);
-    this.scanHeld(table);
+    const { next } = table;
+    const isRead = this.reader.held(next) !== undefined || (await this.readUnlessSetAside(next)) !== undefined;
+    if (isRead) return this.scanHeld(table);
+    if (table.next === next) table.scan(undefined);
   }
 
   private scanEntry(table: LaneTable, entry: LogEntry): void {
-    const { dispatcher, topicQueue } = this.deps;
+    const { dispatcher, retries, topicQueue } = this.deps;
     const { offset, payload } = entry;
     if (payload !== undefined && dispatcher.headerFilter?.excludes(payload) !== true) {
-      table.scan(this.keyOf(payload));
+      table.scan(this.keyOf(table, offset, payload));
       return;
     }
     table.pass(1);
     if (table.isFull) return;
+    if (retries.has(offset)) void retries.end([offset]);
     const unsendable = entry.payload === undefined ? entry : { offset, filtered: 1 };
     const outcome = outcomeOfUnsendable(unsendable, dispatcher.name, topicQueue.topic);
     if (outcome !== undefined) this.counters[outcome] += 1;
@@ -114,17 +142,22 @@ export class LaneScanner {
     const { dispatcher, topicQueue } = this.deps;
     const { firstOffset } = topicQueue;
     const start = Math.max(from, firstOffset);
-    const entries = start < table.next ? await this.reader.readAhead(start) : [];
+    const wasSetAside = this.failedReads?.get(start) === SET_ASIDE;
+    const entries = start < table.next ? await this.readUnlessSetAside(start) : [];
+    if (entries === undefined) {
+      if (!wasSetAside) table.setAside(start);
+      return table.rescan(start, [undefined], firstOffset);
+    }
     const keys = entries
       .slice(0, table.next - start)
-      .map(({ payload }) =>
-        payload && dispatcher.headerFilter?.excludes(payload) !== true ? this.keyOf(payload) : undefined,
+      .map(({ offset, payload }) =>
+        payload && dispatcher.headerFilter?.excludes(payload) !== true ? this.keyOf(table, offset, payload) : undefined,
       );
     table.rescan(start, keys, firstOffset);
   }
 
-  private keyOf(payload: Buffer): string | undefined {
-    return this.options.order === 'key' ? readStored(payload)?.key : undefined;
+  private keyOf(table: LaneTable, offset: number, payload: Buffer): string | undefined {
+    return table.usesKeys(offset) && this.failedReads?.get(offset) !== SET_ASIDE ? readStored(payload)?.key : undefined;
   }
 
   private reportLost(count: number): void {
@@ -137,6 +170,6 @@ export class LaneScanner {
   }
 }
 
-function checksumOf({ payload }: LogEntry): number {
+export function checksumOf({ payload }: LogEntry): number {
   return payload === undefined ? 0 : crc32c(payload);
 }

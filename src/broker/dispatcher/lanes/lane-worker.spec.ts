@@ -65,7 +65,9 @@ describe('concurrent delivery', () => {
     });
     expect(fixture.log.load('d').state?.length).toBeLessThan(20);
 
-    const restarted = await fixture.restart({}, failing('bad'));
+    await fixture.stop();
+    fixture.clock.advance(1000);
+    const restarted = await fixture.start({}, failing('bad'));
     expect([restarted.offsets, restarted.status?.progress]).toEqual([[0], { nextOffset: 0, finishedAhead: 3 }]);
     restarted.script = () => REPLIES.ack;
     await restarted.drain();
@@ -114,7 +116,8 @@ describe('concurrent delivery', () => {
     expect([written, scripted.deadLetters.length, scripted.attempts.length, checkpoint()]).toEqual([1, 3, sent, 3]);
   });
 
-  it('stalls a topic only when its window is full of stuck keys', async () => {
+  it('stalls a topic only when its window is full of stuck keys that cannot be parked', async () => {
+    fixture.engine.faults.create = () => Promise.reject(new Error('ENOSPC'));
     fixture.engine.withTopic('t', keyed(['a', 'b', 'c', 'd']));
     const scripted = await fixture.start({ window: 3, concurrency: 2 }, () => REPLIES.busy);
     expect([scripted.offsets, scripted.status?.state]).toEqual([[0, 1, 2], 'window-full']);
@@ -186,14 +189,13 @@ describe('concurrent delivery', () => {
       await fixture.start({}, failing('bad'));
     });
 
-    it.each(['none', 'topic'] as const)('starts at the checkpoint if the order is now %s', async (order) => {
-      expect((await fixture.restart({ order })).offsets).toEqual([0, 1, 2]);
-    });
-
     it.each<[string, () => void]>([
       ['is shorter', () => void fixture.log.payloads.pop()],
       ['has other messages at the same offsets', () => void fixture.log.payloads.splice(1, 2, ...keyed(['x', 'y']))],
-      ['has lost the key of a head', () => void fixture.log.corrupt.add(0)],
+      [
+        'has lost the key of a head, and @retry has too',
+        () => void [fixture.log, fixture.engine.internalLogs.get('@retry')].map((log) => log?.corrupt.add(0)),
+      ],
     ])('discards its progress for good if the log %s', async (_what, damage) => {
       damage();
       const scripted = await fixture.restart({}, () => REPLIES.busy);

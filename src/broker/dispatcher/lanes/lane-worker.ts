@@ -1,4 +1,4 @@
-import { WaitEnd } from '../../../common/async/index.js';
+import { Semaphore, WaitEnd } from '../../../common/async/index.js';
 import { WorkerState } from '../dispatcher-worker.state.js';
 import { ClaimEnded, logger, Stopped, Superseded } from '../dispatcher.runtime.js';
 import { isHalted } from '../directives.js';
@@ -6,18 +6,19 @@ import { newCounters, type Problem, type WorkerStatus } from '../subscription.js
 import { TopicWorker, type WorkerDependencies } from '../topic-worker.js';
 import { GroupCommit } from './group-commit.js';
 import { LaneDelivery, type LaneOwner } from './lane-delivery.js';
+import { restoreTable } from './lane-restore.js';
 import { LaneScanner } from './lane-scanner.js';
 import type { LaneOrder } from './lane-state.js';
 import type { Lane, LaneTable, Progress } from './lane-table.js';
-
-/** A failing consumer may fail a thousand lanes of a topic in the same way. */
-const MAX_LOGGING_LANES = 10;
+import { StuckLanes } from './stuck-lanes.js';
 
 /**
  * Delivers one topic concurrently: in order per key, or in no order.
  *
  * One loop reads the log and starts a {@link LaneDelivery} for each lane that is ready. A lane sends nothing until its
  * last verdict is durable, so a crash never repeats a message of a key after a later one.
+ *
+ * For a dispatcher that has changed to topic order, it finishes the stored lanes, one message at a time, and then ends.
  */
 export class LaneWorker extends TopicWorker implements LaneOwner {
   readonly counters = newCounters();
@@ -25,11 +26,14 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
 
   private readonly scanner: LaneScanner;
   private readonly commits = new GroupCommit(() => this.writeCheckpoint());
-  /** The deliveries that have failed and are not finished, oldest first. */
-  private readonly stuck = new Map<Lane, LaneDelivery>();
+  private readonly stuck = new StuckLanes(this.deps, () => this.wake());
+  private readonly isFinishing: boolean;
+  private ownResendPermits: Semaphore | undefined;
   private table: LaneTable | undefined;
   private durable: Omit<Progress, 'state'> | undefined;
-  private lastFailed: LaneDelivery | undefined;
+  /** The number of the table's snapshot that is durable. */
+  private durableSnapshot = 0;
+  private didReviveLast = false;
   private isLooping = false;
   /** The deliveries that have started and not ended. */
   private running = 0;
@@ -39,17 +43,24 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   private onEnded: (() => void) | undefined;
 
   constructor(deps: WorkerDependencies, order: LaneOrder) {
-    super(deps);
-    this.scanner = new LaneScanner(this.deps, order, this.counters);
+    const isFinishing = deps.dispatcher.order !== order;
+    super(deps, isFinishing ? 1 : undefined);
+    this.isFinishing = isFinishing;
+    this.scanner = new LaneScanner(this.deps, order, this.counters, isFinishing);
+  }
+
+  get resendPermits(): Semaphore {
+    return (this.ownResendPermits ??= new Semaphore(Math.ceil(this.deps.share.limit / 2)));
   }
 
   get status(): WorkerStatus {
-    const { durable, state, retrier } = this;
-    const stuck = Array.from(this.stuck.values(), (delivery) => delivery.asStuck).sort((a, b) => a.offset - b.offset);
+    const { durable, state, retrier, table } = this;
+    const stuck = this.stuck.heads(table);
+    const waiting = this.stuck.count(table) || undefined;
     if (retrier.isStuck && stuck.length === 0)
       stuck.push({ offset: durable?.nextOffset ?? 0, attempts: 0, nextTryAt: retrier.nextTryAt });
-    const isWindowFull = this.table?.isFull === true && state === WorkerState.BACKING_OFF;
-    return { state: isWindowFull ? 'window-full' : state, problem: this.problem, stuck, progress: durable };
+    const isWindowFull = table?.isFull === true && state === WorkerState.BACKING_OFF;
+    return { state: isWindowFull ? 'window-full' : state, problem: this.problem, stuck, waiting, progress: durable };
   }
 
   isOpenHead(offset: number): boolean {
@@ -62,8 +73,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
 
   nudge(offset?: number): void {
     this.retrier.endWait();
-    for (const { lane, retrier } of this.stuck.values())
-      if (offset === undefined || this.isSkippedWith(offset, lane)) retrier.endWait();
+    this.stuck.hurry(this.table, offset === undefined ? undefined : (head) => this.isSkippedWith(offset, head));
     const { waits } = this;
     if (!this.isStopping) this.waits = new WaitEnd();
     waits.end();
@@ -75,22 +85,38 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   commitHead(lane: Lane): Promise<void> {
+    if (this.deps.retries.has(lane.head)) return this.endNote(lane).then(() => this.commitFinished(lane));
+    return this.commitFinished(lane);
+  }
+
+  onStuck(delivery: LaneDelivery): boolean {
+    return this.stuck.onFailure(delivery, this.table);
+  }
+
+  onParkable(): void {
+    if (!this.isStopping) this.stuck.parkIfNeeded(this.table as LaneTable);
+  }
+
+  private commitFinished(lane: Lane): Promise<void> {
     this.table?.finish(lane);
     return this.commits.commit();
   }
 
-  onStuck(delivery: LaneDelivery): boolean {
-    const isNew = !this.stuck.has(delivery.lane);
-    this.stuck.set(delivery.lane, delivery);
-    this.lastFailed = delivery;
-    return this.stuck.size <= MAX_LOGGING_LANES || (!isNew && !delivery.isQuiet);
+  /**
+   * A note below the scan position counts as parked unless the checkpoint lists its lane. So the note goes while the
+   * stored checkpoint lists the lane, and before the verdict.
+   */
+  private async endNote(lane: Lane): Promise<void> {
+    if (lane.firstSnapshot > this.durableSnapshot) await this.commits.commit();
+    await this.deps.retries.end([lane.head]);
   }
 
   protected get state(): WorkerState {
     if (this.working > 0) return WorkerState.DRAINING;
     if (this.isLooping || this.running > 0) return WorkerState.BACKING_OFF;
     if (this.isStopping) return WorkerState.STOPPED;
-    return isHalted(this.deps.group.directives) ? WorkerState.PAUSED : WorkerState.IDLE;
+    if (isHalted(this.deps.group.directives)) return WorkerState.PAUSED;
+    return this.table?.parked === undefined ? WorkerState.IDLE : WorkerState.BACKING_OFF;
   }
 
   protected get nextOffset(): number | undefined {
@@ -98,7 +124,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   protected override get problem(): Problem | undefined {
-    const [own, ofLane] = [this.retrier.problem, this.lastFailed?.retrier.problem];
+    const [own, ofLane] = [this.retrier.problem, this.stuck.problem];
     return (ofLane?.atMs ?? -1) >= (own?.atMs ?? 0) ? ofLane : own;
   }
 
@@ -125,7 +151,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   /** A deleted head goes too, because the skipped message may wait behind it. */
-  private isSkippedWith(offset: number | undefined, { head }: Lane): boolean {
+  private isSkippedWith(offset: number | undefined, head: number): boolean {
     return offset !== undefined && (head === offset || head < this.deps.topicQueue.firstOffset);
   }
 
@@ -154,8 +180,17 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     }
     this.launchSkipped(table);
     if (!group.directives.isPaused) this.launchReady(table);
-    if (this.needsRead(table)) return this.read(table);
-    return table.hasSilentProgress ? this.commit() : undefined;
+    if (table.isFull) this.stuck.parkIfNeeded(table);
+    const needsRead = this.needsRead(table);
+    // Due retries and new messages take turns.
+    const due = this.didReviveLast && needsRead ? undefined : this.stuck.dueHeads(table);
+    this.didReviveLast = due !== undefined;
+    if (due !== undefined) return this.revive(table, due);
+    if (needsRead) return this.read(table);
+    if (table.hasSilentProgress) return this.commit();
+    if (this.isFinishing && table.isEmpty) this.restart();
+    else this.stuck.wakeWhenDue(table);
+    return undefined;
   }
 
   /** A paused worker reads only to find a message that it must skip. */
@@ -168,57 +203,87 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   private launchSkipped(table: LaneTable): void {
     const { skipped } = this;
     if (skipped === undefined) return;
-    const isWanted = (lane: Lane): boolean => this.isSkippedWith(skipped, lane);
+    const isWanted = ({ head }: Lane): boolean => this.isSkippedWith(skipped, head);
     for (let lane = table.take(isWanted); lane !== undefined; lane = table.take(isWanted))
       this.launch(table, lane, 'skip');
   }
 
   private launchReady(table: LaneTable): void {
-    const { permits } = this.deps.group;
-    while (permits.hasFree) {
+    const { share } = this.deps;
+    while (share.hasFree) {
       if (!table.hasReady && table.searchFrom === undefined) this.scanner.scanHeld(table);
       this.launchSkipped(table);
       const lane = table.take();
       if (lane === undefined) return;
-      permits.tryAcquire();
+      share.tryAcquire();
       this.launch(table, lane, 'send');
     }
   }
 
   /** Reads under a permit, which limits the memory of all topics. A lane that is then ready gets the permit. */
   private async read(table: LaneTable): Promise<void> {
-    const { group } = this.deps;
+    const { group, share } = this.deps;
     await this.retrier.forever('reading failed', async () => {
       // The directives may have changed during a backoff, and a seek must get past a message that cannot be read.
       if (!this.needsRead(table)) return;
-      if (!group.permits.hasFree && this.working === 1) this.scanner.reader.clear();
-      if ((await group.permits.acquireUpTo(1, { signal: this.waits })) === 0) return;
+      if (!share.hasFree && this.working === 1) this.scanner.reader.clear();
+      if (!(await share.acquire(this.waits))) return;
       let lane: Lane | undefined;
       try {
         if (this.needsRead(table) && (isHalted(group.directives) || !table.hasReady)) await this.scanner.read(table);
         this.launchSkipped(table);
         if (!isHalted(group.directives)) lane = table.take();
       } finally {
-        if (lane === undefined) group.permits.release();
+        if (lane === undefined) share.release();
         else this.launch(table, lane, 'send');
       }
     });
     this.retrier.succeeded();
   }
 
-  private launch(table: LaneTable, lane: Lane, action: 'send' | 'skip'): void {
-    const delivery = this.stuck.get(lane) ?? new LaneDelivery(this.deps, this, this.scanner.reader, lane);
-    this.running += 1;
-    this.addWorking(1);
-    void this.deliver(table, lane, action === 'skip' ? delivery.skip() : delivery.run());
+  /** Takes parked lanes back into the window. Without its note a lane's key is unknown, so the worker starts again. */
+  private async revive(table: LaneTable, heads: readonly number[]): Promise<void> {
+    const notes = await this.retrier.forever('cannot read @retry', async () =>
+      this.pendingMove === undefined ? await this.deps.retries.read(heads) : undefined,
+    );
+    this.retrier.succeeded();
+    if (notes === undefined || this.isStopping) return;
+    let missing = heads.length;
+    for (const note of notes) {
+      const lane = table.revive(table.usesKeys(note.offset) ? (note.key ?? undefined) : undefined, note.offset);
+      if (lane === undefined) continue;
+      missing -= 1;
+      const delivery = this.newDelivery(table, lane);
+      this.stuck.onRevived(delivery, table);
+      this.running += 1;
+      this.addWorking(1);
+      void this.deliver(table, delivery, delivery.resume(note));
+    }
+    if (missing > 0) this.restart();
   }
 
-  private async deliver(table: LaneTable, lane: Lane, work: Promise<void>): Promise<void> {
+  private newDelivery(table: LaneTable, lane: Lane): LaneDelivery {
+    return new LaneDelivery(this.deps, this, this.scanner.reader, lane, table.usesKeys(lane.head));
+  }
+
+  private launch(table: LaneTable, lane: Lane, action: 'send' | 'skip'): void {
+    const delivery = this.stuck.deliveryOf(lane) ?? this.newDelivery(table, lane);
+    this.running += 1;
+    this.addWorking(1);
+    void this.deliver(table, delivery, action === 'skip' ? delivery.skip() : delivery.run());
+  }
+
+  private async deliver(table: LaneTable, delivery: LaneDelivery, work: Promise<void>): Promise<void> {
+    const { lane } = delivery;
     try {
       await work.catch(ignoreSuperseded);
+      if (delivery.isParked) return;
       const { firstOffset } = this.deps.topicQueue;
-      if (!lane.isFinished && lane.head < firstOffset) table.dropBelow(lane, firstOffset);
-      if (lane.isFinished && this.stuck.size > 0) this.stuck.delete(lane);
+      if (!lane.isFinished && lane.head < firstOffset) {
+        if (this.deps.retries.has(lane.head)) await this.endNote(lane).catch(() => undefined);
+        table.dropBelow(lane, firstOffset);
+      }
+      if (lane.isFinished) this.stuck.onFinished(lane);
       table.release(lane);
       this.launchBesideLoop(table);
     } catch (error) {
@@ -238,18 +303,22 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   private async load(): Promise<void> {
-    const { claim } = this.deps;
+    const { claim, group, retries, share, topicQueue } = this.deps;
     const checkpoint = await this.retrier.forever('cannot read or create the checkpoint', () => claim.load());
     // A move replaces the progress, and must get past a head that cannot be read.
     const restored = await this.retrier.forever('reading failed', async () =>
-      this.pendingMove === undefined ? await this.scanner.restoredTable(checkpoint) : undefined,
+      this.pendingMove === undefined ? await restoreTable(this.deps, this.scanner, this.stuck, checkpoint) : undefined,
     );
+    if (restored === undefined) this.stuck.clear();
+    if (claim.followsCrash === true && group.isInProcess) retries.suspect(share.limit, topicQueue.nextOffset);
     this.table = restored ?? this.scanner.emptyTable(checkpoint.nextOffset);
+    const { skipped } = this;
+    if (skipped !== undefined) this.stuck.hurry(this.table, (head) => this.isSkippedWith(skipped, head));
     const { finishedAhead } = this.table.snapshot();
     this.durable = { nextOffset: checkpoint.nextOffset, finishedAhead };
     this.retrier.succeeded();
     if (restored !== undefined || checkpoint.state === undefined || this.pendingMove !== undefined) return;
-    logger.warn(`${this.logPrefix}: the stored progress does not match the order or the log; messages may be repeated`);
+    logger.warn(`${this.logPrefix}: the stored progress does not match the log or @retry; messages may be repeated`);
     await this.commit();
   }
 
@@ -259,6 +328,8 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     await this.retrier.forever('reading failed', () => claim.log.refresh());
     this.table?.dispose();
     this.stuck.clear();
+    await this.deps.retries.reset();
+    this.durableSnapshot = 0;
     this.table = this.scanner.emptyTable(Math.min(Math.max(offset, topicQueue.firstOffset), topicQueue.nextOffset));
     await this.commit();
     this.appliedMoveId = id;
@@ -270,8 +341,11 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   private async writeCheckpoint(): Promise<void> {
-    const { finishedAhead, ...checkpoint } = (this.table as LaneTable).snapshot();
+    const table = this.table as LaneTable;
+    const { finishedAhead, ...checkpoint } = table.snapshot();
+    const { snapshots } = table;
     await this.deps.claim.commit(checkpoint);
+    this.durableSnapshot = snapshots;
     this.durable = { nextOffset: checkpoint.nextOffset, finishedAhead };
   }
 

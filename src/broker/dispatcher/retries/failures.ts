@@ -1,0 +1,190 @@
+import { backoffMs, type WaitEnd } from '../../../common/async/index.js';
+import type { FailedAttempt } from '../../../message/index.js';
+import type { Retry } from '../retrier.js';
+import type { DeliveryDependencies } from '../topic-delivery.js';
+import type { RetryNote } from './retry-record.js';
+
+export const DEFAULT_MAX_CRASHES = 5;
+/** One crash may be any message's fault, and a second that of a process that cannot start. */
+const MIN_CRASHES_FOR_MAX_ATTEMPTS = 3;
+/** Most crashes are nobody's fault, such as a kill during a deploy, so the first check delays the others little. */
+const FIRST_ISOLATION_MS = 1_000;
+/** As long as a listener may run by default. */
+const LAST_ISOLATION_TIMEOUTS = 10;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+/** A process that dies soon after every start, for another reason, must not have sent the suspect by then. */
+const MAX_WAIT_AFTER_CRASH_MS = 10_000;
+
+const MAX_HISTORY = 20;
+const MAX_STACKS = 3;
+const MAX_ERROR_LENGTH = 300;
+const MAX_STACK_LENGTH = 2_000;
+
+const MAY_HAVE_CRASHED = 'the process ended, possibly during this attempt';
+const CRASHED = 'the process ended during this attempt';
+
+/** What has gone wrong with one unfinished message. It keeps the message's note in `@retry` up to date. */
+export class Failures {
+  nacks = 0;
+  /** Consecutive attempts without a valid response. */
+  invalid = 0;
+  /** Consecutive attempts during which the consumer's process ended. */
+  crashes = 0;
+  /** The attempts that do not count toward `maxAttempts`. */
+  excused = 0;
+  firstFailedAt: number | undefined;
+  history: readonly FailedAttempt[] = [];
+  /** Whether the latest note is durable. It never rejects. */
+  saved: Promise<boolean> | undefined;
+  /** The attempts before this process, or before the latest wait. */
+  attempts = 0;
+  private isolated: WaitEnd | undefined;
+  private isNotedAsRunning = false;
+
+  constructor(
+    private readonly deps: DeliveryDependencies,
+    readonly offset: number,
+    private readonly key: RetryNote['key'],
+  ) {}
+
+  /** Whether the next attempt must run alone. */
+  get isSuspect(): boolean {
+    return this.crashes > 0;
+  }
+
+  /** Why the message becomes a dead letter without another attempt. Safe to log. */
+  get fatality(): string | undefined {
+    if (this.crashes < this.crashLimit) return undefined;
+    return `the consumer's process ended during each of the last ${this.crashes} attempts`;
+  }
+
+  /**
+   * Continues from the note of an earlier process, and counts a crash that may be this message's.
+   * @param isDue whether its wait is known to be over
+   * @returns the rest of its wait
+   */
+  recall(note: RetryNote | undefined, isDue: boolean): Retry | undefined {
+    const { claim, dispatcher, retries, runtime } = this.deps;
+    if (note !== undefined) this.restore(note);
+    if (note?.isRunning === true && claim.followsCrash === true) {
+      this.excused = 0;
+      this.countCrash(CRASHED);
+      const run = this.crashes - 1;
+      const waitMs = Math.min(backoffMs(run, dispatcher.backoff, runtime), MAX_WAIT_AFTER_CRASH_MS);
+      const retry = { run, waitMs, problem: `attempt ${this.attempts}: ${this.crashProblem}` };
+      this.keep(retry);
+      return this.fatality === undefined ? retry : undefined;
+    }
+    const leftMs = isDue || note === undefined ? 0 : remainingMs(note, runtime.clock.now(), dispatcher.backoff.maxMs);
+    if (note !== undefined && leftMs > 0) {
+      const retry = { run: 1, waitMs: leftMs, problem: note.problem };
+      if (note.key === this.key) this.saved = Promise.resolve(true);
+      else this.keep(retry);
+      return retry;
+    }
+    if (retries.takeSuspect(this.offset) && this.crashes === 0) {
+      this.attempts += 1;
+      this.excused += 1;
+      this.countCrash(MAY_HAVE_CRASHED);
+    }
+    return undefined;
+  }
+
+  /** Adds a failed attempt to the history. Of equal errors, only the latest keeps its stack. */
+  add(attempt: number, fullError: string, fullStack?: string): void {
+    const at = this.deps.runtime.clock.now();
+    const error = fullError.slice(0, MAX_ERROR_LENGTH);
+    const stack = fullStack?.slice(0, MAX_STACK_LENGTH);
+    const earlier = this.history.slice(1 - MAX_HISTORY);
+    const stacked = earlier.filter((each) => each.stack !== undefined && each.error !== error).slice(1 - MAX_STACKS);
+    const drops = (each: FailedAttempt): boolean => stack !== undefined && !stacked.includes(each);
+    const kept = earlier.map((each) => (drops(each) ? { ...each, stack: undefined } : each));
+    this.history = [...kept, { attempt, at, error, stack }];
+    this.attempts = attempt;
+    this.firstFailedAt ??= at;
+  }
+
+  /** Counts an attempt that the broker itself has prevented or ended. */
+  excuse(attempt: number): void {
+    this.attempts = attempt;
+    this.excused += 1;
+  }
+
+  /** Counts an attempt after which a consumer in another process was gone. */
+  addCrash(attempt: number): void {
+    const wasAlone = this.isolated !== undefined;
+    this.attempts = attempt;
+    this.excused = wasAlone ? 0 : this.excused + 1;
+    this.countCrash(wasAlone ? CRASHED : MAY_HAVE_CRASHED);
+  }
+
+  get crashProblem(): string {
+    return `the consumer's process ended (crash ${this.crashes} of ${this.crashLimit}); the message will run alone`;
+  }
+
+  /**
+   * Stores the counts and the time of the next attempt, in the background.
+   * @param waitMs 0 lets the next process try at once
+   */
+  keep({ problem, waitMs }: Pick<Retry, 'problem'> & { readonly waitMs: number }): void {
+    this.isNotedAsRunning = false;
+    this.saved = this.deps.retries.save(this.noteOf(problem, waitMs));
+  }
+
+  /**
+   * Waits until the message can run alone. If it can kill this process, that is stored first.
+   * @throws {Stopped} on shutdown
+   */
+  async isolate(): Promise<void> {
+    const { dispatcher, group, retries, runtime, stopping } = this.deps;
+    const { timeoutMs } = dispatcher;
+    const isLast = this.crashes + 1 >= this.crashLimit;
+    const usualMs = this.crashes === 1 ? Math.min(FIRST_ISOLATION_MS, timeoutMs) : timeoutMs;
+    const limitMs = isLast ? Math.min(LAST_ISOLATION_TIMEOUTS * timeoutMs, MAX_TIMER_MS) : usualMs;
+    this.isolated = await group.isolation.isolate(limitMs, runtime.clock, stopping);
+    if (!group.isInProcess || stopping.aborted) return;
+    this.isNotedAsRunning = true;
+    await retries.save({ ...this.noteOf(this.crashProblem, 0), attempts: this.attempts + 1, isRunning: true });
+  }
+
+  /** Lets the other messages continue, once no crash of theirs can be counted against this one. */
+  async endIsolation(isFinished: boolean): Promise<void> {
+    if (this.isNotedAsRunning && !isFinished) this.keep({ problem: this.crashProblem, waitMs: 0 });
+    await this.saved;
+    this.isolated?.end();
+    this.isolated = undefined;
+  }
+
+  private get crashLimit(): number {
+    const { maxCrashes = DEFAULT_MAX_CRASHES, maxAttempts = Infinity } = this.deps.dispatcher;
+    return Math.min(maxCrashes, Math.max(maxAttempts, MIN_CRASHES_FOR_MAX_ATTEMPTS));
+  }
+
+  private countCrash(error: string): void {
+    this.crashes += 1;
+    this.add(this.attempts, error);
+  }
+
+  private restore(note: RetryNote): void {
+    this.attempts = note.attempts;
+    this.nacks = note.nacks;
+    this.invalid = note.invalid;
+    this.crashes = note.crashes;
+    this.excused = note.excused;
+    this.firstFailedAt = note.firstFailedAt;
+    this.history = note.history;
+  }
+
+  private noteOf(problem: string, waitMs: number): RetryNote {
+    const { offset, key, attempts, nacks, invalid, crashes, excused, history } = this;
+    const nowMs = this.deps.runtime.clock.now();
+    const firstFailedAt = (this.firstFailedAt ??= nowMs);
+    const counts = { attempts, nacks, invalid, crashes, excused };
+    return { offset, key, ...counts, dueAt: nowMs + waitMs, waitMs, firstFailedAt, problem, history };
+  }
+}
+
+/** What is left of a stored wait. It is at most the whole wait, and follows a lower `backoff.maxMs` with its jitter. */
+export function remainingMs({ dueAt, waitMs }: RetryNote, nowMs: number, maxMs: number): number {
+  return Math.max(0, Math.min(dueAt - nowMs, waitMs, Math.ceil(maxMs * 1.1)));
+}
