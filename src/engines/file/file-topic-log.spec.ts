@@ -366,7 +366,7 @@ describe('append', () => {
     // Closing does not wait for the reopen, and leaves the files to the next startup.
     fileSystem.calls.length = 0;
     await engine.close();
-    expect(fileSystem.calls).toEqual([]);
+    expect(fileSystem.calls).toEqual(['write .mmmq.lock']);
     expect(clock.waiting).toBe(0);
   });
 
