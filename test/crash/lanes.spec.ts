@@ -34,16 +34,17 @@ describe('lanes on a simulated disk', () => {
     await engine.open();
     const scripted = new ScriptedDispatcher(
       engine,
-      { order, concurrency: CONCURRENCY },
+      // The window is so small that failing lanes are parked.
+      { order, concurrency: CONCURRENCY, window: CONCURRENCY },
       async ({ offset, attempt }) => {
-        if (offset % 14 === 0 && attempt === 1) return REPLIES.busy;
+        if (offset % 14 < 2 && attempt === 1) return REPLIES.busy;
         while (random() < 0.7) await setImmediate();
         onAck(offset);
         return REPLIES.ack;
       },
     );
     while ((await engine.checkpoints())[0]?.nextOffset !== keys.length) await scripted.drain();
-    await scripted.dispatcher.stop();
+    await scripted.stop();
     await engine.close();
   }
 

@@ -17,6 +17,8 @@ const BULLMQ = nameOf({ peer: 'BullMQ', mode: 'synced' });
 const OVER_HTTP = 'mmmq over HTTP';
 const IN_PROCESS = 'mmmq in process';
 const WITH_FAILING_KEY = 'mmmq in process, one failing key';
+const WITH_OUTAGE = 'mmmq in process, one in ten waits for a retry';
+const BULLMQ_WITH_OUTAGE = `${BULLMQ}, one in ten waits for a retry`;
 
 type Rounds = Readonly<Record<string, readonly Measurement[]>>;
 
@@ -39,7 +41,10 @@ export function concurrent(subjects: readonly Subject[]): Benchmark {
     const { concurrency, handlerMs } = SLOW;
     const title = `${handlerMs} ms handler, concurrency ${concurrency}, ${KEYS} keys`;
     const broker = await startDispatchingBroker(bench, { order: 'key', concurrency });
-    const ours = { [OVER_HTTP]: { ...broker, client: 'keyed', handling: SLOW } } as const;
+    const ours = {
+      [OVER_HTTP]: { ...broker, client: 'keyed', handling: SLOW },
+      [IN_PROCESS]: { ...(await localIn(bench)), handling: SLOW },
+    } as const;
     const rounds = await measureAll(bench, title, SLOW, ours);
     const { tables, targets } = resultsOf(rounds, { title, ours, shouldBeat: ['BullMQ'] });
     const ideal = (concurrency * 1_000) / handlerMs;
@@ -50,30 +55,41 @@ export function concurrent(subjects: readonly Subject[]): Benchmark {
 
   async function emptyHandler(bench: Workbench): Promise<Results> {
     const title = `empty handler, concurrency ${EMPTY.concurrency}, ${KEYS} keys`;
-    // There is no server process whose CPU time could be measured.
-    const local = { client: 'local', port: 0, pid: -1, isSynced: true, directory: await bench.directory() } as const;
+    const local = await localIn(bench);
+    const outage = { ...EMPTY, hasOutage: true };
     const failingBacklog = bench.scale.backlogCount / 10;
     const ours = {
       [IN_PROCESS]: { ...local, handling: EMPTY },
       [WITH_FAILING_KEY]: { ...local, handling: { ...EMPTY, failingBacklog } },
+      [WITH_OUTAGE]: { ...local, handling: outage },
+      ...(bullMq && { [BULLMQ_WITH_OUTAGE]: { ...bullMq, handling: outage } }),
     };
     const rounds = await measureAll(bench, title, EMPTY, ours);
     const { tables } = resultsOf(rounds, { title, ours: { [IN_PROCESS]: undefined }, shouldBeat: [] });
     return {
       tables,
-      targets: [ratio(rounds, IN_PROCESS, BULLMQ, 2), ratio(rounds, WITH_FAILING_KEY, IN_PROCESS, 0.8)],
+      targets: [
+        ratio(rounds, IN_PROCESS, BULLMQ, 4),
+        ratio(rounds, WITH_FAILING_KEY, IN_PROCESS, 0.8),
+        ratio(rounds, WITH_OUTAGE, IN_PROCESS, 0.8),
+      ],
     };
   }
 
   return {
     name: 'concurrent',
-    description: 'delivery in order per key keeps up with unordered BullMQ workers, and a failing key delays no other',
+    description: 'delivery in order per key keeps up with unordered BullMQ workers, and failing keys delay no other',
 
     async measure(bench) {
       const results = [await slowHandler(bench), await emptyHandler(bench)];
       return { tables: results.flatMap(({ tables }) => tables), targets: results.flatMap(({ targets }) => targets) };
     },
   };
+}
+
+/** There is no server process whose CPU time could be measured. */
+async function localIn(bench: Workbench): Promise<Endpoint> {
+  return { client: 'local', port: 0, pid: -1, isSynced: true, directory: await bench.directory() };
 }
 
 function ratio(rounds: Rounds, name: string, other: string, atLeast: number): Target {

@@ -1,9 +1,17 @@
 import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { Module, type INestApplicationContext } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { PACKAGE_DIST } from '../../harness/package-dist.js';
-import type { Client, Committed, ConnectTo, Handling } from '../generator/client.js';
+import {
+  everyNinth,
+  RETRY_WAIT_MS,
+  type Client,
+  type Committed,
+  type ConnectTo,
+  type Handling,
+} from '../generator/client.js';
 import { keyedObject, TOPIC, type NumberedMessage } from '../generator/numbered-message.js';
 
 type Consumer = typeof import('../../../dist/consumer/index.js');
@@ -20,32 +28,39 @@ const BACKLOG_BATCH = 1_000;
 
 class Listener {
   committed: Committed = () => {};
+  handlerMs = 0;
 
   @MessageListener(TOPIC)
-  handle({ number }: NumberedMessage['content'], { key }: { readonly key?: string | undefined }): void {
-    if (key === FAILING_KEY) throw new RetryLater(1_000);
-    this.committed([Number(number)]);
+  handle({ number }: NumberedMessage['content'], { key }: { readonly key?: string | undefined }): void | Promise<void> {
+    if (key?.startsWith(FAILING_KEY) === true) throw new RetryLater(key === FAILING_KEY ? 1_000 : RETRY_WAIT_MS);
+    if (this.handlerMs === 0) return this.committed([Number(number)]);
+    return setTimeout(this.handlerMs, [Number(number)]).then(this.committed);
   }
 }
 
 /**
- * The broker, the producer and an empty listener in the generator's own process. A message counts when its listener
+ * The broker, the producer and a listener in the generator's own process. A message counts when its listener
  * returns. That equals the rate of commits, because the dispatcher reuses no permit before its commit.
  */
 class LocalClient implements Client {
-  constructor(private readonly app: INestApplicationContext) {}
+  constructor(
+    private readonly app: INestApplicationContext,
+    private readonly handling: Handling,
+  ) {}
 
   publish(number: number): Promise<void> {
     return this.publishMany([number]);
   }
 
   async publishMany(numbers: readonly number[], key?: string): Promise<void> {
-    const results = await this.app.get(Producer).produceBatch(numbers.map((number) => keyedObject(number, key)));
+    const failing = everyNinth(numbers, this.handling).map((number) => keyedObject(number, `${FAILING_KEY}-${number}`));
+    const messages = [...failing, ...numbers.map((number) => keyedObject(number, key))];
+    const results = await this.app.get(Producer).produceBatch(messages);
     for (const { error } of results) if (error !== undefined) throw error;
   }
 
   async consume(committed: Committed): Promise<void> {
-    this.app.get(Listener).committed = committed;
+    Object.assign(this.app.get(Listener), { committed, handlerMs: this.handling.handlerMs });
   }
 
   remove(): Promise<void> {
@@ -55,15 +70,19 @@ class LocalClient implements Client {
 
 export const connectTo: ConnectTo = async ({ directory = '', handling }) => {
   const { concurrency, failingBacklog = 0 } = handling as Handling;
+  const delivery = { order: 'key', concurrency, backoff: { maxMs: RETRY_WAIT_MS } } as const;
   const storage = { rootDir: await mkdtemp(join(directory, 'local-')) };
 
   @Module({
-    imports: [LocalModule.forRoot({ storage, delivery: { order: 'key', concurrency } })],
+    imports: [LocalModule.forRoot({ storage, delivery, consumer: { concurrency } })],
     providers: [Listener],
   })
   class AppModule {}
 
-  const client = new LocalClient(await NestFactory.createApplicationContext(AppModule, { logger: ['error'] }));
+  const client = new LocalClient(
+    await NestFactory.createApplicationContext(AppModule, { logger: ['error'] }),
+    handling as Handling,
+  );
   const batch = Array.from({ length: BACKLOG_BATCH }, (_, number) => number);
   for (let count = 0; count < failingBacklog; count += BACKLOG_BATCH) await client.publishMany(batch, FAILING_KEY);
   return client;

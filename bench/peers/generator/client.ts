@@ -23,6 +23,15 @@ export interface Handling {
   readonly handlerMs: number;
   /** The number of messages that wait for a key whose handler always fails. */
   readonly failingBacklog?: number;
+  /** Whether one more message is published for every nine, which fails and then waits {@link RETRY_WAIT_MS}. */
+  readonly hasOutage?: boolean;
+}
+
+export const RETRY_WAIT_MS = 300_000;
+
+/** The healthy messages that a failing one accompanies. */
+export function everyNinth(numbers: readonly number[], { hasOutage }: Handling): number[] {
+  return hasOutage === true ? numbers.filter((number) => number % 9 === 0) : [];
 }
 
 export type ClientName =

@@ -27,7 +27,7 @@ const times = (): number[] => scripted.attempts.map(({ atMs }) => atMs);
 const three = keyed(['a', 'b', 'c']);
 
 beforeAll(() => Logger.overrideLogger(false));
-afterEach(() => scripted.dispatcher.stop());
+afterEach(() => scripted.stop());
 
 describe('the rate limit', () => {
   it.each(['topic', 'key', 'none'] as const)('spans all topics with order %s', async (order) => {
@@ -62,7 +62,7 @@ describe('the rate limit', () => {
     await scripted.run.paused();
     scripted.run.follow(NO_DIRECTIVES);
     await scripted.settle();
-    await scripted.dispatcher.stop();
+    await scripted.stop();
     expect([times(), scripted.clock.waiting]).toEqual([[0], 0]);
   });
 });

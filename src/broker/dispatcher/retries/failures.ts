@@ -9,8 +9,8 @@ export const DEFAULT_MAX_CRASHES = 5;
 const MIN_CRASHES_FOR_MAX_ATTEMPTS = 3;
 /** Most crashes are nobody's fault, such as a kill during a deploy, so the first check delays the others little. */
 const FIRST_ISOLATION_MS = 1_000;
-/** As long as a listener may run by default. */
-const LAST_ISOLATION_TIMEOUTS = 10;
+/** Longer than a listener may run by default, so that one that hangs is abandoned before the next suspect starts. */
+const LAST_ISOLATION_TIMEOUTS = 20;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 /** A process that dies soon after every start, for another reason, must not have sent the suspect by then. */
 const MAX_WAIT_AFTER_CRASH_MS = 10_000;

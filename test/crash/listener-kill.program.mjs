@@ -1,0 +1,56 @@
+// An application whose listeners are slow, hang and kill it. It prints each call, and ends when all is handled.
+import { writeSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
+import { Injectable, Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { MessageListener } from '../../dist/consumer/index.js';
+import { DispatcherRegistry, TopicQueueService } from '../../dist/index.js';
+import { LocalModule } from '../../dist/local/index.js';
+import { Producer } from '../../dist/producer/index.js';
+
+const { options, messages, hasHung } = JSON.parse(process.env.SETTINGS);
+const print = (event) => writeSync(1, `${JSON.stringify(event)}\n`);
+const hung = new Set(hasHung);
+
+class Listeners {
+  async work({ kind }, { offset, dispatcher }) {
+    print({ event: 'start', dispatcher, offset });
+    if (kind === 'fatal' && dispatcher === 'work') process.kill(process.pid, 'SIGKILL');
+    if (kind === 'hangs' && dispatcher === 'work' && !hung.has(offset)) await new Promise(() => hung.add(offset));
+    if (kind === 'slow') await setTimeout(2 * options.delivery.timeoutMs);
+    print({ event: 'end', dispatcher, offset });
+  }
+
+  audit(content, context) {
+    return this.work(content, context);
+  }
+
+  deadLetter({ offset, attempts, reason, history }) {
+    print({ event: 'dead', offset, attempts, reason, history: history.length });
+  }
+}
+const PATTERNS = { work: 'job', audit: 'job', deadLetter: 'dlq.**' };
+for (const [name, pattern] of Object.entries(PATTERNS)) {
+  const { prototype } = Listeners;
+  const decorators = [MessageListener(pattern, { name })];
+  Reflect.decorate(decorators, prototype, name, Object.getOwnPropertyDescriptor(prototype, name));
+}
+Injectable()(Listeners);
+
+const root = Reflect.decorate(
+  [Module({ imports: [LocalModule.forRoot(options)], providers: [Listeners] })],
+  class AppModule {},
+);
+const app = await NestFactory.createApplicationContext(root, { logger: false });
+if (messages.length > 0) await app.get(Producer).produceBatch(messages);
+
+const topics = app.get(TopicQueueService);
+const hasCaughtUp = (dispatcher) =>
+  topics
+    .topicQueues()
+    .filter(({ topic }) => dispatcher.matches(topic))
+    .every(({ topic, nextOffset }) =>
+      dispatcher.subscriptions.some((each) => each.topic === topic && each.nextOffset === nextOffset),
+    );
+while (!app.get(DispatcherRegistry).dispatchers.every(hasCaughtUp)) await setTimeout(10);
+await app.close();
