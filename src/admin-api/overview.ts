@@ -1,12 +1,13 @@
 import type { DispatcherView } from './dispatchers.js';
 
-/** Something that needs an operator. `topic` and `dispatcher` say where to look. */
+/** Something that needs an operator. `topic`, `dispatcher` and `schedule` say where to look. */
 export interface OverviewProblem {
-  readonly kind: 'storage' | 'disk' | 'stuck' | 'dead-letters' | 'paused' | 'held' | 'conflict';
+  readonly kind: 'storage' | 'disk' | 'stuck' | 'dead-letters' | 'paused' | 'held' | 'conflict' | 'schedule';
   readonly severity: 'error' | 'warning';
   readonly message: string;
   readonly topic?: string | undefined;
   readonly dispatcher?: string | undefined;
+  readonly schedule?: string | undefined;
 }
 
 export interface Overview {

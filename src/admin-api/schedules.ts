@@ -28,6 +28,29 @@ export interface ScheduleView {
   readonly lastAt: number | null;
   /** The next due time. It is in the past while a message is overdue, and null if the expression is not due again. */
   readonly nextAt: number | null;
-  /** Why the overdue message is not published yet. Only the node that runs the schedules reports it. */
+  /** Why its last due message is not published. */
   readonly problem?: string | undefined;
+  /** Set together with problem. */
+  readonly failure?: ScheduleFailure | undefined;
+  /** Set if live nodes define this name differently. The other fields show the definition that runs. */
+  readonly conflict?: string | undefined;
+  /** Set if the schedule runs, but needs attention, for example because its time zone is ambiguous. */
+  readonly warning?: string | undefined;
+}
+
+export interface ScheduleFailure {
+  readonly cause: 'disk-full' | 'topic-limit' | 'storage' | 'definition' | 'not-run';
+  /** The time of the first failure after the last success. */
+  readonly since: number;
+  /** What to change. */
+  readonly remedy: string;
+}
+
+/** The message that `POST schedules/{name}/runs` has published. */
+export interface ScheduleRun {
+  readonly id: string;
+  readonly topic: string;
+  readonly offset: number;
+  /** Whether an earlier request with the same Idempotency-Key has published it. */
+  readonly isRepeat: boolean;
 }

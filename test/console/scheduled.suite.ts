@@ -28,7 +28,7 @@ export function describeScheduled(stage: Stage): void {
       expect((await get<DelayedList>('delayed')).items.map(({ id }) => id)).toEqual(['user-0', 'user-2']);
     });
 
-    it('adds, edits and deletes a schedule, and marks an invalid field', async () => {
+    it('adds, runs, edits and deletes a schedule, and marks an invalid field', async () => {
       const { tab, busy } = stage;
       const field = (label: string) => tab.dialog.getByLabel(label);
       const kept = { cron: '0 0 29 2 *', topic: 'leap', key: 'k', headers: { a: 'b' } };
@@ -49,6 +49,10 @@ export function describeScheduled(stage: Stage): void {
       await tab.confirm('Add');
       await tab.sees(/^in \d/, tab.row('report.due'));
       await tab.audit('busy schedules');
+
+      await tab.button('Run now', tab.row('report.due')).click();
+      await tab.confirm('Publish message');
+      expect(await get('topics/report.due')).toMatchObject({ next: 1 });
 
       await tab.button('Edit', tab.row('leap-day')).click();
       await field('Time zone').fill('Asia/Seoul');

@@ -1,6 +1,5 @@
 import { beforeAll, describe, expect, it } from '@jest/globals';
 import { Logger } from '@nestjs/common';
-import { scheduleOfRequest } from '../../src/broker/schedules/index.js';
 import { TestingClock } from '../../src/testing/testing.clock.js';
 import { fileEngine } from '../support/file-engine.js';
 import { ScheduleNode } from '../support/schedule-node.js';
@@ -70,7 +69,7 @@ async function recordCrashPoints(): Promise<ReadonlyMap<string, CrashPoint>> {
   disk.onStep = ({ call, operation, path }) =>
     points.set(`before call ${call} (${operation} ${path})`, { state: disk.state, nowMs: clock.now(), told });
   const node = await startOn(disk, clock);
-  await node.schedules.put(scheduleOfRequest('api', HOURLY));
+  await node.put('api', HOURLY);
   told = 'added';
   for (const hour of HOURS) {
     await runUntil(hour, node, clock);

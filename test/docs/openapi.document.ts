@@ -83,6 +83,12 @@ const ROUTES = [
     { body: 'ScheduleRequest', response: 'ScheduleView', statuses: [200, 201] },
   ],
   ['DELETE /schedules/{name}', 'admin', 'Remove a schedule', { statuses: [204] }],
+  [
+    'POST /schedules/{name}/runs',
+    'admin',
+    "Publish a schedule's message now",
+    { body: 'Empty', response: 'ScheduleRun' },
+  ],
   ['GET /jobs', 'read', 'List jobs, newest first', { query: 'PageQuery', response: 'JobView[]' }],
   ['GET /jobs/{id}', 'read', 'Describe a job', { response: 'JobView' }],
   ['DELETE /jobs/{id}', 'operate', 'Cancel a job', { response: 'JobView' }],
@@ -95,7 +101,7 @@ const DESCRIPTION =
 const IDEMPOTENCY_KEY = {
   name: 'Idempotency-Key',
   in: 'header',
-  description: 'A repeated request with the same key returns the same job.',
+  description: 'A repeated request with the same key returns the same job or run.',
   schema: { type: 'string' },
 };
 
@@ -131,7 +137,7 @@ function operationOf([route, scope, summary, { query, body, response, statuses =
     operationId: route.toLowerCase().replaceAll(/\W+(\w?)/g, (_, letter) => letter.toUpperCase()),
     summary,
     security: [{ bearer: scope === 'any' ? [] : [scope] }],
-    parameters: [...inPath, ...inQuery, ...(statuses[0] === 202 ? [IDEMPOTENCY_KEY] : [])],
+    parameters: [...inPath, ...inQuery, ...(statuses[0] === 202 || route.endsWith('/runs') ? [IDEMPOTENCY_KEY] : [])],
     ...(body && { requestBody: { required: true, ...contentOf(body) } }),
     responses: {
       ...Object.fromEntries(responses),

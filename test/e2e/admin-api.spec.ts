@@ -177,6 +177,7 @@ describe('the admin API', () => {
     expect((await call('PUT /schedules/s', yearly)).status).toBe(201);
     expect((await call('PUT /schedules/s', { ...yearly, timezone: 'Asia/Seoul' })).status).toBe(200);
     expect((await ok('GET /schedules')).items).toMatchObject([{ name: 's', source: 'api', lastAt: null }]);
+    expect(await ok('POST /schedules/s/runs', {})).toMatchObject({ topic: 'tick', offset: 0, isRepeat: false });
     await ok('DELETE /schedules/s');
     expect(await ok('POST /retention/run')).toMatchObject({ messages: 0 });
     expect(await ok('POST /topics/a/purge', { confirm: 'a' })).toMatchObject({ messages: 3 });
@@ -184,7 +185,7 @@ describe('the admin API', () => {
 
     const audit = await ok('GET /audit');
     expect(audit.items[0]).toMatchObject({ actor: 'admin', act: 'topic.purge', target: 'a', result: 'ok' });
-    expect(audit.items).toHaveLength(25);
+    expect(audit.items).toHaveLength(26);
     expect([...called].sort()).toEqual(OPERATIONS.map(({ route }) => route).sort());
     expect(JSON.stringify([audit, logged])).not.toContain('secret-for');
   });
@@ -228,6 +229,8 @@ describe('the admin API', () => {
       ['PUT /dispatchers/d', { host: consumer.url, patterns: ['a'] }, 409, 'name'],
       ['PUT /schedules/s', { cron: '0 0 30 2 *', topic: 'a' }, 400, 'cron'],
       ['PUT /schedules/s', { cron: '0 0 * * *', topic: 'a', timezone: 'Nowhere' }, 400, 'timezone'],
+      ['PUT /schedules/s', { cron: '0 9 * * ? *', topic: 'a' }, 400, 'cron'],
+      ['POST /schedules/s/runs', {}, 404, 'name'],
       ['PUT /schedules/a:b', { cron: '0 0 * * *', topic: 'a' }, 400, 'name'],
       ['DELETE /schedules/s', undefined, 404, 'name'],
       ['DELETE /dispatchers/x?forget=yes', undefined, 400, 'forget'],

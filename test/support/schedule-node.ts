@@ -1,12 +1,14 @@
 import { EventEmitter2, type EventEmitterReadinessWatcher } from '@nestjs/event-emitter';
-import { SchedulesService } from '../../src/broker/schedules/index.js';
-import { brokerSettings, type ScheduleDefinition } from '../../src/broker/settings/index.js';
+import { scheduleOfRequest, SchedulesService } from '../../src/broker/schedules/index.js';
+import { brokerSettings, operationsSettings, type ScheduleDefinition } from '../../src/broker/settings/index.js';
 import { TopicQueueService } from '../../src/broker/topic-queue/index.js';
 import type { Clock } from '../../src/common/async/index.js';
 import type { Engine } from '../../src/core/index.js';
 import { readStored } from '../../src/message/index.js';
 import { TestingClock } from '../../src/testing/testing.clock.js';
 import { readAll } from './file-engine.js';
+
+const DEFAULT_LIMITS = operationsSettings({}, 'the test').admin;
 
 /** A test clock whose wall time can jump, while its timers do not. */
 export class JumpingClock extends TestingClock {
@@ -38,6 +40,11 @@ export class ScheduleNode {
     await topicQueues.onModuleInit();
     service.onApplicationBootstrap();
     return new ScheduleNode(engine, topicQueues, service);
+  }
+
+  /** Adds or changes a schedule as the admin API does. */
+  put(name: string, request: object, limits: Partial<typeof DEFAULT_LIMITS> = {}) {
+    return this.schedules.put(scheduleOfRequest(name, request), { ...DEFAULT_LIMITS, ...limits });
   }
 
   /** The scheduled messages of a topic, in order. */

@@ -1,35 +1,42 @@
 import type { ControlEntry, ControlStore } from '../../core/index.js';
-import type { ScheduleSettings } from '../settings/index.js';
-import { type Progress, Schedule } from './schedule.js';
+import { portableCron, type ScheduleSettings } from '../settings/index.js';
+import { RUNS } from './manual-runs.js';
+import type { NodeSchedules } from './node-schedules.js';
+import { PROGRESS } from './progress-store.js';
+import { keyOf, Schedule } from './schedule.js';
 
 const DEFINITION = 'schedule/';
-const PROGRESS = 'schedule-progress/';
 
 interface StoredDefinition {
+  /** With a portable expression, because an older node fails on one that it cannot parse. */
   readonly settings: ScheduleSettings;
   readonly sinceMs: number;
+  /** The expression as it was written, if that differs. */
+  readonly cron?: string | undefined;
 }
 
-/** All schedules and their progress. Names are compared ignoring case. */
+/** All schedules. Names are compared ignoring case. */
 export class ScheduleRecords {
-  private readonly fixed: ReadonlyMap<string, Schedule>;
-  private readonly parsed = new Map<string, { readonly version: number; readonly schedule: Schedule }>();
+  private readonly parsed = new WeakMap<ControlEntry, Schedule>();
 
   /** @param fixed the schedules from settings or code; they shadow stored ones with the same name */
   constructor(
     private readonly control: ControlStore,
-    fixed: readonly Schedule[],
-  ) {
-    this.fixed = new Map(fixed.map((schedule) => [schedule.name.toLowerCase(), schedule]));
-  }
+    private readonly fixed: NodeSchedules,
+  ) {}
 
   all(): readonly Schedule[] {
-    const stored = this.control.entries(DEFINITION).map((entry) => this.scheduleOf(entry));
-    return [...this.fixed.values(), ...stored.filter(({ name }) => !this.fixed.has(name.toLowerCase()))];
+    const stored = this.allStored().filter(({ name }) => this.fixed.find(name) === undefined);
+    return [...this.fixed.all().map(({ schedule }) => schedule), ...stored];
   }
 
   find(name: string): Schedule | undefined {
-    return this.fixed.get(name.toLowerCase()) ?? this.stored(name);
+    return this.fixed.find(name)?.schedule ?? this.stored(name);
+  }
+
+  /** The schedules from the admin API, even those that are shadowed. */
+  allStored(): readonly Schedule[] {
+    return this.control.entries(DEFINITION).map((entry) => this.scheduleOf(entry));
   }
 
   /** The schedule from the admin API, even if it is shadowed. */
@@ -38,45 +45,34 @@ export class ScheduleRecords {
     return entry === undefined ? undefined : this.scheduleOf(entry);
   }
 
-  /** The version is 0 if there is no progress yet. */
-  progressOf(name: string): { readonly progress: Progress | undefined; readonly version: number } {
-    const entry = this.control.get(keyOf(PROGRESS, name));
-    return { progress: entry?.value as Progress | undefined, version: entry?.version ?? 0 };
+  async put(settings: ScheduleSettings, sinceMs: number): Promise<void> {
+    const cron = portableCron(settings.cron);
+    const written = cron === settings.cron ? undefined : settings.cron;
+    const definition: StoredDefinition = { settings: { ...settings, cron }, sinceMs, cron: written };
+    await this.control.put(keyOf(DEFINITION, settings.name), definition);
   }
 
-  /** @throws {MmmqError} CONFLICT if another node has changed the progress since `ifVersion` */
-  async putProgress(name: string, progress: Progress, ifVersion: number): Promise<void> {
-    await this.control.put(keyOf(PROGRESS, name), progress, { ifVersion });
-  }
-
-  async put(definition: StoredDefinition): Promise<void> {
-    await this.control.put(keyOf(DEFINITION, definition.settings.name), definition);
-  }
-
-  /** A crash in between leaves only the progress, whose timing matches no later schedule. */
+  /** A crash in between leaves the progress, whose timing matches no later schedule, and the keys of its runs. */
   async remove(name: string): Promise<void> {
     await this.control.put(keyOf(DEFINITION, name), undefined);
-    this.parsed.delete(keyOf(DEFINITION, name));
-    if (!this.fixed.has(name.toLowerCase())) await this.control.put(keyOf(PROGRESS, name), undefined);
+    if (this.fixed.find(name) !== undefined) return;
+    await this.control.put(keyOf(PROGRESS, name), undefined);
+    if (this.control.get(keyOf(RUNS, name)) !== undefined) await this.control.put(keyOf(RUNS, name), undefined);
   }
 
-  /** Calls the listener when any node adds, changes or removes a schedule. */
+  /** Calls the listener when any node adds, changes or removes a schedule through the admin API. */
   onChange(listener: () => void): () => void {
     return this.control.onChange((key) => {
       if (key.startsWith(DEFINITION)) listener();
     });
   }
 
-  private scheduleOf({ key, value, version }: ControlEntry): Schedule {
-    const known = this.parsed.get(key);
-    if (known?.version === version) return known.schedule;
-    const { settings, sinceMs } = value as StoredDefinition;
-    const schedule = new Schedule(settings, 'api', sinceMs);
-    this.parsed.set(key, { version, schedule });
+  private scheduleOf(entry: ControlEntry): Schedule {
+    const known = this.parsed.get(entry);
+    if (known !== undefined) return known;
+    const { settings, sinceMs, cron = settings.cron } = entry.value as StoredDefinition;
+    const schedule = new Schedule({ ...settings, cron }, 'api', sinceMs);
+    this.parsed.set(entry, schedule);
     return schedule;
   }
-}
-
-function keyOf(kind: string, name: string): string {
-  return kind + name.toLowerCase();
 }

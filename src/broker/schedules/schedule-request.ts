@@ -1,10 +1,15 @@
 import { OperationError } from '../../core/index.js';
 import {
+  type AdminSettings,
   InvalidSettingsError,
   type ScheduleDefinition,
   scheduleSettings,
   type ScheduleSettings,
 } from '../settings/index.js';
+import { doubtsOf } from './schedule-status.js';
+import type { Schedule } from './schedule.js';
+
+export type ScheduleLimits = Pick<AdminSettings, 'maxSchedules' | 'maxSchedulesTotalBytes'>;
 
 /**
  * Validates the body of a `PUT` by the rules of the settings file, and applies the defaults.
@@ -23,4 +28,33 @@ export function scheduleOfRequest(name: string, request: unknown): ScheduleSetti
     const field = problem.key.replace('schedules[0].', '');
     throw new OperationError(400, `${field}: ${problem.rule}`, field);
   }
+}
+
+/**
+ * Checks what only the admin API rejects. A change may keep whatever the old schedule has, so that stored schedules
+ * stay editable after an upgrade or under a lower limit.
+ * @param stored all schedules from the admin API, including `old`
+ * @throws {OperationError} 400 for an ambiguous field; 409 above a limit
+ */
+export function assertAdmissible(
+  schedule: Schedule,
+  old: Schedule | undefined,
+  stored: readonly Schedule[],
+  { maxSchedules, maxSchedulesTotalBytes }: ScheduleLimits,
+): void {
+  for (const { field, rule } of doubtsOf(schedule))
+    if (old?.settings[field] !== schedule.settings[field]) throw new OperationError(400, `${field}: ${rule}`, field);
+  const reject = (reason: string, setting: string, field?: string): OperationError =>
+    new OperationError(
+      409,
+      `cannot store schedule ${schedule.name}: ${reason}; delete a schedule, or raise mmmq.admin.${setting}`,
+      field,
+    );
+  if (old === undefined && stored.length >= maxSchedules)
+    throw reject(`limit of ${maxSchedules} schedules reached`, 'max-schedules');
+  const addedBytes = schedule.messageBytes - (old?.messageBytes ?? 0);
+  const bytes = stored.reduce((sum, { messageBytes }) => sum + messageBytes, addedBytes);
+  if (addedBytes <= 0 || bytes <= maxSchedulesTotalBytes) return;
+  const reason = `the messages of all schedules would have ${bytes} bytes, and the limit is ${maxSchedulesTotalBytes}`;
+  throw reject(reason, 'max-schedules-total-bytes', 'content');
 }

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { MemoryEngine } from '../../../test/support/memory-engine.js';
 import { JumpingClock, ScheduleNode } from '../../../test/support/schedule-node.js';
@@ -6,9 +6,9 @@ import { until } from '../../../test/support/until.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import { messageOf } from '../../message/index.js';
 import type { ScheduleDefinition } from '../settings/index.js';
-import { scheduleOfRequest } from './index.js';
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
+const YEAR = 365 * 24 * HOUR;
 const START = Date.parse('2026-01-01T00:30:00Z');
 const HOURLY = { name: 'hourly', cron: '0 * * * *', topic: 'tick' };
 const FULL = { stored: 0, failure: new MmmqError(ErrorCode.DISK_FULL, 'the disk is full') };
@@ -40,8 +40,19 @@ async function pass(...steps: number[]): Promise<void> {
 }
 
 const hours = async (topic?: string) => (await node.ticks(topic)).map(({ id }) => id.slice(-9, -4));
-const put = (name: string, fields: object = {}) =>
-  node.schedules.put(scheduleOfRequest(name, { cron: HOURLY.cron, topic: 'tick', ...fields }));
+const put = (name: string, fields: object = {}, limits?: object) =>
+  node.put(name, { cron: HOURLY.cron, topic: 'tick', ...fields }, limits);
+/** Pushes every id out of the topic's window. */
+const fill = () =>
+  node.topicQueues.appendAll(
+    Array.from({ length: 10_100 }, (_, n) => messageOf({ topic: 'tick', id: `other-${n}`, content: n })),
+  );
+/** Stores a schedule as a version without limits and checks of ambiguity did. */
+const store = (name: string, fields: object) =>
+  engine.control.put(`schedule/${name}`, {
+    settings: { ...HOURLY, name, timezone: 'UTC', content: {}, missed: 'last', ...fields },
+    sinceMs: clock.now(),
+  });
 
 beforeEach(() => {
   [clock, engine, logged] = [new JumpingClock(START), new MemoryEngine(), []];
@@ -125,6 +136,87 @@ describe('a schedule', () => {
     expect(await hours()).toEqual(['16:00', '01:00']);
   });
 
+  it.each([YEAR, -YEAR])(
+    'publishes every time after a clock that was off by %d ms at startup is corrected',
+    async (ms) => {
+      clock.jump(ms);
+      await start(engine, [{ ...HOURLY, cron: '* * * * * *' }]);
+      await put('added', { topic: 'added', cron: '* * * * * *' });
+      await pass(1000);
+      clock.jump(-ms);
+      await pass(0, 3000);
+      for (const topic of ['tick', 'added']) {
+        const due = (await node.ticks(topic)).slice(-3).map(({ dueMs }) => dueMs - clock.now());
+        expect(due).toEqual([-2000, -1000, 0]);
+      }
+    },
+  );
+
+  it('does not repeat its last, deleted message when a clock that fell a year behind is corrected', async () => {
+    await start(engine);
+    await pass(30 * MINUTE, 10 * MINUTE);
+    await node.topicQueues.topicQueue('tick').trim(1);
+    clock.jump(-YEAR);
+    await pass(0);
+    clock.jump(YEAR);
+    await pass(0, 50 * MINUTE);
+    expect(node.topicQueues.topicQueue('tick').nextOffset).toBe(2);
+    expect(node.schedules.get('hourly').lastAt).toBe(clock.now());
+  });
+
+  it('stays on time while its progress is slow to store, and stores only the latest', async () => {
+    await start(engine, [{ ...HOURLY, cron: '* * * * * *' }]);
+    const control = await engine.internalLog('@control');
+    const before = control.nextOffset;
+    let resume: () => void;
+    const stalled = new Promise<undefined>((resolve) => (resume = () => resolve(undefined)));
+    engine.faults.append = (topic) => (topic === '@control' ? stalled : undefined);
+    for (let second = 1; second <= 4; second += 1) {
+      clock.advance(1000);
+      await until(async () => (await node.ticks()).length === second && clock.waiting > 0);
+    }
+    resume();
+    await pass(0);
+    expect(control.nextOffset - before).toBe(2);
+    expect(engine.control.get('schedule-progress/hourly').value).toMatchObject({ lastAt: clock.now() });
+  });
+
+  it('shares one search of the topic with those that are due together, and later needs none', async () => {
+    const count = 200;
+    await start(
+      engine,
+      Array.from({ length: count }, (_, n) => ({ ...HOURLY, name: `s${n}`, cron: '*/30 * * * * *' })),
+    );
+    await pass(30_000);
+    const searches = jest.spyOn(node.topicQueues.topicQueue('tick'), 'offsetAt');
+    await pass(30_000);
+    expect(searches).toHaveBeenCalledTimes(1);
+    await pass(30_000, 30_000);
+    expect([searches.mock.calls.length, (await node.ticks()).length]).toEqual([1, 4 * count]);
+  });
+
+  it('keeps the time of its first failure through skipped times and a restart', async () => {
+    const schedules = [{ ...HOURLY, missed: 'skip' } as const];
+    const fail = (topic: string) => (topic === 'tick' ? FULL : undefined);
+    await start(engine, schedules);
+    engine.faults.append = fail;
+    await pass(30 * MINUTE, 10 * MINUTE);
+    expect(node.schedules.problems()).toMatchObject([{ severity: 'warning' }]);
+    await restartAfter(0, schedules);
+    engine.faults.append = fail;
+    await pass(50 * MINUTE);
+    expect(node.schedules.problems()).toEqual([
+      {
+        kind: 'schedule',
+        severity: 'error',
+        schedule: 'hourly',
+        message: expect.stringContaining(
+          'hourly has been failing since 2026-01-01T01:00:00Z: the disk is full. Add disk',
+        ),
+      },
+    ]);
+  });
+
   it('retries a failing topic, reports it, and lets the other schedules run', async () => {
     await start(engine, [HOURLY, { ...HOURLY, name: 'other', topic: 'other' }]);
     engine.faults.append = (topic) => (topic === 'tick' ? FULL : undefined);
@@ -179,6 +271,58 @@ describe('a schedule from the admin API', () => {
     await expect(node.schedules.remove('b')).rejects.toMatchObject({ status: 404 });
   });
 
+  it.each([
+    ['cron', '0 9 * * ? *', 'write "0 9 * * * *" for the first, or "0 9 * * *" for the second'],
+    ['timezone', 'BST', 'read as Asia/Dhaka; write an IANA time zone, such as Europe/London'],
+  ])('is rejected with the ambiguous %s %s, unless it is stored or in code', async (field, value, advice) => {
+    await start(engine, []);
+    const rejection = { status: 400, field, message: expect.stringContaining(advice) };
+    await expect(put('new', { [field]: value })).rejects.toMatchObject(rejection);
+    await store('old', { [field]: value });
+    await restartAfter(0, [{ ...HOURLY, [field]: value }]);
+    await put('old', { [field]: value, topic: 'changed' });
+    await pass(HOUR);
+    expect([(await hours()).length, (await hours('changed')).length]).toEqual([1, 1]);
+    expect(logged.filter((line) => line.includes(advice))).toHaveLength(2);
+    expect(node.schedules.all().map(({ warning }) => warning)).toEqual(Array(2).fill(expect.stringContaining(advice)));
+  });
+
+  it('logs that its meaning is corrected', async () => {
+    await start(engine, []);
+    await store('old', { cron: '0 0 */1 * 3' });
+    await restartAfter(0, []);
+    expect(node.schedules.get('old').nextAt).toBe(Date.parse('2026-01-07T00:00:00Z'));
+    expect(logged).toContainEqual(expect.stringMatching(/^schedule old: .* earlier versions published on days/));
+  });
+
+  it('shows a step with a start as written, and stores it in a form that older nodes can parse', async () => {
+    await start(engine, []);
+    await put('a', { cron: '0 5/15 * * * *' });
+    expect(node.schedules.get('a')).toMatchObject({ cron: '0 5/15 * * * *', nextAt: START + 5 * MINUTE });
+    expect(engine.control.get('schedule/a').value).toMatchObject({ settings: { cron: '0 5-59/15 * * * *' } });
+  });
+
+  it('names a stored time zone that Node.js does not know, and lets the others run', async () => {
+    await start(engine);
+    await store('old', { timezone: 'Mars/Olympus' });
+    await pass(0, 30 * MINUTE);
+    expect(node.schedules.get('old')).toMatchObject({ nextAt: null, failure: { cause: 'definition', since: START } });
+    expect(await hours()).toEqual(['01:00']);
+  });
+
+  it('is limited in number and total size, but those above a limit run and can shrink', async () => {
+    await start(engine, []);
+    const text = (length: number) => ({ content: 'x'.repeat(length) });
+    for (const name of ['a', 'b']) await put(name, text(500));
+    const rejection = (setting: string) => ({ status: 409, message: expect.stringMatching(`mmmq.admin.${setting}$`) });
+    await expect(put('c', {}, { maxSchedules: 2 })).rejects.toMatchObject(rejection('max-schedules'));
+    const lower = { maxSchedules: 1, maxSchedulesTotalBytes: 100 };
+    await expect(put('a', text(501), lower)).rejects.toMatchObject(rejection('max-schedules-total-bytes'));
+    await put('a', text(400), lower);
+    await pass(30 * MINUTE);
+    expect(await hours()).toEqual(['01:00', '01:00']);
+  });
+
   it('is shadowed by one from code, and can still be removed', async () => {
     await start(engine, []);
     await put('hourly', { topic: 'shadowed' });
@@ -212,9 +356,8 @@ describe('schedules on several nodes', () => {
     engine.faults.append = (topic) => (topic === '@control' ? FULL : undefined);
     await pass(30 * MINUTE);
     expect(node.schedules.get('hourly').lastAt).toBeNull();
-    await node.topicQueues.appendAll(
-      Array.from({ length: 10_100 }, (_, n) => messageOf({ topic: 'tick', id: `other-${n}`, content: n })),
-    );
+    expect(nodes[0].schedules.get('hourly').warning).toBe('its progress cannot be stored: the disk is full');
+    await fill();
     delete engine.faults.append;
     engine.fenceRole('schedules');
     await pass(0, 0);
@@ -238,5 +381,131 @@ describe('schedules on several nodes', () => {
     thaw();
     await frozen.schedules.settled();
     expect([await hours(), node.schedules.get('hourly').lastAt]).toEqual([['01:00', '02:00'], clock.now()]);
+  });
+});
+
+describe('schedules of several applications', () => {
+  const OTHER = { ...HOURLY, name: 'other', topic: 'other' };
+  const names = () => node.schedules.all().map(({ name }) => name);
+
+  /** Starts a node for each list. The first one leads. */
+  async function startAll(...lists: (readonly ScheduleDefinition[])[]): Promise<void> {
+    const engines = lists.map(() => engine.peer());
+    for (const [index, list] of lists.entries()) await start(engines[index], list);
+    const declaring = lists.filter(({ length }) => length > 0).length;
+    await until(() => engine.control.entries('schedule-node/').length === declaring);
+    await refreshAll();
+  }
+
+  async function refreshAll(): Promise<void> {
+    for (const { schedules } of nodes) await schedules.refresh();
+    await pass(0);
+  }
+
+  async function stop(index: number): Promise<void> {
+    await nodes.splice(index, 1)[0].close();
+    await refreshAll();
+  }
+
+  it('all run once, show on a node without schedules, and end with their application', async () => {
+    await startAll([HOURLY], [OTHER], [OTHER], []);
+    await pass(30 * MINUTE);
+    expect(node.schedules.all()).toMatchObject(
+      ['hourly', 'other'].map((name) => ({ name, source: 'code', lastAt: clock.now() })),
+    );
+    expect(node.schedules.problems()).toEqual([]);
+    await expect(put('other')).rejects.toMatchObject({ status: 409 });
+    expect(await node.schedules.run('other')).toMatchObject({ topic: 'other', offset: 1 });
+    await stop(0);
+    await pass(HOUR);
+    expect([names(), await hours(), (await hours('other')).length]).toEqual([['other'], ['01:00'], 3]);
+  });
+
+  it('do not run for a node that has gone, whose entries are then deleted', async () => {
+    await startAll([OTHER]);
+    await stop(0);
+    clock.advance(HOUR);
+    await start(engine.peer());
+    await until(() => engine.control.entries('schedule-node/').length === 2);
+    expect([names(), await hours('other')]).toEqual([['hourly'], []]);
+    await refreshAll();
+    await pass(MINUTE);
+    await start(engine.peer());
+    await until(() => engine.control.get('schedule-node/node-2/0') === undefined);
+  });
+
+  it('report a conflict on every node, and run the definition of the node that started last', async () => {
+    await startAll([HOURLY], [{ ...HOURLY, cron: '15 * * * *' }]);
+    for (const { schedules } of nodes) {
+      const conflict = expect.stringMatching(/^the nodes node-3 on memory and node-2 on memory define it differently/);
+      expect(schedules.all()).toMatchObject([{ cron: '15 * * * *', conflict }]);
+    }
+    expect(logged.filter((line) => line.includes('define it differently'))).toHaveLength(2);
+    await pass(30 * MINUTE, 15 * MINUTE);
+    await stop(1);
+    node = nodes[0];
+    await pass(45 * MINUTE);
+    expect([await hours(), node.schedules.problems()]).toEqual([['01:15', '02:00'], []]);
+  });
+
+  it('show a failure on every node, until a message is published', async () => {
+    await startAll([HOURLY], []);
+    const { faults } = nodes[0].engine as MemoryEngine;
+    faults.append = (topic) => (topic === 'tick' ? FULL : undefined);
+    await pass(30 * MINUTE, 10 * MINUTE);
+    const failure = { cause: 'disk-full', since: START + 30 * MINUTE, remedy: expect.stringContaining('Add disk') };
+    expect(node.schedules.get('hourly')).toMatchObject({ problem: 'the disk is full', failure });
+    delete faults.append;
+    await pass(MINUTE);
+    expect(node.schedules.problems()).toEqual([]);
+  });
+
+  it('report one that an older leader does not run', async () => {
+    await engine.open();
+    await engine.lead('schedules', () => undefined);
+    clock.jump(Date.now() - clock.now());
+    await startAll([HOURLY], []);
+    await pass(2 * HOUR);
+    expect(node.schedules.get('hourly').failure).toMatchObject({ cause: 'not-run' });
+  });
+});
+
+describe('a run on request', () => {
+  it('publishes one message for each key, and leaves the due times alone', async () => {
+    await start(engine);
+    await pass(30 * MINUTE);
+    const first = await node.schedules.run('hourly', 'a');
+    expect(first).toEqual({ id: 'cron:hourly:2026-01-01T01:00:00.000Z', topic: 'tick', offset: 1, isRepeat: false });
+    const others = await Promise.all(['b', 'b', undefined].map((key) => node.schedules.run('hourly', key)));
+    expect(others.map(({ id }) => id.slice(-4))).toEqual(['001Z', '001Z', '002Z']);
+    await node.topicQueues.topicQueue('tick').trim(4);
+    await restartAfter(MINUTE);
+    expect(await node.schedules.run('hourly', 'a')).toEqual({ ...first, isRepeat: true });
+    expect(node.topicQueues.topicQueue('tick').nextOffset).toBe(4);
+    expect(node.schedules.get('hourly')).toMatchObject({ lastAt: START + 30 * MINUTE, nextAt: START + 90 * MINUTE });
+    await expect(node.schedules.run('missing')).rejects.toMatchObject({ status: 404 });
+  });
+
+  it.each([0, 1])('is completed by a repeat after a failure that stored %d messages', async (stored) => {
+    await start(engine);
+    engine.faults.append = (topic) => (topic === 'tick' ? { ...FULL, stored } : undefined);
+    await node.schedules.run('hourly', 'a').catch(() => undefined);
+    delete engine.faults.append;
+    await restartAfter(MINUTE);
+    await node.schedules.run('hourly', 'a');
+    expect(await node.ticks()).toHaveLength(1);
+  });
+
+  it('is not repeated if its result was not stored and its id has left the window', async () => {
+    await start(engine);
+    let isPublished = false;
+    engine.faults.append = (topic) => {
+      isPublished ||= topic === 'tick';
+      return topic === '@control' && isPublished ? FULL : undefined;
+    };
+    const first = await node.schedules.run('hourly', 'a');
+    delete engine.faults.append;
+    await fill();
+    expect(await node.schedules.run('hourly', 'a')).toEqual({ ...first, isRepeat: true });
   });
 });

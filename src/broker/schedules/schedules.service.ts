@@ -1,26 +1,42 @@
 import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
-import { byName, type ScheduleView } from '../../admin-api/index.js';
-import { type Clock, Semaphore } from '../../common/async/index.js';
+import { byName, type OverviewProblem, type ScheduleRun, type ScheduleView } from '../../admin-api/index.js';
+import { type Clock, Coalescer, Semaphore } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { ENGINE, type Engine, type Leadership, OperationError } from '../../core/index.js';
 import { Role } from '../management/index.js';
-import { BROKER_SETTINGS, InvalidSettingsError, type ScheduleSettings, type WithSecrets } from '../settings/index.js';
+import {
+  BROKER_SETTINGS,
+  cronCorrection,
+  InvalidSettingsError,
+  type ScheduleSettings,
+  type WithSecrets,
+} from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
+import { EarlierCopies } from './earlier-copies.js';
+import { ManualRuns } from './manual-runs.js';
+import { type Definition, NodeSchedules } from './node-schedules.js';
+import { ProgressStore } from './progress-store.js';
 import { ScheduleRecords } from './schedule-records.js';
+import { assertAdmissible, type ScheduleLimits } from './schedule-request.js';
+import { conflictText, doubtsOf, doubtText, problemsOf, viewOf } from './schedule-status.js';
 import { Schedule } from './schedule.js';
 import { ScheduleRunner } from './schedule.runner.js';
 
-/** The cron schedules from settings, code and the admin API. One node runs them all. */
+/** The cron schedules from the admin API, and from the settings and code of every live node. One node runs them all. */
 @Injectable()
 export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new SafeLogger(new Logger('Schedules'));
   private readonly clock: Clock;
-  private readonly fixed: readonly Schedule[];
+  private readonly own: readonly Schedule[];
+  private readonly fixed: NodeSchedules;
+  private readonly copies: EarlierCopies;
   private readonly maxBytes: number;
   private readonly changing = new Semaphore(1);
   private readonly role: Role;
   private isStopping = false;
   private knownRecords: ScheduleRecords | undefined;
+  /** Each leadership has its own, so an ended one cannot touch the changes of the next. */
+  private knownProgress: ProgressStore | undefined;
   private runner: ScheduleRunner | undefined;
   private unsubscribe: (() => void) | undefined;
 
@@ -28,18 +44,21 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
-    @Inject(BROKER_SETTINGS) { schedules, message }: Pick<WithSecrets, 'schedules' | 'message'>,
+    @Inject(BROKER_SETTINGS) settings: Pick<WithSecrets, 'schedules' | 'message'>,
   ) {
     this.clock = topicQueues.clock;
     this.role = new Role(engine, 'schedules', this.logger);
-    this.maxBytes = message.maxBytes;
-    const { source = 'code', list = [] } = schedules ?? {};
-    this.fixed = list.map((settings) => new Schedule(settings, source));
-    for (const [index, schedule] of this.fixed.entries()) {
+    this.copies = new EarlierCopies(this.clock);
+    this.maxBytes = settings.message.maxBytes;
+    const { source = 'code', list = [] } = settings.schedules ?? {};
+    this.own = list.map((each) => new Schedule(each, source));
+    for (const [index, schedule] of this.own.entries()) {
       const rule = this.sizeProblem(schedule);
       if (rule !== undefined)
         throw new InvalidSettingsError([{ key: `schedules[${index}].content`, rule, origin: source }]);
     }
+    const onChange = (changed: readonly Definition[]): void => this.onDefinitions(changed);
+    this.fixed = new NodeSchedules({ engine, own: this.own, clock: this.clock, logger: this.logger, onChange });
   }
 
   /** The earliest due time of any schedule. Undefined if there is none. */
@@ -56,31 +75,38 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
 
   /** @throws {OperationError} 404 */
   get(name: string): ScheduleView {
-    const schedule = this.records.find(name);
-    if (schedule?.name !== name) throw notFound(name);
-    return this.viewOf(schedule);
+    return this.viewOf(this.existing(name));
+  }
+
+  /** For the overview. */
+  problems(): readonly OverviewProblem[] {
+    return this.all().flatMap((view) => problemsOf(view, this.clock.now()));
   }
 
   /** Makes the changes of other nodes visible to {@link all} and {@link get}. */
-  refresh(): Promise<void> {
-    return this.engine.control.refresh();
+  async refresh(): Promise<void> {
+    await this.engine.control.refresh();
+    await this.fixed.refresh();
   }
 
   /**
    * Durably adds or replaces a schedule. New due times count from now.
-   * @throws {OperationError} 400 if the message is too large; 409 if the name is taken
+   * @throws {OperationError} 400 if the message is too large or a field is ambiguous; 409 if the name is taken or a
+   *   limit is reached
    */
-  put(settings: ScheduleSettings): Promise<{ readonly isCreated: boolean }> {
+  put(settings: ScheduleSettings, limits: ScheduleLimits): Promise<{ readonly isCreated: boolean }> {
     return this.changing.run(async () => {
-      const problem = this.sizeProblem(new Schedule(settings, 'api'));
+      const schedule = new Schedule(settings, 'api');
+      const problem = this.sizeProblem(schedule);
       if (problem !== undefined) throw new OperationError(400, `content: ${problem}`, 'content');
       await this.refresh();
       const old = this.records.find(settings.name);
       if (old !== undefined && old.source !== 'api') throw notFromApi(old);
       if (old !== undefined && old.name !== settings.name)
         throw new OperationError(409, `schedule ${old.name} exists, and names must differ in more than case`, 'name');
+      assertAdmissible(schedule, old, this.records.allStored(), limits);
       const isSameTiming = old?.settings.cron === settings.cron && old.settings.timezone === settings.timezone;
-      await this.records.put({ settings, sinceMs: (isSameTiming ? old.sinceMs : undefined) ?? this.clock.now() });
+      await this.records.put(settings, (isSameTiming ? old.sinceMs : undefined) ?? this.clock.now());
       return { isCreated: old === undefined };
     });
   }
@@ -98,22 +124,35 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     });
   }
 
+  /**
+   * Publishes a schedule's message now. Its due times do not change.
+   * @param authorize throws if the caller may not publish to the topic
+   * @throws {OperationError} 404; also see {@link TopicQueueService.append}
+   */
+  async run(name: string, idempotencyKey?: string, authorize?: (topic: string) => void): Promise<ScheduleRun> {
+    await this.refresh();
+    const schedule = this.existing(name);
+    authorize?.(schedule.settings.topic);
+    return new ManualRuns(this.engine.control, this.topicQueues, this.copies).run(schedule, idempotencyKey);
+  }
+
   /** Resolves when this node has published what is due now, or failed to. For tests that move the clock. */
   async settled(): Promise<void> {
     await this.runner?.settled();
   }
 
   onApplicationBootstrap(): void {
-    for (const { name } of this.fixed) {
-      if (this.records.stored(name) === undefined) continue;
-      this.logger.warn(`schedule ${name} from the admin API does not run, because another one has its name; delete it`);
-    }
+    const schedules = [...this.own, ...this.records.allStored()];
+    for (const schedule of schedules) this.warnOfMeaning(schedule);
+    this.onDefinitions(this.fixed.all());
+    this.fixed.start();
     this.unsubscribe = this.records.onChange(() => this.onSchedules());
-    if (this.records.all().length > 0) this.onSchedules();
+    if (schedules.length > 0) this.onSchedules();
   }
 
   async onModuleDestroy(): Promise<void> {
     this.unsubscribe?.();
+    this.fixed.stop();
     this.isStopping = true;
     await this.runner?.stop();
     await this.role.leave();
@@ -124,17 +163,40 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     return (this.knownRecords ??= new ScheduleRecords(this.engine.control, this.fixed));
   }
 
+  private get progress(): ProgressStore {
+    return (this.knownProgress ??= new ProgressStore(this.engine.control, this.clock, this.logger));
+  }
+
   /** A broker without schedules never asks for the role, so it has no timer and stores nothing. */
   private onSchedules(): void {
     this.role.offer((leadership) => this.onLead(leadership));
     this.runner?.wake();
   }
 
+  private onDefinitions(changed: readonly Definition[]): void {
+    for (const definition of changed) {
+      const [{ name }, conflict] = [definition.schedule, conflictText(definition)];
+      if (conflict !== undefined) this.logger.warn(`schedule ${name}: ${conflict}`);
+      if (this.records.stored(name) === undefined) continue;
+      this.logger.warn(`schedule ${name} from the admin API does not run, because another one has its name; delete it`);
+    }
+    this.runner?.wake();
+  }
+
   private onLead(leadership: Leadership): void {
     if (this.isStopping) return leadership.release();
-    const { records, topicQueues, clock, logger } = this;
     void this.runner?.stop();
-    this.runner = new ScheduleRunner({ records, control: this.engine.control, topicQueues, clock, logger }, leadership);
+    this.knownProgress = undefined;
+    const { records, progress, copies, topicQueues, clock, logger } = this;
+    const refreshes = new Coalescer<void, void>(() => this.engine.control.refresh().then(() => this.fixed.ready()));
+    const refresh = (): Promise<void> => refreshes.run();
+    this.runner = new ScheduleRunner({ records, progress, copies, refresh, topicQueues, clock, logger }, leadership);
+  }
+
+  private warnOfMeaning(schedule: Schedule): void {
+    const rule = cronCorrection(schedule.settings.cron);
+    for (const doubt of [...doubtsOf(schedule), ...(rule === undefined ? [] : [{ field: 'cron', rule } as const])])
+      this.logger.warn(`schedule ${schedule.name}: ${doubtText(schedule, doubt)}`);
   }
 
   private sizeProblem({ messageBytes }: Schedule): string | undefined {
@@ -142,13 +204,16 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     return `makes a message of ${messageBytes} bytes, but mmmq.broker.message.max-bytes is ${this.maxBytes}`;
   }
 
+  private existing(name: string): Schedule {
+    const schedule = this.records.find(name);
+    if (schedule?.name !== name) throw notFound(name);
+    return schedule;
+  }
+
   private viewOf(schedule: Schedule): ScheduleView {
-    const { name, cron, timezone, topic, content, key, headers, missed } = schedule.settings;
-    const { progress } = this.records.progressOf(name);
-    const nextAt = schedule.nextAt(progress, this.clock.now());
-    const times = { lastAt: progress?.lastAt ?? null, nextAt: nextAt === Infinity ? null : nextAt };
-    const problem = this.runner?.problemOf(name);
-    return { name, source: schedule.source, cron, timezone, topic, content, key, headers, missed, ...times, problem };
+    const { name } = schedule;
+    const [progress, unsavedReason] = [this.progress.get(name), this.progress.problemOf(name)];
+    return viewOf(schedule, { progress, unsavedReason, definition: this.fixed.find(name), nowMs: this.clock.now() });
   }
 }
 

@@ -1,4 +1,5 @@
-export { CronTimes } from './cron.js';
+export { cronCorrection, cronDoubt } from './cron-problems.js';
+export { CronTimes, portableCron } from './cron.js';
 export { accessOf, type EndpointAccess, type HttpProxy, type Route } from './endpoint-access.js';
 export { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 export {
@@ -41,5 +42,6 @@ export {
   type TlsSettings,
 } from './settings.js';
 export { readText } from './text-file.js';
+export { timezoneDoubt } from './timezone-problems.js';
 export { isLoopback } from './value-problems.js';
 export { CONFIG_FILE_VARIABLE, DEFAULT_CONFIG_FILE } from './settings.table.js';

@@ -1,6 +1,6 @@
 import { scopeProblem, tokenNameProblem } from '../../core/index.js';
 import { DAY_MS, MAX_AGE_MS, ADDRESS, PATH, RATE, type SettingRows } from './setting-row.js';
-import { integer, text, textList } from './setting.rule.js';
+import { boolean, integer, text, textList } from './setting.rule.js';
 import {
   allowedHostProblem,
   blankProblem,
@@ -47,6 +47,24 @@ export const OPERATIONS_ROWS = {
     rule: integer(1, MAX_AGE_MS),
     meaning: 'Time in milliseconds that audit entries are kept',
     variables: ['MMMQ_ADMIN_AUDIT_MAX_AGE_MS'],
+  },
+  'mmmq.admin.max-schedules': {
+    default: 10_000,
+    rule: integer(0, 1_000_000),
+    meaning: 'Maximum schedules added at run time; a further one is rejected with 409',
+    variables: ['MMMQ_ADMIN_MAX_SCHEDULES'],
+  },
+  'mmmq.admin.max-schedules-total-bytes': {
+    default: 8 * 1024 * 1024,
+    rule: integer(0, 1024 * 1024 * 1024),
+    meaning: 'Maximum bytes of the messages of all schedules added at run time; every node keeps them in memory',
+    variables: ['MMMQ_ADMIN_MAX_SCHEDULES_TOTAL_BYTES'],
+  },
+  'mmmq.admin.schedules-need-publish-scope': {
+    default: false,
+    rule: boolean(),
+    meaning: 'Whether adding, changing or running a schedule also needs a publish scope for its topic',
+    variables: ['MMMQ_ADMIN_SCHEDULES_NEED_PUBLISH_SCOPE'],
   },
   'mmmq.auth.tokens[].name': {
     default: undefined,

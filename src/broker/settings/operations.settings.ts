@@ -23,6 +23,18 @@ export class AdminSettings {
   /** How long audit entries are kept, in milliseconds. Default 366 days. */
   @Checked('mmmq.admin.audit-max-age-ms')
   readonly auditMaxAgeMs: number = SETTINGS['mmmq.admin.audit-max-age-ms'].default;
+
+  /** Maximum number of schedules added at run time. Default 10,000. */
+  @Checked('mmmq.admin.max-schedules')
+  readonly maxSchedules: number = SETTINGS['mmmq.admin.max-schedules'].default;
+
+  /** Maximum bytes of the messages of all schedules added at run time. Default 8 MiB. */
+  @Checked('mmmq.admin.max-schedules-total-bytes')
+  readonly maxSchedulesTotalBytes: number = SETTINGS['mmmq.admin.max-schedules-total-bytes'].default;
+
+  /** Whether adding, changing or running a schedule also needs a `publish:` scope for its topic. Default false. */
+  @Checked('mmmq.admin.schedules-need-publish-scope')
+  readonly schedulesNeedPublishScope: boolean = SETTINGS['mmmq.admin.schedules-need-publish-scope'].default;
 }
 
 /** A limit on published messages. */

@@ -1,7 +1,8 @@
-import { cronProblem, timezoneProblem } from './cron.js';
+import { cronProblem } from './cron-problems.js';
 import { messageProblem, scheduleNameProblem } from './schedule-problems.js';
 import type { SettingRows } from './setting-row.js';
 import { data, oneOf, text } from './setting.rule.js';
+import { timezoneProblem } from './timezone-problems.js';
 
 /** The rows of the settings table for a schedule. */
 export const SCHEDULE_ROWS = {

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
-import { brokerSettings, CronTimes } from './index.js';
+import { brokerSettings, cronCorrection, cronDoubt, CronTimes, timezoneDoubt } from './index.js';
 import { loadSettings } from './standalone/index.js';
 
 const newDirectory = temporaryDirectories();
@@ -52,10 +52,62 @@ describe('the settings of a schedule', () => {
     );
   });
 
+  it.each([
+    [{ cron: '0 9 ? * MON-FRI *' }, 'write "0 9 * * MON-FRI"'],
+    [{ cron: 'cron(0/15 9 ? * 2-6 2027)' }, 'write "0/15 9 * * MON-FRI"'],
+    [{ cron: '0 0 12 1/1 * ? *' }, 'remove the seventh'],
+    [{ timezone: 'KST' }, 'such as Asia/Seoul'],
+  ])('say what to write instead of %j', (fields, advice) => {
+    expect(() => brokerSettings({ schedules: [{ ...BASE, ...fields }] }, 'x')).toThrow(advice);
+  });
+
+  it.each([
+    '- name: a\n      cron: */5 * * * *',
+    '- cron: * * * * * # each minute\n      name: a',
+    '- cron: */10 * * * * *',
+    '- cron: @daily',
+    '- { name: a, cron: */5 * * * *, topic: t }',
+  ])('say to quote the expression in %j', async (schedule) => {
+    const cwd = await newDirectory();
+    writeFileSync(join(cwd, 'mmmq.yaml'), `mmmq:\n  schedules:\n    ${schedule}\n`);
+    expect(() => loadSettings({ cwd, env: { MMMQ_CONFIG_FILE: 'mmmq.yaml' } })).toThrow(
+      /^[^\n]*\n?[^\n]*cron expression without quotes; quote it[^\n]*mmmq.yaml:[34]\)$/,
+    );
+  });
+
   it('need distinct names', () => {
     expect(() => brokerSettings({ schedules: [BASE, { ...BASE, name: 'A' }] }, 'x')).toThrow(
       'schedules[1].name = "A": must differ from schedules[0].name',
     );
+  });
+});
+
+describe('a doubt', () => {
+  it.each([
+    ['0 9 * * ? *', 'at second 0 of minute 9 of every hour, and in AWS at minute 0 of hour 9'],
+    ['0 9 ? * 2 *', '"0 9 * * MON" for the second'],
+    ['0 0 9 ? * 2-6', 'is TUE-SAT here and MON-FRI in Quartz'],
+    ['0 0 9 ? * 6#3', 'is SAT#3 here and FRI#3 in Quartz'],
+    ['0 0 */31 * MON#2', 'never due'],
+  ])('is raised by %s, which stays valid', (cron, advice) => {
+    expect(cronDoubt(cron)).toContain(advice);
+    expect(brokerSettings({ schedules: [{ ...BASE, cron }] }, 'x').schedules.list).toHaveLength(1);
+  });
+
+  it.each(['0 9 * * *', '0 9 * * * *', '0 9 ? * 2', '0 0 9 * * ?', '0 0 9 ? * FRI#2', '0 0 9 ? * 0', '0 0 9 * * 1-5'])(
+    'is not raised by %s',
+    (cron) => expect(cronDoubt(cron)).toBeUndefined(),
+  );
+
+  it.each([
+    ['BST', 'Europe/London'],
+    ['cst', 'America/Chicago'],
+    ['EST', 'America/New_York'],
+    ['AST', 'America/Halifax'],
+    ['NET', 'Asia/Yerevan'],
+    ...['UTC', 'gmt', 'CET', 'Europe/London', 'Japan'].map((timezone) => [timezone, undefined]),
+  ])('about the time zone %s suggests %s', (timezone, meant) => {
+    expect(timezoneDoubt(timezone)?.split('such as ')[1]).toBe(meant);
   });
 });
 
@@ -74,6 +126,25 @@ describe('CronTimes', () => {
     const times = new CronTimes(cron, 'Europe/Berlin');
     let ms = Date.parse(from);
     expect(expected.map(() => text((ms = times.next(ms))))).toEqual(expected);
+  });
+
+  // 1 January 2026 is a Thursday.
+  it.each([
+    ['0 0 */1 * 3', true, ['01-07T00:00', '01-14T00:00']],
+    ['0 0 */2 * WED', true, ['01-07T00:00', '01-21T00:00']],
+    ['0 0 2-4 * */2', true, ['01-03T00:00', '01-04T00:00', '02-03T00:00']],
+    ['0 0 1-31 * 3', false, ['01-02T00:00', '01-03T00:00']],
+    ['0 0 */10 * ?', false, ['01-11T00:00', '01-21T00:00']],
+    ['0 0/15 * * * *', false, ['01-01T00:15', '01-01T00:30']],
+    ['5/30,10 3/12 * * *', false, ['01-01T03:05', '01-01T03:10', '01-01T03:35', '01-01T15:05']],
+    ['0 0 0 1/1 * MON', false, ['01-05T00:00', '01-12T00:00']],
+    ['0 0 0 1 FEB/6 ?', false, ['02-01T00:00', '08-01T00:00']],
+    ['0 0 0 * * 1/2', false, ['01-02T00:00', '01-04T00:00', '01-05T00:00']],
+  ])('reads %s as crontab and Spring do', (cron, isCorrected, expected) => {
+    const times = new CronTimes(cron, 'UTC');
+    let ms = Date.UTC(2026, 0, 1);
+    expect(expected.map(() => text((ms = times.next(ms))))).toEqual(expected);
+    expect(cronCorrection(cron) !== undefined).toBe(isCorrected);
   });
 
   it.each([

@@ -509,7 +509,7 @@ describe('mmmq delayed', () => {
 describe('mmmq schedules', () => {
   const put = (...more: string[]) => ['schedules', 'put', 'report', '--topic', 'report.due', ...more];
 
-  it('adds, lists and deletes a schedule', async () => {
+  it('adds, lists, runs and deletes a schedule', async () => {
     const options = ['--timezone', 'Asia/Seoul', '--content', '{"a":1}', '-H', 'x=y', '--missed', 'skip'];
     expect(await ok(put('--cron', '0 9 29 2 *', ...options))).toMatch(
       /^Saved report, in the time zone Asia\/Seoul\. .* \d{4}-02-29T00:00:00Z\.$/m,
@@ -519,6 +519,9 @@ describe('mmmq schedules', () => {
       { content: { a: 1 }, headers: { x: 'y' }, missed: 'skip' },
     ]);
     expect(await ok(put('--cron', '0 9 29 2 *'))).toContain('Replaced report, in the time zone UTC.');
+    const published = await ok('schedules run report --idempotency-key k');
+    expect(published).toMatch(/^Published cron:report:\S+ to report\.due at offset 0\./);
+    expect(await json('schedules run report --idempotency-key k')).toMatchObject({ offset: 0, isRepeat: true });
     expect(await run('schedules delete report')).toEqual(failure(2, 'Add --yes'));
     await ok('schedules delete report --yes');
     expect(await run('schedules delete report --yes')).toEqual(failure(5, 'no schedule named report'));

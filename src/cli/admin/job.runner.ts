@@ -1,14 +1,12 @@
-import { randomUUID } from 'node:crypto';
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import type { JobView } from '../../admin-api/index.js';
 import { ExitCode } from '../exit-code.js';
 import { positive } from './arguments.js';
 import { route } from './broker.client.js';
 import type { Context } from './command-context.js';
-import { CommandError, hasExitCode } from './command.error.js';
 import { amount } from './human.js';
+import { idempotencyKey, postOnce } from './idempotent-request.js';
 import { poll } from './poll.js';
-import { NoResponseError } from './response.errors.js';
 
 export interface JobOptions {
   readonly wait: boolean;
@@ -29,7 +27,7 @@ export function startsJob(command: Command): Command {
 
 /** Starts a job, and waits for it unless the operator declined. */
 export async function runJob(context: Context<JobOptions>, path: string, body: object): Promise<ExitCode> {
-  const job = await start(context, path, body);
+  const job = await postOnce<JobView>(context, path, body, 'the job may have started, so see "mmmq jobs list" or');
   if (context.options.wait) return waitForJob(context, job);
   await context.output.result(job, () => [`Started ${job.kind} ${job.id}. Follow it with "mmmq jobs wait ${job.id}".`]);
   return ExitCode.OK;
@@ -64,25 +62,4 @@ export function progressText({ kind, delivered, failed, total }: JobView): strin
   if (total === 0) return 'nothing matched';
   const done = `${amount(delivered)} of ${amount(total)} ${kind === 'discard' ? 'discarded' : 'delivered'}`;
   return failed === 0 ? done : `${done}, ${amount(failed)} failed`;
-}
-
-/** The key makes it safe to send the request again if its response is lost. */
-async function start({ client, options }: Context<JobOptions>, path: string, body: object): Promise<JobView> {
-  const { idempotencyKey: key = randomUUID() } = options;
-  const send = (): Promise<JobView> => client.call('POST', path, { body, headers: { 'idempotency-key': key } });
-  try {
-    return await send();
-  } catch (error) {
-    if (!(error instanceof NoResponseError)) throw error;
-  }
-  return send().catch((error: unknown) => {
-    if (!hasExitCode(error, ExitCode.UNAVAILABLE)) throw error;
-    const remedy = `the job may have started, so see "mmmq jobs list" or repeat this with --idempotency-key ${key}`;
-    throw new CommandError(`${error.message}; ${remedy}`, error.exitCode);
-  });
-}
-
-function idempotencyKey(text: string): string {
-  if (/^[\x21-\x7e]{1,255}$/.test(text)) return text;
-  throw new InvalidArgumentError('It must be 1 to 255 ASCII characters without spaces.');
 }

@@ -1,10 +1,11 @@
 import { type Command, Option } from 'commander';
-import type { ScheduleRequest, ScheduleView } from '../../admin-api/index.js';
+import type { ScheduleRequest, ScheduleRun, ScheduleView } from '../../admin-api/index.js';
 import { header, repeated } from './arguments.js';
 import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, YES } from './command-context.js';
 import { CommandError } from './command.error.js';
 import { instant } from './human.js';
+import { idempotencyKey, postOnce } from './idempotent-request.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
 import type { Column } from './table.js';
 
@@ -21,12 +22,12 @@ const COLUMNS: readonly Column<ScheduleView>[] = [
   { title: 'SOURCE', of: ({ source }) => source },
   { title: 'LAST', of: ({ lastAt }) => instant(lastAt ?? undefined) },
   { title: 'NEXT', of: ({ nextAt }) => instant(nextAt ?? undefined) },
-  { title: 'PROBLEM', kind: 'text', of: ({ problem }) => problem },
+  { title: 'PROBLEM', kind: 'text', of: problemText },
 ];
 
-/** Adds `schedules list`, `put` and `delete`. */
+/** Adds `schedules list`, `put`, `run` and `delete`. */
 export function addScheduleCommands(program: Command, commands: Commands): void {
-  const schedules = program.command('schedules').description('list and change cron schedules');
+  const schedules = program.command('schedules').description('list, change and run cron schedules');
   const listing = schedules.command('list').description('list schedules with their last and next times');
   commands.define(paged(listing), (context: Context<PageOptions>) =>
     printList(context, { path: 'schedules', columns: COLUMNS, noun: 'schedules' }),
@@ -44,11 +45,21 @@ export function addScheduleCommands(program: Command, commands: Commands): void 
       new Option('--missed <policy>', 'what to publish after downtime (default: last)').choices(['last', 'skip']),
     );
   commands.define(putting, put);
+  const running = schedules
+    .command('run <name>')
+    .description("publish a schedule's message now; its due times do not change")
+    .option('--idempotency-key <key>', 'a repeated command with this key publishes no second message', idempotencyKey);
+  commands.define(running, run);
   const deleting = schedules
     .command('delete <name>')
     .description('delete an added schedule')
     .option(...YES);
   commands.define(deleting, remove);
+}
+
+function problemText({ problem, failure, conflict, warning }: ScheduleView): string | undefined {
+  const failing = failure ? `failing since ${instant(failure.since)}: ${problem}. ${failure.remedy}` : problem;
+  return [failing, conflict, warning].filter((text) => text !== undefined).join('; ') || undefined;
 }
 
 async function put({ client, output, options }: Context<PutOptions>, name: string): Promise<void> {
@@ -68,6 +79,14 @@ function contentOf(json: string | undefined): unknown {
   } catch {
     throw new CommandError(`--content must be one JSON value, such as '{"kind":"daily"}' or '"text"'`);
   }
+}
+
+async function run(context: Context<{ readonly idempotencyKey?: string }>, name: string): Promise<void> {
+  const doubt = 'the message may have been published, so';
+  const published = await postOnce<ScheduleRun>(context, route`schedules/${name}/runs`, {}, doubt);
+  const { id, topic, offset, isRepeat } = published;
+  const verb = isRepeat ? 'This key has already published' : 'Published';
+  await context.output.result(published, () => [`${verb} ${id} to ${topic} at offset ${offset}.`]);
 }
 
 async function remove(context: Context, name: string): Promise<void> {

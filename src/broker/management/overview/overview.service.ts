@@ -38,7 +38,8 @@ export class OverviewService implements OnApplicationBootstrap {
     this.growth.bytesPerDay(systemClock.monotonicMs(), this.totals().bytes);
   }
 
-  async get(): Promise<Overview> {
+  /** @param scheduleProblems passed in, because the schedules depend on this folder */
+  async get(scheduleProblems: readonly OverviewProblem[] = []): Promise<Overview> {
     const [views, storageProblems, freeBytes, nodes, rejections] = await Promise.all([
       this.dispatchers.all(),
       this.topicQueues.problems(),
@@ -73,6 +74,7 @@ export class OverviewService implements OnApplicationBootstrap {
       })),
       ...[...open].flatMap(([dispatcher, count]) => (count > 0 ? [deadLetterProblem(dispatcher, count)] : [])),
       ...[...this.retention.heldByUnused].map(([topic, { name }]) => heldProblem(topic, name)),
+      ...scheduleProblems,
     ];
     const isError = ({ severity }: OverviewProblem): number => Number(severity === 'error');
     return {

@@ -11,7 +11,12 @@ import {
   TopicsService,
 } from '../../management/index.js';
 import { SchedulesService } from '../../schedules/index.js';
-import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
+import {
+  BROKER_SETTINGS,
+  type BrokerSettings,
+  OPERATIONS_SETTINGS,
+  type OperationsSettings,
+} from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { HistoryService } from '../history/index.js';
 
@@ -38,5 +43,6 @@ export class AdminServices {
     @Inject(AuditService) readonly audit: AuditService,
     @Inject(TopicQueueService) readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) readonly settings: BrokerSettings,
+    @Inject(OPERATIONS_SETTINGS) readonly operations: OperationsSettings,
   ) {}
 }

@@ -19,7 +19,7 @@ export class BrokerController extends AdminController {
 
   @Get('overview')
   overview(@Res() response: PlatformResponse): Promise<void> {
-    return this.endpoint.json(response, 'read', () => this.services.overview.get());
+    return this.endpoint.json(response, 'read', () => this.services.overview.get(this.services.schedules.problems()));
   }
 
   @Get('history')

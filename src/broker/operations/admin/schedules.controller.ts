@@ -1,10 +1,11 @@
-import { Controller, Delete, Get, Param, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Delete, Get, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { pageByName } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { scheduleOfRequest } from '../../schedules/index.js';
 import { AdminController } from './admin.controller.js';
+import type { AdminExchange } from './admin.exchange.js';
 import { ADMIN_PATH } from './admin.services.js';
-import { PAGE_QUERY } from './requests.js';
+import { IDEMPOTENCY_KEY, NOTHING, PAGE_QUERY } from './requests.js';
 
 /** Cron schedules. */
 @Controller({ path: `${ADMIN_PATH}/schedules`, version: VERSION_NEUTRAL })
@@ -26,7 +27,10 @@ export class SchedulesController extends AdminController {
       // The audit log holds no part of a message.
       const { cron, timezone, topic, missed } = settings;
       const action = { act: 'schedule.put', target: name, parameters: { cron, timezone, topic, missed } };
-      const { isCreated } = await exchange.audited(action, () => schedules.put(settings));
+      const { isCreated } = await exchange.audited(action, async () => {
+        this.assertMayUse(exchange, topic);
+        return schedules.put(settings, this.services.operations.admin);
+      });
       if (isCreated) exchange.status = 201;
       return schedules.get(name);
     });
@@ -37,5 +41,22 @@ export class SchedulesController extends AdminController {
     return this.endpoint.json(response, 'admin', (exchange) =>
       exchange.audited({ act: 'schedule.remove', target: name }, () => this.services.schedules.remove(name)),
     );
+  }
+
+  @Post(':name/runs')
+  run(@Param('name') name: string, @Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'admin', async (exchange) => {
+      await exchange.body(NOTHING);
+      const key = IDEMPOTENCY_KEY(exchange.request.headers['idempotency-key'], 'idempotency-key');
+      exchange.caller.countMessages(1);
+      return exchange.audited({ act: 'schedule.run', target: name }, () =>
+        this.services.schedules.run(name, key, (topic) => this.assertMayUse(exchange, topic)),
+      );
+    });
+  }
+
+  /** A schedule publishes, so without this setting the scope `admin` reaches every topic. */
+  private assertMayUse({ caller }: AdminExchange, topic: string): void {
+    if (this.services.operations.admin.schedulesNeedPublishScope) caller.assertMayPublish(topic);
   }
 }

@@ -16,6 +16,9 @@ import { kebabCase, treeOf, type TreePath } from '../settings-tree.js';
 /** A value or list item that starts with `*`, which YAML reads as an alias, and cannot be the name of an anchor. */
 const UNQUOTED_PATTERN = /^[^#]*(?:[[,]|[:-] ) *\*(?:[*.,\]\s]|$)/;
 const QUOTE_THE_PATTERN = `has a pattern that starts with *; quote the pattern, as in patterns: ['**']`;
+/** A cron expression with a character that is YAML syntax at the start of a value, or after a comma within braces. */
+const UNQUOTED_CRON = /^[^#]*\bcron: +(?:[*@?]|[^'"#]*, *\*)/;
+const QUOTE_THE_CRON = `has a cron expression without quotes; quote it, as in cron: '*/5 * * * *'`;
 
 /** A parsed settings file that keeps the line number of each key. */
 export class SettingsFile {
@@ -32,7 +35,9 @@ export class SettingsFile {
   ) {
     this.document = parse(text, this.lines);
     const { errors, warnings } = this.document;
-    const problems = [...errors, ...warnings].map((error) => this.problemOf(error));
+    const found = [...errors, ...warnings].map((error) => this.problemOf(error));
+    // The parser reports each * of an unquoted value.
+    const problems = [...new Map(found.map((problem) => [JSON.stringify(problem), problem])).values()];
     // A duplicate key leaves the rest of the file usable. After any other error the parsed content is unreliable.
     const readable = [...errors, ...warnings].every(({ code }) => code === 'DUPLICATE_KEY');
     const content = readable ? this.content() : { tree: {} };
@@ -50,9 +55,13 @@ export class SettingsFile {
     try {
       content = this.document.toJS();
     } catch (error) {
-      const position = this.lines.lineStarts.find((lineStart) => UNQUOTED_PATTERN.test(this.lineAt(lineStart)));
-      const rule = `has an unresolvable alias (quote a pattern that starts with *): ${withoutSource(errorMessage(error))}`;
-      return { tree: {}, problem: this.problem(position === undefined ? rule : QUOTE_THE_PATTERN, position) };
+      const position = this.lines.lineStarts.find((lineStart) => this.quotingAt(lineStart) !== undefined);
+      const reason = withoutSource(errorMessage(error));
+      const rule = `has an unresolvable alias (quote a pattern that starts with *): ${reason}`;
+      return {
+        tree: {},
+        problem: this.problem(position === undefined ? rule : (this.quotingAt(position) ?? rule), position),
+      };
     }
     if (content === null || content === undefined) return { tree: {} };
     if (typeof content === 'object' && !Array.isArray(content)) return { tree: treeOf(content, kebabCase) as object };
@@ -61,12 +70,19 @@ export class SettingsFile {
 
   private problemOf(error: YAMLError): SettingProblem {
     const position = error.pos[0];
-    if (error.code !== 'DUPLICATE_KEY' && UNQUOTED_PATTERN.test(this.lineAt(position)))
-      return this.problem(QUOTE_THE_PATTERN, position);
+    const quoting = error.code === 'DUPLICATE_KEY' ? undefined : this.quotingAt(position);
+    if (quoting !== undefined) return this.problem(quoting, position);
     if (error.code !== 'DUPLICATE_KEY')
       return this.problem(`cannot be read as YAML 1.2: ${withoutSource(error.message)}`, position);
     const key = /^[^\s:]{0,100}/.exec(this.text.slice(position, position + 100))?.[0] ?? '';
     return { key, rule: 'appears twice in one group; remove one', origin: this.at(position) };
+  }
+
+  /** The advice for a line with a value that needs quotes. */
+  private quotingAt(position: number): string | undefined {
+    const line = this.lineAt(position);
+    if (UNQUOTED_CRON.test(line)) return QUOTE_THE_CRON;
+    return UNQUOTED_PATTERN.test(line) ? QUOTE_THE_PATTERN : undefined;
   }
 
   private lineAt(position: number): string {

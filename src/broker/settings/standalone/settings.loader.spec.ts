@@ -74,7 +74,14 @@ const defaults = {
   },
   dispatchers: [],
   operations: {
-    admin: { host: '127.0.0.1', allowedHosts: [], auditMaxAgeMs: 31_622_400_000 },
+    admin: {
+      host: '127.0.0.1',
+      allowedHosts: [],
+      auditMaxAgeMs: 31_622_400_000,
+      maxSchedules: 10_000,
+      maxSchedulesTotalBytes: 8_388_608,
+      schedulesNeedPublishScope: false,
+    },
     auth: { tokens: [] },
     metrics: { topics: [] },
   },

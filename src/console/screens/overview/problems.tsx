@@ -18,9 +18,11 @@ const TITLES: Record<OverviewProblem['kind'], string> = {
   paused: 'Paused',
   held: 'Retention held',
   conflict: 'Conflicting definitions',
+  schedule: 'Schedule',
 };
 
 function linkOf({ kind, topic, dispatcher }: OverviewProblem): string {
+  if (kind === 'schedule') return links.schedules;
   if (kind === 'dead-letters') return links.deadLetters(dispatcher);
   if (dispatcher !== undefined && kind !== 'held') return links.dispatcher(dispatcher);
   return topic === undefined ? links.topics : links.topic(topic);
@@ -44,7 +46,7 @@ export function Problems({ problems }: { readonly problems: readonly OverviewPro
     <Card title="Needs attention" actions={toggle}>
       <ul class="problems">
         {problems.slice(0, showsAll ? undefined : SHOWN_AT_FIRST).map((problem) => (
-          <li key={`${problem.kind}/${problem.dispatcher}/${problem.topic}`}>
+          <li key={`${problem.kind}/${problem.dispatcher}/${problem.topic}/${problem.schedule && problem.message}`}>
             <a class={problem.severity} href={linkOf(problem)}>
               <Icon name={problem.severity} />
               <strong>{TITLES[problem.kind]}</strong>

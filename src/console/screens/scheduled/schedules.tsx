@@ -1,7 +1,9 @@
 import type { VNode } from 'preact';
-import type { Page, ScheduleView } from '../../../admin-api/index.js';
+import type { Page, ScheduleRun, ScheduleView } from '../../../admin-api/index.js';
 import { path, send } from '../../api/client.js';
+import { useIdempotencyKey } from '../../api/idempotency-key.js';
 import { useGet } from '../../api/use-load.js';
+import { visible } from '../../format/visible.js';
 import { useRoute } from '../../state/route.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
@@ -53,6 +55,9 @@ const COLUMNS: readonly Column<ScheduleView>[] = [
     kind: 'actions',
     cell: (schedule) => (
       <div class="actions">
+        <Button isSmall scope="admin" onClick={() => dialog.set(<RunDialog schedule={schedule} />)}>
+          Run now
+        </Button>
         <Button
           isSmall
           scope="admin"
@@ -86,10 +91,9 @@ export function Schedules(): VNode {
     >
       {({ items, next }) => (
         <>
-          {items.map(
-            ({ name, problem }) =>
-              problem !== undefined && <Notice key={name} kind="warning">{`${name} is overdue: ${problem}`}</Notice>,
-          )}
+          {items.map((schedule) => (
+            <Notices key={schedule.name} schedule={schedule} />
+          ))}
           <Card>
             <Table
               isStacked
@@ -104,6 +108,41 @@ export function Schedules(): VNode {
         </>
       )}
     </WhenLoaded>
+  );
+}
+
+function Notices({ schedule }: { readonly schedule: ScheduleView }): VNode {
+  const { name, problem = '', failure, conflict, warning } = schedule;
+  return (
+    <>
+      {failure && (
+        <Notice kind="error">
+          <strong>{name}</strong> has been failing since <Time at={failure.since} />: {visible(problem)}.{' '}
+          {failure.remedy}.
+        </Notice>
+      )}
+      {[conflict, warning].map(
+        (text) =>
+          text !== undefined && (
+            <Notice key={text} kind="warning">
+              <strong>{name}</strong>: {visible(text)}.
+            </Notice>
+          ),
+      )}
+    </>
+  );
+}
+
+function RunDialog({ schedule: { name, topic } }: { readonly schedule: ScheduleView }): VNode {
+  const key = useIdempotencyKey(name);
+  const run = async (): Promise<void> => {
+    const published = await send<ScheduleRun>('POST', path`schedules/${name}/runs`, {}, key);
+    toast(`Published to ${published.topic} at offset ${published.offset}.`);
+  };
+  return (
+    <FormDialog title={`Run ${name} now?`} submit="Publish message" onSubmit={run}>
+      <p>This publishes its message to {topic} once. Its due times do not change.</p>
+    </FormDialog>
   );
 }
 

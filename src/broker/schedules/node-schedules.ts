@@ -1,0 +1,187 @@
+import type { LoggerService } from '@nestjs/common';
+import { type Clock, Coalescer, Loop, unreferencedClock } from '../../common/async/index.js';
+import { type ControlEntry, type Engine, type EngineNode, errorMessage } from '../../core/index.js';
+import type { ScheduleSettings } from '../settings/index.js';
+import { Schedule } from './schedule.js';
+
+/** Followed by `<node>/<part>`. */
+const PREFIX = 'schedule-node/';
+const LOOK_EVERY_MS = 5000;
+/** Kafka can show a node's entries before it lists the node. */
+const DELETE_AFTER_MS = 30_000;
+const PART_BYTES = 256 * 1024;
+
+interface Part {
+  readonly source: Schedule['source'];
+  readonly list: readonly ScheduleSettings[];
+}
+
+/** One name among the schedules from settings and code. */
+export interface Definition {
+  /** That of the node that started last, so a deployment's change applies as soon as its first node is up. */
+  readonly schedule: Schedule;
+  /** Undefined for this node's own schedule until the engine has named the node. */
+  readonly node: EngineNode | undefined;
+  /** A live node that defines the name otherwise. */
+  readonly rival?: EngineNode | undefined;
+}
+
+export interface NodeSchedulesOptions {
+  readonly engine: Engine;
+  /** This node's schedules from settings or code. */
+  readonly own: readonly Schedule[];
+  readonly clock: Clock;
+  readonly logger: LoggerService;
+  /** Gets the definitions that are new or changed, which may be none if some have ended. */
+  readonly onChange: (changed: readonly Definition[]) => void;
+}
+
+/**
+ * The schedules from the settings and code of all live nodes. Each node stores its own in the control store, so that
+ * the leader can run those of other applications and every node can show them.
+ */
+export class NodeSchedules {
+  private byName: ReadonlyMap<string, Definition>;
+  private readonly parsed = new WeakMap<ControlEntry, readonly Schedule[]>();
+  private absentSinceMs = new Map<string, number>();
+  private selfId: string | undefined;
+  private parts: readonly Part[] | undefined;
+  private readonly looks = new Coalescer<void, void>(() => this.look());
+  private readonly loop = new Loop(() => this.round(), {
+    clock: unreferencedClock,
+    onFailure: (error, previous) => {
+      if (previous === undefined)
+        this.options.logger.warn(`cannot share schedules with the other nodes (${errorMessage(error)}); retrying`);
+      return LOOK_EVERY_MS;
+    },
+  });
+
+  constructor(private readonly options: NodeSchedulesOptions) {
+    this.byName = new Map(options.own.map((schedule) => [schedule.name.toLowerCase(), { schedule, node: undefined }]));
+  }
+
+  all(): readonly Definition[] {
+    return [...this.byName.values()];
+  }
+
+  find(name: string): Definition | undefined {
+    return this.byName.get(name.toLowerCase());
+  }
+
+  /** Call it once the engine is open. */
+  start(): void {
+    const { engine, own } = this.options;
+    if (engine.isShared !== true) return;
+    const unsubscribe = engine.control.onChange((key) => {
+      if (!key.startsWith(PREFIX)) return;
+      this.loop.start();
+      this.loop.wake();
+    });
+    this.loop.signal.addEventListener('abort', unsubscribe);
+    if (own.length > 0 || engine.control.entries(PREFIX).length > 0) this.loop.start();
+  }
+
+  /** The other nodes notice that this one has gone, as after a crash. So a shutdown never waits for the engine. */
+  stop(): void {
+    void this.loop.stop();
+  }
+
+  /** Finds out which nodes are alive now. */
+  async refresh(): Promise<void> {
+    if (this.options.engine.isShared === true) await this.looks.run();
+  }
+
+  /** Resolves once this node knows which definitions run. Before that, it could run one that is shadowed. */
+  async ready(): Promise<void> {
+    if (this.selfId === undefined) await this.refresh();
+  }
+
+  private async round(): Promise<number> {
+    await this.looks.run();
+    await this.declare();
+    await this.deleteAbandoned();
+    return LOOK_EVERY_MS;
+  }
+
+  private async look(): Promise<void> {
+    const { engine, own, onChange } = this.options;
+    const isAlone = (): boolean => engine.control.entries(PREFIX).every((entry) => nodeOf(entry) === this.selfId);
+    const hasOthers = this.all().some(({ node, rival }) => node?.isSelf === false || rival !== undefined);
+    if (isAlone() && !hasOthers && (this.selfId !== undefined || own.length === 0)) return;
+    const nodes = await engine.nodes();
+    const self = nodes.find(({ isSelf }) => isSelf);
+    // This node is cut off, and keeps what it knows.
+    if (self === undefined || this.loop.signal.aborted) return;
+    this.selfId = self.id;
+    const entries = engine.control.entries(PREFIX);
+    const [before, after] = [this.byName, new Map<string, Definition>()];
+    for (const node of nodes.toSorted((a, b) => b.startedAtMs - a.startedAtMs || (a.id < b.id ? 1 : -1))) {
+      const stored = entries.filter((entry) => nodeOf(entry) === node.id);
+      for (const schedule of node.isSelf ? own : stored.flatMap((entry) => this.schedulesOf(entry))) {
+        const name = schedule.name.toLowerCase();
+        const [first, known] = [after.get(name), before.get(name)?.schedule];
+        // An equal schedule keeps its object, so that the runner sees no change.
+        if (first === undefined) after.set(name, { schedule: isSame(known, schedule) ? known : schedule, node });
+        else if (!isSame(first.schedule, schedule)) after.set(name, { ...first, rival: node });
+      }
+    }
+    this.byName = after;
+    const changed = [...after].flatMap(([name, now]) => {
+      const old = before.get(name);
+      return old?.schedule === now.schedule && old.rival?.id === now.rival?.id ? [] : [now];
+    });
+    if (changed.length > 0 || after.size !== before.size) onChange(changed);
+    const absent = entries.filter((entry) => !nodes.some(({ id }) => id === nodeOf(entry)));
+    const nowMs = this.options.clock.monotonicMs();
+    this.absentSinceMs = new Map(absent.map(({ key }) => [key, this.absentSinceMs.get(key) ?? nowMs]));
+  }
+
+  /** Also restores the entries that other nodes have deleted while this one was cut off. */
+  private async declare(): Promise<void> {
+    const { engine, own } = this.options;
+    if (this.selfId === undefined) return;
+    for (const [index, part] of (this.parts ??= partsOf(own)).entries()) {
+      const key = `${PREFIX}${this.selfId}/${index}`;
+      if (engine.control.get(key) === undefined && !this.loop.signal.aborted) await engine.control.put(key, part);
+    }
+  }
+
+  private async deleteAbandoned(): Promise<void> {
+    for (const [key, sinceMs] of this.absentSinceMs) {
+      if (this.options.clock.monotonicMs() - sinceMs < DELETE_AFTER_MS || this.loop.signal.aborted) continue;
+      this.absentSinceMs.delete(key);
+      const { control } = this.options.engine;
+      if (control.get(key) !== undefined) await control.put(key, undefined);
+    }
+  }
+
+  private schedulesOf(entry: ControlEntry): readonly Schedule[] {
+    const { source, list } = entry.value as Part;
+    const schedules = this.parsed.get(entry) ?? list.map((settings) => new Schedule(settings, source));
+    this.parsed.set(entry, schedules);
+    return schedules;
+  }
+}
+
+function nodeOf({ key }: ControlEntry): string {
+  return key.slice(PREFIX.length, key.lastIndexOf('/'));
+}
+
+function isSame(one: Schedule | undefined, other: Schedule): one is Schedule {
+  return one?.fingerprint === other.fingerprint;
+}
+
+/** An entry of the control store has a size limit. */
+function partsOf(schedules: readonly Schedule[]): readonly Part[] {
+  const parts: { readonly source: Part['source']; readonly list: ScheduleSettings[] }[] = [];
+  let bytes = Infinity;
+  for (const { source, settings, messageBytes } of schedules) {
+    if (bytes + messageBytes > PART_BYTES) {
+      parts.push({ source, list: [] });
+      bytes = 0;
+    }
+    parts.at(-1)?.list.push(settings);
+    bytes += messageBytes;
+  }
+  return parts;
+}

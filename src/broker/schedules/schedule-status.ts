@@ -1,0 +1,118 @@
+import type { OverviewProblem, ScheduleFailure, ScheduleView } from '../../admin-api/index.js';
+import { type EngineNode, ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { PublishRefusedError } from '../../message/index.js';
+import { cronDoubt, timezoneDoubt } from '../settings/index.js';
+import type { Definition } from './node-schedules.js';
+import { type Failure, GRACE_MS, type Progress, type Schedule, timeText } from './schedule.js';
+
+const REMEDIES: Record<ScheduleFailure['cause'], string> = {
+  'disk-full': 'Add disk space, purge a topic or set a retention policy',
+  'topic-limit': 'Raise mmmq.broker.topics.max-count, or give the schedule a topic that exists',
+  storage: "Fix the storage problem that the broker's log names",
+  definition: 'Correct the topic or the time zone of the schedule',
+  'not-run': 'Check the node with the role schedules in "mmmq nodes", and its clock; upgrade it if it is older',
+};
+
+export interface Doubt {
+  readonly field: 'cron' | 'timezone';
+  readonly rule: string;
+}
+
+export interface ScheduleFacts {
+  readonly progress: Progress | undefined;
+  /** Undefined for a schedule from the admin API. */
+  readonly definition: Definition | undefined;
+  /** Why this node cannot store the progress. */
+  readonly unsavedReason: string | undefined;
+  readonly nowMs: number;
+}
+
+const knownDoubts = new WeakMap<Schedule, readonly Doubt[]>();
+
+/** The fields that are valid, but probably do not mean what their author meant. */
+export function doubtsOf(schedule: Schedule): readonly Doubt[] {
+  const known = knownDoubts.get(schedule);
+  if (known !== undefined) return known;
+  const rules = { cron: cronDoubt(schedule.settings.cron), timezone: timezoneDoubt(schedule.settings.timezone) };
+  const doubts = (['cron', 'timezone'] as const).flatMap((field) => {
+    const rule = rules[field];
+    return rule === undefined ? [] : { field, rule };
+  });
+  knownDoubts.set(schedule, doubts);
+  return doubts;
+}
+
+export function doubtText({ settings }: Schedule, { field, rule }: Doubt): string {
+  return `its ${field} "${settings[field]}" ${rule}`;
+}
+
+export function conflictText({ node, rival }: Definition): string | undefined {
+  if (node === undefined || rival === undefined) return undefined;
+  const named = ({ id, host }: EngineNode): string => `${id} on ${host}`;
+  return (
+    `the nodes ${named(node)} and ${named(rival)} define it differently, and only the definition of the first runs. ` +
+    'Make them equal, or rename one'
+  );
+}
+
+export function causeOf(error: unknown): ScheduleFailure['cause'] {
+  if (error instanceof PublishRefusedError || !(error instanceof MmmqError)) return 'definition';
+  if (error.code === ErrorCode.DISK_FULL) return 'disk-full';
+  return error.code === ErrorCode.TOO_MANY_TOPICS ? 'topic-limit' : 'storage';
+}
+
+export function viewOf(schedule: Schedule, facts: ScheduleFacts): ScheduleView {
+  const { name, cron, timezone, topic, content, key, headers, missed } = schedule.settings;
+  const { progress, definition, unsavedReason } = facts;
+  const { nextAt, failure } = statusOf(schedule, facts);
+  const warnings = doubtsOf(schedule).map((doubt) => doubtText(schedule, doubt));
+  if (unsavedReason !== undefined) warnings.push(`its progress cannot be stored: ${unsavedReason}`);
+  return {
+    name,
+    source: schedule.source,
+    cron,
+    timezone,
+    topic,
+    content,
+    key,
+    headers,
+    missed,
+    lastAt: progress?.lastAt ?? null,
+    nextAt: nextAt === Infinity ? null : nextAt,
+    problem: failure?.reason,
+    failure: failure && { cause: failure.cause, since: failure.since, remedy: REMEDIES[failure.cause] },
+    conflict: definition && conflictText(definition),
+    warning: warnings.join('; ') || undefined,
+  };
+}
+
+function statusOf(
+  schedule: Schedule,
+  { progress, definition, nowMs }: ScheduleFacts,
+): { readonly nextAt: number; readonly failure: Omit<Failure, 'of'> | undefined } {
+  const failure = progress?.failure?.of === schedule.fingerprint ? progress.failure : undefined;
+  try {
+    // An older leader does not know the schedules of other nodes, and never stores progress for them.
+    const nextAt = schedule.nextAt(progress, Math.min(nowMs, definition?.node?.startedAtMs ?? nowMs));
+    if (failure !== undefined || nowMs - nextAt <= GRACE_MS) return { nextAt, failure };
+    return { nextAt, failure: { cause: 'not-run', reason: 'no node has published its message', since: nextAt } };
+  } catch (error) {
+    const since = schedule.sinceMs ?? nowMs;
+    return { nextAt: Infinity, failure: failure ?? { cause: 'definition', reason: errorMessage(error), since } };
+  }
+}
+
+/** What the overview lists for a schedule. */
+export function problemsOf(view: ScheduleView, nowMs: number): readonly OverviewProblem[] {
+  const { name, problem, failure, conflict, warning, nextAt } = view;
+  const problems: OverviewProblem[] = [];
+  const add = (severity: OverviewProblem['severity'], text: string): number =>
+    problems.push({ kind: 'schedule', severity, message: `Schedule ${name}${text}`, schedule: name });
+  // With `missed: skip` it gives up a time, and only the next one shows whether the cause is gone.
+  if (failure !== undefined) {
+    const severity = (nextAt ?? nowMs) <= nowMs ? 'error' : 'warning';
+    add(severity, ` has been failing since ${timeText(failure.since)}: ${problem}. ${failure.remedy}`);
+  }
+  for (const text of [conflict, warning]) if (text !== undefined) add('warning', `: ${text}`);
+  return problems;
+}
