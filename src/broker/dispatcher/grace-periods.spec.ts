@@ -3,7 +3,15 @@ import { ControlFixture } from '../../../test/support/dispatcher-control.js';
 import { Gate } from '../../../test/support/gate.js';
 import { ManualClock } from '../../../test/support/manual-clock.js';
 import { until } from '../../../test/support/until.js';
-import { Host, TopicPattern, type Claim, type ConsumerClient, type ConsumerRequest } from '../../core/index.js';
+import {
+  Host,
+  LOCAL_TARGET,
+  type DeliveryTarget,
+  TopicPattern,
+  type Claim,
+  type ConsumerClient,
+  type ConsumerRequest,
+} from '../../core/index.js';
 import { DispatcherRun } from './dispatcher-run.js';
 import { Dispatcher } from './dispatcher.js';
 
@@ -13,7 +21,7 @@ describe.each(['topic', 'key'] as const)('a call in flight with order %s', (orde
   const fixture = new ControlFixture();
 
   /** The call lasts until the gate opens. A second node waits for the topic. */
-  async function startCall() {
+  async function startCall(host: DeliveryTarget = Host.of('http://consumer.test')) {
     const log = fixture.store('t', 1);
     const { topicQueues } = await fixture.start({ dispatchers: [] });
     const [clock, gate] = [new ManualClock(), new Gate()];
@@ -21,9 +29,10 @@ describe.each(['topic', 'key'] as const)('a call in flight with order %s', (orde
     const client: ConsumerClient = {
       post: (request) => (requests.push(request), gate.opened.then(() => ACK)),
       close: async () => undefined,
+      reaches: () => true,
     };
-    const options = { order, timeoutMs: 60_000 };
-    const dispatcher = new Dispatcher('d', Host.of('http://consumer.test'), [TopicPattern.of('t')], options);
+    const options = { order, timeoutMs: 60_000, client };
+    const dispatcher = new Dispatcher('d', host, [TopicPattern.of('t')], options);
     const run = new DispatcherRun(dispatcher, client, { topicQueues, clock, random: () => 0, shutdownGraceMs: 20_000 });
     run.subscribe(topicQueues.topicQueue('t')!);
     await until(() => requests.length === 1);
@@ -55,10 +64,13 @@ describe.each(['topic', 'key'] as const)('a call in flight with order %s', (orde
     await stopped;
   });
 
-  it('delays a handover while it is within its timeout', async () => {
-    const { run, gate, pass, next } = await startCall();
+  it.each([
+    ['it is within its timeout', undefined, 60_000],
+    ['a local listener may have extended its timeout', LOCAL_TARGET, 500_000],
+  ])('delays a handover while %s', async (_what, host, ms) => {
+    const { run, gate, pass, next } = await startCall(host);
     fixture.engine.revoke('d', 't');
-    await pass(60_000);
+    await pass(ms);
     expect(next).toEqual([]);
     gate.open();
     await until(() => next.length === 1);

@@ -1,4 +1,5 @@
 import { WaitEnd } from '../../common/async/index.js';
+import { LOCAL_TARGET } from '../../core/index.js';
 import { WorkerState } from './dispatcher-worker.state.js';
 import { graceMsOf, logger, logPrefix, Stopped } from './dispatcher.runtime.js';
 import { isHalted } from './directives.js';
@@ -152,7 +153,9 @@ export abstract class TopicWorker implements RetryingWorker {
   /** The next holder waits for calls that are within their timeout. This node's next worker waits for all of them. */
   private async handOver(): Promise<void> {
     const { claim, dispatcher, group, topicQueue } = this.deps;
-    if (!(await this.endedWithin(dispatcher.timeoutMs + COMMIT_WAIT_MS)) && claim.isHeld())
+    // A local call can wait for a slot or extend its timeout. Only the consumer knows, and it abandons a hung one.
+    const limitMs = dispatcher.host === LOCAL_TARGET ? Infinity : dispatcher.timeoutMs + COMMIT_WAIT_MS;
+    if (!(await this.endedWithin(limitMs)) && claim.isHeld())
       logger.warn(
         `${this.logPrefix}: a call has outlasted timeoutMs; the topic moves to another node, which repeats it`,
       );
