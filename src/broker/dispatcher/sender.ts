@@ -58,15 +58,16 @@ export interface DeliveryRequest {
   readonly expiresAt: number;
 }
 
-/** The result of a send: verdicts on `count` messages, or the entry that prevented it. */
-export type SendResult =
-  | { readonly unsendable: UnsendableEntry }
-  | {
-      readonly unsendable?: undefined;
-      readonly count: number;
-      readonly verdicts: Verdicts;
-      readonly reply: ConsumerReply;
-    };
+/** The verdicts on a request with `count` messages. */
+export interface Sent {
+  readonly unsendable?: undefined;
+  readonly count: number;
+  readonly verdicts: Verdicts;
+  readonly reply: ConsumerReply;
+}
+
+/** The result of a send, or the entry that prevented it. */
+export type SendResult = Sent | { readonly unsendable: UnsendableEntry };
 
 /** A message that may have killed the consumer. */
 export interface Suspect {

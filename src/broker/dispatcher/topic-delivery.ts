@@ -6,25 +6,21 @@ import {
   type Checkpoint,
   type Claim,
   type ConsumerClient,
-  type ConsumerReply,
   type DeliveryTarget,
 } from '../../core/index.js';
-import type { DeadLetter } from '../../message/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
-import { isBrokersOwn, isUnreachable } from './consumer-client/index.js';
 import { writeDeadLetter } from './dead-letter.writer.js';
 import { ClaimEnded, logger, logPrefix, Stopped, Superseded, type WorkerRuntime } from './dispatcher.runtime.js';
+import { afterInvalidResponse, afterNack, rejectionOfFatal, type NextTry, type Rejection } from './failed-attempt.js';
 import type { HeaderFilter } from './header-filter.js';
-import { exhaustionOf } from './max-attempts.js';
 import type { Share } from './permits.js';
 import { Failures } from './retries/failures.js';
 import type { RetryNote } from './retries/retry-record.js';
 import type { TopicRetries } from './retries/topic-retries.js';
 import type { Retrier, Retry } from './retrier.js';
-import type { PassedEntry, Sender, SendResult, UnsendableEntry } from './sender.js';
+import type { PassedEntry, Sender, SendResult, Sent, UnsendableEntry } from './sender.js';
 import { newCounters, type StuckHead, type WorkerCounters } from './subscription.js';
-import type { ConsumerResponse, InvalidResponseVerdict, NackVerdict } from './verdict.js';
 import type { WorkerGroup } from './worker-group.js';
 
 /** The settings of the worker's dispatcher. */
@@ -47,9 +43,6 @@ export interface WorkerOptions extends Pick<
   readonly host: DeliveryTarget;
   readonly headerFilter?: HeaderFilter | undefined;
 }
-
-/** Most webhooks respond without a verdict. Batches cannot use the setting. */
-const STATUS_HINT = '; set "answer: status" on the dispatcher if a 2xx status means success';
 
 /** A topic and the right to deliver it. */
 export interface Assignment {
@@ -79,11 +72,6 @@ export interface AsLane {
   commit(): Promise<void>;
   /** Wraps each try to write the dead letter, so that the lane holds no permit between the tries. */
   tryDeadLetter<T>(write: () => Promise<T>): Promise<T>;
-}
-
-/** Why a message is given up. `cause` is written by the broker and is safe to log. */
-interface Rejection extends Pick<DeadLetter, 'attempts' | 'reason' | 'answer'> {
-  readonly cause: string;
 }
 
 const SKIPPED = 'skipped by an operator';
@@ -164,14 +152,15 @@ export class TopicDelivery {
 
   /** The wait after a lane's message could not be read. */
   afterUnreadable(offset: number, problem: string): Retry {
-    return this.kept(offset, { run: (this.failuresOf(offset).invalid += 1), problem }, false);
+    return this.kept(offset, { run: (this.failuresOf(offset).invalid += 1), problem, outlastsRestart: false });
   }
 
   private async attemptAlone(failures: Failures): Promise<Retry | undefined> {
-    const { offset, fatality: cause } = failures;
+    const { offset } = failures;
+    const rejection = rejectionOfFatal(failures);
     try {
-      if (cause === undefined) return await this.sendAndSettle(offset, failures);
-      await this.giveUp(offset, { attempts: failures.attempts, cause, reason: cause, answer: undefined });
+      if (rejection === undefined) return await this.sendAndSettle(offset, failures);
+      await this.giveUp(offset, rejection);
       return undefined;
     } finally {
       await failures.endIsolation(this.failures !== failures);
@@ -184,14 +173,11 @@ export class TopicDelivery {
       await this.passUnsendable(sent.unsendable);
       return undefined;
     }
-    const { count, verdicts, reply } = sent;
-    const { acks, other, answer } = verdicts;
+    const { acks, other } = sent.verdicts;
     if (acks > 0 || other?.kind === 'nack') this.noteValidResponse(offset);
     const next = offset + acks;
     if (acks > 0) await this.commit(next, 'delivered');
-    if (other?.kind === 'improper') return await this.afterInvalidResponse(next, count, other, reply);
-    if (other?.kind === 'nack') return await this.afterNack(next, other, answer, reply);
-    return undefined;
+    return other === undefined ? undefined : await this.afterFailure(next, sent);
   }
 
   /** Gives up on the next message without another attempt. */
@@ -275,13 +261,10 @@ export class TopicDelivery {
     return (this.failures ??= new Failures(this.deps, offset, this.lane?.key));
   }
 
-  /**
-   * Fixes the length of a wait, and stores it with the attempts.
-   * @param hasReached whether the consumer saw the message. If not, a restart is often the remedy, and retries at once.
-   */
-  private kept(offset: number, retry: Retry, hasReached: boolean): Retry {
+  /** Fixes the length of a wait, and stores it with the attempts. */
+  private kept(offset: number, { outlastsRestart, ...retry }: NextTry): Retry {
     const waitMs = this.retrier.delayOf(retry);
-    this.failuresOf(offset).keep({ problem: retry.problem, waitMs: hasReached ? waitMs : 0 });
+    this.failuresOf(offset).keep({ problem: retry.problem, waitMs: outlastsRestart ? waitMs : 0 });
     return { ...retry, waitMs };
   }
 
@@ -297,72 +280,19 @@ export class TopicDelivery {
     failures.invalid = 0;
   }
 
-  private async afterInvalidResponse(
-    offset: number,
-    count: number,
-    verdict: InvalidResponseVerdict,
-    reply: ConsumerReply,
-  ): Promise<Retry | undefined> {
-    const { reason, retryAfterMs } = verdict;
-    const { dispatcher, group } = this.deps;
+  /** Makes the dead letter of a message that was not acknowledged, or returns its wait. */
+  private async afterFailure(offset: number, sent: Sent): Promise<Retry | undefined> {
+    const { deps, sender } = this;
+    const { other, answer } = sent.verdicts;
+    if (other === undefined) return undefined;
     // An attempt aborted by shutdown is not the consumer's failure.
-    if (group.aborting.signal.aborted) throw new Stopped();
-    this.counters.improper += 1;
-    const attempts = this.sender.attemptsOf(offset);
+    if (other.kind === 'improper' && deps.group.aborting.signal.aborted) throw new Stopped();
+    this.counters[other.kind === 'nack' ? 'nacked' : 'improper'] += 1;
     const failures = this.failuresOf(offset);
-    const run = (failures.invalid += 1);
-    if (reply.kind === 'failure' && reply.hasCrashed === true) return this.afterCrash(failures, attempts, count);
-    const response = reply.kind === 'answer' ? reply : undefined;
-    const hasReached = response !== undefined || !isUnreachable(reason);
-    if (hasReached) failures.crashes = 0;
-    if (response === undefined && isBrokersOwn(reason)) failures.excuse(attempts);
-    else failures.add(attempts, reason, response?.stack);
-    const cause = exhaustionOf(dispatcher.maxAttempts, attempts - failures.excused, verdict, count);
-    if (cause !== undefined) {
-      await this.giveUp(offset, { attempts, cause, reason: cause, answer: response });
-      return undefined;
-    }
-    const attempt = `attempt ${attempts}${count > 1 ? ` with ${count} messages` : ''}`;
-    const isSuccess = response !== undefined && response.status >= 200 && response.status <= 299;
-    const hint = isSuccess && dispatcher.batch === undefined ? STATUS_HINT : '';
-    const problem = `${attempt}: no valid response from ${dispatcher.host.url(this.sender.path)} (${reason})${hint}`;
-    const excerpt = response && group.excerpts.of(response);
-    return this.kept(offset, { run, problem, retryAfterMs, response: excerpt }, hasReached);
-  }
-
-  /** A consumer in another process has died during the attempt. Any message of a batch may be the cause. */
-  private afterCrash(failures: Failures, attempts: number, count: number): Retry | undefined {
-    const { offset } = failures;
-    failures.addCrash(attempts);
-    if (count > 1) this.deps.retries.suspect(count - 1, offset + count);
-    const retry = { run: failures.invalid, problem: `attempt ${attempts}: ${failures.crashProblem}` };
-    const kept = this.kept(offset, retry, false);
-    // The next step makes the dead letter.
-    return failures.fatality === undefined ? kept : { ...kept, waitMs: 0 };
-  }
-
-  private async afterNack(
-    offset: number,
-    verdict: NackVerdict,
-    answer: ConsumerResponse | undefined,
-    reply: ConsumerReply,
-  ): Promise<Retry | undefined> {
-    const { retry, reason } = verdict;
-    const { maxResends, maxAttempts } = this.deps.dispatcher;
-    const attempts = this.sender.attemptsOf(offset);
-    this.counters.nacked += 1;
-    const failures = this.failuresOf(offset);
-    const run = (failures.nacks += 1);
-    failures.crashes = 0;
-    failures.add(attempts, reason || 'NACK', reply.kind === 'answer' ? reply.stack : undefined);
-    const exhaustion = exhaustionOf(maxAttempts, attempts - failures.excused, verdict);
-    if (retry && run <= maxResends && exhaustion === undefined) {
-      const response = answer && this.deps.group.excerpts.of(answer, reason);
-      const problem = `attempt ${attempts}: NACK, resend ${run} of ${maxResends} follows`;
-      return this.kept(offset, { run, problem, response }, true);
-    }
-    const cause = retry ? (exhaustion ?? `NACK after ${maxResends} resends`) : 'NACK with retry: false';
-    await this.giveUp(offset, { attempts, cause, reason: reason || cause, answer });
+    const attempt = { ...sent, deps, failures, attempts: sender.attemptsOf(offset), path: sender.path };
+    const next = other.kind === 'nack' ? afterNack(attempt, other, answer) : afterInvalidResponse(attempt, other);
+    if (!('cause' in next)) return this.kept(offset, next);
+    await this.giveUp(offset, next);
     return undefined;
   }
 

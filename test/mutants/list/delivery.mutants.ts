@@ -10,7 +10,7 @@ const COMMIT = `await this.retrier.forever(
 const READ_CHECKPOINT =
   "await this.retrier.forever('cannot read or create the checkpoint', () => this.deps.claim.load());";
 const COMMIT_ACKS = "if (acks > 0) await this.commit(next, 'delivered');";
-const AFTER_NACK = "if (other?.kind === 'nack') return await this.afterNack(next, other, answer, reply);";
+const AFTER_FAILURE = 'return other === undefined ? undefined : await this.afterFailure(next, sent);';
 const WRITE_DEAD_LETTER = 'writeDeadLetter(runtime.topicQueues, letter, occasion)';
 const APPEND_DEAD_LETTER = `const kept = await ${WRITE_DEAD_LETTER};`;
 const seenIn = 'dispatching';
@@ -66,8 +66,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: DELIVERY,
-        find: "if (other?.kind === 'improper') return await this.afterInvalidResponse(next, count, other, reply);",
-        replace: "if (other?.kind === 'improper') await this.commit(next + 1, 'delivered');",
+        find: AFTER_FAILURE,
+        replace: `if (other?.kind === 'improper') return void (await this.commit(next + 1, 'delivered'));
+    ${AFTER_FAILURE}`,
       },
     ],
   },
@@ -77,7 +78,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: DELIVERY,
-        find: 'await this.giveUp(offset, { attempts, cause, reason: reason || cause, answer });',
+        find: 'await this.giveUp(offset, next);',
         replace: "await this.commit(offset + 1, 'delivered');",
       },
     ],
@@ -190,12 +191,13 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: DELIVERY,
-        find: AFTER_NACK,
+        find: AFTER_FAILURE,
         replace: `if (other?.kind === 'nack') {
-      const wait = await this.afterNack(next, other, answer);
-      if (wait === undefined && count > acks + 1) await this.commit(offset + count, 'delivered');
+      const wait = await this.afterFailure(next, sent);
+      if (wait === undefined && sent.count > acks + 1) await this.commit(offset + sent.count, 'delivered');
       return wait;
-    }`,
+    }
+    ${AFTER_FAILURE}`,
       },
     ],
   },
@@ -206,7 +208,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
       {
         file: DELIVERY,
         find: 'const next = offset + acks;',
-        replace: 'const next = offset + (other === undefined ? count : acks);',
+        replace: 'const next = offset + (other === undefined ? sent.count : acks);',
       },
     ],
   },

@@ -1,0 +1,87 @@
+import type { ConsumerReply } from '../../core/index.js';
+import type { DeadLetter } from '../../message/index.js';
+import { isBrokersOwn, isUnreachable } from './consumer-client/index.js';
+import { exhaustionOf } from './max-attempts.js';
+import type { Retry } from './retrier.js';
+import type { Failures } from './retries/failures.js';
+import type { DeliveryDependencies } from './topic-delivery.js';
+import type { ConsumerResponse, InvalidResponseVerdict, NackVerdict } from './verdict.js';
+
+/** Most webhooks respond without a verdict. Batches cannot use the setting. */
+const STATUS_HINT = '; set "answer: status" on the dispatcher if a 2xx status means success';
+
+/** Why a message is given up. `cause` is written by the broker and is safe to log. */
+export interface Rejection extends Pick<DeadLetter, 'attempts' | 'reason' | 'answer'> {
+  readonly cause: string;
+}
+
+export interface NextTry extends Retry {
+  /** Whether a new process waits too. If the consumer never saw the message, a restart often comes with the fix. */
+  readonly outlastsRestart: boolean;
+}
+
+/** An attempt in which one message was not acknowledged. */
+export interface Attempt {
+  readonly deps: DeliveryDependencies;
+  readonly failures: Failures;
+  /** The message's send count, with this attempt. */
+  readonly attempts: number;
+  /** The number of messages in the request. */
+  readonly count: number;
+  readonly path: string;
+  readonly reply: ConsumerReply;
+}
+
+/** Counts a NACK, and decides what follows it. */
+export function afterNack(
+  { deps, failures, attempts, reply }: Attempt,
+  verdict: NackVerdict,
+  answer: ConsumerResponse | undefined,
+): NextTry | Rejection {
+  const { retry, reason } = verdict;
+  const { maxResends, maxAttempts } = deps.dispatcher;
+  const run = (failures.nacks += 1);
+  failures.crashes = 0;
+  failures.add(attempts, reason || 'NACK', reply.kind === 'answer' ? reply.stack : undefined);
+  const exhaustion = exhaustionOf(maxAttempts, attempts - failures.excused, verdict);
+  if (retry && run <= maxResends && exhaustion === undefined) {
+    const problem = `attempt ${attempts}: NACK, resend ${run} of ${maxResends} follows`;
+    return { run, problem, response: answer && deps.group.excerpts.of(answer, reason), outlastsRestart: true };
+  }
+  const cause = retry ? (exhaustion ?? `NACK after ${maxResends} resends`) : 'NACK with retry: false';
+  return { attempts, cause, reason: reason || cause, answer };
+}
+
+/** Counts an invalid or missing response, and decides what follows it. */
+export function afterInvalidResponse(attempt: Attempt, verdict: InvalidResponseVerdict): NextTry | Rejection {
+  const { deps, failures, attempts, count, path, reply } = attempt;
+  const { dispatcher, group } = deps;
+  const { reason, retryAfterMs } = verdict;
+  const run = (failures.invalid += 1);
+  if (reply.kind === 'failure' && reply.hasCrashed === true) return afterCrash(attempt);
+  const response = reply.kind === 'answer' ? reply : undefined;
+  const hasReached = response !== undefined || !isUnreachable(reason);
+  if (hasReached) failures.crashes = 0;
+  if (response === undefined && isBrokersOwn(reason)) failures.excuse(attempts);
+  else failures.add(attempts, reason, response?.stack);
+  const cause = exhaustionOf(dispatcher.maxAttempts, attempts - failures.excused, verdict, count);
+  if (cause !== undefined) return { attempts, cause, reason: cause, answer: response };
+  const which = `attempt ${attempts}${count > 1 ? ` with ${count} messages` : ''}`;
+  const isSuccess = response !== undefined && response.status >= 200 && response.status <= 299;
+  const hint = isSuccess && dispatcher.batch === undefined ? STATUS_HINT : '';
+  const problem = `${which}: no valid response from ${dispatcher.host.url(path)} (${reason})${hint}`;
+  return { run, problem, retryAfterMs, response: response && group.excerpts.of(response), outlastsRestart: hasReached };
+}
+
+/** A consumer in another process has died during the attempt. Any message of a batch may be the cause. */
+function afterCrash({ deps, failures, attempts, count }: Attempt): NextTry | Rejection {
+  failures.addCrash(attempts);
+  if (count > 1) deps.retries.suspect(count - 1, failures.offset + count);
+  const problem = `attempt ${attempts}: ${failures.crashProblem}`;
+  return rejectionOfFatal(failures) ?? { run: failures.invalid, problem, outlastsRestart: false };
+}
+
+/** @returns undefined unless the message has used up its crashes */
+export function rejectionOfFatal({ attempts, fatality: cause }: Failures): Rejection | undefined {
+  return cause === undefined ? undefined : { attempts, cause, reason: cause, answer: undefined };
+}
