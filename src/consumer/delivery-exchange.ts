@@ -1,6 +1,6 @@
 import { type Clock, onAbort, WaitEnd } from '../common/async/index.js';
 import { errorMessage } from '../core/index.js';
-import { type Delivery, InvalidDeliveryError } from './delivery.reader.js';
+import { type Delivery, InvalidDeliveryError, positionOf } from './delivery.reader.js';
 import type { ListenerCall } from './listener-call.js';
 import type { ListenerCalls } from './listener-calls.js';
 import { STOPPING, type Verdict } from './verdict.js';
@@ -84,13 +84,14 @@ export class DeliveryExchange {
     const { calls, delivery } = this;
     if (this.signal.aborted) return this.disconnected();
     const isJoin = delivery.isJoin && index === 0;
-    const running = calls.find(delivery, index);
+    const position = positionOf(delivery, index);
+    const running = calls.find(delivery, index, position);
     if (running !== undefined)
       return isJoin || running.deadline?.aborted !== true ? this.wait(running, index) : this.outwait(running, index);
     const late = calls.late.take(delivery, index);
     if (late !== undefined) return late;
     if (isJoin) return UNKNOWN;
-    return calls.isStopping ? STOPPING : this.wait(calls.begin(delivery, index, this.clock), index);
+    return calls.isStopping ? STOPPING : this.wait(calls.begin(delivery, index, position, this.clock), index);
   }
 
   /** The timeout of this call has cost an earlier attempt. If the call fails of it, this attempt gets its own. */

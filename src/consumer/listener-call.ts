@@ -1,13 +1,12 @@
 import { type Clock, WaitEnd } from '../common/async/index.js';
 import type { CallDeadline } from './call-deadline.js';
 import type { Slot } from './call-slots.js';
-import { type Delivery, positionOf, type ReadMessage, readMessage } from './delivery.reader.js';
+import { type Delivery, type ReadMessage, readMessage } from './delivery.reader.js';
 import type { Verdict } from './verdict.js';
 
 /** One call of a listener for one message of a dispatcher. It can outlast the request that began it. */
 export class ListenerCall {
   readonly message: ReadMessage;
-  readonly position: string | undefined;
   /** Ends when `verdict` is set. */
   readonly ended = new WaitEnd();
   verdict: Verdict | undefined;
@@ -26,10 +25,10 @@ export class ListenerCall {
   constructor(
     readonly delivery: Delivery,
     readonly index: number,
+    readonly position: string | undefined,
     readonly clock: Clock,
   ) {
     this.message = readMessage(this.bytes);
-    this.position = positionOf(delivery, index);
   }
 
   get bytes(): Buffer {

@@ -4,7 +4,7 @@ import { SafeLogger } from '../common/telemetry/index.js';
 import { CallDeadline } from './call-deadline.js';
 import { CallSlots } from './call-slots.js';
 import type { ConsumerSettings } from './consumer.options.js';
-import { type Delivery, inboundMessageOf, isResendOf, positionOf } from './delivery.reader.js';
+import { type Delivery, inboundMessageOf, isResendOf } from './delivery.reader.js';
 import { LateVerdicts } from './late-verdicts.js';
 import { ListenerCall } from './listener-call.js';
 import { describeMessage, type MessageExecutor } from './message.executor.js';
@@ -48,15 +48,15 @@ export class ListenerCalls {
   }
 
   /** The unfinished call for a message that is sent again. */
-  find(delivery: Delivery, index: number): ListenerCall | undefined {
-    const call = this.byPosition.get(positionOf(delivery, index) ?? '');
+  find(delivery: Delivery, index: number, position: string | undefined): ListenerCall | undefined {
+    const call = this.byPosition.get(position ?? '');
     if (call === undefined || call.isSuperseded || !isResendOf(delivery, call.delivery, true)) return undefined;
     return call.bytes.equals(delivery.messages[index] as Buffer) ? call : undefined;
   }
 
   /** @throws {InvalidDeliveryError} if the message is malformed */
-  begin(delivery: Delivery, index: number, clock: Clock): ListenerCall {
-    const call = new ListenerCall(delivery, index, clock);
+  begin(delivery: Delivery, index: number, position: string | undefined, clock: Clock): ListenerCall {
+    const call = new ListenerCall(delivery, index, position, clock);
     this.unfinished.add(call);
     if (call.position !== undefined) {
       call.previous = this.byPosition.get(call.position);

@@ -25,6 +25,7 @@ export interface StoredMessage {
   readonly ttlMs?: number;
 }
 
+const USUAL_NAMES = ['topic', 'content', 'id', 'key', 'timestamp', 'headers'];
 const QUOTE = 0x22;
 const OPEN_BRACE = 0x7b;
 /** Longer than any safe integer, so a number truncated to this length is never mistaken for one. */
@@ -58,7 +59,7 @@ class StoredMessageReader {
     let tracestate: string | undefined;
     json.enterObject();
     while (json.nextMember()) {
-      const name = textOf(this.payload, json.nameStart, json.nameEnd);
+      const name = this.readName();
       switch (name) {
         case 'topic': {
           const topic = json.peek() === OPEN_BRACE ? this.readStringFields().get('name') : this.readString();
@@ -106,6 +107,20 @@ class StoredMessageReader {
     }
     json.expectEnd();
     return Object.assign(message, traceContextOf(traceparent, tracestate));
+  }
+
+  /** Every delivery reads these names, and decoding one costs more than comparing it with all of them. */
+  private readName(): string {
+    const { payload, json } = this;
+    const start = json.nameStart + 1;
+    const length = json.nameEnd - 1 - start;
+    for (const name of USUAL_NAMES) {
+      if (name.length !== length) continue;
+      let same = 0;
+      while (same < length && payload[start + same] === name.charCodeAt(same)) same += 1;
+      if (same === length) return name;
+    }
+    return textOf(payload, json.nameStart, json.nameEnd);
   }
 
   private readHeaders(): ReadonlyMap<string, string> {
