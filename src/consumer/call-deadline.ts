@@ -40,6 +40,7 @@ export class CallDeadline {
   private expiredBy: unknown;
   private sleep: WaitEnd | undefined;
   private isEnded = false;
+  private abandonment: WaitEnd | undefined;
 
   constructor(private readonly options: CallDeadlineOptions) {
     this.startMs = options.clock.monotonicMs();
@@ -57,6 +58,11 @@ export class CallDeadline {
 
   get aborted(): boolean {
     return this.abortedBy !== undefined;
+  }
+
+  /** Ends at the abandon limit. */
+  get abandoned(): WaitEnd {
+    return (this.abandonment ??= new WaitEnd());
   }
 
   /** For `context.extend`. */
@@ -104,6 +110,7 @@ export class CallDeadline {
     const leftMs = Math.max(dueInMs(), this.startMs + timeoutMs - nowMs) + (abandonAfterTimeouts - 1) * timeoutMs;
     if (leftMs > 0) return this.checkAfter(leftMs);
     this.end();
+    this.abandoned.end();
     onAbandon(Math.round(nowMs - this.startMs));
   }
 

@@ -1,4 +1,5 @@
 import type { AccompanyingIdentity, ReadEvent } from '../contracts/index.js';
+import type { CallDeadline } from './call-deadline.js';
 import type { InboxConsumer } from './inbox.port.js';
 import type { MessageContext } from './message-context.js';
 
@@ -10,8 +11,8 @@ export interface InboundMessage {
   readonly content: Buffer;
   /** Values from the transport that an envelope must agree with. */
   readonly accompanying?: AccompanyingIdentity | undefined;
-  /** Shows the state of `context.signal` without creating that signal. */
-  readonly deadline?: { readonly aborted: boolean } | undefined;
+  /** The source of `context.signal`. It shows that signal's state without creating it. */
+  readonly deadline?: Pick<CallDeadline, 'aborted' | 'abandoned'> | undefined;
   /** Set if `context.id` is a position, which another message gets after a truncation. This id tells them apart. */
   readonly alternativeId?: string | undefined;
 }

@@ -9,6 +9,7 @@ import { type ConsumerClient, type ConsumerReply, Host, TopicPattern } from '../
 import { InProcessConsumerClient } from '../in-process/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 import { type ConsumerOptions, consumerSettings } from './consumer.options.js';
+import { InMemoryDeduplication } from './in-memory.deduplication.js';
 import type { Listener } from './listener.js';
 import type { ListenerContext } from './message-context.js';
 import { Reject } from './reject.error.js';
@@ -174,6 +175,16 @@ describe.each([
     await end(0);
     expect((await send(client, 'hung', { key: 'k', attempt: 2 })).result).toBe(ACK);
     expect(contents()).toEqual(['hung', 'quick']);
+  });
+
+  it('does not keep its retry waiting in InMemoryDeduplication once it is abandoned', async () => {
+    open({ deduplication: new InMemoryDeduplication() });
+    const client = dispatcher(transport());
+    await send(client, 'hung');
+    await advance(10 * TIMEOUT_MS);
+    const second = await send(client, 'hung', { attempt: 2 });
+    await end(1);
+    expect([second.result, errors.length]).toEqual([ACK, 1]);
   });
 
   it.each([

@@ -1,10 +1,12 @@
 import { Logger } from '@nestjs/common';
+import { untilAborted } from '../common/async/index.js';
 import { inMessageSpan, isTraced, SafeLogger } from '../common/telemetry/index.js';
 import type { ReadEvent } from '../contracts/index.js';
 import { type ConsumerSettings, NoListener } from './consumer.options.js';
 import { readContent } from './content.reader.js';
 import { deduplicationIdOf } from './deduplication-id.js';
 import { NO_OFFSET } from './delivery.reader.js';
+import { InMemoryDeduplication } from './in-memory.deduplication.js';
 import type { InboundMessage, Outcome, Result } from './inbound-message.js';
 import { inboxClaimOf } from './inbox-claim.js';
 import type { InboxPort } from './inbox.port.js';
@@ -100,8 +102,13 @@ export class MessageExecutor {
     if (deduplication === undefined || !isIdentifiable || listener.inbox !== undefined)
       return await this.call(listener, message, event);
     let result: Result | undefined;
+    let running: Promise<Result> | undefined;
+    // A hung call must not hold its id for ever. Another store may have a transaction open, which the call still uses.
+    const abandoned = deduplication instanceof InMemoryDeduplication ? message.deadline?.abandoned : undefined;
     const work = async (): Promise<void> => {
-      result = await this.call(listener, message, event);
+      running = this.call(listener, message, event);
+      result = await (abandoned === undefined ? running : untilAborted(running, abandoned));
+      if (result === undefined) throw new Error('the call was abandoned');
       // Throw so that failed work is not recorded as done.
       if ('reason' in result) throw new Error(result.reason);
     };
@@ -111,6 +118,7 @@ export class MessageExecutor {
       return result ?? DUPLICATE;
     } catch (error) {
       if (result !== undefined && 'reason' in result) return result;
+      if (running !== undefined && abandoned?.aborted === true) return await running;
       // The store failed, not the listener, so this does not count against the resend limit.
       this.logger.error(`${describeMessage(context)}: deduplication failed`, stackOf(readable(error)));
       return { kind: 'retry', reason: "the consumer's deduplication failed" };
