@@ -97,7 +97,7 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
     this.hasStarted = true;
   }
 
-  /** Starts no more calls. Running ones get `shutdownGraceMs` before their signals abort. Later calls share the wait. */
+  /** Starts no more calls. Running ones get `shutdownGraceMs` before their signals abort. It is idempotent. */
   onModuleDestroy(): Promise<void> {
     this.executor.stop();
     return (this.stopped ??= this.calls.stop(this.clock));

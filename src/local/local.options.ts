@@ -82,7 +82,7 @@ export interface LocalSettings {
 export const LOCAL_SETTINGS = Symbol('mmmq.local.settings');
 
 const LOCK_WAIT = { min: 0, max: 3_600_000 };
-/** Lets the default of `lockWaitMs` outlast a shutdown: after the grace period, listeners get 1 s and the producer 5 s. */
+/** Lets `lockWaitMs` outlast a shutdown: after the grace period, listeners get 1 s and the producer 5 s. */
 const LOCK_WAIT_MARGIN_MS = 10_000;
 const DELIVERY = [
   'timeoutMs',
