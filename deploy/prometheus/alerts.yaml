@@ -45,6 +45,20 @@ groups:
         annotations:
           summary: The consumer of {{ $labels.dispatcher }} keeps failing. Messages wait, and none is lost.
           runbook: docs/operations/troubleshooting.md#the-same-message-is-retried-forever
+      - alert: MmmqMessageStuck
+        expr: max by (job, dispatcher, topic, cause) (mmmq_stuck_message_seconds) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            A message of {{ $labels.topic }} has been stuck in {{ $labels.dispatcher }} for
+            {{ $value | humanizeDuration }} ({{ $labels.cause }}). "mmmq status" names it and what to change.
+          runbook: docs/operations/stuck-messages.md
+      - alert: MmmqListenerAbandoned
+        expr: max by (job, dispatcher) (increase(mmmq_abandoned_calls_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A listener of {{ $labels.dispatcher }} never returned. It may still run beside its retry.
+          runbook: docs/operations/stuck-messages.md
       - alert: MmmqLagging
         expr: max by (job, dispatcher) (mmmq_lag_seconds) > 600
         for: 5m

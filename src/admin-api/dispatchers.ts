@@ -50,11 +50,18 @@ export interface DeliveryCounters {
   readonly expired: number;
 }
 
+export interface ConsumerAnswer {
+  readonly status: number;
+  readonly body: string;
+  /** Set for a listener in the broker's process. No HTTP was involved, so `status` means nothing to an operator. */
+  readonly isLocal?: true | undefined;
+}
+
 export interface DeliveryProblem {
   readonly reason: string;
   readonly atMs: number;
   /** The start of the consumer's last response, if there was one. */
-  readonly answer?: { readonly status: number; readonly body: string } | undefined;
+  readonly answer?: ConsumerAnswer | undefined;
 }
 
 export interface DispatcherView {
@@ -80,6 +87,12 @@ export interface DispatcherView {
   readonly stuckTopics: number;
   /** The latest problem of a topic that is waiting to retry. */
   readonly lastProblem?: (DeliveryProblem & { readonly topic: string }) | undefined;
+  /** The number of messages that have failed and will be retried. */
+  readonly waitingRetries: number;
+  /** The number of calls that are still running after the timeout. */
+  readonly overdueCalls: number;
+  /** The message that has been stuck for the longest time. Its `problem` is present if it has failed. */
+  readonly longestStuck?: (StuckMessage & { readonly topic: string }) | undefined;
 }
 
 export interface DispatcherDetail extends DispatcherView {
@@ -98,17 +111,32 @@ export interface SubscriptionView {
   readonly lag: number;
   readonly oldestAgeMs: number;
   readonly lastProblem?: DeliveryProblem | undefined;
+  /** The number of messages that have failed and will be retried. */
+  readonly waiting: number;
   /** The first 100, by offset. In topic order there is at most one. */
   readonly stuck: readonly StuckMessage[];
 }
 
+export type StuckCause =
+  'running' | 'timeout' | 'abandoned' | 'crash' | 'unreachable' | 'blocked' | 'nack' | 'response' | 'other';
+
+/** A message that has failed and will be retried, or whose call is still running after the timeout. */
 export interface StuckMessage {
   readonly key?: string | undefined;
   readonly offset: number;
   readonly attempts: number;
+  /** When it first failed, or when its overdue call started if that is earlier. */
+  readonly since: number;
+  /** When the call started, if it is still running after the timeout. */
+  readonly runningSince?: number | undefined;
+  /** The number of consecutive attempts during which the consumer's process ended. */
+  readonly crashes?: number | undefined;
+  readonly cause: StuckCause;
+  /** What to change. */
+  readonly advice: string;
   /** Absent while an attempt is in flight or the dispatcher is paused. */
   readonly nextTryAt?: number | undefined;
-  /** Absent if it is the topic's `lastProblem`. */
+  /** Absent if it is the topic's `lastProblem`, or if the message has not failed. */
   readonly problem?: DeliveryProblem | undefined;
 }
 

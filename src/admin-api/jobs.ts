@@ -1,3 +1,4 @@
+import type { ConsumerAnswer } from './dispatchers.js';
 import type { PageQuery } from './page.js';
 import type { MessageSearch } from './topics.js';
 
@@ -15,13 +16,6 @@ export interface DeadLetterFilter {
 /** The search applies to the original message. */
 export interface DeadLetterQuery extends DeadLetterFilter, MessageSearch, PageQuery {
   readonly state?: DeadLetterState | undefined;
-}
-
-export interface ConsumerAnswer {
-  readonly status: number;
-  readonly body: string;
-  /** Set for a listener in the broker's process. No HTTP was involved, so `status` means nothing to an operator. */
-  readonly isLocal?: true | undefined;
 }
 
 export interface AttemptView {

@@ -5,6 +5,8 @@ export interface OverviewProblem {
   readonly kind: 'storage' | 'disk' | 'stuck' | 'dead-letters' | 'paused' | 'held' | 'conflict' | 'schedule';
   readonly severity: 'error' | 'warning';
   readonly message: string;
+  /** What to change. */
+  readonly advice?: string | undefined;
   readonly topic?: string | undefined;
   readonly dispatcher?: string | undefined;
   readonly schedule?: string | undefined;

@@ -1,7 +1,8 @@
+import { RunningRequests } from './running-requests.js';
+
 /** Counts a dispatcher's work in progress, so that a pause can wait for it. */
 export class Activity {
-  /** Requests in flight. */
-  inFlight = 0;
+  readonly requests = new RunningRequests();
   private busy = 0;
   private waiters: (() => void)[] = [];
 

@@ -16,6 +16,7 @@ import { MeteredClient } from './metered-client.js';
 import type { Directives } from './directives.js';
 import { Pacer } from './pacer.js';
 import { Permits, type Share } from './permits.js';
+import type { SlowCalls } from './running-requests.js';
 import { postSafely } from './sender.js';
 import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
 import type { Assignment, WorkerOptions } from './topic-delivery.js';
@@ -83,7 +84,11 @@ export class DispatcherRun {
   }
 
   get inFlight(): number {
-    return this.group.activity.inFlight;
+    return this.group.activity.requests.count;
+  }
+
+  get slowCalls(): SlowCalls {
+    return this.group.activity.requests.slowCalls(this.runtime.clock);
   }
 
   /** Whether a request waits for the rate limit, or for the next probe of an unreachable consumer. */

@@ -1,6 +1,13 @@
 export { BatchSize } from './batch-size.js';
 export { jsonOf, maxBatchResponseBytes } from './batch.sender.js';
-export { FailureReason, isAbandoned, UndiciConsumerClient, withCallFailure } from './consumer-client/index.js';
+export {
+  FailureReason,
+  isAbandoned,
+  isBrokersOwn,
+  isUnreachable,
+  UndiciConsumerClient,
+  withCallFailure,
+} from './consumer-client/index.js';
 export { batchHeaders, deliveryHeaders, messageHeaders } from './delivery-headers.js';
 export {
   AllowedHosts,
@@ -11,6 +18,7 @@ export {
   NodeReports,
   offsetsAt,
   TASK_NODE_PREFIX,
+  waitingIn,
   withHiddenValues,
   withStoredValues,
   type ClusterView,
@@ -32,6 +40,7 @@ export { DispatcherRegistry } from './dispatcher.registry.js';
 export { Dispatcher, targetOf, type DispatcherOptions } from './dispatcher.js';
 export { exhaustionOf } from './max-attempts.js';
 export { MAX_RESPONSE_BYTES } from './message.sender.js';
+export type { OverdueCall } from './running-requests.js';
 export type { Directives } from './directives.js';
 export {
   addCounters,

@@ -15,20 +15,25 @@ export class MeteredClient implements ConsumerClient {
   async post(request: ConsumerRequest): Promise<ConsumerReply> {
     const { clock, onAttempt } = this.runtime;
     const startMs = clock.monotonicMs();
-    this.activity.inFlight += 1;
+    const running = this.activity.requests.add(request, startMs);
+    let reply: ConsumerReply | undefined;
     try {
-      const { headers } = request;
-      if (!isTraced(headers['traceparent'])) return await this.client.post(request);
-      const step = { parent: headers, topic: headers['mmmq-topic'], dispatcher: this.dispatcher, errorTypeOf };
-      return await inMessageSpan({ name: 'deliver', ...step }, () => this.client.post(request));
+      reply = await (isTraced(request.headers['traceparent']) ? this.postInSpan(request) : this.client.post(request));
+      return reply;
     } finally {
-      this.activity.inFlight -= 1;
+      this.activity.requests.end(running, reply);
       onAttempt?.(this.dispatcher, (clock.monotonicMs() - startMs) / 1000);
     }
   }
 
   close(): Promise<void> {
     return this.client.close();
+  }
+
+  private postInSpan(request: ConsumerRequest): Promise<ConsumerReply> {
+    const { headers } = request;
+    const step = { parent: headers, topic: headers['mmmq-topic'], dispatcher: this.dispatcher, errorTypeOf };
+    return inMessageSpan({ name: 'deliver', ...step }, () => this.client.post(request));
   }
 }
 

@@ -4,7 +4,7 @@ import { ExitCode } from '../exit-code.js';
 import type { Commands, Context } from './command-context.js';
 import { DISPATCHER_COLUMNS } from './dispatcher.views.js';
 import { amount, counted, instant, size } from './human.js';
-import { fieldLines } from './output.js';
+import { type Field, fieldLines } from './output.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
 import type { Column } from './table.js';
 
@@ -60,7 +60,14 @@ async function status({ client, output }: Context): Promise<ExitCode> {
   const { problems, disk, dispatchers } = overview;
   const daysLeft = disk?.daysLeft === undefined ? '' : `, full in about ${counted(disk.daysLeft, 'day')}`;
   await output.result(overview, async () => [
-    ...(problems.length === 0 ? ['No problems.'] : fieldLines(problems.map((each) => [each.severity, each.message]))),
+    ...(problems.length === 0
+      ? ['No problems.']
+      : fieldLines(
+          problems.flatMap(({ severity, message, advice }): Field[] => [
+            [severity, message],
+            ['', advice],
+          ]),
+        )),
     '',
     ...fieldLines([
       ['Topics', amount(overview.topics)],

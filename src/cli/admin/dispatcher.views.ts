@@ -34,7 +34,8 @@ const STUCK_COLUMNS: readonly Column<StuckMessage & { readonly topic: string }>[
   { title: 'OFFSET', kind: 'number', of: ({ offset }) => offset },
   { title: 'KEY', kind: 'text', of: ({ key }) => key },
   { title: 'ATTEMPTS', kind: 'number', of: ({ attempts }) => attempts },
-  { title: 'PROBLEM', kind: 'text', of: ({ problem }) => problem?.reason },
+  { title: 'FOR', kind: 'number', of: ({ since }, nowMs) => age(nowMs - since) },
+  { title: 'PROBLEM', kind: 'text', of: (message, nowMs) => runningText(message, nowMs) ?? message.problem?.reason },
 ];
 
 const NODE_COLUMN: Column<SubscriptionView> = { title: 'NODE', of: ({ node }) => node };
@@ -42,7 +43,7 @@ const NODE_COLUMN: Column<SubscriptionView> = { title: 'NODE', of: ({ node }) =>
 const SOURCES = { settings: 'the settings', code: "the application's code", api: 'the admin API' } as const;
 
 export async function detailLines(output: Output, detail: DispatcherDetail): Promise<string[]> {
-  const { settings, counters, lastProblem, lag, topics } = detail;
+  const { settings, counters, lastProblem, longestStuck, lag, topics } = detail;
   const { timeoutMs, maxResends, backoff, batch } = settings;
   const columns: readonly Column<SubscriptionView>[] = [
     { title: 'TOPIC', of: ({ topic }) => topic },
@@ -78,6 +79,9 @@ export async function detailLines(output: Output, detail: DispatcherDetail): Pro
       ['Lag', `${counted(lag, 'message')}${lag > 0 ? `, the oldest for ${age(detail.oldestAgeMs)}` : ''}`],
       ['In flight', detail.inFlight],
       ['Since start', totals.join(', ')],
+      ['Retrying', detail.waitingRetries > 0 ? counted(detail.waitingRetries, 'message') : undefined],
+      ['Stuck', longestStuck && `${longestStuck.topic} at ${factsOf(longestStuck, output.nowMs).join(', ')}`],
+      ['Advice', longestStuck?.advice],
       ['Problem', lastProblem && `${lastProblem.reason} (${lastProblem.topic}, ${instant(lastProblem.atMs)})`],
       ['Response', answerText(lastProblem?.answer)],
     ]),
@@ -88,27 +92,39 @@ export async function detailLines(output: Output, detail: DispatcherDetail): Pro
 }
 
 export function answerText(answer: DeliveryProblem['answer']): string | undefined {
-  return answer && `${answer.status} ${answer.body}`;
+  return answer?.isLocal === true ? answer.body : answer && `${answer.status} ${answer.body}`;
 }
 
-function stateOf({ blocked, paused, stuckTopics }: DispatcherView): string {
+function stateOf({ blocked, paused, stuckTopics, overdueCalls }: DispatcherView): string {
   if (blocked !== undefined) return 'blocked';
   if (paused) return 'paused';
-  return stuckTopics > 0 ? 'stuck' : 'running';
+  if (stuckTopics > 0) return 'stuck';
+  return overdueCalls > 0 ? 'slow' : 'running';
 }
 
-function stuckText({ stuck: [message, ...others], lastProblem }: SubscriptionView, nowMs: number): string | undefined {
+function stuckText({ stuck, waiting, lastProblem }: SubscriptionView, nowMs: number): string | undefined {
+  const [message] = stuck;
   if (message === undefined) return undefined;
-  const { offset, key, attempts, nextTryAt } = message;
-  const facts = [
+  const others = Math.max(stuck.length, waiting) - 1;
+  const reason = message.runningSince === undefined && (message.problem ?? lastProblem)?.reason;
+  return [...factsOf(message, nowMs), reason, others > 0 && `and ${amount(others)} more`].filter(Boolean).join(', ');
+}
+
+function factsOf(message: StuckMessage, nowMs: number): string[] {
+  const { offset, key, since, attempts, crashes, nextTryAt } = message;
+  return [
     `offset ${offset}`,
-    key !== undefined && `key ${key}`,
+    key === undefined ? undefined : `key ${key}`,
+    `for ${age(nowMs - since)}`,
     counted(attempts, 'attempt'),
-    nextTryAt !== undefined && `next in ${age(nextTryAt - nowMs)}`,
-    (message.problem ?? lastProblem)?.reason,
-    others.length > 0 && `and ${others.length} more`,
-  ];
-  return facts.filter(Boolean).join(', ');
+    crashes === undefined ? undefined : `${crashes} with a crash`,
+    nextTryAt === undefined ? undefined : `next in ${age(nextTryAt - nowMs)}`,
+    runningText(message, nowMs),
+  ].filter((fact) => fact !== undefined);
+}
+
+function runningText({ runningSince }: StuckMessage, nowMs: number): string | undefined {
+  return runningSince === undefined ? undefined : `still running after ${age(nowMs - runningSince)}`;
 }
 
 function counterLabel(name: string): string {

@@ -13,6 +13,10 @@ export class Output {
     readonly isJson: boolean,
   ) {}
 
+  get nowMs(): number {
+    return this.shell.clock.now();
+  }
+
   /** Prints the value with `--json`, and the lines otherwise. */
   async result(value: unknown, lines: () => readonly string[] | Promise<readonly string[]>): Promise<void> {
     await this.lines(this.isJson ? [JSON.stringify(value)] : await lines());

@@ -1,5 +1,6 @@
 import type { Dispatcher } from '../dispatcher.js';
 import type { DispatcherRun } from '../dispatcher-run.js';
+import type { OverdueCall } from '../running-requests.js';
 import type { WorkerCounters, WorkerStatus } from '../subscription.js';
 import type { DispatcherRecords } from './dispatcher-records.js';
 import type { NodeReports } from './node-reports.js';
@@ -22,6 +23,12 @@ export interface DispatcherReport {
   readonly statuses: readonly (readonly [string, WorkerStatus])[];
   /** The number of stuck workers that did not fit. */
   readonly unlistedStuck: number;
+  /** The oldest overdue calls, as many as fit. A node of an older version reports none of the following. */
+  readonly overdue?: readonly OverdueCall[] | undefined;
+  readonly overdueCount?: number | undefined;
+  readonly abandoned?: number | undefined;
+  /** The messages that have failed and will be retried. */
+  readonly waiting?: number | undefined;
 }
 
 /** One dispatcher on all nodes. */
@@ -32,6 +39,13 @@ export interface ClusterView {
   readonly reports: readonly DispatcherReport[];
   /** By topic, from the report of the node that delivers it. */
   readonly statuses: ReadonlyMap<string, WorkerStatus>;
+}
+
+interface NodeCounters {
+  readonly node: string;
+  readonly name: string;
+  readonly counters: Partial<WorkerCounters>;
+  readonly abandoned: number;
 }
 
 interface PartialView {
@@ -94,10 +108,12 @@ export class DispatcherReports {
   }
 
   /** The counters of each other node, from memory. */
-  counters(): readonly { readonly node: string; readonly name: string; readonly counters: Partial<WorkerCounters> }[] {
+  counters(): readonly NodeCounters[] {
     return this.reports
       .others<readonly DispatcherReport[]>(SECTION)
-      .flatMap(({ node, section = [] }) => section.map(({ name, counters }) => ({ node, name, counters })));
+      .flatMap(({ node, section = [] }) =>
+        section.map(({ name, counters, abandoned = 0 }) => ({ node, name, counters, abandoned })),
+      );
   }
 
   /** A node that gets a claim or a task later reads the directives before it sends, so it has nothing to confirm. */
@@ -121,6 +137,10 @@ export class DispatcherReports {
       if (status.stuck.length > 0) stuck.push([topic, status]);
       else if ((status.progress?.finishedAhead ?? 0) > 0) ahead.push([topic, status]);
     }
+    const { overdue: calls, abandoned } = run.slowCalls;
+    const overdue = budget.characters > 0 ? calls.slice(0, MAX_STUCK) : [];
+    budget.characters -= JSON.stringify(overdue).length;
+    const waiting = stuck.reduce((sum, [, status]) => sum + waitingIn(status), 0);
     const statuses: [string, WorkerStatus][] = [];
     for (const [topic, status] of [...stuck, ...ahead]) {
       if (budget.characters <= 0) break;
@@ -129,8 +149,14 @@ export class DispatcherReports {
     }
     const unlistedStuck = Math.max(0, stuck.length - statuses.length);
     const { inFlight, counters } = run;
-    return { name, pausedAt: this.pausedAt.get(run), moved, inFlight, counters, statuses, unlistedStuck };
+    const slow = { overdue, overdueCount: calls.length, abandoned, waiting };
+    return { name, pausedAt: this.pausedAt.get(run), moved, inFlight, counters, statuses, unlistedStuck, ...slow };
   }
+}
+
+/** The number of a topic's messages that have failed and will be retried. */
+export function waitingIn({ waiting = 0, stuck }: WorkerStatus): number {
+  return Math.max(waiting, stuck.length);
 }
 
 /** The topic's latest problem keeps its response. */

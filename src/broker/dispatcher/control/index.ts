@@ -8,3 +8,4 @@ export { withHiddenValues, withStoredValues } from './hidden-values.js';
 export { NameLocks } from './name-locks.js';
 export { NodeReports } from './node-reports.js';
 export { offsetsAt } from './positions.js';
+export { waitingIn } from './dispatcher-reports.js';

@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import {
   DEFAULT_PAGE_LIMIT,
-  type DeliveryProblem,
   type DispatcherDetail,
+  type DispatcherRequest,
   type DispatcherView,
   type PageQuery,
   type SubscriptionView,
@@ -16,11 +16,13 @@ import {
   type DispatcherSupervisor,
   type LiveDispatcher,
   type NodeReports,
-  type Problem,
+  type OverdueCall,
+  waitingIn,
   type WorkerStatus,
 } from '../../dispatcher/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import { HeadReader, type Head, type HeadCache, type WantedHead } from './head-reader.js';
+import { problemOf, type Stuck, stuckIn, stuckMessageOf } from './stuck-messages.js';
 
 /** Topics examined between two turns of the event loop. */
 const TOPICS_PER_TURN = 2000;
@@ -34,6 +36,8 @@ interface Row extends WantedHead {
   /** Undefined if another node delivers the topic and has nothing to report. */
   readonly status: WorkerStatus | undefined;
   readonly node: string | undefined;
+  /** Undefined if it has no overdue call. */
+  readonly calls: readonly OverdueCall[] | undefined;
 }
 
 /** Describes dispatchers. Lag comes from the engine's checkpoints, and the rest from the nodes' reports. */
@@ -59,6 +63,16 @@ export class DispatcherViews {
     return Array.from(tables, ([dispatcher, rows]) => this.viewOf(dispatcher, rows, cluster.get(dispatcher.name)));
   }
 
+  /** Reads no message, so it is cheap enough to call all the time. */
+  async totalsOf(dispatchers: readonly LiveDispatcher[]): Promise<Pick<DispatcherView, 'name' | 'counters' | 'lag'>[]> {
+    const cluster = await this.supervisor.reports.views();
+    return Array.from(await this.tablesOf(dispatchers, cluster), ([dispatcher, rows]) => ({
+      name: dispatcher.name,
+      counters: countersOf(dispatcher, cluster.get(dispatcher.name)),
+      lag: rows.reduce((sum, { lag }) => sum + lag, 0),
+    }));
+  }
+
   /** The order changes as lag does, so the cursor is a position in it. */
   async detailOf(
     dispatcher: LiveDispatcher,
@@ -72,7 +86,7 @@ export class DispatcherViews {
     const page = rows.slice(end - limit, end);
     await this.heads.read([...unreadOf(page), ...unreadOf(rows)]);
     const view = this.viewOf(dispatcher, rows, cluster.get(dispatcher.name));
-    const items = page.map((row) => subscriptionOf(row, view.paused, this.clock.now()));
+    const items = page.map((row) => subscriptionOf(row, view, this.clock.now()));
     return { ...view, topics: { items, next: end < rows.length ? String(end) : null } };
   }
 
@@ -94,6 +108,7 @@ export class DispatcherViews {
       const cache: HeadCache = this.caches.get(dispatcher.name) ?? new Map();
       this.caches.set(dispatcher.name, cache);
       const workers = dispatcher.local?.currentRun?.workers;
+      const overdue = overdueByTopic(dispatcher, cluster.get(dispatcher.name));
       for (const topicQueue of topicQueues) {
         examined += 1;
         if (examined % TOPICS_PER_TURN === 0) await setImmediate();
@@ -104,7 +119,8 @@ export class DispatcherViews {
         const finishedAhead = status?.progress?.nextOffset === offset ? status.progress.finishedAhead : 0;
         const lag = Math.max(0, nextOffset - offset - finishedAhead);
         if (lag === 0) cache.delete(topic);
-        rows.push({ topicQueue, offset, cache, lag, status, node: owners?.get(topic) });
+        const calls = overdue.get(topic)?.filter((call) => call.offset >= offset);
+        rows.push({ topicQueue, offset, cache, lag, status, node: owners?.get(topic), calls });
       }
       tables.set(dispatcher, rows);
     }
@@ -118,9 +134,11 @@ export class DispatcherViews {
     const latest = stuck.reduce((a, b) => (problemTime(b) > problemTime(a as Row) ? b : a), stuck[0]);
     const problem = latest?.status?.problem;
     const reports = cluster?.reports ?? [];
-    const counters = local?.currentRun?.counters ?? newCounters();
-    // A node of an older version may lack a counter.
-    for (const report of reports) addCounters(counters, { ...newCounters(), ...report.counters });
+    const run = local?.currentRun;
+    const waitingHere = stuck.reduce(
+      (sum, { topicQueue, status }) => sum + (status && run?.workers.has(topicQueue.topic) ? waitingIn(status) : 0),
+      0,
+    );
     return {
       name,
       source,
@@ -131,11 +149,20 @@ export class DispatcherViews {
       blocked: this.supervisor.blockOf(name),
       lag: rows.reduce((sum, { lag }) => sum + lag, 0),
       oldestAgeMs: rows.reduce((oldest, row) => Math.max(oldest, ageOf(row, nowMs)), 0),
-      inFlight: reports.reduce((sum, { inFlight }) => sum + inFlight, local?.currentRun?.inFlight ?? 0),
-      counters,
+      inFlight: reports.reduce((sum, { inFlight }) => sum + inFlight, run?.inFlight ?? 0),
+      counters: countersOf(dispatcher, cluster),
       topicCount: rows.length,
       stuckTopics: reports.reduce((sum, { unlistedStuck }) => sum + unlistedStuck, stuck.length),
-      lastProblem: latest && problem && { ...problemOf(problem), topic: latest.topicQueue.topic },
+      lastProblem: latest && problem && { ...problemOf(problem, settings), topic: latest.topicQueue.topic },
+      waitingRetries: reports.reduce(
+        (sum, { waiting, statuses }) => sum + (waiting ?? statuses.flatMap(([, each]) => each.stuck).length),
+        waitingHere,
+      ),
+      overdueCalls: reports.reduce(
+        (sum, { overdueCount = 0 }) => sum + overdueCount,
+        run?.slowCalls.overdue.length ?? 0,
+      ),
+      longestStuck: longestStuckOf(rows, settings, nowMs),
     };
   }
 
@@ -146,6 +173,38 @@ export class DispatcherViews {
   }
 }
 
+function countersOf({ local }: LiveDispatcher, cluster: ClusterView | undefined): DispatcherView['counters'] {
+  const counters = local?.currentRun?.counters ?? newCounters();
+  // A node of an older version may lack a counter.
+  for (const report of cluster?.reports ?? []) addCounters(counters, { ...newCounters(), ...report.counters });
+  return counters;
+}
+
+function overdueByTopic({ local }: LiveDispatcher, cluster: ClusterView | undefined): Map<string, OverdueCall[]> {
+  const reported = cluster?.reports.flatMap(({ overdue = [] }) => overdue) ?? [];
+  const byTopic = new Map<string, OverdueCall[]>();
+  for (const call of [...(local?.currentRun?.slowCalls.overdue ?? []), ...reported]) {
+    if (!byTopic.has(call.topic)) byTopic.set(call.topic, []);
+    byTopic.get(call.topic)?.push(call);
+  }
+  return byTopic;
+}
+
+function longestStuckOf(
+  rows: readonly Row[],
+  settings: DispatcherRequest,
+  nowMs: number,
+): DispatcherView['longestStuck'] {
+  let longest: readonly [Row, Stuck] | undefined;
+  for (const row of rows.filter(needsAttention))
+    for (const stuck of stuckIn(row.status, row.calls ?? [], nowMs))
+      if (longest === undefined || stuck.since < longest[1].since) longest = [row, stuck];
+  if (longest === undefined) return undefined;
+  const [row, stuck] = longest;
+  const problem = stuck.problem && problemOf(stuck.problem, settings);
+  return { topic: row.topicQueue.topic, ...stuckMessageOf(stuck, storedKeyOf(row, stuck), settings), problem };
+}
+
 /** A report is older than the checkpoint, which may have passed its stuck messages since. */
 function unlessPassed(status: WorkerStatus | undefined, checkpoint: number): WorkerStatus | undefined {
   if (status === undefined || status.stuck.every(({ offset }) => offset >= checkpoint)) return status;
@@ -153,32 +212,25 @@ function unlessPassed(status: WorkerStatus | undefined, checkpoint: number): Wor
   return stuck.length === 0 ? undefined : { ...status, stuck };
 }
 
-function subscriptionOf(row: Row, isPaused: boolean, nowMs: number): SubscriptionView {
+function subscriptionOf(row: Row, { paused, settings }: DispatcherView, nowMs: number): SubscriptionView {
   const { topicQueue, offset, lag, status } = row;
-  const stuck = lag === 0 ? [] : (status?.stuck.slice(0, MAX_STUCK) ?? []);
+  const stuck = lag === 0 ? [] : stuckIn(status, row.calls ?? [], nowMs).slice(0, MAX_STUCK);
   const elsewhere = lag > 0 ? 'draining' : 'idle';
   return {
     topic: topicQueue.topic,
     node: row.node,
-    state: status?.state ?? (isPaused ? 'paused' : elsewhere),
+    state: status?.state ?? (paused ? 'paused' : elsewhere),
     nextOffset: offset,
     lag,
     oldestAgeMs: ageOf(row, nowMs),
-    lastProblem: status?.problem && problemOf(status.problem),
-    stuck: stuck.map(({ problem, ...head }) => ({
-      ...head,
-      key: head.key ?? (head.offset === offset ? headOf(row)?.key : undefined),
-      problem: problem && problemOf(problem),
-    })),
+    lastProblem: status?.problem && problemOf(status.problem, settings),
+    waiting: status === undefined || lag === 0 ? 0 : waitingIn(status),
+    stuck: stuck.map((each) => stuckMessageOf(each, storedKeyOf(row, each), settings)),
   };
 }
 
-function problemOf({ reason, atMs, response }: Problem): DeliveryProblem {
-  return {
-    reason: response?.reason === undefined ? reason : `${reason}: ${response.reason}`,
-    atMs,
-    answer: response && { status: response.status, body: response.body },
-  };
+function storedKeyOf(row: Row, { offset }: Stuck): string | undefined {
+  return offset === row.offset ? headOf(row)?.key : undefined;
 }
 
 /** Stuck topics go first, then those never read. Heads that keep moving go last, or they could use up every budget. */
@@ -186,7 +238,7 @@ function unreadOf(rows: readonly Row[]): readonly Row[] {
   const byPriority: [Row[], Row[], Row[]] = [[], [], []];
   for (const row of rows) {
     if (row.lag === 0 || headOf(row) !== undefined) continue;
-    if (isStuck(row)) byPriority[0].push(row);
+    if (needsAttention(row)) byPriority[0].push(row);
     else byPriority[row.cache.has(row.topicQueue.topic) ? 2 : 1].push(row);
   }
   return byPriority.flat();
@@ -205,10 +257,18 @@ function isStuck({ status }: Row): boolean {
   return status !== undefined && status.stuck.length > 0;
 }
 
+function needsAttention(row: Row): boolean {
+  return isStuck(row) || (row.calls?.length ?? 0) > 0;
+}
+
 function problemTime({ status }: Row): number {
   return status?.problem?.atMs ?? 0;
 }
 
 function byUrgency(a: Row, b: Row): number {
-  return Number(isStuck(b)) - Number(isStuck(a)) || b.lag - a.lag || (a.topicQueue.topic < b.topicQueue.topic ? -1 : 1);
+  return (
+    Number(needsAttention(b)) - Number(needsAttention(a)) ||
+    b.lag - a.lag ||
+    (a.topicQueue.topic < b.topicQueue.topic ? -1 : 1)
+  );
 }

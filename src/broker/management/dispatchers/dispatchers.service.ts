@@ -75,6 +75,11 @@ export class DispatchersService implements OnModuleDestroy {
     return this.views.of(this.supervisor.directory.live.toSorted(byName(({ name }) => name)));
   }
 
+  /** @internal */
+  totals(): Promise<readonly Pick<DispatcherView, 'name' | 'counters' | 'lag'>[]> {
+    return this.views.totalsOf(this.supervisor.directory.live);
+  }
+
   async get(name: string, query: PageQuery = {}): Promise<DispatcherDetail> {
     return await this.views.detailOf(this.dispatcherOf(name), query);
   }

@@ -9,6 +9,7 @@ import { DeadLettersService } from '../dead-letters/index.js';
 import { DispatchersService } from '../dispatchers/index.js';
 import { RetentionService } from '../retention/retention.service.js';
 import { Growth } from './growth.js';
+import { stuckProblems } from './stuck-problem.js';
 
 const MAX_PROBLEMS = 100;
 /** The section of a node's report. Only the node that releases delayed messages knows why it cannot. */
@@ -119,15 +120,12 @@ function diskProblems(disk: Overview['disk']): OverviewProblem[] {
 }
 
 function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProblem[] {
-  const { name: dispatcher, paused, lag, stuckTopics, lastProblem } = view;
+  const { name: dispatcher, paused, lag } = view;
   if (paused) {
     const message = `${dispatcher} is paused with ${counted(lag, 'message')} waiting`;
     return [{ kind: 'paused', severity: 'warning', message, dispatcher }];
   }
-  if (lastProblem === undefined) return [];
-  const others = stuckTopics > 1 ? ` and ${counted(stuckTopics - 1, 'other topic')}` : '';
-  const message = `${dispatcher} is stuck in ${lastProblem.topic}${others}: ${lastProblem.reason}`;
-  return [{ kind: 'stuck', severity: 'error', message, dispatcher, topic: lastProblem.topic }];
+  return stuckProblems(view, systemClock.now());
 }
 
 function conflictProblems({ name: dispatcher, conflicts }: Overview['dispatchers'][number]): OverviewProblem[] {

@@ -38,7 +38,7 @@ export class HistoryService implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   private async read(): Promise<Reading> {
-    const dispatchers = await this.dispatchers.all();
+    const dispatchers = await this.dispatchers.totals();
     let published = 0;
     for (const { topic, nextOffset } of this.topicQueues.topicQueues())
       if (!isDeadLetterTopic(topic)) published += nextOffset;

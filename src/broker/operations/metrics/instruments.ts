@@ -32,6 +32,31 @@ export class Instruments {
   readonly lagSeconds = this.gauge('lag_seconds', 'Age of the oldest unfinished message.', 'dispatcher');
   readonly paused = this.gauge('dispatcher_paused', '1 if the dispatcher is paused.', 'dispatcher');
   readonly stuck = this.gauge('stuck_topics', 'Topics whose next message has failed.', 'dispatcher');
+  readonly stuckSeconds = this.gauge(
+    'stuck_message_seconds',
+    'How long the longest stuck message has failed or run.',
+    'dispatcher',
+    'topic',
+    'cause',
+  );
+  readonly stuckOffset = this.gauge(
+    'stuck_message_offset',
+    'Offset of the longest stuck message.',
+    'dispatcher',
+    'topic',
+  );
+  readonly waitingRetries = this.gauge('waiting_retries', 'Messages that wait for a retry.', 'dispatcher');
+  readonly overdueCalls = this.gauge(
+    'overdue_calls',
+    'Calls that are still running after their timeout.',
+    'dispatcher',
+  );
+  readonly abandonedCalls = this.counter(
+    'abandoned_calls_total',
+    'Listener calls that never returned.',
+    'node_id',
+    'dispatcher',
+  );
   readonly deadLettersOpen = this.gauge('dead_letters_open', 'Unresolved dead letters.', 'dispatcher');
   readonly nodes = this.gauge('nodes', 'Live nodes of the broker.');
   readonly nodeTopics = this.gauge('node_topics', 'Topics that this node delivers.', 'dispatcher');

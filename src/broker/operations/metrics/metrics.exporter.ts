@@ -33,6 +33,8 @@ const OUTCOMES = {
 @Injectable()
 export class MetricsExporter {
   private readonly labels: TopicLabels;
+  /** Names a stuck message's topic even if it has no series of its own. */
+  private readonly stuckLabels = new TopicLabels(['**', 'dlq.**']);
   /** By label. Plain numbers, because prom-client hashes the labels on every increment. */
   private readonly published = new Map([['', 0]]);
   private opening: Promise<Instruments> | undefined;
@@ -101,6 +103,11 @@ export class MetricsExporter {
       nodeTopics,
       nodeRole,
       instruments.clusterDeliveries,
+      instruments.stuckSeconds,
+      instruments.stuckOffset,
+      instruments.waitingRetries,
+      instruments.overdueCalls,
+      instruments.abandonedCalls,
     ];
     for (const each of shared) each.reset();
     try {
@@ -137,33 +144,58 @@ export class MetricsExporter {
     }
   }
 
-  private async copyDispatchers({ lag, lagSeconds, paused, stuck, deadLettersOpen }: Instruments): Promise<void> {
+  private async copyDispatchers(instruments: Instruments): Promise<void> {
+    const { lag, lagSeconds, paused, stuck, deadLettersOpen } = instruments;
     for (const view of await this.dispatchers.all()) {
       const dispatcher = view.name;
       for (const [topic, count] of await this.lagByLabel(view)) lag.set({ dispatcher, ...labelOf(topic) }, count);
       lagSeconds.set({ dispatcher }, view.oldestAgeMs / 1000);
       paused.set({ dispatcher }, Number(view.paused));
       stuck.set({ dispatcher }, view.stuckTopics);
+      this.copyStuck(view, instruments);
     }
     await this.deadLetters.findVoids();
     for (const [dispatcher, count] of this.deadLetters.openCounts()) deadLettersOpen.set({ dispatcher }, count);
   }
 
-  private async copyNodes({ nodes, nodeTopics, nodeRole, clusterDeliveries }: Instruments): Promise<void> {
+  private copyStuck(
+    view: DispatcherView,
+    { stuckSeconds, stuckOffset, waitingRetries, overdueCalls }: Instruments,
+  ): void {
+    const { name: dispatcher, longestStuck } = view;
+    waitingRetries.set({ dispatcher }, view.waitingRetries);
+    overdueCalls.set({ dispatcher }, view.overdueCalls);
+    if (longestStuck === undefined || view.paused) return;
+    const { topic, offset, since, cause } = longestStuck;
+    const labels = { dispatcher, ...labelOf(this.stuckLabels.of(topic)) };
+    stuckSeconds.set({ ...labels, cause }, Math.max(0, this.topicQueues.clock.now() - since) / 1000);
+    stuckOffset.set(labels, offset);
+  }
+
+  private async copyNodes({
+    nodes,
+    nodeTopics,
+    nodeRole,
+    clusterDeliveries,
+    abandonedCalls,
+  }: Instruments): Promise<void> {
     const all = await this.nodes.all();
     const self = all.find(({ isSelf }) => isSelf);
     nodes.set(all.length);
     for (const { name } of this.registry.dispatchers) nodeTopics.set({ dispatcher: name }, 0);
     for (const { name, topics } of self?.dispatchers ?? []) nodeTopics.set({ dispatcher: name }, topics);
     for (const role of self?.roles ?? []) nodeRole.set({ role }, 1);
-    if (self === undefined || this.engine.isShared !== true) return;
+    if (self === undefined) return;
     // A worker may have no route for metrics.
     const own = this.registry.dispatchers.map(({ name, currentRun }) => ({
       node: self.id,
       name,
       counters: currentRun?.counters,
+      abandoned: currentRun?.slowCalls.abandoned ?? 0,
     }));
-    for (const { node, name: dispatcher, counters } of [...own, ...this.supervisor.reports.counters()]) {
+    for (const { node, name: dispatcher, counters, abandoned } of [...own, ...this.supervisor.reports.counters()]) {
+      abandonedCalls.inc({ node_id: node, dispatcher }, abandoned);
+      if (this.engine.isShared !== true) continue;
       for (const [counter, outcome] of Object.entries(OUTCOMES))
         clusterDeliveries.inc(
           { node_id: node, dispatcher, outcome },

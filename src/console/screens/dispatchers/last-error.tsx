@@ -1,6 +1,8 @@
 import type { VNode } from 'preact';
 import type { DispatcherDetail } from '../../../admin-api/index.js';
-import { count } from '../../format/numbers.js';
+import { count, plural } from '../../format/numbers.js';
+import { duration } from '../../format/time.js';
+import { now } from '../../state/live.js';
 import { links } from '../../state/route.js';
 import { Card } from '../../ui/card.js';
 import { Facts } from '../../ui/facts.js';
@@ -9,30 +11,38 @@ import { Time } from '../../ui/time.js';
 import { ConsumerResponse } from './consumer-response.js';
 import { NextTry, RetryButton } from './stuck-actions.js';
 
+/** The message that has been stuck for the longest time, and what to change. */
 export function LastError({ dispatcher }: { readonly dispatcher: DispatcherDetail }): VNode | null {
-  const { lastProblem, topics, paused } = dispatcher;
-  if (lastProblem === undefined) return null;
-  const { topic, reason, atMs, answer } = lastProblem;
-  const stuck = topics.items.find((subscription) => subscription.topic === topic)?.stuck[0];
+  const { longestStuck: stuck, waitingRetries, paused } = dispatcher;
+  if (stuck === undefined) return null;
+  const { topic, offset, problem, runningSince } = stuck;
+  const isRunning = runningSince !== undefined;
+  const answer = problem?.answer;
   const title = (
     <>
-      <Icon name="error" />
-      Last error
+      <Icon name={isRunning ? 'warning' : 'error'} />
+      {isRunning ? 'Still running' : 'Last error'}
     </>
   );
   return (
-    <Card title={title} tone="danger" actions={<RetryButton dispatcher={dispatcher} />}>
-      <div class="card-body columns">
+    <Card title={title} tone="danger" actions={!isRunning && <RetryButton dispatcher={dispatcher} />}>
+      <div class={answer === undefined ? 'card-body' : 'card-body columns'}>
         <Facts
           items={[
-            ['Reason', reason],
-            ['Message', stuck ? <a href={links.message(topic, stuck.offset)}>{`${topic}@${stuck.offset}`}</a> : topic],
-            ['Attempts', stuck && count(stuck.attempts)],
-            ['Last try', <Time at={atMs} isRelative />],
-            ['Next try', stuck && <NextTry stuck={stuck} isPaused={paused} />],
+            ['Reason', problem?.reason],
+            ['Message', <a href={links.message(topic, offset)}>{`${topic}@${offset}`}</a>],
+            ['Key', stuck.key],
+            ['Stuck for', duration(now() - stuck.since)],
+            ['Call started', isRunning ? <Time at={runningSince} isRelative /> : undefined],
+            ['Attempts', count(stuck.attempts)],
+            ['Crashes', stuck.crashes],
+            ['Last try', problem && <Time at={problem.atMs} isRelative />],
+            ['Next try', isRunning ? undefined : <NextTry stuck={stuck} isPaused={paused} />],
+            ['Retrying', waitingRetries > 1 ? plural(waitingRetries, 'message') : undefined],
+            ['What to change', stuck.advice],
           ]}
         />
-        <ConsumerResponse answer={answer} />
+        {answer !== undefined && <ConsumerResponse answer={answer} />}
       </div>
     </Card>
   );

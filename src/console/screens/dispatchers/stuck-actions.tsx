@@ -63,6 +63,7 @@ function SkipDialog({ dispatcher: { name }, topic, offset }: StuckProps): VNode 
 }
 
 export function NextTry({ stuck, isPaused }: { readonly stuck: StuckMessage; readonly isPaused: boolean }): VNode {
+  if (stuck.runningSince !== undefined) return <>running</>;
   if (isPaused) return <>when resumed</>;
   return stuck.nextTryAt === undefined || stuck.nextTryAt < now() ? <>now</> : <Time at={stuck.nextTryAt} isRelative />;
 }

@@ -3,6 +3,7 @@ import type { DispatcherDetail, StuckMessage, SubscriptionView } from '../../../
 import { count } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import { visible } from '../../format/visible.js';
+import { now } from '../../state/live.js';
 import { links } from '../../state/route.js';
 import { Badge, type Tone } from '../../ui/badge.js';
 import { Card } from '../../ui/card.js';
@@ -49,11 +50,16 @@ const NODE_COLUMN: Column<SubscriptionView> = {
 
 type StuckRow = StuckMessage & { readonly topic: string; readonly reason: string };
 
+function reasonOf({ runningSince, problem }: StuckMessage, ofTopic: SubscriptionView['lastProblem']): string {
+  if (runningSince !== undefined) return `Still running after ${duration(now() - runningSince)}`;
+  return (problem ?? ofTopic)?.reason ?? '';
+}
+
 /** A dispatcher's stuck messages, and its position in each topic. */
 export function Subscriptions({ dispatcher }: { readonly dispatcher: DispatcherDetail }): VNode {
   const { items, next } = dispatcher.topics;
   const stuckRows = items.flatMap(({ topic, stuck, lastProblem }) =>
-    stuck.map((message): StuckRow => ({ ...message, topic, reason: (message.problem ?? lastProblem)?.reason ?? '' })),
+    stuck.map((message): StuckRow => ({ ...message, topic, reason: reasonOf(message, lastProblem) })),
   );
   const stuckColumns: Column<StuckRow>[] = [
     {
@@ -72,6 +78,7 @@ export function Subscriptions({ dispatcher }: { readonly dispatcher: DispatcherD
       isOptional: true,
       cell: ({ reason }) => <span title={visible(reason)}>{visible(reason)}</span>,
     },
+    { title: 'Stuck for', kind: 'number', isOptional: true, cell: ({ since }) => duration(now() - since) },
     { title: 'Attempts', kind: 'number', isOptional: true, cell: ({ attempts }) => count(attempts) },
     {
       title: 'Next try',
@@ -82,9 +89,9 @@ export function Subscriptions({ dispatcher }: { readonly dispatcher: DispatcherD
     {
       title: 'Actions',
       kind: 'actions',
-      cell: ({ topic, offset }) => (
+      cell: ({ topic, offset, runningSince }) => (
         <>
-          <RetryButton dispatcher={dispatcher} topic={topic} />
+          {runningSince === undefined && <RetryButton dispatcher={dispatcher} topic={topic} />}
           <SkipButton dispatcher={dispatcher} topic={topic} offset={offset} />
         </>
       ),

@@ -47,14 +47,14 @@ function Unfinished({ topic, message, position }: StateProps & { readonly positi
   const dispatcher = useGet<DispatcherDetail>(path`dispatchers/${position.dispatcher}`).data;
   const ahead = message.offset - position.nextOffset;
   if (dispatcher === undefined) return <Badge tone="neutral">Not finished</Badge>;
-  const isRetrying = dispatcher.topics.items.some(
-    (item) => item.topic === topic && item.stuck.some(({ offset }) => offset === message.offset),
-  );
+  const stuck = dispatcher.topics.items
+    .find((item) => item.topic === topic)
+    ?.stuck.find(({ offset }) => offset === message.offset);
+  const isRetrying = stuck !== undefined && stuck.runningSince === undefined;
+  const state = stuck === undefined ? 'Waiting' : isRetrying ? 'Retrying' : 'Still running';
   return (
     <>
-      <Badge tone={isRetrying ? 'danger' : 'warning'}>
-        {dispatcher.paused ? 'Paused' : isRetrying ? 'Retrying' : 'Waiting'}
-      </Badge>{' '}
+      <Badge tone={isRetrying ? 'danger' : 'warning'}>{dispatcher.paused ? 'Paused' : state}</Badge>{' '}
       <a href={links.dispatcher(dispatcher.name)}>
         {ahead === 0 ? 'next in line' : `behind ${plural(ahead, 'message')}`}
       </a>

@@ -50,7 +50,10 @@ export function Problems({ problems }: { readonly problems: readonly OverviewPro
             <a class={problem.severity} href={linkOf(problem)}>
               <Icon name={problem.severity} />
               <strong>{TITLES[problem.kind]}</strong>
-              <span>{visible(problem.message)}</span>
+              <div>
+                <span>{visible(problem.message)}</span>
+                {problem.advice !== undefined && <span class="advice">{problem.advice}</span>}
+              </div>
               <Icon name="right" />
             </a>
           </li>

@@ -1,0 +1,60 @@
+import type { DispatcherRequest, StuckCause } from '../../../admin-api/index.js';
+import { isAbandoned, isBrokersOwn, isUnreachable } from '../../dispatcher/index.js';
+
+export interface Symptoms {
+  /** The broker's own words for the last failure, without anything that the consumer wrote. */
+  readonly reason: string | undefined;
+  readonly isOverdue: boolean;
+  readonly crashes: number;
+}
+
+type Settings = Pick<DispatcherRequest, 'order' | 'maxAttempts' | 'timeoutMs' | 'batch' | 'target'>;
+
+const FAILED_REQUEST = /no valid response from \S+ \((.*)\)/;
+
+export function causeOf({ reason = '', isOverdue, crashes }: Symptoms): StuckCause {
+  if (isOverdue) return 'running';
+  const failure = FAILED_REQUEST.exec(reason)?.[1];
+  if (failure !== undefined && isBrokersOwn(failure)) return 'blocked';
+  if (crashes > 0) return 'crash';
+  if (failure === undefined) return reason.includes('NACK') ? 'nack' : 'other';
+  if (isAbandoned(failure)) return 'abandoned';
+  if (failure.startsWith('no response within')) return 'timeout';
+  return isUnreachable(failure) ? 'unreachable' : 'response';
+}
+
+/** What to change. It names only the settings that the dispatcher does not have yet. */
+export function adviceFor(cause: StuckCause, settings: Settings): string {
+  const { order = 'topic', maxAttempts, timeoutMs, batch, target } = settings;
+  const raise = `raise timeoutMs${timeoutMs === undefined ? '' : ` (now ${timeoutMs})`}`;
+  const giveUp = `To give up on the message, skip it${maxAttempts === undefined ? ' or set maxAttempts' : ''}.`;
+  const mayUseKeys = order === 'topic' && batch === undefined && (target ?? 'local') === 'local';
+  const useKeys = mayUseKeys ? ['With order: key, other keys would not wait for it.'] : [];
+  const sentences: Record<StuckCause, readonly string[]> = {
+    running: [
+      `If the listener needs this long and does not call context.extend(ms), ${raise}.`,
+      'If it hangs, make it stop when context.signal aborts.',
+      ...useKeys,
+    ],
+    timeout: [`If the consumer needs longer, ${raise} or call context.extend(ms).`, giveUp, ...useKeys],
+    abandoned: [
+      'The listener never returned.',
+      `Make it stop when context.signal aborts, or ${raise} or call context.extend(ms).`,
+      giveUp,
+      ...useKeys,
+    ],
+    crash: [
+      "The consumer's process ended while it had this message.",
+      'Look for the cause in its log, such as a lack of memory, or skip the message.',
+    ],
+    unreachable: ["Start the consumer, or correct the dispatcher's address. The message waits and is not lost."],
+    blocked: ["The broker sent nothing. Correct the dispatcher's host, secrets or proxy."],
+    nack: [
+      "Fix the consumer's error and retry, or skip the message. It becomes a dead letter after its last resend.",
+      ...useKeys,
+    ],
+    response: ['Fix what keeps the consumer from responding with an ACK or a NACK.', giveUp, ...useKeys],
+    other: ["Read the broker's log for the cause, and check its disk or engine."],
+  };
+  return sentences[cause].join(' ');
+}
