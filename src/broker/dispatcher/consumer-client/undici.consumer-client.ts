@@ -163,5 +163,5 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
 
 /** This error shares its code with a closed connection, so only undici's constant message identifies it. */
 function isUpgrade(error: Error): boolean {
-  return error instanceof requireUndici().errors.SocketError && error.message === 'bad upgrade';
+  return error.message === 'bad upgrade' && error instanceof requireUndici().errors.SocketError;
 }
