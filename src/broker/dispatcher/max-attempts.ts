@@ -1,4 +1,4 @@
-import { isBrokersOwn } from './consumer-client/index.js';
+import { isAbandoned, isBrokersOwn } from './consumer-client/index.js';
 import type { InvalidResponseVerdict, NackVerdict } from './verdict.js';
 
 /**
@@ -14,5 +14,7 @@ export function exhaustionOf(
   if (maxAttempts === undefined || attempts < maxAttempts) return undefined;
   const limit = `max-attempts (${maxAttempts}) reached`;
   if (verdict.kind === 'nack') return `${limit}: NACK`;
-  return count > 1 || isBrokersOwn(verdict.reason) ? undefined : `${limit}: ${verdict.reason}`;
+  // An abandoned call is always that of a batch's first message.
+  const isUnattributed = count > 1 && !isAbandoned(verdict.reason);
+  return isUnattributed || isBrokersOwn(verdict.reason) ? undefined : `${limit}: ${verdict.reason}`;
 }
