@@ -3,6 +3,7 @@ export type {
   DrizzleSql,
   DrizzleTransaction,
   KnexTransaction,
+  DatabasePassword,
   MigrateOptions,
   MikroOrmEntityManager,
   TypeOrmManager,

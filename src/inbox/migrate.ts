@@ -22,5 +22,5 @@ export async function migrateInbox(
   options: MigrateOptions = {},
 ): Promise<readonly string[]> {
   const waitMs = new OptionRules('migrateInbox').integer('waitMs', options.waitMs, STARTUP_WAIT);
-  return await migrateSchema(INBOX, connectionString, checkedSchema(schema), { waitMs, onWait: options.onWait });
+  return await migrateSchema(INBOX, connectionString, checkedSchema(schema), { ...options, waitMs });
 }

@@ -1,4 +1,4 @@
-import { serverErrorOf } from '../common/postgres/index.js';
+import { safeCommitSettings, serverErrorOf } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
 import { ErrorCode, MmmqError, settingsError } from '../core/index.js';
 import { guarded } from './guarded-transaction.js';
@@ -53,7 +53,7 @@ export class PostgresInbox implements InboxPort {
     private readonly settings: Pick<InboxSettings, 'dedupeHorizonMs' | 'idleTimeoutMs'>,
     private readonly metrics?: InboxMetrics,
   ) {
-    this.confirmation = `SELECT "${database.schema}".inbox_confirm()`;
+    this.confirmation = `SELECT "${database.schema}".inbox_confirm(), ${safeCommitSettings('transaction')}`;
   }
 
   register({ consumer }: InboxConsumer, contract?: Parameters<InboxPort['register']>[1]): void {
@@ -87,6 +87,7 @@ export class PostgresInbox implements InboxPort {
         const startMs = performance.now();
         const result = RESULTS[await this.claim(sql, claim)];
         isClaimed = true;
+        if (result.kind === 'duplicate') await this.awaitStandbys(sql, claim);
         if (result.kind !== 'applied') return result;
         const { handle, end } = guarded(transaction);
         try {
@@ -135,6 +136,18 @@ export class PostgresInbox implements InboxPort {
         'InboxModule',
       { cause: error },
     );
+  }
+
+  /**
+   * The record is visible before it is safe if the wait of its commit was cancelled. A row lock is a write, so this
+   * transaction's commit waits for the standbys, and thus for the earlier one.
+   */
+  private async awaitStandbys(sql: Sql, { consumer, effectGeneration, scope, id }: InboxClaim): Promise<void> {
+    await sql`SELECT true FROM inbox_consumption
+      WHERE (consumer_id, effect_generation, tenant_scope, event_id) =
+          (${consumer}, ${effectGeneration}::integer, ${scope}, ${id})
+        AND pg_catalog.current_setting('synchronous_standby_names') <> ''
+      FOR KEY SHARE`;
   }
 
   private async claim(sql: Sql, claim: InboxClaim): Promise<keyof typeof RESULTS> {

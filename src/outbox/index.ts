@@ -72,6 +72,7 @@ export {
   CommitFailedError,
   PostgresDatabase as OutboxDatabase,
   type DatabaseOptions,
+  type DatabasePassword,
   type MigrateOptions as SchemaMigrateOptions,
   type Queries,
   type Statement,

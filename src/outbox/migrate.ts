@@ -33,5 +33,5 @@ export async function migrateOutbox(
 ): Promise<readonly string[]> {
   const waitMs = new OptionRules('migrateOutbox').integer('waitMs', options.waitMs, STARTUP_WAIT);
   const set = { ...OUTBOX, skipped: options.cdc === true ? [] : [CDC_MIGRATION] };
-  return await migrateSchema(set, connectionString, schema, { waitMs, onWait: options.onWait });
+  return await migrateSchema(set, connectionString, schema, { ...options, waitMs });
 }

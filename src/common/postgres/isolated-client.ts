@@ -1,10 +1,12 @@
 import type { Client, ClientConfig } from 'pg';
+import { errorMessage } from '../../core/index.js';
 import { loadPg } from './pg.loader.js';
 import { COLUMN_TYPES } from './column-types.js';
 
 /** What the `pg` constructor resolves from the URL, the environment and `pg.defaults`. */
 interface Resolved {
   binary: boolean;
+  password: unknown;
   readonly connectionParameters: { options?: string | undefined };
 }
 
@@ -22,6 +24,9 @@ export function isolatedClientClass(): new (config?: ClientConfig) => Client {
       const resolved = this as unknown as Resolved;
       const { options } = resolved.connectionParameters;
       resolved.binary = false;
+      const { password } = config;
+      // `pg` lets a URL override the option, even a URL without a password.
+      if (typeof password === 'function') resolved.password = () => this.passwordFrom(password);
       Object.assign(resolved.connectionParameters, {
         options: options === URL_OPTIONS_ONLY ? undefined : options,
         application_name: config.application_name,
@@ -30,6 +35,18 @@ export function isolatedClientClass(): new (config?: ClientConfig) => Client {
         lock_timeout: undefined,
         idle_in_transaction_session_timeout: undefined,
       });
+    }
+
+    private async passwordFrom(source: () => string | Promise<string>): Promise<string> {
+      try {
+        const password: unknown = await source();
+        if (typeof password !== 'string' || password === '') throw new Error('it must return a non-empty string');
+        return password;
+      } catch (cause) {
+        // `pg` reports the error, but leaves the socket open until the server gives up.
+        setImmediate(() => this.connection.stream.destroy());
+        throw new Error(`the password function failed: ${errorMessage(cause)}`, { cause });
+      }
     }
   };
 }

@@ -36,7 +36,7 @@ export async function migrateSchema(
   set: MigrationSet,
   connectionString: string,
   schema: string,
-  { waitMs = 0, onWait }: MigrateOptions,
+  { waitMs = 0, onWait, password }: MigrateOptions,
 ): Promise<readonly string[]> {
   const { subject } = set;
   checkedSchemaName(`the ${subject} schema`, schema);
@@ -45,7 +45,8 @@ export async function migrateSchema(
   const runner = await loadRunner(subject);
   const dir = set.directory();
   const ignored = [NON_MIGRATION_FILE.source, ...(set.skipped ?? []).map((name) => `${name}\\..*`)];
-  const connect = (): Promise<Client> => begun(new PgClient(configOf(subject, connectionString)), schema);
+  const connect = (): Promise<Client> =>
+    begun(new PgClient({ ...configOf(subject, connectionString), password }), schema);
   const client = await whenAvailable(connect, { waitMs, onWait, subject });
   try {
     await client.query(`SELECT pg_advisory_xact_lock(${MIGRATION_LOCK})`);

@@ -47,6 +47,7 @@ export function pipelinedAfter(prelude: readonly string[]): PipelinedQuery {
   return (client, text, values) =>
     new Promise((resolve, reject) => {
       const done: Callback = (error, result) => (error ? reject(error) : resolve(result));
-      client.query(new QueryWithPrelude({ text, values, queryMode: 'extended' }, done));
+      // OpenTelemetry replaces a query without a name by a plain copy, if it adds comments to the SQL.
+      client.query(new QueryWithPrelude({ name: '', text, values, queryMode: 'extended' }, done));
     });
 }

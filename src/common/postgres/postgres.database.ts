@@ -3,6 +3,8 @@ import type { Pool, PoolClient } from 'pg';
 import { systemClock } from '../async/index.js';
 import { loadPg } from './pg.loader.js';
 import { isolatedClientClass, URL_OPTIONS_ONLY } from './isolated-client.js';
+import type { DatabasePassword } from './migrate.options.js';
+import { CommitWatch } from './safe-commit.js';
 import { sessionSettings } from './session-settings.js';
 import { Sessions, type Session, type Statement } from './session.js';
 
@@ -22,6 +24,7 @@ export interface DatabaseOptions {
    * URL are ignored in favor of these options. Its `options` apply, except for what the pool sets itself.
    */
   readonly connectionString: string;
+  readonly password?: DatabasePassword | undefined;
   /** The schema that holds the tables. */
   readonly schema: string;
   readonly maxConnections: number;
@@ -43,7 +46,7 @@ export class CommitFailedError extends Error {
 
 /**
  * A connection pool apart from the application's. A connection is discarded after any error, because after a timeout
- * the server may still be running its statement.
+ * the server may still be running its statement. A call succeeds only if its commit is safe.
  */
 export class PostgresDatabase implements Queries {
   private constructor(
@@ -64,6 +67,7 @@ export class PostgresDatabase implements Queries {
     const pool = new PgPool({
       Client: isolatedClientClass(),
       connectionString: options.connectionString,
+      password: options.password,
       options: URL_OPTIONS_ONLY,
       max: options.maxConnections,
       connectionTimeoutMillis: options.connectTimeoutMs,
@@ -115,7 +119,11 @@ export class PostgresDatabase implements Queries {
   private async withClient<T>(use: (client: PoolClient, session: Session) => Promise<T>): Promise<T> {
     const client = await this.pool.connect();
     try {
-      const result = await use(client, this.sessions.of(client) ?? (await this.sessions.setUp(client)));
+      const session = this.sessions.of(client) ?? (await this.sessions.setUp(client));
+      const result = await CommitWatch.around((watch) => {
+        watch(client);
+        return use(client, session);
+      });
       client.release();
       return result;
     } catch (error) {

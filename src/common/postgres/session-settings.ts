@@ -1,4 +1,5 @@
 import { loadPg } from './pg.loader.js';
+import { safeCommitSettings } from './safe-commit.js';
 import { quotedName } from './schema-name.js';
 
 /** Server settings by name. */
@@ -30,11 +31,11 @@ export function sessionSettings(schema: string, timeouts: ServerTimeouts): Sessi
   };
 }
 
-/** A SELECT without a FROM clause that applies the settings. */
+/** A SELECT without a FROM clause that applies the settings, and those of a safe commit. */
 export function applyText(settings: SessionSettings, scope: 'session' | 'transaction'): string {
   const { escapeLiteral } = loadPg();
   const calls = Object.entries(settings).map(
     ([name, value]) => `pg_catalog.set_config('${name}', ${escapeLiteral(value)}, ${scope === 'transaction'})`,
   );
-  return `SELECT ${calls.join(', ')}`;
+  return `SELECT ${calls.join(', ')}, ${safeCommitSettings(scope)}`;
 }

@@ -1,4 +1,5 @@
 import {
+  CommitWatch,
   type DrizzleSql,
   drizzleTransaction,
   type DrizzleTransaction,
@@ -87,6 +88,20 @@ export function prismaTransactions(prisma: PrismaSource): InboxTransactions {
   );
 }
 
+/** How TypeORM, Knex, MikroORM and Drizzle lead to the driver's client. Prisma does not. */
+interface Handle {
+  readonly queryRunner?: { connect?(): Promise<unknown> };
+  readonly client?: { acquireConnection?(): Promise<unknown> };
+  getTransactionContext?(): Handle | undefined;
+  readonly session?: { readonly client?: unknown };
+}
+
+function connectionOf(handle: Handle): unknown {
+  // A model of Prisma can have any of these names, but none of these methods.
+  const { queryRunner, client, session } = handle.getTransactionContext?.() ?? handle;
+  return queryRunner?.connect?.() ?? client?.acquireConnection?.() ?? session?.client;
+}
+
 function transactionsOf<Transaction>(
   begin: (work: (transaction: Transaction) => Promise<unknown>) => PromiseLike<unknown>,
   queryOf: (transaction: Transaction) => InboxQuery,
@@ -94,12 +109,15 @@ function transactionsOf<Transaction>(
   return {
     async run<Result>(work: (transaction: unknown, query: InboxQuery) => Promise<Result>, lastStatement?: string) {
       let finished: { readonly result: Result } | undefined;
-      await begin(async (transaction) => {
-        const query = queryOf(transaction);
-        const result = await work(transaction, query);
-        if (lastStatement !== undefined) await query(lastStatement, []);
-        finished = { result };
-      });
+      await CommitWatch.around(async (watch) =>
+        begin(async (transaction) => {
+          watch(await connectionOf(transaction as Handle));
+          const query = queryOf(transaction);
+          const result = await work(transaction, query);
+          if (lastStatement !== undefined) await query(lastStatement, []);
+          finished = { result };
+        }),
+      );
       // Knex resolves as soon as the work calls `rollback()`.
       if (finished === undefined) throw new Error('the listener ended its transaction itself; throw an error instead');
       return finished.result;

@@ -1,3 +1,4 @@
+import { CommitWatch } from '../../common/postgres/index.js';
 import type { InboxTransactions } from './inbox-transactions.port.js';
 
 /** A `Pool` of `pg`. */
@@ -24,7 +25,10 @@ export function pgTransactions(pool: PgPool): InboxTransactions {
         await client.query('BEGIN');
         const result = await work(client, (text, values) => client.query(text, [...values]));
         // One round trip. The server skips the COMMIT if the statement before it fails.
-        await client.query(lastStatement === undefined ? 'COMMIT' : `${lastStatement}; COMMIT`);
+        await CommitWatch.around((watch) => {
+          watch(client);
+          return client.query(lastStatement === undefined ? 'COMMIT' : `${lastStatement}; COMMIT`);
+        });
         return result;
       } catch (error) {
         await client.query('ROLLBACK').catch(() => (isBroken = true));

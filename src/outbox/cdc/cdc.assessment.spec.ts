@@ -7,7 +7,7 @@ import type { Slot } from './replication.catalog.js';
 const RUNNING = { state: 'RUNNING' };
 const NO_OFFSET = { commitLsn: undefined, latestLsn: undefined };
 
-interface Changes extends Partial<Pick<StreamFacts, 'walLimitBytes' | 'isPublicationExact'>> {
+interface Changes extends Partial<Pick<StreamFacts, 'walLimitBytes' | 'isPublicationExact' | 'currentLsn'>> {
   readonly stream?: Partial<Stream>;
   readonly slot?: Partial<Slot> | null;
   readonly connector?: Partial<ConnectorFacts> | Error;
@@ -32,6 +32,7 @@ function codesWith({ stream, slot, connector, ...rest }: Changes): string[] {
     expectedConfig: { fixed: 'a' },
     walLimitBytes: 1000,
     isPublicationExact: true,
+    currentLsn: 1000n,
     ...rest,
   };
   return [...gapSigns(facts), ...readinessProblems(facts)].map(({ code }) => code);
@@ -48,6 +49,8 @@ describe('the assessment of a stream', () => {
     ],
     ['a slot past its boundary, before any offset', { connector: { offset: NO_OFFSET } }, ['SLOT_AHEAD']],
     ['a slot one byte past the stored offset', { slot: { confirmedLsn: 201n } }, ['SLOT_AHEAD']],
+    ['a stored offset at the end of the WAL', { currentLsn: 200n }, []],
+    ['a stored offset past the WAL of a restored server', { currentLsn: 199n }, ['OFFSET_AHEAD']],
     ['no slot', { slot: null }, ['SLOT_MISSING']],
     ['a slot without its WAL', { slot: { walStatus: 'lost' } }, ['SLOT_INVALIDATED']],
     ['another publication', { isPublicationExact: false }, ['PUBLICATION_CHANGED']],

@@ -1,7 +1,7 @@
 import type { CdcProblem } from './cdc.error.js';
 import type { Stream } from './cdc.state.js';
 import type { ConnectorConfig, ConnectorStatus, StoredOffset } from './connect.client.js';
-import { latestLsn, lsnText } from './lsn.js';
+import { latestLsn, type Lsn, lsnText } from './lsn.js';
 import type { Slot } from './replication.catalog.js';
 
 export const GAP_REMEDY = 'run "mmmq outbox cdc rollback", then "mmmq outbox cdc backfill"';
@@ -26,10 +26,12 @@ export interface StreamFacts {
   readonly expectedConfig: ConnectorConfig;
   /** The error if Connect could not be asked. */
   readonly connector: ConnectorFacts | Error;
+  /** The end of the WAL. Must be read after the connector's offset, which then never seems ahead. */
+  readonly currentLsn: Lsn;
 }
 
 /** Finds signs that events were lost. Debezium reports RUNNING through most of them. */
-export function gapSigns({ stream, slot, isPublicationExact, connector }: StreamFacts): CdcProblem[] {
+export function gapSigns({ stream, slot, isPublicationExact, connector, currentLsn }: StreamFacts): CdcProblem[] {
   const signs: CdcProblem[] = [];
   const add = (code: string, message: string): void => void signs.push({ code, message, remedy: GAP_REMEDY });
   if (slot === undefined) add('SLOT_MISSING', `slot ${stream.connector} was dropped or was lost in a failover`);
@@ -43,6 +45,13 @@ export function gapSigns({ stream, slot, isPublicationExact, connector }: Stream
           `${lsnText(known)}; the slot was advanced or created again, or the offsets were reset`,
       );
   }
+  const stored = connector instanceof Error ? undefined : connector.offset?.latestLsn;
+  if (stored !== undefined && stored > currentLsn)
+    add(
+      'OFFSET_AHEAD',
+      `the connector has reached ${lsnText(stored)}, but the WAL ends at ${lsnText(currentLsn)}; the server was ` +
+        'restored or has failed over, and the connector skips events up to its offset',
+    );
   if (!isPublicationExact) add('PUBLICATION_CHANGED', `publication ${stream.name} was changed or dropped`);
   return signs;
 }

@@ -14,7 +14,7 @@ import {
 import type { ConnectClient } from './connect.client.js';
 import { productionConfig } from './connector.config.js';
 import { lsnText, type Lsn } from './lsn.js';
-import { findSlot, PRODUCTION_ROWS, publicationState, walLimitBytes } from './replication.catalog.js';
+import { currentLsn, findSlot, PRODUCTION_ROWS, publicationState, walLimitBytes } from './replication.catalog.js';
 
 /** The state of CDC at one point in time. It can be serialized as JSON. */
 export interface CdcStatus {
@@ -78,6 +78,7 @@ export async function observeStream(database: Database, stream: Stream, connect:
     isPublicationExact: (await publicationState(database, stream.name, PRODUCTION_ROWS)) === 'exact',
     slot: await findSlot(database, stream.connector),
     connector: await connectorFacts(connect, stream.connector),
+    currentLsn: await currentLsn(database),
   };
   if (!stream.isWatched) return facts;
   const signs = gapSigns(facts);

@@ -128,6 +128,8 @@ async function previousOutcome(
   await queries.run(lockKeyStatement, [operator.id, idempotencyKey]);
   const [known] = await queries.run<AuditRow>(findByKeyStatement, [operator.id, idempotencyKey]);
   if (known === undefined) return undefined;
+  // A row lock is a write, so the commit waits until the standbys have the first request too.
+  await queries.run(findEventStatement, [known.event_id]);
   return known.request_digest === digest
     ? { kind: 'applied', record: recordOf(known) }
     : {

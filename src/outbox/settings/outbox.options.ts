@@ -1,4 +1,4 @@
-import type { OutboxTransaction } from '../../common/postgres/index.js';
+import type { DatabasePassword, OutboxTransaction } from '../../common/postgres/index.js';
 import type { MetricsRegistry } from '../../common/telemetry/index.js';
 import type { MessagePublisher } from '../../publication/index.js';
 import type { WhenFull } from '../backlog/index.js';
@@ -18,6 +18,8 @@ export type Activation = (typeof Activation)[keyof typeof Activation];
 export interface OutboxDatabaseOptions {
   /** `postgresql://user:password@host:5432/database`, of the server or of a pooler such as PgBouncer. */
   readonly connectionString: string;
+  /** For credentials that rotate. */
+  readonly password?: DatabasePassword | undefined;
   /** `mmmq_outbox` by default. */
   readonly schema?: string | undefined;
   /** Pool size, in addition to the application's connections: 1 to 200; 10 by default. */

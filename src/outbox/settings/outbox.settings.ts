@@ -140,11 +140,14 @@ function databaseOf(database: OutboxDatabaseOptions | undefined): DatabaseOption
   RULES.object('database', database, [
     ...Object.keys(DATABASE),
     'connectionString',
+    'password',
     'schema',
     'allowPlaintext',
     'startupWaitMs',
   ]);
-  const { connectionString, schema = 'mmmq_outbox', allowPlaintext = false } = database;
+  const { connectionString, password, schema = 'mmmq_outbox', allowPlaintext = false } = database;
+  if (password !== undefined && typeof password !== 'function')
+    throw RULES.invalid('database.password', undefined, 'must be a function; put a fixed password in connectionString');
   const target = targetOf(connectionString);
   if (!target.isEncrypted && !target.isLocal && !allowPlaintext)
     throw RULES.invalid(
@@ -166,7 +169,7 @@ function databaseOf(database: OutboxDatabaseOptions | undefined): DatabaseOption
       numbers.statementTimeoutMs,
       `must be below queryTimeoutMs (${numbers.queryTimeoutMs})`,
     );
-  return { ...numbers, connectionString, schema, applicationName: 'mmmq-outbox' };
+  return { ...numbers, connectionString, ...(password && { password }), schema, applicationName: 'mmmq-outbox' };
 }
 
 /** The error omits the value, which contains a password. */
