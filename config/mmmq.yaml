@@ -46,6 +46,9 @@ mmmq:
     #   # Time in milliseconds between two checks for what other nodes have stored.
     #   # Must be an integer from 1 to 10000. Set by MMMQ_BROKER_POSTGRES_POLL_INTERVAL_MS.
     #   poll-interval-ms: 50
+    #   # Time in milliseconds for which startup waits for a database that is unreachable.
+    #   # Must be an integer from 0 to 3600000. Set by MMMQ_BROKER_POSTGRES_STARTUP_WAIT_MS.
+    #   startup-wait-ms: 0
     storage:
       # Data directory, with one subdirectory per topic; a relative path starts at the working directory.
       # Must be a non-blank path without control characters. Set by MMMQ_BROKER_STORAGE_ROOT_DIR.

@@ -2,6 +2,7 @@ import { afterAll, beforeAll } from '@jest/globals';
 import type { Engine } from '../../src/core/index.js';
 import type { Database } from '../../src/engines/postgres/database.js';
 import type { PostgresClaim } from '../../src/engines/postgres/lease.js';
+import { POSTGRES_RESTORES } from '../support/postgres-restores.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { describeEngine } from './engine.suite.js';
@@ -18,11 +19,13 @@ afterAll(() => server.stop());
 describeEngine({
   name: 'PostgreSQL',
   isShared: true,
-  async newStore() {
+  divergences: Object.keys(POSTGRES_RESTORES),
+  async newStore(temporaryDirectory) {
+    let address = url;
     const schema = newSchemaName();
     const claims: PostgresClaim[] = [];
     const start = (): Engine => {
-      const engine = postgresEngine(postgresOptions(url, schema));
+      const engine = postgresEngine(postgresOptions(address, schema));
       const join = engine.join.bind(engine);
       engine.join = (dispatcher, patterns, onClaim) =>
         join(dispatcher, patterns, (claim) => {
@@ -39,6 +42,16 @@ describeEngine({
         (engine as unknown as { database: Database }).database.abandon('crashed');
         await engine.close();
         await sql(url, `UPDATE ${schema}.nodes SET expires_at = now()`);
+      },
+      async backUp(divergence) {
+        const backUp = POSTGRES_RESTORES[divergence] as (typeof POSTGRES_RESTORES)[string];
+        const restore = await backUp({ server, url, schema, directory: await temporaryDirectory() });
+        return (meanwhile) =>
+          restore(async (copyUrl) => {
+            address = copyUrl;
+            await meanwhile();
+            address = url;
+          });
       },
       revoke: () => claims.find((claim) => claim.isHeld())?.revoke(),
       fence: async () => {

@@ -1,9 +1,9 @@
 import { execFile, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, readdir, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, realpath, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { findPort } from '../kafka-cluster/node-ports.js';
 import { Watchdog } from '../kafka-cluster/watchdog.js';
@@ -46,8 +46,9 @@ export class LocalPostgres {
   private constructor(
     /** Superuser URL for the `postgres` database. */
     readonly url: string,
+    private readonly data: string,
     private readonly watchdog: Watchdog,
-    private readonly launch: () => Promise<ChildProcess>,
+    private readonly launch: (more?: readonly string[], marker?: string) => Promise<ChildProcess>,
     private server: ChildProcess,
   ) {}
 
@@ -86,16 +87,18 @@ export class LocalPostgres {
       '-c',
       `${name}=${value}`,
     ]);
-    const launch = (): Promise<ChildProcess> =>
+    const launch = (more: readonly string[] = [], marker?: string): Promise<ChildProcess> =>
       ready(
-        watchdog.spawn(join(programs, 'postgres'), ['-D', data, ...options], {
+        watchdog.spawn(join(programs, 'postgres'), ['-D', data, ...options, ...more], {
           cwd: directory,
           output: 'pipe',
           ...owner,
         }),
+        marker,
       );
     return new LocalPostgres(
       `postgresql://${USER}:${password}@127.0.0.1:${port}/postgres`,
+      data,
       watchdog,
       launch,
       await launch(),
@@ -106,6 +109,39 @@ export class LocalPostgres {
   async crash(): Promise<void> {
     await this.end('SIGQUIT');
     this.server = await this.launch();
+  }
+
+  /** Disconnects all clients and starts the server again. @param meanwhile runs while it is down */
+  async restart(meanwhile?: () => Promise<unknown>): Promise<void> {
+    await this.end('SIGINT');
+    try {
+      await meanwhile?.();
+    } finally {
+      this.server = await this.launch();
+    }
+  }
+
+  /** Restarts the server. @param meanwhile runs while it is in recovery, and rejects connections as starting */
+  async recover(meanwhile: () => Promise<unknown>): Promise<void> {
+    await this.end('SIGINT');
+    await writeFile(join(this.data, 'standby.signal'), '');
+    this.server = await this.launch(['-c', 'hot_standby=off'], 'entering standby mode');
+    const isOpen = ready(this.server);
+    try {
+      await meanwhile();
+    } finally {
+      // As "pg_ctl promote" does it.
+      await writeFile(join(this.data, 'promote'), '');
+      this.server.kill('SIGUSR1');
+      await isOpen;
+    }
+  }
+
+  /** Copies the server's files. @returns a function that restarts the server from the copy, as a lagging standby */
+  async backUp(): Promise<() => Promise<void>> {
+    const copy = `${this.data}-${randomUUID()}`;
+    await this.restart(() => run('cp', ['-a', this.data, copy]));
+    return () => this.restart(() => rm(this.data, { recursive: true }).then(() => rename(copy, this.data)));
   }
 
   /** Disconnects all clients and stops the server. */
@@ -122,20 +158,27 @@ export class LocalPostgres {
   }
 }
 
-/** @returns the server, once it accepts connections */
-async function ready(server: ChildProcess): Promise<ChildProcess> {
+/** @returns the server, once it has logged the marker */
+async function ready(server: ChildProcess, marker = 'ready to accept connections'): Promise<ChildProcess> {
   let printed = '';
   await new Promise<void>((resolve, reject) => {
     server.once('exit', () => reject(new Error(`PostgreSQL did not start: ${printed}`)));
     server.stdout?.resume();
     server.stderr?.setEncoding('utf8').on('data', (text: string) => {
       // Later output is discarded, but must be read or the server would block.
-      if (printed.includes('ready to accept connections')) return;
+      if (printed.includes(marker)) return;
       printed += text;
-      if (printed.includes('ready to accept connections')) resolve();
+      if (printed.includes(marker)) resolve();
     });
   });
   return server;
+}
+
+/** Runs a client program of the installed PostgreSQL, such as `pg_dump`. */
+export async function runProgram(name: string, args: readonly string[]): Promise<void> {
+  // PATH may have links to only some of the programs.
+  const server = await realpath(join(await findPrograms({}), 'postgres'));
+  await run(join(dirname(server), name), args);
 }
 
 /** @returns the directory that contains `initdb` and `postgres` */

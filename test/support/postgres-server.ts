@@ -61,8 +61,12 @@ export class PostgresServer {
 
   /** Aborts the server and restarts it with WAL recovery. */
   async crash(): Promise<void> {
-    if (this.own === undefined) throw new Error('cannot crash an external server; use startOwn()');
-    await this.own.crash();
+    await this.local.crash();
+  }
+
+  get local(): LocalPostgres {
+    if (this.own === undefined) throw new Error('cannot stop an external server; use startOwn()');
+    return this.own;
   }
 
   async stop(): Promise<void> {

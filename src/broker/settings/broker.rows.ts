@@ -59,6 +59,12 @@ export const BROKER_ROWS = {
     meaning: 'Time in milliseconds between two checks for what other nodes have stored',
     variables: ['MMMQ_BROKER_POSTGRES_POLL_INTERVAL_MS'],
   },
+  'mmmq.broker.postgres.startup-wait-ms': {
+    default: 0,
+    rule: integer(0, 3_600_000),
+    meaning: 'Time in milliseconds for which startup waits for a database that is unreachable',
+    variables: ['MMMQ_BROKER_POSTGRES_STARTUP_WAIT_MS'],
+  },
   'mmmq.broker.storage.root-dir': {
     default: './data',
     rule: PATH,

@@ -22,7 +22,12 @@ export type ScheduleDefinition = Pick<ScheduleSettings, 'name' | 'cron' | 'topic
 /** Options of `BrokerModule.forRoot`: `{ storage: { rootDir: './data' }, segment: { maxBytes: 64 * MiB } }`. */
 export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'postgres'>> & {
   /** Required by the `postgres` engine: `{ url: 'postgres://…' }`. */
-  readonly postgres?: DeepPartial<PostgresSettings> | undefined;
+  readonly postgres?:
+    | (DeepPartial<PostgresSettings> & {
+        /** Returns the current password. It is called for each new connection, and replaces that of the URL. */
+        readonly password?: (() => string | Promise<string>) | undefined;
+      })
+    | undefined;
   /** The connection of the `kafka` engine, with the keys of `mmmq.kafka` in camel case. */
   readonly kafka?: object | undefined;
   readonly retention?:
@@ -87,7 +92,11 @@ export function brokerSettings(options: BrokerOptions, origin: string): WithSecr
   const own = [secrets, schedules, kafka].every((each) => each === undefined)
     ? options
     : { ...options, secrets: undefined, schedules: undefined, kafka: undefined };
-  const { broker } = validated({ broker: own }, origin, 2);
+  // A function is no setting, so validation must not see it.
+  const { password, ...postgres } = options?.postgres ?? {};
+  if (password !== undefined && typeof password !== 'function')
+    assertValid([{ key: 'postgres.password', rule: 'must be a function; put a fixed password in the URL', origin }]);
+  const { broker } = validated({ broker: password === undefined ? own : { ...own, postgres } }, origin, 2);
   assertValid(kafkaProblems(broker, kafka, origin));
   const storage = { ...broker.storage, rootDir: dataDirectory(process.cwd(), broker.storage.rootDir) };
   return {
@@ -96,6 +105,7 @@ export function brokerSettings(options: BrokerOptions, origin: string): WithSecr
     ...(secrets !== undefined && { secrets: secretsOf(secrets, origin) }),
     ...(schedules !== undefined && { schedules: schedulesOf(schedules, origin) }),
     ...(kafka !== undefined && { kafka }),
+    ...(password && broker.postgres && { postgres: Object.assign(broker.postgres, { password }) }),
   };
 }
 

@@ -27,6 +27,7 @@ describe('the settings table', () => {
       'mmmq.broker.postgres.timeout-ms': 5000,
       'mmmq.broker.postgres.lease-ms': 10_000,
       'mmmq.broker.postgres.poll-interval-ms': 50,
+      'mmmq.broker.postgres.startup-wait-ms': 0,
       'mmmq.dispatchers[].answer': 'verdict',
       'mmmq.dispatchers[].body': 'message',
       'mmmq.dispatchers[].proxy': false,

@@ -59,6 +59,10 @@ export class PostgresSettings {
   /** Milliseconds between two checks for what other nodes have stored. Default 50. */
   @Checked('mmmq.broker.postgres.poll-interval-ms')
   readonly pollIntervalMs: number = SETTINGS['mmmq.broker.postgres.poll-interval-ms'].default;
+
+  /** Milliseconds for which startup waits for a database that is unreachable. Default 0. */
+  @Checked('mmmq.broker.postgres.startup-wait-ms')
+  readonly startupWaitMs: number = SETTINGS['mmmq.broker.postgres.startup-wait-ms'].default;
 }
 
 export class StorageSettings {

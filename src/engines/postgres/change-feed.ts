@@ -1,8 +1,11 @@
+import { randomUUID } from 'node:crypto';
 import { Loop } from '../../common/async/index.js';
-import { isInternalLog } from '../../core/index.js';
+import { HAS_SYNCHRONOUS_STANDBY } from '../../common/postgres/index.js';
+import { ErrorCode, isInternalLog, MmmqError } from '../../core/index.js';
 import type { Database, EngineLogger } from './database.js';
-import type { Row } from './pipeline.js';
-import { type ControlChange, PostgresControlStore } from './postgres.control-store.js';
+import { ALL_TOPICS_BYTES, compareHistory } from './history.js';
+import type { Row, Statement } from './pipeline.js';
+import { changeOf, PostgresControlStore } from './postgres.control-store.js';
 import { type LogContext, PostgresTopicLog } from './postgres.topic-log.js';
 import type { StagedRows } from './staged-rows.js';
 
@@ -12,17 +15,31 @@ export interface FeedListener {
   claimsChanged(): void;
   /** The table `staged` has messages to publish. */
   messagesStaged(): void;
-  /** The server has restarted or failed over, so commits that this node has seen may be gone. */
+  /** The server has restarted, failed over or been restored, so commits that this node has seen may be gone. */
   serverChanged(): void;
 }
 
 const RETRY_MS = 250;
 /** While other nodes append, polls come this many times as often. */
 const BUSY_FACTOR = 5;
-/** Extends the timeout for a list of all topics. */
-const FULL_POLL_BYTES = 30 * 1024 * 1024;
 /** More than the connections of any pooler. Forgetting a server process only costs a list of all topics. */
 const MAX_BACKENDS = 1000;
+/** Equals no incarnation, so every call fails. */
+const UNCHECKED = 'unchecked';
+
+/** Takes the table locks of an append, so the poll fails while publishes are blocked. */
+const LOCK_LIKE_APPEND: Statement = { text: 'LOCK TABLE heads, messages IN ROW EXCLUSIVE MODE' };
+
+/**
+ * A commit that waits for the standbys, and thus for all earlier commits. Only a transaction that has written waits.
+ * The server goes on waiting after a timeout, so the lock keeps the attempts from using up its connections.
+ */
+const standbyBarrier = (lockName: string): Statement[] => [
+  { text: 'SELECT pg_advisory_xact_lock(hashtextextended($1, 0))', values: [lockName] },
+  { text: 'SAVEPOINT barrier' },
+  { text: "INSERT INTO claims (topic_id, name) VALUES (-1, '')" },
+  { text: 'ROLLBACK TO barrier' },
+];
 
 /**
  * Follows what all nodes store, with one query per poll however many topics there are. It does not use NOTIFY, which
@@ -42,8 +59,10 @@ export class ChangeFeed implements LogContext {
    * transaction ids that the snapshot has passed. But it ends every process, also behind a pooler.
    */
   private readonly backends = new Set<string>();
-  /** As of the last response, whereas the database's is set once the data is checked. */
-  private incarnation: string | null | undefined;
+  private readonly barrier = standbyBarrier(randomUUID());
+  private needsBarrier = false;
+  /** The last incarnation that had everything that this node has seen. */
+  private checked: string | undefined;
   private claimsVersion: string | null | undefined;
 
   constructor(
@@ -69,29 +88,49 @@ export class ChangeFeed implements LogContext {
     return this.loop.stop();
   }
 
+  /** New messages would reuse offsets that this node regards as delivered, and it would skip them. */
+  lost(what: string): never {
+    const reason =
+      `${this.database.name} has lost committed ${what}, as after a failover to an asynchronous standby or a ` +
+      'restore; restart this node to continue with what is left';
+    this.database.abandon(reason);
+    this.listener.serverChanged();
+    throw new MmmqError(ErrorCode.IO, reason);
+  }
+
   private async poll(isFull = this.snapshot === null): Promise<number> {
+    const { database } = this;
+    if (database.isAbandoned) database.assertAvailable();
     const since = this.control.version;
-    const values = [isFull ? null : this.snapshot, since];
-    const statement = { text: 'SELECT *, pg_backend_pid() FROM changes($1, $2)', values };
-    const [head, ...rows] = await this.database.probe('poll', statement, isFull ? FULL_POLL_BYTES : 0);
-    const [, incarnation, snapshot, controlVersion, claimsVersion, staged] = head as Row;
-    const backend = head?.at(-1) as string;
-    const topics = rows.filter(([kind]) => kind === 'topic');
-    if (this.incarnation !== undefined && incarnation !== this.incarnation) this.listener.serverChanged();
-    this.incarnation = incarnation;
-    const isUnchecked = incarnation !== this.database.incarnation;
-    if (!isFull && (isUnchecked || !this.backends.has(backend))) {
+    const statement = {
+      text: `SELECT *, CASE o_kind WHEN 'cluster' THEN ${database.incarnationSql} WHEN 'topic' THEN
+          (SELECT checksum::text FROM messages WHERE topic_id = o_1::integer AND log_offset = o_3 - 1) END,
+        pg_backend_pid(), ${HAS_SYNCHRONOUS_STANDBY}
+      FROM changes($1, $2)`,
+      values: [isFull ? null : this.snapshot, since],
+    };
+    const [head, ...rows] = await database.probe('poll', [LOCK_LIKE_APPEND, statement], isFull ? ALL_TOPICS_BYTES : 0);
+    const [, , snapshot, controlVersion, claimsVersion, staged] = head as Row;
+    const [incarnation, backend, hasStandby] = (head as Row).slice(-3) as [string, string, string];
+    this.checked ??= incarnation;
+    if (incarnation !== this.checked) {
+      await this.checkHistory();
+      return this.poll(true);
+    }
+    if (!isFull && !this.backends.has(backend)) {
       const pauseMs = await this.poll(true);
       // The full poll may have used another connection.
       this.backends.add(backend);
       return pauseMs;
     }
-    if (isUnchecked) {
-      this.assertNothingLost(topics, Number(controlVersion));
-      this.database.incarnation = incarnation as string;
-    }
+    const topics = rows.filter(([kind]) => kind === 'topic');
+    if (hasStandby === 't' && this.hasNews(topics, Number(controlVersion))) this.needsBarrier = true;
+    // A commit is visible before it is safe if its wait was cancelled, or the server has restarted meanwhile.
+    if (this.needsBarrier) await database.probe('standby', this.barrier);
+    this.needsBarrier = false;
+    database.incarnation = incarnation;
     this.snapshot = snapshot as string;
-    if (isUnchecked || this.backends.size >= MAX_BACKENDS) this.backends.clear();
+    if (this.backends.size >= MAX_BACKENDS) this.backends.clear();
     this.backends.add(backend);
     const hasGrown = this.applyTopics(topics);
     this.control.catchUp(since, Number(controlVersion), rows.filter(([kind]) => kind === 'control').map(changeOf));
@@ -105,7 +144,7 @@ export class ChangeFeed implements LogContext {
   private applyTopics(rows: readonly Row[]): boolean {
     const added: PostgresTopicLog[] = [];
     let hasGrown = false;
-    for (const [, name, , id, firstOffset, nextOffset, firstPosition, nextPosition] of rows) {
+    for (const [, name, , id, firstOffset, nextOffset, firstPosition, nextPosition, checksum] of rows) {
       let log = this.logs.get(name as string);
       if (log === undefined) {
         log = new PostgresTopicLog(Number(id), name as string, this);
@@ -113,26 +152,27 @@ export class ChangeFeed implements LogContext {
         if (!isInternalLog(log.topic)) added.push(log);
       }
       const first = { offset: Number(firstOffset), position: Number(firstPosition) };
-      if (log.advance(first, { offset: Number(nextOffset), position: Number(nextPosition) })) hasGrown = true;
+      const next = { offset: Number(nextOffset), position: Number(nextPosition) };
+      if (log.advance(first, checksum === null ? next : { ...next, checksum: Number(checksum) })) hasGrown = true;
     }
     for (const log of added) this.topics.push(log);
     if (added.length > 0) this.listener.topicsAdded(added);
     return hasGrown;
   }
 
-  /** New messages would reuse offsets that this node regards as delivered, and it would skip them. */
-  private assertNothingLost(topics: readonly Row[], controlVersion: number): void {
-    const ends = new Map(topics.map(([, name, , id, , nextOffset]) => [`${id} ${name}`, Number(nextOffset)]));
-    const lost = [...this.logs.values()].find((log) => (ends.get(`${log.id} ${log.topic}`) ?? -1) < log.nextOffset);
-    if (lost === undefined && controlVersion >= this.control.version) return;
-    this.database.abandon(
-      `${this.database.name} has lost committed ${lost ? `messages of topic ${lost.topic}` : 'control entries'}, ` +
-        'as after a failover to an asynchronous standby or a restore; restart this node to continue with what is left',
-    );
-    this.database.assertAvailable();
+  private hasNews(topics: readonly Row[], controlVersion: number): boolean {
+    const isNew = ([, name, , , , end]: Row): boolean =>
+      Number(end) > (this.logs.get(name as string)?.nextOffset ?? -1);
+    return controlVersion > this.control.version || topics.some(isNew);
   }
-}
 
-function changeOf([, key, json, version]: Row): ControlChange {
-  return { key: key as string, json: json ?? undefined, version: Number(version) };
+  private async checkHistory(): Promise<void> {
+    this.database.incarnation = UNCHECKED;
+    this.snapshot = null;
+    this.backends.clear();
+    this.listener.serverChanged();
+    const { incarnation, lost } = await compareHistory(this.database, [...this.logs.values()], this.control);
+    if (lost !== undefined) this.lost(lost);
+    this.checked = incarnation;
+  }
 }

@@ -2,23 +2,36 @@ import type { Client } from 'pg';
 import { Semaphore, WaitEnd } from '../../common/async/index.js';
 import { isolatedClientClass, loadPg } from '../../common/postgres/index.js';
 import { type Row, type Statement, transact } from './pipeline.js';
+import type { PostgresOptions } from './postgres.options.js';
+
+export const APPLICATION_NAME = 'mmmq-broker';
 
 /** Keeps a firewall from silently dropping an idle connection, whose next call would time out. */
 const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelayMillis: 30_000 };
 
 /** The server did not respond in time. The transaction may still commit. */
-export class TimeoutError extends Error {}
+export class TimeoutError extends Error {
+  readonly code: string = 'ETIMEDOUT';
+}
+
+/** Reports each call that takes longer than a time. */
+export interface SlowCalls {
+  readonly afterMs: number;
+  report(): void;
+}
 
 /** Connections that run one transaction at a time. A connection is closed after any failure. */
 export class ConnectionPool {
   private readonly clientClass: ReturnType<typeof isolatedClientClass>;
   private readonly permits: Semaphore;
   private readonly waiting = new Set<WaitEnd>();
+  private readonly running = new Set<(error: unknown) => void>();
   private idle: Client[] = [];
 
   constructor(
-    private readonly url: string,
+    private readonly options: Pick<PostgresOptions, 'url' | 'password'>,
     size: number,
+    private readonly slow: SlowCalls,
   ) {
     // First by this name, so that a missing driver is reported for the engine.
     loadPg('postgres engine');
@@ -40,6 +53,11 @@ export class ConnectionPool {
   reset(): void {
     for (const wait of this.waiting) wait.end();
     for (const client of this.idle.splice(0)) destroy(client);
+  }
+
+  /** Rejects the calls that were sent. They may still commit. */
+  abort(error: unknown): void {
+    for (const reject of this.running) reject(error);
   }
 
   /** Waits for the accepted calls. Call it once. */
@@ -66,13 +84,17 @@ export class ConnectionPool {
     const reused = this.idle.pop();
     const client = reused ?? this.newClient();
     let timer: NodeJS.Timeout | undefined;
+    let abort!: (error: unknown) => void;
     try {
       const rows = await new Promise<Row[]>((resolve, reject) => {
+        this.running.add((abort = reject));
         // Timers run before I/O. If this process was stalled, the response may have arrived already.
-        timer = setTimeout(
-          () => setImmediate(() => reject(new TimeoutError(`no response within ${timeoutMs} ms`))),
-          timeoutMs,
-        );
+        const expire = (): unknown =>
+          setImmediate(() => reject(new TimeoutError(`no response within ${timeoutMs} ms`)));
+        timer = setTimeout(() => {
+          timer = setTimeout(expire, Math.max(0, timeoutMs - this.slow.afterMs));
+          this.slow.report();
+        }, this.slow.afterMs);
         const work = (): Promise<Row[]> => transact(client, statements);
         (reused === undefined ? client.connect().then(work) : work()).then(resolve, reject);
       });
@@ -83,11 +105,18 @@ export class ConnectionPool {
       throw error;
     } finally {
       clearTimeout(timer);
+      this.running.delete(abort);
     }
   }
 
   private newClient(): Client {
-    const client = new this.clientClass({ connectionString: this.url, application_name: 'mmmq-broker', ...KEEP_ALIVE });
+    const { url: connectionString, password } = this.options;
+    const client = new this.clientClass({
+      connectionString,
+      password,
+      application_name: APPLICATION_NAME,
+      ...KEEP_ALIVE,
+    });
     client.on('error', () => {
       this.idle = this.idle.filter((each) => each !== client);
       destroy(client);

@@ -1,25 +1,34 @@
 import type { LoggerService } from '@nestjs/common';
-import { serverErrorOf } from '../../common/postgres/index.js';
+import { safeCommitSettings, serverErrorOf } from '../../common/postgres/index.js';
 import { ErrorCode, errorMessage, MmmqError, postgresAddress } from '../../core/index.js';
-import { ConnectionPool, TimeoutError } from './connection-pool.js';
+import { APPLICATION_NAME, ConnectionPool, TimeoutError } from './connection-pool.js';
 import type { Row, Statement, Value } from './pipeline.js';
 import type { PostgresOptions } from './postgres.options.js';
+import { StalledSessions } from './stalled-sessions.js';
 
 export type EngineLogger = Pick<LoggerService, 'log' | 'warn' | 'error'>;
 
-/** The two loops that watch the database. Each has its own connection, so a busy pool delays neither. */
-export type Watcher = 'poll' | 'heartbeat';
+/**
+ * What watches the database. The poll and the heartbeat have a connection each, so a busy pool delays neither. The
+ * poll also waits for the standbys.
+ */
+export type Watcher = 'poll' | 'heartbeat' | 'standby';
 
 export interface CallOptions {
   /** The most bytes that the call transfers. They extend its timeout. */
   readonly bytes?: number;
   /** Gets the next free connection. */
   readonly isUrgent?: boolean;
+  /** Whether the extended timeout also applies to a wait for a lock. */
+  readonly isPatient?: boolean;
 }
 
 const WATCHERS = 2;
 const BYTES_PER_EXTRA_SECOND = 1024 * 1024;
 const DISK_FULL = '53100';
+const LOCK_TIMEOUT = '55P03';
+/** The server gives up first, so that its error names the cause. */
+const LOCK_SHARE = 0.9;
 
 /** The engine's access to PostgreSQL. Every call is one transaction, and throws IO or CLOSED. */
 export class Database {
@@ -27,6 +36,11 @@ export class Database {
   readonly name: string;
   /** The server process and the tables that this node's state describes. Calls fail on any other. */
   incarnation: string | undefined;
+  /**
+   * An SQL expression that changes whenever commits may have been lost. A restart, a failover and a physical restore
+   * change the start time, a copy of the database has another path, and a logical restore writes every row again.
+   */
+  readonly incarnationSql: string;
   private readonly work: ConnectionPool;
   private readonly watch: ConnectionPool;
   private readonly outages = new Map<Watcher | 'data', string>();
@@ -37,8 +51,16 @@ export class Database {
     private readonly logger: EngineLogger,
   ) {
     this.name = `PostgreSQL at ${postgresAddress(options.url)}`;
-    this.work = new ConnectionPool(options.url, options.maxConnections - WATCHERS);
-    this.watch = new ConnectionPool(options.url, WATCHERS);
+    this.incarnationSql = `concat(extract(epoch FROM pg_postmaster_start_time()), '/',
+      pg_relation_filepath('"${options.schema}".cluster'), '/',
+      (SELECT xmin FROM "${options.schema}".broker_version WHERE version = 1))`;
+    const stalled = new StalledSessions(
+      options.timeoutMs,
+      async (statement) => (this.isClosed ? [] : this.watch.run([statement], Math.ceil(options.timeoutMs / 2), false)),
+      (line) => logger.warn(line),
+    );
+    this.work = new ConnectionPool(options, options.maxConnections - WATCHERS, stalled);
+    this.watch = new ConnectionPool(options, WATCHERS, stalled);
   }
 
   /** Why calls currently fail without being sent. */
@@ -46,9 +68,21 @@ export class Database {
     return this.outages.size === 0 ? undefined : (this.outages.get('data') ?? this.outages.values().next().value);
   }
 
+  get isAbandoned(): boolean {
+    return this.outages.has('data');
+  }
+
   assertAvailable(): void {
     if (this.isClosed) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopped');
     if (this.outage !== undefined) throw new MmmqError(ErrorCode.IO, this.outage);
+  }
+
+  /** Returns a check that throws once the database may have lost what is read now. */
+  pin(): () => void {
+    const { incarnation } = this;
+    return () => {
+      if (incarnation !== undefined && incarnation !== this.incarnation) throw this.failure(new Error(RESTARTED));
+    };
   }
 
   /** Logs a failure of background work, unless an outage explains it. */
@@ -63,27 +97,30 @@ export class Database {
   /** @returns the rows of the last statement */
   async transaction(
     statements: readonly Statement[],
-    { bytes = 0, isUrgent = false }: CallOptions = {},
+    { bytes = 0, isUrgent = false, isPatient = false }: CallOptions = {},
   ): Promise<Row[]> {
     this.assertAvailable();
     const timeoutMs = this.timeoutOf(bytes);
-    try {
-      return await this.work.run([this.prelude(timeoutMs, this.incarnation), ...statements], timeoutMs, isUrgent);
-    } catch (error) {
+    const prelude = this.prelude(timeoutMs, isPatient, this.incarnation);
+    const assertCurrent = this.pin();
+    const rows = await this.work.run([prelude, ...statements], timeoutMs, isUrgent).catch((error: unknown) => {
       throw this.failure(error);
-    }
+    });
+    // A late response of the previous server must not change what the node has compared with the new one.
+    assertCurrent();
+    return rows;
   }
 
   /** A call that is also made during an outage. Its result starts or ends one. It must be safe to repeat. */
-  async probe(watcher: Watcher, statement: Statement, bytes = 0): Promise<Row[]> {
+  async probe(watcher: Watcher, given: Statement | readonly Statement[], bytes = 0): Promise<Row[]> {
     if (this.isClosed) this.assertAvailable();
     const timeoutMs = this.timeoutOf(bytes);
-    const statements = [this.prelude(timeoutMs), ASSERT_WRITABLE, statement];
+    const statements = [this.prelude(timeoutMs, false), ASSERT_WRITABLE, ...[given].flat()];
     const run = (): Promise<Row[]> => this.watch.run(statements, timeoutMs, false);
     try {
       // One broken connection is not an outage.
       const rows = await run().catch((error: unknown) => {
-        if (error instanceof TimeoutError || this.isClosed) throw error;
+        if (error instanceof TimeoutError || isLockTimeout(error) || this.isClosed) throw error;
         this.watch.reset();
         return run();
       });
@@ -92,13 +129,15 @@ export class Database {
     } catch (error) {
       const failure = this.failure(error);
       this.startOutage(watcher, failure.message);
+      // A table is locked. A call that had to queue first would wait for the lock as long again.
+      if (watcher === 'poll' && isLockTimeout(error)) this.work.abort(error);
       throw failure;
     }
   }
 
   /** Rejects all further calls, because this node's state no longer matches the data. */
   abandon(reason: string): void {
-    if (!this.outages.has('data')) this.logger.error(reason);
+    if (!this.isAbandoned) this.logger.error(reason);
     this.outages.set('data', reason);
     this.work.reset();
   }
@@ -121,14 +160,14 @@ export class Database {
   }
 
   /** The settings last for one transaction, because a pooler gives the session to other clients afterwards. */
-  private prelude(timeoutMs: number, incarnation?: string): Statement {
+  private prelude(timeoutMs: number, isPatient: boolean, incarnation?: string): Statement {
     const { schema } = this.options;
-    // The same expression as in the function `changes`.
-    const current = `concat(extract(epoch FROM pg_postmaster_start_time()), '/', '"${schema}".cluster'::regclass::oid)`;
-    const guard = `CASE WHEN ${current} <> '${incarnation}' THEN "${schema}".fail('${RESTARTED}') END`;
+    const lockTimeoutMs = isPatient ? 0 : Math.floor(LOCK_SHARE * this.options.timeoutMs);
+    const guard = `CASE WHEN ${this.incarnationSql} <> '${incarnation}' THEN "${schema}".fail('${RESTARTED}') END`;
     return {
       text: `SELECT pg_catalog.set_config('search_path', '"${schema}", pg_temp', true),
-        pg_catalog.set_config('statement_timeout', '${timeoutMs}', true), ${FIXED_SETTINGS}
+        pg_catalog.set_config('statement_timeout', '${timeoutMs}', true),
+        pg_catalog.set_config('lock_timeout', '${lockTimeoutMs}', true), ${FIXED_SETTINGS}
         ${incarnation === undefined ? '' : `, ${guard}`}`,
     };
   }
@@ -136,11 +175,16 @@ export class Database {
   private failure(error: unknown): MmmqError {
     // A connection to a host with several addresses fails with an AggregateError, which has no message.
     const first: unknown = (error as Partial<AggregateError> | undefined)?.errors?.[0] ?? error;
-    return new MmmqError(ErrorCode.IO, `${this.name} failed: ${errorMessage(first)}`, { cause: error });
+    const hint = isLockTimeout(error) ? ' (pg_locks shows which session holds the lock)' : '';
+    return new MmmqError(ErrorCode.IO, `${this.name} failed: ${errorMessage(first)}${hint}`, { cause: error });
   }
 }
 
-const RESTARTED = 'the database has restarted, and this node has not checked its data yet';
+function isLockTimeout(error: unknown): boolean {
+  return serverErrorOf(error).sqlState === LOCK_TIMEOUT;
+}
+
+const RESTARTED = 'the database was restarted or restored, and this node has not checked its data yet';
 
 /** A standby that is still catching up would look like a server that has lost commits. */
 const ASSERT_WRITABLE: Statement = {
@@ -148,10 +192,13 @@ const ASSERT_WRITABLE: Statement = {
     THEN fail('the server is read-only, and the URL must lead to the primary') END`,
 };
 
-/** An ACK needs a synchronous commit. The plans must stay index scans while a new table grows without statistics. */
+/**
+ * Instrumentation may replace the name by which nodes recognize each other's sessions. The plans must stay index scans
+ * while a new table grows without statistics.
+ */
 const FIXED_SETTINGS = [
-  "CASE WHEN pg_catalog.current_setting('synchronous_commit') = 'off' THEN " +
-    "pg_catalog.set_config('synchronous_commit', 'on', true) END",
+  safeCommitSettings('transaction'),
+  `pg_catalog.set_config('application_name', '${APPLICATION_NAME}', true)`,
   "pg_catalog.set_config('plan_cache_mode', 'force_generic_plan', true)",
   ...['enable_seqscan', 'enable_bitmapscan', 'jit'].map((name) => `pg_catalog.set_config('${name}', 'off', true)`),
 ].join(', ');

@@ -21,7 +21,7 @@ export interface NewEntries {
 export function appendStatement(
   topicId: number,
   { payloads, ids, checkedTo, staged, isPlaceholder }: NewEntries,
-): Statement & { readonly bytes: number } {
+): Statement & { readonly bytes: number; readonly checksums: readonly (number | undefined)[] } {
   const { value, elements } = byteaArray(payloads);
   const checksums = elements.map((bytes, index) => (isPlaceholder?.(index) ? undefined : checksumOf(bytes as Buffer)));
   const idBytes = ids?.some((id) => id !== undefined)
@@ -31,6 +31,7 @@ export function appendStatement(
     text: 'SELECT * FROM append($1, $2, $3, $4, $5, $6)',
     values: [topicId, value, textArray(checksums), idBytes, checkedTo ?? null, staged ? textArray(staged) : null],
     bytes: value.length,
+    checksums,
   };
 }
 

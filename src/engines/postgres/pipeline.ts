@@ -1,4 +1,6 @@
+import { EventEmitter } from 'node:events';
 import type { Client, Connection, Submittable } from 'pg';
+import { CommitWatch } from '../../common/postgres/index.js';
 
 /** A Buffer is sent in binary format, and anything else as text. */
 export type Value = string | number | Buffer | null;
@@ -16,26 +18,41 @@ export type Row = readonly (string | null)[];
  * so a frozen node blocks no other. The statements are unnamed, as a pooler in transaction mode requires.
  *
  * After a failure the transaction is still open, so close the connection.
- * @returns the rows of the last statement, once the transaction has committed
+ * @returns the rows of the last statement, once the commit is safe
  */
 export function transact(client: Client, statements: readonly Statement[]): Promise<Row[]> {
-  return new Promise((resolve, reject) => void client.query(new Pipeline(statements, resolve, reject)));
+  return CommitWatch.around((watch) => {
+    watch(client);
+    return new Promise((resolve, reject) => {
+      client.query(new Pipeline(statements, (error, result) => (result ? resolve(result.rows) : reject(error))));
+    });
+  });
 }
 
 /** The functions rely on a new snapshot after each lock, whatever the database's default level is. */
 const BEGIN: Statement = { text: 'BEGIN ISOLATION LEVEL READ COMMITTED' };
 const COMMIT: Statement = { text: 'COMMIT' };
 
-/** The `pg` client calls these methods as the server's messages arrive. */
-class Pipeline implements Submittable {
+type Callback = (error: unknown, result?: { readonly rows: Row[]; readonly rowCount: number }) => void;
+
+/**
+ * The `pg` client calls these methods as the server's messages arrive. Instrumentation expects the shape of the
+ * driver's own queries: it reads `text`, and wraps `callback` or listens for `end`.
+ */
+class Pipeline extends EventEmitter implements Submittable {
+  /** OpenTelemetry replaces a query without a name by a plain copy, if it adds comments to the SQL. */
+  readonly name = '';
+  readonly text: string;
   private readonly rows: Row[] = [];
   private completed = 0;
 
   constructor(
     private readonly statements: readonly Statement[],
-    private readonly resolve: (rows: Row[]) => void,
-    readonly handleError: (error: unknown) => void,
-  ) {}
+    readonly callback: Callback,
+  ) {
+    super();
+    this.text = statements.at(-1)?.text ?? '';
+  }
 
   submit(connection: Connection): void {
     connection.stream.cork();
@@ -56,7 +73,13 @@ class Pipeline implements Submittable {
     this.completed += 1;
   }
 
+  handleError(error: unknown): void {
+    this.callback(error);
+  }
+
   handleReadyForQuery(): void {
-    this.resolve(this.rows);
+    const result = { rows: this.rows, rowCount: this.rows.length };
+    this.callback(null, result);
+    this.emit('end', result);
   }
 }

@@ -11,6 +11,7 @@ import {
   type PutOptions,
 } from '../../core/index.js';
 import { writeFailure } from './database.js';
+import type { Row } from './pipeline.js';
 import type { LogContext } from './postgres.topic-log.js';
 
 /** A row of `control`. `json` is undefined for a deletion. */
@@ -18,6 +19,10 @@ export interface ControlChange {
   readonly key: string;
   readonly json: string | undefined;
   readonly version: number;
+}
+
+export function changeOf([, key, json, version]: Row): ControlChange {
+  return { key: key as string, json: json ?? undefined, version: Number(version) };
 }
 
 /** For how many versions `put_control` keeps a deletion. A node that is further behind gets all rows. */
@@ -77,6 +82,21 @@ export class PostgresControlStore implements ControlStore {
     }
     for (const change of changes) if (change.version > this.version) this.apply(change);
     this.version = Math.max(this.version, version);
+  }
+
+  /** Whether the changes after this copy's version turn it into the table with these rows. */
+  isPastOf(version: number, rows: readonly ControlChange[]): boolean {
+    const keys = new Set(rows.map(({ key }) => key));
+    const isSame = ({ key, json, version: at }: ControlChange): boolean => {
+      const entry = this.stored.get(key);
+      if (json === undefined || entry === undefined) return json === entry;
+      return entry.version === at && JSON.stringify(entry.value) === JSON.stringify(JSON.parse(json));
+    };
+    return (
+      version >= this.version &&
+      rows.every((row) => row.version > this.version || isSame(row)) &&
+      (version - this.version > DELETIONS_KEPT || [...this.stored.keys()].every((key) => keys.has(key)))
+    );
   }
 
   /** Rejects further puts and waits for the accepted ones. */

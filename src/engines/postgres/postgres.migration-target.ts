@@ -8,7 +8,7 @@ import { type PostgresOptions, settingName } from './postgres.options.js';
 import { prepareSchema, unusable } from './schema/index.js';
 
 /** Extends the timeout of the statements that change many rows. */
-const BULK = { bytes: 600 * 1024 * 1024 };
+const BULK = { bytes: 600 * 1024 * 1024, isPatient: true };
 
 /** Fills an empty schema. `cluster.is_importing` keeps nodes from starting until the copy is complete. */
 export class PostgresMigrationTarget implements MigrationTarget {

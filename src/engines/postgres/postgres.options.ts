@@ -1,15 +1,20 @@
+import type { DatabasePassword } from '../../common/postgres/index.js';
+
 /** The validated settings of `mmmq.broker.postgres`. */
 export interface PostgresOptions {
   readonly url: string;
+  readonly password?: DatabasePassword | undefined;
   /** Needs no escaping. */
   readonly schema: string;
   readonly maxConnections: number;
   readonly timeoutMs: number;
   readonly leaseMs: number;
   readonly pollIntervalMs: number;
+  readonly startupWaitMs?: number | undefined;
 }
 
 /** Names a setting in the settings file and as an option, for error messages. */
-export function settingName(key: 'url' | 'schema' | 'lease-ms'): string {
-  return `mmmq.broker.postgres.${key} (embedded: postgres.${key.replace('-ms', 'Ms')})`;
+export function settingName(key: 'url' | 'schema' | 'lease-ms' | 'startup-wait-ms'): string {
+  const option = key.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+  return `mmmq.broker.postgres.${key} (embedded: postgres.${option})`;
 }

@@ -41,6 +41,8 @@ interface StagedRow {
   readonly topic: string;
   readonly isDelayed: boolean;
   readonly body: Buffer;
+  /** Call it before a write that names the row. After a restore, its id can belong to another message. */
+  readonly assertCurrent: () => void;
 }
 
 interface Waiting<M> extends StagedRow {
@@ -127,10 +129,11 @@ export class PostgresStaging implements Staging {
     if (this.leadership?.isHeld() !== true) return IDLE_MS;
     const { database } = this.context;
     const paused = [...this.retryAtMs].filter(([, atMs]) => atMs > performance.now()).map(([queue]) => queue);
+    const assertCurrent = database.pin();
     const rows = await database.query(NEXT_ROWS, [textArray(paused)], PASS);
     const waiting: Waiting<M>[] = [];
     for (const [rowId, queue, topic, isDelayed, hex] of rows as [string, string, string, string, string][]) {
-      const row = { rowId, queue, topic, isDelayed: isDelayed === 't', body: Buffer.from(hex, 'hex') };
+      const row = { rowId, queue, topic, isDelayed: isDelayed === 't', body: Buffer.from(hex, 'hex'), assertCurrent };
       try {
         waiting.push({ ...row, message: publisher.parse(row.body) });
       } catch (error) {
@@ -146,9 +149,9 @@ export class PostgresStaging implements Staging {
     waiting: readonly Waiting<M>[],
   ): Promise<readonly PromiseSettledResult<unknown>[]> {
     const { staged } = this.context;
-    for (const { rowId, isDelayed, message } of waiting) {
+    for (const { rowId, isDelayed, message, assertCurrent } of waiting) {
       if (isDelayed) continue;
-      const rows = staged.get(message.topic) ?? new StagedRows();
+      const rows = staged.get(message.topic) ?? new StagedRows(assertCurrent);
       rows.add(message.id, rowId);
       staged.set(message.topic, rows);
     }
@@ -179,12 +182,17 @@ export class PostgresStaging implements Staging {
         this.retryAtMs.set(queue, performance.now() + RETRY_MS);
       }
     }
+    waiting[0]?.assertCurrent();
     await this.context.database.query('DELETE FROM staged WHERE id = ANY ($1)', [textArray(done)]);
   }
 
   /** The transaction has committed, so the row is kept for an operator. */
-  private async reject({ rowId, queue, topic, isDelayed, body }: StagedRow, error: unknown): Promise<void> {
+  private async reject(
+    { rowId, queue, topic, isDelayed, body, assertCurrent }: StagedRow,
+    error: unknown,
+  ): Promise<void> {
     const { database, logger } = this.context;
+    assertCurrent();
     await database.query(REJECT, [rowId, topic, String(isDelayed), body, errorMessage(error)], { bytes: body.length });
     logger.error(
       `a committed message for ${queue} cannot be published: ${errorMessage(error)}; ` +

@@ -25,6 +25,8 @@ export interface LogContext {
   readonly logger: EngineLogger;
   /** Brings all logs up to date. */
   refresh(): Promise<void>;
+  /** Stops this node, because the database has lost what it has seen. @throws {MmmqError} IO, always */
+  lost(what: string): never;
   /** By topic, the rows of `staged` that this node is publishing. */
   readonly staged: Map<string, StagedRows>;
 }
@@ -33,6 +35,8 @@ export interface LogContext {
 export interface Mark {
   readonly offset: number;
   readonly position: number;
+  /** Of the entry before the offset, if it is known. */
+  readonly checksum?: number | undefined;
 }
 
 /** The most that one transaction deletes. */
@@ -42,8 +46,9 @@ const ORIGIN: Mark = { offset: 0, position: 0 };
 /** A node's view of one topic. The rows of the topic are only ever added at the end and deleted at the start. */
 export class PostgresTopicLog implements TopicLog {
   readonly isShared: boolean = true;
+  /** Only {@link advance} changes it. */
+  next: Mark = ORIGIN;
   private first = ORIGIN;
-  private next = ORIGIN;
   private arrivals: Listeners<[]> | undefined;
 
   constructor(
@@ -71,6 +76,7 @@ export class PostgresTopicLog implements TopicLog {
    */
   advance(first: Mark, next: Mark): boolean {
     if (first.offset > this.first.offset) this.first = first;
+    if (next.offset === this.next.offset && this.next.checksum === undefined) this.next = next;
     if (next.offset <= this.next.offset) return false;
     this.next = next;
     this.arrivals?.emit();
@@ -93,6 +99,8 @@ export class PostgresTopicLog implements TopicLog {
         if (id !== undefined && seen.size === seen.add(id).size) voided.add(index);
         else [sent[sent.length], ids[ids.length]] = [index, id];
       }
+      const knownEnd = this.nextOffset;
+      let checksums: readonly (number | undefined)[] = [];
       const store = (staged?: NewEntries['staged']): Promise<Row[]> => {
         const statement = appendStatement(this.id, {
           payloads: sent.map((index) => payloads[index] as Payload),
@@ -100,14 +108,18 @@ export class PostgresTopicLog implements TopicLog {
           checkedTo: idCheck?.checkedTo,
           staged,
         });
+        checksums = statement.checksums;
         return this.context.database.transaction([statement], statement);
       };
       const stagedRows = this.context.staged.get(this.topic);
       const [[start, position, raced]] = (await (stagedRows?.append(ids, store) ?? store())) as [Row];
+      // A snapshot of a whole machine brings back old data with the same incarnation.
+      if (Number(start) < knownEnd) this.context.lost(`messages of topic ${this.topic}`);
       for (const place of raced?.match(/\d+/g) ?? []) voided.add(sent[Number(place) - 1] as number);
       let offset = Number(start);
       const offsets = payloads.map((_, index) => (voided.has(index) ? -1 : offset++));
-      this.advance(ORIGIN, { offset, position: Number(position) });
+      const checksum = checksums[sent.findLastIndex((index) => !voided.has(index))];
+      this.advance(ORIGIN, { offset, position: Number(position), checksum });
       return voided.size === 0 ? { offsets } : { offsets, voided };
     } catch (error) {
       return { offsets: [], failure: writeFailure(error) };

@@ -8,6 +8,9 @@ export class StagedRows {
   private readonly rowIds = new Map<string, string>();
   private hasFailed = false;
 
+  /** @param assertCurrent throws if the ids of the rows may now belong to other messages */
+  constructor(private readonly assertCurrent: () => void) {}
+
   add(id: string, rowId: string): void {
     if (!this.rowIds.has(id)) this.rowIds.set(id, rowId);
   }
@@ -21,6 +24,7 @@ export class StagedRows {
     if (rowIds.every((rowId) => rowId === undefined)) return append();
     if (this.hasFailed) throw new MmmqError(ErrorCode.IO, 'an earlier append to this topic has just failed; retry');
     try {
+      this.assertCurrent();
       return await append(rowIds);
     } catch (error) {
       this.hasFailed = true;

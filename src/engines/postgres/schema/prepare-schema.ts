@@ -1,12 +1,24 @@
-import { serverErrorOf } from '../../../common/postgres/index.js';
+import { serverErrorOf, whenAvailable } from '../../../common/postgres/index.js';
 import { ErrorCode, errorMessage, MmmqError, settingsError } from '../../../core/index.js';
 import type { Database, EngineLogger } from '../database.js';
 import type { Row } from '../pipeline.js';
 import { settingName } from '../postgres.options.js';
 import { CLAIMS } from './0001-claims.sql.js';
 import { LOGS } from './0001-logs.sql.js';
+import { NEWEST_HEAD } from './0002-newest-head.sql.js';
 
-const MIGRATIONS: readonly string[] = [LOGS + CLAIMS];
+/** `version` is its row in `broker_version`. A node does not start on a version above {@link VERSION}. */
+interface Migration {
+  readonly version: number;
+  readonly sql: string;
+}
+
+const VERSION = 1;
+const REQUIRED: readonly Migration[] = [{ version: 1, sql: LOGS + CLAIMS }];
+/** Every node works with and without these. They are recorded as negative versions, so older nodes still start. */
+const OPTIONAL: readonly Migration[] = [{ version: -2, sql: NEWEST_HEAD }];
+/** Running nodes queue behind a migration that waits for a table. */
+const TABLE_LOCK_TIMEOUT_MS = 500;
 const MIN_SERVER_VERSION = 130_000;
 /** Extends the timeout by a minute, because a node may wait for another one's migration. */
 const MIGRATION_BYTES = 60 * 1024 * 1024;
@@ -25,18 +37,22 @@ const hasVersionTable = (schema: string): string => `EXISTS (
  * @throws {MmmqError} with the remedy
  */
 export async function prepareSchema(database: Database, logger: EngineLogger): Promise<void> {
-  const { schema } = database.options;
-  const [[version, isReadOnly, encoding, fsync, user, name, exists, hasSchema]] = (await database
-    .query(
+  const { schema, startupWaitMs = 0 } = database.options;
+  const describe = (): Promise<Row[]> =>
+    database.query(
       `SELECT current_setting('server_version_num'), current_setting('transaction_read_only'),
         current_setting('server_encoding'), current_setting('fsync'), quote_ident(current_user),
         quote_ident(current_database()), ${hasVersionTable(schema)},
         EXISTS (SELECT FROM pg_namespace WHERE nspname = '${schema}')`,
-    )
-    .catch((error: unknown) => {
-      const reason = errorMessage(error);
-      throw new MmmqError(ErrorCode.IO, `${reason}; ${connectionRemedy(reason)}`, { cause: error });
-    })) as [Row];
+    );
+  const wait = { waitMs: startupWaitMs, onWait: (line: string) => logger.warn(line), subject: 'broker' };
+  const [[version, isReadOnly, encoding, fsync, user, name, exists, hasSchema]] = (await whenAvailable(
+    describe,
+    wait,
+  ).catch((error: unknown) => {
+    const reason = errorMessage(error);
+    throw new MmmqError(ErrorCode.IO, `${reason}; ${connectionRemedy(reason)}`, { cause: error });
+  })) as [Row];
   if (Number(version) < MIN_SERVER_VERSION) throw unusable(database, 'is too old; use PostgreSQL 13 or later');
   if (isReadOnly === 'on') throw unusable(database, `is read-only; set ${settingName('url')} to the primary server`);
   if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
@@ -54,10 +70,10 @@ export async function prepareSchema(database: Database, logger: EngineLogger): P
   const denied = (grant: string): MmmqError =>
     unusable(database, `denies ${user} a permission for schema ${schema}; as an administrator, run: ${grant}`);
   try {
-    if (exists !== 't' || (await versionOf(database)) < MIGRATIONS.length) await migrate(database);
+    if (exists !== 't' || (await versionOf(database)) < VERSION) await migrate(database, [...REQUIRED, ...OPTIONAL]);
     const found = await versionOf(database);
-    if (found > MIGRATIONS.length) {
-      const problem = `has version ${found} of schema ${schema}, but this mmmq knows only up to ${MIGRATIONS.length}`;
+    if (found > VERSION) {
+      const problem = `has version ${found} of schema ${schema}, but this mmmq knows only up to ${VERSION}`;
       throw unusable(database, `${problem}; run the newer version of mmmq that migrated it`);
     }
     if (!(await hasPrivileges(database))) throw denied(use);
@@ -67,6 +83,19 @@ export async function prepareSchema(database: Database, logger: EngineLogger): P
     if (!NAME_TAKEN.includes(sqlState)) throw error;
     throw unusable(database, `has other objects in schema ${schema}; set ${settingName('schema')} to an unused name`);
   }
+  await migrateOptional(database, logger);
+}
+
+async function migrateOptional(database: Database, logger: EngineLogger): Promise<void> {
+  const applied = (await database.query('SELECT version FROM broker_version')).map(([version]) => Number(version));
+  const missing = OPTIONAL.filter(({ version }) => !applied.includes(version));
+  if (missing.length === 0) return;
+  await migrate(database, missing).catch((error: unknown) =>
+    logger.warn(
+      `schema ${database.options.schema} lacks an optional migration, so publishes slow down during long ` +
+        `transactions: ${errorMessage(error)}; to apply it, start a node as the owner of the tables while no dump runs`,
+    ),
+  );
 }
 
 export function unusable(database: Database, problem: string): MmmqError {
@@ -76,6 +105,8 @@ export function unusable(database: Database, problem: string): MmmqError {
 function connectionRemedy(reason: string): string {
   const url = settingName('url');
   if (reason.includes('no encryption')) return `if the server requires TLS, add sslmode=verify-full to ${url}`;
+  if (reason.includes('ECONNREFUSED'))
+    return `check ${url}, and that the server is running; to wait for it, set ${settingName('startup-wait-ms')}`;
   if (!UNTRUSTED_CERTIFICATE.test(reason)) return `check ${url}, and that the server is running and accepts this user`;
   return (
     `add sslrootcert=<file with the authority's certificate> to ${url}; ` +
@@ -99,12 +130,12 @@ async function hasPrivileges(database: Database): Promise<boolean> {
 }
 
 /** One transaction under an advisory lock, so nodes can start together and a kill leaves nothing half done. */
-async function migrate(database: Database): Promise<void> {
+async function migrate(database: Database, migrations: readonly Migration[]): Promise<void> {
   const { schema } = database.options;
-  const steps = MIGRATIONS.map(
-    (sql, index) => `IF NOT EXISTS (SELECT FROM broker_version WHERE version >= ${index + 1}) THEN
+  const steps = migrations.map(
+    ({ version, sql }) => `IF NOT EXISTS (SELECT FROM broker_version WHERE version = ${version}) THEN
       EXECUTE $migration$${sql}$migration$;
-      INSERT INTO broker_version VALUES (${index + 1});
+      INSERT INTO broker_version VALUES (${version});
     END IF;`,
   );
   const text = `DO $do$ BEGIN
@@ -113,7 +144,8 @@ async function migrate(database: Database): Promise<void> {
     IF NOT ${hasVersionTable(schema)} THEN
       CREATE TABLE "${schema}".broker_version (version integer PRIMARY KEY);
     END IF;
+    SET LOCAL lock_timeout = ${TABLE_LOCK_TIMEOUT_MS};
     ${steps.join('\n')}
   END $do$`;
-  await database.query(text, [], { bytes: MIGRATION_BYTES });
+  await database.query(text, [], { bytes: MIGRATION_BYTES, isPatient: true });
 }
