@@ -34,9 +34,11 @@ async function listen(module: DynamicModule): Promise<[INestApplication, string]
 const databaseUrl = process.env['DATABASE_URL'];
 if (databaseUrl === undefined) throw new Error('set DATABASE_URL to postgresql://user:password@host:5432/database');
 
-await migrateOutbox(databaseUrl, 'mmmq_outbox');
+// The database may have been started together with this program.
+await migrateOutbox(databaseUrl, 'mmmq_outbox', { waitMs: 10_000, onWait: console.warn });
 await migrateInbox(databaseUrl);
 const client = new Client({ connectionString: databaseUrl });
+client.on('error', () => undefined); // a query reports it
 await client.connect();
 await client.query(
   'CREATE TABLE IF NOT EXISTS shop_order (id text PRIMARY KEY, version integer NOT NULL, item text NOT NULL)',

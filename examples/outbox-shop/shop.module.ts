@@ -34,7 +34,8 @@ class OrdersController {
       await client.query('COMMIT');
       return { orderId };
     } catch (error) {
-      await client.query('ROLLBACK');
+      // On a lost connection this fails too, and the server has rolled back.
+      await client.query('ROLLBACK').catch(() => undefined);
       throw error;
     } finally {
       client.release();

@@ -53,7 +53,10 @@ describe('the outbox example', () => {
 
       const second = start(EXAMPLE, options);
       const [, again = ''] = await second.printed(/(http:\S+\/orders)\n/);
-      await order(again, { item: 'milk' });
+      // The declined order leaves an idle connection, which then ends as in a restart of the server.
+      await order(again, { item: 'cake', isDeclined: true });
+      await client.query(OTHER_SESSIONS.replace('SELECT', 'SELECT pg_terminate_backend(pid, 30000)'));
+      await until(async () => (await order(again, { item: 'milk' })).status === 201);
       await second.printed(/mailed {3}order \S+: milk\n/);
       const mails = async (): Promise<string[]> =>
         (await client.query<{ item: string }>('SELECT item FROM shop_mail ORDER BY item')).rows.map(({ item }) => item);
