@@ -134,6 +134,15 @@ mmmq:
     # Time in milliseconds that audit entries are kept.
     # Must be an integer from 1 to 3162240000000. Set by MMMQ_ADMIN_AUDIT_MAX_AGE_MS.
     audit-max-age-ms: 31622400000
+    # Maximum schedules added at run time; a further one is rejected with 409.
+    # Must be an integer from 0 to 1000000. Set by MMMQ_ADMIN_MAX_SCHEDULES.
+    max-schedules: 10000
+    # Maximum bytes of the messages of all schedules added at run time; every node keeps them in memory.
+    # Must be an integer from 0 to 1073741824. Set by MMMQ_ADMIN_MAX_SCHEDULES_TOTAL_BYTES.
+    max-schedules-total-bytes: 8388608
+    # Whether adding, changing or running a schedule also needs a publish scope for its topic.
+    # Must be true or false. Set by MMMQ_ADMIN_SCHEDULES_NEED_PUBLISH_SCOPE.
+    schedules-need-publish-scope: false
   auth:
     # tokens:
     #   # Name of the client in logs and in the audit log; must be unique.

@@ -99,7 +99,8 @@ describe('a node whose data is replaced on the running server', () => {
 
   it('does not delete a staged message that has the row id of one that it was publishing', async () => {
     const engine = await node();
-    const stage = `INSERT INTO ${schema}.staged (id, topic, is_delayed, body) OVERRIDING SYSTEM VALUE VALUES (1, 't', true,`;
+    const stage = `INSERT INTO ${schema}.staged (id, topic, is_delayed, body)
+      OVERRIDING SYSTEM VALUE VALUES (1, 't', true,`;
     const published: string[] = [];
     const gate = new Gate();
     engine.staging.drain({

@@ -101,7 +101,8 @@ describe('a node that is cut off before a COMMIT', () => {
     through.arm();
     await write(victim).catch(() => undefined);
     const stalled = `SELECT FROM pg_stat_activity
-      WHERE datname = current_database() AND wait_event = 'ClientRead' AND backend_xid IS NOT NULL AND strpos(query, $1) > 0`;
+      WHERE datname = current_database() AND wait_event = 'ClientRead' AND backend_xid IS NOT NULL
+        AND strpos(query, $1) > 0`;
     await untilTrue(async () => (await sql(url, stalled, [marker])).length === 1);
 
     for (const topic of ['t', 'u']) expect(await (await other.create(topic)).append(A)).toEqual({ offsets: [0] });
@@ -141,7 +142,7 @@ describe('an old snapshot, as that of pg_dump', () => {
     expect(await pagesOfAppend()).toBeLessThanOrEqual(3 * first);
   });
 
-  it('does not keep a node from starting on the schema of release e32ff646, and neither do missing rights', async () => {
+  it('only postpones the migration of a schema of release e32ff646, as missing rights do', async () => {
     const address = await server.createDatabase();
     await loadDump(address, 'e32ff646/postgres-engine.sql');
     const role = await server.createRole(address);
