@@ -156,7 +156,10 @@ describe('the control of dispatchers', () => {
     try {
       await broker.settled();
       const state = await stateOf(broker);
-      const sent = takeRequests();
+      // A message whose failure was stored is still in its backoff.
+      for (const { name, isPaused } of broker.registry.dispatchers) if (!isPaused) await broker.service.retry(name);
+      await broker.settled();
+      const sent = [...new Set(takeRequests())];
       const [heads, rest]: [string[], string[]] = [[], []];
       for (const { name, isPaused } of broker.registry.dispatchers) {
         for (const [topic, offset] of Object.entries(await broker.checkpoints(name))) {

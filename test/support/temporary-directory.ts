@@ -1,13 +1,16 @@
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach } from '@jest/globals';
+import { afterAll } from '@jest/globals';
 import { SYNCED_FILE_NAME } from '../../src/engines/file/recovery/index.js';
 
-/** Creates temporary directories and removes them after each test. Call at the top of a spec. */
+/**
+ * Creates temporary directories. Call at the top of a spec. They are removed after its last test, because an
+ * `afterEach` could come before the one that stops a broker which still writes there.
+ */
 export function temporaryDirectories(): () => Promise<string> {
   const created: string[] = [];
-  afterEach(async () => {
+  afterAll(async () => {
     for (const dir of created.splice(0)) await rm(dir, { recursive: true, force: true });
   });
   return async () => {
