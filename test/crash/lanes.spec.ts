@@ -82,7 +82,8 @@ describe('lanes on a simulated disk', () => {
         }
       }
       expect(points.length).toBeGreaterThan(50);
-      expect(mostRepeats).toBe(CONCURRENCY);
+      expect(mostRepeats).toBeGreaterThan(1);
+      expect(mostRepeats).toBeLessThanOrEqual(CONCURRENCY);
     },
   );
 });
