@@ -1,9 +1,8 @@
 import { Logger } from '@nestjs/common';
-import type { Clock } from '../../common/async/index.js';
+import type { Clock, Isolation } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { SETTINGS } from '../settings/index.js';
 import type { TopicQueueService } from '../topic-queue/index.js';
-import type { Isolation } from './retries/isolation.js';
 import type { RetryJournal } from './retries/retry-journal.js';
 
 /** What a worker needs of the broker. */

@@ -1,4 +1,4 @@
-import type { Clock, WaitSignal } from '../../common/async/index.js';
+import type { Clock, WaitSignal, Company } from '../../common/async/index.js';
 import type {
   Claim,
   DeliveryTarget,
@@ -14,7 +14,6 @@ import type { HeaderFilter } from './header-filter.js';
 import { isHalted } from './directives.js';
 import type { Pacer } from './pacer.js';
 import type { Call } from './permits.js';
-import type { Company } from './retries/isolation.js';
 import { SendCounts } from './send-counts.js';
 import { ClaimEnded, Stopped, Superseded } from './dispatcher.runtime.js';
 import type { Verdicts } from './verdict.js';

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { systemClock } from '../../common/async/index.js';
+import { systemClock, Isolation } from '../../common/async/index.js';
 import type { Claim } from '../../core/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 import { Activity } from './activity.js';
@@ -10,7 +10,6 @@ import { NO_DIRECTIVES, type Directives } from './directives.js';
 import type { Pacer } from './pacer.js';
 import { Permits } from './permits.js';
 import { ResponseExcerpts } from './response-excerpts.js';
-import { Isolation } from './retries/isolation.js';
 
 /**
  * The default limit of attempts in flight per dispatcher, each on its own connection. Without a limit, a hanging

@@ -4,6 +4,7 @@ export { systemClock, unreferencedClock, type Clock, type WaitSignal } from './c
 export { Coalescer } from './coalescer.js';
 export { Deadlines, type Cohort, type DeadlineWait } from './deadlines.js';
 export { DebouncedStatus } from './debounced-status.js';
+export { Isolation, type Company } from './isolation.js';
 export { Listeners } from './listeners.js';
 export { Loop, repeatEvery } from './loop.js';
 export { onAbort } from './on-abort.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { OnEvent } from '@nestjs/event-emitter';
-import { backoffMs, systemClock, WaitEnd } from '../../../common/async/index.js';
+import { backoffMs, systemClock, WaitEnd, Isolation } from '../../../common/async/index.js';
 import { ENGINE, errorMessage, TopicPattern, type Claim, type Engine } from '../../../core/index.js';
 import {
   accessOf,
@@ -13,7 +13,6 @@ import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized, TopicQueueService } fro
 import { FailureReason } from '../consumer-client/index.js';
 import { dispatcherOf, targetOf, type Dispatcher } from '../dispatcher.js';
 import { logger, type DispatcherRuntime } from '../dispatcher.runtime.js';
-import { Isolation } from '../retries/isolation.js';
 import { RetryJournal } from '../retries/retry-journal.js';
 import { AllowedHostConsumerClient } from './allowed-host.consumer-client.js';
 import { AllowedHosts } from './allowed-hosts.js';

@@ -1,4 +1,6 @@
-import { type Clock, Semaphore, WaitEnd, type WaitSignal } from '../../../common/async/index.js';
+import type { Clock, WaitSignal } from './clock.js';
+import { Semaphore } from './semaphore.js';
+import { WaitEnd } from './wait-end.js';
 
 /** The ordinary calls that a suspect waits for. */
 export class Company {
