@@ -37,7 +37,11 @@ export class CallSlots {
   private firstTopic: string | undefined;
   private hasSeveralTopics = false;
 
-  constructor(private readonly limit: number) {
+  /** @param spare the slots that are kept for dispatchers, and again for topics, that have not sent anything yet */
+  constructor(
+    private readonly limit: number,
+    private readonly spare = Math.floor(limit / 16),
+  ) {
     this.free = limit;
   }
 
@@ -92,9 +96,7 @@ export class CallSlots {
 
   private mayTake({ ofName, ofTopic }: Slot): boolean {
     if (ofName.held === 0) return this.free > 0;
-    const { limit, hasSeveralListeners } = this;
-    // For dispatchers and topics that have not sent anything yet.
-    const spare = Math.floor(limit / 16);
+    const { limit, spare, hasSeveralListeners } = this;
     const idleNames = Math.max(this.names.size, this.listenerNames) - this.busyNames;
     const forNames = Math.max(Math.min(idleNames, Math.ceil(limit / 4)), hasSeveralListeners ? spare : 0);
     const forTopics = ofTopic.held > 0 && (hasSeveralListeners || this.hasSeveralTopics) ? spare : 0;

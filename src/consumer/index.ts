@@ -36,6 +36,8 @@ export { RetryLater } from './retry-later.error.js';
 /** @internal */
 export { ABANDON_AFTER_TIMEOUTS, CallDeadline } from './call-deadline.js';
 /** @internal */
+export { CallSlots } from './call-slots.js';
+/** @internal */
 export { CONSUMER_OPTION_NAMES, consumerSettings, routeSettings, type ConsumerSettings } from './consumer.options.js';
 /** @internal */
 export { DeliveriesController } from './deliveries.controller.js';

@@ -1,6 +1,7 @@
 import { FailureCode, FailureHeader } from '../common/inbound/index.js';
 import type { RawKafkaRecord } from '../kafka/protocol/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
+import type { FailedAttempt } from '../message/index.js';
 import { BridgeHeader, FAILURE_HEADERS, sha256Of, type Defect, type InboundRecord } from './inbound-record.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
 
@@ -10,6 +11,7 @@ export interface Failure extends Defect {
   readonly attempts: number;
   readonly firstAtMs: number;
   readonly lastAtMs: number;
+  readonly history: readonly FailedAttempt[];
   /** Set if the record continues in the next retry topic. */
   readonly isRetried?: boolean;
 }
@@ -56,7 +58,7 @@ export function storedReasonOf(
   { isBatch = false }: InboundRecord,
   { deadLetterContent }: Pick<SubscriptionSettings, 'deadLetterContent'>,
 ): string {
-  if (deadLetterContent === 'SANITIZED' && code !== FailureCode.OVERSIZED && !isBatch)
+  if (deadLetterContent === 'SANITIZED' && code !== FailureCode.OVERSIZED && code !== FailureCode.CRASHED && !isBatch)
     return "see the application's log";
   return reason.slice(0, MAX_REASON_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, ' ');
 }
@@ -90,6 +92,7 @@ export function failureRecordOf(
     [FailureHeader.ATTEMPTS]: failure.attempts,
     [FailureHeader.FIRST_AT]: failure.firstAtMs,
     [FailureHeader.LAST_AT]: failure.lastAtMs,
+    [FailureHeader.HISTORY]: JSON.stringify(failure.history),
     [FailureHeader.SHA256]: sha256Of(record.value),
     [FailureHeader.CONTENT]: isSanitized ? 'SANITIZED' : intact,
     ...(retryAtMs === undefined ? {} : { [FailureHeader.RETRY_AT]: retryAtMs }),

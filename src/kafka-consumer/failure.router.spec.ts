@@ -124,7 +124,7 @@ describe('a dead letter', () => {
     partition.records = [recordAt(0, '{}', { 'mmmq-failure-offset': '77', 'mmmq-failure-retry-at': '9' })];
     await partition.start();
     expect(partition.headersOf(0)).toMatchObject({ offset: '0', reason: `a  ${'b'.repeat(997)}` });
-    expect(partition.written[0]?.record.headers).toHaveLength(14);
+    expect(partition.written[0]?.record.headers).toHaveLength(15);
   });
 
   it("omits the content and the listener's message if it is sanitized", async () => {
@@ -187,7 +187,7 @@ describe('a blocking retry', () => {
     const gate = new Gate();
     partition.listener = () => gate.opened.then(() => ({ kind: 'applied' }));
     await partition.start();
-    await partition.pass(5);
+    await partition.pass(2);
     expect([partition.journal, partition.problem]).toEqual([['call 0'], 'LISTENER_STUCK']);
     gate.open();
     await partition.settle();
@@ -300,7 +300,12 @@ describe('a retry topic', () => {
       attempts: '3',
       'first-at': main.headersOf(0)['first-at'],
     });
-    expect(last.written[0]?.record.headers).toHaveLength(16);
+    expect(JSON.parse(last.headersOf(0)['history'] as string)).toMatchObject([
+      { attempt: 1 },
+      { attempt: 2 },
+      { attempt: 3 },
+    ]);
+    expect(last.written[0]?.record.headers).toHaveLength(17);
   });
 
   it.each([

@@ -4,9 +4,10 @@ import type { InboundMessage } from '../consumer/index.js';
 import { sha256 } from '../core/index.js';
 import type { FetchedRecord, UnreadableBatch } from '../kafka/fetch/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
-import { traceContextOf } from '../message/index.js';
+import { traceContextOf, type FailedAttempt } from '../message/index.js';
+import { historyOf, parseJson } from './attempt-history.js';
+import type { SourcePartition } from './commit-metadata.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
-import type { SourcePartition } from './partition-position.js';
 
 /** Where a record was first read. A retry topic or a dead letter does not change it. */
 export interface Origin extends Omit<SourcePartition, 'clusterId'> {
@@ -30,6 +31,7 @@ export interface InboundRecord {
   readonly headers: ReadonlyMap<string, string>;
   /** Listener calls before it reached this topic. */
   readonly earlierAttempts: number;
+  readonly earlierHistory: readonly FailedAttempt[];
   readonly firstFailedAtMs?: number | undefined;
   readonly retryAtMs?: number | undefined;
   readonly defect?: Defect | undefined;
@@ -71,7 +73,7 @@ export function readRecord(record: FetchedRecord, source: SourcePartition, setti
   for (const [name, value] of record.headers) if (value !== null && isUtf8(value)) headers.set(name, value.toString());
   const origin = { topic, topicId, partition, offset, timestampMs };
   const defect = sizeDefectOf(record, settings) ?? contentDefectOf(record, headers);
-  return { record, nextOffset: offset + 1, origin, headers, earlierAttempts: 0, defect };
+  return { record, nextOffset: offset + 1, origin, headers, earlierAttempts: 0, earlierHistory: [], defect };
 }
 
 /** Reads a record of a retry or dead-letter topic. */
@@ -92,7 +94,8 @@ export function readFailedRecord(
     return { ...read, defect: { code: FailureCode.INVALID, reason } };
   }
   const origin = { topic, topicId, partition, offset, timestampMs };
-  return { ...read, origin, earlierAttempts: attempts ?? 0, firstFailedAtMs, retryAtMs };
+  const earlierHistory = historyOf(parseJson(headers.get(FailureHeader.HISTORY)));
+  return { ...read, origin, earlierAttempts: attempts ?? 0, earlierHistory, firstFailedAtMs, retryAtMs };
 }
 
 /** Represents a batch that cannot be decoded as one record, so that it becomes one dead letter. */
@@ -111,12 +114,16 @@ export function readUnreadable(
   return { ...readRecord(record, source, settings), nextOffset, defect, isBatch: true };
 }
 
-/** Converts a contract event, a bridged message or any other record. The record must have no defect. */
+/**
+ * Converts a contract event, a bridged message or any other record. The record must have no defect.
+ * @param extend does nothing for a call without a timeout
+ */
 export function messageOf(
   inbound: InboundRecord,
   settings: ReadingSettings,
   attempt: number,
   signal: AbortSignal,
+  extend: (ms: number) => void = () => undefined,
 ): InboundMessage {
   const { record, origin, headers } = inbound;
   const bridgedTopic = headers.get(BridgeHeader.TOPIC);
@@ -141,6 +148,7 @@ export function messageOf(
     redrive: headers.get(BridgeHeader.REDRIVE),
     replay: headers.get(BridgeHeader.REPLAY),
     signal,
+    extend,
   } as const;
   const contractId = bridgedTopic === undefined ? headers.get(RecordHeader.CONTRACT_ID) : undefined;
   const accompanying =

@@ -83,6 +83,20 @@ describe('startup', () => {
     await expect(Test.createTestingModule({ imports: [KafkaConsumerModule] }).compile()).rejects.toThrow('forRoot');
   });
 
+  it("ends the consumer if another provider's hook throws", async () => {
+    const server = createServer((socket) => socket.destroy());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const bootstrapServers = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
+    const connected = once(server, 'connection');
+    const onApplicationBootstrap = (): Promise<void> => connected.then(() => Promise.reject(new Error('no start')));
+    const app = await Test.createTestingModule({
+      imports: [KafkaConsumerModule.forRoot(optionsOf({ bootstrapServers, logger: recordingLogger().logger }))],
+      providers: [{ provide: 'failing', useValue: { onApplicationBootstrap } }],
+    }).compile();
+    await expect(app.init().finally(() => server.close())).rejects.toThrow('no start');
+    expect(app.get(KafkaConsumer).status.state).toBe('CLOSED');
+  });
+
   it('succeeds while Kafka is down, and readiness says why', async () => {
     const server = createServer((socket) => socket.destroy());
     await once(server.listen(0, '127.0.0.1'), 'listening');

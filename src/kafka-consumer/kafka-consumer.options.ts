@@ -10,7 +10,10 @@ export interface KafkaConsumerOptions extends KafkaConnectionOptions {
   readonly concurrency?: number | undefined;
   /** How long the group waits for a silent member: 1000 to 1,800,000; 30,000 by default. */
   readonly sessionTimeoutMs?: number | undefined;
-  /** How long shutdown or a rebalance waits for listeners before it aborts them: 0 to 240,000; 10,000 by default. */
+  /**
+   * How long shutdown waits for listeners before it aborts them: 0 to 240,000; 10,000 by default. A rebalance waits
+   * this long, and longer for calls that are within their timeout.
+   */
   readonly drainTimeoutMs?: number | undefined;
   /** Timeout for one request to a broker: 1000 to 300,000; 10,000 by default. */
   readonly requestTimeoutMs?: number | undefined;
@@ -70,6 +73,10 @@ export interface KafkaSubscription {
   readonly retryTopics?: readonly KafkaRetryTopic[] | undefined;
   /** Time after which a listener's signal aborts: 1 to 86,400,000; 30,000 by default. */
   readonly listenerTimeoutMs?: number | undefined;
+  /** Timeouts after which a call that has not returned counts as an error: 1 to 1,000,000; 10 by default. */
+  readonly abandonAfterTimeouts?: number | undefined;
+  /** Calls in a row that may end with the process, before the record is dead-lettered: 2 to 1000; 5 by default. */
+  readonly maxCrashes?: number | undefined;
   /** A larger record (key, value and headers) is dead-lettered: 1024 to 32 MiB; 2 MiB by default. */
   readonly maxRecordBytes?: number | undefined;
   /** Bytes fetched per partition at a time. A larger batch is still read: 1024 to 64 MiB; 256 KiB by default. */

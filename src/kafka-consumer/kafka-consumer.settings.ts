@@ -1,5 +1,6 @@
 import type { RetryPolicy } from '../common/async/index.js';
 import { isObject, OptionRules } from '../common/options/index.js';
+import { ABANDON_AFTER_TIMEOUTS } from '../consumer/index.js';
 import { dispatcherNameProblem } from '../core/index.js';
 import { CONNECTION_OPTION_NAMES, connectionSettings, type ConnectionSettings } from '../kafka/settings/index.js';
 import type {
@@ -42,6 +43,9 @@ const CONSUMER_RULES = {
 } as const;
 const SUBSCRIPTION_RULES = {
   listenerTimeoutMs: { min: 1, max: DAY_MS, byDefault: 30_000 },
+  abandonAfterTimeouts: ABANDON_AFTER_TIMEOUTS,
+  // The first crash may be any record's fault.
+  maxCrashes: { min: 2, max: 1000, byDefault: 5 },
   maxRecordBytes: { min: KIB, max: 32 * MIB, byDefault: 2 * MIB },
   fetchBytes: { min: KIB, max: 64 * MIB, byDefault: 256 * KIB },
   maxUncommitted: { min: 1, max: 100_000, byDefault: 1 },

@@ -1,8 +1,8 @@
 import { Logger, type LoggerService } from '@nestjs/common';
-import { backoffMs, Semaphore, systemClock, untilAborted } from '../common/async/index.js';
+import { backoffMs, Isolation, systemClock, unreferencedClock, untilAborted } from '../common/async/index.js';
 import type { HoldStore } from '../common/inbound/index.js';
 import { SafeLogger, SafeObserver } from '../common/telemetry/index.js';
-import type { InboundMessage, Outcome } from '../consumer/index.js';
+import { CallSlots, type InboundMessage, type Outcome } from '../consumer/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../core/index.js';
 import { EvidenceStatus, qualificationOf } from '../kafka/cards/index.js';
 import { installedClientVersion, isRetriable } from '../kafka/protocol/index.js';
@@ -19,6 +19,7 @@ import {
 } from './consumer-status.js';
 import type { KafkaConsumerObserver } from './kafka-consumer.observer.js';
 import { rules, type KafkaConsumerSettings } from './kafka-consumer.settings.js';
+import type { Progress } from './partition-position.js';
 import { SubscriptionMember } from './subscription.member.js';
 
 /** @internal */
@@ -40,7 +41,9 @@ const FIRST_DELAY_MS = 100;
  */
 export class KafkaConsumer {
   private readonly logger: SafeLogger;
-  private readonly permits: Semaphore;
+  private readonly slots: CallSlots;
+  private readonly isolation = new Isolation();
+  private readonly progress = new Map<string, Progress>();
   private readonly unfinished = new Map<string, Promise<unknown>>();
   private readonly closing = new AbortController();
   private members: readonly SubscriptionMember[] = [];
@@ -55,7 +58,8 @@ export class KafkaConsumer {
     logger: LoggerService = new Logger('KafkaConsumer'),
   ) {
     this.logger = new SafeLogger(logger);
-    this.permits = new Semaphore(settings.concurrency);
+    this.slots = new CallSlots(settings.concurrency, Math.ceil(settings.concurrency / 16));
+    this.slots.expect(settings.subscriptions.map(({ id }) => id));
   }
 
   /** The state of this process's share of the subscriptions. It makes no request. */
@@ -182,7 +186,7 @@ export class KafkaConsumer {
     { transport, reader, writer, clusterId }: ClusterSession,
     deps: KafkaConsumerDependencies,
   ): SubscriptionMember[] {
-    const { settings, logger, permits, unfinished } = this;
+    const { settings, logger, slots, isolation, progress, unfinished } = this;
     const shared = {
       transport,
       reader,
@@ -190,12 +194,15 @@ export class KafkaConsumer {
       clusterId,
       settings,
       logger,
-      permits,
+      slots,
+      isolation,
+      progress,
       unfinished,
       execute: deps.execute,
       holds: deps.holds,
       observer: new SafeObserver(deps.observer),
       clock: systemClock,
+      callClock: unreferencedClock,
       checkIntervalMs: settings.checkIntervalMs,
     };
     return settings.subscriptions.map((subscription) => new SubscriptionMember({ ...shared, subscription }));

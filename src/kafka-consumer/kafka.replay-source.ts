@@ -11,6 +11,7 @@ import {
 } from '../kafka/protocol/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
 import type { ClusterSession } from './cluster.session.js';
+import type { SourcePartition } from './commit-metadata.js';
 import {
   idOf,
   messageOf,
@@ -22,7 +23,6 @@ import {
   type InboundRecord,
 } from './inbound-record.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
-import type { SourcePartition } from './partition-position.js';
 
 const RETRIES = { maxAttempts: 12, backoff: { initialMs: 100, maxMs: 5000 } };
 /** A second copy of a dead letter follows the first closely, so only recent ids are kept. */
@@ -173,7 +173,14 @@ function replayRecordOf(
     contractId: headers.get(RecordHeader.CONTRACT_ID),
     documentSha256: (isDeadLetter ? headers.get(FailureHeader.SHA256) : undefined) ?? sha256Of(record.value),
     failure: isDeadLetter
-      ? { code, reason, topic: origin.topic, partition: origin.partition, offset: String(origin.offset) }
+      ? {
+          code,
+          reason,
+          topic: origin.topic,
+          partition: origin.partition,
+          offset: String(origin.offset),
+          history: inbound.earlierHistory,
+        }
       : undefined,
     message: isIntact ? messageOf(inbound, subscription, 1, signal) : undefined,
   };

@@ -7,8 +7,8 @@ import {
   type HoldScope,
   type HoldStore,
 } from '../common/inbound/index.js';
+import type { SourcePartition } from './commit-metadata.js';
 import { ProblemCode } from './consumer-status.js';
-import type { SourcePartition } from './partition-position.js';
 import { RevokedError, type PartitionRun } from './partition-run.js';
 
 export type HoldCause = Omit<HoldRequest, keyof HoldScope | 'partition'>;
@@ -29,10 +29,13 @@ export class PartitionHold {
     this.scope = { subscription, clusterId, topic, topicId };
   }
 
-  /** Reads the hold, and waits for the operator if there is one. Nothing is delivered while it cannot be read. */
-  async restore(): Promise<void> {
+  /**
+   * Reads the hold. Nothing is delivered while it cannot be read.
+   * @returns whether the partition waits for an operator
+   */
+  async restore(): Promise<boolean> {
     this.latest = await this.run.persist(ProblemCode.HOLD_STORE_FAILED, () => this.read());
-    await this.awaitDecision();
+    return this.latest?.state === HoldState.HOLD;
   }
 
   /** Whether an operator has decided to skip this record, or the gap that starts at this offset. */

@@ -1,18 +1,14 @@
-import type { SafeObserver } from '../common/telemetry/index.js';
 import type { Clock } from '../common/async/index.js';
-import { NO_EPOCH, type LogMark } from '../kafka/fetch/index.js';
+import type { SafeObserver } from '../common/telemetry/index.js';
+import type { LogMark } from '../kafka/fetch/index.js';
 import { GroupFencedError, type CommittedOffset } from '../kafka/group/index.js';
-import type { TopicPartition } from '../kafka/protocol/index.js';
+import { KafkaCode, kafkaCodeOf } from '../kafka/protocol/index.js';
+import { commitStateOf, metadataOf, type RecordNote, type SourcePartition } from './commit-metadata.js';
 import { ProblemCode } from './consumer-status.js';
+import type { Failure } from './failure-record.js';
 import type { KafkaConsumerObserver } from './kafka-consumer.observer.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
 import type { PartitionRun } from './partition-run.js';
-
-/** A partition of one incarnation of a topic. */
-export interface SourcePartition extends TopicPartition {
-  readonly clusterId: string;
-  readonly topicId: string;
-}
 
 export interface PositionDependencies {
   readonly subscription: Pick<SubscriptionSettings, 'id' | 'maxUncommitted'>;
@@ -20,48 +16,29 @@ export interface PositionDependencies {
   readonly clock: Clock;
 }
 
+/** What this process knew when it lost a partition, which may be more than it could commit. */
+export interface Progress extends Pick<PartitionPosition, 'offset' | 'mark' | 'note' | 'verdict' | 'suspects'> {
+  /** The last commit. If the group still has it, no other member has worked on the partition. */
+  readonly committed: string | undefined;
+}
+
 /** With slow listeners, `maxUncommitted` alone would leave finished records uncommitted for long. */
 const MAX_COMMIT_DELAY_MS = 1000;
-
-/**
- * Stored with each offset. It names the topic's id, because Kafka commits by topic name and a late commit can reach a
- * recreated topic. The prefix is not `mmmq`, because earlier versions take any addition to that for a recreated topic.
- */
-function metadataOf({ clusterId, topicId }: SourcePartition, mark: LogMark | undefined): string {
-  const record = mark?.checksum === undefined ? '' : ` ${mark.checksum} ${mark.timestampMs}`;
-  return `mmmq/2 ${clusterId} ${topicId}${record}`;
-}
-
-/** The topic id and the rest of the metadata, if a consumer of this cluster has written it. */
-function ownFieldsOf(metadata: string | undefined, { clusterId }: SourcePartition): string[] | undefined {
-  const prefix = [`mmmq ${clusterId} `, `mmmq/2 ${clusterId} `].find((each) => metadata?.startsWith(each));
-  return prefix === undefined ? undefined : metadata?.slice(prefix.length).split(' ');
-}
-
-/** An offset that was mirrored from another cluster is not stale, although its topic id differs. */
-export function isOfEarlierTopic(metadata: string | undefined, source: SourcePartition): boolean {
-  return (ownFieldsOf(metadata, source)?.[0] ?? source.topicId) !== source.topicId;
-}
-
-/** Undefined for the commit of an operator, another client, another cluster or an earlier version. */
-function markOf(
-  { offset, leaderEpoch = NO_EPOCH, metadata }: CommittedOffset,
-  source: SourcePartition,
-): LogMark | undefined {
-  const [topicId, checksum, timestampMs] = ownFieldsOf(metadata, source) ?? [];
-  if (topicId !== source.topicId) return undefined;
-  if (checksum !== undefined)
-    return { offset, leaderEpoch, checksum: Number(checksum), timestampMs: Number(timestampMs) };
-  return leaderEpoch === NO_EPOCH ? undefined : { offset, leaderEpoch };
-}
 
 /** The next offset to handle, and its commits. Every record before it is finished. */
 export class PartitionPosition {
   /** What the log held before `offset`, if that is known. */
   mark: LogMark | undefined;
+  /** Stored with the next commit. */
+  note: RecordNote | undefined;
+  /** The final failure of the note's record, until a dead letter, a retry record or a hold has it. */
+  verdict: Failure | undefined;
+  /** How many of the next records may have been running when an earlier owner ended. */
+  suspects: number;
+  private isReleased = false;
+  private storesHistory = true;
   private uncommittedCount = 0;
   private commitDueMs = 0;
-
   private committed: string | undefined;
 
   /** @param stored undefined if the group has no offset yet */
@@ -72,24 +49,44 @@ export class PartitionPosition {
     private readonly run: PartitionRun,
     private readonly deps: PositionDependencies,
   ) {
-    this.mark = stored && markOf(stored, source);
-    this.committed = stored && this.state;
+    ({ mark: this.mark, note: this.note, open: this.suspects } = commitStateOf(stored, source));
+    this.committed = stored && identityOf(stored);
   }
 
-  /** A mark that is learned later is committed too, or an idle partition would never have one. */
-  private get state(): string {
-    return `${this.offset} ${this.mark !== undefined}`;
+  get progress(): Progress {
+    const { offset, mark, note, verdict, suspects, committed } = this;
+    return { offset, mark, note, verdict, suspects, committed };
+  }
+
+  get hasUncommittedRecords(): boolean {
+    return this.uncommittedCount > 0;
+  }
+
+  /** Takes over the results that came too late for a commit, unless another member has had the partition since. */
+  resume(earlier: Progress | undefined): void {
+    if (earlier?.committed === undefined || earlier.committed !== this.committed) return;
+    ({ offset: this.offset, mark: this.mark, note: this.note } = earlier);
+    ({ verdict: this.verdict, suspects: this.suspects } = earlier);
   }
 
   moveTo(offset: number, mark?: LogMark): void {
     [this.offset, this.mark] = [offset, mark];
+    this.forget();
+  }
+
+  /** The next record starts again with its first attempt. */
+  forget(): void {
+    this.note = undefined;
+    this.verdict = undefined;
   }
 
   /** @returns whether the partition must commit before it continues */
   finish(mark: LogMark): boolean {
+    const wasNoted = this.note !== undefined;
     this.moveTo(mark.offset, mark);
     this.uncommittedCount += 1;
     return (
+      wasNoted ||
       this.uncommittedCount >= this.deps.subscription.maxUncommitted ||
       this.deps.clock.monotonicMs() >= this.commitDueMs
     );
@@ -97,30 +94,45 @@ export class PartitionPosition {
 
   /** @throws {RevokedError} if the partition is revoked before a commit succeeds */
   async commit(): Promise<void> {
-    if (this.state !== this.committed) await this.run.persist(ProblemCode.COMMIT_FAILED, () => this.send());
+    if (identityOf(this.next) !== this.committed) await this.run.persist(ProblemCode.COMMIT_FAILED, () => this.send());
     this.uncommittedCount = 0;
     this.commitDueMs = this.deps.clock.monotonicMs() + MAX_COMMIT_DELAY_MS;
   }
 
+  /** Commits, and tells the next owner that this one has not crashed. If that fails, it repeats the records. */
+  async release(): Promise<void> {
+    this.isReleased ||= this.run.ownership.isHeld();
+    await this.commit().catch(() => undefined);
+  }
+
+  private get next(): CommittedOffset {
+    const { offset, mark, source, suspects } = this;
+    const open = this.isReleased ? suspects : Math.max(suspects, this.deps.subscription.maxUncommitted);
+    const note = this.storesHistory ? this.note : this.note && { ...this.note, history: [] };
+    const metadata = metadataOf(source, { mark, open, note });
+    return { topic: source.topic, partition: source.partition, offset, leaderEpoch: mark?.leaderEpoch, metadata };
+  }
+
   private async send(): Promise<void> {
-    const { offset, mark, state, source, deps } = this;
+    const { next, deps } = this;
     const subscription = deps.subscription.id;
     try {
-      await this.run.ownership.commit({
-        topic: source.topic,
-        partition: source.partition,
-        offset,
-        leaderEpoch: mark?.leaderEpoch,
-        metadata: metadataOf(source, mark),
-      });
+      await this.run.ownership.commit(next);
     } catch (error) {
       deps.observer.emit('committed', {
         subscription,
         result: error instanceof GroupFencedError ? 'fenced' : 'failed',
       });
-      throw error;
+      if (!this.storesHistory || kafkaCodeOf(error) !== KafkaCode.OFFSET_METADATA_TOO_LARGE) throw error;
+      this.storesHistory = false;
+      return await this.send();
     }
-    this.committed = state;
+    this.committed = identityOf(next);
     deps.observer.emit('committed', { subscription, result: 'stored' });
   }
+}
+
+/** A mark that is learned later is committed too, or an idle partition would never have one. */
+function identityOf({ offset, leaderEpoch = -1, metadata }: CommittedOffset): string {
+  return `${offset} ${leaderEpoch} ${metadata}`;
 }

@@ -1,10 +1,11 @@
 import type { Clock } from '../common/async/index.js';
 import type { FetchResult, KafkaReader, LogHistory, LogMark } from '../kafka/fetch/index.js';
 import { KafkaCode, kafkaCodeOf } from '../kafka/protocol/index.js';
+import type { SourcePartition } from './commit-metadata.js';
 import { ProblemCode, ProblemError } from './consumer-status.js';
 import { sha256Of } from './inbound-record.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
-import type { PartitionPosition, SourcePartition } from './partition-position.js';
+import type { PartitionPosition } from './partition-position.js';
 import type { PartitionRun } from './partition-run.js';
 
 export interface ReaderDependencies {

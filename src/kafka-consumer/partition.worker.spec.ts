@@ -1,8 +1,8 @@
 import { describe, expect, it } from '@jest/globals';
 import { Gate } from '../../test/support/gate.js';
 import { MemoryHolds } from '../../test/support/memory-holds.js';
-import { modelPartitions, recordAt } from '../../test/support/model-partition.js';
-import { Semaphore } from '../common/async/index.js';
+import { modelPartitions, ModelProcess, recordAt } from '../../test/support/model-partition.js';
+import { CallSlots } from '../consumer/index.js';
 import { GroupFencedError } from '../kafka/group/index.js';
 import { brokerError, KafkaCode } from '../kafka/protocol/index.js';
 
@@ -114,16 +114,16 @@ describe('a revocation', () => {
     expect(partition.journal.filter((line) => line.startsWith('call'))).toEqual(['call 0']);
   });
 
-  it.each(['signal', 'lapse'])('by %s starts no record that was waiting for a permit', async (how) => {
-    const permits = new Semaphore(1);
-    await permits.acquire();
-    const partition = partitionOf({ permits });
+  it.each(['signal', 'lapse'])('by %s starts no record that was waiting for a slot', async (how) => {
+    const slots = new CallSlots(1);
+    const taken = slots.request('mail', 'orders');
+    const partition = partitionOf({ process: new ModelProcess(slots) });
     await partition.start();
     if (how === 'signal') await partition.revoke();
     else partition.isHeld = false;
-    permits.release();
+    slots.release(taken);
     await partition.ended;
-    expect([partition.journal, permits.hasFree]).toEqual([[], true]);
+    expect([partition.journal, slots.request('mail', 'orders').granted]).toEqual([[], undefined]);
   });
 
   it("aborts the listener's signal when the drain ends", async () => {

@@ -1,24 +1,30 @@
 import { setImmediate } from 'node:timers/promises';
-import { untilAborted } from '../common/async/index.js';
+import { untilAborted, type Clock } from '../common/async/index.js';
 import { FailureCode, type HoldStore } from '../common/inbound/index.js';
 import { errorMessage, errorStack } from '../core/index.js';
 import { markAfter, NO_EPOCH, type FetchResult } from '../kafka/fetch/index.js';
 import type { CommittedOffset } from '../kafka/group/index.js';
 import { partitionKey } from '../kafka/protocol/index.js';
+import { isOfEarlierTopic, type SourcePartition } from './commit-metadata.js';
 import { ProblemCode, ProblemError, type PartitionStatus } from './consumer-status.js';
 import { FailureRouter, type RouterDependencies } from './failure.router.js';
 import { readFailedRecord, readRecord, readUnreadable, sha256Of, type InboundRecord } from './inbound-record.js';
 import type { RecordResult } from './kafka-consumer.observer.js';
 import { consumedTopicsOf } from './kafka-consumer.settings.js';
 import { PartitionHold } from './partition-hold.js';
-import { isOfEarlierTopic, PartitionPosition, type SourcePartition } from './partition-position.js';
+import { PartitionPosition, type Progress } from './partition-position.js';
 import { PartitionReader, type Gap, type ReaderDependencies } from './partition-reader.js';
 import { PartitionRun, RevokedError, type Ownership, type PartitionRunDependencies } from './partition-run.js';
-import { RecordAttempts, type AttemptDependencies } from './record.attempts.js';
+import { RecordAttempts } from './record.attempts.js';
+import { RecordCaller, type CallerDependencies } from './record.caller.js';
 
 export interface WorkerDependencies
-  extends AttemptDependencies, RouterDependencies, PartitionRunDependencies, Omit<ReaderDependencies, 'subscription'> {
+  extends CallerDependencies, RouterDependencies, PartitionRunDependencies, Omit<ReaderDependencies, 'subscription'> {
   readonly holds: HoldStore | undefined;
+  /** Its timers do not keep the process alive, because a hung call outlasts the shutdown. */
+  readonly callClock: Clock;
+  /** What the earlier generations of this process have left, by subscription and partition. */
+  readonly progress: Map<string, Progress>;
 }
 
 export interface PartitionAssignment {
@@ -44,7 +50,7 @@ export class PartitionWorker {
   private readonly stage: number;
   private readonly hold: PartitionHold | undefined;
   private readonly reader: PartitionReader;
-  private readonly attempts: RecordAttempts;
+  private readonly caller: RecordCaller;
   private readonly failures: FailureRouter;
   private position: PartitionPosition | undefined;
   private endOffset: number | undefined;
@@ -61,7 +67,7 @@ export class PartitionWorker {
     this.hold = holds && new PartitionHold(holds, subscription.id, source, this.run, deps.checkIntervalMs);
     this.reader = new PartitionReader(source, this.run, deps);
     const nextTopic = subscription.retryTopics[this.stage];
-    this.attempts = new RecordAttempts(this.run, nextTopic !== undefined, deps);
+    this.caller = new RecordCaller(this.run, source.topic, { ...deps, clock: deps.callClock });
     this.failures = new FailureRouter(this.run, { clusterId: source.clusterId, hold: this.hold, nextTopic }, deps);
   }
 
@@ -71,6 +77,10 @@ export class PartitionWorker {
     const lag =
       position === undefined || this.endOffset === undefined ? undefined : Math.max(0, this.endOffset - position);
     return { topic, partition, position, lag, problem: this.run.problem };
+  }
+
+  get hasCallWithinTimeout(): boolean {
+    return this.caller.isWithinTimeout;
   }
 
   /** Keeps the lag of a partition current while it is not fetched. A failure leaves the last value. */
@@ -84,17 +94,18 @@ export class PartitionWorker {
     try {
       await this.awaitPredecessor();
       const position = await this.start();
-      await this.hold?.restore();
+      if ((await this.hold?.restore()) === true) await this.awaitDecision(position);
       for (;;) await this.consumeFetch(position);
     } catch (error) {
       if (!(error instanceof RevokedError)) {
         this.run.report(ProblemCode.INTERNAL_ERROR, errorMessage(error));
         this.deps.logger.error(errorStack(error));
-        return;
+        return this.caller.endIsolation();
       }
     }
-    // If this fails, the next owner repeats the records.
-    await this.position?.commit().catch(() => undefined);
+    await this.position?.release();
+    this.caller.endIsolation();
+    if (this.position !== undefined) this.deps.progress.set(this.run.name, this.position.progress);
   }
 
   private async awaitPredecessor(): Promise<void> {
@@ -114,7 +125,10 @@ export class PartitionWorker {
     const offset =
       committed?.offset ?? (await run.persist(ProblemCode.KAFKA_FAILED, () => this.firstOffset(isRecreated)));
     this.position = new PartitionPosition(offset, committed, source, run, deps);
-    // Without this commit, a restart would choose the start again and could pass over records.
+    this.position.resume(deps.progress.get(run.name));
+    if (this.position.suspects > 0)
+      deps.logger.warn(`${run.name} was not released in order; the records that may have been running now run alone`);
+    // Without this commit, a restart would not notice a crash. It could also choose another start and skip records.
     await this.position.commit();
     return this.position;
   }
@@ -135,6 +149,7 @@ export class PartitionWorker {
     const fetched = await this.run.persist(ProblemCode.KAFKA_FAILED, () => this.fetch(position));
     if ('resumeAt' in fetched) return await this.crossGap(position, fetched);
     this.endOffset = fetched.endOffset;
+    position.suspects = Math.max(0, Math.min(position.suspects, fetched.endOffset - position.offset));
     const read = this.stage === 0 ? readRecord : readFailedRecord;
     let yieldAtMs = deps.clock.monotonicMs() + MAX_BUSY_MS;
     for (const record of fetched.records) {
@@ -185,34 +200,47 @@ export class PartitionWorker {
   private async consume(inbound: InboundRecord, position: PartitionPosition): Promise<void> {
     this.run.checkOwned();
     const { record, nextOffset, isBatch = false } = inbound;
-    const commit = (): Promise<void> => position.commit();
-    if (inbound.retryAtMs !== undefined) await this.awaitRetryTime(inbound.retryAtMs, commit);
+    if (inbound.retryAtMs !== undefined) await this.awaitRetryTime(inbound.retryAtMs, position);
+    const { run, caller, stage, deps } = this;
+    const context = { run, caller, position, hasNextTopic: stage < deps.subscription.retryTopics.length };
     for (;;) {
       if (this.hold?.skips(record.offset, false, () => sha256Of(record.value)) === true) {
         this.count('skipped');
         break;
       }
-      const handled = await this.attempts.handle(inbound, commit);
+      const handled = await new RecordAttempts(inbound, context, deps).handle();
       if (typeof handled === 'string') {
         this.count(handled);
         break;
       }
-      await commit();
+      if (position.hasUncommittedRecords || caller.isIsolated) await position.commit();
+      caller.endIsolation();
       const result = await this.failures.route(inbound, handled);
       this.count(result, handled.code);
       if (result !== 'held') break;
-      await this.hold?.awaitDecision();
+      await this.awaitDecision(position);
     }
     const mark = isBatch ? { offset: nextOffset, leaderEpoch: NO_EPOCH } : markAfter(record);
-    if (position.finish(mark)) await commit();
+    if (position.finish(mark)) await position.commit();
+    caller.endIsolation();
+  }
+
+  /** A record that an operator releases gets all its attempts again. */
+  private async awaitDecision(position: PartitionPosition): Promise<void> {
+    position.forget();
+    position.suspects = 0;
+    await position.commit();
+    await this.hold?.awaitDecision();
   }
 
   /** The wait is limited to the topic's delay, in case the writer's clock was ahead. */
-  private async awaitRetryTime(retryAtMs: number, commit: () => Promise<void>): Promise<void> {
+  private async awaitRetryTime(retryAtMs: number, position: PartitionPosition): Promise<void> {
     const { clock, subscription } = this.deps;
     const waitMs = Math.min(retryAtMs - clock.now(), subscription.retryTopics[this.stage - 1]?.delayMs ?? 0);
     if (waitMs <= 0) return;
-    await commit();
+    // No earlier owner has called a record that is not due yet.
+    position.suspects = 0;
+    await position.commit();
     await this.run.sleep(waitMs);
   }
 

@@ -1,29 +1,25 @@
-import { backoffMs, onAbort, WaitEnd, type Clock, type Semaphore } from '../common/async/index.js';
+import { backoffMs } from '../common/async/index.js';
 import { FailureCode } from '../common/inbound/index.js';
-import type { SafeObserver } from '../common/telemetry/index.js';
-import type { InboundMessage, Outcome } from '../consumer/index.js';
+import type { Outcome } from '../consumer/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
-import { ProblemCode } from './consumer-status.js';
-import type { Failure } from './failure-record.js';
-import { messageOf, type Defect, type InboundRecord } from './inbound-record.js';
-import type { KafkaConsumerObserver } from './kafka-consumer.observer.js';
-import type { SubscriptionSettings } from './kafka-consumer.settings.js';
+import { withAttempt } from './attempt-history.js';
+import type { RecordNote } from './commit-metadata.js';
+import { storedReasonOf, type Failure } from './failure-record.js';
+import type { Defect, InboundRecord } from './inbound-record.js';
+import type { PartitionPosition } from './partition-position.js';
 import { RevokedError, type PartitionRun } from './partition-run.js';
-
-export interface AttemptDependencies {
-  readonly subscription: SubscriptionSettings;
-  /** Never rejects because of a listener or the content. */
-  readonly execute: (message: InboundMessage) => Promise<Outcome>;
-  /** Shared by all partitions. */
-  readonly permits: Semaphore;
-  readonly observer: SafeObserver<KafkaConsumerObserver>;
-  readonly clock: Clock;
-}
+import type { CallerDependencies, RecordCaller } from './record.caller.js';
 
 export type Success = 'applied' | 'duplicate' | 'skipped';
 
-/** How long a listener may take to return after its signal has aborted. */
-export const ABORT_GRACE_MS = 1000;
+/** What the records of one partition share. */
+export interface AttemptContext {
+  readonly run: PartitionRun;
+  readonly caller: RecordCaller;
+  readonly position: PartitionPosition;
+  /** Whether a retry topic follows the partition's topic. */
+  readonly hasNextTopic: boolean;
+}
 
 const FAILURE_CODES = {
   retry: FailureCode.RETRIES_EXHAUSTED,
@@ -35,105 +31,177 @@ const FAILURE_CODES = {
   'no-listener': FailureCode.NO_LISTENER,
 } as const;
 
-/** Calls the listener for the records of one partition, and repeats a failed call within the retry limits. */
+const NO_FAILURE = { calls: 0, errors: 0, crashes: 0, failingSince: 0, dueAt: 0, waitMs: 0, isRunning: false };
+/** Most crashes are nobody's fault, such as a kill during a deploy, so the first check delays the others little. */
+const FIRST_ISOLATION_MS = 1000;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+/** A process that dies soon after every start, for another reason, must not have called the suspect by then. */
+const MAX_WAIT_AFTER_CRASH_MS = 10_000;
+
+const MAY_HAVE_CRASHED = 'the process ended or lost its partitions, possibly during this attempt';
+const CRASHED = 'the process ended or lost its partitions during this attempt';
+
+/** Calls the listener for one record within the retry limits. The counts are in the position's note. */
 export class RecordAttempts {
-  /** @param hasNextTopic whether a retry topic follows the partition's topic */
+  /** The end of `maxElapsedMs`, on the monotonic clock. */
+  private endMs: number | undefined;
+  /** The success of an abandoned call. */
+  private late: Success | undefined;
+
   constructor(
-    private readonly run: PartitionRun,
-    private readonly hasNextTopic: boolean,
-    private readonly deps: AttemptDependencies,
+    private readonly inbound: InboundRecord,
+    private readonly context: AttemptContext,
+    private readonly deps: Pick<CallerDependencies, 'subscription' | 'clock' | 'logger'>,
   ) {}
 
-  /**
-   * @param beforeWait called before each delay
-   * @throws {RevokedError} unless the record succeeded. A failure during a revocation is left to the next owner.
-   */
-  async handle(inbound: InboundRecord, beforeWait: () => Promise<void>): Promise<Success | Failure> {
+  /** @throws {RevokedError} unless the record succeeded. A failure during a revocation is left to the next owner. */
+  async handle(): Promise<Success | Failure> {
+    const { inbound } = this;
+    const { run, caller, position } = this.context;
+    if (position.note?.offset !== inbound.record.offset) position.forget();
+    const isSuspect = position.suspects > 0;
+    if (isSuspect) position.suspects -= 1;
+    if (inbound.defect !== undefined) return this.failureOf(inbound.defect);
+    this.recall(isSuspect);
+    while (position.verdict === undefined) {
+      if (position.note !== undefined) {
+        const { crashes } = position.note;
+        if (crashes >= this.deps.subscription.maxCrashes) {
+          const reason = `the process ended or lost its partitions during each of the last ${crashes} attempts`;
+          return this.failureOf({ code: FailureCode.CRASHED, reason });
+        }
+        const waitMs = this.remainingMs;
+        await position.commit();
+        caller.endIsolation();
+        if (waitMs > 0) await run.sleep(waitMs);
+      }
+      const success = this.late ?? (await this.attempt()) ?? this.late;
+      if (success !== undefined) return success;
+      run.checkOwned();
+    }
+    return position.verdict;
+  }
+
+  private get note(): RecordNote {
+    const { record, earlierHistory: history } = this.inbound;
+    return this.context.position.note ?? { offset: record.offset, ...NO_FAILURE, history };
+  }
+
+  /** What is left of the wait. It is at most the whole wait, and follows a lower `backoff.maxMs` with its jitter. */
+  private get remainingMs(): number {
+    const { dueAt, waitMs } = this.note;
+    const { clock, subscription } = this.deps;
+    return Math.max(0, Math.min(dueAt - clock.now(), waitMs, Math.ceil(subscription.retry.backoff.maxMs * 1.1)));
+  }
+
+  /** Counts a crash of an earlier owner that may be this record's. */
+  private recall(isSuspect: boolean): void {
+    if (this.context.position.note?.isRunning === true) this.countCrash(CRASHED);
+    else if (isSuspect && this.note.crashes === 0 && this.remainingMs === 0) this.countCrash(MAY_HAVE_CRASHED);
+  }
+
+  /** @returns undefined after a failure, which is then in the note */
+  private async attempt(): Promise<Success | undefined> {
+    const { inbound } = this;
+    const { run, caller, position } = this.context;
+    const { calls, crashes } = this.note;
+    let isCancelled = false;
+    const onCancel = (): void => {
+      isCancelled = true;
+      // The listener may have caused the loss, by blocking the event loop.
+      if (!run.ownership.isHeld()) return this.countCrash(CRASHED);
+      this.update({ calls: calls + 1, isRunning: false });
+      void position.release();
+    };
+    const markRunning = (): Promise<void> => (this.update({ isRunning: true }), position.commit());
+    let outcome: Outcome;
+    try {
+      outcome = await caller.call({
+        inbound,
+        attempt: inbound.earlierAttempts + calls + 1,
+        aloneMs: crashes > 0 ? this.isolationMs(crashes) : undefined,
+        beforeCall: crashes > 0 ? markRunning : undefined,
+        onCancel,
+        onLate: (late) => (this.late ??= this.successOf(late)),
+      });
+    } finally {
+      if (crashes > 0) this.update({ isRunning: false });
+    }
+    const success = this.successOf(outcome);
+    if (success !== undefined || !('reason' in outcome)) return success;
+    // The aborted signal may have caused the failure.
+    if (isCancelled) throw new RevokedError();
+    this.countFailure(outcome);
+    return undefined;
+  }
+
+  private successOf({ kind }: Outcome): Success | undefined {
+    if (kind === 'applied' || kind === 'duplicate') return kind;
+    const isSkipped = kind === 'ignored' || (kind === 'no-listener' && this.deps.subscription.noListener === 'SKIP');
+    return isSkipped ? 'skipped' : undefined;
+  }
+
+  /** Sets the wait before the next call, or the verdict. */
+  private countFailure(outcome: Extract<Outcome, { readonly reason: string }>): void {
+    const { inbound } = this;
+    const { position, hasNextTopic } = this.context;
     const { clock, subscription } = this.deps;
     const { maxAttempts, backoff, maxElapsedMs } = subscription.retry;
-    let firstAtMs = inbound.firstFailedAtMs;
-    const failureOf = ({ code, reason }: Defect, calls: number): Failure => {
-      const lastAtMs = clock.now();
-      firstAtMs ??= lastAtMs;
-      return { code, reason, attempts: inbound.earlierAttempts + calls, firstAtMs, lastAtMs };
-    };
-    if (inbound.defect !== undefined) return failureOf(inbound.defect, 0);
-    let endMs: number | undefined;
-    for (let calls = 1, errors = 0; ; calls += 1) {
-      const outcome = await this.call(inbound, inbound.earlierAttempts + calls);
-      if (!('reason' in outcome)) return outcome.kind === 'ignored' ? 'skipped' : outcome.kind;
-      this.run.checkOwned();
-      if (outcome.kind === 'no-listener' && subscription.noListener === 'SKIP') return 'skipped';
-      const failure = failureOf({ code: FAILURE_CODES[outcome.kind], reason: outcome.reason }, calls);
-      if (outcome.kind !== 'retry' && outcome.kind !== 'error') return failure;
-      if (this.hasNextTopic && toleratesReordering(inbound, outcome)) return { ...failure, isRetried: true };
-      if (outcome.kind === 'error') errors += 1;
-      const nowMs = clock.monotonicMs();
-      endMs ??= nowMs + maxElapsedMs;
-      if (errors >= maxAttempts || nowMs >= endMs) return failure;
-      const retryAfterMs = outcome.kind === 'retry' ? (outcome.ms ?? 0) : 0;
-      await beforeWait();
-      await this.run.sleep(Math.min(endMs - nowMs, backoffMs(calls, backoff, { retryAfterMs })));
+    const defect = { code: FAILURE_CODES[outcome.kind], reason: outcome.reason };
+    const errors = this.note.errors + (outcome.kind === 'error' ? 1 : 0);
+    const failingSince = this.note.failingSince || clock.now();
+    this.add(storedReasonOf(defect, inbound, subscription), { errors, failingSince, crashes: 0 });
+    const nowMs = clock.monotonicMs();
+    this.endMs ??= nowMs + maxElapsedMs - Math.max(0, clock.now() - failingSince);
+    const isTransient = outcome.kind === 'retry' || outcome.kind === 'error';
+    const isRetried = isTransient && hasNextTopic && toleratesReordering(inbound, outcome);
+    if (!isTransient || isRetried || errors >= maxAttempts || nowMs >= this.endMs) {
+      position.verdict = { ...this.failureOf(defect), isRetried };
+      return;
     }
+    const retryAfterMs = outcome.kind === 'retry' ? (outcome.ms ?? 0) : 0;
+    this.waitFor(Math.min(Math.ceil(this.endMs - nowMs), backoffMs(this.note.calls, backoff, { retryAfterMs })));
   }
 
-  private async call(inbound: InboundRecord, attempt: number): Promise<Outcome> {
-    const { permits } = this.deps;
-    if (!permits.tryAcquire() && (await this.run.untilRevoked((signal) => permits.acquireUpTo(1, { signal }))) === 0)
-      throw new RevokedError();
-    try {
-      this.run.checkOwned();
-      return await this.callWithDeadline(inbound, attempt);
-    } finally {
-      permits.release();
-    }
-  }
-
-  /** Always waits for the listener, even past its deadline: another call would put two records in flight. */
-  private async callWithDeadline(inbound: InboundRecord, attempt: number): Promise<Outcome> {
-    const { subscription, clock, execute, observer } = this.deps;
-    const controller = new AbortController();
-    const returned = new WaitEnd();
-    const stopWatching = onAbort(this.run.cancelled, () => controller.abort(this.run.cancelled.reason));
-    const startedMs = clock.monotonicMs();
-    void this.watchDeadline(inbound, controller, returned);
-    try {
-      let outcome = await execute(messageOf(inbound, subscription, attempt, controller.signal));
-      // Otherwise a listener that is always too slow would count as a dependency that is down.
-      if (outcome.kind === 'retry' && controller.signal.aborted)
-        outcome = { ...outcome, kind: 'error', reason: this.timeoutReason };
-      observer.emit('called', {
-        subscription: subscription.id,
-        outcome: outcome.kind,
-        durationMs: clock.monotonicMs() - startedMs,
-      });
-      return outcome;
-    } finally {
-      returned.end();
-      stopWatching();
-      this.run.resolve();
-    }
-  }
-
-  private async watchDeadline(
-    { record }: InboundRecord,
-    controller: AbortController,
-    returned: WaitEnd,
-  ): Promise<void> {
-    const { clock, subscription } = this.deps;
-    await clock.sleep(subscription.listenerTimeoutMs, returned);
-    if (returned.aborted) return;
-    controller.abort(new Error(this.timeoutReason));
-    await clock.sleep(ABORT_GRACE_MS, returned);
-    if (returned.aborted) return;
-    this.run.report(
-      ProblemCode.LISTENER_STUCK,
-      `at offset ${record.offset}, ${this.timeoutReason} and ignores its signal; restart if it never returns`,
+  private countCrash(error: string): void {
+    const { subscription, logger } = this.deps;
+    const crashes = this.note.crashes + 1;
+    this.add(error, { crashes });
+    if (crashes === 1) return;
+    this.waitFor(Math.min(backoffMs(crashes - 1, subscription.retry.backoff), MAX_WAIT_AFTER_CRASH_MS));
+    logger.warn(
+      `${this.context.run.name}: at offset ${this.note.offset}, ${error} (${crashes} of ${subscription.maxCrashes})`,
     );
   }
 
-  private get timeoutReason(): string {
-    return `the listener exceeded listenerTimeoutMs (${this.deps.subscription.listenerTimeoutMs})`;
+  /** The last chance lasts as long as a listener may run. */
+  private isolationMs(crashes: number): number {
+    const { listenerTimeoutMs, abandonAfterTimeouts, maxCrashes } = this.deps.subscription;
+    if (crashes + 1 >= maxCrashes) return Math.min(abandonAfterTimeouts * listenerTimeoutMs, MAX_TIMER_MS);
+    return crashes === 1 ? Math.min(FIRST_ISOLATION_MS, listenerTimeoutMs) : listenerTimeoutMs;
+  }
+
+  /** Adds a failed call to the note. */
+  private add(error: string, changes: Partial<RecordNote>): void {
+    const calls = this.note.calls + 1;
+    const failed = { attempt: this.inbound.earlierAttempts + calls, at: this.deps.clock.now(), error };
+    this.update({ ...changes, calls, history: withAttempt(this.note.history, failed), isRunning: false, waitMs: 0 });
+  }
+
+  private waitFor(waitMs: number): void {
+    this.update({ waitMs, dueAt: this.deps.clock.now() + waitMs });
+  }
+
+  private update(changes: Partial<RecordNote>): void {
+    this.context.position.note = { ...this.note, ...changes };
+  }
+
+  private failureOf({ code, reason }: Defect): Failure {
+    const { earlierAttempts, firstFailedAtMs } = this.inbound;
+    const { calls, history, failingSince } = this.note;
+    const lastAtMs = this.deps.clock.now();
+    const firstAtMs = firstFailedAtMs ?? Math.min(history[0]?.at ?? lastAtMs, failingSince || lastAtMs);
+    return { code, reason, attempts: earlierAttempts + calls, firstAtMs, lastAtMs, history };
   }
 }
 

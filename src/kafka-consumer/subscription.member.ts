@@ -18,9 +18,10 @@ import {
   subscribedTopicsOf,
 } from './consumer-protocol.js';
 import { ProblemCode, type PartitionStatus, type Problem } from './consumer-status.js';
+import { drain } from './drain.js';
 import { consumedTopicsOf, type KafkaConsumerSettings } from './kafka-consumer.settings.js';
 import { PartitionWorker, type WorkerDependencies } from './partition.worker.js';
-import { ABORT_GRACE_MS } from './record.attempts.js';
+import { ABORT_GRACE_MS } from './record.caller.js';
 
 export interface MemberDependencies extends Omit<WorkerDependencies, 'checkTopics'> {
   readonly transport: KafkaTransport;
@@ -40,6 +41,8 @@ interface Assignment {
 /** A coordinator that is loading or moving fails a few requests, which should not affect readiness. */
 const TOLERATED_FAILURES = 4;
 const MAX_HEARTBEAT_INTERVAL_MS = 3000;
+/** How long calls that extend their timeout can delay a rebalance. It is the Java client's `max.poll.interval.ms`. */
+const MAX_EXTENDED_DRAIN_MS = 300_000;
 
 /** One subscription's membership in its consumer group, with a worker for each assigned partition. */
 export class SubscriptionMember {
@@ -48,6 +51,7 @@ export class SubscriptionMember {
   hasClusterChanged = false;
   private readonly member: GroupMember;
   private readonly topics: readonly string[];
+  private readonly drainLimitMs: number;
   private assignment: Assignment | undefined;
   /** The topics that this member last assigned as the leader, and their state then. */
   private led: ClusterMetadata | undefined;
@@ -61,13 +65,14 @@ export class SubscriptionMember {
     const { subscription, transport, settings } = deps;
     const { sessionTimeoutMs, drainTimeoutMs, requestTimeoutMs } = settings;
     this.topics = consumedTopicsOf(subscription);
+    this.drainLimitMs = Math.max(drainTimeoutMs, subscription.listenerTimeoutMs, MAX_EXTENDED_DRAIN_MS);
     this.member = new GroupMember(transport, {
       groupId: subscription.groupId,
       protocolType: PROTOCOL_TYPE,
       protocolName: ASSIGNOR,
       sessionTimeoutMs,
       // Covers noticing the rebalance, the drain and the last commit.
-      rebalanceTimeoutMs: MAX_HEARTBEAT_INTERVAL_MS + drainTimeoutMs + ABORT_GRACE_MS + requestTimeoutMs,
+      rebalanceTimeoutMs: MAX_HEARTBEAT_INTERVAL_MS + this.drainLimitMs + ABORT_GRACE_MS + requestTimeoutMs,
       heartbeatIntervalMs: Math.min(MAX_HEARTBEAT_INTERVAL_MS, Math.ceil(sessionTimeoutMs / 10)),
       metadata: () => encodeSubscription(this.topics),
       assign: (members) => this.assign(members),
@@ -155,17 +160,27 @@ export class SubscriptionMember {
     );
   }
 
-  /** If the group has already removed this member, another one may have the partitions, so nothing is waited for. */
   private async onRevoked(generation: Generation): Promise<void> {
     const { assignment } = this;
     if (assignment === undefined) return;
-    const { settings, logger, subscription } = this.deps;
-    const isHeld = generation.isHeld();
-    if (isHeld)
+    const { settings, logger, subscription, clock } = this.deps;
+    if (generation.isHeld())
       logger.log(`subscription ${subscription.id} releases its partitions and waits for the records in flight`);
     else
-      logger.warn(`subscription ${subscription.id} has lost its partitions: the group no longer confirms this member`);
-    if (!(await this.endsWithin(assignment, isHeld ? settings.drainTimeoutMs : 0))) {
+      logger.warn(
+        `subscription ${subscription.id} has lost its partitions: the group no longer confirms this member; ` +
+          'if a listener blocks the event loop, raise sessionTimeoutMs',
+      );
+    const hasEnded = await drain({
+      ended: assignment.ended,
+      clock,
+      drainTimeoutMs: settings.drainTimeoutMs,
+      limitMs: this.drainLimitMs,
+      isHeld: () => generation.isHeld(),
+      isStopping: () => this.stopping.signal.aborted,
+      hasCallWithinTimeout: () => assignment.workers.some((worker) => worker.hasCallWithinTimeout),
+    });
+    if (!hasEnded) {
       assignment.cancel.abort(new Error('the partition was revoked'));
       if (!(await this.endsWithin(assignment, ABORT_GRACE_MS)))
         logger.warn(

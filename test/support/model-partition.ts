@@ -1,12 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach } from '@jest/globals';
-import { Semaphore } from '../../src/common/async/index.js';
+import { Isolation } from '../../src/common/async/index.js';
 import type { HoldStore } from '../../src/common/inbound/index.js';
 import { SafeLogger, SafeObserver } from '../../src/common/telemetry/index.js';
-import type { InboundMessage, Outcome } from '../../src/consumer/index.js';
+import { CallSlots, type InboundMessage, type Outcome } from '../../src/consumer/index.js';
 import type { WriteResult } from '../../src/kafka-consumer/failure.writer.js';
 import type { KafkaSubscription } from '../../src/kafka-consumer/index.js';
+import type { KafkaConsumerObserver } from '../../src/kafka-consumer/kafka-consumer.observer.js';
 import { kafkaConsumerSettings, type SubscriptionSettings } from '../../src/kafka-consumer/kafka-consumer.settings.js';
+import type { Progress } from '../../src/kafka-consumer/partition-position.js';
 import { PartitionWorker } from '../../src/kafka-consumer/partition.worker.js';
 import type {
   FetchedRecord,
@@ -27,7 +29,18 @@ export interface ModelOptions extends Partial<KafkaSubscription> {
   readonly reads?: string;
   readonly committed?: Partial<CommittedOffset>;
   readonly predecessor?: Promise<unknown>;
-  readonly permits?: Semaphore;
+  readonly process?: ModelProcess;
+}
+
+/** What the partitions of one process share. */
+export class ModelProcess {
+  readonly isolation = new Isolation();
+  readonly progress = new Map<string, Progress>();
+
+  constructor(
+    readonly slots = new CallSlots(8),
+    readonly clock = new ManualClock(),
+  ) {}
 }
 
 /** A record as a test writes it. */
@@ -51,10 +64,15 @@ export function subscriptionOf(options: Partial<KafkaSubscription> = {}): Subscr
 
 /** One partition and one generation around a real worker, on a clock that the test moves. */
 export class ModelPartition {
-  /** Every call, commit and write, in order. */
+  /** Every call, write and commit of a new offset, in order. */
   readonly journal: string[] = [];
   readonly written: { readonly topic: string; readonly record: RawKafkaRecord }[] = [];
-  readonly clock = new ManualClock();
+  /** Every commit, also one that changes only the metadata. */
+  readonly commits: CommittedOffset[] = [];
+  /** The outcome of each call, as the metrics get it. */
+  readonly outcomes: string[] = [];
+  readonly log: string[];
+  readonly clock: ManualClock;
   readonly revocation = new AbortController();
   readonly cancellation = new AbortController();
   records: FetchedRecord[] = [0, 1, 2].map((offset) => recordAt(offset));
@@ -67,7 +85,9 @@ export class ModelPartition {
   /** Where the log no longer leads to a mark. */
   divergence: (mark: LogMark) => number | undefined = () => undefined;
   listener: (message: InboundMessage) => Outcome | Promise<Outcome> = () => ({ kind: 'applied' });
+  /** Precedes the commit of a new offset. */
   onCommit: (offset: number) => unknown = () => undefined;
+  onAnyCommit: (commit: CommittedOffset) => unknown = () => undefined;
   onWrite: (record: RawKafkaRecord, topic: string) => WriteResult | Promise<WriteResult> = () => ({
     kind: 'ACKNOWLEDGED',
   });
@@ -79,13 +99,19 @@ export class ModelPartition {
     reads = 'orders',
     committed = {},
     predecessor,
-    permits = new Semaphore(8),
+    process = new ModelProcess(),
     ...options
   }: ModelOptions) {
     const source = { clusterId: 'cluster', topic: reads, topicId: `id-of-${reads}`, partition: 3 };
-    const commit = async ({ offset }: CommittedOffset): Promise<void> => {
-      await this.onCommit(offset);
-      this.journal.push(`commit ${offset}`);
+    const { logger, log } = recordingLogger();
+    [this.clock, this.log] = [process.clock, log];
+    const commit = async (next: CommittedOffset): Promise<void> => {
+      const { offset } = next;
+      const isNew = offset !== (this.commits.at(-1)?.offset ?? committed.offset ?? 0);
+      await this.onAnyCommit(next);
+      if (isNew) await this.onCommit(offset);
+      if (isNew) this.journal.push(`commit ${offset}`);
+      this.commits.push(next);
     };
     this.worker = new PartitionWorker(
       {
@@ -116,12 +142,17 @@ export class ModelPartition {
           },
         },
         holds,
-        permits,
+        slots: process.slots,
+        isolation: process.isolation,
+        progress: process.progress,
         checkTopics: () => Promise.resolve(),
         checkIntervalMs: 5000,
         clock: this.clock,
-        logger: new SafeLogger(recordingLogger().logger),
-        observer: new SafeObserver(undefined),
+        callClock: this.clock,
+        logger: new SafeLogger(logger),
+        observer: new SafeObserver<KafkaConsumerObserver>({
+          called: ({ outcome }) => void this.outcomes.push(outcome),
+        }),
       },
     );
   }

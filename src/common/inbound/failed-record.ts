@@ -15,6 +15,8 @@ export const FailureCode = {
   RETRIES_EXHAUSTED: 'RETRIES_EXHAUSTED',
   /** The listener kept throwing another error, or kept exceeding its deadline. */
   LISTENER_FAILED: 'LISTENER_FAILED',
+  /** The process ended, or lost its partitions, during `maxCrashes` calls in a row. */
+  CRASHED: 'CRASHED',
   /** Only in a hold: records before or at the offset are gone. Skipping continues at the first record not yet read. */
   OFFSET_OUT_OF_RANGE: 'OFFSET_OUT_OF_RANGE',
 } as const;
@@ -41,6 +43,8 @@ export const FailureHeader = {
   ATTEMPTS: 'mmmq-failure-attempts',
   FIRST_AT: 'mmmq-failure-first-at',
   LAST_AT: 'mmmq-failure-last-at',
+  /** A JSON array with `{ attempt, at, error }` for the latest failed calls. */
+  HISTORY: 'mmmq-failure-history',
   /** SHA-256 of the original value, in hexadecimal. */
   SHA256: 'mmmq-failure-sha256',
   /**

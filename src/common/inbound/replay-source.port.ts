@@ -32,6 +32,8 @@ export interface ReplayRecord<Message> {
         readonly topic: string;
         readonly partition: number;
         readonly offset: string;
+        /** The latest failed calls. `at` is in epoch milliseconds. */
+        readonly history?: readonly { readonly attempt: number; readonly at: number; readonly error: string }[];
       }
     | undefined;
   /** What the listener executor takes. Undefined for a sanitized dead letter or a record that cannot be decoded. */

@@ -1,0 +1,141 @@
+import { onAbort, untilAborted, WaitEnd, type Clock, type Company, type Isolation } from '../common/async/index.js';
+import type { SafeLogger, SafeObserver } from '../common/telemetry/index.js';
+import { CallDeadline, type CallSlots, type InboundMessage, type Outcome } from '../consumer/index.js';
+import { ProblemCode } from './consumer-status.js';
+import { messageOf, type InboundRecord } from './inbound-record.js';
+import type { KafkaConsumerObserver } from './kafka-consumer.observer.js';
+import type { SubscriptionSettings } from './kafka-consumer.settings.js';
+import { RevokedError, type PartitionRun } from './partition-run.js';
+
+export interface CallerDependencies {
+  readonly subscription: SubscriptionSettings;
+  /** Never rejects because of a listener or the content. */
+  readonly execute: (message: InboundMessage) => Promise<Outcome>;
+  /** Shared by all partitions, as is `isolation`. */
+  readonly slots: CallSlots;
+  readonly isolation: Isolation;
+  readonly observer: SafeObserver<KafkaConsumerObserver>;
+  readonly logger: SafeLogger;
+  readonly clock: Clock;
+}
+
+export interface CallRequest {
+  readonly inbound: InboundRecord;
+  readonly attempt: number;
+  /** Set if it must run alone: for how long it may stop the other calls. */
+  readonly aloneMs: number | undefined;
+  /** Awaited when the call may start. */
+  readonly beforeCall: (() => Promise<void>) | undefined;
+  /** A revocation has stopped waiting for the call. */
+  readonly onCancel: () => void;
+  /** The listener has returned after it was abandoned. */
+  readonly onLate: (outcome: Outcome) => void;
+}
+
+/** How long a listener may take to return after its signal has aborted. */
+export const ABORT_GRACE_MS = 1000;
+
+/** Makes the listener calls of one partition, each with a slot and a deadline. */
+export class RecordCaller {
+  private deadline: CallDeadline | undefined;
+  private isolated: WaitEnd | undefined;
+
+  constructor(
+    private readonly run: PartitionRun,
+    private readonly topic: string,
+    private readonly deps: CallerDependencies,
+  ) {}
+
+  /** Whether a call is running and has time left. */
+  get isWithinTimeout(): boolean {
+    return this.deadline?.aborted === false;
+  }
+
+  get isIsolated(): boolean {
+    return this.isolated !== undefined;
+  }
+
+  /**
+   * Waits for the listener until its abandon limit, because another call would put two records in flight.
+   * @throws {RevokedError} if the call has not started
+   */
+  async call(request: CallRequest): Promise<Outcome> {
+    const { slots, isolation, subscription, clock } = this.deps;
+    const { aloneMs, beforeCall } = request;
+    const slot = slots.request(subscription.id, this.topic);
+    let company: Company | undefined;
+    try {
+      const { granted } = slot;
+      if (granted !== undefined) await this.run.untilRevoked((signal) => untilAborted(granted, signal));
+      if (aloneMs === undefined) company = isolation.tryJoin() ?? (await this.wait((end) => isolation.join(end)));
+      else this.isolated = await this.wait((end) => isolation.isolate(aloneMs, clock, end));
+      this.run.checkOwned();
+      if (beforeCall !== undefined) await beforeCall();
+      this.run.checkOwned();
+      return await this.callWithDeadline(request);
+    } finally {
+      company?.leave();
+      slots.release(slot);
+    }
+  }
+
+  /** Lets the other partitions continue. Commit the result first, so that their crash does not count against it. */
+  endIsolation(): void {
+    this.isolated?.end();
+    this.isolated = undefined;
+  }
+
+  private wait<Result>(work: (end: WaitEnd) => Promise<Result>): Promise<Result> {
+    return this.run.untilRevoked(work).catch(() => Promise.reject(new RevokedError()));
+  }
+
+  private async callWithDeadline({ inbound, attempt, onCancel, onLate }: CallRequest): Promise<Outcome> {
+    const { subscription, clock, execute, observer, logger } = this.deps;
+    const { listenerTimeoutMs: timeoutMs, abandonAfterTimeouts } = subscription;
+    const { cancelled, name } = this.run;
+    const { offset } = inbound.record;
+    const timeoutReason = `the listener exceeded listenerTimeoutMs (${timeoutMs})`;
+    const startedMs = clock.monotonicMs();
+    const ended = new WaitEnd();
+    const onTimeout = (): void => void this.reportIfStuck(offset, startedMs, ended);
+    const onAbandon = (): void => ended.end();
+    const deadline = new CallDeadline({ clock, timeoutMs, abandonAfterTimeouts, timeoutReason, onTimeout, onAbandon });
+    this.deadline = deadline;
+    const stopWatching = onAbort(cancelled, () => {
+      onCancel();
+      deadline.abort(cancelled.reason);
+    });
+    try {
+      const running = execute(messageOf(inbound, subscription, attempt, deadline.signal, deadline.extend));
+      let outcome = await untilAborted(running, ended);
+      // Otherwise a listener that is always too slow would count as a dependency that is down.
+      if (outcome?.kind === 'retry' && deadline.aborted) outcome = { ...outcome, kind: 'error', reason: timeoutReason };
+      const durationMs = clock.monotonicMs() - startedMs;
+      observer.emit('called', { subscription: subscription.id, outcome: outcome?.kind ?? 'abandoned', durationMs });
+      if (outcome !== undefined) return outcome;
+      void running.then(onLate, () => undefined);
+      const reason = `the listener was abandoned after ${Math.round(durationMs)} ms, and may still be running`;
+      logger.error(`${name}: at offset ${offset}, ${reason}; ${ADVICE}`);
+      return { kind: 'error', reason };
+    } finally {
+      this.deadline = undefined;
+      deadline.end();
+      ended.end();
+      stopWatching();
+      this.run.resolve();
+    }
+  }
+
+  private async reportIfStuck(offset: number, startedMs: number, ended: WaitEnd): Promise<void> {
+    const { clock } = this.deps;
+    const since = new Date(clock.now() - (clock.monotonicMs() - startedMs)).toISOString();
+    await clock.sleep(ABORT_GRACE_MS, ended);
+    if (ended.aborted) return;
+    this.run.report(
+      ProblemCode.LISTENER_STUCK,
+      `at offset ${offset}, the listener has run since ${since} and ignores its signal; ${ADVICE}`,
+    );
+  }
+}
+
+const ADVICE = 'pass context.signal to slow operations, raise listenerTimeoutMs or call context.extend(ms)';
