@@ -52,14 +52,17 @@ it("needs the topic's scope to add, change or run a schedule, if the setting ask
   await call('admin', 'delete', 'schedules/s').expect(204);
 });
 
-it('names a failing schedule in the overview, until it is corrected', async () => {
+it('names a failing schedule in the overview and the metrics, until it is corrected', async () => {
   await start({});
   await call('reports', 'post', 'messages', { topic: 'report.due', content: 1 }).expect(200);
   await call('admin', 'put', 'schedules/s', { cron: '* * * * * *', topic: 'report.DUE' }).expect(201);
   const problems = async () => (await call('admin', 'get', 'overview')).body.problems.filter((each) => each.schedule);
+  const metrics = async () => (await call('admin', 'get', '/metrics')).text;
   await until(async () => (await problems()).length > 0);
   const message = expect.stringMatching(/^Schedule s has been failing since 2\S+: .*only in case.*Correct the topic/);
   expect(await problems()).toEqual([{ kind: 'schedule', severity: 'error', schedule: 's', message }]);
+  expect(await metrics()).toMatch(/^mmmq_schedule_failing_seconds\{schedule="s",cause="definition"\} \d/m);
   await call('admin', 'put', 'schedules/s', YEARLY).expect(200);
   expect(await problems()).toEqual([]);
+  expect(await metrics()).not.toContain('schedule="s"');
 });

@@ -19,6 +19,13 @@ export class Instruments {
   readonly delayedPending = this.gauge('delayed_pending', 'Delayed messages that are not in their topics yet.');
   readonly delayedLate = this.gauge('delayed_late_seconds', 'How long the earliest delayed message is overdue.');
   readonly schedulesLate = this.gauge('schedules_late_seconds', 'How long the earliest schedule is overdue.');
+  readonly scheduleFailing = this.gauge(
+    'schedule_failing_seconds',
+    'How long a schedule has been failing.',
+    'schedule',
+    'cause',
+  );
+  readonly scheduleConflict = this.gauge('schedule_conflict', '1 if nodes define a schedule differently.', 'schedule');
   readonly deliveries = this.counter('deliveries_total', 'Results of deliveries.', 'dispatcher', 'outcome');
   readonly clusterDeliveries = this.counter(
     'cluster_deliveries_total',

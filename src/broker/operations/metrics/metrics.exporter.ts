@@ -15,6 +15,8 @@ import { TopicLabels } from './topic-labels.js';
 
 /** An engine that hangs must not hold a scrape until Prometheus gives up, which it does after 10 s by default. */
 const REFRESH_WAIT_MS = 3000;
+/** A full disk fails every schedule, and each name is a series. */
+const MAX_NAMED_SCHEDULES = 100;
 
 /** The values of the label `outcome`, by counter. */
 const OUTCOMES = {
@@ -122,9 +124,20 @@ export class MetricsExporter {
     await this.copyStorage(instruments);
     this.copyDeliveries(instruments);
     this.copyDelays(instruments);
-    const lateMs = this.topicQueues.clock.now() - (this.schedules.nextDueAt ?? Infinity);
-    instruments.schedulesLate.set(Math.max(0, lateMs) / 1000);
+    this.copySchedules(instruments);
     return instruments.registry.metrics();
+  }
+
+  private copySchedules({ schedulesLate, scheduleFailing, scheduleConflict }: Instruments): void {
+    const [views, nowMs] = [this.schedules.all(), this.topicQueues.clock.now()];
+    const secondsSince = (ms: number): number => Math.max(0, nowMs - ms) / 1000;
+    schedulesLate.set(secondsSince(views.reduce((min, { nextAt }) => Math.min(min, nextAt ?? Infinity), Infinity)));
+    for (const each of [scheduleFailing, scheduleConflict]) each.reset();
+    const troubled = views.filter(({ failure, conflict }) => failure !== undefined || conflict !== undefined);
+    for (const { name: schedule, failure, conflict } of troubled.slice(0, MAX_NAMED_SCHEDULES)) {
+      if (failure !== undefined) scheduleFailing.set({ schedule, cause: failure.cause }, secondsSince(failure.since));
+      if (conflict !== undefined) scheduleConflict.set({ schedule }, 1);
+    }
   }
 
   private async refreshInTime(): Promise<boolean> {
