@@ -77,7 +77,7 @@ export function failureRecordOf(
   const kept = isSanitized
     ? identityHeadersOf(inbound, subscription.idHeader)
     : record.headers.filter(([name]) => !FAILURE_HEADERS.has(name));
-  const copied = kept.filter(([name]) => isCopied(name, subscription));
+  const copied = kept.filter(([name]) => isCopied(name, subscription, retryAtMs !== undefined));
   const intact = isBatch ? 'BATCH' : 'RAW';
   const added = {
     [FailureHeader.ID]: id,
@@ -105,11 +105,18 @@ export function failureRecordOf(
   };
 }
 
-/** A dead-letter or retry topic has other readers than the original topic, and often keeps its records longer. */
-function isCopied(name: string, { idHeader, keepHeaders, omitHeaders }: FailureRecordOptions['subscription']): boolean {
+/**
+ * A dead-letter topic has other readers than the original topic, and often keeps its records longer. A retry record
+ * keeps its credentials, because the listener may need them for its next attempt.
+ */
+function isCopied(
+  name: string,
+  { idHeader, keepHeaders, omitHeaders }: FailureRecordOptions['subscription'],
+  isRetry: boolean,
+): boolean {
   const lowerCase = name.toLowerCase();
   if (name === idHeader || keepHeaders.includes(lowerCase)) return true;
-  return !omitHeaders.includes(lowerCase) && !CREDENTIAL.test(lowerCase);
+  return !omitHeaders.includes(lowerCase) && (isRetry || !CREDENTIAL.test(lowerCase));
 }
 
 function identityHeadersOf({ headers }: InboundRecord, idHeader: string): RawKafkaRecord['headers'] {

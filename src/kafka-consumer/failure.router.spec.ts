@@ -37,9 +37,9 @@ describe('credentials', () => {
   const options = { omitHeaders: ['PIN'], keepHeaders: ['page-token'], idHeader: 'request-token' };
 
   it.each([
-    ['orders.billing.dlt', REJECTED],
-    ['retry-1', ERROR],
-  ])('reach the listener, but not %s', async (topic, outcome) => {
+    ['orders.billing.dlt', REJECTED, []],
+    ['retry-1', ERROR, secret.filter((name) => name !== 'pin')],
+  ])('reach the listener, and only a retry topic (%s)', async (topic, outcome, kept) => {
     const partition = partitionOf({ ...options, retryTopics });
     let received: unknown;
     partition.records = [recordAt(0, '{}', headers)];
@@ -47,7 +47,7 @@ describe('credentials', () => {
     await partition.start();
     expect([received, partition.written[0]?.topic]).toEqual([headers, topic]);
     const copied = Object.keys(partition.headersOf(0)).filter((name) => name in headers);
-    expect(copied).toEqual(['tenant', 'Page-Token', 'request-token']);
+    expect(copied).toEqual([...kept, 'tenant', 'Page-Token', 'request-token']);
   });
 });
 

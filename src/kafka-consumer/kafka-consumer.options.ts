@@ -48,8 +48,8 @@ export interface KafkaSubscription {
   /** `SANITIZED` omits the key, the value, the headers and the error's message. `RAW` by default. */
   readonly deadLetterContent?: 'RAW' | 'SANITIZED' | undefined;
   /**
-   * Dead letters and retry records omit headers that are named like credentials, such as `authorization` and `cookie`.
-   * This names more headers to omit. Case is ignored.
+   * Dead letters omit headers that are named like credentials, such as `authorization` and `cookie`. This names more
+   * headers to omit, from retry records too. Case is ignored.
    */
   readonly omitHeaders?: readonly string[] | undefined;
   /** Headers to copy although they are named like credentials. Case is ignored. */
