@@ -33,6 +33,7 @@ import {
 } from '../../dispatcher/index.js';
 import { accessOf, type DispatcherSettings } from '../../settings/index.js';
 import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
+import { checkTimeUnit } from '../request-checks.js';
 import { TrimLock } from '../retention/trim-lock.js';
 import { assertValidName, settingsOf } from './dispatcher-request.js';
 import { DispatcherViews } from './dispatcher-views.js';
@@ -293,6 +294,7 @@ export class DispatchersService implements OnModuleDestroy {
     }
     if (to !== 'first' && to !== 'end' && !Number.isFinite(to?.time))
       throw new OperationError(400, 'to must be "first", "end", {"offset":…} or {"time":…}', 'to');
+    if (typeof to === 'object') checkTimeUnit(to.time, 'to.time');
     const topicQueues =
       topic === undefined
         ? this.topicQueues.topicQueues().filter((topicQueue) => dispatcher.matches(topicQueue.topic))
