@@ -1,5 +1,5 @@
 import type { Client } from 'pg';
-import { Semaphore, WaitEnd } from '../../common/async/index.js';
+import { RunningTimer, Semaphore, WaitEnd } from '../../common/async/index.js';
 import { isolatedClientClass, loadPg } from '../../common/postgres/index.js';
 import { type Row, type Statement, transact } from './pipeline.js';
 import type { PostgresOptions } from './postgres.options.js';
@@ -83,18 +83,16 @@ export class ConnectionPool {
   private async runNow(statements: readonly Statement[], timeoutMs: number): Promise<Row[]> {
     const reused = this.idle.pop();
     const client = reused ?? this.newClient();
-    let timer: NodeJS.Timeout | undefined;
+    let timer: RunningTimer | undefined;
     let abort!: (error: unknown) => void;
     try {
       const rows = await new Promise<Row[]>((resolve, reject) => {
         this.running.add((abort = reject));
-        // Timers run before I/O. If this process was stalled, the response may have arrived already.
-        const expire = (): unknown =>
-          setImmediate(() => reject(new TimeoutError(`no response within ${timeoutMs} ms`)));
-        timer = setTimeout(() => {
-          timer = setTimeout(expire, Math.max(0, timeoutMs - this.slow.afterMs));
+        const expire = (): void => reject(new TimeoutError(`no response within ${timeoutMs} ms`));
+        timer = new RunningTimer(this.slow.afterMs, () => {
+          timer = new RunningTimer(Math.max(0, timeoutMs - this.slow.afterMs), expire);
           this.slow.report();
-        }, this.slow.afterMs);
+        });
         const work = (): Promise<Row[]> => transact(client, statements);
         (reused === undefined ? client.connect().then(work) : work()).then(resolve, reject);
       });
@@ -104,7 +102,7 @@ export class ConnectionPool {
       destroy(client);
       throw error;
     } finally {
-      clearTimeout(timer);
+      timer?.clear();
       this.running.delete(abort);
     }
   }
