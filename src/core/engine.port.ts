@@ -146,6 +146,11 @@ export interface TopicLog {
 export interface AppendOptions {
   /** Set for messages in an internal log. Like those of a topic, they must not use the space reserved for operators. */
   readonly isPublish?: boolean;
+  /**
+   * Set for messages that are stored elsewhere already, so that the append lets their old space be freed. It may take
+   * this share of the reserved space, from 0 to 1. The rest stays for the writes that free the space.
+   */
+  readonly reserveShare?: number;
 }
 
 export interface LogUsage {

@@ -80,11 +80,15 @@ async function checkAfterRestart(state: DiskState, { due, cancelled }: Known): P
 beforeAll(() => Logger.overrideLogger(false));
 
 describe('delayed messages', () => {
-  it(
-    'survive a crash at any file operation',
-    async () => {
+  it.each([
+    ['in one round', Infinity],
+    ['in steps', 400],
+  ])(
+    'survive a crash at any file operation, with compactions %s',
+    async (_name, freeBytes) => {
       const [disk, clock] = [SimulatedDisk.empty(SEED), new ManualClock()];
       const node = await startOn(disk, clock);
+      node.engine.freeBytes = async () => freeBytes;
       const moments: { state: DiskState; known: Known }[] = [];
       let known: Known = { due: [], cancelled: [] };
       disk.onStep = () => void moments.push({ state: disk.state, known });

@@ -235,16 +235,15 @@ describe('DelayService', () => {
     expect((await node.released()).slice(99)).toEqual(['m99', 'distant']);
   });
 
-  it('starts no compaction that the disk has no space for', async () => {
+  it('compacts in steps if the disk has no space for all copies', async () => {
     await restart({ compactBytes: 1024 });
     engine.freeBytes = async () => 100;
     await Promise.all([node.hold('distant', DAY_MS), node.hold('large', 0, { content: 'x'.repeat(2000) })]);
     await node.delays.settled();
-    expect(node.delays.problems).toEqual([{ reason: expect.stringContaining('add disk space') }]);
-    engine.freeBytes = async () => 1000;
-    clock.advance(60_000);
-    await node.delays.settled();
-    expect([node.delays.problems, delayLog().firstOffset > 0]).toEqual([[], true]);
+    expect([node.delays.problems, delayLog().usage.bytes < 1024]).toEqual([[], true]);
+    await restart();
+    clock.advance(DAY_MS);
+    expect(await node.released()).toEqual(['large', 'distant']);
   });
 
   it('rejects a message that no log would take', async () => {

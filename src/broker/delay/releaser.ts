@@ -1,11 +1,10 @@
 import type { LoggerService } from '@nestjs/common';
 import { backoffMs, type Clock, Semaphore, WaitEnd } from '../../common/async/index.js';
-import { type Engine, type EngineProblem, errorMessage } from '../../core/index.js';
+import { type EngineProblem, ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { Compaction, type Term } from '../journal/index.js';
 import { type ReleaseDependencies, releaseNext } from './topic-release.js';
 
 export interface ReleaserDependencies extends ReleaseDependencies {
-  readonly engine: Pick<Engine, 'freeBytes'>;
   readonly clock: Clock;
   readonly logger: LoggerService;
   readonly compactBytes: number;
@@ -116,14 +115,24 @@ export class Releaser implements Term {
     this.notify(journal.state.index.dueAt(task));
   }
 
+  /** Released messages are garbage in `@delay`, and on a full disk the next ones need their space. */
+  async #release(topic: string): Promise<void> {
+    try {
+      await releaseNext(this.deps, topic, this.deps.clock.now());
+    } catch (error) {
+      const isDiskFull = error instanceof MmmqError && error.code === ErrorCode.DISK_FULL;
+      if (!isDiskFull || !(await this.#compaction.reclaim(this.#stop))) throw error;
+    }
+  }
+
   /** @returns whether it succeeded */
   async #attempt(task: string): Promise<boolean> {
-    const { clock, logger } = this.deps;
+    const { logger } = this.deps;
     // The task is registered first, because the work notifies this releaser.
     await undefined;
     try {
       if (task === COMPACTION) await this.#compaction.run(this.#stop);
-      else await this.#permits.run(() => releaseNext(this.deps, task, clock.now()), { signal: this.#stop });
+      else await this.#permits.run(() => this.#release(task), { signal: this.#stop });
       this.#problems.delete(task);
       return true;
     } catch (error) {

@@ -1,4 +1,4 @@
-import { ErrorCode, type Leadership, MmmqError } from '../../core/index.js';
+import { type Engine, ErrorCode, type Leadership, MmmqError } from '../../core/index.js';
 import { heldMessageOf, isStoredCopyOf, readStored } from '../../message/index.js';
 import { READ_LIMITS, withinBytes } from '../journal/index.js';
 import { type TopicQueue, type TopicQueueService, VOIDED } from '../topic-queue/index.js';
@@ -10,6 +10,7 @@ const MAX_MESSAGES = 1000;
 const MAX_BYTES = 1024 * 1024;
 
 export interface ReleaseDependencies {
+  readonly engine: Pick<Engine, 'freeBytes'>;
   readonly journal: DelayJournal;
   readonly topicQueues: Pick<TopicQueueService, 'open'>;
   readonly leadership: Leadership;
@@ -26,7 +27,10 @@ export interface ReleaseDependencies {
  */
 export async function releaseNext(deps: ReleaseDependencies, topic: string, nowMs: number): Promise<void> {
   const { journal, topicQueues } = deps;
-  const due = await journal.read(({ index }) => withinBytes(index.earliest(topic, MAX_MESSAGES, nowMs), MAX_BYTES));
+  // On a full disk, the messages pass through the reserve in portions.
+  const freeBytes = journal.log.isShared ? undefined : await deps.engine.freeBytes();
+  const maxBytes = Math.min(MAX_BYTES, (freeBytes ?? Infinity) / 8);
+  const due = await journal.read(({ index }) => withinBytes(index.earliest(topic, MAX_MESSAGES, nowMs), maxBytes));
   if (due.length === 0) return;
   const topicQueue = await topicQueues.open(topic);
   await topicQueue.refresh();

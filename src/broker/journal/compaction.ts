@@ -1,7 +1,15 @@
 import { setImmediate } from 'node:timers/promises';
-import type { WaitSignal } from '../../common/async/index.js';
-import { type Engine, ErrorCode, MmmqError } from '../../core/index.js';
+import { Semaphore, type WaitSignal } from '../../common/async/index.js';
+import { type AppendOptions, type Engine, ErrorCode, type LogEntry, MmmqError } from '../../core/index.js';
 import { type Journal, READ_LIMITS } from './journal.js';
+import type { Encoded, JournalRecord } from './journal-state.js';
+
+/** While the disk is nearly full, this much garbage is worth a compaction. */
+const MIN_BYTES_ON_FULL_DISK = 16 * 1024;
+/** One round of more copies than this could not be trimmed in parts on a full disk. */
+const ROUND_MAX_BYTES = 256 * 1024;
+/** More than due messages may take, so that copies still fit when those no longer do. */
+const COPY: AppendOptions = { reserveShare: 0.875 };
 
 export interface CompactionOptions {
   readonly engine: Pick<Engine, 'freeBytes'>;
@@ -14,9 +22,17 @@ export interface CompactionOptions {
 /**
  * Reclaims a journal's space during one term of its leader. It copies the live records to the end of the log, and trims
  * what precedes the copies. Other writes continue meanwhile.
+ *
+ * A log that is not shared is compacted in steps, unless little of it is live. Each step copies a few records in a
+ * round of its own and trims, so the compaction needs almost no free space.
  */
 export class Compaction {
   #hasTrimmed = false;
+  /** The garbage that the last run left. */
+  #leftBytes = 0;
+  /** The steps have left no live record below this offset. */
+  #steppedTo = 0;
+  readonly #running = new Semaphore(1);
 
   constructor(
     private readonly journal: Journal,
@@ -25,28 +41,56 @@ export class Compaction {
 
   /** Also true until a run has succeeded, because a crash or a failure may have come between a round and its trim. */
   get isDue(): boolean {
-    return !this.#hasTrimmed || this.#isHalfGarbage();
+    if (!this.#hasTrimmed || this.#isHalfGarbage(this.options.minBytes)) return true;
+    // A run looks at the free space.
+    return !this.journal.log.isShared && this.#isHalfGarbage(this.#leftBytes + MIN_BYTES_ON_FULL_DISK);
   }
 
-  /** Calls must not overlap. */
-  async run(stop: WaitSignal): Promise<void> {
+  run(stop: WaitSignal): Promise<void> {
+    return this.#running.run(() => this.#run(stop));
+  }
+
+  /**
+   * Frees some space for a write that found the disk full, however little garbage there is.
+   * @returns whether the log has shrunk
+   */
+  reclaim(stop: WaitSignal): Promise<boolean> {
+    const { log } = this.journal;
+    const { bytes } = log.usage;
+    const hasShrunk = (): boolean => log.usage.bytes < bytes;
+    return this.#running.run(async () => {
+      if (log.isShared) return false;
+      // Copies grow, so moving mostly live records frees space only if the log has garbage further on.
+      const isFutile = log.usage.bytes <= this.journal.state.copyBytes;
+      await this.#step(stop, (liveShare) => hasShrunk() || (isFutile && liveShare > 0.5));
+      return hasShrunk();
+    });
+  }
+
+  async #run(stop: WaitSignal): Promise<void> {
     const { journal } = this;
+    const { engine, minBytes } = this.options;
     this.#hasTrimmed = false;
     await journal.sync();
     await this.#trim();
-    if (this.#isHalfGarbage()) {
-      const { state } = journal;
-      const freeBytes = await this.options.engine.freeBytes();
-      this.#assertSpace(state.copyBytes, freeBytes);
-      await this.#runRound(stop);
+    if (this.#isHalfGarbage(Math.min(minBytes, MIN_BYTES_ON_FULL_DISK))) {
+      const freeBytes = (await engine.freeBytes()) ?? Infinity;
+      const { copyBytes } = journal.state;
+      if (freeBytes < minBytes || this.#isHalfGarbage(minBytes)) {
+        if (journal.log.isShared || copyBytes <= Math.min(ROUND_MAX_BYTES, freeBytes / 4)) {
+          this.#assertSpace(copyBytes, freeBytes);
+          await this.#runRound(stop);
+        } else await this.#step(stop, () => false);
+      }
     }
+    this.#leftBytes = journal.state.garbageBytes;
     this.#hasTrimmed = true;
   }
 
   /** Each byte is thus copied once per byte freed, at most. */
-  #isHalfGarbage(): boolean {
+  #isHalfGarbage(minBytes: number): boolean {
     const { state } = this.journal;
-    return state.garbageBytes >= Math.max(this.options.minBytes, state.liveBytes);
+    return state.garbageBytes >= Math.max(minBytes, state.liveBytes);
   }
 
   /** A round that runs out of space frees nothing, and would leave a full disk to every topic. */
@@ -67,15 +111,51 @@ export class Compaction {
       const entries = await log.read(next, { ...READ_LIMITS, maxCount: Math.min(READ_LIMITS.maxCount, round - next) });
       next += entries.length;
       if (stop.aborted || journal.state.round !== round) return;
-      const copies = entries.flatMap(({ payload, offset }) =>
-        payload === undefined ? [] : journal.state.copyOf(payload, offset, round),
-      );
-      const { failure } = copies.length === 0 ? { failure: undefined } : await journal.append(copies);
-      if (failure !== undefined) throw failure;
+      await this.#copy(entries, round);
       await setImmediate();
     }
     await journal.write({ kind: 'compacted', round });
     await this.#trim();
+  }
+
+  /**
+   * Goes through the log once, from its oldest record.
+   * @param isEnough asked before each copy, with the share of the step's bytes that is live
+   */
+  async #step(stop: WaitSignal, isEnough: (liveShare: number) => boolean): Promise<void> {
+    const { journal } = this;
+    const { log } = journal;
+    const end = log.nextOffset;
+    let next = Math.max(this.#steppedTo, log.firstOffset, journal.state.compactedTo);
+    while (next < end && !stop.aborted) {
+      const freeBytes = (await this.options.engine.freeBytes()) ?? Infinity;
+      const maxBytes = Math.max(1, Math.min(READ_LIMITS.maxBytes, Math.floor(freeBytes / 8)));
+      const entries = await log.read(next, { maxCount: Math.min(READ_LIMITS.maxCount, end - next), maxBytes });
+      const bytes = bytesOf(entries);
+      const liveBytes = bytesOf(this.#copiesOf(entries, end));
+      if (liveBytes > 0) {
+        if (isEnough(liveBytes / bytes)) return;
+        await this.#copy(entries, (await journal.write({ kind: 'compact' })).offset);
+      }
+      this.#steppedTo = next += entries.length;
+      journal.state.discard(bytes, entries.some(({ payload }) => payload === undefined) ? next : undefined);
+      await log.trim(journal.state.trimLimit(next));
+      await setImmediate();
+    }
+  }
+
+  #copiesOf(entries: readonly LogEntry[], round: number): Encoded<JournalRecord>[] {
+    const { state } = this.journal;
+    return entries.flatMap(({ payload, offset }) =>
+      payload === undefined ? [] : state.copyOf(payload, offset, round),
+    );
+  }
+
+  async #copy(entries: readonly LogEntry[], round: number): Promise<void> {
+    const copies = this.#copiesOf(entries, round);
+    if (copies.length === 0) return;
+    const { failure } = await this.journal.append(copies, undefined, COPY);
+    if (failure !== undefined) throw failure;
   }
 
   async #trim(): Promise<void> {
@@ -83,4 +163,8 @@ export class Compaction {
     if (state.compactedTo <= log.firstOffset) return;
     await log.trim(state.liveBytes === 0 ? state.nextOffset : state.compactedTo);
   }
+}
+
+function bytesOf(records: readonly { readonly payload?: { readonly length: number } | undefined }[]): number {
+  return records.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0);
 }

@@ -34,6 +34,8 @@ export abstract class JournalState<Own extends JournalRecord = JournalRecord> {
   #compactedTo = 0;
   #bytes = 0;
   #compactedBytes = 0;
+  /** The offset of each round's last copy, by round, in log order. */
+  readonly #lastCopies = new Map<number, number>();
 
   /** @param startOffset the first record that this state sees. Those before it were trimmed. */
   constructor(protected readonly startOffset: number) {
@@ -74,6 +76,27 @@ export abstract class JournalState<Own extends JournalRecord = JournalRecord> {
   /** The records that replace this one in a round of compaction. None if it is garbage. */
   abstract copyOf(payload: Buffer, offset: number, round: number): Encoded<Own>[];
 
+  /**
+   * The highest offset up to `offset` to which the log may be trimmed once no live record precedes it. A copy counts
+   * only for a reader that has seen its round begin, so a trim must not separate the two.
+   */
+  trimLimit(offset: number): number {
+    for (const [round, lastCopy] of this.#lastCopies) {
+      if (lastCopy >= offset) return Math.min(round, offset);
+      this.#lastCopies.delete(round);
+    }
+    return offset;
+  }
+
+  /**
+   * Accounts for records that a compaction without a `compacted` record has passed.
+   * @param lostBefore set if one of them was unreadable
+   */
+  discard(bytes: number, lostBefore: number | undefined): void {
+    this.#compactedBytes += bytes;
+    if (lostBefore !== undefined) this.onRoundEnd?.(lostBefore);
+  }
+
   /** Passes a void or corrupt entry. */
   skip(): void {
     this.#nextOffset += 1;
@@ -103,7 +126,9 @@ export abstract class JournalState<Own extends JournalRecord = JournalRecord> {
   protected acceptCopy(round: number, bytes: number): boolean {
     // Its `compact` record is corrupt. That must not cost every copy of the round.
     if (round >= this.startOffset && round > (this.round ?? this.#compactedTo)) this.#beginRound(round, bytes);
-    return round === this.round;
+    if (round !== this.round) return false;
+    this.#lastCopies.set(round, this.#nextOffset - 1);
+    return true;
   }
 
   #beginRound(offset: number, recordBytes: number): void {
@@ -116,6 +141,7 @@ export abstract class JournalState<Own extends JournalRecord = JournalRecord> {
     this.#compactedTo = round;
     this.#compactedBytes = this.#round.bytesBefore;
     this.#round = undefined;
+    this.trimLimit(round);
     this.onRoundEnd?.(round);
     return true;
   }

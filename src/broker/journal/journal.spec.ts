@@ -153,7 +153,23 @@ describe('Compaction', () => {
     expect([journal.log.firstOffset, journal.log.nextOffset, namesIn(journal)]).toEqual([3, 6, ['kept']]);
   });
 
-  it('writes nothing if the disk has no space for the copies', async () => {
+  it('copies in steps if the disk has no space for a whole round', async () => {
+    engine.freeBytes = async () => journal.state.copyBytes - 1;
+    await compactionOf(journal).run(new WaitEnd());
+    expect([journal.log.firstOffset, namesIn(await open(engine.restarted()))]).toEqual([3, ['kept']]);
+  });
+
+  it('never trims between a live copy and the beginning of its round', async () => {
+    const compaction = compactionOf(journal);
+    await compaction.run(new WaitEnd());
+    engine.freeBytes = async () => 0;
+    engine.faults.append = () => ({ stored: 0, failure: new Error('full') });
+    await expect(compaction.reclaim(new WaitEnd())).rejects.toThrow('full');
+    expect(namesIn(await open(engine.restarted()))).toEqual(['kept']);
+  });
+
+  it('writes nothing to a shared log if there is no space for the copies', async () => {
+    Object.defineProperty(journal.log, 'isShared', { value: true });
     engine.freeBytes = async () => journal.state.copyBytes - 1;
     await expect(compactionOf(journal).run(new WaitEnd())).rejects.toMatchObject({ code: ErrorCode.DISK_FULL });
     expect(journal.log.nextOffset).toBe(3);

@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import type { LoggerService } from '@nestjs/common';
 import { Semaphore } from '../../common/async/index.js';
 import {
+  type AppendOptions,
   type AppendOutcome,
   ErrorCode,
   type IdCheck,
@@ -108,11 +109,15 @@ export class Journal<State extends JournalState = JournalState> {
     });
   }
 
-  /** Stores and applies at most {@link APPEND_MAX_BYTES} of records, never in the disk reserve. Never throws. */
-  append(records: readonly Encoded<RecordOf<State>>[], idCheck?: IdCheck): Promise<AppendOutcome> {
+  /** Stores and applies at most {@link APPEND_MAX_BYTES} of records, by default not in the reserve. Never throws. */
+  append(
+    records: readonly Encoded<RecordOf<State>>[],
+    idCheck?: IdCheck,
+    options: AppendOptions = { isPublish: true },
+  ): Promise<AppendOutcome> {
     return this.#turn.run(async () => {
       const payloads = records.map(({ payload }) => payload);
-      const outcome = await this.log.append(payloads, idCheck, { isPublish: true });
+      const outcome = await this.log.append(payloads, idCheck, options);
       // They are stored, so a failed read is left to the next sync.
       await this.#applyOwn(records, outcome).catch(() => undefined);
       return outcome;

@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Clock } from '../../common/async/index.js';
 import {
+  type AppendOptions,
   type AppendOutcome,
   ENTRY_HEADER_BYTES,
   ErrorCode,
@@ -29,6 +30,7 @@ interface Run {
   readonly messages: readonly Message[];
   /** Their ids were looked for in the entries below this offset. */
   readonly checkedTo: number;
+  readonly options: AppendOptions | undefined;
   /** Outcomes of the leading messages, which have left the queue. */
   readonly outcomes: QueuedAppendOutcome[];
   readonly resolveRun: (outcomes: readonly QueuedAppendOutcome[]) => void;
@@ -42,6 +44,8 @@ interface Group {
   readonly bytes: number;
   /** The lowest of its runs. */
   readonly checkedTo: number;
+  /** The same for all its runs. */
+  readonly options: AppendOptions | undefined;
 }
 
 /**
@@ -75,7 +79,7 @@ export class AppendQueue {
    */
   enqueue(message: Message, checkedTo = NO_IDS): Promise<number> {
     return new Promise((resolve, reject) => {
-      this.#enqueueRun([message], checkedTo, ([outcome]) => {
+      this.#enqueueRun([message], checkedTo, undefined, ([outcome]) => {
         if (outcome?.status === 'fulfilled') resolve(outcome.value);
         else reject(outcome?.reason);
       });
@@ -87,8 +91,12 @@ export class AppendQueue {
    * @param messages at least one
    * @returns for each message its offset, or what {@link enqueue} would throw
    */
-  enqueueAll(messages: readonly Message[], checkedTo = NO_IDS): Promise<readonly QueuedAppendOutcome[]> {
-    return new Promise((resolve) => this.#enqueueRun(messages, checkedTo, resolve));
+  enqueueAll(
+    messages: readonly Message[],
+    checkedTo = NO_IDS,
+    options?: AppendOptions,
+  ): Promise<readonly QueuedAppendOutcome[]> {
+    return new Promise((resolve) => this.#enqueueRun(messages, checkedTo, options, resolve));
   }
 
   /** Resolves when all messages enqueued so far have an outcome. */
@@ -96,8 +104,13 @@ export class AppendQueue {
     return this.#working;
   }
 
-  #enqueueRun(messages: readonly Message[], checkedTo: number, resolveRun: Run['resolveRun']): void {
-    this.#waiting.push({ messages, checkedTo, outcomes: [], resolveRun });
+  #enqueueRun(
+    messages: readonly Message[],
+    checkedTo: number,
+    options: Run['options'],
+    resolveRun: Run['resolveRun'],
+  ): void {
+    this.#waiting.push({ messages, checkedTo, options, outcomes: [], resolveRun });
     if (!this.#isWorking) this.#working = this.#work();
   }
 
@@ -126,11 +139,12 @@ export class AppendQueue {
     let group: readonly Message[] | undefined;
     let rejection: MmmqError | undefined;
     try {
-      const { messages, payloads, bytes, checkedTo } = this.#nextGroup();
+      const { messages, payloads, bytes, checkedTo, options } = this.#nextGroup();
       group = messages;
       const idCheck = this.#idCheckOf(messages, checkedTo);
       const startMs = this.clock.monotonicMs();
-      const outcome = bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads, idCheck);
+      const outcome =
+        bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads, idCheck, options);
       const { offsets, voided, failure } = outcome;
       rejection = failure;
       this.onGroupCommit?.(
@@ -166,20 +180,22 @@ export class AppendQueue {
     const payloads: Payload[] = [];
     let bytes = 0;
     let checkedTo = NO_IDS;
+    const options = this.#waiting[0]?.options;
     for (const run of this.#waiting) {
+      if (run.options !== options) break;
       checkedTo = Math.min(checkedTo, run.checkedTo);
       for (let index = run.outcomes.length; index < run.messages.length; index += 1) {
         const message = run.messages[index] as Message;
         const payload = message.stored(timestampMs);
         const entryBytes = ENTRY_HEADER_BYTES + payload.length;
         if (messages.length > 0 && bytes + entryBytes > this.groupMaxBytes)
-          return { messages, payloads, bytes, checkedTo };
+          return { messages, payloads, bytes, checkedTo, options };
         messages.push(message);
         payloads.push(payload);
         bytes += entryBytes;
       }
     }
-    return { messages, payloads, bytes, checkedTo };
+    return { messages, payloads, bytes, checkedTo, options };
   }
 
   /** Only a shared log needs the ids, which are expensive to decode. */

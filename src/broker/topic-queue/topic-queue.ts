@@ -1,5 +1,6 @@
 import type { Clock } from '../../common/async/index.js';
 import {
+  type AppendOptions,
   ErrorCode,
   type LogEntry,
   type LogUsage,
@@ -13,6 +14,9 @@ import { IdempotencyMemory } from './idempotency-memory.js';
 import { type FirstCopy, IDEMPOTENCY_LIMITS, type IdempotencyLimits, IdempotencyWindow } from './idempotency-window.js';
 import { BatchDuplicates } from './batch-duplicates.js';
 import { TopicQueueState } from './topic-queue.state.js';
+
+/** A due message must reach its topic on a full disk, or its space in `@delay` is never freed. */
+const DUE: AppendOptions = { reserveShare: 0.5 };
 
 export interface TopicQueueOptions {
   readonly clock: Clock;
@@ -156,7 +160,7 @@ export class TopicQueue {
    */
   async appendDue(messages: readonly Message[], checkedTo: number): Promise<readonly QueuedAppendOutcome[]> {
     if (this.#state !== TopicQueueState.OPEN) throw this.#closedError();
-    return this.#appendQueue.enqueueAll(messages, checkedTo);
+    return this.#appendQueue.enqueueAll(messages, checkedTo, DUE);
   }
 
   /**

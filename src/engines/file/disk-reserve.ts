@@ -15,6 +15,7 @@ import { ErrorCode, errorMessage, isDeadLetterTopic, isInternalLog, MmmqError } 
 export const RESERVE_FILE_NAME = '.mmmq.reserve';
 
 const CHUNK_BYTES = 64 * 1024;
+const MIN_JOURNAL_SEGMENT_BYTES = 16 * 1024;
 
 /** Dead letters keep deliveries going on a full disk, and internal logs let an operator act on it. */
 export function mayUseReserve(topic: string): boolean {
@@ -37,6 +38,8 @@ export class DiskReserve {
   private isUnusable = false;
   private releasing: Promise<boolean> | undefined;
   private filling: Promise<boolean> | undefined;
+  /** The size of the borrowing writes in flight, which the free space may not show yet. */
+  private borrowedBytes = 0;
 
   /** @param bytes the reserve size; 0 disables the reserve, so it never rejects a publish */
   constructor(
@@ -51,6 +54,11 @@ export class DiskReserve {
   /** Whether the reserve is filled or disabled, so publishes may use the remaining free space. */
   get isIntact(): boolean {
     return this.isFilled || this.bytes === 0 || this.isUnusable;
+  }
+
+  /** Space is freed in whole segments, so on a full disk a journal's segment must fit in the reserve several times. */
+  get journalSegmentBytes(): number {
+    return this.bytes === 0 ? Infinity : Math.max(this.bytes / 4, MIN_JOURNAL_SEGMENT_BYTES);
   }
 
   /** Why publishes are rejected, or undefined if they are accepted. */
@@ -117,6 +125,25 @@ export class DiskReserve {
       if (!(await this.releaseFor(diskError, releasesBefore)) || diskError !== error) throw error;
       return work();
     }
+  }
+
+  /**
+   * Like {@link use}, for a write of `bytes` that must leave all but `share` of the reserve to other writes.
+   * @throws {MmmqError} DISK_FULL if it would not
+   */
+  borrow(bytes: number, share: number, write: () => Promise<void>): Promise<void> {
+    return this.use(async () => {
+      if (this.isIntact) return write();
+      await this.releasing;
+      const borrowedBytes = (this.borrowedBytes += bytes);
+      try {
+        const leftBytes = (await this.fileSystem.room(this.rootDir)).bytes - borrowedBytes;
+        if (leftBytes < (1 - share) * this.bytes && this.problem !== undefined) throw this.problem;
+        await write();
+      } finally {
+        this.borrowedBytes -= bytes;
+      }
+    });
   }
 
   /** Releases the reserve for work that ran out of space, unless it was already released after that work started. */

@@ -4,10 +4,12 @@ import type { LoggerService } from '@nestjs/common';
 import { backoffMs, type Clock, type Semaphore } from '../../common/async/index.js';
 import { FileError, type FileSystem } from '../../common/file-system/index.js';
 import {
+  ENTRY_HEADER_BYTES,
   ErrorCode,
   errorMessage,
   errorStack,
   isInternalLog,
+  JOURNAL_LOGS,
   MmmqError,
   shellWord,
   type AppendOptions,
@@ -97,7 +99,9 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     private readonly topicDir: string,
     found: Pick<TopicFindings, 'segments' | 'checkpoints' | 'dispatchersWithState'> & { readonly isSynced: boolean },
   ) {
-    const { fileSystem, stores, segmentMaxBytes } = deps;
+    const { fileSystem, stores, reserve } = deps;
+    const isJournal = JOURNAL_LOGS.some((name) => name === topic);
+    const segmentMaxBytes = Math.min(deps.segmentMaxBytes, isJournal ? reserve.journalSegmentBytes : Infinity);
     this.chain = SegmentChain.of(fileSystem, stores, { topicDir, segmentMaxBytes }, found.segments);
     this.checkpoints = new TopicCheckpoints(deps, this, topicDir, found);
     // Counts as an unfinished change.
@@ -154,12 +158,12 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   }
 
   append(payloads: readonly Payload[], _idCheck?: IdCheck, options?: AppendOptions): Promise<AppendOutcome> {
-    const outcome = this.appendAll(payloads, options?.isPublish === true);
+    const outcome = this.appendAll(payloads, options);
     this.appending = outcome;
     return outcome;
   }
 
-  private async appendAll(payloads: readonly Payload[], isPublish: boolean): Promise<AppendOutcome> {
+  private async appendAll(payloads: readonly Payload[], options: AppendOptions | undefined): Promise<AppendOutcome> {
     const { assertOwned, reserve } = this.deps;
     const first = this.nextOffset;
     let failure: MmmqError | undefined;
@@ -167,11 +171,15 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
       if (this.rolling !== undefined) await this.rolling;
       await this.preallocating;
       this.assertAppending();
-      if (!isPublish && mayUseReserve(this.topic)) {
+      const appendRest = (): Promise<void> =>
+        this.withAppendPermit(() => this.chain.append(payloads.slice(this.nextOffset - first)));
+      if (options?.reserveShare !== undefined) {
         await assertOwned();
-        await reserve.use(() =>
-          this.withAppendPermit(() => this.chain.append(payloads.slice(this.nextOffset - first))),
-        );
+        const bytes = payloads.reduce((sum, payload) => sum + ENTRY_HEADER_BYTES + payload.length, 0);
+        await reserve.borrow(bytes, options.reserveShare, appendRest);
+      } else if (options?.isPublish !== true && mayUseReserve(this.topic)) {
+        await assertOwned();
+        await reserve.use(appendRest);
       } else await this.withoutReserve(() => this.chain.append(payloads));
       this.diskFullMessage = undefined;
     } catch (error) {

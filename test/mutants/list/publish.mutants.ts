@@ -10,7 +10,8 @@ const IN_BATCHES = {
 };
 
 const STORE =
-  'const outcome = bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads, idCheck);';
+  'const outcome =\n' +
+  '        bytes > this.groupMaxBytes ? this.#tooLarge(bytes) : await this.log.append(payloads, idCheck, options);';
 
 /** Above the log, each topic has one append queue with one writer, and each id is stored once. */
 export const PUBLISH_MUTANTS: readonly Mutant[] = [
@@ -31,7 +32,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: APPEND_QUEUE,
-        find: '    this.#waiting.push({ messages, checkedTo, outcomes: [], resolveRun });',
+        find: '    this.#waiting.push({ messages, checkedTo, options, outcomes: [], resolveRun });',
         replace: `    if (this.#isWorking) {
       void this.log
         .append(messages.map((message) => message.stored(this.clock.now())))
@@ -47,7 +48,7 @@ export const PUBLISH_MUTANTS: readonly Mutant[] = [
         );
       return;
     }
-    this.#waiting.push({ messages, checkedTo, outcomes: [], resolveRun });`,
+    this.#waiting.push({ messages, checkedTo, options, outcomes: [], resolveRun });`,
       },
     ],
   },

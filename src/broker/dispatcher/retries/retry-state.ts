@@ -123,7 +123,8 @@ export class RetryState extends JournalState<RetryRecord> {
     if (!this.acceptCopy(round, bytes)) return false;
     const known = this.recordOf(of, note.offset);
     if (known !== undefined) return known === original;
-    return original < this.startOffset && this.#ended?.has(`${of}/${note.offset}`) !== true;
+    // The original may also be a copy that this state ignored, because the beginning of its round was trimmed.
+    return this.#ended === undefined ? original < this.startOffset : !this.#ended.has(`${of}/${note.offset}`);
   }
 
   #find(name: SubscriptionName, offset: number): Slot | undefined {
