@@ -63,6 +63,14 @@ describe('the audit log', () => {
     expect(await audit.record(action(1), run, true)).toBe('done');
   });
 
+  it('drops nothing because the clock has jumped', async () => {
+    await audit.record(action('old'), async () => 0);
+    jest.spyOn(systemClock, 'now').mockReturnValue(Date.now() + 365 * DAY);
+    jest.spyOn(systemClock, 'monotonicMs').mockReturnValue(performance.now() + 2 * DAY);
+    await audit.record(action('new'), async () => 0);
+    expect(await listed()).toEqual(['new ok', 'old ok']);
+  });
+
   it('drops entries after their maximum age', async () => {
     await audit.record(action('old'), async () => 0);
     jest.spyOn(systemClock, 'now').mockReturnValue(Date.now() + 11 * DAY);

@@ -1,9 +1,10 @@
 import { Inject, Injectable, Logger, Optional } from '@nestjs/common';
 import { type AuditEntry, DEFAULT_PAGE_LIMIT, type Page, type PageQuery } from '../../../admin-api/index.js';
-import { Semaphore, systemClock } from '../../../common/async/index.js';
+import { originOf, Semaphore, systemClock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { ENGINE, type Engine, ErrorCode, errorMessage, MmmqError, type TopicLog } from '../../../core/index.js';
 import { OPERATIONS_SETTINGS, type OperationsSettings } from '../../settings/index.js';
+import { LogAges } from '../retention/log-ages.js';
 import { offsetOfCursor } from '../topics/message-search.js';
 
 export type AuditedAction = Omit<AuditEntry, 'at' | 'result'>;
@@ -26,6 +27,8 @@ export class AuditService {
   /** A log has one writer. */
   private readonly writing = new Semaphore(1);
   private trimmedAtMs = -Infinity;
+  private readonly startOriginMs = originOf(systemClock);
+  private ages: LogAges | undefined;
 
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
@@ -95,14 +98,21 @@ export class AuditService {
     if (this.settings === undefined || systemClock.monotonicMs() - this.trimmedAtMs < TRIM_EVERY_MS) return;
     this.trimmedAtMs = systemClock.monotonicMs();
     const log = await this.engine.create(AUDIT_LOG);
-    const kept = await log.offsetAt(systemClock.now() - this.settings.admin.auditMaxAgeMs);
+    const kept = await this.agesOf(log).firstYoungerThan(this.settings.admin.auditMaxAgeMs);
     if (kept > log.firstOffset) await log.trim(kept);
+  }
+
+  private agesOf(log: TopicLog): LogAges {
+    return (this.ages ??= new LogAges(log, systemClock, this.startOriginMs));
   }
 
   private append(record: AuditRecord): Promise<number> {
     return this.writing.run(async () => {
       const log = await this.engine.create(AUDIT_LOG);
+      if (this.ages === undefined) await log.refresh();
+      const ages = this.agesOf(log);
       const { offsets, failure } = await log.append([Buffer.from(JSON.stringify(record))]);
+      ages.onArrival();
       if (failure !== undefined) throw failure;
       return offsets[0] as number;
     });

@@ -60,9 +60,16 @@ async function publish(count: number, topic = 'a'): Promise<void> {
   for (let n = 0; n < count; n += 1) await app.get(TopicQueueService).append(messageOf({ topic, content: n }));
 }
 
-function later(ms: number): void {
+/** Sets the wall clock, although no time passes. */
+function jump(ms: number): void {
   const nowMs = systemClock.now() + ms;
   jest.spyOn(systemClock, 'now').mockReturnValue(nowMs);
+}
+
+function later(ms: number): void {
+  const monotonicMs = systemClock.monotonicMs() + ms;
+  jump(ms);
+  jest.spyOn(systemClock, 'monotonicMs').mockReturnValue(monotonicMs);
 }
 
 const view = (topic = 'a') => app.get(TopicsService).get(topic);
@@ -93,6 +100,49 @@ describe('retention', () => {
     await publish(2);
     expect(await firstAfterSweep()).toBe(3);
     expect(await firstAfterSweep('audit')).toBe(0);
+  });
+
+  it.each([9000 * HOUR, -9000 * HOUR])('deletes on time while and after the clock is off by %i ms', async (offMs) => {
+    await start({ policies: [BY_AGE] });
+    await publish(2);
+    later(HOUR / 4);
+    expect(await firstAfterSweep()).toBe(0);
+    jump(offMs);
+    await publish(2);
+    expect([await firstAfterSweep(), await firstAfterSweep()]).toEqual([0, 0]);
+    later(HOUR / 4);
+    jump(-offMs);
+    await publish(2);
+    const firsts = [await firstAfterSweep()];
+    for (const minutes of [35, 15, 15]) {
+      later(minutes * 60_000);
+      firsts.push(await firstAfterSweep());
+    }
+    expect(firsts).toEqual([0, 2, 4, 6]);
+  });
+
+  it('deletes again after a process whose clock was ahead', async () => {
+    jump(9000 * HOUR);
+    const rootDir = await start({ policies: [BY_AGE] });
+    await publish(2);
+    await start({ policies: [BY_AGE], rootDir });
+    expect(await firstAfterSweep()).toBe(0);
+    jump(-9000 * HOUR);
+    await publish(1);
+    later(2 * HOUR);
+    expect(await firstAfterSweep()).toBe(3);
+  });
+
+  it('keeps young messages before those that an earlier process dated too early', async () => {
+    const rootDir = await start({ policies: [] });
+    await publish(1);
+    later(2 * HOUR);
+    await publish(2);
+    jump(-9000 * HOUR);
+    await publish(9);
+    jump(9000 * HOUR);
+    await start({ policies: [BY_AGE], rootDir });
+    expect(await firstAfterSweep()).toBe(1);
   });
 
   it('deletes by size, and counts the bytes', async () => {

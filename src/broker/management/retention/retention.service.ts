@@ -1,9 +1,16 @@
 import { setImmediate } from 'node:timers/promises';
 import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import type { Holder, PurgeRequest, RetentionView, TrimResult } from '../../../admin-api/index.js';
-import { Loop, Semaphore, systemClock, unreferencedClock } from '../../../common/async/index.js';
+import { Loop, originOf, Semaphore, systemClock, unreferencedClock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
-import { ENGINE, errorMessage, OperationError, type Engine, type Leadership } from '../../../core/index.js';
+import {
+  ENGINE,
+  errorMessage,
+  OperationError,
+  type Engine,
+  type Leadership,
+  type TopicLog,
+} from '../../../core/index.js';
 import { DispatcherDirectory, NodeReports } from '../../dispatcher/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../../settings/index.js';
 import { type TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
@@ -11,6 +18,7 @@ import { Role } from '../role.js';
 import { existingTopic } from '../topics/existing-topic.js';
 import { ClusterPolicies, type TopicPolicy } from './cluster-policies.js';
 import { HoldersService } from './holders.service.js';
+import { LogAges } from './log-ages.js';
 import { PolicyConflicts } from './policy-conflicts.js';
 import { firstKept, firstNeededForIds, firstWithinLimits } from './retention.policy.js';
 import { TrimLock } from './trim-lock.js';
@@ -49,6 +57,8 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   private readonly trimming = new Semaphore(1);
   /** Topics whose last trim failed. Files below their first offset may remain, and only another trim removes them. */
   private readonly unfinished = new Set<string>();
+  private readonly ages = new Map<string, LogAges>();
+  private readonly startOriginMs = originOf(systemClock);
   private readonly role: Role;
   private leadership: Leadership | undefined;
   private readonly loop = new Loop(() => this.sweepOnSchedule(), { clock: unreferencedClock });
@@ -81,6 +91,10 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
       this.loop.wake();
     });
     if (this.settings.policies.length === 0) return;
+    this.engine.onTopic((log) => {
+      // The end of a shared log is only known after the refresh of a sweep.
+      if (!log.isShared && this.policies.of(log.topic).length > 0) this.agesOf(log);
+    });
     this.role.offer((leadership) => {
       this.leadership = leadership;
       // A trim needs no handover: the trim lock keeps it apart from the next leader's.
@@ -174,16 +188,16 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     if (this.unfinished.has(topicQueue.topic)) await this.trim(topicQueue, topicQueue.firstOffset, []);
     const { firstOffset, nextOffset } = topicQueue;
     if (firstOffset === nextOffset) return NOTHING;
-    const nowMs = systemClock.now();
+    const ages = this.agesOf(topicQueue);
     const limits: Limit[] = [];
     for (const { policy } of policies)
-      limits.push({ policy, withinLimits: await firstWithinLimits(topicQueue, policy, nowMs) });
+      limits.push({ policy, withinLimits: await firstWithinLimits(topicQueue, policy, ages) });
     if (limits.some(({ policy, withinLimits }) => withinLimits === firstOffset && !policy.delivered)) return NOTHING;
     // The search for ids reads the disk, which a topic that is held or has no dispatcher would pay for in every sweep.
     if ((await this.kept(topicQueue, limits)).offset <= firstOffset) return NOTHING;
     if (!mayDelete()) return NOTHING;
     const graceMs = Math.max(...policies.map(({ idGraceMs }) => idGraceMs));
-    const neededForIds = await firstNeededForIds(topicQueue, nowMs - graceMs, nowMs);
+    const neededForIds = await firstNeededForIds(topicQueue, graceMs, ages);
     if (neededForIds <= firstOffset) return NOTHING;
     return this.trimLock.run(async () => {
       await topicQueue.refresh();
@@ -191,6 +205,15 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
       const { offset, holders } = await this.kept(topicQueue, limits);
       return this.trim(topicQueue, Math.min(offset, neededForIds), holders);
     });
+  }
+
+  private agesOf(log: TopicLog | TopicQueue): LogAges {
+    const known = this.ages.get(log.topic);
+    if (known !== undefined) return known;
+    const ages = new LogAges(log, systemClock, this.startOriginMs);
+    this.ages.set(log.topic, ages);
+    log.onArrival(() => ages.onArrival());
+    return ages;
   }
 
   /** The first offset that the holders and the policies keep. Also updates {@link heldByUnused}. */

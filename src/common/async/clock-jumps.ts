@@ -1,0 +1,37 @@
+import type { Clock } from './clock.js';
+
+/** A smaller change may be a pause between the readings of the two clocks. */
+const MIN_JUMP_MS = 5_000;
+const MAX_JUMPS = 100;
+
+/** The wall time at which the monotonic clock read 0. It changes only if the wall clock is set, or the host sleeps. */
+export function originOf(clock: Clock): number {
+  return clock.now() - clock.monotonicMs();
+}
+
+/** Whether the wall clock was set between two readings of {@link originOf}. */
+export function isClockJump(originMs: number, laterOriginMs: number): boolean {
+  return Math.abs(laterOriginMs - originMs) >= MIN_JUMP_MS;
+}
+
+/** Remembers when the wall clock jumped forward. A jump counts from the first call after it. */
+export class ClockJumps {
+  #originMs: number;
+  #jumps: { readonly atMs: number; readonly byMs: number }[] = [];
+
+  constructor(private readonly clock: Clock) {
+    this.#originMs = originOf(clock);
+  }
+
+  /** The time that the wall clock has skipped in the last `periodMs`. */
+  skippedWithin(periodMs: number): number {
+    const originMs = originOf(this.clock);
+    const byMs = originMs - this.#originMs;
+    if (byMs > 0 && isClockJump(this.#originMs, originMs))
+      this.#jumps = [...this.#jumps.slice(1 - MAX_JUMPS), { atMs: this.clock.monotonicMs(), byMs }];
+    this.#originMs = originMs;
+    if (this.#jumps.length === 0) return 0;
+    const sinceMs = this.clock.monotonicMs() - periodMs;
+    return this.#jumps.reduce((sum, jump) => (jump.atMs > sinceMs ? sum + jump.byMs : sum), 0);
+  }
+}
