@@ -314,6 +314,10 @@ mmmq:
   #     # # Secrets that sign every request as in Standard Webhooks, with one signature each.
   #     # # Must be a non-empty list of names of secrets.
   #     # signing-secrets: [crm-signing]
+  #     # # What a signed request's id depends on; digest adds the stored bytes, and is the default with body:
+  #     # # content.
+  #     # # Must be position or digest.
+  #     # webhook-id: digest
   #     # # Secret with the PEM certificates to trust, instead of the default authorities.
   #     # # Must be the name of a secret.
   #     # ca-secret: crm-ca

@@ -28,6 +28,8 @@ export interface DispatcherRequest {
   readonly headers?: Readonly<Record<string, string | { readonly secret: string }>> | undefined;
   /** Names of secrets in the broker's settings. */
   readonly signingSecrets?: readonly string[] | undefined;
+  /** What the id of a signed request depends on. Default `digest` with the body `content`, and otherwise `position`. */
+  readonly webhookId?: 'position' | 'digest' | undefined;
   /** The name of a secret with the certificates to trust. */
   readonly caSecret?: string | undefined;
   /** Whether to connect through the broker's `HTTPS_PROXY`. */

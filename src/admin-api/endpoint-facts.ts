@@ -34,6 +34,7 @@ export function endpointFacts(settings: DispatcherRequest): (readonly [label: st
     ['Body', BODIES[body ?? 'message']],
     ['Headers', sent.join(', ')],
     ['Signed with', signingSecrets.join(', ')],
+    ['Webhook id', settings.webhookId ?? ''],
     ['CA secret', caSecret ?? ''],
     ['Proxy', proxy === true ? 'HTTPS_PROXY' : ''],
     ['Filter', wanted.join(', and ')],

@@ -6,7 +6,7 @@ const SECRET = /^(?:whsec_)?((?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0
 const MIN_KEY_BYTES = 24;
 
 /** Headers that tell apart requests which start at the same offset. */
-const MARKS = ['count', 'redrive', 'replay'];
+const MARKS = ['count', 'redrive', 'replay', 'digest'];
 
 /** Completes "must be …". */
 export const SIGNING_SECRET_RULE = `at least ${MIN_KEY_BYTES} bytes in base64, with or without the prefix whsec_`;

@@ -53,6 +53,7 @@ export class DispatcherRun {
     },
     client: ConsumerClient,
     private readonly runtime: DispatcherRuntime,
+    private readonly beforeJoin?: () => Promise<void>,
   ) {
     const { order = 'topic', rate, backoff, timeoutMs } = dispatcher;
     // In topic order each topic probes the consumer for itself.
@@ -199,6 +200,7 @@ export class DispatcherRun {
     const { topicQueues, clock, random } = this.runtime;
     for (let run = 1; !this.stopping.aborted; run += 1) {
       try {
+        if (this.beforeJoin !== undefined) await this.beforeJoin();
         const membership = await topicQueues.join(name, patterns.map(String), (claim) => this.onClaim(claim));
         this.hasJoined = true;
         return membership;

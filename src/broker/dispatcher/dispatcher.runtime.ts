@@ -4,6 +4,7 @@ import { SafeLogger } from '../../common/telemetry/index.js';
 import { SETTINGS } from '../settings/index.js';
 import type { TopicQueueService } from '../topic-queue/index.js';
 import type { RetryJournal } from './retries/retry-journal.js';
+import type { PositionStore } from './webhook-digests.js';
 
 /** What a worker needs of the broker. */
 export interface WorkerRuntime {
@@ -24,6 +25,8 @@ export interface DispatcherRuntime extends WorkerRuntime {
   readonly topicQueues: Pick<TopicQueueService, 'append' | 'join'>;
   /** @internal for the dispatchers whose consumer is in this process */
   readonly isolation?: Isolation | undefined;
+  /** @internal without it, no message counts as sent before its dispatcher used digests */
+  readonly positions?: PositionStore | undefined;
   /** Called after each request, with its duration. It must not throw. */
   readonly onAttempt?: ((dispatcher: string, seconds: number) => void) | undefined;
 }

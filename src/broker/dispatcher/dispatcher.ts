@@ -33,6 +33,7 @@ import { logger, type DispatcherRuntime } from './dispatcher.runtime.js';
 import { EndpointClient } from './endpoint-client.js';
 import { HeaderFilter } from './header-filter.js';
 import type { Subscription } from './subscription.js';
+import { WebhookDigests } from './webhook-digests.js';
 import { concurrencyOf } from './worker-group.js';
 
 /**
@@ -123,10 +124,10 @@ export class Dispatcher implements OnApplicationBootstrap {
   constructor(name: string, host: DeliveryTarget, patterns: readonly TopicPattern[], options: DispatcherOptions = {}) {
     const { timeoutMs, maxResends, backoff, batch, start, client, source = 'code' } = options;
     const { maxAttempts, maxCrashes, answer, body, headers, signingSecrets, caSecret, proxy, filter } = options;
-    const { order, concurrency, window, rate, ttlMs, expired } = options;
+    const { order, concurrency, window, rate, ttlMs, expired, webhookId } = options;
     const flow = { order, concurrency, window, rate, ttlMs, expired };
     const delivery = { timeoutMs, maxResends, maxAttempts, maxCrashes, backoff, batch, start, filter, ...flow };
-    const endpoint = { ...placeOf(host), answer, body, headers, signingSecrets, caSecret, proxy };
+    const endpoint = { ...placeOf(host), answer, body, headers, signingSecrets, webhookId, caSecret, proxy };
     const definition = { name, patterns: patterns.map(String), ...delivery, ...endpoint };
     const [settings] = dispatcherSettings([definition], `new Dispatcher(${JSON.stringify(name)})`);
     if (settings === undefined) throw new Error('expected one dispatcher for one definition');
@@ -217,11 +218,13 @@ export class Dispatcher implements OnApplicationBootstrap {
       throw this.invalid(access.problem.property, access.problem.rule);
     // Each dispatcher has its own client, so a hanging consumer holds only its own connections.
     const client = this.givenClient ?? (this.ownClient = new RoutedConsumerClient(access));
-    const endpoint = EndpointClient.around(client, this.definedAs, access, runtime.clock);
+    const digests = WebhookDigests.of(this.definedAs, runtime.positions);
+    const endpoint = EndpointClient.around(client, this.definedAs, access, runtime.clock, digests);
     this.currentRun = new DispatcherRun(
       this,
       new JoiningConsumerClient(endpoint, this.order, () => this.currentRun?.directives.pass, runtime.clock),
       runtime,
+      digests && (() => digests.load()),
     );
     return this.currentRun;
   }

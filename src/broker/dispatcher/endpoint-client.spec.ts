@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
@@ -8,6 +9,7 @@ import { ControlFixture } from '../../../test/support/dispatcher-control.js';
 import { selfSigned } from '../../../test/support/self-signed.js';
 import { ack, answer, nack, status } from '../../../test/support/test-consumer.js';
 import { until } from '../../../test/support/until.js';
+import { signatureProblem } from '../../consumer/signature.verifier.js';
 import { ExactUrl, TopicPattern } from '../../core/index.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
 import { Dispatcher } from './dispatcher.js';
@@ -69,6 +71,47 @@ describe('an endpoint', () => {
     expect(String(new Dispatcher('a', url, patterns, { answer: 'status' }).host)).toBe('https://a.example/b');
     const options = { proxy: true, client: new UndiciConsumerClient() };
     expect(() => new Dispatcher('a', url, patterns, options)).toThrow('proxy: must not be set together with client');
+  });
+});
+
+describe('webhook-id', () => {
+  const SIGNED = { signingSecrets: ['key'], body: 'content' };
+  const idOf = (text: string) => `msg_${createHash('sha256').update(text).digest('base64url')}`;
+  const positionId = (offset: number) => idOf(`billing/order.a/${offset}`);
+  const digestId = (offset: number) => {
+    const stored = fixture.engine.logs.get('order.a').payloads[offset];
+    return idOf(`billing/order.a/${offset}/digest=${createHash('sha256').update(stored).digest('base64url')}`);
+  };
+  const ids = () => fixture.consumer.received.map(({ headers }) => headers['webhook-id']);
+
+  it.each([
+    [{}, digestId],
+    [{ webhookId: 'position' }, positionId],
+    [{ body: 'message' }, positionId],
+    [{ body: 'message', webhookId: 'digest' }, digestId],
+  ])('follows the documented formula with %j, and a consumer verifies it', async (settings, expected) => {
+    store({ timestamp: 5 });
+    await deliver(1, { ...SIGNED, ...settings }, { key: NEW });
+    expect(ids()).toEqual([expected(0)]);
+    const [{ headers, body }] = fixture.consumer.received;
+    const problemWith = (more: object) =>
+      signatureProblem([Buffer.from(NEW, 'base64')], { ...headers, ...more }, Buffer.from(body), Date.now());
+    expect([problemWith({}), problemWith({ 'mmmq-digest': 'other' })]).toEqual([undefined, expect.any(String)]);
+  });
+
+  it('stays the same for a message that may have been sent without a digest, also after a restart', async () => {
+    store({}, {});
+    await fixture.engine.logs.get('order.a').commit('billing', 1);
+    fixture.respond = status(500);
+    const dispatchers = [fixture.definition({ ...SIGNED, backoff: FAST })];
+    await fixture.start({ dispatchers, secrets: { key: NEW } });
+    await until(() => ids().length > 0);
+    await fixture.engine.logs.get('order.a').append([Buffer.from('{"topic":"order.a","content":2}')]);
+    await fixture.restart({ dispatchers: [] });
+    fixture.respond = ack;
+    await fixture.restart({ dispatchers, secrets: { key: NEW } });
+    await until(() => fixture.consumer.offsets.includes(2));
+    expect([...new Set(ids())]).toEqual([positionId(1), digestId(2)]);
   });
 });
 

@@ -12,6 +12,7 @@ import { HIDDEN, type DispatcherSettings, type EndpointAccess } from '../setting
 import { FailureReason } from './consumer-client/index.js';
 import { withBodyAs } from './request-body.js';
 import { isSuccess, PLAIN_ACK, verdictIn } from './verdict.js';
+import type { WebhookDigests } from './webhook-digests.js';
 
 /** Shorter texts occur in responses by chance, and are too weak to be credentials. */
 const MIN_CONFIDENTIAL_LENGTH = 8;
@@ -30,6 +31,7 @@ export class EndpointClient implements ConsumerClient {
     private readonly settings: DispatcherSettings,
     private readonly access: EndpointAccess,
     private readonly clock: Clock,
+    private readonly digests: WebhookDigests | undefined,
   ) {
     const url = settings.url === undefined ? undefined : new URL(settings.url);
     this.exact = url && { host: Host.of(url.origin), path: `${url.pathname}${url.search}` };
@@ -47,18 +49,19 @@ export class EndpointClient implements ConsumerClient {
     settings: DispatcherSettings,
     access: EndpointAccess,
     clock: Clock,
+    digests?: WebhookDigests,
   ): ConsumerClient {
     const { url, answer, body, headers, signingSecrets } = settings;
     const isPlain = (url ?? headers ?? signingSecrets ?? access.problem) === undefined;
     if (isPlain && answer !== 'status' && (body ?? 'message') === 'message') return client;
-    return new EndpointClient(client, settings, access, clock);
+    return new EndpointClient(client, settings, access, clock, digests);
   }
 
   async post(request: ConsumerRequest): Promise<ConsumerReply> {
     const { settings, access } = this;
     if (access.problem !== undefined) return { kind: 'failure', reason: FailureReason.blocked(access.problem.rule) };
     const isByStatus = settings.answer === 'status';
-    const { headers: own, body } = withBodyAs(settings.body, request);
+    const { headers: own, body } = withBodyAs(settings.body, this.digests?.addTo(request) ?? request);
     const headers = { ...access.headers, ...own, ...this.signatureHeaders(own, body) };
     const reply = await this.client.post({ ...request, ...this.exact, headers, body, isBodyOptional: isByStatus });
     if (reply.kind === 'failure') return reply;

@@ -159,6 +159,15 @@ export const DISPATCHER_ROWS = {
     example: ['crm-signing'],
     isOptIn: true,
   },
+  'mmmq.dispatchers[].webhook-id': {
+    default: undefined,
+    rule: oneOf('position', 'digest'),
+    meaning:
+      "What a signed request's id depends on; digest adds the stored bytes, and is the default with body: content",
+    variables: [],
+    example: 'digest',
+    isOptIn: true,
+  },
   'mmmq.dispatchers[].ca-secret': {
     default: undefined,
     rule: text('the name of a secret', secretNameProblem),

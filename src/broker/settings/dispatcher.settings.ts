@@ -142,6 +142,14 @@ export class DispatcherSettings {
   @Checked('mmmq.dispatchers[].signing-secrets')
   readonly signingSecrets?: readonly string[] | undefined;
 
+  /**
+   * With `digest`, the `webhook-id` of a signed request also depends on the stored bytes, so it differs between brokers
+   * and after a restore. Default `digest` with `body: 'content'`, and otherwise `position`.
+   */
+  @Optional()
+  @Checked('mmmq.dispatchers[].webhook-id')
+  readonly webhookId?: 'position' | 'digest' | undefined;
+
   /** The name of a secret with the PEM certificates to trust, instead of the default authorities. */
   @Optional()
   @Checked('mmmq.dispatchers[].ca-secret')

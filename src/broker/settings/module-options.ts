@@ -51,7 +51,16 @@ export type WithSecrets = BrokerSettings & {
 /** The settings of a dispatcher that adapt it to an HTTP endpoint, and select what it sends. */
 export type EndpointOptions = Pick<
   DispatcherSettings,
-  'maxAttempts' | 'maxCrashes' | 'answer' | 'body' | 'headers' | 'signingSecrets' | 'caSecret' | 'proxy' | 'filter'
+  | 'maxAttempts'
+  | 'maxCrashes'
+  | 'answer'
+  | 'body'
+  | 'headers'
+  | 'signingSecrets'
+  | 'webhookId'
+  | 'caSecret'
+  | 'proxy'
+  | 'filter'
 >;
 
 /** The settings of a dispatcher that say how many messages it sends concurrently, and how fast. */

@@ -46,7 +46,9 @@ const CONFLICTS: readonly (readonly [string, string])[] = [
   ['body', 'batch'],
   // A batch has consecutive offsets.
   ['order', 'batch'],
-  ...['url', 'answer', 'body', 'headers', 'signingSecrets', ...TLS_ONLY].map((http) => [http, 'target'] as const),
+  ...['url', 'answer', 'body', 'headers', 'signingSecrets', 'webhookId', ...TLS_ONLY].map(
+    (http) => [http, 'target'] as const,
+  ),
 ];
 
 /** How to name a value in the terms of its source. */

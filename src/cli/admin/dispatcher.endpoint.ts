@@ -16,6 +16,7 @@ export interface EndpointFlags {
   readonly secretHeader?: Pairs;
   readonly removeHeader?: readonly string[];
   readonly signingSecret?: readonly string[] | false;
+  readonly webhookId?: DispatcherRequest['webhookId'];
   readonly caSecret?: string | false;
   readonly proxy?: boolean;
   readonly filter?: Pairs | false;
@@ -40,6 +41,7 @@ export function withEndpointFlags(command: Command): Command {
     .option('--header <name=value>', 'a request header; may be repeated', pairs)
     .option('--secret-header <name=secret>', 'a request header from mmmq.secrets; may be repeated', pairs)
     .option('--signing-secret <secret>', 'the name of a secret that signs requests; may be repeated', listOf(String))
+    .addOption(new Option('--webhook-id <kind>', 'what the id of a request depends on').choices(['position', 'digest']))
     .option('--ca-secret <secret>', 'the name of a secret with the certificates to trust')
     .option('--proxy', "connect through the broker's HTTPS_PROXY")
     .option('--filter <name=value>', 'send only messages with this header value; may be repeated', pairs);
@@ -66,6 +68,7 @@ export function endpointSettings(flags: EndpointFlags, old: DispatcherRequest): 
     body: flags.body ?? old.body,
     headers: headersOf(flags, old),
     signingSecrets: changed(flags.signingSecret, old.signingSecrets),
+    webhookId: flags.webhookId ?? old.webhookId,
     caSecret: changed(flags.caSecret, old.caSecret),
     proxy: changed(flags.proxy, old.proxy),
     filter: changed(flags.filter && filterOf(flags.filter), old.filter),

@@ -35,6 +35,7 @@ type Offsets = ReadonlyMap<string, number>;
  * |---|---|
  * | `dispatcher/<name>` | The definition of a run-time dispatcher. |
  * | `declared/<name>` | The {@link Declaration} of any other dispatcher. Only on a shared engine. |
+ * | `webhook-ids/<name>` | The messages that keep an id without a digest. `WebhookDigests` writes it. |
  * | `pause/<name>` | It is paused. |
  * | `move/<name>` | The id of its latest move. It stays, and so records that `start` has been applied. |
  * | `move-part/<name>/<id>/<n>` | The move's offsets. They are written before the id, and deleted once committed. |
@@ -182,7 +183,7 @@ export class DispatcherRecords {
   /** The definition goes first, so that a crash cannot resume the dispatcher. */
   async remove(name: string): Promise<void> {
     await this.delete([`dispatcher/${name}`]);
-    await this.delete([`pause/${name}`, `retry/${name}`, `declared/${name}`]);
+    await this.delete([`pause/${name}`, `retry/${name}`, `declared/${name}`, `webhook-ids/${name}`]);
   }
 
   async setPaused(name: string, isPaused: boolean): Promise<void> {

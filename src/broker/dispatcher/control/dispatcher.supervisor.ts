@@ -243,6 +243,7 @@ export class DispatcherSupervisor {
     });
     return {
       ...runtime,
+      positions: this.engine,
       topicQueues: {
         append: (message) => topicQueues.append(message),
         join: (name, patterns, onClaim) =>
