@@ -1,4 +1,4 @@
-import type { Assignment } from '../../src/broker/dispatcher/topic-delivery.js';
+import type { Assignment } from '../../src/broker/dispatcher/delivery.dependencies.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import type { Claim, TopicLog } from '../../src/core/index.js';
 

@@ -19,7 +19,7 @@ import { Permits, type Share } from './permits.js';
 import type { SlowCalls } from './running-requests.js';
 import { postSafely } from './sender.js';
 import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
-import type { Assignment, WorkerOptions } from './topic-delivery.js';
+import type { Assignment, WorkerOptions } from './delivery.dependencies.js';
 import type { TopicWorker } from './topic-worker.js';
 import { concurrencyOf, newWorkerGroup, type WorkerGroup } from './worker-group.js';
 

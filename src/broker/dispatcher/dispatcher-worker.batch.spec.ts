@@ -22,7 +22,7 @@ import { MAX_BATCH_BYTES_IN_FLIGHT, BatchBudget } from './batch-budget.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
 import { DispatcherWorker } from './dispatcher-worker.js';
 import { WorkerState } from './dispatcher-worker.state.js';
-import type { WorkerOptions } from './topic-delivery.js';
+import type { WorkerOptions } from './delivery.dependencies.js';
 import { Permits } from './permits.js';
 import { newWorkerGroup } from './worker-group.js';
 

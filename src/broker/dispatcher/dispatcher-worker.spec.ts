@@ -23,7 +23,7 @@ import type { Message } from '../../message/index.js';
 import { UndiciConsumerClient } from './consumer-client/index.js';
 import { DispatcherWorker } from './dispatcher-worker.js';
 import { WorkerState } from './dispatcher-worker.state.js';
-import type { WorkerOptions } from './topic-delivery.js';
+import type { WorkerOptions } from './delivery.dependencies.js';
 import { Permits } from './permits.js';
 import { newWorkerGroup } from './worker-group.js';
 

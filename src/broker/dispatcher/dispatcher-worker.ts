@@ -8,7 +8,8 @@ import { laneOrderOf } from './lanes/lane-state.js';
 import type { Retry } from './retrier.js';
 import type { Sender } from './sender.js';
 import type { WorkerCounters, WorkerStatus } from './subscription.js';
-import { TopicDelivery, type Assignment, type WorkerOptions } from './topic-delivery.js';
+import type { Assignment, WorkerOptions } from './delivery.dependencies.js';
+import { TopicDelivery } from './topic-delivery.js';
 import { TopicWorker } from './topic-worker.js';
 import type { WorkerGroup } from './worker-group.js';
 

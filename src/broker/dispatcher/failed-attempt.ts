@@ -4,7 +4,7 @@ import { isBrokersOwn, isUnreachable } from './consumer-client/index.js';
 import { exhaustionOf } from './max-attempts.js';
 import type { Retry } from './retrier.js';
 import type { Failures } from './retries/failures.js';
-import type { DeliveryDependencies } from './topic-delivery.js';
+import type { DeliveryDependencies } from './delivery.dependencies.js';
 import type { ConsumerResponse, InvalidResponseVerdict, NackVerdict } from './verdict.js';
 
 /** Most webhooks respond without a verdict. Batches cannot use the setting. */

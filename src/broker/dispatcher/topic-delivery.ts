@@ -1,64 +1,13 @@
-import type { WaitSignal } from '../../common/async/index.js';
-import {
-  deadLetterTopic,
-  isDeadLetterTopic,
-  isTrimmed,
-  type Checkpoint,
-  type Claim,
-  type ConsumerClient,
-  type DeliveryTarget,
-} from '../../core/index.js';
-import type { DispatcherSettings } from '../settings/index.js';
-import type { TopicQueue } from '../topic-queue/index.js';
+import { deadLetterTopic, isDeadLetterTopic, isTrimmed, type Checkpoint } from '../../core/index.js';
 import { writeDeadLetter } from './dead-letter.writer.js';
-import { ClaimEnded, logger, logPrefix, Stopped, Superseded, type WorkerRuntime } from './dispatcher.runtime.js';
+import type { DeliveryDependencies } from './delivery.dependencies.js';
+import { ClaimEnded, logger, logPrefix, Stopped, Superseded } from './dispatcher.runtime.js';
 import { afterInvalidResponse, afterNack, rejectionOfFatal, type NextTry, type Rejection } from './failed-attempt.js';
-import type { HeaderFilter } from './header-filter.js';
-import type { Share } from './permits.js';
 import { Failures } from './retries/failures.js';
 import type { RetryNote } from './retries/retry-record.js';
-import type { TopicRetries } from './retries/topic-retries.js';
 import type { Retrier, Retry } from './retrier.js';
 import type { PassedEntry, Sender, SendResult, Sent, UnsendableEntry } from './sender.js';
 import { newCounters, type StuckHead, type WorkerCounters } from './subscription.js';
-import type { WorkerGroup } from './worker-group.js';
-
-/** The settings of the worker's dispatcher. */
-export interface WorkerOptions extends Pick<
-  DispatcherSettings,
-  | 'name'
-  | 'timeoutMs'
-  | 'maxResends'
-  | 'maxAttempts'
-  | 'maxCrashes'
-  | 'backoff'
-  | 'batch'
-  | 'order'
-  | 'concurrency'
-  | 'window'
-  | 'rate'
-  | 'ttlMs'
-  | 'expired'
-> {
-  readonly host: DeliveryTarget;
-  readonly headerFilter?: HeaderFilter | undefined;
-}
-
-/** A topic and the right to deliver it. */
-export interface Assignment {
-  readonly topicQueue: Pick<TopicQueue, 'topic' | 'firstOffset' | 'nextOffset' | 'read' | 'checkedFrom' | 'onArrival'>;
-  readonly claim: Claim;
-}
-
-export interface DeliveryDependencies extends Assignment {
-  readonly dispatcher: WorkerOptions;
-  readonly client: ConsumerClient;
-  readonly runtime: WorkerRuntime;
-  readonly group: WorkerGroup;
-  readonly stopping: WaitSignal;
-  readonly share: Share;
-  readonly retries: TopicRetries;
-}
 
 /** The counter for the entries that a commit passes. Undefined if they are not counted. */
 type Outcome = Exclude<keyof WorkerCounters, 'nacked' | 'improper'> | undefined;

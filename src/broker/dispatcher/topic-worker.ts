@@ -7,7 +7,7 @@ import type { LaneOrder } from './lanes/lane-state.js';
 import { TopicRetries } from './retries/topic-retries.js';
 import { Retrier, type RetryingWorker } from './retrier.js';
 import type { Problem, Subscription, WorkerCounters, WorkerStatus } from './subscription.js';
-import type { DeliveryDependencies } from './topic-delivery.js';
+import type { DeliveryDependencies } from './delivery.dependencies.js';
 
 const STOPPED = new Stopped();
 

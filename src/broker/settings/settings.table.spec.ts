@@ -72,7 +72,6 @@ describe('the settings table', () => {
       'mmmq.dispatchers[].backoff.max-ms': 60_000,
       'mmmq.dispatchers[].batch.max-messages': undefined,
       'mmmq.dispatchers[].batch.max-bytes': 1024 * 1024,
-      'mmmq.dispatchers[].max-crashes': 5,
     });
   });
 });

@@ -6,7 +6,8 @@ import { isHalted } from '../directives.js';
 import type { RetryNote } from '../retries/retry-record.js';
 import { Retrier, type Retry, type RetryingWorker } from '../retrier.js';
 import type { StuckHead, WorkerCounters } from '../subscription.js';
-import { TopicDelivery, type AsLane, type DeliveryDependencies } from '../topic-delivery.js';
+import type { DeliveryDependencies } from '../delivery.dependencies.js';
+import { TopicDelivery, type AsLane } from '../topic-delivery.js';
 import type { LaneReader } from './lane-reader.js';
 import type { Lane } from './lane-table.js';
 

@@ -1,5 +1,5 @@
 import type { LogEntry } from '../../../core/index.js';
-import type { Assignment } from '../topic-delivery.js';
+import type { Assignment } from '../delivery.dependencies.js';
 
 const MIN_ENTRIES = 1;
 const MAX_ENTRIES = 512;

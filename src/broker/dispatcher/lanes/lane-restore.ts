@@ -1,7 +1,7 @@
 import type { Checkpoint } from '../../../core/index.js';
 import { readStored } from '../../../message/index.js';
 import { remainingMs } from '../retries/failures.js';
-import type { DeliveryDependencies } from '../topic-delivery.js';
+import type { DeliveryDependencies } from '../delivery.dependencies.js';
 import { checksumOf, type LaneScanner } from './lane-scanner.js';
 import { decodeLaneState, laneOrderOf, type LaneState } from './lane-state.js';
 import { LaneTable } from './lane-table.js';

@@ -2,7 +2,7 @@ import { WaitEnd } from '../../../common/async/index.js';
 import { isHalted } from '../directives.js';
 import type { RetryNote } from '../retries/retry-record.js';
 import type { Problem, StuckHead } from '../subscription.js';
-import type { DeliveryDependencies } from '../topic-delivery.js';
+import type { DeliveryDependencies } from '../delivery.dependencies.js';
 import type { LaneDelivery } from './lane-delivery.js';
 import { DEFAULT_WINDOW } from './lane-scanner.js';
 import type { Lane, LaneTable } from './lane-table.js';

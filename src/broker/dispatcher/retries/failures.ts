@@ -1,7 +1,7 @@
 import { backoffMs, type WaitEnd } from '../../../common/async/index.js';
 import type { FailedAttempt } from '../../../message/index.js';
 import type { Retry } from '../retrier.js';
-import type { DeliveryDependencies } from '../topic-delivery.js';
+import type { DeliveryDependencies } from '../delivery.dependencies.js';
 import type { RetryNote } from './retry-record.js';
 
 export const DEFAULT_MAX_CRASHES = 5;

@@ -1,7 +1,8 @@
+import { Logger } from '@nestjs/common';
 import { backoffMs, Coalescer, Loop, systemClock, unreferencedClock, WaitEnd } from '../../../common/async/index.js';
+import { SafeLogger } from '../../../common/telemetry/index.js';
 import { type Engine, errorMessage, RETRY_LOG } from '../../../core/index.js';
 import { Compaction, Journal, JournalFollower, type Term } from '../../journal/index.js';
-import { logger } from '../dispatcher.runtime.js';
 import {
   decodeRetryRecord,
   type NoteRecord,
@@ -17,6 +18,8 @@ const COMPACTION_BACKOFF = { initialMs: 10_000, maxMs: 600_000 };
 const MAX_ENDS_PER_RECORD = 10_000;
 const STOP_WAIT_MS = 1_000;
 const NOTES_PER_READ = 1_000;
+
+const logger = new SafeLogger(new Logger('Retry'));
 
 /** A new note, or undefined for the end of one, by the offset of its message. */
 type Changes = Map<number, RetryNote | undefined>;

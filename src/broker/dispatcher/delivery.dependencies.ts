@@ -1,0 +1,46 @@
+import type { WaitSignal } from '../../common/async/index.js';
+import type { Claim, ConsumerClient, DeliveryTarget } from '../../core/index.js';
+import type { DispatcherSettings } from '../settings/index.js';
+import type { TopicQueue } from '../topic-queue/index.js';
+import type { WorkerRuntime } from './dispatcher.runtime.js';
+import type { HeaderFilter } from './header-filter.js';
+import type { Share } from './permits.js';
+import type { TopicRetries } from './retries/topic-retries.js';
+import type { WorkerGroup } from './worker-group.js';
+
+/** The settings of the worker's dispatcher. */
+export interface WorkerOptions extends Pick<
+  DispatcherSettings,
+  | 'name'
+  | 'timeoutMs'
+  | 'maxResends'
+  | 'maxAttempts'
+  | 'maxCrashes'
+  | 'backoff'
+  | 'batch'
+  | 'order'
+  | 'concurrency'
+  | 'window'
+  | 'rate'
+  | 'ttlMs'
+  | 'expired'
+> {
+  readonly host: DeliveryTarget;
+  readonly headerFilter?: HeaderFilter | undefined;
+}
+
+/** A topic and the right to deliver it. */
+export interface Assignment {
+  readonly topicQueue: Pick<TopicQueue, 'topic' | 'firstOffset' | 'nextOffset' | 'read' | 'checkedFrom' | 'onArrival'>;
+  readonly claim: Claim;
+}
+
+export interface DeliveryDependencies extends Assignment {
+  readonly dispatcher: WorkerOptions;
+  readonly client: ConsumerClient;
+  readonly runtime: WorkerRuntime;
+  readonly group: WorkerGroup;
+  readonly stopping: WaitSignal;
+  readonly share: Share;
+  readonly retries: TopicRetries;
+}
