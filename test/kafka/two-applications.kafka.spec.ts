@@ -2,7 +2,7 @@ import { afterEach, expect, it } from '@jest/globals';
 import { DispatcherModule, OperationsModule } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { kafkaOptionsOf, newNamespace, sharedKafka } from '../support/kafka-engine.js';
-import { untilTrue } from '../support/postgres-engine.js';
+import { untilTrue } from '../support/until.js';
 import { ack, nack, TestConsumer } from '../support/test-consumer.js';
 
 const cleanUps: (() => Promise<unknown>)[] = [];

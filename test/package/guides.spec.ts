@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { freePort } from '../support/free-port.js';
 import { nodeProcesses } from '../support/node-process.js';
-import { untilTrue } from '../support/postgres-engine.js';
+import { untilTrue } from '../support/until.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { compiledExamples, firstExample } from './guide-examples.js';

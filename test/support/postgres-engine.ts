@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { setTimeout } from 'node:timers/promises';
 import { Client } from 'pg';
 import { PostgresEngine, type PostgresOptions } from '../../src/engines/postgres/index.js';
-import { until } from './until.js';
+
+export { untilTrue } from './until.js';
 
 export function newSchemaName(): string {
   return `mmmq_${randomUUID().replaceAll('-', '')}`;
@@ -28,11 +28,4 @@ export async function sql(url: string, text: string, values: unknown[] = []): Pr
   } finally {
     await client.end();
   }
-}
-
-/** Like `until`, with a pause between looks, because each may query the server. */
-export function untilTrue(condition: () => boolean | Promise<boolean>): Promise<void> {
-  return until(async () => (await condition()) || setTimeout(10, false), 45_000).catch((error: Error) => {
-    throw new Error(`condition not met: ${condition.toString()}`, { cause: error });
-  });
 }

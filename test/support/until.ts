@@ -16,3 +16,10 @@ export async function until(condition: () => boolean | Promise<boolean>, limitMs
     await (waitedMs < SPIN_MS ? setImmediate() : setTimeout(1));
   }
 }
+
+/** Like `until`, with a pause between looks, because each may query the server. */
+export function untilTrue(condition: () => boolean | Promise<boolean>): Promise<void> {
+  return until(async () => (await condition()) || setTimeout(10, false), 45_000).catch((error: Error) => {
+    throw new Error(`condition not met: ${condition.toString()}`, { cause: error });
+  });
+}

@@ -229,6 +229,7 @@ describe('mmmq messages and topics', () => {
     expect(await ok('topics purge purged', { answer: 'y' })).toMatch(/^Deleted 3 messages/);
     expect(await run('messages purged 0')).toEqual(failure(5, 'offset 0 was deleted'));
     expect(await json('retention run')).toMatchObject({ messages: 0, failed: 0 });
+    expect(await ok('history')).toMatch(/^TIME +PUBLISHED +DELIVERED +FAILED +DEAD LETTERS +LAG/);
     expect(await ok('nodes')).toMatch(/^NODE +HOST +STARTED +ROLES +TOPICS\n\S+ \(responding\) .*jobs/);
     expect(await ok('audit --limit 2')).toMatch(/root +retention\.run.*\n.*root +topic\.purge +purged +ok/);
   });

@@ -1,5 +1,13 @@
 import type { Command } from 'commander';
-import type { AuditEntry, NodeView, Overview, Session } from '../../admin-api/index.js';
+import type {
+  AuditEntry,
+  History,
+  HistoryQuery,
+  HistorySample,
+  NodeView,
+  Overview,
+  Session,
+} from '../../admin-api/index.js';
 import { ExitCode } from '../exit-code.js';
 import type { Commands, Context } from './command-context.js';
 import { DISPATCHER_COLUMNS } from './dispatcher.views.js';
@@ -38,11 +46,27 @@ const NODE_COLUMNS: readonly Column<NodeView>[] = [
   },
 ];
 
-/** Adds `status`, `nodes`, `whoami` and `audit`. */
+const HISTORY_COLUMNS: readonly Column<HistorySample>[] = [
+  { title: 'TIME', of: ({ at }) => instant(at) },
+  { title: 'PUBLISHED', kind: 'number', of: ({ published }) => amount(published) },
+  { title: 'DELIVERED', kind: 'number', of: ({ delivered }) => amount(delivered) },
+  { title: 'FAILED', kind: 'number', of: ({ failed }) => amount(failed) },
+  { title: 'DEAD LETTERS', kind: 'number', of: ({ deadLettered }) => amount(deadLettered) },
+  { title: 'LAG', kind: 'number', of: ({ lag }) => amount(lag) },
+];
+
+/** Adds `status`, `history`, `nodes`, `whoami` and `audit`. */
 export function addBrokerCommands(program: Command, commands: Commands): void {
   commands.define(
     program.command('status').description('show problems, totals and lag; exits with 1 if a problem is an error'),
     status,
+  );
+  commands.define(
+    program
+      .command('history')
+      .description('show the totals and the lag of the last 15 minutes')
+      .option('--dispatcher <name>', 'only the numbers of this dispatcher'),
+    history,
   );
   commands.define(
     paged(program.command('nodes').description('list the live nodes, and what each delivers')),
@@ -82,6 +106,11 @@ async function status({ client, output }: Context): Promise<ExitCode> {
     ...(dispatchers.length > MAX_DISPATCHERS ? ['"mmmq dispatchers list --all" shows the other dispatchers.'] : []),
   ]);
   return problems.some(({ severity }) => severity === 'error') ? ExitCode.FINDINGS : ExitCode.OK;
+}
+
+async function history({ client, output, options: { dispatcher } }: Context<HistoryQuery>): Promise<void> {
+  const found = await client.get<History>('history', { dispatcher });
+  await output.result(found, () => output.table(HISTORY_COLUMNS, found.samples));
 }
 
 async function whoami({ client, output }: Context): Promise<void> {
