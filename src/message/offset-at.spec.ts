@@ -36,6 +36,14 @@ describe('offsetAt', () => {
     }
   });
 
+  it('does not skip the messages before a clock was set back', async () => {
+    const run = (fromMs: number, length: number): number[] => Array.from({ length }, (_, at) => fromMs + at);
+    const { log, reads } = logOf([...run(START_MS, 10), ...run(0, 5000), ...run(START_MS + 10, 10)]);
+    const offsets = [5, 15, 20].map((ms) => offsetAt(log, START_MS + ms));
+    expect(await Promise.all(offsets)).toEqual([5, 5015, 5020]);
+    expect(reads.length).toBeLessThan(300);
+  });
+
   it('reads nothing again while the first entry is young enough', async () => {
     const { log, reads } = logOf([10, 20, 30]);
     expect([await offsetAt(log, 5), await offsetAt(log, 10), reads]).toEqual([0, 0, [0]]);

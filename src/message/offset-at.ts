@@ -11,13 +11,16 @@ interface Dated {
 
 const ONE_ENTRY = { maxCount: 1, maxBytes: 1 };
 const SAMPLE = { maxCount: 32, maxBytes: 256 * 1024 };
+/** The clocks of two nodes may differ by this much. */
+const CLOCK_SKEW_MS = 60_000;
 
 /** The first dated entry of each log. Most retention sweeps find nothing old enough, and so read nothing. */
 const oldest = new WeakMap<SearchedLog, Dated>();
 
 /**
  * Implements {@link TopicLog.offsetAt} as a binary search over the stored timestamps, which follow log order unless the
- * clock was set back. An entry without a timestamp takes the next one in the log, or else the start of the process.
+ * clock was set back. Where the search sees that, it also looks at the entries before the step. An entry
+ * without a timestamp takes the next one in the log, or else the start of the process.
  */
 export async function offsetAt(
   log: SearchedLog,
@@ -34,18 +37,23 @@ export async function offsetAt(
   }
 }
 
-async function search(log: SearchedLog, timeMs: number, processStartMs: number): Promise<number> {
+function search(log: SearchedLog, timeMs: number, processStartMs: number): Promise<number> {
   const end = log.nextOffset;
-  let low = log.firstOffset;
-  let high = end;
-  for (let probe = low, isFirst = true; low < high; probe = Math.floor((low + high) / 2), isFirst = false) {
-    const dated = await (isFirst ? firstDated(log, probe, high) : nextDated(log, probe, high));
+  /** @param lowMs the time of the entry before `low`; undefined at the start of the log */
+  const between = async (low: number, high: number, lowMs: number | undefined): Promise<number> => {
+    if (low >= high) return low;
+    const probe = lowMs === undefined ? low : Math.floor((low + high) / 2);
+    const dated = await (lowMs === undefined ? firstDated(log, probe, high) : nextDated(log, probe, high));
     // Undated entries up to `high` share its time, which is known to be late enough unless it is the end.
     if (dated === undefined && high === end && processStartMs < timeMs) return end;
-    if (dated === undefined || dated.timeMs >= timeMs) high = probe;
-    else low = dated.offset + 1;
-  }
-  return low;
+    if (dated === undefined || dated.timeMs >= timeMs) return between(low, probe, lowMs);
+    if (lowMs !== undefined && dated.timeMs < lowMs - CLOCK_SKEW_MS) {
+      const before = await between(low, probe, lowMs);
+      if (before < probe) return before;
+    }
+    return between(dated.offset + 1, high, dated.timeMs);
+  };
+  return between(log.firstOffset, end, undefined);
 }
 
 async function firstDated(log: SearchedLog, from: number, end: number): Promise<Dated | undefined> {
