@@ -1,12 +1,13 @@
 import { Logger } from '@nestjs/common';
 import { repeatEvery, systemClock, unreferencedClock, WaitEnd } from '../common/async/index.js';
+import type { DatabaseClock } from '../common/postgres/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { databaseProblem, InboxDatabase, InboxDatabaseError } from './inbox.database.js';
 import { type InboxMetrics, inboxMetrics } from './inbox.metrics.js';
 import type { InboxSettings } from './inbox.options.js';
 import { type ReplayDependencies, ReplayRunner, ReplayStore } from './operator/index.js';
 import { PostgresInbox } from './postgres.inbox.js';
-import { purge } from './purge.js';
+import { purge, purgeClock } from './purge.js';
 
 const REPLAY_POLL_MS = 1000;
 /** The longest wait for the database at startup, and for a purge or a replayed record at shutdown. */
@@ -16,6 +17,7 @@ const WAIT_MS = 5000;
 export class InboxRuntime {
   readonly database: InboxDatabase;
   readonly inbox: PostgresInbox;
+  private readonly clock: DatabaseClock;
   private readonly logger = new SafeLogger(new Logger('Inbox'));
   private readonly stopping = new AbortController();
   private readonly loops: Promise<void>[] = [];
@@ -27,6 +29,7 @@ export class InboxRuntime {
   ) {
     this.database = new InboxDatabase(settings.transactions, settings.schema);
     this.inbox = new PostgresInbox(this.database, settings, metrics);
+    this.clock = purgeClock(this.database, settings.dedupeHorizonMs);
   }
 
   static async create(settings: InboxSettings): Promise<InboxRuntime> {
@@ -39,7 +42,8 @@ export class InboxRuntime {
    * @throws {InboxDatabaseError} if the tables are missing
    */
   async start(replay: Pick<ReplayDependencies, 'source' | 'executor'> | undefined): Promise<void> {
-    await briefly(this.database.check()).catch((error: unknown) => {
+    // The first reading shows a jump of the clock before the first purge.
+    await briefly(this.database.check().then(() => this.clock.now())).catch((error: unknown) => {
       if (error instanceof InboxDatabaseError) throw error;
       this.logger.warn(`cannot check the inbox tables; messages wait for the database: ${databaseProblem(error)}`);
     });
@@ -59,7 +63,8 @@ export class InboxRuntime {
   private async purgeAll(): Promise<void> {
     try {
       for (const consumer of this.inbox.consumers) {
-        const rows = await purge(this.database, consumer, this.settings.dedupeHorizonMs, this.stopping.signal);
+        const beforeMs = (await this.clock.now()) - this.settings.dedupeHorizonMs;
+        const rows = await purge(this.database, consumer, beforeMs, this.stopping.signal);
         this.metrics?.purged(consumer, rows);
       }
     } catch (error) {

@@ -151,6 +151,27 @@ export class PostgresInbox implements InboxPort {
   }
 
   private async claim(sql: Sql, claim: InboxClaim): Promise<keyof typeof RESULTS> {
+    const state = await this.claimOnce(sql, claim);
+    if (state !== 'EXPIRED') return state;
+    await this.correctHorizon(sql, claim);
+    // Also if no row has changed, because a concurrent claim may have corrected it.
+    return this.claimOnce(sql, claim);
+  }
+
+  /**
+   * A purge under a clock that was ahead can leave a horizon in the future, which would reject every new message. This
+   * process's clock must agree, because the database's may be behind now.
+   */
+  private async correctHorizon(sql: Sql, { consumer, effectGeneration, scope }: InboxClaim): Promise<void> {
+    await sql`UPDATE inbox_horizon
+      SET purged_through = present - ${this.settings.dedupeHorizonMs}::float8 * interval '1 millisecond'
+      FROM (SELECT greatest(now(), to_timestamp(${Date.now()}::float8 / 1000)) AS present) AS clocks
+      WHERE (consumer_id, effect_generation, tenant_scope) = (${consumer}, ${effectGeneration}::integer, ${scope})
+        AND purged_through > present
+      RETURNING true`;
+  }
+
+  private async claimOnce(sql: Sql, claim: InboxClaim): Promise<keyof typeof RESULTS> {
     const [row] = await sql<{ state: keyof typeof RESULTS }>`SELECT inbox_claim(
       ${claim.consumer}, ${claim.effectGeneration}::integer, ${claim.scope}, ${claim.id},
       decode(${claim.sha256}, 'hex'), ${claim.effectVersion}::integer, ${claim.contractId},

@@ -1,33 +1,50 @@
+import type { Clock } from '../common/async/index.js';
+import { DatabaseClock } from '../common/postgres/index.js';
 import type { InboxDatabase } from './inbox.database.js';
+import { STALE_LEASE_MS } from './operator/index.js';
 
 const BATCH_ROWS = 2000;
 
+/** The clock that decides which rows are older than the horizon. */
+export function purgeClock(
+  database: InboxDatabase,
+  horizonMs: number,
+  clock?: Pick<Clock, 'monotonicMs'>,
+): DatabaseClock {
+  const read = async (): Promise<number> => {
+    const [row] = await database.sql<{ ms: number }>`SELECT extract(epoch FROM clock_timestamp()) * 1000 AS ms`;
+    return (row as NonNullable<typeof row>).ms;
+  };
+  return new DatabaseClock(read, horizonMs, clock);
+}
+
 /**
- * Deletes a consumer's rows that are older than the horizon, in short transactions. Each records the time of its newest
+ * Deletes a consumer's rows that are older than `beforeMs`, in short transactions. Each records the time of its newest
  * message, so that the claim can tell a purged message from a new one. Several processes may purge concurrently.
  * @returns the number of deleted rows
  */
 export async function purge(
   database: InboxDatabase,
   consumer: string,
-  horizonMs: number,
+  beforeMs: number,
   signal: AbortSignal,
 ): Promise<number> {
   let total = 0;
   for (let deleted = BATCH_ROWS; deleted === BATCH_ROWS && !signal.aborted; total += deleted)
-    deleted = await purgeBatch(database, consumer, horizonMs);
+    deleted = await purgeBatch(database, consumer, beforeMs);
   return total;
 }
 
-function purgeBatch(database: InboxDatabase, consumer: string, horizonMs: number): Promise<number> {
+function purgeBatch(database: InboxDatabase, consumer: string, beforeMs: number): Promise<number> {
   return database.transaction(async (sql) => {
     // A running replay postpones the purge. Otherwise its oldest messages would expire before it reaches them.
     const rows = await sql<{ generation: number; scope: string; created_at: string | null }>`
       DELETE FROM inbox_consumption WHERE ctid = ANY (ARRAY(
         SELECT ctid FROM inbox_consumption
         WHERE consumer_id = ${consumer}
-          AND greatest(applied_at, created_at) < now() - ${horizonMs}::float8 * interval '1 millisecond'
-          AND NOT EXISTS (SELECT FROM inbox_replay WHERE state = 'RUNNING' AND NOT is_dry_run AND lease_until > now())
+          AND greatest(applied_at, created_at) < to_timestamp(${beforeMs}::float8 / 1000)
+          AND NOT EXISTS (SELECT FROM inbox_replay WHERE state = 'RUNNING' AND NOT is_dry_run AND lease_until > now()
+            AND lease_until <= now() + ${STALE_LEASE_MS}::integer * interval '1 millisecond')
         ORDER BY greatest(applied_at, created_at) LIMIT ${BATCH_ROWS}::integer FOR UPDATE SKIP LOCKED))
       RETURNING effect_generation AS generation, tenant_scope AS scope, created_at`;
     if (rows.length === 0) return 0;

@@ -3,6 +3,7 @@ import type { Claim } from '../../src/core/index.js';
 import { Assignment } from '../../src/engines/postgres/assignment.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
+import { until } from '../support/until.js';
 import { describeSharedClaims } from './shared-claims.suite.js';
 
 let server: PostgresServer;
@@ -46,6 +47,21 @@ it('assigns topics as a node without ranks does, while one is among the members'
     const expected = names.filter((name) => new Assignment(name, membersOf(name)).add(name) !== 'old');
     await untilTrue(() => claims.length >= expected.length);
     expect(claims.map(({ log }) => log.topic)).toEqual(expected);
+  } finally {
+    await engine.close();
+  }
+});
+
+it('takes over from a dead node whose lease was written by a clock that was a year ahead', async () => {
+  schema = newSchemaName();
+  const engine = postgresEngine(postgresOptions(url, schema, { leaseMs: 1000 }));
+  try {
+    await engine.open();
+    await sql(url, `INSERT INTO ${schema}.nodes VALUES (gen_random_uuid(), 'dead', 'h', 0, now() + interval '1 year')`);
+    await sql(url, `INSERT INTO ${schema}.nodes VALUES (gen_random_uuid(), 'slow', 'h', 0, now() + interval '10 min')`);
+    const others = () => sql(url, `SELECT name FROM ${schema}.nodes WHERE host = 'h'`);
+    await until(async () => (await others()).length < 2);
+    expect((await engine.nodes()).map(({ id }) => id)).toContain('slow');
   } finally {
     await engine.close();
   }

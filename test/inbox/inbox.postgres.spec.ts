@@ -261,6 +261,13 @@ describe('the horizon', () => {
       expect(await ordersIn(client)).toEqual(['odd-0', 'odd-1', 'odd-2', 'odd-3', 'old']);
     });
 
+    it('is corrected if a wrong clock has left it in the future', async () => {
+      await client.query(`UPDATE mmmq_inbox.inbox_horizon SET purged_through = now() + interval '1 year'`);
+      expect(await Promise.all(['a', 'b', 'c'].map((id) => deliver(app, { id })))).toEqual([ACK, ACK, ACK]);
+      expect(await deliver(app, { id: 'old', timestamp })).toEqual(deadLetter(expect.stringContaining('purged')));
+      expect(await ordersIn(client)).toEqual(['a', 'b', 'c', 'old']);
+    });
+
     it('is not moved by a message from the future', async () => {
       const future = { id: 'future', timestamp: Date.now() + 400 * DAY_MS };
       for (const message of [future, { id: 'other', timestamp: timestamp + 1 }]) {

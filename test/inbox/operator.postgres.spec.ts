@@ -208,25 +208,28 @@ describe('a replay', () => {
     expect(await ordersIn(client)).toEqual(['a', 'b']);
   });
 
-  it('postpones the purge while its lease lasts, and fences its process after a takeover', async () => {
-    const database = new InboxDatabase(library.transactions, 'mmmq_inbox');
-    const store = new ReplayStore(database);
-    const purged = () => purge(database, 'shop', 1000, new AbortController().signal);
-    await client.query(`INSERT INTO mmmq_inbox.inbox_consumption
+  it.each(['now()', "now() + interval '1 year'"])(
+    'postpones the purge until a takeover at %s, which fences it',
+    async (end) => {
+      const database = new InboxDatabase(library.transactions, 'mmmq_inbox');
+      const store = new ReplayStore(database);
+      const purged = () => purge(database, 'shop', Date.now() - 1000, new AbortController().signal);
+      await client.query(`INSERT INTO mmmq_inbox.inbox_consumption
       SELECT 'shop', 0, 'system', n, '', 1, NULL, NULL, '', NULL, now() - interval '1 day'
       FROM generate_series(1, 4500) AS n`);
-    const request = { subscription: 'shop', isDryRun: false, ratePerSecond: 1, operator: 'on-call', reason: 'fixed' };
-    await store.create({ ...request, selection: { source: 'DEAD_LETTERS' } });
-    const frozen = (await store.take(['shop'])) as Replay;
-    expect([await store.take(['shop']), await purged()]).toEqual([undefined, 0]);
+      const request = { subscription: 'shop', isDryRun: false, ratePerSecond: 1, operator: 'on-call', reason: 'fixed' };
+      await store.create({ ...request, selection: { source: 'DEAD_LETTERS' } });
+      const frozen = (await store.take(['shop'])) as Replay;
+      expect([await store.take(['shop']), await purged()]).toEqual([undefined, 0]);
 
-    await client.query('UPDATE mmmq_inbox.inbox_replay SET lease_until = now()');
-    expect(await purged()).toBe(4500);
-    expect(await store.take(['shop'])).toMatchObject({ id: frozen.id, lease: 2 });
-    expect(await store.save(frozen, { ...frozen.progress, selected: 9 }, [])).toBe(false);
-    await store.finish(frozen);
-    expect(await store.get(frozen.id)).toMatchObject({ state: 'RUNNING', progress: { selected: 0 } });
-  });
+      await client.query(`UPDATE mmmq_inbox.inbox_replay SET lease_until = ${end}`);
+      expect(await purged()).toBe(4500);
+      expect(await store.take(['shop'])).toMatchObject({ id: frozen.id, lease: 2 });
+      expect(await store.save(frozen, { ...frozen.progress, selected: 9 }, [])).toBe(false);
+      await store.finish(frozen);
+      expect(await store.get(frozen.id)).toMatchObject({ state: 'RUNNING', progress: { selected: 0 } });
+    },
+  );
 
   it('is cancelled if no application takes it', async () => {
     const { code, notes } = await inbox('replay', 'typo', '--wait', '0', ...AUDIT);

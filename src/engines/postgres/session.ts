@@ -13,7 +13,16 @@ const RETRY_MS = 250;
 /** Comes first in a transaction that changes several claims. */
 export const LOCK_CLUSTER: Statement = { text: 'SELECT FROM cluster FOR UPDATE' };
 const START = 'SELECT start_session($1, $2, $3, $4, $5)';
-const RENEW = 'SELECT renew_session($1, $2)';
+/**
+ * No lease is longer than 10 minutes. One that ends later was written while the database's clock was ahead, and would
+ * keep the claims of a dead node. It starts again, so a live node can renew it. The update runs last and never waits.
+ */
+const RENEW = `WITH redated AS (
+    UPDATE nodes SET expires_at = clock_timestamp() + $2::integer * interval '1ms' WHERE session IN (
+      SELECT session FROM nodes
+      WHERE session <> $1::uuid AND expires_at > clock_timestamp() + interval '11 minutes' AND isfinite(expires_at)
+      FOR UPDATE SKIP LOCKED))
+  SELECT renew_session($1, $2)`;
 /** A claim names its owner until another node takes it, so a row with the same id gets the remaining ones back. */
 const RESUME = 'SELECT CASE WHEN renew_session($1, $2) THEN true ELSE start_session($1, $2, $3, $4, $5) END';
 

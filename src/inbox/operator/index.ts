@@ -3,4 +3,4 @@ export { PostgresHoldStore } from './postgres.hold-store.js';
 export type { Replay, ReplayRequest, ReplaySelection } from './replay.js';
 export type { ReplayDependencies } from './replay.task.js';
 export { ReplayRunner } from './replay.runner.js';
-export { ReplayStore } from './replay.store.js';
+export { ReplayStore, STALE_LEASE_MS } from './replay.store.js';

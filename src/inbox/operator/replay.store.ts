@@ -5,6 +5,8 @@ import type { Replay, ReplayedRecord, ReplayProgress, ReplayRequest } from './re
 
 /** After this time without a renewal, another process continues the replay. */
 export const LEASE_MS = 30_000;
+/** A lease that ends later than this from now was written while the database's clock was ahead. */
+export const STALE_LEASE_MS: number = 2 * LEASE_MS;
 
 type Lease = Pick<Replay, 'id' | 'lease'>;
 
@@ -75,7 +77,8 @@ export class ReplayStore {
         lease_until = now() + ${LEASE_MS}::integer * interval '1 millisecond'
       WHERE id = (
         SELECT id FROM inbox_replay
-        WHERE state IN ('PENDING', 'RUNNING') AND (lease_until IS NULL OR lease_until <= now())
+        WHERE state IN ('PENDING', 'RUNNING') AND (lease_until IS NULL OR lease_until <= now()
+            OR lease_until > now() + ${STALE_LEASE_MS}::integer * interval '1 millisecond')
           AND ${JSON.stringify(subscriptions)}::jsonb @> to_jsonb(subscription)
         ORDER BY created_at LIMIT 1 FOR UPDATE SKIP LOCKED)
       RETURNING id, lease`;

@@ -2,15 +2,18 @@ import { repeatEvery } from '../../common/async/index.js';
 import type { RelayDependencies } from './relay.dependencies.js';
 import { parkStatement, type ParkRow } from './sql/park.statement.js';
 import { pollStatement, type PollRow } from './sql/poll.statement.js';
+import { REDATE_ROWS, redateStatement } from './sql/redate.statement.js';
 import { keeperLockStatement, TRIAGE_WAKES, triageStatement, type TriageRow } from './sql/triage.statement.js';
 
 /** Maximum consecutive triage runs before claims resume. */
 const TRIAGES = 10;
+/** How often to look for rows that a wrong clock has dated in the future. */
+const REDATE_INTERVAL_MS = 5000;
 
 export interface MaintenanceResult {
   /** There are due rows. */
   readonly hasDue: boolean;
-  /** Number of rows promoted or parked. If positive, another claim may find work. */
+  /** Number of rows promoted, parked or redated. If positive, another claim may find work. */
   readonly changed: number;
 }
 
@@ -21,6 +24,7 @@ export interface MaintenanceResult {
  */
 export class ScopeKeeper {
   private running: Promise<MaintenanceResult> | undefined;
+  private redateAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly deps: Pick<
@@ -57,7 +61,16 @@ export class ScopeKeeper {
     const hasDue = poll?.has_due === true;
     const promoted = poll?.has_wakes === true ? await this.triage() : 0;
     const parked = hasDue ? await this.park() : 0;
-    return { hasDue, changed: promoted + parked };
+    return { hasDue, changed: promoted + parked + (await this.redate()) };
+  }
+
+  /** @returns the number of corrected rows */
+  private async redate(): Promise<number> {
+    const { clock, database, settings } = this.deps;
+    if (clock.monotonicMs() < this.redateAtMs) return 0;
+    const { length } = await database.run(redateStatement, [settings.claimLeaseMs]);
+    if (length < REDATE_ROWS) this.redateAtMs = clock.monotonicMs() + REDATE_INTERVAL_MS;
+    return length;
   }
 
   /** @returns the number of promoted heads */

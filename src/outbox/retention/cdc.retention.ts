@@ -1,6 +1,7 @@
-import type { PostgresDatabase, Statement } from '../../common/postgres/index.js';
+import type { DatabaseClock, PostgresDatabase, Statement } from '../../common/postgres/index.js';
 import type { RetentionRun, RetentionSettings } from './retention.js';
-import { BATCH, enableDeletesStatement } from './retention.statements.js';
+import { retentionClock } from './retention.clock.js';
+import { BATCH, enableDeletesStatement, NOW } from './retention.statements.js';
 
 interface BatchRow {
   readonly looked: number;
@@ -12,20 +13,20 @@ interface BatchRow {
 
 /**
  * A stream that has ended has no offset left to wait for: its rollback verified or reported every event.
- * $1: retention period in ms; $2, $3: held event and contract ids; $4, $5: cursor of the previous batch.
+ * $1: retention period in ms; $2, $3: held event and contract ids; $4, $5: cursor of the previous batch; $6: the time.
  */
 const deleteProvenStatement: Statement = {
   name: 'outbox_retention_delete_proven',
   text: `WITH looked AS MATERIALIZED (
       SELECT event_id, created_at, committed_before_lsn FROM outbox_cdc_manifest
       WHERE verified_at IS NOT NULL AND (created_at, event_id) > ($4::timestamptz, $5::text)
-        AND created_at < statement_timestamp() - $1 * interval '1 millisecond'
+        AND created_at < ${NOW} - $1 * interval '1 millisecond'
         AND NOT EXISTS (SELECT FROM outbox_cdc_gap WHERE closed_by_audit_id IS NULL)
       ORDER BY created_at, event_id LIMIT ${BATCH}
     ), locked AS MATERIALIZED (
       SELECT e.event_id FROM looked l CROSS JOIN LATERAL (
         SELECT event_id FROM outbox_event
-        WHERE event_id = l.event_id AND same_event_requeue_until < statement_timestamp()
+        WHERE event_id = l.event_id AND same_event_requeue_until < ${NOW}
           AND contract_id <> ALL ($3::text[])
         FOR UPDATE SKIP LOCKED
       ) e
@@ -48,6 +49,10 @@ export class CdcRetention {
   constructor(
     private readonly database: Pick<PostgresDatabase, 'transaction'>,
     private readonly settings: Omit<RetentionSettings, 'intervalMs'>,
+    private readonly clock: DatabaseClock = retentionClock(
+      database,
+      Math.max(settings.auditMs, settings.replayHorizonMs),
+    ),
   ) {}
 
   /** @param signal stops the run between batches */
@@ -58,9 +63,10 @@ export class CdcRetention {
     let cursor: readonly unknown[] = ['-infinity', ''];
     for (;;) {
       const from = cursor;
+      const nowMs = await this.clock.now();
       const [batch] = await this.database.transaction(async (queries) => {
         await queries.run(enableDeletesStatement);
-        return queries.run<BatchRow>(deleteProvenStatement, [...values, ...from]);
+        return queries.run<BatchRow>(deleteProvenStatement, [...values, ...from, nowMs]);
       });
       deletedEvents += batch?.deleted ?? 0;
       if (batch === undefined || batch.looked < BATCH || signal?.aborted === true) break;

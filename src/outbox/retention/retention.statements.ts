@@ -10,6 +10,9 @@ export const enableDeletesStatement: Statement = {
 /** Deliveries scanned per statement, including those kept for a reason other than age. */
 export const BATCH = 1000;
 
+/** The time of the retention's clock, which is given in epoch milliseconds. */
+export const NOW = 'to_timestamp($6::float8 / 1000)';
+
 export interface DueRow {
   /** Number of deliveries scanned. Fewer than {@link BATCH} means that this is the last batch. */
   readonly looked: number;
@@ -24,26 +27,26 @@ export interface DueRow {
  * Scans the next deliveries in resolution order and locks those to delete. Each is looked up individually, because any
  * number of events may be retained and a plan that joins them all would time out. An attempt without an outcome counts
  * as in flight while it is younger than the retention period.
- * $1: retention period in ms; $2, $3: held event and contract ids; $4, $5: cursor of the previous batch.
+ * $1: retention period in ms; $2, $3: held event and contract ids; $4, $5: cursor of the previous batch; $6: the time.
  */
 export const lockDueStatement: Statement = {
   name: 'outbox_retention_lock_due',
   text: `WITH looked AS MATERIALIZED (
       SELECT event_id, delivery_generation, terminal_at FROM outbox_delivery
       WHERE ${resolved()} AND (terminal_at, event_id) > ($4::timestamptz, $5::text)
-        AND terminal_at < statement_timestamp() - $1 * interval '1 millisecond'
+        AND terminal_at < ${NOW} - $1 * interval '1 millisecond'
       ORDER BY terminal_at, event_id LIMIT ${BATCH}
     ), free AS MATERIALIZED (
       SELECT l.event_id, l.delivery_generation FROM looked l CROSS JOIN LATERAL (
         SELECT FROM outbox_event e
-        WHERE e.event_id = l.event_id AND e.same_event_requeue_until < statement_timestamp()
+        WHERE e.event_id = l.event_id AND e.same_event_requeue_until < ${NOW}
           AND e.contract_id <> ALL ($3::text[])
         LIMIT 1
       ) e
       WHERE l.event_id <> ALL ($2::text[]) AND NOT EXISTS (
         SELECT FROM outbox_delivery_attempt_observation a
         WHERE a.event_id = l.event_id AND a.observation_type = 'ATTEMPT_ADMITTED'
-          AND a.observed_at >= statement_timestamp() - $1 * interval '1 millisecond'
+          AND a.observed_at >= ${NOW} - $1 * interval '1 millisecond'
           AND NOT EXISTS (
             SELECT FROM outbox_delivery_attempt_observation o
             WHERE o.event_id = a.event_id AND o.delivery_generation = a.delivery_generation

@@ -1,4 +1,5 @@
-import { serverErrorOf, type PostgresDatabase, type Queries } from '../../common/postgres/index.js';
+import { type DatabaseClock, serverErrorOf, type PostgresDatabase, type Queries } from '../../common/postgres/index.js';
+import { retentionClock } from './retention.clock.js';
 import {
   BATCH,
   enableDeletesStatement,
@@ -59,6 +60,10 @@ export class Retention {
       RetentionSettings,
       'auditMs' | 'replayHorizonMs' | 'heldEventIds' | 'heldContractIds'
     >,
+    private readonly clock: DatabaseClock = retentionClock(
+      database,
+      Math.max(settings.auditMs, settings.replayHorizonMs),
+    ),
   ) {}
 
   /**
@@ -79,11 +84,12 @@ export class Retention {
   }
 
   private async batch(from: Cursor): Promise<Batch> {
+    const nowMs = await this.clock.now();
     let ids: readonly string[] = [];
     let next: Cursor | undefined;
     const chosen = async (queries: Queries): Promise<void> => {
       await queries.run(enableDeletesStatement);
-      const row = await this.lockDue(queries, from);
+      const row = await this.lockDue(queries, from, nowMs);
       ids = row.due;
       next =
         row.looked < BATCH || row.last_time === null || row.last_id === null
@@ -106,9 +112,9 @@ export class Retention {
     return { deleted: ids.length - skipped, skipped, next };
   }
 
-  private async lockDue(queries: Queries, { time, id }: Cursor): Promise<DueRow> {
+  private async lockDue(queries: Queries, { time, id }: Cursor, nowMs: number): Promise<DueRow> {
     const { auditMs, replayHorizonMs, heldEventIds, heldContractIds } = this.settings;
-    const values = [Math.max(auditMs, replayHorizonMs), heldEventIds, heldContractIds, time, id];
+    const values = [Math.max(auditMs, replayHorizonMs), heldEventIds, heldContractIds, time, id, nowMs];
     const [row] = await queries.run<DueRow>(lockDueStatement, values);
     if (row === undefined) throw new Error('the retention query returned no row');
     return row;

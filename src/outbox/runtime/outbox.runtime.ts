@@ -15,7 +15,7 @@ import { MmmqBrokerPublisher } from '../publisher/index.js';
 import { OutboxReadiness } from '../readiness/index.js';
 import { Relay, RelayLog } from '../relay/index.js';
 import { assertSameDatabase, openResource, type OutboxResource } from '../resource/index.js';
-import { CdcRetention, Retention, startRetentionLoop } from '../retention/index.js';
+import { CdcRetention, Retention, retentionClock, startRetentionLoop } from '../retention/index.js';
 import type { OutboxModuleOptions, OutboxSettings } from '../settings/index.js';
 import { committedHashOf } from './committed-hash.js';
 import { checkContracts } from './contract.checks.js';
@@ -35,6 +35,7 @@ export class OutboxRuntime {
   private retention: Loop | undefined;
   private isStopped = false;
   private readonly clock: Clock;
+  private readonly requeueHorizonsMs: readonly number[];
   readonly outbox: Outbox;
   readonly bestEffort: BestEffortPublisher;
   readonly readiness: OutboxReadiness;
@@ -55,6 +56,7 @@ export class OutboxRuntime {
     { catalogue, encoder, clock }: RuntimeDependencies,
   ) {
     this.clock = clock;
+    this.requeueHorizonsMs = catalogue.compiledBindings.map(({ contract }) => contract.sameEventRequeueHorizonMs);
     const { schema } = settings.database;
     const { profileId, maximumAutomaticPublicationAgeMs } = settings.relay;
     this.outbox = new Outbox({
@@ -181,9 +183,13 @@ export class OutboxRuntime {
       this.relay = relay;
     }
     if (retention === undefined) return;
+    const periodMs = Math.max(retention.auditMs, retention.replayHorizonMs, ...this.requeueHorizonsMs);
+    const databaseClock = retentionClock(this.database, periodMs);
+    // This reading shows a jump of the clock before the first run. That run reports a database that is down.
+    databaseClock.now().catch(() => undefined);
     const runs = [
-      new Retention(this.database, retention),
-      ...(this.cdc ? [new CdcRetention(this.database, retention)] : []),
+      new Retention(this.database, retention, databaseClock),
+      ...(this.cdc ? [new CdcRetention(this.database, retention, databaseClock)] : []),
     ];
     this.retention = startRetentionLoop(runs, retention.intervalMs, this.clock, {
       deleted: (count) => this.metrics?.deleted(count),

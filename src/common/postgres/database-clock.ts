@@ -1,0 +1,41 @@
+import { type Clock, isClockJump, systemClock } from '../async/index.js';
+
+/** A time in which the database's clock ran without a jump. */
+interface Stretch {
+  /** The database's time at which the monotonic clock read 0. */
+  readonly originMs: number;
+  /** When the next jump was noticed, on the monotonic clock. */
+  readonly endMs: number;
+}
+
+/**
+ * The database's time for deciding what is old enough to delete. It is the earliest time that any setting of that clock
+ * within the period would show now. A jump ahead thus counts only when the rows from before it have really aged.
+ */
+export class DatabaseClock {
+  private originMs: number | undefined;
+  private earlier: readonly Stretch[] = [];
+
+  /**
+   * @param read returns the database's time in epoch milliseconds
+   * @param periodMs how long rows are kept
+   */
+  constructor(
+    private readonly read: () => Promise<number>,
+    private readonly periodMs: number,
+    private readonly clock: Pick<Clock, 'monotonicMs'> = systemClock,
+  ) {}
+
+  /** Epoch milliseconds. A statement must use this value and not its own time, because the clock may jump before it. */
+  async now(): Promise<number> {
+    const nowMs = await this.read();
+    // Read second, so that a slow response can only make the result earlier.
+    const atMs = this.clock.monotonicMs();
+    const originMs = nowMs - atMs;
+    if (this.originMs !== undefined && isClockJump(this.originMs, originMs))
+      this.earlier = [...this.earlier, { originMs: this.originMs, endMs: atMs }];
+    this.originMs = originMs;
+    this.earlier = this.earlier.filter(({ endMs }) => atMs - endMs < this.periodMs);
+    return this.earlier.reduce((earliest, each) => Math.min(earliest, each.originMs + atMs), nowMs);
+  }
+}
