@@ -24,7 +24,7 @@ async function loop(owner: string): Promise<void> {
   await client.connect();
   while (done < count) {
     const sentAtMs = performance.now();
-    const { rows } = await client.query<Row>({ ...claim, values: [owner, 60_000, 10_000, 50] });
+    const { rows } = await client.query<Row>({ ...claim, values: [owner, 60_000, 10_000, 50, null] });
     stopwatch.claimed(sentAtMs);
     if (rows.length === 0) continue;
     const outcomes = rows.map((row) => ({ ...row, ...OUTCOME }));

@@ -1,8 +1,10 @@
 import { describe, expect, it } from '@jest/globals';
-import { Relay } from '../../src/outbox/relay/index.js';
+import { systemClock } from '../../src/common/async/index.js';
+import { outboxClock, Relay } from '../../src/outbox/relay/index.js';
 import { redateStatement } from '../../src/outbox/relay/sql/redate.statement.js';
-import { Retention, retentionClock } from '../../src/outbox/retention/index.js';
+import { Retention } from '../../src/outbox/retention/index.js';
 import { SILENT } from '../support/broker-application.js';
+import { appendEvent } from '../support/outbox-events.js';
 import { outboxes, type OutboxFixture } from '../support/outbox-fixture.js';
 import { ManualWorker } from '../support/outbox-worker.js';
 import { ScriptedPublisher } from '../support/scripted-publisher.js';
@@ -55,11 +57,38 @@ describe("after the database's clock was a year ahead", () => {
 });
 
 describe("when the database's clock jumps a year ahead", () => {
+  it('the relay publishes an event whose deadline only seems to have passed', async () => {
+    const outbox = await newOutbox();
+    let shiftMs = 0;
+    let isRunning = false;
+    const relay = Relay.start({
+      database: outbox.open(),
+      publisher: new ScriptedPublisher(),
+      logger: SILENT,
+      observer: { emptyClaim: () => void (isRunning = true) },
+      clock: { ...systemClock, monotonicMs: () => performance.now() + shiftMs },
+    });
+    try {
+      await until(() => isRunning);
+      shiftMs = -365 * DAY_MS;
+      const client = await outbox.connect();
+      await client.query('BEGIN');
+      await appendEvent(client, { eventId: 'e1' });
+      await client.query(`UPDATE outbox_delivery SET automatic_attempt_deadline = now() - interval '364 days'; COMMIT`);
+      await until(
+        async () => (await outbox.query('SELECT FROM outbox_delivery WHERE terminal_at IS NULL')).length === 0,
+      );
+      expect(await outbox.deliveries()).toMatchObject([{ state: 'DELIVERY_RECORDED' }]);
+    } finally {
+      await relay.stop();
+    }
+  });
+
   it('retention keeps an event until the process has seen its period pass', async () => {
     const outbox = await newOutbox();
     const database = outbox.open();
     let shiftMs = 0;
-    const clock = retentionClock(database, DAY_MS, { monotonicMs: () => performance.now() + shiftMs });
+    const clock = outboxClock(database, DAY_MS, { monotonicMs: () => performance.now() + shiftMs });
     const settings = { auditMs: DAY_MS, replayHorizonMs: 0, heldEventIds: [], heldContractIds: [] };
     await outbox.append({ eventId: 'e1' });
     const worker = new ManualWorker(await outbox.connect(), 'a');

@@ -21,7 +21,7 @@ export class ManualWorker {
 
   async claim(limits: ClaimLimits = {}): Promise<ClaimRow[]> {
     const { heads = 1, leaseMs = 60_000, attemptBudgetMs = 1000, maximumAttempts = 10, floor } = limits;
-    const values: unknown[] = [this.owner, leaseMs, attemptBudgetMs, maximumAttempts];
+    const values: unknown[] = [this.owner, leaseMs, attemptBudgetMs, maximumAttempts, null];
     if (floor !== undefined) values.push(floor);
     const { rows } = await this.client.query<ClaimRow>({
       ...claimStatement(claimSize(heads, heads), floor !== undefined),

@@ -9,7 +9,7 @@ interface Stretch {
 }
 
 /**
- * The database's time for deciding what is old enough to delete. It is the earliest time that any setting of that clock
+ * The database's time for deciding what is too old. It is the earliest time that any setting of that clock
  * within the period would show now. A jump ahead thus counts only when the rows from before it have really aged.
  */
 export class DatabaseClock {
@@ -18,7 +18,7 @@ export class DatabaseClock {
 
   /**
    * @param read returns the database's time in epoch milliseconds
-   * @param periodMs how long rows are kept
+   * @param periodMs the longest age that is measured with it
    */
   constructor(
     private readonly read: () => Promise<number>,
@@ -37,5 +37,11 @@ export class DatabaseClock {
     this.originMs = originMs;
     this.earlier = this.earlier.filter(({ endMs }) => atMs - endMs < this.periodMs);
     return this.earlier.reduce((earliest, each) => Math.min(earliest, each.originMs + atMs), nowMs);
+  }
+
+  /** Like {@link now}, but from the last reading, so it ignores any jump since. Undefined before the first. */
+  estimate(): number | undefined {
+    if (this.originMs === undefined) return undefined;
+    return Math.min(this.originMs, ...this.earlier.map(({ originMs }) => originMs)) + this.clock.monotonicMs();
   }
 }

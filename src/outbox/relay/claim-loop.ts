@@ -101,9 +101,10 @@ export class ClaimLoop {
   }
 
   private async claimFrom(size: ClaimSize, floor: string | undefined): Promise<readonly ClaimRow[]> {
-    const { database, settings, publisher } = this.deps;
+    const { database, databaseClock, settings, publisher } = this.deps;
     const { instanceId, claimLeaseMs, maximumRelayAttempts } = settings;
-    const values = [instanceId, claimLeaseMs, publisher.attemptBudgetMs, maximumRelayAttempts];
+    const expectedMs = databaseClock.estimate() ?? null;
+    const values = [instanceId, claimLeaseMs, publisher.attemptBudgetMs, maximumRelayAttempts, expectedMs];
     const rows = await database.run<FoundRow>(
       claimStatement(size, floor !== undefined),
       floor === undefined ? values : [...values, floor],

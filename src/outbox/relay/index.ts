@@ -9,3 +9,4 @@ export { Relay, type RelayStart } from './relay.js';
 export { resolved, unresolved } from './resolution.js';
 export type { FailureClassBackoff, RetryBackoff } from './retry-backoff.js';
 export { promoteHeads } from './sql/promote.statement.js';
+export { outboxClock } from './outbox-clock.js';

@@ -1,5 +1,5 @@
 import type { Clock, Semaphore } from '../../common/async/index.js';
-import type { PostgresDatabase } from '../../common/postgres/index.js';
+import type { DatabaseClock, PostgresDatabase } from '../../common/postgres/index.js';
 import type { SafeObserver } from '../../common/telemetry/index.js';
 import type { MessagePublisher, EventTracing } from '../../publication/index.js';
 import type { PublisherGate } from './publisher-gate.js';
@@ -13,6 +13,8 @@ import type { WakeUp } from './wake-up.js';
 export interface RelayDependencies {
   readonly clock: Clock;
   readonly database: PostgresDatabase;
+  /** The scope keeper reads it, and claims use its estimate. */
+  readonly databaseClock: DatabaseClock;
   readonly publisher: MessagePublisher;
   readonly settings: RelaySettings;
   readonly semaphore: Semaphore;

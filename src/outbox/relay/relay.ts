@@ -6,6 +6,7 @@ import { type MessagePublisher, EventTracing } from '../../publication/index.js'
 import { ClaimFloor } from './claim-floor.js';
 import { ClaimLoop } from './claim-loop.js';
 import { LateDrain } from './late-drain.js';
+import { outboxClock } from './outbox-clock.js';
 import { OutcomeQueue, TRANSACTIONS } from './outcome-queue.js';
 import { PublicationAttempts } from './publication-attempt.js';
 import { PublisherGate } from './publisher-gate.js';
@@ -89,6 +90,7 @@ export class Relay {
     const deps = {
       clock,
       database,
+      databaseClock: outboxClock(database, settings.maximumAutomaticPublicationAgeMs, clock),
       publisher,
       settings,
       gate,

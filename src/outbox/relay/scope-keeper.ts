@@ -7,7 +7,7 @@ import { keeperLockStatement, TRIAGE_WAKES, triageStatement, type TriageRow } fr
 
 /** Maximum consecutive triage runs before claims resume. */
 const TRIAGES = 10;
-/** How often to look for rows that a wrong clock has dated in the future. */
+/** How often to read the database's clock, and to look for rows that it has dated in the future. */
 const REDATE_INTERVAL_MS = 5000;
 
 export interface MaintenanceResult {
@@ -29,7 +29,7 @@ export class ScopeKeeper {
   constructor(
     private readonly deps: Pick<
       RelayDependencies,
-      'clock' | 'database' | 'settings' | 'observer' | 'wakeUp' | 'stopping' | 'health' | 'log'
+      'clock' | 'database' | 'databaseClock' | 'settings' | 'observer' | 'wakeUp' | 'stopping' | 'health' | 'log'
     >,
   ) {}
 
@@ -66,8 +66,9 @@ export class ScopeKeeper {
 
   /** @returns the number of corrected rows */
   private async redate(): Promise<number> {
-    const { clock, database, settings } = this.deps;
+    const { clock, database, databaseClock, settings } = this.deps;
     if (clock.monotonicMs() < this.redateAtMs) return 0;
+    await databaseClock.now();
     const { length } = await database.run(redateStatement, [settings.claimLeaseMs]);
     if (length < REDATE_ROWS) this.redateAtMs = clock.monotonicMs() + REDATE_INTERVAL_MS;
     return length;

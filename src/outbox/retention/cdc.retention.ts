@@ -1,6 +1,6 @@
 import type { DatabaseClock, PostgresDatabase, Statement } from '../../common/postgres/index.js';
 import type { RetentionRun, RetentionSettings } from './retention.js';
-import { retentionClock } from './retention.clock.js';
+import { outboxClock } from '../relay/index.js';
 import { BATCH, enableDeletesStatement, NOW } from './retention.statements.js';
 
 interface BatchRow {
@@ -47,12 +47,9 @@ const deleteProvenStatement: Statement = {
  */
 export class CdcRetention {
   constructor(
-    private readonly database: Pick<PostgresDatabase, 'transaction'>,
+    private readonly database: Pick<PostgresDatabase, 'run' | 'transaction'>,
     private readonly settings: Omit<RetentionSettings, 'intervalMs'>,
-    private readonly clock: DatabaseClock = retentionClock(
-      database,
-      Math.max(settings.auditMs, settings.replayHorizonMs),
-    ),
+    private readonly clock: DatabaseClock = outboxClock(database, Math.max(settings.auditMs, settings.replayHorizonMs)),
   ) {}
 
   /** @param signal stops the run between batches */

@@ -1,5 +1,5 @@
 import { type DatabaseClock, serverErrorOf, type PostgresDatabase, type Queries } from '../../common/postgres/index.js';
-import { retentionClock } from './retention.clock.js';
+import { outboxClock } from '../relay/index.js';
 import {
   BATCH,
   enableDeletesStatement,
@@ -55,15 +55,12 @@ const FOREIGN_KEY_VIOLATION = '23503';
  */
 export class Retention {
   constructor(
-    private readonly database: Pick<PostgresDatabase, 'transaction'>,
+    private readonly database: Pick<PostgresDatabase, 'run' | 'transaction'>,
     private readonly settings: Pick<
       RetentionSettings,
       'auditMs' | 'replayHorizonMs' | 'heldEventIds' | 'heldContractIds'
     >,
-    private readonly clock: DatabaseClock = retentionClock(
-      database,
-      Math.max(settings.auditMs, settings.replayHorizonMs),
-    ),
+    private readonly clock: DatabaseClock = outboxClock(database, Math.max(settings.auditMs, settings.replayHorizonMs)),
   ) {}
 
   /**

@@ -13,9 +13,9 @@ import { OutboxMetrics } from '../metrics/index.js';
 import { DeliveryReader, DispositionApplier, RequestRate, type OperationsDependencies } from '../operator/index.js';
 import { MmmqBrokerPublisher } from '../publisher/index.js';
 import { OutboxReadiness } from '../readiness/index.js';
-import { Relay, RelayLog } from '../relay/index.js';
+import { outboxClock, Relay, RelayLog } from '../relay/index.js';
 import { assertSameDatabase, openResource, type OutboxResource } from '../resource/index.js';
-import { CdcRetention, Retention, retentionClock, startRetentionLoop } from '../retention/index.js';
+import { CdcRetention, Retention, startRetentionLoop } from '../retention/index.js';
 import type { OutboxModuleOptions, OutboxSettings } from '../settings/index.js';
 import { committedHashOf } from './committed-hash.js';
 import { checkContracts } from './contract.checks.js';
@@ -184,7 +184,7 @@ export class OutboxRuntime {
     }
     if (retention === undefined) return;
     const periodMs = Math.max(retention.auditMs, retention.replayHorizonMs, ...this.requeueHorizonsMs);
-    const databaseClock = retentionClock(this.database, periodMs);
+    const databaseClock = outboxClock(this.database, periodMs);
     // This reading shows a jump of the clock before the first run. That run reports a database that is down.
     databaseClock.now().catch(() => undefined);
     const runs = [

@@ -66,7 +66,9 @@ export function claimSize(heads: number, inFlight: number): ClaimSize {
  * NOT EXISTS guard is needed because a row appended while its predecessor was invisible is eligible without being the
  * head. The LATERAL locks one row at a time, up to the limit. Its `coalesce` keeps the planner from using the index of
  * due rows for a single-row lookup.
- * Parameters: owner, lease ms, attempt budget ms, maximum attempts, and optionally the floor as a `timestamptz` string.
+ * Deadlines are compared with at most the expected time plus a margin, so that a jump ahead exhausts nothing.
+ * Parameters: owner, lease ms, attempt budget ms, maximum attempts, the expected time in epoch ms or null, and
+ * optionally the floor as a `timestamptz` string.
  */
 export function claimStatement({ heads, window }: ClaimSize, hasFloor: boolean): Statement {
   return {
@@ -75,7 +77,7 @@ export function claimStatement({ heads, window }: ClaimSize, hasFloor: boolean):
 WITH due AS (
   SELECT event_id, delivery_generation, scope_key, aggregate_sequence, aggregate_event_index
   FROM outbox_delivery
-  WHERE eligible_at <= statement_timestamp()${hasFloor ? ' AND eligible_at >= $5::timestamptz' : ''}
+  WHERE eligible_at <= statement_timestamp()${hasFloor ? ' AND eligible_at >= $6::timestamptz' : ''}
   ORDER BY eligible_at, event_id
   LIMIT ${window}
 ), head AS MATERIALIZED (
@@ -95,11 +97,13 @@ WITH due AS (
   )
   LIMIT ${heads}
 ), timed AS MATERIALIZED (
-  SELECT head.*, clock_timestamp() AS now FROM head
+  SELECT head.*, clock_timestamp() AS now,
+    least(clock_timestamp(), to_timestamp($5::float8 / 1000) + interval '5 seconds') AS steady_now
+  FROM head
 ), budgeted AS MATERIALIZED (
   SELECT timed.*, gen_random_uuid() AS token, gen_random_uuid() AS attempt_id,
     publication_attempt_count < $4::integer
-    AND automatic_attempt_deadline >= now + $3::bigint * interval '1 millisecond' AS has_budget
+    AND automatic_attempt_deadline >= steady_now + $3::bigint * interval '1 millisecond' AS has_budget
   FROM timed
 ), claimed AS (
   UPDATE outbox_delivery d SET
@@ -112,7 +116,7 @@ WITH due AS (
     row_version = d.row_version + 1, updated_at = b.now
   FROM budgeted b
   WHERE b.has_budget AND d.event_id = b.event_id AND d.delivery_generation = b.delivery_generation
-  RETURNING d.*, b.state AS was_state, b.eligible_at AS was_eligible_at, b.now
+  RETURNING d.*, b.state AS was_state, b.eligible_at AS was_eligible_at, b.now, b.steady_now
 ), exhausted AS (
   UPDATE outbox_delivery d SET
     state = 'EXHAUSTED', claim_token = NULL, claim_owner = NULL, claim_until = NULL, eligible_at = NULL,
@@ -121,7 +125,7 @@ WITH due AS (
     row_version = d.row_version + 1, updated_at = b.now
   FROM budgeted b
   WHERE NOT b.has_budget AND d.event_id = b.event_id AND d.delivery_generation = b.delivery_generation
-  RETURNING d.*, b.state AS was_state, b.eligible_at AS was_eligible_at, b.now
+  RETURNING d.*, b.state AS was_state, b.eligible_at AS was_eligible_at, b.now, b.steady_now
 ), journal AS (
   INSERT INTO outbox_delivery_attempt_observation (
     event_id, delivery_generation, publication_attempt_id, observation_type, claim_token_digest,
@@ -133,7 +137,7 @@ WITH due AS (
 SELECT 'CLAIMED' AS verdict, c.event_id, c.delivery_generation, c.scope_key, c.was_state = 'CLAIMED' AS was_expired,
   ${textOf('c.was_eligible_at')} AS was_eligible_at,
   (extract(epoch FROM c.now - c.was_eligible_at) * 1000)::float8 AS due_ms,
-  (extract(epoch FROM c.automatic_attempt_deadline - c.now) * 1000)::float8 AS remaining_ms,
+  (extract(epoch FROM c.automatic_attempt_deadline - c.steady_now) * 1000)::float8 AS remaining_ms,
   c.publication_attempt_count, c.claim_count, c.logical_destination_id, c.destination_binding_revision, e.contract_id,
   e.correlation_id, c.claim_token, c.publication_attempt_id, e.payload_version, e.partition_key_text, e.content_type,
   e.envelope_bytes, e.traceparent, e.tracestate
@@ -141,7 +145,7 @@ FROM claimed c JOIN outbox_event e USING (event_id)
 UNION ALL
 SELECT 'EXHAUSTED', x.event_id, x.delivery_generation, x.scope_key, x.was_state = 'CLAIMED',
   ${textOf('x.was_eligible_at')}, (extract(epoch FROM x.now - x.was_eligible_at) * 1000)::float8,
-  (extract(epoch FROM x.automatic_attempt_deadline - x.now) * 1000)::float8,
+  (extract(epoch FROM x.automatic_attempt_deadline - x.steady_now) * 1000)::float8,
   x.publication_attempt_count, x.claim_count, x.logical_destination_id, x.destination_binding_revision, e.contract_id,
   e.correlation_id, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
 FROM exhausted x JOIN outbox_event e USING (event_id)`,

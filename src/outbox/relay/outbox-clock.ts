@@ -2,18 +2,18 @@ import type { Clock } from '../../common/async/index.js';
 import { DatabaseClock, type PostgresDatabase, type Statement } from '../../common/postgres/index.js';
 
 const nowStatement: Statement = {
-  name: 'outbox_retention_now',
+  name: 'outbox_now',
   text: 'SELECT (extract(epoch FROM clock_timestamp()) * 1000)::float8 AS now_ms',
 };
 
-/** @param periodMs the longest time for which an event is kept */
-export function retentionClock(
-  database: Pick<PostgresDatabase, 'transaction'>,
+/** @param periodMs the longest age that is measured with it */
+export function outboxClock(
+  database: Pick<PostgresDatabase, 'run'>,
   periodMs: number,
   clock?: Pick<Clock, 'monotonicMs'>,
 ): DatabaseClock {
   const read = async (): Promise<number> => {
-    const [row] = await database.transaction((queries) => queries.run<{ now_ms: number }>(nowStatement));
+    const [row] = await database.run<{ now_ms: number }>(nowStatement);
     return (row as NonNullable<typeof row>).now_ms;
   };
   return new DatabaseClock(read, periodMs, clock);
