@@ -64,7 +64,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.dispatcher }} is over ten minutes behind. It may be slow or paused.'
+          summary: '{{ $labels.dispatcher }} is over ten minutes behind. It may be slow, paused or not running.'
           runbook: docs/guides/dispatchers.md
       - alert: MmmqDeadLetters
         expr: max by (job, dispatcher) (mmmq_dead_letters_open) > 0

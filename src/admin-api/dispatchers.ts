@@ -127,7 +127,7 @@ export interface StuckMessage {
   readonly key?: string | undefined;
   readonly offset: number;
   readonly attempts: number;
-  /** When it first failed, or when its overdue call started if that is earlier. */
+  /** When it first failed. While only its first attempt is overdue or abandoned, when that started. */
   readonly since: number;
   /** When the call started, if it is still running after the timeout. */
   readonly runningSince?: number | undefined;

@@ -2,7 +2,7 @@ import type { DispatcherView } from './dispatchers.js';
 
 /** Something that needs an operator. `topic`, `dispatcher` and `schedule` say where to look. */
 export interface OverviewProblem {
-  readonly kind: 'storage' | 'disk' | 'stuck' | 'dead-letters' | 'paused' | 'held' | 'conflict' | 'schedule';
+  readonly kind: 'storage' | 'disk' | 'stuck' | 'absent' | 'dead-letters' | 'paused' | 'held' | 'conflict' | 'schedule';
   readonly severity: 'error' | 'warning';
   readonly message: string;
   /** What to change. */
@@ -25,7 +25,10 @@ export interface Overview {
   readonly published: number;
   /** Messages acknowledged by consumers since the broker started. */
   readonly delivered: number;
+  /** Includes the dispatchers that no live node has, which `dispatchers` omits. */
   readonly lag: number;
+  /** The age of the oldest message in `lag`. */
+  readonly oldestAgeMs: number;
   readonly deadLettersOpen: number;
   /** Null if the engine has no disk of its own. `daysLeft` is absent unless the data is growing. */
   readonly disk: { readonly freeBytes: number; readonly daysLeft?: number | undefined } | null;

@@ -41,6 +41,11 @@ const ACK = JSON.stringify({ acknowledgement: Acknowledgement.ACK });
  * the call that is still running.
  */
 export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy {
+  /**
+   * Set before startup if other processes may have all the listeners.
+   * @internal
+   */
+  mayHaveNoListener = false;
   private readonly logger = new SafeLogger(new Logger('Consumer'));
   private readonly executor: MessageExecutor;
   private readonly calls: ListenerCalls;
@@ -93,7 +98,7 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
    * @throws {MmmqError} if two listeners are ambiguous or a listener cannot be called
    */
   onApplicationBootstrap(): void {
-    this.calls.slots.expect(this.executor.start().map(({ options }) => options.name));
+    this.calls.slots.expect(this.executor.start(this.mayHaveNoListener).map(({ options }) => options.name));
     this.hasStarted = true;
   }
 

@@ -38,16 +38,17 @@ export class MessageExecutor {
 
   /**
    * Discovers the listeners. Call it in `onApplicationBootstrap`.
+   * @param mayHaveNone whether it is normal that this process has no listener
    * @throws {MmmqError} if two listeners are ambiguous or a listener cannot be called
    */
-  start(): readonly Listener[] {
+  start(mayHaveNone: boolean = false): readonly Listener[] {
     if (this.router !== undefined) return this.router.listeners;
     const router = new ListenerRouter(this.source.explore(), this.source.reader);
     for (const { name, patterns, contract, inbox } of router.listeners) {
       if (inbox !== undefined) this.source.inbox?.register(inbox, contract);
       this.logger.log(`${name} listens to ${contract ? `the contract ${contract.contractId}` : patterns.join(', ')}`);
     }
-    if (router.listeners.length === 0)
+    if (router.listeners.length === 0 && !mayHaveNone)
       this.logger.warn('no @MessageListener method found; check that its class is a provider of a module');
     this.router = router;
     return router.listeners;

@@ -23,6 +23,7 @@ import { Gate } from '../../test/support/gate.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { until } from '../../test/support/until.js';
 import { systemClock } from '../common/async/index.js';
+import { SafeLogger } from '../common/telemetry/index.js';
 import { type MessageContext, MessageListener, Reject, RetryLater } from '../consumer/index.js';
 import { BrokerModule, DispatcherRegistry, messageOf, OperationsModule, TopicQueueService } from '../index.js';
 import { Producer, ProduceRefusedError } from '../producer/index.js';
@@ -355,6 +356,17 @@ describe('LocalModule', () => {
     ],
   ])('names the option as it was written in %j', (options, message) => {
     expect(() => LocalModule.forRoot(options)).toThrow(message);
+  });
+
+  it.each<[string, boolean, LocalOptions]>([
+    ['warns on the file engine', true, {}],
+    ['does not warn on a shared engine', false, { engine: 'postgres', postgres: { url: 'postgres://127.0.0.1/x' } }],
+  ])('without a listener, %s', async (_, warns, options) => {
+    const warn = jest.spyOn(SafeLogger.prototype, 'warn');
+    await inMemory([], options);
+    const lines = warn.mock.calls.map(([line]) => String(line));
+    warn.mockRestore();
+    expect(lines.some((line) => line.includes('no @MessageListener method found'))).toBe(warns);
   });
 
   it('makes a dead letter after maxAttempts', async () => {

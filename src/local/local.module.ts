@@ -84,8 +84,11 @@ const client: FactoryProvider<LocalConsumerClient> = {
 const dispatchers: FactoryProvider<DispatcherGroup> = {
   provide: DispatcherGroup,
   inject: [ConsumerEndpoint, LOCAL_SETTINGS, LocalConsumerClient],
-  useFactory: (endpoint: ConsumerEndpoint, settings: LocalSettings, shared: LocalConsumerClient) =>
-    new DispatcherGroup(() => localDispatchers(endpoint.patternsByName(), settings, shared)),
+  useFactory: (endpoint: ConsumerEndpoint, settings: LocalSettings, shared: LocalConsumerClient) => {
+    // On a shared engine, a web application only publishes.
+    endpoint.mayHaveNoListener = settings.broker.engine !== 'file';
+    return new DispatcherGroup(() => localDispatchers(endpoint.patternsByName(), settings, shared));
+  },
 };
 
 function localOf(

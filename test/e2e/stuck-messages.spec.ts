@@ -57,7 +57,7 @@ describe('an operator sees', () => {
       expect(await cli(node, 'status')).toMatchObject({
         code: 0,
         output: expect.stringMatching(
-          /^warning +mailer is stuck in mail\.a at offset 1 \(key 김 100%\) for \d+ s: .*\n +If .*timeoutMs \(now 200\)/,
+          /^warning +mailer is stuck in mail\.a at offset 1 \(key 김 100%\) for \d.*\n +If .*timeoutMs \(now 200\)/,
         ),
       });
       expect((await cli(node, 'dispatchers show mailer')).output).toMatch(
@@ -82,6 +82,24 @@ describe('an operator sees', () => {
       { severity: 'error', advice: expect.stringMatching(/never returned.*set maxAttempts.*order: key/) },
     ]);
     expect(await scrape(node)).toMatch(/^mmmq_abandoned_calls_total\{node_id=".+",dispatcher="mailer"\} 1$/m);
+  });
+
+  it('the time since the first attempt, while the attempt after an abandoned one is overdue', async () => {
+    const handle = (_, context): Promise<void> => {
+      if (context.attempt > 1) context.extend(600_000);
+      return gate.opened;
+    };
+    const node = await start(new MemoryEngine(), handle, { timeoutMs: 20, backoff: { initialMs: 1, maxMs: 1 } });
+    await publish(node, 'k');
+    const longestStuck = async () => (await node.get('dispatchers/mailer')).longestStuck;
+    await until(async () => {
+      const stuck = await longestStuck();
+      return stuck?.attempts === 2 && stuck.cause === 'running';
+    });
+    const { since, runningSince, problem } = await longestStuck();
+    const abandonedAfterMs = Number(/abandoned after (\d+) ms/.exec(problem.reason)?.[1]);
+    expect(runningSince - since).toBeGreaterThan(abandonedAfterMs / 2);
+    expect((await cli(node, 'status')).output).toMatch(/ for [1-9]\d* m?s: attempt 2 has run for [1-9]\d* m?s,/);
   });
 
   it("a local listener's failure without an HTTP status, from another node", async () => {

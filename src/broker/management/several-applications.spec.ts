@@ -90,6 +90,34 @@ describe('a node without the dispatcher', () => {
     expect(cluster.consumer.offsets).toEqual([0, 1, 1, 2]);
   });
 
+  it('reports its backlog while the workers are down, until it is forgotten', async () => {
+    const [web, worker] = await webAndWorker();
+    await web.publish();
+    await until(() => web.engine.logs.get('order.a')?.positions.get('billing') === 1);
+    await worker.close();
+    expect(await web.get('overview')).toMatchObject({ lag: 0, problems: [] });
+
+    await web.publish(2);
+    store('order.b', HOUR);
+    store('other.a', 2 * HOUR);
+    const scrape = async (): Promise<string> => (await fetch(`${web.url}/metrics`)).text();
+    const overview = await web.get('overview');
+    const message = 'billing runs on no live node, with 3 messages waiting';
+    const advice = expect.stringMatching(/^Start its application.*remove billing --forget/);
+    const problem = { kind: 'absent', severity: 'error', dispatcher: 'billing', topic: 'order.a', message, advice };
+    expect(overview).toMatchObject({ lag: 3, problems: [problem] });
+    expect(Math.floor(overview.oldestAgeMs / HOUR)).toBe(1);
+    expect(await scrape()).toContain('\nmmmq_lag_messages{dispatcher="billing"} 3\n');
+    expect(Number(/^mmmq_lag_seconds\{dispatcher="billing"\} (.+)$/m.exec(await scrape())?.[1])).toBeGreaterThan(3599);
+
+    await new DispatcherRecords(web.engine.control).setPaused('billing', true);
+    expect((await web.get('overview')).problems).toMatchObject([{ kind: 'absent', severity: 'warning' }]);
+
+    await web.call('DELETE dispatchers/billing?forget=true');
+    expect(await web.get('overview')).toMatchObject({ lag: 0, problems: [] });
+    expect(await scrape()).not.toContain('mmmq_lag_messages{');
+  });
+
   it('pauses, seeks and resumes it', async () => {
     const [web] = await webAndWorker();
     await web.publish(2);

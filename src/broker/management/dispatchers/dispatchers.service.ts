@@ -36,7 +36,7 @@ import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
 import { checkTimeUnit } from '../request-checks.js';
 import { TrimLock } from '../retention/trim-lock.js';
 import { assertValidName, settingsOf } from './dispatcher-request.js';
-import { DispatcherViews } from './dispatcher-views.js';
+import { type Backlog, DispatcherViews } from './dispatcher-views.js';
 
 /** How long a seek or a skip waits for the workers. It is longer than an attempt's default timeout. */
 const FINISH_WITHIN_MS = 40_000;
@@ -78,7 +78,16 @@ export class DispatchersService implements OnModuleDestroy {
 
   /** @internal */
   totals(): Promise<readonly Pick<DispatcherView, 'name' | 'counters' | 'lag'>[]> {
-    return this.views.totalsOf(this.supervisor.directory.live);
+    const { live, absent } = this.supervisor.directory;
+    return this.views.totalsOf([...live, ...absent]);
+  }
+
+  /**
+   * The dispatchers that no live node has, and that {@link all} therefore omits.
+   * @internal
+   */
+  absent(): Promise<readonly Backlog[]> {
+    return this.views.backlogsOf(this.supervisor.directory.absent);
   }
 
   async get(name: string, query: PageQuery = {}): Promise<DispatcherDetail> {

@@ -1,2 +1,3 @@
 export { DispatchersService } from './dispatchers.service.js';
 export { settingsOf as dispatcherSettingsOf } from './dispatcher-request.js';
+export type { Backlog } from './dispatcher-views.js';

@@ -6,7 +6,7 @@ import { DelayService } from '../../delay/index.js';
 import { NodeReports } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
-import { DispatchersService } from '../dispatchers/index.js';
+import { type Backlog, DispatchersService } from '../dispatchers/index.js';
 import { RetentionService } from '../retention/retention.service.js';
 import { Growth } from './growth.js';
 import { stuckProblems } from './stuck-problem.js';
@@ -41,8 +41,9 @@ export class OverviewService implements OnApplicationBootstrap {
 
   /** @param scheduleProblems passed in, because the schedules depend on this folder */
   async get(scheduleProblems: readonly OverviewProblem[] = []): Promise<Overview> {
-    const [views, storageProblems, freeBytes, nodes, rejections] = await Promise.all([
+    const [views, absent, storageProblems, freeBytes, nodes, rejections] = await Promise.all([
       this.dispatchers.all(),
+      this.dispatchers.absent(),
       this.topicQueues.problems(),
       this.engine.freeBytes(),
       this.reports.nodes<readonly EngineProblem[]>(DELAY_PROBLEMS),
@@ -66,6 +67,7 @@ export class OverviewService implements OnApplicationBootstrap {
       }),
       ...(rejections === undefined ? [] : [{ kind: 'storage', severity: 'error', message: rejections } as const]),
       ...diskProblems(disk),
+      ...absent.flatMap(absentProblems),
       ...dispatchers.flatMap(dispatcherProblems),
       ...dispatchers.flatMap(conflictProblems),
       ...this.retention.conflicts.all.map((each): OverviewProblem => ({
@@ -83,7 +85,8 @@ export class OverviewService implements OnApplicationBootstrap {
       problems: problems.sort((a, b) => isError(b) - isError(a)).slice(0, MAX_PROBLEMS),
       ...totals,
       delivered: sumOf(views.map(({ counters }) => counters.delivered)),
-      lag: sumOf(views.map(({ lag }) => lag)),
+      lag: sumOf([...views, ...absent].map(({ lag }) => lag)),
+      oldestAgeMs: Math.max(0, ...[...views, ...absent].map(({ oldestAgeMs }) => oldestAgeMs)),
       deadLettersOpen: sumOf([...open.values()]),
       disk,
       dispatchers,
@@ -126,6 +129,16 @@ function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProb
     return [{ kind: 'paused', severity: 'warning', message, dispatcher }];
   }
   return stuckProblems(view, systemClock.now());
+}
+
+/** Only a warning if it is paused, because its messages would wait anyway. */
+function absentProblems({ name: dispatcher, paused, lag, topics }: Backlog): OverviewProblem[] {
+  if (lag === 0) return [];
+  const state = `runs on no live node${paused ? ' and is paused' : ''}`;
+  const message = `${dispatcher} ${state}, with ${counted(lag, 'message')} waiting`;
+  const advice = `Start its application. If it is gone for good, run "mmmq dispatchers remove ${dispatcher} --forget".`;
+  const severity = paused ? 'warning' : 'error';
+  return [{ kind: 'absent', severity, message, advice, dispatcher, topic: topics[0]?.topic }];
 }
 
 function conflictProblems({ name: dispatcher, conflicts }: Overview['dispatchers'][number]): OverviewProblem[] {

@@ -4,6 +4,7 @@ const UNITS = [
   ['d', 86_400_000],
   ['h', 3_600_000],
   ['min', 60_000],
+  ['s', 1000],
 ] as const;
 const MAX_KEY_LENGTH = 60;
 
@@ -25,7 +26,7 @@ export function stuckProblems(view: DispatcherView, nowMs: number): OverviewProb
 }
 
 function span(ms: number): string {
-  const [unit, size] = UNITS.find(([, each]) => ms >= 2 * each) ?? ['s', 1000];
+  const [unit, size] = UNITS.find(([, each]) => ms >= 2 * each) ?? ['ms', 1];
   return `${Math.max(0, Math.floor(ms / size))} ${unit}`;
 }
 

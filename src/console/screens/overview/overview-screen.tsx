@@ -18,8 +18,8 @@ const SHOWN_DISPATCHERS = 8;
 export function OverviewScreen(): VNode {
   const { overview } = useLive();
   const samples = useSamples();
-  const { dispatchers } = overview;
-  const oldestAgeMs = dispatchers[0]?.oldestAgeMs ?? 0;
+  // A node of an older version may respond without the age.
+  const { dispatchers, oldestAgeMs = dispatchers[0]?.oldestAgeMs ?? 0 } = overview;
   const lags = samples.map(({ lag }) => lag);
   return (
     <Screen title="Overview">

@@ -14,6 +14,7 @@ const TITLES: Record<OverviewProblem['kind'], string> = {
   storage: 'Storage',
   disk: 'Disk space',
   stuck: 'Stuck consumer',
+  absent: 'Not running',
   'dead-letters': 'Dead letters',
   paused: 'Paused',
   held: 'Retention held',
@@ -24,7 +25,7 @@ const TITLES: Record<OverviewProblem['kind'], string> = {
 function linkOf({ kind, topic, dispatcher }: OverviewProblem): string {
   if (kind === 'schedule') return links.schedules;
   if (kind === 'dead-letters') return links.deadLetters(dispatcher);
-  if (dispatcher !== undefined && kind !== 'held') return links.dispatcher(dispatcher);
+  if (dispatcher !== undefined && kind !== 'held' && kind !== 'absent') return links.dispatcher(dispatcher);
   return topic === undefined ? links.topics : links.topic(topic);
 }
 
