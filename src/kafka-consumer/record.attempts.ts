@@ -34,7 +34,6 @@ const FAILURE_CODES = {
 const NO_FAILURE = { calls: 0, errors: 0, crashes: 0, failingSince: 0, dueAt: 0, waitMs: 0, isRunning: false };
 /** Most crashes are nobody's fault, such as a kill during a deploy, so the first check delays the others little. */
 const FIRST_ISOLATION_MS = 1000;
-const MAX_TIMER_MS = 2 ** 31 - 1;
 /** A process that dies soon after every start, for another reason, must not have called the suspect by then. */
 const MAX_WAIT_AFTER_CRASH_MS = 10_000;
 
@@ -176,8 +175,8 @@ export class RecordAttempts {
 
   /** The last chance lasts as long as a listener may run. */
   private isolationMs(crashes: number): number {
-    const { listenerTimeoutMs, abandonAfterTimeouts, maxCrashes } = this.deps.subscription;
-    if (crashes + 1 >= maxCrashes) return Math.min(abandonAfterTimeouts * listenerTimeoutMs, MAX_TIMER_MS);
+    const { listenerTimeoutMs, maxCrashes } = this.deps.subscription;
+    if (crashes + 1 >= maxCrashes) return Infinity;
     return crashes === 1 ? Math.min(FIRST_ISOLATION_MS, listenerTimeoutMs) : listenerTimeoutMs;
   }
 

@@ -4,11 +4,12 @@ import { setTimeout } from 'node:timers/promises';
 import { Injectable, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { MessageListener } from '../../dist/consumer/index.js';
+import { TasksService } from '../../dist/broker/management/index.js';
 import { DispatcherRegistry, TopicQueueService } from '../../dist/index.js';
 import { LocalModule } from '../../dist/local/index.js';
 import { Producer } from '../../dist/producer/index.js';
 
-const { options, messages, hasHung } = JSON.parse(process.env.SETTINGS);
+const { options, messages, hasHung, redrives } = JSON.parse(process.env.SETTINGS);
 const print = (event) => writeSync(1, `${JSON.stringify(event)}\n`);
 const hung = new Set(hasHung);
 
@@ -26,7 +27,7 @@ class Listeners {
   }
 
   deadLetter({ offset, attempts, reason, history }) {
-    print({ event: 'dead', offset, attempts, reason, history: history.length });
+    print({ event: 'dead', offset, attempts, reason, history: history?.length });
   }
 }
 const PATTERNS = { work: 'job', audit: 'job', deadLetter: 'dlq.**' };
@@ -43,6 +44,10 @@ const root = Reflect.decorate(
 );
 const app = await NestFactory.createApplicationContext(root, { logger: false });
 if (messages.length > 0) await app.get(Producer).produceBatch(messages);
+
+const tasks = app.get(TasksService);
+if (redrives) await tasks.redrive('work', { all: true });
+while (tasks.list().items.some(({ state }) => state === 'running')) await setTimeout(10);
 
 const topics = app.get(TopicQueueService);
 const hasCaughtUp = (dispatcher) =>

@@ -30,21 +30,26 @@ export function describeListenerKills(newStore: () => Promise<Store>): void {
     const store = await newStore();
     const delivery = { order, timeoutMs: 100, maxCrashes: MAX_CRASHES, backoff: { initialMs: 10, maxMs: 10 } };
     const options = { ...store.options, delivery };
-    const lives: Printed[][] = [];
     const offsetsOf = (events: Printed[], event: string, dispatcher: string): number[] =>
       events.filter((each) => each.event === event && each.dispatcher === dispatcher).map(({ offset }) => offset);
 
-    for (let code: number | null = null; code === null && lives.length <= MAX_CRASHES + 1;) {
-      const messages = KINDS.map((kind, at) => ({ topic: 'job', key: KEYS[at], content: { kind } }));
-      const hasHung = offsetsOf(lives.flat(), 'start', 'work').filter((offset) => offset === HANGS);
-      const settings = { options, hasHung, messages: lives.length === 0 ? messages : [] };
-      const program = run(PROGRAM, { cwd: '.', env: { SETTINGS: JSON.stringify(settings) } });
-      ({ code } = await program.ended());
-      expect([code ?? 0, program.errors]).toEqual([0, '']);
-      lives.push(program.output.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)])));
-      await store.afterCrash?.();
+    /** @param first what only the first process does */
+    async function restartUntilDone(first: object): Promise<Printed[][]> {
+      const lives: Printed[][] = [];
+      for (let code: number | null = null; code === null && lives.length <= MAX_CRASHES + 1;) {
+        const hasHung = offsetsOf(lives.flat(), 'start', 'work').filter((offset) => offset === HANGS);
+        const settings = { options, hasHung, messages: [], ...(lives.length === 0 && first) };
+        const program = run(PROGRAM, { cwd: '.', env: { SETTINGS: JSON.stringify(settings) } });
+        ({ code } = await program.ended());
+        expect([code ?? 0, program.errors]).toEqual([0, '']);
+        lives.push(program.output.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)])));
+        await store.afterCrash?.();
+      }
+      return lives;
     }
 
+    const messages = KINDS.map((kind, at) => ({ topic: 'job', key: KEYS[at], content: { kind } }));
+    const lives = await restartUntilDone({ messages });
     const all = lives.flat();
     expect(lives).toHaveLength(MAX_CRASHES + 1);
     expect(all.filter(({ event }) => event === 'dead')).toMatchObject([
@@ -59,5 +64,12 @@ export function describeListenerKills(newStore: () => Promise<Store>): void {
         expect(started).toEqual([...new Set(started)]);
       }
     }
+
+    if (order === 'topic') return;
+    const redriving = await restartUntilDone({ redrives: true });
+    expect(redriving).toHaveLength(MAX_CRASHES + 1);
+    expect(redriving.flat().filter(({ event }) => event === 'dead')).toMatchObject([
+      { offset: FATAL, reason: expect.stringContaining('process ended') },
+    ]);
   });
 }

@@ -1,4 +1,4 @@
-import { backoffMs, WaitEnd, type WaitSignal } from '../../common/async/index.js';
+import { backoffMs, type Company, WaitEnd, type WaitSignal } from '../../common/async/index.js';
 import {
   errorMessage,
   type Claim,
@@ -17,14 +17,22 @@ import type { Directives } from './directives.js';
 import { Pacer } from './pacer.js';
 import { Permits, type Share } from './permits.js';
 import type { SlowCalls } from './running-requests.js';
+import { isolationMsOf } from './retries/crash-rules.js';
 import { postSafely } from './sender.js';
 import { addCounters, newCounters, type WorkerCounters } from './subscription.js';
 import type { Assignment, WorkerOptions } from './delivery.dependencies.js';
 import type { TopicWorker } from './topic-worker.js';
-import { concurrencyOf, newWorkerGroup, type WorkerGroup } from './worker-group.js';
+import { concurrencyOf, newWorkerGroup, noteReply, type WorkerGroup } from './worker-group.js';
 
 /** A request outside the live order. */
 export type SideRequest = Pick<ConsumerRequest, 'path' | 'headers' | 'body' | 'maxAnswerBytes'>;
+
+/** Makes a request outside the live order run alone, because its message may have killed the consumer. */
+export interface SideSuspect {
+  readonly crashes: number;
+  /** Called before the request. The other calls wait until `isolated` is ended. */
+  onAlone(isolated: WaitEnd): Promise<void>;
+}
 
 /**
  * A dispatcher at work in one broker. It joins the engine, and runs a worker for each topic that is both announced and
@@ -82,6 +90,11 @@ export class DispatcherRun {
   /** False while it is paused, and from the start of its shutdown. */
   get isSending(): boolean {
     return !this.directives.isPaused && !this.stopping.aborted;
+  }
+
+  /** From a crash of its consumer until the next response. */
+  get isRestarting(): boolean {
+    return this.group.isRestarting;
   }
 
   get inFlight(): number {
@@ -145,22 +158,31 @@ export class DispatcherRun {
     return this.group.activity.idle(() => this.directives.isPaused && !this.stopping.aborted);
   }
 
-  async post(request: SideRequest, signal: WaitSignal): Promise<ConsumerReply> {
+  async post(request: SideRequest, signal: WaitSignal, suspect?: SideSuspect): Promise<ConsumerReply> {
     const { aborting, activity } = this.group;
     if (!(await this.sideShare.acquire(signal))) return { kind: 'failure', reason: 'cancelled' };
     activity.enter();
+    let company: Company | undefined;
     try {
       await this.pace(Number(request.headers['mmmq-count'] ?? 1), signal);
+      company = await this.admit(suspect, signal);
       if (signal.aborted) return { kind: 'failure', reason: 'cancelled' };
       if (!this.isSending)
         return { kind: 'failure', reason: `the dispatcher is ${this.directives.isPaused ? 'paused' : 'stopped'}` };
       const { host, timeoutMs } = this.dispatcher;
-      const reply = postSafely(this.client, { ...request, host, timeoutMs, signal: aborting.signal });
+      const reply = postSafely(this.client, {
+        ...request,
+        host,
+        timeoutMs,
+        detectsCrash: true,
+        signal: aborting.signal,
+      });
       this.sideRequests.add(reply);
       const ended = await reply.finally(() => this.sideRequests.delete(reply));
-      this.group.pacer?.report(ended);
+      noteReply(this.group, ended);
       return ended;
     } finally {
+      company?.leave();
       activity.leave();
       this.sideShare.release();
     }
@@ -177,6 +199,17 @@ export class DispatcherRun {
     } catch (error) {
       logger.warn(`dispatcher ${this.dispatcher.name}: cannot release its topics (${errorMessage(error)})`);
     }
+  }
+
+  /** Waits for the suspects that run alone. Returns early if the signal aborts. */
+  private async admit(suspect: SideSuspect | undefined, signal: WaitSignal): Promise<Company | undefined> {
+    const { isolation } = this.group;
+    if (suspect === undefined) return isolation.tryJoin() ?? (await isolation.join(signal).catch(() => undefined));
+    const limitMs = isolationMsOf(suspect.crashes, this.dispatcher);
+    const isolated = await isolation.isolate(limitMs, this.runtime.clock, signal).catch(() => undefined);
+    if (signal.aborted) isolated?.end();
+    else if (isolated !== undefined) await suspect.onAlone(isolated);
+    return undefined;
   }
 
   /** Returns early if the dispatcher stops sending, or the signal aborts. */

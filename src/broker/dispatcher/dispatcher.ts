@@ -28,7 +28,7 @@ import {
 } from '../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/index.js';
 import { JoiningConsumerClient, RoutedConsumerClient } from './consumer-client/index.js';
-import { DispatcherRun, type SideRequest } from './dispatcher-run.js';
+import { DispatcherRun, type SideRequest, type SideSuspect } from './dispatcher-run.js';
 import { logger, type DispatcherRuntime } from './dispatcher.runtime.js';
 import { EndpointClient } from './endpoint-client.js';
 import { HeaderFilter } from './header-filter.js';
@@ -197,8 +197,13 @@ export class Dispatcher implements OnApplicationBootstrap {
    * @param signal cancels the wait for a permit, but not a request in flight
    * @internal
    */
-  async post(request: SideRequest, signal: WaitSignal): Promise<ConsumerReply> {
-    return (await this.currentRun?.post(request, signal)) ?? { kind: 'failure', reason: 'the dispatcher is stopped' };
+  async post(request: SideRequest, signal: WaitSignal, suspect?: SideSuspect): Promise<ConsumerReply> {
+    return (
+      (await this.currentRun?.post(request, signal, suspect)) ?? {
+        kind: 'failure',
+        reason: 'the dispatcher is stopped',
+      }
+    );
   }
 
   /**

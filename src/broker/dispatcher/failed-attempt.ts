@@ -62,9 +62,12 @@ export function afterInvalidResponse(attempt: Attempt, verdict: InvalidResponseV
   const response = reply.kind === 'answer' ? reply : undefined;
   const hasReached = response !== undefined || !isUnreachable(reason);
   if (hasReached) failures.crashes = 0;
-  if (response === undefined && isBrokersOwn(reason)) failures.excuse(attempts);
+  // The time that a consumer needs to restart is no message's fault.
+  const isRestarting = !hasReached && (group.isRestarting || failures.isSuspect);
+  if (isRestarting || (response === undefined && isBrokersOwn(reason))) failures.excuse(attempts);
   else failures.add(attempts, reason, response?.stack);
-  const cause = exhaustionOf(dispatcher.maxAttempts, attempts - failures.excused, verdict, count);
+  const counted = isRestarting ? 0 : attempts - failures.excused;
+  const cause = exhaustionOf(dispatcher.maxAttempts, counted, verdict, count);
   if (cause !== undefined) return { attempts, cause, reason: cause, answer: response };
   const which = `attempt ${attempts}${count > 1 ? ` with ${count} messages` : ''}`;
   const isSuccess = response !== undefined && response.status >= 200 && response.status <= 299;

@@ -39,6 +39,8 @@ export {
 export { DispatcherRegistry } from './dispatcher.registry.js';
 export { Dispatcher, targetOf, type DispatcherOptions } from './dispatcher.js';
 export { exhaustionOf } from './max-attempts.js';
+export type { SideSuspect } from './dispatcher-run.js';
+export { crashLimitOf, crashText } from './retries/crash-rules.js';
 export { MAX_RESPONSE_BYTES } from './message.sender.js';
 export type { OverdueCall } from './running-requests.js';
 export type { Directives } from './directives.js';

@@ -17,7 +17,7 @@ import type { Call } from './permits.js';
 import { SendCounts } from './send-counts.js';
 import { ClaimEnded, Stopped, Superseded } from './dispatcher.runtime.js';
 import type { Verdicts } from './verdict.js';
-import type { WorkerGroup } from './worker-group.js';
+import { noteReply, type WorkerGroup } from './worker-group.js';
 
 export interface SenderDependencies {
   readonly dispatcher: {
@@ -33,7 +33,7 @@ export interface SenderDependencies {
   readonly runtime: { readonly clock: Clock };
   /** Aborted when shutdown starts. Nothing is sent after that. */
   readonly stopping: WaitSignal;
-  readonly group: Pick<WorkerGroup, 'aborting' | 'directives' | 'isolation' | 'pacer' | 'permits'>;
+  readonly group: Pick<WorkerGroup, 'aborting' | 'directives' | 'isolation' | 'isRestarting' | 'pacer' | 'permits'>;
 }
 
 /** A corrupt or void entry, or the first of `filtered` consecutive messages that the filter excludes. */
@@ -119,7 +119,7 @@ export abstract class Sender {
       const { count } = request;
       call = permits.beginCall();
       const reply = await this.post(request, offset, this.sends.add(offset, count));
-      pacer?.report(reply);
+      noteReply(group, reply);
       return { count, verdicts: this.verdictsOf(reply, count), reply };
     } finally {
       company?.leave();

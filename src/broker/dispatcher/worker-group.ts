@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { systemClock, Isolation } from '../../common/async/index.js';
-import type { Claim } from '../../core/index.js';
+import type { Claim, ConsumerReply } from '../../core/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 import { Activity } from './activity.js';
 import { BatchBudget } from './batch-budget.js';
@@ -27,6 +27,8 @@ export interface WorkerGroup {
   readonly isInProcess: boolean;
   /** Shared by all dispatchers whose consumer is in this process. */
   readonly isolation: Isolation;
+  /** From a crash of a consumer in another process until its next response. See {@link noteReply}. */
+  isRestarting: boolean;
   /** Undefined if requests never wait for it. */
   readonly pacer: Pacer | undefined;
   readonly waitingBudget: WaitingBudget;
@@ -54,6 +56,12 @@ export function concurrencyOf({
   return concurrency ?? (order === 'topic' ? MAX_CONCURRENT_ATTEMPTS : DEFAULT_LANE_CONCURRENCY);
 }
 
+/** Call it with the reply to each request. */
+export function noteReply(group: Pick<WorkerGroup, 'isRestarting' | 'pacer'>, reply: ConsumerReply): void {
+  group.isRestarting = reply.kind === 'failure' && (group.isRestarting || reply.hasCrashed === true);
+  group.pacer?.report(reply);
+}
+
 type GroupOptions = Pick<WorkerGroup, 'permits' | 'pacer' | 'onClaimLost' | 'onRestart'> & {
   /** Of this process, if the consumer runs in it. */
   readonly isolation: Isolation | undefined;
@@ -73,6 +81,7 @@ export function newWorkerGroup({
     permits,
     isInProcess: isolation !== undefined,
     isolation: isolation ?? new Isolation(),
+    isRestarting: false,
     pacer,
     waitingBudget: { free: MAX_WAITING_OFFSETS },
     batchBudget: new BatchBudget(),

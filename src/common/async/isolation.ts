@@ -21,6 +21,8 @@ export class Company {
 export class Isolation {
   private readonly turn = new Semaphore(1);
   private company = new Company();
+  /** The suspects that have outlasted their time limit. */
+  private readonly overdue = new Company();
 
   /** Begins an ordinary call, unless a suspect runs or waits. Call `leave` after it. */
   tryJoin(): Company | undefined {
@@ -37,22 +39,28 @@ export class Isolation {
 
   /**
    * Waits until nothing else runs, and then keeps other calls from starting. Each lasts at most `limitMs`.
+   * @param limitMs with Infinity, it also waits for earlier suspects that are still running
    * @returns call `end` on it to let the others continue
    * @throws the signal's reason
    */
   async isolate(limitMs: number, clock: Clock, signal: WaitSignal): Promise<WaitEnd> {
     await this.turn.acquire({ signal });
-    if (this.company.count > 0) {
-      const emptied = (this.company.emptied = new WaitEnd());
+    for (const company of limitMs === Infinity ? [this.company, this.overdue] : [this.company]) {
+      if (company.count === 0) continue;
+      const emptied = (company.emptied = new WaitEnd());
       const giveUp = (): void => emptied.end();
       signal.addEventListener('abort', giveUp);
-      if (!signal.aborted) await clock.sleep(limitMs, emptied);
+      if (!signal.aborted) await waitAtMost(limitMs, clock, emptied);
       signal.removeEventListener('abort', giveUp);
-      // The next suspect does not wait for the same calls again.
-      this.company = new Company();
     }
+    // The next suspect does not wait for the same calls again.
+    if (this.company.count > 0) this.company = new Company();
     const isolated = new WaitEnd();
-    void clock.sleep(limitMs, isolated).then(() => this.turn.release());
+    void waitAtMost(limitMs, clock, isolated).then(() => {
+      if (!isolated.aborted) this.overdue.count += 1;
+      if (!isolated.aborted) isolated.addEventListener('abort', () => this.overdue.leave());
+      return this.turn.release();
+    });
     return isolated;
   }
 
@@ -60,4 +68,8 @@ export class Isolation {
     this.company.count += 1;
     return this.company;
   }
+}
+
+function waitAtMost(ms: number, clock: Clock, end: WaitEnd): Promise<void> {
+  return ms === Infinity ? new Promise((resolve) => end.addEventListener('abort', resolve)) : clock.sleep(ms, end);
 }

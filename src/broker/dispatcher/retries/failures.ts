@@ -2,16 +2,9 @@ import { backoffMs, type WaitEnd } from '../../../common/async/index.js';
 import type { FailedAttempt } from '../../../message/index.js';
 import type { Retry } from '../retrier.js';
 import type { DeliveryDependencies } from '../delivery.dependencies.js';
+import { crashLimitOf, crashText, isolationMsOf } from './crash-rules.js';
 import type { RetryNote } from './retry-record.js';
 
-export const DEFAULT_MAX_CRASHES = 5;
-/** One crash may be any message's fault, and a second that of a process that cannot start. */
-const MIN_CRASHES_FOR_MAX_ATTEMPTS = 3;
-/** Most crashes are nobody's fault, such as a kill during a deploy, so the first check delays the others little. */
-const FIRST_ISOLATION_MS = 1_000;
-/** Longer than a listener may run by default, so that one that hangs is abandoned before the next suspect starts. */
-const LAST_ISOLATION_TIMEOUTS = 20;
-const MAX_TIMER_MS = 2 ** 31 - 1;
 /** A process that dies soon after every start, for another reason, must not have sent the suspect by then. */
 const MAX_WAIT_AFTER_CRASH_MS = 10_000;
 
@@ -19,9 +12,6 @@ const MAX_HISTORY = 20;
 const MAX_STACKS = 3;
 const MAX_ERROR_LENGTH = 300;
 const MAX_STACK_LENGTH = 2_000;
-
-const MAY_HAVE_CRASHED = 'the process ended, possibly during this attempt';
-const CRASHED = 'the process ended during this attempt';
 
 /** What has gone wrong with one unfinished message. It keeps the message's note in `@retry` up to date. */
 export class Failures {
@@ -55,7 +45,7 @@ export class Failures {
   /** Why the message becomes a dead letter without another attempt. Safe to log. */
   get fatality(): string | undefined {
     if (this.crashes < this.crashLimit) return undefined;
-    return `the consumer's process ended during each of the last ${this.crashes} attempts`;
+    return `${this.crash} during each of the last ${this.crashes} attempts`;
   }
 
   /**
@@ -68,7 +58,7 @@ export class Failures {
     if (note !== undefined) this.restore(note);
     if (note?.isRunning === true && claim.followsCrash === true) {
       this.excused = 0;
-      this.countCrash(CRASHED);
+      this.countCrash(true);
       const run = this.crashes - 1;
       const waitMs = Math.min(backoffMs(run, dispatcher.backoff, runtime), MAX_WAIT_AFTER_CRASH_MS);
       const retry = { run, waitMs, problem: `attempt ${this.attempts}: ${this.crashProblem}` };
@@ -85,7 +75,7 @@ export class Failures {
     if (retries.takeSuspect(this.offset) && this.crashes === 0) {
       this.attempts += 1;
       this.excused += 1;
-      this.countCrash(MAY_HAVE_CRASHED);
+      this.countCrash(false);
     }
     return undefined;
   }
@@ -104,7 +94,7 @@ export class Failures {
     this.firstFailedAt ??= at;
   }
 
-  /** Counts an attempt that the broker itself has prevented or ended. */
+  /** Counts an attempt that says nothing about the message. */
   excuse(attempt: number): void {
     this.attempts = attempt;
     this.excused += 1;
@@ -115,11 +105,11 @@ export class Failures {
     const wasAlone = this.isolated !== undefined;
     this.attempts = attempt;
     this.excused = wasAlone ? 0 : this.excused + 1;
-    this.countCrash(wasAlone ? CRASHED : MAY_HAVE_CRASHED);
+    this.countCrash(wasAlone);
   }
 
   get crashProblem(): string {
-    return `the consumer's process ended (crash ${this.crashes} of ${this.crashLimit}); the message will run alone`;
+    return `${this.crash} (crash ${this.crashes} of ${this.crashLimit}); the message will run alone`;
   }
 
   /**
@@ -137,10 +127,7 @@ export class Failures {
    */
   async isolate(): Promise<void> {
     const { dispatcher, group, retries, runtime, stopping } = this.deps;
-    const { timeoutMs } = dispatcher;
-    const isLast = this.crashes + 1 >= this.crashLimit;
-    const usualMs = this.crashes === 1 ? Math.min(FIRST_ISOLATION_MS, timeoutMs) : timeoutMs;
-    const limitMs = isLast ? Math.min(LAST_ISOLATION_TIMEOUTS * timeoutMs, MAX_TIMER_MS) : usualMs;
+    const limitMs = isolationMsOf(this.crashes, dispatcher);
     this.isolated = await group.isolation.isolate(limitMs, runtime.clock, stopping);
     if (!group.isInProcess || stopping.aborted) return;
     this.isNotedAsRunning = true;
@@ -156,13 +143,16 @@ export class Failures {
   }
 
   private get crashLimit(): number {
-    const { maxCrashes = DEFAULT_MAX_CRASHES, maxAttempts = Infinity } = this.deps.dispatcher;
-    return Math.min(maxCrashes, Math.max(maxAttempts, MIN_CRASHES_FOR_MAX_ATTEMPTS));
+    return crashLimitOf(this.deps.dispatcher);
   }
 
-  private countCrash(error: string): void {
+  private get crash(): string {
+    return crashText(this.deps.group.isInProcess && this.deps.claim.log.isShared);
+  }
+
+  private countCrash(wasAlone: boolean): void {
     this.crashes += 1;
-    this.add(this.attempts, error);
+    this.add(this.attempts, `${this.crash}${wasAlone ? '' : ', possibly'} during this attempt`);
   }
 
   private restore(note: RetryNote): void {

@@ -284,7 +284,7 @@ describe.each([
     const options = { ...flow, ...limits, isInProcess: true };
     let [crashes, isDead] = [0, false];
     const script: Script = async (attempt) => {
-      await slowly(hasGuilty(attempt) ? 2000 : 5000);
+      await slowly(hasGuilty(attempt) ? 2000 : 'maxAttempts' in limits ? HOUR : 5000);
       if (!hasGuilty(attempt)) return ack(attempt.count);
       isDead = true;
       return hang();
@@ -317,6 +317,20 @@ describe.each([
     expect([crashes, checkpoint()]).toEqual([5, 8]);
     expect(scripted.deadLetters).toMatchObject([
       { offset: GUILTY, reason: expect.stringContaining('last 5 attempts') },
+    ]);
+  });
+
+  it('costs no other message its attempts while the consumer restarts', async () => {
+    fixture.engine.withTopic('t', keyed(repeat(8, String)));
+    let upAtMs = 0;
+    const scripted = await fixture.start({ ...flow, maxAttempts: 3 }, (attempt) => {
+      if (attempt.atMs < upAtMs) return REPLIES.down;
+      if (hasGuilty(attempt)) upAtMs = attempt.atMs + 600_000;
+      return hasGuilty(attempt) ? REPLIES.died : ack(attempt.count);
+    });
+    await scripted.drain();
+    expect(scripted.deadLetters).toMatchObject([
+      { offset: GUILTY, reason: expect.stringContaining('last 3 attempts') },
     ]);
   });
 

@@ -17,6 +17,7 @@ export class TaskProgress {
   private version: number;
   /** The first unfinished offset, which may be ahead of the record. */
   cursor: number;
+  suspect: TaskRecord['suspect'];
   private delivered = 0;
   private failed = 0;
   private resolved: [from: number, to: number][] = [];
@@ -30,10 +31,11 @@ export class TaskProgress {
     this.record = record;
     this.version = version;
     this.cursor = record.cursor;
+    this.suspect = record.suspect;
   }
 
   get hasChanged(): boolean {
-    return this.cursor !== this.record.cursor;
+    return this.cursor !== this.record.cursor || this.suspect !== this.record.suspect;
   }
 
   /** The message was acknowledged, or the letter is discarded. */
@@ -76,6 +78,7 @@ export class TaskProgress {
       endedAt: state === 'running' ? undefined : this.clock.now(),
       lettersFrom: log.nextOffset,
       resolved: this.resolved,
+      suspect: this.suspect,
     };
     this.version = await this.control.put(`${TASKS_PREFIX}${record.id}`, next, { ifVersion: this.version });
     this.record = next;

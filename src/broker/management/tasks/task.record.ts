@@ -31,6 +31,8 @@ export interface TaskRecord extends TaskPlan, Omit<JobView, 'problem'> {
   readonly lettersFrom: number;
   /** The letters that this record's progress resolved. Their states may not have been saved yet. */
   readonly resolved: readonly OffsetRange[];
+  /** The item that may have killed the consumer. `isRunning` is stored before it runs alone in the broker's process. */
+  readonly suspect?: { readonly offset: number; readonly crashes: number; readonly isRunning?: boolean } | undefined;
 }
 
 export function viewOf(record: TaskRecord, problem?: string): JobView {

@@ -4,11 +4,20 @@ import { backoffMs, Semaphore, untilAborted, WaitEnd, type Backoff, type Clock }
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { errorMessage, isConflict, isDeadLetterTopic, type ControlStore } from '../../../core/index.js';
 import type { DeadLetter, FailedAttempt } from '../../../message/index.js';
-import { exhaustionOf, writeDeadLetter, type DispatcherRegistry, type Verdicts } from '../../dispatcher/index.js';
+import {
+  crashLimitOf,
+  crashText,
+  exhaustionOf,
+  isUnreachable,
+  writeDeadLetter,
+  type DispatcherRegistry,
+  type Verdicts,
+} from '../../dispatcher/index.js';
 import type { TopicQueueService } from '../../topic-queue/index.js';
 import type { DeadLetterLog } from '../dead-letters/index.js';
 import { readLetters, readMessages, type TaskItem, type TaskItems, type TaskMessage } from './task-items.js';
 import { TaskProgress } from './task-progress.js';
+import { TaskSuspects } from './task-suspects.js';
 import type { TaskRecord } from './task.record.js';
 import { TaskSender } from './task.sender.js';
 import type { StoredTask } from './task.store.js';
@@ -62,6 +71,7 @@ export class TaskRunner {
   problem: string | undefined;
   private readonly logger = new SafeLogger(new Logger('Jobs'));
   private readonly progress: TaskProgress;
+  private readonly suspects: TaskSuspects;
   private readonly lock: Semaphore;
   /** Ended by cancellation or shutdown. Nothing is sent after that. */
   private readonly ending = new WaitEnd();
@@ -83,6 +93,7 @@ export class TaskRunner {
     private readonly runtime: TaskRuntime,
   ) {
     this.progress = new TaskProgress(task, log, runtime.control, runtime.clock);
+    this.suspects = new TaskSuspects(this.progress);
     // A replay resolves no letters, so it does not have to take turns.
     this.lock = task.record.kind === 'replay' ? new Semaphore(1) : log.lock;
     this.rateAtMs = runtime.clock.monotonicMs();
@@ -147,6 +158,9 @@ export class TaskRunner {
     if (this.record.kind !== 'discard') {
       const refused = await this.retry('cannot read the dead letters', () => this.findOwnLetter());
       if (refused !== undefined) this.progress.replace(refused);
+      const dispatcher = this.runtime.registry.get(this.record.dispatcher);
+      if (dispatcher?.mayBeInProcess === true)
+        this.suspects.resume(Math.max(MAX_UNCOMMITTED, dispatcher.batch?.maxMessages ?? 1));
     }
     await this.commit();
   }
@@ -216,6 +230,7 @@ export class TaskRunner {
         this.progress.cursor = Math.max(this.progress.cursor, read.next);
       if (this.progress.hasChanged) await this.commit();
     } finally {
+      this.suspects.endIsolation();
       this.lock.release();
     }
   }
@@ -265,18 +280,48 @@ export class TaskRunner {
         index += 1;
         continue;
       }
+      const crashes = this.suspects.crashesOf(offset);
+      if (crashes >= crashLimitOf(sender.dispatcher)) return await this.giveUpFatal(items[index] as TaskItem, crashes);
       if (!(await this.takeTurn())) return;
-      const attempt = (this.headAt(offset).attempts += 1);
-      const verdicts = await untilAborted(sender.send(items.slice(index), attempt, this.ending), this.abandoning);
+      const verdicts = await this.send(sender, items.slice(index), crashes);
       if (verdicts === undefined) return;
       this.problem = undefined;
       this.retryAtMs = 0;
       for (const acknowledged of items.slice(index, index + verdicts.acks)) this.progress.succeed(acknowledged.offset);
       index += verdicts.acks;
-      if (verdicts.other === undefined) continue;
-      if (!(await this.handleRefusal(items[index] as TaskItem, verdicts, sender))) return;
-      index += 1;
+      if (verdicts.other !== undefined) {
+        if (!(await this.handleRefusal(items[index] as TaskItem, verdicts, sender))) return;
+        index += 1;
+      }
+      // The others wait for the commit.
+      if (crashes > 0) return;
     }
+  }
+
+  /** @returns undefined if the task has stopped waiting for the response */
+  private async send(sender: TaskSender, items: readonly TaskItem[], crashes: number): Promise<Verdicts | undefined> {
+    const { suspects } = this;
+    const head = this.headAt((items[0] as TaskItem).offset);
+    head.attempts = Math.max(head.attempts, crashes > 1 ? crashes : 0) + 1;
+    const onAlone = async (isolated: WaitEnd): Promise<void> => {
+      suspects.isolated = isolated;
+      if (!sender.dispatcher.mayBeInProcess) return;
+      suspects.setRunning(true);
+      await this.commit();
+    };
+    const sending = sender.send(items, head.attempts, this.ending, crashes > 0 ? { crashes, onAlone } : undefined);
+    const verdicts = await untilAborted(sending, this.abandoning);
+    suspects.setRunning(false);
+    const reply = verdicts && sender.lastReply;
+    if (reply?.kind === 'failure' && reply.hasCrashed === true) suspects.addCrash(head.offset, sender.lastCount);
+    else if (reply?.kind === 'answer' || (reply !== undefined && !isUnreachable(reply.reason))) suspects.clear();
+    return verdicts;
+  }
+
+  private async giveUpFatal(item: TaskItem, crashes: number): Promise<void> {
+    const reason = `${crashText(false)} during each of the last ${crashes} attempts`;
+    await this.giveUp(item, { attempts: crashes, reason, answer: undefined });
+    this.logger.error(`${this.logPrefix}: offset ${item.offset}: ${reason}`);
   }
 
   /** Tells whether the task may send now, and if so counts the send against its rate. */
@@ -307,8 +352,9 @@ export class TaskRunner {
     const attempt = `offset ${item.offset}, attempt ${head.attempts}`;
     const exhaustion = other && exhaustionOf(maxAttempts, head.attempts, other, sender.lastCount);
     if (other?.kind !== 'nack') {
-      // A pause, a cancellation or a change of the dispatcher fails an attempt too.
-      const isInterrupted = this.ending.aborted || dispatcher.currentRun?.isSending !== true;
+      // A pause, a cancellation, a change of the dispatcher or a restart of its consumer fails an attempt too.
+      const run = dispatcher.currentRun;
+      const isInterrupted = this.ending.aborted || run?.isSending !== true || run.isRestarting;
       if (exhaustion !== undefined && !isInterrupted) {
         await this.giveUp(item, { attempts: head.attempts, reason: exhaustion, answer });
         this.logger.error(`${this.logPrefix}: ${attempt}: ${exhaustion}`);

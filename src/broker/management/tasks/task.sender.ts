@@ -11,6 +11,7 @@ import {
   messageHeaders,
   verdictOf,
   type Dispatcher,
+  type SideSuspect,
   type Verdicts,
 } from '../../dispatcher/index.js';
 import type { TaskItem, TaskMessage } from './task-items.js';
@@ -28,6 +29,7 @@ export class TaskSender {
   lastCount = 1;
   /** The stack of the error that a local listener threw in the last request. */
   lastStack: string | undefined;
+  lastReply: ConsumerReply | undefined;
   private readonly size: BatchSize;
 
   constructor(
@@ -47,7 +49,12 @@ export class TaskSender {
    * @param items the first must have a message
    * @param signal cancels the wait for a permit
    */
-  async send(items: readonly TaskItem[], attempt: number, signal: WaitSignal): Promise<Verdicts> {
+  async send(
+    items: readonly TaskItem[],
+    attempt: number,
+    signal: WaitSignal,
+    suspect?: SideSuspect,
+  ): Promise<Verdicts> {
     const { dispatcher, task, clock } = this;
     const first = items[0]?.message as TaskMessage;
     const common = {
@@ -58,13 +65,13 @@ export class TaskSender {
       const { payload: body } = first;
       const headers = { ...common, ...messageHeaders(body) };
       const request = { path: '/messages', headers, body, maxAnswerBytes: MAX_RESPONSE_BYTES };
-      return singleVerdictsOf(await this.post(request, signal), clock.now());
+      return singleVerdictsOf(await this.post(request, signal, suspect), clock.now());
     }
-    const { body, count } = this.batchOf(items, first, dispatcher.batch.maxBytes);
+    const { body, count } = this.batchOf(suspect ? items.slice(0, 1) : items, first, dispatcher.batch.maxBytes);
     this.lastCount = count;
     const headers = { ...common, ...batchHeaders(count) };
     const request = { path: '/messages/batch', headers, body, maxAnswerBytes: maxBatchResponseBytes(count) };
-    const reply = await this.post(request, signal);
+    const reply = await this.post(request, signal, suspect);
     const verdicts = batchVerdictsOf(reply, count, clock.now());
     if (verdicts.acks > 0 || verdicts.other?.kind !== 'improper') this.size.succeeded(count);
     else this.size.failed(count, reply.kind === 'answer' && reply.status === CONTENT_TOO_LARGE);
@@ -72,7 +79,7 @@ export class TaskSender {
   }
 
   private async post(...request: Parameters<Dispatcher['post']>): Promise<ConsumerReply> {
-    const reply = await this.dispatcher.post(...request);
+    const reply = (this.lastReply = await this.dispatcher.post(...request));
     this.lastStack = reply.kind === 'answer' ? reply.stack?.slice(0, MAX_STACK_LENGTH) : undefined;
     return reply;
   }

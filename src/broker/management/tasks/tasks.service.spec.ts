@@ -2,6 +2,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { copyFixture, readFixture, type Topics } from '../../../../test/compatibility/fixture.js';
+import { REPLIES } from '../../../../test/support/scripted-dispatcher.js';
 import { TasksBroker } from '../../../../test/support/tasks-broker.js';
 import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
 import {
@@ -15,7 +16,7 @@ import {
   type TestAnswer,
 } from '../../../../test/support/test-consumer.js';
 import { until } from '../../../../test/support/until.js';
-import { ENGINE, ErrorCode, MmmqError, TopicPattern, type Engine } from '../../../core/index.js';
+import { ENGINE, ErrorCode, MmmqError, TopicPattern, type ConsumerClient, type Engine } from '../../../core/index.js';
 import { messageOf } from '../../../message/index.js';
 import { Dispatcher, type DispatcherOptions } from '../../dispatcher/index.js';
 import { DispatchersService } from '../dispatchers/index.js';
@@ -311,6 +312,19 @@ describe('a redrive', () => {
 });
 
 describe('a replay', () => {
+  it('gives up only on the message that kills a consumer in another process', async () => {
+    const offsets: number[] = [];
+    const post: ConsumerClient['post'] = async ({ headers }) => {
+      if (headers['mmmq-replay'] !== undefined) offsets.push(Number(headers['mmmq-offset']));
+      return headers['mmmq-replay'] !== undefined && headers['mmmq-offset'] === '1' ? REPLIES.died : REPLIES.ack;
+    };
+    await start([dispatcherOf('orders', { maxCrashes: 3, client: { post, close: async () => {} } })]);
+    await publish(3);
+    const task = await broker.ended(broker.tasks.replay('orders', { topic: 'order.created', from: 0 }));
+    expect([task.delivered, task.failed, offsets]).toEqual([2, 1, [0, 1, 1, 1, 2]]);
+    expect(await broker.letters()).toMatchObject([{ reason: expect.stringContaining('last 3 attempts') }]);
+  });
+
   it('sends a fixed range beside live delivery, and writes dead letters for refusals', async () => {
     await start();
     await publish(5);
