@@ -322,7 +322,7 @@ describe('a replay', () => {
     await publish(3);
     const task = await broker.ended(broker.tasks.replay('orders', { topic: 'order.created', from: 0 }));
     expect([task.delivered, task.failed, offsets]).toEqual([2, 1, [0, 1, 1, 1, 2]]);
-    expect(await broker.letters()).toMatchObject([{ reason: expect.stringContaining('last 3 attempts') }]);
+    expect(await broker.letters()).toMatchObject([{ letter: { reason: expect.stringContaining('last 3 attempts') } }]);
   });
 
   it('sends a fixed range beside live delivery, and writes dead letters for refusals', async () => {
