@@ -208,7 +208,7 @@ describe('the admin API', () => {
   it('names the invalid field, and changes nothing', async () => {
     await publishFailures();
     const data = async () =>
-      Object.entries(await stored()).filter(([name]) => /^(?!@audit).*(mmm|checkpoint)$/.test(name));
+      Object.entries(await stored()).filter(([name]) => /^(?!@audit|@retry).*(mmm|checkpoint)$/.test(name));
     const before = await data();
     for (const [route, body, code, field] of [
       ['GET /topics?limit=1001', undefined, 400, 'limit'],

@@ -1,10 +1,11 @@
 import { Logger } from '@nestjs/common';
 import { backoffMs, Coalescer, Loop, systemClock, unreferencedClock, WaitEnd } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
-import { type Engine, errorMessage, RETRY_LOG } from '../../../core/index.js';
-import { Compaction, Journal, JournalFollower, type Term } from '../../journal/index.js';
+import { type AppendOptions, type Engine, errorMessage, RETRY_LOG } from '../../../core/index.js';
+import { APPEND_MAX_BYTES, Compaction, Journal, JournalFollower, type Term, withinBytes } from '../../journal/index.js';
 import {
   decodeRetryRecord,
+  encodeRetryRecord,
   type NoteRecord,
   type RetryNote,
   type RetryRecord,
@@ -18,6 +19,8 @@ const COMPACTION_BACKOFF = { initialMs: 10_000, maxMs: 600_000 };
 const MAX_ENDS_PER_RECORD = 10_000;
 const STOP_WAIT_MS = 1_000;
 const NOTES_PER_READ = 1_000;
+/** On a full disk, a failing backlog must leave most of the reserve to dead letters and operators. */
+const NOTE: AppendOptions = { reserveShare: 0.25 };
 
 const logger = new SafeLogger(new Logger('Retry'));
 
@@ -168,11 +171,12 @@ export class RetryJournal {
     try {
       const journal = this.follower.journal ?? (await this.follower.create());
       const records = [...this.writing].flatMap(([name, changes]) => recordsOf(name, changes));
-      // All must have ended before `has` relies on the state again.
-      const failed = (await Promise.allSettled(records.map((record) => journal.write(record)))).find(
-        (result) => result.status === 'rejected',
+      // Ends lead to free space, so they come first and may use the whole reserve.
+      await Promise.all(records.filter(({ kind }) => kind === 'end').map((record) => journal.write(record)));
+      await appendNotes(
+        journal,
+        records.filter(({ kind }) => kind === 'note'),
       );
-      if (failed !== undefined) throw failed.reason;
       this.isFailing = false;
     } catch (error) {
       if (!this.isFailing)
@@ -194,6 +198,18 @@ function recordsOf(of: SubscriptionName, changes: Changes): RetryRecord[] {
   for (let start = 0; start < ended.length; start += MAX_ENDS_PER_RECORD)
     records.push({ kind: 'end', of, offsets: ended.slice(start, start + MAX_ENDS_PER_RECORD) });
   return records;
+}
+
+async function appendNotes(journal: Journal<RetryState>, records: readonly RetryRecord[]): Promise<void> {
+  const encoded = records.map((record) => {
+    const payload = encodeRetryRecord(record);
+    return { record, payload, bytes: payload.length };
+  });
+  while (encoded.length > 0) {
+    const group = encoded.splice(0, withinBytes(encoded, APPEND_MAX_BYTES).length);
+    const { failure } = await journal.append(group, undefined, NOTE);
+    if (failure !== undefined) throw failure;
+  }
 }
 
 /** The leader's only work. */
