@@ -58,6 +58,13 @@ describe('delayed messages on a full disk', () => {
     expect(await node.hold('new', 1000)).toMatchObject({ id: 'new' });
   });
 
+  it('free their space although most of the log is still pending', async () => {
+    const { ids } = await filled(() => DAY_MS);
+    await Promise.all(ids.filter((_, n) => n % 5 < 2).map((id) => node.delays.cancel('t', id)));
+    await node.delays.settled();
+    expect(await node.hold('new', DAY_MS)).toMatchObject({ id: 'new' });
+  });
+
   it('free their space when they are cancelled', async () => {
     const { ids, restart } = await filled(() => DAY_MS);
     await Promise.all(ids.slice(5).map((id) => node.delays.cancel('t', id)));

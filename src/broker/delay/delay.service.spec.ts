@@ -97,6 +97,15 @@ describe('DelayService', () => {
     await until(() => engine.logs.get('t').nextOffset === 2);
   });
 
+  it('releases a new message on time after the wall clock has jumped ahead', async () => {
+    await node.hold('a', DAY_MS);
+    await node.delays.settled();
+    clock.jump(2 * DAY_MS);
+    await node.hold('b', 1000);
+    clock.advance(1000);
+    await until(() => engine.logs.get('t').nextOffset === 2);
+  });
+
   it('gives a message without an id one that cancels it', async () => {
     const { id } = await node.hold('a', 10, { id: undefined });
     expect(await Promise.all([node.delays.cancel('t', id), node.delays.cancel('t', id)])).toEqual([true, false]);

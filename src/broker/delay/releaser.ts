@@ -12,6 +12,8 @@ export interface ReleaserDependencies extends ReleaseDependencies {
 
 /** Timers ignore changes of the wall clock, so it is read again after this long. */
 const MAX_SLEEP_MS = 60_000;
+/** The two clocks differ by this much without any jump. */
+const CLOCK_SLACK_MS = 10;
 const MAX_CONCURRENT_TOPICS = 32;
 const BACKOFF = { initialMs: 250, maxMs: 10_000 };
 const COMPACTION_BACKOFF = { initialMs: 10_000, maxMs: 600_000 };
@@ -30,6 +32,8 @@ export class Releaser implements Term {
   #timer: WaitEnd | undefined;
   /** No topic without a task is due before this time. */
   #wakeAt = Infinity;
+  /** When the timer ends, on the monotonic clock. A jump of the wall clock separates it from `wakeAt`. */
+  #timerEndsMs = Infinity;
 
   constructor(private readonly deps: ReleaserDependencies) {
     const { journal, engine, compactBytes } = deps;
@@ -48,7 +52,9 @@ export class Releaser implements Term {
   notify(dueAt: number): void {
     if (this.#stop.aborted || !this.deps.journal.isReady) return;
     this.#start(COMPACTION);
-    if (dueAt < this.#wakeAt) this.#sleepUntil(dueAt);
+    const { clock } = this.deps;
+    const isBeforeTimer = dueAt - clock.now() < this.#timerEndsMs - clock.monotonicMs() - CLOCK_SLACK_MS;
+    if (dueAt < this.#wakeAt || isBeforeTimer) this.#sleepUntil(Math.min(dueAt, this.#wakeAt));
   }
 
   /** Resolves when every due message is released, or waits for a retry. */
@@ -70,9 +76,11 @@ export class Releaser implements Term {
     const { clock } = this.deps;
     this.#timer?.end();
     this.#wakeAt = wakeAt;
+    this.#timerEndsMs = Infinity;
     if (wakeAt === Infinity) return;
     const timer = (this.#timer = new WaitEnd());
     const ms = Math.min(wakeAt - clock.now(), MAX_SLEEP_MS);
+    this.#timerEndsMs = clock.monotonicMs() + ms;
     void (ms > 0 ? clock.sleep(ms, timer) : Promise.resolve()).then(() => (timer.aborted ? undefined : this.#scan()));
   }
 

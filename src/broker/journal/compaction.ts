@@ -6,6 +6,8 @@ import type { Encoded, JournalRecord } from './journal-state.js';
 
 /** While the disk is nearly full, this much garbage is worth a compaction. */
 const MIN_BYTES_ON_FULL_DISK = 16 * 1024;
+/** And this share of the live records, which all have to be copied. */
+const MIN_GAIN_ON_FULL_DISK = 1 / 8;
 /** One round of more copies than this could not be trimmed in parts on a full disk. */
 const ROUND_MAX_BYTES = 256 * 1024;
 /** More than due messages may take, so that copies still fit when those no longer do. */
@@ -43,7 +45,7 @@ export class Compaction {
   get isDue(): boolean {
     if (!this.#hasTrimmed || this.#isHalfGarbage(this.options.minBytes)) return true;
     // A run looks at the free space.
-    return !this.journal.log.isShared && this.#isHalfGarbage(this.#leftBytes + MIN_BYTES_ON_FULL_DISK);
+    return !this.journal.log.isShared && this.#isWorthIfFull(this.#leftBytes + MIN_BYTES_ON_FULL_DISK);
   }
 
   run(stop: WaitSignal): Promise<void> {
@@ -73,7 +75,7 @@ export class Compaction {
     this.#hasTrimmed = false;
     await journal.sync();
     await this.#trim();
-    if (this.#isHalfGarbage(Math.min(minBytes, MIN_BYTES_ON_FULL_DISK))) {
+    if (this.#isWorthIfFull(Math.min(minBytes, MIN_BYTES_ON_FULL_DISK))) {
       const freeBytes = (await engine.freeBytes()) ?? Infinity;
       const { copyBytes } = journal.state;
       if (freeBytes < minBytes || this.#isHalfGarbage(minBytes)) {
@@ -91,6 +93,14 @@ export class Compaction {
   #isHalfGarbage(minBytes: number): boolean {
     const { state } = this.journal;
     return state.garbageBytes >= Math.max(minBytes, state.liveBytes);
+  }
+
+  /** A full disk justifies more copying, as long as the copies are smaller than what they replace. */
+  #isWorthIfFull(minBytes: number): boolean {
+    const { log, state } = this.journal;
+    if (this.#isHalfGarbage(minBytes)) return true;
+    const gainBytes = state.garbageBytes - (state.copyBytes - state.liveBytes);
+    return !log.isShared && state.garbageBytes >= minBytes && gainBytes >= state.liveBytes * MIN_GAIN_ON_FULL_DISK;
   }
 
   /** A round that runs out of space frees nothing, and would leave a full disk to every topic. */
