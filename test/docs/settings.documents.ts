@@ -138,7 +138,7 @@ least one of \`max-age-ms\`, \`max-bytes\` and \`delivered: true\`. Each is enou
     heading: 'Authentication',
     keys: /^mmmq\.auth\./,
     notes: `Authentication is on if there is a token or a \`jwt\` group. \`${TOKENS_VARIABLE}\` holds further tokens
-as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` and exactly one of \`jwks-file\` and
+as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` or \`client-ids\`, and exactly one of \`jwks-file\` and
 \`jwks-url\`.`,
   },
   {

@@ -91,8 +91,9 @@ describe.each([
   });
 
   it.each([
-    [1_798_329_600, 'seconds'],
-    [1_798_329_600_000_000, 'microseconds'],
+    [1_798_329_600, 'epoch seconds'],
+    [20_261_227, 'a year or a date'],
+    [1_798_329_600_000_000, 'epoch microseconds'],
   ])('rejects the time %d as %s on every route', async (time, unit) => {
     const api = (await start(TOKENS)).set(ROOT);
     for (const send of [
@@ -103,6 +104,6 @@ describe.each([
       () => api.post('/dispatchers/d/replays').send({ topic: 'a', to: { time } }),
       () => api.post('/dispatchers/d/seek').send({ to: { time } }),
     ])
-      expect((await send()).body).toMatchObject({ status: 400, detail: expect.stringContaining(`epoch ${unit}`) });
+      expect((await send()).body).toMatchObject({ status: 400, detail: expect.stringContaining(unit) });
   });
 });

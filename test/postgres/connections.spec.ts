@@ -58,7 +58,7 @@ describe('a password function', () => {
   });
 
   it.each<[string, () => unknown, string]>([
-    ['rejects', () => Promise.reject(new Error('the vault is sealed')), 'the vault is sealed'],
+    ['rejects', () => Promise.reject(new TypeError('hunter2')), 'it threw TypeError, whose text may hold a secret'],
     ['returns nothing', () => undefined, 'it must return a non-empty string'],
   ])('that %s is named in the error', async (_, given, reason) => {
     const password = given as () => string;

@@ -62,7 +62,9 @@ describe('an endpoint', () => {
 
   it('fails the startup if a secret is missing or malformed', async () => {
     const dispatchers = [fixture.definition({ signingSecrets: ['key'] })];
-    await expect(fixture.start({ dispatchers })).rejects.toThrow('signingSecrets: the secret key is not in');
+    await expect(fixture.start({ dispatchers })).rejects.toThrow(
+      'signingSecrets: the secret in signingSecrets is not in',
+    );
     await expect(fixture.start({ dispatchers, secrets: { key: 'short' } })).rejects.toThrow('must be at least 24');
   });
 
@@ -164,7 +166,10 @@ describe('a run-time dispatcher', () => {
     const broker = await fixture.restart({ dispatchers: [] });
     await broker.publish('order.a');
     await until(() => broker.registry.get('billing')?.subscriptions[0]?.lastProblem !== undefined);
-    expect(await broker.service.get('billing')).toMatchObject({ blocked: expect.stringContaining('token'), lag: 1 });
+    expect(await broker.service.get('billing')).toMatchObject({
+      blocked: expect.stringContaining('the secret in headers'),
+      lag: 1,
+    });
     await expect(broker.service.put('other', { ...request, name: 'other' })).rejects.toMatchObject({ status: 400 });
     expect([fixture.sent, fixture.deadLetters]).toEqual([[], []]);
     await fixture.restart(withSecret);

@@ -81,9 +81,17 @@ export const time: Field<number> = (value, field) => {
   return ms;
 };
 
+/** Such as 2026 or 20261227. */
+const YEAR_OR_DATE = /^20[2-9]\d(?:[01]\d[0-3]\d)?$/;
+
 /** Seconds would be read as January 1970 and select everything. Microseconds would select nothing. */
 export function checkTimeUnit(ms: number, field: string): void {
   const unit = mistakenUnitOf(ms);
+  check(
+    !YEAR_OR_DATE.test(String(ms)),
+    field,
+    'looks like a year or a date; send epoch milliseconds or an RFC 3339 time',
+  );
   check(unit === undefined, field, `looks like epoch ${unit}; send epoch milliseconds or an RFC 3339 time`);
 }
 

@@ -38,7 +38,9 @@ export function accessOf(
     const secret = secrets.get(name);
     const parsed = secret.value === undefined ? undefined : parse(secret.value);
     if (parsed !== undefined) return [parsed];
-    problem ??= { property, rule: `the secret ${name} ${secret.problem ?? `must be ${form}`}` };
+    // An unknown name may be the secret itself, written in its place.
+    const which = secrets.has(name) ? name : `in ${property}`;
+    problem ??= { property, rule: `the secret ${which} ${secret.problem ?? `must be ${form}`}` };
     return [];
   };
   const headerValues = Object.entries(headers).map(([name, value]): [string, string] => {

@@ -27,6 +27,10 @@ export class Secrets {
     this.#secrets = new Map(Object.entries(references).map(([name, reference]) => [name, read(reference)]));
   }
 
+  has(name: string): boolean {
+    return this.#secrets.has(name);
+  }
+
   get(name: string): Secret {
     return this.#secrets.get(name) ?? { problem: 'is not in mmmq.secrets (embedded: the secrets of BrokerModule)' };
   }

@@ -1,5 +1,4 @@
 import type { Client, ClientConfig } from 'pg';
-import { errorMessage } from '../../core/index.js';
 import { loadPg } from './pg.loader.js';
 import { COLUMN_TYPES } from './column-types.js';
 
@@ -38,15 +37,17 @@ export function isolatedClientClass(): new (config?: ClientConfig) => Client {
     }
 
     private async passwordFrom(source: () => string | Promise<string>): Promise<string> {
+      let reason = 'it must return a non-empty string';
       try {
         const password: unknown = await source();
-        if (typeof password !== 'string' || password === '') throw new Error('it must return a non-empty string');
-        return password;
-      } catch (cause) {
-        // `pg` reports the error, but leaves the socket open until the server gives up.
-        setImmediate(() => this.connection.stream.destroy());
-        throw new Error(`the password function failed: ${errorMessage(cause)}`, { cause });
+        if (typeof password === 'string' && password !== '') return password;
+      } catch (error) {
+        // This error reaches logs and the open health routes.
+        reason = `it threw ${error instanceof Error ? error.name : typeof error}, whose text may hold a secret`;
       }
+      // `pg` reports the error, but leaves the socket open until the server gives up.
+      setImmediate(() => this.connection.stream.destroy());
+      throw new Error(`the password function failed: ${reason}`);
     }
   };
 }
