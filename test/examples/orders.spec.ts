@@ -142,7 +142,8 @@ describe('the orders example', () => {
       expect(await company.order(tea('ann'), 'ann-1')).toEqual(receipt('ann-1', 0));
       expect(await company.order({ item: 'cake' }, 'cake-1')).toEqual(receipt('cake-1', 1));
       expect(await company.order({ email: 'ann@example.com' }, 'ann-2')).toMatchObject({ status: 400 });
-      expect(await company.order(tea('ann'), 'ann-1')).toEqual(receipt('ann-1', 0));
+      const first = receipt('ann-1', 0);
+      expect(await company.order(tea('ann'), 'ann-1')).toEqual({ ...first, body: { ...first.body, duplicate: true } });
       expect(await company.order(tea('bob'), 'ann-1')).toMatchObject({ status: 422 });
       expect(await company.order(tea('bob'), 'bob 1')).toMatchObject({ status: 400 });
       expect(await company.order(tea('bob'), 'bob-1')).toEqual(receipt('bob-1', 2));
