@@ -4,6 +4,17 @@ const QUICK_E2E = ['test/e2e/publish.spec.ts', 'test/e2e/consumer-delivery.spec.
 const NEED_BUILD = ['src/cli/main.spec.ts', 'src/common/telemetry/safe.logger.spec.ts'];
 /** Specs next to the source that damage files in many ways, which takes too long for `npm test`. */
 const DAMAGE_FILES = ['src/cli/repair.command.spec.ts'];
+/** Specs next to the source that take ten seconds or so. The gate runs them in the crash lane, after `npm test`. */
+const SLOW_ON_FILES = [
+  'src/broker/management/dispatchers/several-nodes.spec.ts',
+  'src/broker/management/retention/retention.service.spec.ts',
+  'src/broker/management/tasks/tasks.service.spec.ts',
+  'src/cli/backup.command.spec.ts',
+  'src/cli/verify.command.spec.ts',
+  'src/engines/file/recovery/recovery.spec.ts',
+  'src/engines/file/recovery/segment.inspection.spec.ts',
+  'src/producer/spool/spool.spec.ts',
+];
 const POSTGRES_SPECS = 'test/**/*.postgres.spec.ts';
 const KAFKA_SPECS = 'test/**/*.kafka.spec.ts';
 
@@ -91,7 +102,7 @@ export const LANES = {
       'test/mutants/',
       ...QUICK_E2E,
     ],
-    exclude: [...NEED_BUILD, ...DAMAGE_FILES, POSTGRES_SPECS, KAFKA_SPECS],
+    exclude: [...NEED_BUILD, ...DAMAGE_FILES, ...SLOW_ON_FILES, POSTGRES_SPECS, KAFKA_SPECS],
     gate: 'all',
     covers: [
       'ARCHITECTURE.md',
@@ -161,8 +172,8 @@ export const LANES = {
     ],
   },
   crash: {
-    include: ['test/crash/', ...DAMAGE_FILES],
-    gate: specs('crash/sweep', 'crash/kill', 'crash/system-calls', 'crash/delays'),
+    include: ['test/crash/', ...DAMAGE_FILES, ...SLOW_ON_FILES],
+    gate: [...specs('crash/sweep', 'crash/kill', 'crash/system-calls', 'crash/delays'), ...SLOW_ON_FILES],
     covers: ['src/cli/', 'src/disk-queue/', 'src/engines/memory/', 'src/producer/', 'src/testing/', 'test/crash/'],
     builds: ['package'],
   },
