@@ -86,8 +86,10 @@ export class DeliveryExchange {
     const isJoin = delivery.isJoin && index === 0;
     const position = positionOf(delivery, index);
     const running = calls.find(delivery, index, position);
-    if (running !== undefined)
+    if (running !== undefined) {
+      running.isJoined = true;
       return isJoin || running.deadline?.aborted !== true ? this.wait(running, index) : this.outwait(running, index);
+    }
     const late = calls.late.take(delivery, index);
     if (late !== undefined) return late;
     if (isJoin) return UNKNOWN;

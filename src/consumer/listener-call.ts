@@ -12,6 +12,8 @@ export class ListenerCall {
   verdict: Verdict | undefined;
   /** The requests that wait for the verdict. */
   waiters = 0;
+  /** Whether a later request has waited for it. */
+  isJoined = false;
   /** Set when it starts. */
   deadline: CallDeadline | undefined;
   slot: Slot | undefined;

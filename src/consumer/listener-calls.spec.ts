@@ -226,6 +226,27 @@ describe.each([
     expect([sent.result, contents()]).toEqual([ACK, ['pdf']]);
   });
 
+  it.each([true, false])('is not repeated if the ACK of a resend is lost (still running: %s)', async (isRunning) => {
+    open();
+    const client = dispatcher(transport());
+    await (await send(client, 'pdf')).disconnect();
+    if (!isRunning) await end(0);
+    const lost = await send(client, 'pdf', { attempt: 2 });
+    await end(0);
+    const sent = await send(client, 'pdf', { attempt: 3 });
+    expect([lost.result, sent.result, contents()]).toEqual([ACK, ACK, ['pdf']]);
+  });
+
+  it('runs again after a resend has got its NACK', async () => {
+    open();
+    const client = dispatcher(transport());
+    await (await send(client, 'pdf')).disconnect();
+    const second = await send(client, 'pdf', { attempt: 2 });
+    await end(0, new Reject('never'));
+    await send(client, 'pdf', { attempt: 3 });
+    expect([second.result, contents()]).toEqual([expect.stringContaining('NACK'), ['pdf', 'pdf']]);
+  });
+
   it.each([true, false])('runs again after a seek, but not beside itself (still running: %s)', async (isRunning) => {
     open();
     const client = dispatcher(transport(), 'none');

@@ -174,8 +174,9 @@ export class ListenerCalls {
       if (previous !== undefined && previous.verdict === undefined) this.byPosition.set(position, previous);
       else this.byPosition.delete(position);
     }
-    if (call.waiters === 0 && deadline !== undefined && !call.isSuperseded)
-      this.late.add(call.delivery, call.index, verdict, true);
+    // The response to a request that has joined the call can be lost like the first one.
+    if ((call.waiters === 0 || call.isJoined) && deadline !== undefined && !call.isSuperseded)
+      this.late.add(call.delivery, call.index, verdict, call.waiters === 0);
     call.ended.end();
     this.release(call);
     if (this.unfinished.size === 0) this.drained?.end();
