@@ -1,3 +1,5 @@
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { DelayNode } from '../support/delay-node.js';
@@ -5,7 +7,10 @@ import { fileEngine } from '../support/file-engine.js';
 import { LimitedFileSystem } from '../support/limited-file-system.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { ErrorCode } from '../../src/core/index.js';
+import { encodeRecord } from '../../src/broker/delay/delay-record.js';
+import { deadLetterTopic, DELAY_LOG, ErrorCode } from '../../src/core/index.js';
+import { RESERVE_FILE_NAME } from '../../src/engines/file/disk-reserve.js';
+import { messageOf } from '../../src/message/index.js';
 
 const RESERVE_BYTES = 128 * 1024;
 const DAY_MS = 86_400_000;
@@ -15,15 +20,37 @@ let node: DelayNode;
 
 afterEach(() => node.stop());
 
-/** Fills a disk of five reserves with delayed messages. */
-async function filled(delayOf: (n: number) => number) {
+/** Starts a node on a disk of this many reserves. */
+async function disk(reserves: number, prepare?: (rootDir: string, clock: ManualClock) => Promise<void>) {
   Logger.overrideLogger(false);
   const [rootDir, clock] = [await newDirectory(), new ManualClock()];
-  const fileSystem = new LimitedFileSystem(rootDir, 5 * RESERVE_BYTES);
+  await prepare?.(rootDir, clock);
+  const fileSystem = new LimitedFileSystem(rootDir, reserves * RESERVE_BYTES);
   const start = async () => {
     node = await DelayNode.start(fileEngine(rootDir, { fileSystem, reserveBytes: RESERVE_BYTES }).engine, clock);
   };
   await start();
+  return { rootDir, clock, restart: () => node.stop().then(start) };
+}
+
+/** Ordinary publishes take the rest of the disk. */
+async function fillWithPublishes(): Promise<void> {
+  const log = await node.engine.create('filler');
+  for (const bytes of [32_000, 1000, 10]) while ((await log.append([Buffer.alloc(bytes)])).failure === undefined);
+}
+
+/** Lets the retries of failed releases run, too. */
+async function releaseUntil(clock: ManualClock, pending: number): Promise<void> {
+  await node.delays.settled();
+  for (let rounds = 0; rounds < 20 && node.delays.pending > pending; rounds += 1) {
+    clock.advance(10_000);
+    await node.delays.settled();
+  }
+}
+
+/** Fills a disk with delayed messages. */
+async function filled(delayOf: (n: number) => number) {
+  const { clock, restart } = await disk(6);
   const ids: string[] = [];
   for (const size of [16, 1]) {
     for (let isFull = false; !isFull;) {
@@ -35,7 +62,6 @@ async function filled(delayOf: (n: number) => number) {
       }
     }
   }
-  const restart = () => node.stop().then(start);
   return { clock, ids, restart };
 }
 
@@ -72,5 +98,117 @@ describe('delayed messages on a full disk', () => {
     await node.hold('new', DAY_MS, { content: content.repeat(10) });
     await restart();
     expect((await node.delays.list()).items.map(({ id }) => id)).toEqual([...ids.slice(0, 5), 'new']);
+  });
+});
+
+describe('delayed messages larger than the configured reserve', () => {
+  const large = (reserves: number) => ({ content: 'x'.repeat(reserves * RESERVE_BYTES) });
+
+  it.each([false, true])('are released in order, past large ones that wait (restarts: %s)', async (restarts) => {
+    const { clock, restart } = await disk(32);
+    const [due, distant]: [string[], string[]] = [[], []];
+    for (let n = 0; n < 40; n += 1) {
+      const isDistant = n % 3 === 0;
+      await node.hold(`m${n}`, isDistant ? DAY_MS : 1000, n % 4 === 0 ? large(2 - n / 32) : { content });
+      (isDistant ? distant : due).push(`m${n}`);
+    }
+    await fillWithPublishes();
+    if (restarts) await restart();
+    await releaseUntil(clock, distant.length);
+    expect(await node.released()).toEqual(due);
+    if (restarts) await restart();
+    clock.advance(DAY_MS);
+    expect(await node.released()).toEqual([...due, ...distant]);
+    await (await node.engine.create('t')).trim(Infinity);
+    expect(await node.hold('new', 1000)).toMatchObject({ id: 'new' });
+  });
+
+  it('are released to many topics concurrently', async () => {
+    const { clock } = await disk(24);
+    const topics = Array.from({ length: 12 }, (_, n) => `t${n}`);
+    for (const topic of topics) await node.hold('large', 1000, { topic, ...large(1) });
+    for (const topic of topics) await node.hold('small', 1000, { topic });
+    await fillWithPublishes();
+    await releaseUntil(clock, 0);
+    for (const topic of topics) expect(await node.released(topic)).toEqual(['large', 'small']);
+  });
+
+  it('are rejected if the disk has no space to release them, and then take none', async () => {
+    const { rootDir } = await disk(6);
+    await expect(node.hold('large', 1000, large(2))).rejects.toMatchObject({
+      code: ErrorCode.DISK_FULL,
+      message: expect.stringMatching(/the message needs \d+ bytes, and the reserve \d+ more/),
+    });
+    expect((await stat(join(rootDir, RESERVE_FILE_NAME))).size).toBe(RESERVE_BYTES);
+    expect([await node.hold('small', 1000), await node.engine.problems()]).toMatchObject([{ id: 'small' }, []]);
+  });
+
+  it('give the additional reserve back at the first startup after their release', async () => {
+    const { rootDir, clock, restart } = await disk(32);
+    const reserveBytes = async () => (await stat(join(rootDir, RESERVE_FILE_NAME))).size;
+    await node.hold('large', 1000, large(2));
+    expect(await reserveBytes()).toBe(7 * RESERVE_BYTES);
+    await releaseUntil(clock, 0);
+    await restart();
+    expect(await reserveBytes()).toBe(RESERVE_BYTES);
+  });
+
+  it('hold up no other topic if dead letters have used their space, and follow when it is free', async () => {
+    const { clock } = await disk(12);
+    await node.hold('large', 1000, large(1));
+    await node.hold('small', 2000, { topic: 'other' });
+    const letters = await node.engine.create(deadLetterTopic('d'));
+    await fillWithPublishes();
+    await letters.append([Buffer.alloc(1.5 * RESERVE_BYTES)]);
+    await releaseUntil(clock, 0);
+    expect([await node.released(), await node.released('other')]).toEqual([[], ['small']]);
+    expect(node.delays.problems).toMatchObject([{ topic: 't', reason: expect.stringContaining('is full') }]);
+    // The retries do not copy the log again and again.
+    const log = await node.engine.create(DELAY_LOG);
+    const { nextOffset } = log;
+    await releaseUntil(clock, 0);
+    expect(log.nextOffset).toBe(nextOffset);
+    await letters.trim(Infinity);
+    await releaseUntil(clock, 0);
+    expect(await node.released()).toEqual(['large']);
+  });
+});
+
+describe('a few due messages among many small ones', () => {
+  const ids = Array.from({ length: 16_000 }, (_, n) => `m${n}`);
+  const delayOf = (n: number): number => (n % 8 === 0 ? 1000 : DAY_MS);
+  const due = ids.filter((_, n) => delayOf(n) === 1000);
+
+  async function expectRelease(clock: ManualClock): Promise<void> {
+    await fillWithPublishes();
+    await releaseUntil(clock, ids.length - due.length);
+    expect(await node.released()).toEqual(due);
+    expect(node.delays.pending).toBe(ids.length - due.length);
+  }
+
+  it('are released on a full disk', async () => {
+    const { clock } = await disk(40);
+    for (let first = 0; first < ids.length; first += 500)
+      await Promise.all(ids.slice(first, first + 500).map((id, n) => node.hold(id, delayOf(first + n))));
+    await expectRelease(clock);
+  });
+
+  it('are released on a full disk if an older version wrote them into one segment', async () => {
+    const { clock, restart } = await disk(96, async (rootDir, time) => {
+      const { engine } = fileEngine(rootDir, { reserveBytes: 0, segmentMaxBytes: 64 * 1024 * 1024 });
+      await engine.open();
+      await engine.create('t');
+      const records = ids.map((id, n) => {
+        const deliverAt = time.now() + delayOf(n);
+        const message = messageOf({ topic: 't', content: id, id, deliverAt }).held(id, deliverAt);
+        return encodeRecord({ kind: 'hold', topic: 't', id, deliverAt }, message).payload;
+      });
+      await (await engine.create(DELAY_LOG)).append(records);
+      await engine.close();
+    });
+    await node.delays.settled();
+    // The reserve shrinks to what the rewritten log needs.
+    await restart();
+    await expectRelease(clock);
   });
 });

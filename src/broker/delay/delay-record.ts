@@ -8,7 +8,12 @@ interface MessageFields {
   readonly topic: string;
   readonly id: string;
   readonly deliverAt: number;
+  /** {@link HOLD_PAD} in a `hold` record, and empty in a `move`. Older versions did not write it. */
+  readonly pad?: string | undefined;
 }
+
+/** Keeps space for the further fields of a `move`, so that copying many small messages does not fill the disk. */
+export const HOLD_PAD: string = ' '.repeat(40);
 
 /** A copy of a pending message, made so that the log can be trimmed. `from` is set if its release has begun. */
 export interface MoveRecord extends MessageFields {

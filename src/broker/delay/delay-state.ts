@@ -1,4 +1,4 @@
-import type { Payload } from '../../core/index.js';
+import { ENTRY_HEADER_BYTES, type Payload } from '../../core/index.js';
 import { type Encoded, JournalState, type RoundRecord } from '../journal/index.js';
 import {
   type ChangeRecord,
@@ -10,9 +10,6 @@ import {
 } from './delay-record.js';
 import { PendingIndex } from './pending-index.js';
 
-/** The additional fields of a `move` record, its entry header and its index position. */
-const MOVE_EXTRA_BYTES = 64;
-
 /** What the `@delay` log means. All nodes agree on whether a cancellation or a release came first. */
 export class DelayState extends JournalState<DelayRecord> {
   readonly index = new PendingIndex();
@@ -22,6 +19,7 @@ export class DelayState extends JournalState<DelayRecord> {
    */
   #changes: Map<number, ChangeRecord[]> | undefined;
   #newDueAt = Infinity;
+  #outdatedTo = 0;
 
   /** @param onLost called if a compaction could not read pending messages */
   constructor(
@@ -36,7 +34,12 @@ export class DelayState extends JournalState<DelayRecord> {
   }
 
   get copyBytes(): number {
-    return this.index.bytes + this.index.size * MOVE_EXTRA_BYTES;
+    return this.index.bytes + this.index.size * ENTRY_HEADER_BYTES;
+  }
+
+  /** The offset after the last message that an older version wrote. */
+  get outdatedTo(): number {
+    return this.#outdatedTo;
   }
 
   /** The earliest time at which the records since the last call need a release. */
@@ -61,11 +64,13 @@ export class DelayState extends JournalState<DelayRecord> {
     const seq = record.kind === 'hold' ? offset : record.seq;
     const pending = this.index.get(topic, id, seq);
     if (pending?.offset !== offset) return [];
-    return [encodeRecord({ kind: 'move', topic, id, deliverAt, seq, round, from: pending.from }, messageIn(payload))];
+    const move: MoveRecord = { kind: 'move', topic, id, deliverAt, seq, round, from: pending.from, pad: '' };
+    return [encodeRecord(move, messageIn(payload))];
   }
 
   /** @returns false if an earlier record has decided otherwise, for at least one of its messages */
   protected apply(record: DelayRecord, offset: number, bytes: number): boolean {
+    if ((record.kind === 'hold' || record.kind === 'move') && record.pad === undefined) this.#outdatedTo = offset + 1;
     switch (record.kind) {
       case 'hold':
         this.index.add(record.topic, record.id, { deliverAt: record.deliverAt, seq: offset, offset, bytes });

@@ -4,7 +4,7 @@ import { type Message, PublishRefusedError, readStored, type StoredMessage } fro
 import { APPEND_MAX_BYTES, type Encoded, withinBytes } from '../journal/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import type { DelayJournal } from './delay-journal.js';
-import { type DelayRecord, encodeRecord } from './delay-record.js';
+import { type DelayRecord, encodeRecord, HOLD_PAD } from './delay-record.js';
 import { keyOf } from './pending-index.js';
 import { storedCopyOf } from './stored-copy.js';
 
@@ -44,7 +44,8 @@ export class DelayWriter {
 
   enqueue(message: Message, deliverAt: number, topicQueue: TopicQueue): Promise<DelayReceipt> {
     const receipt = { topic: message.topic, id: message.id ?? randomUUID(), deliverAt };
-    const { record, payload } = encodeRecord({ kind: 'hold', ...receipt }, message.held(receipt.id, deliverAt));
+    const held = message.held(receipt.id, deliverAt);
+    const { record, payload } = encodeRecord({ kind: 'hold', ...receipt, pad: HOLD_PAD }, held);
     if (payload.length > RECORD_MAX_BYTES) {
       const rule = `the message is larger than ${MESSAGE_MAX_BYTES} bytes, the limit of a delayed message`;
       return Promise.reject(new PublishRefusedError(413, undefined, rule));

@@ -37,7 +37,12 @@ export class Releaser implements Term {
 
   constructor(private readonly deps: ReleaserDependencies) {
     const { journal, engine, compactBytes } = deps;
-    this.#compaction = new Compaction(journal, { engine, minBytes: compactBytes, contents: 'pending messages' });
+    this.#compaction = new Compaction(journal, {
+      engine,
+      minBytes: compactBytes,
+      contents: 'pending messages',
+      outdatedTo: () => journal.state.outdatedTo,
+    });
   }
 
   get problems(): EngineProblem[] {

@@ -19,6 +19,8 @@ export interface CompactionOptions {
   readonly minBytes: number;
   /** What the live records are, in the plural, for error messages. */
   readonly contents: string;
+  /** The records below this offset may be in segments or rounds that are too large to free on a full disk. */
+  readonly outdatedTo?: () => number;
 }
 
 /**
@@ -34,6 +36,8 @@ export class Compaction {
   #leftBytes = 0;
   /** The steps have left no live record below this offset. */
   #steppedTo = 0;
+  /** The live bytes when {@link reclaim} last went through the log in vain. Until they change, so would the next. */
+  #exhaustedAtBytes: number | undefined;
   readonly #running = new Semaphore(1);
 
   constructor(
@@ -61,10 +65,12 @@ export class Compaction {
     const { bytes } = log.usage;
     const hasShrunk = (): boolean => log.usage.bytes < bytes;
     return this.#running.run(async () => {
-      if (log.isShared) return false;
-      // Copies grow, so moving mostly live records frees space only if the log has garbage further on.
+      const { liveBytes } = this.journal.state;
+      if (log.isShared || liveBytes === this.#exhaustedAtBytes) return hasShrunk();
+      // Moving mostly live records frees space only if the log has garbage further on.
       const isFutile = log.usage.bytes <= this.journal.state.copyBytes;
       await this.#step(stop, (liveShare) => hasShrunk() || (isFutile && liveShare > 0.5));
+      this.#exhaustedAtBytes = hasShrunk() ? undefined : liveBytes;
       return hasShrunk();
     });
   }
@@ -85,8 +91,21 @@ export class Compaction {
         } else await this.#step(stop, () => false);
       }
     }
+    if (await this.#mayRewrite()) await this.#step(stop, () => false);
     this.#leftBytes = journal.state.garbageBytes;
     this.#hasTrimmed = true;
+  }
+
+  /** Outdated records are rewritten while there is still space for it. */
+  async #mayRewrite(): Promise<boolean> {
+    const { engine, outdatedTo } = this.options;
+    if (this.journal.log.isShared || (outdatedTo?.() ?? 0) <= this.#firstNeeded) return false;
+    return ((await engine.freeBytes()) ?? 0) >= 2 * this.journal.state.copyBytes;
+  }
+
+  get #firstNeeded(): number {
+    const { log, state } = this.journal;
+    return Math.max(this.#steppedTo, log.firstOffset, state.compactedTo);
   }
 
   /** Each byte is thus copied once per byte freed, at most. */
@@ -136,7 +155,7 @@ export class Compaction {
     const { journal } = this;
     const { log } = journal;
     const end = log.nextOffset;
-    let next = Math.max(this.#steppedTo, log.firstOffset, journal.state.compactedTo);
+    let next = this.#firstNeeded;
     while (next < end && !stop.aborted) {
       const freeBytes = (await this.options.engine.freeBytes()) ?? Infinity;
       const maxBytes = Math.max(1, Math.min(READ_LIMITS.maxBytes, Math.floor(freeBytes / 8)));

@@ -1,6 +1,7 @@
 import { createCipheriv } from 'node:crypto';
 import { join } from 'node:path';
 import type { LoggerService } from '@nestjs/common';
+import { Semaphore } from '../../common/async/index.js';
 import {
   FileError,
   OpenMode,
@@ -9,13 +10,24 @@ import {
   type File,
   type FileSystem,
 } from '../../common/file-system/index.js';
-import { ErrorCode, errorMessage, isDeadLetterTopic, isInternalLog, MmmqError } from '../../core/index.js';
+import {
+  ErrorCode,
+  errorMessage,
+  isDeadLetterTopic,
+  isInternalLog,
+  MESSAGE_MAX_BYTES,
+  MmmqError,
+} from '../../core/index.js';
 
 /** The leading dot prevents a collision with a topic name. */
 export const RESERVE_FILE_NAME = '.mmmq.reserve';
 
 const CHUNK_BYTES = 64 * 1024;
 const MIN_JOURNAL_SEGMENT_BYTES = 16 * 1024;
+/** Due messages may take half of the reserve, and a copy must fit in the three eighths after that. */
+const GROWTH_PER_RECORD_BYTE = 3;
+/** The configured size has space for a record of this share, so the reserve grows in such steps. */
+const GROWTH_STEP_SHARE = 1 / 16;
 
 /** Dead letters keep deliveries going on a full disk, and internal logs let an operator act on it. */
 export function mayUseReserve(topic: string): boolean {
@@ -27,8 +39,11 @@ export function mayUseReserve(topic: string): boolean {
  *
  * A producer still has a rejected message, but a dead letter or a dispatcher's first checkpoint that cannot be written
  * blocks deliveries. When such a write finds the disk full, the file is truncated to free its space. Publishes are then
- * rejected (507) until twice the reserve size is free and the file is refilled. The content is never read, so deleting
- * the file only loses the reserved space.
+ * rejected (507) until the file is refilled. The content is never read, so deleting the file only loses the reserved
+ * space.
+ *
+ * A journal frees a record's space only after the record has been written elsewhere. So the reserve grows beyond its
+ * configured size with the largest record that a journal may hold.
  */
 export class DiskReserve {
   private readonly path: string;
@@ -40,14 +55,22 @@ export class DiskReserve {
   private filling: Promise<boolean> | undefined;
   /** The size of the borrowing writes in flight, which the free space may not show yet. */
   private borrowedBytes = 0;
+  /** The size of the file while it is filled. Writes borrow shares of it. */
+  private currentBytes: number;
+  private readonly fileChanges = new Semaphore(1);
 
-  /** @param bytes the reserve size; 0 disables the reserve, so it never rejects a publish */
+  /**
+   * @param bytes the configured size; 0 disables the reserve, so it never rejects a publish
+   * @param journalRecordBytes no record in a journal is larger
+   */
   constructor(
     private readonly fileSystem: FileSystem,
     private readonly logger: LoggerService,
     private readonly rootDir: string,
     private readonly bytes: number,
+    private readonly journalRecordBytes: () => number,
   ) {
+    this.currentBytes = bytes;
     this.path = join(rootDir, RESERVE_FILE_NAME);
   }
 
@@ -64,11 +87,23 @@ export class DiskReserve {
   /** Why publishes are rejected, or undefined if they are accepted. */
   get problem(): MmmqError | undefined {
     if (this.isIntact) return undefined;
+    const growthBytes = this.neededBytes - this.bytes;
+    const growth = growthBytes === 0 ? '' : `, and ${growthBytes} for delayed messages and retries`;
     return new MmmqError(
       ErrorCode.DISK_FULL,
       `the disk of ${this.rootDir} is full: the remaining space is reserved for dead letters and checkpoints ` +
-        `until ${2 * this.bytes} bytes are free (twice mmmq.broker.storage.reserve-bytes)`,
+        `until ${2 * this.bytes + growthBytes} bytes are free (twice mmmq.broker.storage.reserve-bytes${growth})`,
     );
+  }
+
+  private get neededBytes(): number {
+    return this.bytesFor(this.journalRecordBytes());
+  }
+
+  private bytesFor(recordBytes: number): number {
+    if (this.bytes === 0) return 0;
+    const step = Math.ceil(this.bytes * GROWTH_STEP_SHARE);
+    return this.bytes + GROWTH_PER_RECORD_BYTE * step * Math.floor(Math.min(recordBytes, MESSAGE_MAX_BYTES) / step);
   }
 
   /** Brings the file to its size if there is space. Never throws: a missing reserve must not prevent startup. */
@@ -79,8 +114,11 @@ export class DiskReserve {
         if (size !== undefined) await this.fileSystem.remove(this.path);
         return;
       }
-      this.isFilled = size === this.bytes;
-      if (!this.isIntact && !(await this.fill())) this.logger.warn(`${this.problem?.message}; publishes are rejected`);
+      const { neededBytes } = this;
+      this.isFilled = size !== undefined && size >= this.bytes;
+      this.currentBytes = this.isFilled ? (size as number) : neededBytes;
+      if (this.isFilled) await this.resize(neededBytes, 0);
+      else if (!(await this.fill())) this.logger.warn(`${this.problem?.message}; publishes are rejected`);
     } catch (error) {
       this.isUnusable = true;
       this.logger.warn(
@@ -111,6 +149,26 @@ export class DiskReserve {
   }
 
   /**
+   * Grows the reserve before a message is stored in a journal, so that it can leave the journal on a full disk.
+   * @param recordBytes the largest record that the journal may then hold
+   * @param appendBytes what must still be free afterwards
+   * @throws {MmmqError} DISK_FULL if there is no space for both
+   */
+  async admitRecord(recordBytes: number, appendBytes: number): Promise<void> {
+    const bytes = this.bytesFor(recordBytes);
+    if (bytes <= this.currentBytes || this.isUnusable) return;
+    const hasGrown = await this.fileChanges.run(
+      async () => this.isFilled && (bytes <= this.currentBytes || this.resize(bytes, appendBytes)),
+    );
+    if (hasGrown) return;
+    throw new MmmqError(
+      ErrorCode.DISK_FULL,
+      `the disk of ${this.rootDir} is full: the message needs ${appendBytes} bytes, and the reserve ` +
+        `${bytes - this.currentBytes} more to move it later; free disk space`,
+    );
+  }
+
+  /**
    * Runs work that must not wait for free space. If the disk is full, releases the reserve and retries once. Only a
    * {@link FileError} is retried, because it means that nothing changed. After any other error, the released space is
    * left for a later attempt.
@@ -138,7 +196,7 @@ export class DiskReserve {
       const borrowedBytes = (this.borrowedBytes += bytes);
       try {
         const leftBytes = (await this.fileSystem.room(this.rootDir)).bytes - borrowedBytes;
-        if (leftBytes < (1 - share) * this.bytes && this.problem !== undefined) throw this.problem;
+        if (leftBytes < (1 - share) * this.currentBytes && this.problem !== undefined) throw this.problem;
         await write();
       } finally {
         this.borrowedBytes -= bytes;
@@ -157,7 +215,7 @@ export class DiskReserve {
    */
   private async isOutOfBytes({ errno }: FileError): Promise<boolean> {
     if (errno === 'EDQUOT') return true;
-    return (await this.fileSystem.room(this.rootDir)).bytes < 2 * this.bytes;
+    return (await this.fileSystem.room(this.rootDir)).bytes < 2 * this.currentBytes;
   }
 
   /**
@@ -167,7 +225,7 @@ export class DiskReserve {
   private release(): Promise<boolean> {
     if (!this.isFilled) return this.releasing ?? Promise.resolve(false);
     this.isFilled = false;
-    this.releasing = this.truncate().finally(() => (this.releasing = undefined));
+    this.releasing = this.fileChanges.run(() => this.truncate()).finally(() => (this.releasing = undefined));
     return this.releasing;
   }
 
@@ -180,7 +238,7 @@ export class DiskReserve {
       });
       this.releaseCount += 1;
       this.logger.warn(
-        `the disk is full: released the ${this.bytes} bytes of ${this.path} for dead letters and checkpoints; ` +
+        `the disk is full: released the ${this.currentBytes} bytes of ${this.path} for dead letters and checkpoints; ` +
           'publishes are rejected',
       );
       return true;
@@ -191,30 +249,44 @@ export class DiskReserve {
   }
 
   private fill(): Promise<boolean> {
-    this.filling ??= this.allocate().finally(() => (this.filling = undefined));
+    this.filling ??= this.fileChanges.run(() => this.allocate()).finally(() => (this.filling = undefined));
     return this.filling;
   }
 
   private async allocate(): Promise<boolean> {
-    // Require twice the size, so that filling leaves space for dead letters and checkpoints.
-    if ((await this.fileSystem.room(this.rootDir)).bytes < 2 * this.bytes) return false;
+    // Filling must leave space for dead letters and checkpoints.
+    this.isFilled = await this.extend(0, this.neededBytes, this.bytes);
+    return this.isFilled;
+  }
+
+  /** Changes the size of the filled file. @returns as {@link extend} */
+  private async resize(bytes: number, spareBytes: number): Promise<boolean> {
+    if (bytes > this.currentBytes) return this.extend(this.currentBytes, bytes, spareBytes);
+    if (bytes < this.currentBytes) await this.withFile(OpenMode.EXISTING, (file) => file.truncate(bytes));
+    this.currentBytes = bytes;
+    return true;
+  }
+
+  /** @returns false if that would leave less than `spareBytes` free */
+  private async extend(from: number, to: number, spareBytes: number): Promise<boolean> {
+    if ((await this.fileSystem.room(this.rootDir)).bytes < to - from + spareBytes) return false;
     try {
-      await this.withFile(OpenMode.EXISTING_OR_NEW, (file) => this.write(file));
+      await this.withFile(OpenMode.EXISTING_OR_NEW, (file) => this.write(file, from, to));
     } catch (error) {
       if (!(error instanceof FileError) || !error.isDiskFull) throw error;
-      await this.withFile(OpenMode.EXISTING, (file) => file.truncate(0));
+      await this.withFile(OpenMode.EXISTING, (file) => file.truncate(from));
       return false;
     }
-    this.isFilled = true;
+    this.currentBytes = to;
     return true;
   }
 
   /** Writes pseudorandom bytes: a file system could compress zeros or store them as a hole. */
-  private async write(file: File): Promise<void> {
-    const noise = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16));
-    await file.truncate(0);
-    for (let position = 0; position < this.bytes; position += CHUNK_BYTES) {
-      await writeFully(file, noise.update(Buffer.alloc(Math.min(CHUNK_BYTES, this.bytes - position))), position);
+  private async write(file: File, from: number, to: number): Promise<void> {
+    const noise = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.from(String(from).padEnd(16)));
+    await file.truncate(from);
+    for (let position = from; position < to; position += CHUNK_BYTES) {
+      await writeFully(file, noise.update(Buffer.alloc(Math.min(CHUNK_BYTES, to - position))), position);
     }
     await file.sync();
   }

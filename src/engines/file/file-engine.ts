@@ -7,6 +7,7 @@ import {
   GROUP_COMMIT_MAX_BYTES,
   InvalidValueError,
   isInternalLog,
+  JOURNAL_LOGS,
   MmmqError,
   topicProblem,
   type Claim,
@@ -80,7 +81,9 @@ export class FileEngine implements Engine {
     const clock = deps.clock ?? systemClock;
     this.startedAtMs = clock.now();
     this.ownership = new DirectoryOwnership(deps, clock, this.rootDir, options.lockWaitMs ?? 0);
-    this.reserve = new DiskReserve(fileSystem, logger, this.rootDir, options.reserveBytes);
+    this.reserve = new DiskReserve(fileSystem, logger, this.rootDir, options.reserveBytes, () =>
+      Math.max(...JOURNAL_LOGS.map((name) => this.logs.get(name)?.largestSegmentBytes ?? 0)),
+    );
     this.synced = new SyncedTopics(fileSystem, logger, this.rootDir);
     this.control = new LogControlStore({ logs: this, logger, location: join(this.rootDir, CONTROL_LOG) });
     this.topicListeners = new Listeners((error) => logger.error(`a topic listener failed: ${errorMessage(error)}`));

@@ -92,6 +92,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   private maintaining: Promise<unknown> | undefined;
   private changesStarted = 0;
   private changesSynced = 0;
+  private readonly isJournal: boolean;
 
   constructor(
     private readonly deps: FileTopicLogDependencies,
@@ -100,8 +101,8 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     found: Pick<TopicFindings, 'segments' | 'checkpoints' | 'dispatchersWithState'> & { readonly isSynced: boolean },
   ) {
     const { fileSystem, stores, reserve } = deps;
-    const isJournal = JOURNAL_LOGS.some((name) => name === topic);
-    const segmentMaxBytes = Math.min(deps.segmentMaxBytes, isJournal ? reserve.journalSegmentBytes : Infinity);
+    this.isJournal = JOURNAL_LOGS.some((name) => name === topic);
+    const segmentMaxBytes = Math.min(deps.segmentMaxBytes, this.isJournal ? reserve.journalSegmentBytes : Infinity);
     this.chain = SegmentChain.of(fileSystem, stores, { topicDir, segmentMaxBytes }, found.segments);
     this.checkpoints = new TopicCheckpoints(deps, this, topicDir, found);
     // Counts as an unfinished change.
@@ -118,6 +119,10 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
 
   get usage(): LogUsage {
     return this.chain.usage;
+  }
+
+  get largestSegmentBytes(): number {
+    return this.chain.extents.reduce((largest, { endPosition }) => Math.max(largest, endPosition), 0);
   }
 
   get isShared(): boolean {
@@ -175,12 +180,14 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
         this.withAppendPermit(() => this.chain.append(payloads.slice(this.nextOffset - first)));
       if (options?.reserveShare !== undefined) {
         await assertOwned();
-        const bytes = payloads.reduce((sum, payload) => sum + ENTRY_HEADER_BYTES + payload.length, 0);
-        await reserve.borrow(bytes, options.reserveShare, appendRest);
+        await reserve.borrow(entryBytesOf(payloads), options.reserveShare, appendRest);
       } else if (options?.isPublish !== true && mayUseReserve(this.topic)) {
         await assertOwned();
         await reserve.use(appendRest);
-      } else await this.withoutReserve(() => this.chain.append(payloads));
+      } else {
+        if (this.isJournal) await this.growReserve(payloads);
+        await this.withoutReserve(() => this.chain.append(payloads));
+      }
       this.diskFullMessage = undefined;
     } catch (error) {
       failure = this.handleFailure(error);
@@ -191,6 +198,16 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     if (failure === undefined && this.chain.needsPreallocation && !isInternalLog(this.topic))
       this.preallocating = this.preallocate();
     return failure === undefined ? { offsets } : { offsets, failure };
+  }
+
+  /** Startup knows only the sizes of the segments, so this covers the largest segment that the records can end. */
+  private async growReserve(payloads: readonly Payload[]): Promise<void> {
+    const { assertOwned, reserve } = this.deps;
+    const bytes = entryBytesOf(payloads);
+    const largestBytes = payloads.reduce((largest, { length }) => Math.max(largest, length), 0);
+    await assertOwned();
+    await reserve.admitPublish();
+    await reserve.admitRecord(Math.min(reserve.journalSegmentBytes + largestBytes, this.usage.bytes + bytes), bytes);
   }
 
   private async withoutReserve(change: () => Promise<void>): Promise<void> {
@@ -454,4 +471,8 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
       throw new Error(`topic ${this.topic} cannot change state from ${this.state} to ${to}`);
     this.state = to;
   }
+}
+
+function entryBytesOf(payloads: readonly Payload[]): number {
+  return payloads.reduce((sum, { length }) => sum + ENTRY_HEADER_BYTES + length, 0);
 }
