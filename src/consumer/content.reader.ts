@@ -14,7 +14,8 @@ export async function readContent(
   bytes: Buffer,
   { dto, whitelist = false, raw = false }: MessageListenerOptions,
 ): Promise<unknown> {
-  if (raw) return bytes;
+  // A copy, because retries, dead letters and other listeners may use the same bytes.
+  if (raw) return Buffer.from(bytes);
   const content = parsed(bytes);
   return dto === undefined ? content : await instanceOf(dto, content, whitelist);
 }

@@ -92,6 +92,30 @@ describe('LocalModule', () => {
     expect(running).toBe(40);
   });
 
+  it.each(['topic', 'key'] as const)(
+    'hides what a listener changes from retries and others: order %s',
+    async (order) => {
+      const seen: string[] = [];
+      const changing = (name: string): Type => {
+        @Injectable()
+        class Changing {
+          @MessageListener('job', { name, raw: true })
+          on(content: Buffer, { attempt, headers }: MessageContext): void {
+            seen.push(`${content.toString()} ${headers['tenant']}`);
+            content.fill('9');
+            Object.assign(headers, { tenant: 'changed' });
+            if (attempt === 1) throw new Error('try again');
+          }
+        }
+        return Changing;
+      };
+      const app = await inMemory([changing('one'), changing('other')], { delivery: { ...FAST, order } });
+      await app.get(Producer).produce('job', 123, { key: 'k', headers: { tenant: 'a' } });
+      await untilDelivered(app);
+      expect(seen).toEqual(Array.from({ length: 4 }, () => '123 a'));
+    },
+  );
+
   it('works under app.init(), behind a global guard and prefix, and opens no route', async () => {
     @Controller('orders')
     class Orders {
