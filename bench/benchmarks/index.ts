@@ -9,6 +9,7 @@ import { monitoring } from './monitoring.benchmark.js';
 import { operations } from './operations.benchmark.js';
 import { outbox } from './outbox.benchmark.js';
 import { publish } from './publish.benchmark.js';
+import { retries } from './retries.benchmark.js';
 import { soak } from './soak.benchmark.js';
 import { start } from './start.benchmark.js';
 import { stored } from './stored.benchmark.js';
@@ -33,6 +34,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   operations,
   monitoring,
   delayed,
+  retries,
   start,
   soak,
 ];

@@ -9,7 +9,7 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 const BENCH = join(import.meta.dirname, '../../bench/dist/main.js');
 const BENCHMARKS = ['latency', 'publish', 'batch', 'delivery', 'backlog', 'stored', 'topics', 'disk-queue', 'outbox'];
 /** Not part of the run of all others, because their processes would add half a minute. */
-const OPERATIONS = ['operations', 'monitoring', 'delayed', 'start', 'soak'];
+const OPERATIONS = ['operations', 'monitoring', 'delayed', 'retries', 'start', 'soak'];
 const TIMEOUT_MS = 300_000;
 
 interface Results {
@@ -104,6 +104,18 @@ describe('the benchmarks with --tiny', () => {
 
       expect(stdout).toMatch(/CPU time \/ empty application +\d.* ≤ 1\.5 /);
       expect(stdout).toMatch(/extra resident MB +\d.* ≤ 20 /);
+      expect(await readdir(dir)).toEqual([]);
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'runs retries, which fails unless healthy messages arrive and no retry comes early',
+    async () => {
+      const dir = await newDirectory();
+      const { stdout } = await run(process.execPath, [BENCH, 'retries', '--tiny', '--dir', dir]);
+
+      expect(stdout).toMatch(/bytes per waiting retry after a restart.* ≤ 150 /);
       expect(await readdir(dir)).toEqual([]);
     },
     TIMEOUT_MS,
