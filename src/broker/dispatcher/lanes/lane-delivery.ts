@@ -25,7 +25,7 @@ export interface LaneOwner {
   /** @returns whether the failures of this delivery are logged */
   onStuck(delivery: LaneDelivery): boolean;
   /** Called when a waiting delivery's note has become durable. */
-  onParkable(): void;
+  onParkable(delivery: LaneDelivery): void;
 }
 
 /**
@@ -146,7 +146,7 @@ export class LaneDelivery implements RetryingWorker {
       this.wait = wait;
       void this.delivery.failures?.saved?.then((isSaved) => {
         wait.isNoted = isSaved;
-        return this.parkableUntil === undefined ? undefined : this.owner.onParkable();
+        return this.parkableUntil === undefined ? undefined : this.owner.onParkable(this);
       });
       await this.retrier.afterAttempt(retry).finally(() => (this.wait = undefined));
     }

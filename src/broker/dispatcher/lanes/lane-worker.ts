@@ -1,15 +1,14 @@
 import { Semaphore, WaitEnd } from '../../../common/async/index.js';
 import { WorkerState } from '../dispatcher-worker.state.js';
-import { ClaimEnded, logger, Stopped, Superseded } from '../dispatcher.runtime.js';
+import { ClaimEnded, Stopped, Superseded } from '../dispatcher.runtime.js';
 import { isHalted } from '../directives.js';
 import { newCounters, type Problem, type WorkerStatus } from '../subscription.js';
 import { TopicWorker, type WorkerDependencies } from '../topic-worker.js';
-import { GroupCommit } from './group-commit.js';
 import { LaneDelivery, type LaneOwner } from './lane-delivery.js';
-import { restoreTable } from './lane-restore.js';
+import { LaneProgress } from './lane-progress.js';
 import { LaneScanner } from './lane-scanner.js';
 import type { LaneOrder } from './lane-state.js';
-import type { Lane, LaneTable, Progress } from './lane-table.js';
+import type { Lane, LaneTable } from './lane-table.js';
 import { StuckLanes } from './stuck-lanes.js';
 
 /**
@@ -25,14 +24,10 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   waits = new WaitEnd();
 
   private readonly scanner: LaneScanner;
-  private readonly commits = new GroupCommit(() => this.writeCheckpoint());
+  private readonly progress: LaneProgress;
   private readonly stuck = new StuckLanes(this.deps, () => this.wake());
   private readonly isFinishing: boolean;
   private ownResendPermits: Semaphore | undefined;
-  private table: LaneTable | undefined;
-  private durable: Omit<Progress, 'state'> | undefined;
-  /** The number of the table's snapshot that is durable. */
-  private durableSnapshot = 0;
   private didReviveLast = false;
   private isLooping = false;
   /** The deliveries that have started and not ended. */
@@ -47,6 +42,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     super(deps, isFinishing ? 1 : undefined);
     this.isFinishing = isFinishing;
     this.scanner = new LaneScanner(this.deps, order, this.counters, isFinishing);
+    this.progress = new LaneProgress(this.deps, this.scanner, this.stuck, this.retrier);
   }
 
   get resendPermits(): Semaphore {
@@ -54,7 +50,8 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   get status(): WorkerStatus {
-    const { durable, state, retrier, table } = this;
+    const { state, retrier } = this;
+    const { durable, table } = this.progress;
     const stuck = this.stuck.heads(table);
     const waiting = this.stuck.count(table) || undefined;
     if (retrier.isStuck && stuck.length === 0)
@@ -85,30 +82,19 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   commitHead(lane: Lane): Promise<void> {
-    if (this.deps.retries.has(lane.head)) return this.endNote(lane).then(() => this.commitFinished(lane));
-    return this.commitFinished(lane);
+    return this.progress.commitHead(lane);
   }
 
   onStuck(delivery: LaneDelivery): boolean {
     return this.stuck.onFailure(delivery, this.table);
   }
 
-  onParkable(): void {
-    if (!this.isStopping) this.stuck.parkIfNeeded(this.table as LaneTable);
+  onParkable(delivery: LaneDelivery): void {
+    if (!this.isStopping) this.stuck.onParkable(delivery, this.table as LaneTable);
   }
 
-  private commitFinished(lane: Lane): Promise<void> {
-    this.table?.finish(lane);
-    return this.commits.commit();
-  }
-
-  /**
-   * A note below the scan position counts as parked unless the checkpoint lists its lane. So the note goes while the
-   * stored checkpoint lists the lane, and before the verdict.
-   */
-  private async endNote(lane: Lane): Promise<void> {
-    if (lane.firstSnapshot > this.durableSnapshot) await this.commits.commit();
-    await this.deps.retries.end([lane.head]);
+  private get table(): LaneTable | undefined {
+    return this.progress.table;
   }
 
   protected get state(): WorkerState {
@@ -120,7 +106,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   protected get nextOffset(): number | undefined {
-    return this.durable?.nextOffset;
+    return this.progress.durable?.nextOffset;
   }
 
   protected override get problem(): Problem | undefined {
@@ -187,7 +173,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
     this.didReviveLast = due !== undefined;
     if (due !== undefined) return this.revive(table, due);
     if (needsRead) return this.read(table);
-    if (table.hasSilentProgress) return this.commit();
+    if (table.hasSilentProgress) return this.progress.commit();
     if (this.isFinishing && table.isEmpty) this.restart();
     else this.stuck.wakeWhenDue(table);
     return undefined;
@@ -280,7 +266,7 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
       if (delivery.isParked) return;
       const { firstOffset } = this.deps.topicQueue;
       if (!lane.isFinished && lane.head < firstOffset) {
-        if (this.deps.retries.has(lane.head)) await this.endNote(lane).catch(() => undefined);
+        if (this.deps.retries.has(lane.head)) await this.progress.endNote(lane).catch(() => undefined);
         table.dropBelow(lane, firstOffset);
       }
       if (lane.isFinished) this.stuck.onFinished(lane);
@@ -303,50 +289,14 @@ export class LaneWorker extends TopicWorker implements LaneOwner {
   }
 
   private async load(): Promise<void> {
-    const { claim, group, retries, share, topicQueue } = this.deps;
-    const checkpoint = await this.retrier.forever('cannot read or create the checkpoint', () => claim.load());
-    // A move replaces the progress, and must get past a head that cannot be read.
-    const restored = await this.retrier.forever('reading failed', async () =>
-      this.pendingMove === undefined ? await restoreTable(this.deps, this.scanner, this.stuck, checkpoint) : undefined,
-    );
-    if (restored === undefined) this.stuck.clear();
-    if (claim.followsCrash === true && group.isInProcess) retries.suspect(share.limit, topicQueue.nextOffset);
-    this.table = restored ?? this.scanner.emptyTable(checkpoint.nextOffset);
+    await this.progress.load(() => this.pendingMove !== undefined);
     const { skipped } = this;
     if (skipped !== undefined) this.stuck.hurry(this.table, (head) => this.isSkippedWith(skipped, head));
-    const { finishedAhead } = this.table.snapshot();
-    this.durable = { nextOffset: checkpoint.nextOffset, finishedAhead };
-    this.retrier.succeeded();
-    if (restored !== undefined || checkpoint.state === undefined || this.pendingMove !== undefined) return;
-    logger.warn(`${this.logPrefix}: the stored progress does not match the log or @retry; messages may be repeated`);
-    await this.commit();
   }
 
-  /** Commits even an unchanged offset, because a killed process may have written it without a sync. */
   private async move(id: string, offset: number): Promise<void> {
-    const { claim, topicQueue } = this.deps;
-    await this.retrier.forever('reading failed', () => claim.log.refresh());
-    this.table?.dispose();
-    this.stuck.clear();
-    await this.deps.retries.reset();
-    this.durableSnapshot = 0;
-    this.table = this.scanner.emptyTable(Math.min(Math.max(offset, topicQueue.firstOffset), topicQueue.nextOffset));
-    await this.commit();
+    await this.progress.moveTo(offset);
     this.appliedMoveId = id;
-  }
-
-  private async commit(): Promise<void> {
-    await this.retrier.forever('the commit failed', () => this.commits.commit());
-    this.retrier.succeeded();
-  }
-
-  private async writeCheckpoint(): Promise<void> {
-    const table = this.table as LaneTable;
-    const { finishedAhead, ...checkpoint } = table.snapshot();
-    const { snapshots } = table;
-    await this.deps.claim.commit(checkpoint);
-    this.durableSnapshot = snapshots;
-    this.durable = { nextOffset: checkpoint.nextOffset, finishedAhead };
   }
 
   /** A closed log stops all lanes, like a shutdown. */

@@ -91,19 +91,16 @@ export class StuckLanes {
     (this.revived ??= new Map()).set(delivery.lane, table.next);
   }
 
+  /** Once lanes are parked, each is parked as its note becomes durable, so the others need no check. */
+  onParkable(delivery: LaneDelivery, table: LaneTable): void {
+    if (table.parked === undefined) this.parkIfNeeded(table);
+    else if (this.deps.retries.mayPark && this.deliveries.get(delivery.lane) === delivery) this.park(delivery, table);
+  }
+
   parkIfNeeded(table: LaneTable): void {
-    const { group, retries } = this.deps;
     const isNeeded = table.isFull || table.parked !== undefined || this.deliveries.size > MAX_UNPARKED;
-    if (!isNeeded || !retries.mayPark) return;
-    for (const [lane, delivery] of this.deliveries) {
-      const dueAt = delivery.parkableUntil;
-      if (dueAt === undefined || (group.waitingBudget.parked ?? 0) >= MAX_PARKED) continue;
-      const head = delivery.asStuck;
-      this.sample(head);
-      table.park(lane, dueAt, head.attempts);
-      this.deliveries.delete(lane);
-      delivery.park();
-    }
+    if (isNeeded && this.deps.retries.mayPark)
+      for (const delivery of this.deliveries.values()) this.park(delivery, table);
   }
 
   /**
@@ -156,6 +153,16 @@ export class StuckLanes {
     this.deliveries.clear();
     this.samples = this.revived = undefined;
     this.endTimer();
+  }
+
+  private park(delivery: LaneDelivery, table: LaneTable): void {
+    const { lane, parkableUntil: dueAt } = delivery;
+    if (dueAt === undefined || (this.deps.group.waitingBudget.parked ?? 0) >= MAX_PARKED) return;
+    const head = delivery.asStuck;
+    this.sample(head);
+    table.park(lane, dueAt, head.attempts);
+    this.deliveries.delete(lane);
+    delivery.park();
   }
 
   private isHeldBack(table: LaneTable): boolean {
