@@ -3,6 +3,7 @@ import { type Clock, systemClock } from '../common/async/index.js';
 import { type HttpAnswer, rejectionResponse } from '../common/http/index.js';
 import { loadMessageTracing, SafeLogger } from '../common/telemetry/index.js';
 import { Acknowledgement } from '../core/index.js';
+import type { StoredMessage } from '../message/index.js';
 import type { ConsumerSettings } from './consumer.options.js';
 import { DeliveryExchange } from './delivery-exchange.js';
 import { type DeliveryHeaders, InvalidDeliveryError, readBatch, readDelivery } from './delivery.reader.js';
@@ -116,21 +117,23 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
   /**
    * For a dispatcher in this process, which waits for as long as the call lasts.
    * @param clock measures the timeout
+   * @param parsed the body of a single message, if the dispatcher has parsed it
    * @internal
    */
-  deliverLocally(request: DeliveryRequest, clock: Clock): Promise<LocalAnswer> {
-    return this.answer(request, clock, true);
+  deliverLocally(request: DeliveryRequest, clock: Clock, parsed?: StoredMessage): Promise<LocalAnswer> {
+    return this.answer(request, clock, true, parsed);
   }
 
   private async answer(
     { isBatch, headers, body, signal }: DeliveryRequest,
     clock: Clock,
     isLocal: boolean,
+    parsed?: StoredMessage,
   ): Promise<LocalAnswer> {
     // During shutdown, a request can still join a call.
     if (!this.hasStarted) return responseOf([this.isStopping ? STOPPING : STARTING], isBatch);
     try {
-      const delivery = isBatch ? readBatch(headers, body) : readDelivery(headers, body);
+      const delivery = isBatch ? readBatch(headers, body) : readDelivery(headers, body, parsed);
       const verdicts = await new DeliveryExchange(this.calls, delivery, signal, clock, isLocal).verdicts();
       const response = responseOf(verdicts, isBatch);
       const last = verdicts.at(-1);

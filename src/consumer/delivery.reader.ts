@@ -32,6 +32,8 @@ export interface Delivery extends Send {
   readonly replay?: string | undefined;
   /** The unparsed messages. */
   readonly messages: readonly Buffer[];
+  /** The only message, if a dispatcher in this process has parsed it. Its retries share it, so no listener gets it. */
+  readonly parsed?: StoredMessage | undefined;
 }
 
 export type ReadMessage = StoredMessage & { readonly content: Buffer };
@@ -63,9 +65,9 @@ export class InvalidDeliveryError extends Error implements Rejection {
  * Reads one message, with all of the delivery headers or with none.
  * @throws {InvalidDeliveryError} if a header is missing or invalid, or a message without headers has no valid topic
  */
-export function readDelivery(headers: DeliveryHeaders, body: Buffer): Delivery {
+export function readDelivery(headers: DeliveryHeaders, body: Buffer, parsed?: StoredMessage): Delivery {
   return DELIVERY_HEADERS.some((name) => headers[name] !== undefined)
-    ? deliveryOf(headers, [body], false)
+    ? deliveryOf(headers, [body], false, parsed)
     : plainDeliveryOf(body);
 }
 
@@ -85,8 +87,8 @@ export function readBatch(headers: DeliveryHeaders, body: Buffer): Delivery {
  * Parses one message. Callers use the delivery's topic, because a topic log may have been copied under another name.
  * @throws {InvalidDeliveryError} if it is not a JSON object with a `content` field
  */
-export function readMessage(bytes: Buffer): ReadMessage {
-  const message = readStored(bytes);
+export function readMessage(bytes: Buffer, parsed?: StoredMessage): ReadMessage {
+  const message = parsed ?? readStored(bytes);
   if (message === undefined) throw new InvalidDeliveryError(undefined, 'the message is not a UTF-8 JSON object');
   if (message.content === undefined) throw new InvalidDeliveryError('content', 'the field "content" is missing');
   return message as ReadMessage;
@@ -159,7 +161,12 @@ function plainDeliveryOf(body: Buffer): Delivery {
   return { dispatcher: '', topic, offset: NO_OFFSET, attempt: 1, isBatch: false, isJoin: false, messages: [body] };
 }
 
-function deliveryOf(headers: DeliveryHeaders, messages: readonly Buffer[], isBatch: boolean): Delivery {
+function deliveryOf(
+  headers: DeliveryHeaders,
+  messages: readonly Buffer[],
+  isBatch: boolean,
+  parsed?: StoredMessage,
+): Delivery {
   const order = headers[CallHeader.ORDER];
   const hasTimeout = headers[CallHeader.TIMEOUT] !== undefined;
   return {
@@ -176,6 +183,7 @@ function deliveryOf(headers: DeliveryHeaders, messages: readonly Buffer[], isBat
     order: order === 'topic' || order === 'key' || order === 'none' ? order : undefined,
     pass: idHeader(headers, CallHeader.PASS),
     messages,
+    parsed,
   };
 }
 

@@ -30,7 +30,7 @@ export class ListenerCall {
     readonly position: string | undefined,
     readonly clock: Clock,
   ) {
-    this.message = readMessage(this.bytes);
+    this.message = readMessage(this.bytes, delivery.parsed);
   }
 
   get bytes(): Buffer {

@@ -128,13 +128,15 @@ export class MessageExecutor {
 
   private async call(listener: Listener, message: InboundMessage, event: ReadEvent | undefined): Promise<Result> {
     const { context } = message;
+    // The context creates its signal on demand, which costs more than an empty call.
+    const signal = message.deadline ?? context.signal;
     let isRead = false;
     try {
       const claim = listener.inbox && inboxClaimOf(listener.inbox, context, message.content, event);
       const content = event ?? (await readContent(message.content, listener.options));
       isRead = true;
       // This call may have waited a long time for another request with the same message.
-      if ((message.deadline ?? context.signal).aborted) throw context.signal.reason;
+      if (signal.aborted) throw context.signal.reason;
       if (this.isStopping) return STOPPING;
       if (claim === undefined) {
         await listener.call(content, context);
@@ -151,11 +153,11 @@ export class MessageExecutor {
       this.logger.warn(`${describeMessage(context)}: ${listener.name}: ${result.reason}`);
       return { kind: result.kind, reason: truncate(result.reason) };
     } catch (thrown) {
-      return this.failed(`${describeMessage(context)}: ${listener.name}`, readable(thrown), context.signal, isRead);
+      return this.failed(`${describeMessage(context)}: ${listener.name}`, readable(thrown), signal, isRead);
     }
   }
 
-  private failed(what: string, error: unknown, signal: AbortSignal, isRead: boolean): Result {
+  private failed(what: string, error: unknown, signal: Pick<AbortSignal, 'aborted'>, isRead: boolean): Result {
     const failure = failureOf(error, signal);
     const { kind, reason } = failure;
     if (kind === 'retry') {

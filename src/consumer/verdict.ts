@@ -14,7 +14,7 @@ export type Verdict =
 /** A dispatcher truncates reasons to this length. */
 const MAX_REASON_LENGTH = 1000;
 
-const NEVER_ABORTED = new AbortController().signal;
+const NEVER_ABORTED = { aborted: false };
 
 /** `Retry-After` for deliveries that can be retried right away. */
 export const RETRY_SOON_MS = 1_000;
@@ -42,7 +42,7 @@ export function verdictOf(result: Result): Verdict {
  * Classifies a listener's error.
  * @param signal the delivery's signal; a failure after it aborts may be caused by the abort, so it uses no resend
  */
-export function failureOf(error: unknown, signal: AbortSignal): Extract<Result, { reason: string }> {
+export function failureOf(error: unknown, signal: Pick<AbortSignal, 'aborted'>): Extract<Result, { reason: string }> {
   const reason = truncate(reasonOf(error));
   if (error instanceof Reject) return { kind: 'rejected', reason, stack: stackOf(error) };
   if (error instanceof RetryLater) return { kind: 'retry', ms: error.ms, reason };
@@ -56,7 +56,6 @@ export function failureOf(error: unknown, signal: AbortSignal): Extract<Result, 
 export function readable(thrown: unknown): unknown {
   try {
     failureOf(thrown, NEVER_ABORTED);
-    stackOf(thrown);
     return thrown;
   } catch {
     return new Error('the listener threw an unreadable value');
@@ -79,6 +78,7 @@ function reasonOf(error: unknown): string {
 }
 
 export function truncate(text: string): string {
+  if (text.length <= MAX_REASON_LENGTH) return text;
   return Array.from(text.slice(0, 2 * MAX_REASON_LENGTH))
     .slice(0, MAX_REASON_LENGTH)
     .join('');

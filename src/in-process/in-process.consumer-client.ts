@@ -1,4 +1,4 @@
-import { FailureReason, PLAIN_ACK, withCallFailure } from '../broker/dispatcher/index.js';
+import { FailureReason, type ParsedBody, PLAIN_ACK, withCallFailure } from '../broker/dispatcher/index.js';
 import type { Clock } from '../common/async/index.js';
 import type { ConsumerEndpoint } from '../consumer/index.js';
 import type { ConsumerClient, ConsumerReply, ConsumerRequest } from '../core/index.js';
@@ -19,13 +19,15 @@ export class InProcessConsumerClient implements ConsumerClient {
     private readonly clock: Clock,
   ) {}
 
-  async post(request: ConsumerRequest): Promise<ConsumerReply> {
-    const { path, headers, body, maxAnswerBytes, signal } = request;
+  async post(request: ConsumerRequest & { readonly parsed?: ParsedBody | undefined }): Promise<ConsumerReply> {
+    const { path, headers, body, parsed, maxAnswerBytes, signal } = request;
     // Yield like a real network, so that a listener that produces to its own topic forever cannot starve the process.
     await (this.nextTurn ??= new Promise((resolve) => setImmediate(() => resolve((this.nextTurn = undefined)))));
     try {
       const isBatch = path.endsWith('/batch');
-      const response = await this.endpoint.deliverLocally({ isBatch, headers, body, signal }, this.clock);
+      // A client in between may have replaced the body.
+      const message = parsed?.body === body ? parsed.message : undefined;
+      const response = await this.endpoint.deliverLocally({ isBatch, headers, body, signal }, this.clock, message);
       if (response.body === ACK_TEXT) return ACK;
       const { status, stack } = response;
       if (signal.aborted && status !== 200) return { kind: 'failure', reason: FailureReason.stopping };

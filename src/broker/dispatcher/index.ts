@@ -53,3 +53,4 @@ export {
   type WorkerStatus,
 } from './subscription.js';
 export { batchVerdictsOf, PLAIN_ACK, verdictOf, type Verdict, type Verdicts } from './verdict.js';
+export type { ParsedBody } from './sender.js';

@@ -1,8 +1,8 @@
 import type { LogEntry, ReadLimits, ConsumerReply } from '../../core/index.js';
-import { readStored } from '../../message/index.js';
+import { readStored, type StoredMessage } from '../../message/index.js';
 import { headersOfStored } from './delivery-headers.js';
 import { expiresAtOf } from './expiry.js';
-import { Sender, type UnsendableEntry, type DeliveryRequest } from './sender.js';
+import { Sender, type UnsendableEntry, type DeliveryRequest, type ParsedBody } from './sender.js';
 import { verdictOf, type Verdicts } from './verdict.js';
 
 /** Maximum size of the response to one message. */
@@ -18,6 +18,8 @@ export class MessageSender extends Sender {
   readonly path = '/messages';
   /** Consecutive messages that were read ahead. */
   private held: readonly LogEntry[] = [];
+  /** The message that was supplied with its entry. */
+  private parsed: ParsedBody | undefined;
   /** The offset last sent since `releaseMessages`. */
   private last: number | undefined;
 
@@ -30,14 +32,15 @@ export class MessageSender extends Sender {
     return this.held[0] as LogEntry;
   }
 
-  /** Supplies the next message, so that it is not read. */
-  hold(entry: LogEntry): void {
+  /** Supplies the next message, so that it is neither read nor parsed. */
+  hold(entry: LogEntry, message: StoredMessage | undefined): void {
     this.held = [entry];
+    this.parsed = entry.payload && { body: entry.payload, message };
   }
 
   releaseMessages(): void {
     this.held = [];
-    this.last = undefined;
+    this.parsed = this.last = undefined;
   }
 
   protected async buildRequest(offset: number): Promise<DeliveryRequest | UnsendableEntry> {
@@ -48,13 +51,15 @@ export class MessageSender extends Sender {
     const { headerFilter, ttlMs } = this.deps.dispatcher;
     const filtered = headerFilter?.countLeading(this.held.slice(this.held.indexOf(entry)), true) ?? 0;
     if (filtered > 0) return { offset, filtered };
-    const message = readStored(payload);
+    const parsed = this.parsed?.body === payload ? this.parsed : { body: payload, message: readStored(payload) };
+    const { message } = parsed;
     const expiresAt = expiresAtOf(message, ttlMs);
     if (expiresAt < Infinity && this.deps.runtime.clock.now() >= expiresAt) return { offset, expired: 1 };
     return {
       path: this.path,
       headers: headersOfStored(message),
       body: payload,
+      parsed,
       count: 1,
       maxAnswerBytes: MAX_RESPONSE_BYTES,
       expiresAt,

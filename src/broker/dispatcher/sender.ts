@@ -8,6 +8,7 @@ import type {
   ConsumerReply,
   ConsumerRequest,
 } from '../../core/index.js';
+import type { StoredMessage } from '../../message/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import { deliveryHeaders } from './delivery-headers.js';
 import type { HeaderFilter } from './header-filter.js';
@@ -44,6 +45,12 @@ export type PassedEntry =
 /** An entry that is not sent. `expired` counts the consecutive messages whose time to live has ended. */
 export type UnsendableEntry = PassedEntry | { readonly offset: number; readonly expired: number };
 
+/** The result of `readStored` for a body. A listener in this process gets it, so that the body is parsed once. */
+export interface ParsedBody {
+  readonly body: Buffer;
+  readonly message: StoredMessage | undefined;
+}
+
 /** One request with `count` messages. */
 export interface DeliveryRequest {
   /** Relative to the host. */
@@ -51,6 +58,7 @@ export interface DeliveryRequest {
   /** Added to the common delivery headers. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
+  readonly parsed?: ParsedBody;
   readonly count: number;
   readonly maxAnswerBytes: number;
   /** When the first of the messages expires, in epoch milliseconds. */
@@ -163,7 +171,7 @@ export abstract class Sender {
   }
 
   private post(
-    { path, headers: extraHeaders, body, maxAnswerBytes }: DeliveryRequest,
+    { path, headers: extraHeaders, body, parsed, maxAnswerBytes }: DeliveryRequest,
     offset: number,
     attempt: number,
   ): Promise<ConsumerReply> {
@@ -175,7 +183,8 @@ export abstract class Sender {
       deliveryHeaders({ dispatcher: name, topic: topicQueue.topic, offset, attempt }),
       extraHeaders,
     );
-    return postSafely(client, { host, path, headers, body, timeoutMs, maxAnswerBytes, detectsCrash: true, signal });
+    const request = { host, path, headers, body, parsed, timeoutMs, maxAnswerBytes, detectsCrash: true, signal };
+    return postSafely(client, request);
   }
 }
 

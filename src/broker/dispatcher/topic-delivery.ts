@@ -238,7 +238,14 @@ export class TopicDelivery {
     if (other.kind === 'improper' && deps.group.aborting.signal.aborted) throw new Stopped();
     this.counters[other.kind === 'nack' ? 'nacked' : 'improper'] += 1;
     const failures = this.failuresOf(offset);
-    const attempt = { ...sent, deps, failures, attempts: sender.attemptsOf(offset), path: sender.path };
+    const attempt = {
+      count: sent.count,
+      reply: sent.reply,
+      deps,
+      failures,
+      attempts: sender.attemptsOf(offset),
+      path: sender.path,
+    };
     const next = other.kind === 'nack' ? afterNack(attempt, other, answer) : afterInvalidResponse(attempt, other);
     if (!('cause' in next)) return this.kept(offset, next);
     await this.giveUp(offset, next);

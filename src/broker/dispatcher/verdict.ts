@@ -95,8 +95,9 @@ export function failureVerdict(reply: ConsumerReply, nowMs: number): InvalidResp
 
 /** A listener in this process has no HTTP status, and has logged its reason here already. */
 function localReasonIn(body: Buffer): string {
-  const verdict = verdictIn(body, 'body');
-  return verdict.kind === 'nack' && verdict.reason !== undefined ? `deferred: "${verdict.reason}"` : 'deferred';
+  const { acknowledgement, reason } = parsedObject(body) ?? {};
+  const hasReason = acknowledgement === Acknowledgement.NACK && typeof reason === 'string';
+  return hasReason ? `deferred: "${sanitize(reason)}"` : 'deferred';
 }
 
 /**
@@ -158,5 +159,6 @@ function isAmbiguous(object: Buffer): boolean {
 }
 
 function sanitize(reason: string): string {
-  return [...reason].slice(0, MAX_REASON_LENGTH).join('').replace(HARMFUL_IN_LOGS, ' ');
+  const start = reason.length > MAX_REASON_LENGTH ? [...reason].slice(0, MAX_REASON_LENGTH).join('') : reason;
+  return start.replace(HARMFUL_IN_LOGS, ' ');
 }

@@ -168,7 +168,7 @@ export class LaneDelivery implements RetryingWorker {
         ? undefined
         : this.delivery.afterUnreadable(this.offset, `reading failed (${errorMessage(error)})`);
     }
-    this.sender.hold(entry);
+    this.sender.hold(entry, this.reader.messageOf(entry));
     return await this.delivery.attempt(this.offset);
   }
 

@@ -1,4 +1,5 @@
 import type { LogEntry } from '../../../core/index.js';
+import { readStored, type StoredMessage } from '../../../message/index.js';
 import type { Assignment } from '../delivery.dependencies.js';
 
 const MIN_ENTRIES = 1;
@@ -11,6 +12,8 @@ interface Read {
   readonly from: number;
   readonly entries: readonly LogEntry[];
   readonly bytes: number;
+  /** The entries that have been parsed, at the same indexes. */
+  readonly messages: (StoredMessage | undefined)[];
 }
 
 /**
@@ -26,9 +29,16 @@ export class LaneReader {
 
   /** The entry, if it is in memory. */
   held(offset: number): LogEntry | undefined {
-    for (const { from, entries } of this.reads)
-      if (offset >= from && offset < from + entries.length) return entries[offset - from];
-    return undefined;
+    const read = this.readWith(offset);
+    return read?.entries[offset - read.from];
+  }
+
+  /** Parses an entry. One that is in memory is parsed once, for the scan and for its delivery. */
+  messageOf({ offset, payload }: LogEntry): StoredMessage | undefined {
+    if (payload === undefined) return undefined;
+    const read = this.readWith(offset);
+    if (read?.entries[offset - read.from]?.payload !== payload) return readStored(payload);
+    return (read.messages[offset - read.from] ??= readStored(payload));
   }
 
   /** Reads one entry without keeping it. */
@@ -45,8 +55,8 @@ export class LaneReader {
       maxCount > MIN_ENTRIES ? this.read(from, MIN_ENTRIES) : Promise.reject(error),
     );
     this.maxCount = Math.min(MAX_ENTRIES, entries.length * 4);
-    const newest = { from, entries, bytes: entries.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0) };
-    let { bytes } = newest;
+    let bytes = entries.reduce((sum, { payload }) => sum + (payload?.length ?? 0), 0);
+    const newest: Read = { from, entries, bytes, messages: [] };
     const kept = this.reads.filter((read, index) => (bytes += read.bytes) <= MAX_HELD_BYTES && index < MAX_HELD_READS);
     this.reads = [newest, ...kept];
     return entries;
@@ -56,6 +66,11 @@ export class LaneReader {
   clear(): void {
     if (this.reads.length > 0) this.reads = [];
     this.maxCount = MIN_ENTRIES;
+  }
+
+  private readWith(offset: number): Read | undefined {
+    for (const read of this.reads) if (offset >= read.from && offset < read.from + read.entries.length) return read;
+    return undefined;
   }
 
   private async read(offset: number, maxCount: number): Promise<readonly LogEntry[]> {

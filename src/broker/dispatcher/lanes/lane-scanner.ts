@@ -1,7 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { crc32c } from '@node-rs/crc32';
 import { errorMessage, isTrimmed, type LogEntry } from '../../../core/index.js';
-import { readStored } from '../../../message/index.js';
 import { logger, logPrefix } from '../dispatcher.runtime.js';
 import type { WorkerCounters } from '../subscription.js';
 import type { DeliveryDependencies } from '../delivery.dependencies.js';
@@ -128,7 +127,7 @@ export class LaneScanner {
     const { dispatcher, retries, topicQueue } = this.deps;
     const { offset, payload } = entry;
     if (payload !== undefined && dispatcher.headerFilter?.excludes(payload) !== true) {
-      table.scan(this.keyOf(table, offset, payload));
+      table.scan(this.keyOf(table, entry));
       return;
     }
     table.pass(1);
@@ -151,14 +150,15 @@ export class LaneScanner {
     }
     const keys = entries
       .slice(0, table.next - start)
-      .map(({ offset, payload }) =>
-        payload && dispatcher.headerFilter?.excludes(payload) !== true ? this.keyOf(table, offset, payload) : undefined,
+      .map((entry) =>
+        dispatcher.headerFilter?.excludes(entry.payload) === true ? undefined : this.keyOf(table, entry),
       );
     table.rescan(start, keys, firstOffset);
   }
 
-  private keyOf(table: LaneTable, offset: number, payload: Buffer): string | undefined {
-    return table.usesKeys(offset) && this.failedReads?.get(offset) !== SET_ASIDE ? readStored(payload)?.key : undefined;
+  private keyOf(table: LaneTable, entry: LogEntry): string | undefined {
+    const usesKey = table.usesKeys(entry.offset) && this.failedReads?.get(entry.offset) !== SET_ASIDE;
+    return usesKey ? this.reader.messageOf(entry)?.key : undefined;
   }
 
   private reportLost(count: number): void {

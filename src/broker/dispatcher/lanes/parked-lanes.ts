@@ -1,4 +1,3 @@
-import { crc32c } from '@node-rs/crc32';
 import { fingerprintOf } from '../../../message/index.js';
 import { DueHeap, DueTable, hashOfOffset, type Slot } from '../../journal/index.js';
 
@@ -8,6 +7,12 @@ const Column = { FINGERPRINT: 0, UNREAD_FROM: 1, UNREAD_TO: 2 } as const;
 const NO_KEY = -1;
 /** The lowest head is looked up again when this share of the lanes has left. */
 const RECOUNT_SHARE = 64;
+/** The CRC32C remainder of each byte. */
+const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte;
+  for (let bit = 0; bit < 8; bit += 1) crc = (crc >>> 1) ^ (crc & 1 ? 0x82_f6_3b_78 : 0);
+  return crc;
+});
 
 /** A lane outside the window. */
 export interface ParkedLane {
@@ -55,10 +60,9 @@ export class ParkedLanes {
 
   add(key: string | undefined, { head, dueAt, attempts, unreadFrom, unreadTo }: ParkedLane): void {
     const table = this.#table;
-    const [hash, fingerprint] = identityOf(key, head);
-    const slot = table.add(hash, dueAt, head);
+    const slot = table.add(hashOf(key, head), dueAt, head);
     table.setCount(slot, attempts);
-    table.setColumn(slot, Column.FINGERPRINT, fingerprint);
+    table.setColumn(slot, Column.FINGERPRINT, fingerprintOfKey(key));
     table.setColumn(slot, Column.UNREAD_FROM, unreadFrom);
     table.setColumn(slot, Column.UNREAD_TO, unreadTo);
     this.#heap.add(slot);
@@ -117,10 +121,10 @@ export class ParkedLanes {
 
   #find(key: string | undefined, head: number): Slot | undefined {
     const table = this.#table;
-    const [hash, fingerprint] = identityOf(key, head);
     const isMatch = (slot: Slot): boolean =>
-      table.column(slot, Column.FINGERPRINT) === fingerprint && (key !== undefined || table.seq(slot) === head);
-    return table.candidates(hash).find(isMatch);
+      table.column(slot, Column.FINGERPRINT) === fingerprintOfKey(key) &&
+      (key !== undefined || table.seq(slot) === head);
+    return table.candidates(hashOf(key, head)).find(isMatch);
   }
 
   #count(slot: Slot, change: 1 | -1): void {
@@ -141,10 +145,22 @@ export class ParkedLanes {
   }
 }
 
-/** The hash is part of the stored digest, so it must not change. The fingerprint differs between processes. */
-function identityOf(key: string | undefined, head: number): readonly [hash: number, fingerprint: number] {
-  if (key === undefined) return [hashOfOffset(head), NO_KEY];
-  // Unlike UTF-8, this keeps every two strings apart.
-  const bytes = Buffer.from(key, 'utf16le');
-  return [crc32c(bytes), fingerprintOf(bytes)];
+/**
+ * The hash is part of the stored digest, so it must not change. That of a key is the CRC32C of its UTF-16LE. The scan
+ * needs it for every healthy key, and a buffer and a native call would cost far more than this loop.
+ */
+function hashOf(key: string | undefined, head: number): number {
+  if (key === undefined) return hashOfOffset(head);
+  let crc = -1;
+  for (let index = 0; index < key.length; index += 1) {
+    const unit = key.charCodeAt(index);
+    crc = (crc >>> 8) ^ (CRC_TABLE[(crc ^ unit) & 0xff] as number);
+    crc = (crc >>> 8) ^ (CRC_TABLE[(crc ^ (unit >>> 8)) & 0xff] as number);
+  }
+  return ~crc >>> 0;
+}
+
+/** It differs between processes. Unlike UTF-8, UTF-16 keeps every two strings apart. */
+function fingerprintOfKey(key: string | undefined): number {
+  return key === undefined ? NO_KEY : fingerprintOf(Buffer.from(key, 'utf16le'));
 }
