@@ -61,6 +61,7 @@ export {
   isInternalLog,
   isReservedName,
   JOURNAL_LOGS,
+  QUEUES_LOG,
   RETRY_LOG,
   type JournalLog,
   topicProblem,

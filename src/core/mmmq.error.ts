@@ -14,6 +14,8 @@ export const ErrorCode = {
   TOO_MANY_TOPICS: 'MMMQ_TOO_MANY_TOPICS',
   /** Too many delayed messages are pending, and this one is not stored. A retry succeeds once there are fewer. */
   TOO_MANY_DELAYED: 'MMMQ_TOO_MANY_DELAYED',
+  /** A call to a job queue would exceed a limit, and stored nothing. The message names the limit. */
+  QUEUE_LIMIT: 'MMMQ_QUEUE_LIMIT',
   /** The append failed. The message may or may not be present after a restart. */
   APPEND_FAILED: 'MMMQ_APPEND_FAILED',
   /** The topic currently rejects appends. Reads still work. */

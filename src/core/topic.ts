@@ -10,8 +10,11 @@ export const DELAY_LOG = '@delay';
 /** The internal log with the attempts of messages that wait for a retry. */
 export const RETRY_LOG = '@retry';
 
+/** The internal log of all job queues. */
+export const QUEUES_LOG = '@queues';
+
 /** The logs of all journals. They refer to the content of topics, so a backup copies them first. */
-export const JOURNAL_LOGS = [DELAY_LOG, RETRY_LOG] as const;
+export const JOURNAL_LOGS = [DELAY_LOG, RETRY_LOG, QUEUES_LOG] as const;
 export type JournalLog = (typeof JOURNAL_LOGS)[number];
 
 const OUTSIDE_ALPHABET = /[^A-Za-z0-9._-]/;

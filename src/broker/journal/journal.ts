@@ -92,7 +92,10 @@ export class Journal<State extends JournalState = JournalState> {
     for (let retries = 0; ; retries += 1) {
       try {
         const rows = select(this.#state);
-        const entries = await this.#entriesAt(rows.map(({ offset }) => offset).sort((a, b) => a - b));
+        const entries = await entriesAt(
+          this.log,
+          rows.map(({ offset }) => offset).sort((a, b) => a - b),
+        );
         return rows.flatMap((row) => itemsOf(row, entries.get(row.offset) as LogEntry));
       } catch (error) {
         if (!isTrimmed(error) || retries === MAX_TRIMMED_RETRIES) throw error;
@@ -222,27 +225,31 @@ export class Journal<State extends JournalState = JournalState> {
     }
   }
 
-  async #entriesAt(sorted: readonly number[]): Promise<Map<number, LogEntry>> {
-    const found = new Map<number, LogEntry>();
-    for (let next = 0; next < sorted.length;) {
-      const first = sorted[next] as number;
-      let last = next;
-      while ((sorted[last + 1] ?? Infinity) - (sorted[last] as number) <= MAX_READ_GAP) last += 1;
-      const maxCount = (sorted[last] as number) - first + 1;
-      const entries = await this.log.read(first, { ...READ_LIMITS, maxCount });
-      for (; (sorted[next] ?? Infinity) < first + entries.length; next += 1) {
-        const entry = entries[(sorted[next] as number) - first] as LogEntry;
-        // A view would retain the records between the selected ones.
-        const isSparse = maxCount > 1 && entry.payload !== undefined;
-        found.set(entry.offset, isSparse ? { offset: entry.offset, payload: Buffer.from(entry.payload) } : entry);
-      }
-    }
-    return found;
-  }
-
   #newState(): State {
     return this.options.newState(this.log.firstOffset);
   }
+}
+
+/** Reads the entries at ascending offsets, with one read for those that are close together. */
+export async function entriesAt(
+  log: Pick<TopicLog, 'read'>,
+  sorted: readonly number[],
+): Promise<Map<number, LogEntry>> {
+  const found = new Map<number, LogEntry>();
+  for (let next = 0; next < sorted.length;) {
+    const first = sorted[next] as number;
+    let last = next;
+    while ((sorted[last + 1] ?? Infinity) - (sorted[last] as number) <= MAX_READ_GAP) last += 1;
+    const maxCount = (sorted[last] as number) - first + 1;
+    const entries = await log.read(first, { ...READ_LIMITS, maxCount });
+    for (; (sorted[next] ?? Infinity) < first + entries.length; next += 1) {
+      const entry = entries[(sorted[next] as number) - first] as LogEntry;
+      // A view would retain the records between the selected ones.
+      const isSparse = maxCount > 1 && entry.payload !== undefined;
+      found.set(entry.offset, isSparse ? { offset: entry.offset, payload: Buffer.from(entry.payload) } : entry);
+    }
+  }
+  return found;
 }
 
 /** The leading items whose records fit in `maxBytes`, and at least one. */

@@ -1,0 +1,28 @@
+export type { Patience } from './group-commit.js';
+export { MemoryQueueLog, type QueueLog, type QueueLogger } from './log/index.js';
+export { type ClientOptions, type QueueCall, QueueStore } from './queue-store.js';
+export {
+  type ChildState,
+  type EventId,
+  type FailureFields,
+  type Finish,
+  type Iteration,
+  type JobView,
+  type KeepRule,
+  type ListName,
+  type NewJob,
+  type Refusal,
+  RefusedError,
+  type SchedulerView,
+  type Taken,
+  type Taker,
+} from './rules/index.js';
+export {
+  DEFAULT_LIMITS,
+  type FailurePolicy,
+  JOB_STATES,
+  type JobState,
+  type Json,
+  type ParentLink,
+  type QueueLimits,
+} from './state/index.js';

@@ -1,0 +1,42 @@
+import { clearInterval, monotonicMs, setInterval } from './real-timers.js';
+
+const BEAT_MS = 25;
+/** A longer gap between two beats shows that the process could not run. */
+const MAX_STEP_MS = 2 * BEAT_MS;
+
+/**
+ * Measures the time during which a worker could have renewed its locks. A blocked event loop, a frozen process and a
+ * storage outage do not count.
+ */
+export class LockClock {
+  /** Set while calls of workers wait for the storage. */
+  isPaused = false;
+  #runningMs = 0;
+  #beatAtMs = monotonicMs();
+  #timer: NodeJS.Timeout | undefined;
+
+  /** @param isNeeded whether any job is active. If none is, the clock stops, so an idle process does not wake up. */
+  constructor(private readonly isNeeded: () => boolean) {}
+
+  now(): number {
+    this.#timer ??= setInterval(() => this.#beat(), BEAT_MS).unref();
+    return this.#advance();
+  }
+
+  stop(): void {
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+
+  #beat(): void {
+    this.#advance();
+    if (!this.isNeeded()) this.stop();
+  }
+
+  #advance(): number {
+    const nowMs = monotonicMs();
+    if (!this.isPaused) this.#runningMs += Math.min(nowMs - this.#beatAtMs, MAX_STEP_MS);
+    this.#beatAtMs = nowMs;
+    return this.#runningMs;
+  }
+}

@@ -1,0 +1,18 @@
+import type { AppendOptions, AppendOutcome, Payload, TopicLog } from '../../../core/index.js';
+
+/** The log `@queues`, wherever it is stored. */
+export interface QueueLog extends Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'usage' | 'read' | 'trim'> {
+  /**
+   * Like `TopicLog.append`, but only if the log ends at `offset`. Records refer to each other by offset, and describe
+   * changes to the state that the writer has seen. Otherwise nothing is stored, and the failure's code is CONFLICT.
+   */
+  appendAt(offset: number, payloads: readonly Payload[], options: AppendOptions): Promise<AppendOutcome>;
+  /** Undefined if the storage cannot tell. */
+  freeBytes(): Promise<number | undefined>;
+  close(): Promise<void>;
+}
+
+export interface QueueLogger {
+  warn(message: string): void;
+  error(message: string): void;
+}

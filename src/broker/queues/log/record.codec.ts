@@ -1,0 +1,250 @@
+import { ErrorCode, MmmqError, type Payload, QUEUES_LOG } from '../../../core/index.js';
+import {
+  type Change,
+  DETAIL_TEXTS,
+  JOB_STATES,
+  type JobDetails,
+  JobRow,
+  type JobState,
+  type Json,
+  Note,
+  type Row,
+  StoredText,
+  type StoreState,
+  type Text,
+  UNWRITTEN,
+} from '../state/index.js';
+
+/*
+ * The format of `@queues`, version 1. One append stores a group: its new texts, its records, and the same records
+ * again. A group counts once each of its records has been read in either copy. See docs/internals/job-queues.md.
+ */
+const FORMAT_VERSION = 1;
+const TEXT_MARK = 'T'.charCodeAt(0);
+/** A longer text continues in the next entries. */
+export const TEXT_ENTRY_MAX_BYTES = 4 * 1024 * 1024;
+const RECORD_MAX_LENGTH = 64 * 1024;
+
+const PUT_JOB = 0;
+const DELETE_JOB = 1;
+const PUT_NOTE = 2;
+const DELETE_NOTE = 3;
+
+type TextField = string | [offset: number, bytes: number];
+type JobFields = [
+  kind: typeof PUT_JOB,
+  id: string,
+  state: number,
+  score: number,
+  seq: number,
+  timestamp: number,
+  body: TextField,
+  priority: number,
+  delay: number,
+  attemptsMade: number,
+  attemptsStarted: number,
+  processedOn?: number | null,
+  result?: TextField | null,
+  lock?: [token: string, durationMs: number, expiresAt: number] | null,
+  details?: Record<string, unknown> | null,
+];
+type NoteKey = [owner: string, table: string, key: string];
+/** A string selects the queue of the changes after it. */
+type ChangeFields =
+  | string
+  | JobFields
+  | [kind: typeof DELETE_JOB, id: string]
+  | [kind: typeof PUT_NOTE, ...NoteKey, score: number, seq: number, value: Json, text: TextField | null]
+  | [kind: typeof DELETE_NOTE, ...NoteKey];
+
+export interface RecordHeader {
+  /** Groups are numbered without gaps, which shows a lost one. */
+  readonly group: number;
+  /** The offset of the group's first record. */
+  readonly start: number;
+  readonly index: number;
+  readonly count: number;
+  readonly seq: number;
+  readonly eventMs: number;
+}
+
+export interface EncodedGroup {
+  readonly payloads: readonly Payload[];
+  /** The group counts once this many payloads are stored. */
+  readonly requiredCount: number;
+  readonly start: number;
+  readonly texts: readonly StoredText[];
+}
+
+/** Encodes the last version of each changed row, and assigns the offsets of the rows and of their new texts. */
+export function encodeGroup(state: StoreState, changes: readonly Change[], group: number, at: number): EncodedGroup {
+  const last = changes.filter(
+    ({ queue, previous, next }) => state.queues.get(queue)?.current((next ?? previous) as Row) === next,
+  );
+  const payloads: Payload[] = [];
+  const texts: StoredText[] = [];
+  for (const { next } of last)
+    for (const text of next?.storedTexts() ?? []) {
+      if (text.offset !== UNWRITTEN) continue;
+      text.offset = at + payloads.length;
+      texts.push(text);
+      addText(payloads, text);
+    }
+  const start = at + payloads.length;
+  const bodies = recordBodiesOf(last, start);
+  const records = bodies.map((body, index) =>
+    Buffer.from(
+      `[${[FORMAT_VERSION, group, start, index, bodies.length, state.seq, state.eventMs].join()}]\n[${body}]`,
+    ),
+  );
+  return { payloads: payloads.concat(records, records), requiredCount: payloads.length + records.length, start, texts };
+}
+
+function addText(payloads: Payload[], { bytes, cached }: StoredText): void {
+  if (bytes <= TEXT_ENTRY_MAX_BYTES) return void payloads.push(new TextPayload(cached as string, bytes + 1));
+  const whole = Buffer.from(cached as string);
+  for (let from = 0; from < bytes; from += TEXT_ENTRY_MAX_BYTES)
+    payloads.push(Buffer.concat([Buffer.of(TEXT_MARK), whole.subarray(from, from + TEXT_ENTRY_MAX_BYTES)]));
+}
+
+class TextPayload implements Payload {
+  constructor(
+    private readonly text: string,
+    readonly length: number,
+  ) {}
+
+  copy(target: Buffer, targetStart: number): void {
+    target[targetStart] = TEXT_MARK;
+    target.write(this.text, targetStart + 1, this.length - 1);
+  }
+}
+
+function recordBodiesOf(changes: readonly Change[], start: number): string[] {
+  const bodies: string[] = [];
+  let fields: ChangeFields[] = [];
+  let length = 0;
+  let selected: string | undefined;
+  const end = (): void => {
+    bodies.push(JSON.stringify(fields).slice(1, -1));
+    [fields, length, selected] = [[], 0, undefined];
+  };
+  for (const { queue, previous, next } of changes) {
+    if (length >= RECORD_MAX_LENGTH) end();
+    if (queue !== selected) length += queue.length;
+    if (queue !== selected) fields.push((selected = queue));
+    if (next !== undefined) next.offset = start;
+    fields.push(next === undefined ? deletionOf(previous as Row) : fieldsOf(next));
+    length += ((next ?? previous) as Row).inlineBytes;
+  }
+  end();
+  return bodies;
+}
+
+function deletionOf(row: Row): ChangeFields {
+  return row instanceof JobRow ? [DELETE_JOB, row.key] : [DELETE_NOTE, row.owner, row.table, row.key];
+}
+
+function fieldsOf(row: Row): ChangeFields {
+  if (row instanceof Note) {
+    const text = row.text === undefined ? null : textField(row.text);
+    return [PUT_NOTE, row.owner, row.table, row.key, row.score, row.seq, row.value, text];
+  }
+  const { lock, details } = row;
+  const fields: JobFields = [
+    PUT_JOB,
+    row.key,
+    JOB_STATES.indexOf(row.state),
+    row.score,
+    row.seq,
+    row.timestamp,
+    textField(row.body),
+    row.priority,
+    row.delay,
+    row.attemptsMade,
+    row.attemptsStarted,
+    row.processedOn ?? null,
+    row.result === undefined ? null : textField(row.result),
+    lock === undefined ? null : [lock.token, lock.durationMs, lock.expiresAt],
+    details === undefined ? null : withTexts({ ...details }, textField),
+  ];
+  while (fields.at(-1) === null) fields.pop();
+  return fields;
+}
+
+function withTexts<From>(details: Record<string, unknown>, convert: (text: From) => unknown): Record<string, unknown> {
+  for (const name of DETAIL_TEXTS) if (details[name] !== undefined) details[name] = convert(details[name] as From);
+  return details;
+}
+
+function textField(text: Text): TextField {
+  return typeof text === 'string' ? text : [text.offset, text.bytes];
+}
+
+function textFrom(field: TextField): Text {
+  return typeof field === 'string' ? field : new StoredText(field[0], field[1], undefined);
+}
+
+/** @returns undefined if the entry is not a part of a text */
+export function textBytesOf(payload: Buffer): Buffer | undefined {
+  return payload[0] === TEXT_MARK ? payload.subarray(1) : undefined;
+}
+
+/**
+ * @returns undefined for a text
+ * @throws {MmmqError} CORRUPT if the format is unknown
+ */
+export function decodeHeader(payload: Buffer, offset: number): RecordHeader | undefined {
+  if (payload[0] === TEXT_MARK) return undefined;
+  const line = payload.toString('latin1', 0, Math.max(0, payload.indexOf('\n')));
+  if (!line.startsWith(`[${FORMAT_VERSION},`))
+    throw new MmmqError(
+      ErrorCode.CORRUPT,
+      `the entry at offset ${offset} of ${QUEUES_LOG} has an unknown format; use the newer mmmq that wrote it`,
+    );
+  const [, group = 0, start = 0, index = 0, count = 0, seq = 0, eventMs = 0] = JSON.parse(line) as number[];
+  return { group, start, index, count, seq, eventMs };
+}
+
+/** Sets and deletes rows. It applies no rule about jobs, so a later change of a rule cannot alter an old log. */
+export function applyRecord(state: StoreState, payload: Buffer, { start, seq, eventMs }: RecordHeader): void {
+  state.seq = Math.max(state.seq, seq);
+  state.eventMs = Math.max(state.eventMs, eventMs);
+  const [first, ...changes] = JSON.parse(payload.toString('utf8', payload.indexOf('\n'))) as ChangeFields[];
+  if (first === undefined) return;
+  let queue = state.queue(first as string);
+  for (const fields of changes) {
+    if (typeof fields === 'string') {
+      state.prune(queue);
+      queue = state.queue(fields);
+    } else if (fields[0] === PUT_JOB || fields[0] === PUT_NOTE) {
+      const row = rowFrom(fields);
+      row.offset = start;
+      state.replace(queue, queue.current(row), row);
+    } else {
+      const row = fields[0] === DELETE_JOB ? queue.jobs.get(fields[1]) : queue.note(fields[2], fields[3], fields[1]);
+      if (row !== undefined) state.replace(queue, row, undefined);
+    }
+  }
+  state.prune(queue);
+}
+
+function rowFrom(fields: Extract<ChangeFields, { 0: typeof PUT_JOB | typeof PUT_NOTE }>): Row {
+  if (fields[0] === PUT_NOTE) {
+    const [, owner, table, key, score, seq, value, text] = fields;
+    return new Note(owner, table, key, score, seq, value, text === null ? undefined : textFrom(text));
+  }
+  const job = new JobRow(fields[1], fields[5], textFrom(fields[6]));
+  job.state = JOB_STATES[fields[2]] as JobState;
+  job.score = fields[3];
+  job.seq = fields[4];
+  job.priority = fields[7];
+  job.delay = fields[8];
+  job.attemptsMade = fields[9];
+  job.attemptsStarted = fields[10];
+  job.processedOn = fields[11] ?? undefined;
+  const [result = null, lock = null, details = null] = [fields[12], fields[13], fields[14]];
+  if (result !== null) job.result = textFrom(result);
+  if (lock !== null) job.lock = { token: lock[0], durationMs: lock[1], expiresAt: lock[2], expiresAtRunningMs: 0 };
+  if (details !== null) job.details = withTexts(details, textFrom) as JobDetails;
+  return job;
+}

@@ -1,0 +1,78 @@
+import type { Space } from './group-commit.js';
+import * as rules from './rules/index.js';
+import type { QueueState, Transaction } from './state/index.js';
+
+/** A read changes nothing, so its space does not matter. */
+const READ = 'copy';
+
+/** Every call that a client can make, with the disk space that it may take. Arguments and results are JSON. */
+export const OPERATIONS = {
+  addJobs: [rules.addJobs, 'add'],
+  addFlow: [rules.addFlow, 'add'],
+
+  take: [rules.take, 'work'],
+  complete: [rules.complete, 'work'],
+  fail: [rules.fail, 'work'],
+  delayActive: [rules.delayActive, 'work'],
+  retryActive: [rules.retryActive, 'work'],
+  returnActive: [rules.returnActive, 'work'],
+  waitForChildren: [rules.waitForChildren, 'work'],
+  extendLocks: [rules.extendLocks, 'work'],
+  recoverStalled: [rules.recoverStalled, 'work'],
+
+  updateData: [rules.updateData, 'add'],
+  updateProgress: [rules.updateProgress, 'add'],
+  addLog: [rules.addLog, 'add'],
+  clearLogs: [rules.clearLogs, 'remove'],
+  changeDelay: [rules.changeDelay, 'work'],
+  changePriority: [rules.changePriority, 'work'],
+  promote: [rules.promote, 'work'],
+  retryFinished: [rules.retryFinished, 'work'],
+  moveToWaiting: [rules.moveToWaiting, 'work'],
+
+  remove: [rules.remove, 'remove'],
+  removePendingChildren: [rules.removePendingChildren, 'remove'],
+  removeChildDependency: [rules.removeChildDependency, 'remove'],
+  removeDeduplication: [rules.removeDeduplication, 'remove'],
+  drain: [rules.drain, 'remove'],
+  clean: [rules.clean, 'remove'],
+  obliterate: [rules.obliterate, 'remove'],
+
+  upsertScheduler: [rules.upsertScheduler, 'add'],
+  advanceScheduler: [rules.advanceScheduler, 'work'],
+  removeScheduler: [rules.removeScheduler, 'remove'],
+  getScheduler: [rules.getScheduler, READ],
+  listSchedulers: [rules.listSchedulers, READ],
+
+  pause: [rules.pause, 'remove'],
+  setMeta: [rules.setMeta, 'work'],
+  removeMeta: [rules.removeMeta, 'remove'],
+  getMeta: [rules.getMeta, READ],
+  isMaxed: [rules.isMaxed, READ],
+  setRateLimit: [rules.setRateLimit, 'work'],
+  removeRateLimit: [rules.removeRateLimit, 'remove'],
+  getRateLimitMs: [rules.getRateLimitMs, READ],
+
+  publishEvent: [rules.publishEvent, 'add'],
+  trimEvents: [rules.trimEvents, 'remove'],
+  lastEventId: [rules.lastEventId, READ],
+  readEvents: [rules.readEvents, READ],
+
+  getJobs: [rules.getJobs, READ],
+  getState: [rules.getState, READ],
+  getOutcome: [rules.getOutcome, READ],
+  getLogs: [rules.getLogs, READ],
+  getDeduplicated: [rules.getDeduplicated, READ],
+  count: [rules.count, READ],
+  countByPriority: [rules.countByPriority, READ],
+  listIds: [rules.listIds, READ],
+  listChildren: [rules.listChildren, READ],
+  getMetrics: [rules.getMetrics, READ],
+} as const satisfies Record<string, readonly [(tx: Transaction, queue: QueueState, ...args: never) => unknown, Space]>;
+
+export type OperationName = keyof typeof OPERATIONS;
+type RuleOf<Name extends OperationName> = (typeof OPERATIONS)[Name][0];
+
+export type ArgumentsOf<Name extends OperationName> =
+  Parameters<RuleOf<Name>> extends [unknown, unknown, ...infer Rest] ? Rest : [];
+export type ResultOf<Name extends OperationName> = Awaited<ReturnType<RuleOf<Name>>>;

@@ -1,0 +1,192 @@
+import { backoffMs, type WaitSignal } from '../../common/async/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
+import { GroupCommit, type Patience, type Space } from './group-commit.js';
+import { LockClock } from './lock-clock.js';
+import { type QueueLog, type QueueLogger, TextCache } from './log/index.js';
+import { type ArgumentsOf, type OperationName, OPERATIONS, type ResultOf } from './operations.js';
+import { QueueCompaction } from './queue-compaction.js';
+import { setTimeout } from './real-timers.js';
+import { type EventId, hasEventsAfter, recoverFromCrash, skipLostIds, storeEvents, workInMs } from './rules/index.js';
+import {
+  type ChangeSet,
+  DEFAULT_LIMITS,
+  type Loaded,
+  type QueueLimits,
+  type QueueState,
+  type StoreState,
+  type Surroundings,
+  type Text,
+  Transaction,
+} from './state/index.js';
+import { Waiters } from './waiters.js';
+
+const READ_BACKOFF = { initialMs: 20, maxMs: 1_000 };
+/** The store's own changes never exceed a limit. */
+const NO_LIMITS: QueueLimits = { ...DEFAULT_LIMITS, maxQueues: Infinity };
+
+export interface QueueStoreOptions {
+  readonly logger: QueueLogger;
+  /** Whether time during which this process could not run counts against a lock. */
+  readonly hasStrictLocks?: boolean;
+}
+
+/** The settings of one connection. Connections with different settings share a store. */
+export interface ClientOptions {
+  readonly limits: QueueLimits;
+  /** Set for a worker. */
+  readonly patience?: Patience | undefined;
+}
+
+/** Runs the named operation on a queue. It resolves when its changes, and all that it has seen, are durable. */
+export type QueueCall = <Name extends OperationName>(
+  name: Name,
+  queue: string,
+  ...args: ArgumentsOf<Name>
+) => Promise<ResultOf<Name>>;
+
+type Operation = (tx: Transaction, queue: QueueState, ...args: unknown[]) => unknown;
+
+/** All job queues of one log. See docs/internals/job-queues.md. */
+export class QueueStore {
+  readonly #texts: TextCache;
+  readonly #commit: GroupCommit;
+  readonly #compaction: QueueCompaction;
+  readonly #lockClock: LockClock | undefined;
+  readonly #workers = new Waiters();
+  readonly #eventReaders = new Waiters();
+  readonly #own: Surroundings;
+  /** Whether a job that a crash has interrupted was active after the last change. It holds up other queues too. */
+  #hadSuspects = false;
+  #isClosed = false;
+
+  private constructor(
+    private readonly log: QueueLog,
+    { logger, hasStrictLocks = false }: QueueStoreOptions,
+  ) {
+    const texts = (this.#texts = new TextCache(log));
+    this.#lockClock = hasStrictLocks ? undefined : new LockClock(() => this.state.lockCount > 0);
+    this.#own = this.#surroundingsOf({ limits: NO_LIMITS });
+    this.#commit = new GroupCommit({
+      log,
+      texts,
+      logger,
+      seal: (changeSet) => this.#seal(changeSet),
+      onChange: (tx) => this.#onChange(tx),
+      onSettled: (outcome) => this.#onSettled(outcome),
+    });
+    const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> => this.#run(operation, 'copy');
+    this.#compaction = new QueueCompaction({ log, texts, logger, state: () => this.state, run });
+  }
+
+  /** Reads the log. The store owns it from now on, and closes it if this fails. */
+  static async open(log: QueueLog, options: QueueStoreOptions): Promise<QueueStore> {
+    const store = new QueueStore(log, options);
+    try {
+      const lostAt = await store.#commit.open();
+      await store.#run((tx) => {
+        if (lostAt !== undefined) skipLostIds(tx, lostAt);
+        recoverFromCrash(tx);
+      }, 'copy');
+    } catch (error) {
+      await store.close();
+      throw error;
+    }
+    store.#compaction.consider(false);
+    return store;
+  }
+
+  /** Includes changes that are not durable yet. */
+  get state(): StoreState {
+    return this.#commit.state;
+  }
+
+  client(options: ClientOptions): QueueCall {
+    const { patience } = options;
+    const surroundings = this.#surroundingsOf(options);
+    patience?.signal.addEventListener('abort', () => this.#commit.retryHeld());
+    return (name, queue, ...args) => {
+      if (this.#isClosed) return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
+      const [operation, given] = OPERATIONS[name] as readonly [Operation, Space];
+      // What a processor writes, such as its progress, must not wait for more space than its result.
+      const space = patience !== undefined && given === 'add' ? 'work' : given;
+      const run = (tx: Transaction): unknown => operation(tx, tx.queue(queue), ...args);
+      return this.#commit.submit({ run, space, surroundings, patience }) as Promise<never>;
+    };
+  }
+
+  /** Resolves when a take is worth trying, or after the timeout. */
+  waitForWork(queue: string, timeoutMs: number, signal: WaitSignal): Promise<void> {
+    return this.#workers.wait(queue, () => workInMs(this.state, queue, Date.now()), timeoutMs, signal);
+  }
+
+  /** Resolves when a read is worth trying, or after the timeout. */
+  waitForEvents(queue: string, after: EventId, timeoutMs: number, signal: WaitSignal): Promise<void> {
+    const readyInMs = (): number => (hasEventsAfter(this.state.queues.get(queue), after) ? 0 : Infinity);
+    return this.#eventReaders.wait(queue, readyInMs, timeoutMs, signal);
+  }
+
+  /** Gives all the space of removed jobs back now. Otherwise that happens when it is worthwhile. */
+  compact(): Promise<void> {
+    return this.#compaction.compactAll();
+  }
+
+  /** Waits for the calls in flight. End the patience of all workers first. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#compaction.stop();
+    await this.#run(() => undefined, 'copy').catch(() => undefined);
+    await this.#texts.settled();
+    this.#lockClock?.stop();
+    await this.log.close();
+  }
+
+  #run<Result>(run: (tx: Transaction) => Result, space: Space): Promise<Result> {
+    return this.#commit.submit({ run, space, surroundings: this.#own, patience: undefined });
+  }
+
+  #surroundingsOf({ limits, patience }: ClientOptions): Surroundings {
+    return {
+      limits,
+      runningMs: () => this.#lockClock?.now(),
+      load: (texts) => {
+        const loaded = this.#texts.load(texts);
+        if (patience === undefined || Array.isArray(loaded)) return loaded;
+        return this.#texts.protect(this.#keepLoading(loaded, texts, patience));
+      },
+    };
+  }
+
+  /** The take is durable by now, so only the read is repeated. */
+  async #keepLoading(first: Promise<Loaded[]>, texts: readonly Text[], patience: Patience): Promise<Loaded[]> {
+    for (let failures = 0; ; failures += 1) {
+      try {
+        return await (failures === 0 ? first : this.#texts.load(texts));
+      } catch (error) {
+        if (patience.signal.aborted) throw patience.signal.reason;
+        if (failures === 0) patience.onError(error as Error);
+        await new Promise((resolve) => setTimeout(resolve, backoffMs(failures + 1, READ_BACKOFF)));
+      }
+    }
+  }
+
+  #seal(changeSet: ChangeSet): void {
+    const tx = new Transaction(this.state, changeSet, this.#own);
+    storeEvents(tx, changeSet.events);
+    this.#compaction.observe(changeSet.changes);
+    for (const { name } of tx.queues) this.#eventReaders.onChange(name);
+  }
+
+  #onChange({ state, queues }: Transaction): void {
+    if (this.#hadSuspects) this.#workers.onChangeOfAll();
+    else for (const { name } of queues) this.#workers.onChange(name);
+    this.#hadSuspects = state.activeSuspects.size > 0;
+  }
+
+  #onSettled(outcome: 'stored' | 'undone' | 'disk-full'): void {
+    if (this.#lockClock !== undefined) this.#lockClock.isPaused = this.#commit.isHolding;
+    this.#compaction.consider(outcome === 'disk-full');
+    if (outcome !== 'undone') return;
+    this.#workers.onChangeOfAll();
+    this.#eventReaders.onChangeOfAll();
+  }
+}

@@ -1,0 +1,49 @@
+import type { Job, Note, QueueState, Transaction } from '../state/index.js';
+
+/** A key's note has its job's id as value, and its expiry as score. */
+const KEYS = 'deduplication';
+/** By key, the last job that was added while the key's job was active. */
+export const SUCCESSORS = 'successors';
+const NEVER = Number.MAX_SAFE_INTEGER;
+/** More than the one key that an add can create, so expired keys cannot pile up. */
+const SWEEP_MAX_KEYS = 4;
+
+export function keyNote(tx: Transaction, queue: QueueState, key: string): Note<string> | undefined {
+  const note = queue.note<string>(KEYS, key);
+  if (note === undefined || note.score <= tx.now) return undefined;
+  // Such a key would never be released.
+  return note.score === NEVER && !queue.jobs.has(note.value) ? undefined : note;
+}
+
+/** @param expiresAt undefined for a key that lasts until its job finishes */
+export function setKey(tx: Transaction, queue: QueueState, key: string, id: string, expiresAt: number = NEVER): void {
+  for (const expired of queue.table(KEYS).rows.upTo(tx.now, SWEEP_MAX_KEYS)) tx.delete(queue, expired);
+  tx.putNote(queue, KEYS, key, { score: expiresAt, value: id });
+}
+
+/** A key with an expiry outlives its finished job. */
+export function releaseKeyOfFinished(tx: Transaction, queue: QueueState, key: string, id: string): void {
+  const note = queue.note<string>(KEYS, key);
+  if (note !== undefined && (note.score <= tx.now || (note.score === NEVER && note.value === id)))
+    tx.delete(queue, note);
+}
+
+export function releaseKeyOfRemoved(tx: Transaction, queue: QueueState, { key: id, details }: Job): void {
+  if (details?.deduplicationId !== undefined) removeDeduplication(tx, queue, details.deduplicationId, id);
+}
+
+/**
+ * @param id if given, only a key of this job is removed
+ * @returns 1 if a key was removed
+ */
+export function removeDeduplication(tx: Transaction, queue: QueueState, key: string, id?: string): number {
+  const note = queue.note<string>(KEYS, key);
+  if (note === undefined || (id !== undefined && note.value !== id)) return 0;
+  tx.delete(queue, note);
+  tx.delete(queue, queue.note(SUCCESSORS, key));
+  return note.score > tx.now ? 1 : 0;
+}
+
+export function getDeduplicated(tx: Transaction, queue: QueueState, key: string): string | undefined {
+  return keyNote(tx, queue, key)?.value;
+}

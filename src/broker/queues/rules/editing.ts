@@ -1,0 +1,104 @@
+import type { Job, JobRow, QueueState, Transaction } from '../state/index.js';
+import { onChildRetried } from './flows.js';
+import type { Finished } from './metrics.js';
+import { delay, emitWaiting, endDelay, enqueue, place, wait } from './placement.js';
+import { requireJob } from './refused.error.js';
+
+/** A job's log has one note per line. */
+export const LOG = 'log';
+
+export function updateData(tx: Transaction, queue: QueueState, id: string, data: string): void {
+  tx.put(queue, requireJob(queue, id).copy({ data: tx.text(data, "the job's data") }));
+}
+
+export function updateProgress(tx: Transaction, queue: QueueState, id: string, progress: string): void {
+  tx.put(queue, requireJob(queue, id).copy({ progress: tx.text(progress, "the job's progress") }));
+  tx.emit(queue, 'event', 'progress', 'jobId', id, 'data', progress);
+}
+
+/**
+ * @param keepCount 0 to keep all lines
+ * @returns the number of lines
+ */
+export function addLog(tx: Transaction, queue: QueueState, id: string, line: string, keepCount: number): number {
+  requireJob(queue, id);
+  const seq = tx.nextSeq();
+  tx.putNote(queue, LOG, String(seq), { owner: id, seq, value: 0, text: tx.text(line, 'the log line') });
+  if (keepCount > 0) clearLogs(tx, queue, id, keepCount);
+  return queue.table(LOG, id).rows.size;
+}
+
+export function clearLogs(tx: Transaction, queue: QueueState, id: string, keepCount: number): void {
+  const { rows } = queue.table(LOG, id);
+  for (const note of rows.slice(0, rows.size - keepCount)) tx.delete(queue, note);
+}
+
+export function changeDelay(tx: Transaction, queue: QueueState, id: string, delayMs: number): void {
+  delay(tx, queue, requireJob(queue, id, 'delayed').copy(), tx.now, delayMs);
+}
+
+export function changePriority(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  priority: number,
+  isLifo: boolean,
+): void {
+  const job = requireJob(queue, id).copy();
+  job.priority = priority;
+  if (job.state === 'waiting' || job.state === 'prioritized') enqueue(tx, queue, job, isLifo);
+  else tx.put(queue, job);
+}
+
+export function promote(tx: Transaction, queue: QueueState, id: string): void {
+  endDelay(tx, queue, requireJob(queue, id, 'delayed'));
+}
+
+export interface RetryOptions {
+  readonly isLifo: boolean;
+  readonly resetsAttemptsMade: boolean;
+  readonly resetsAttemptsStarted: boolean;
+}
+
+/** A copy of a finished job that is to run again. */
+function reopen(tx: Transaction, queue: QueueState, finished: Job): JobRow {
+  const job = finished.copy(finished.state === 'failed' ? { failedReason: undefined } : undefined);
+  job.processedOn = undefined;
+  if (finished.state === 'completed') job.result = undefined;
+  onChildRetried(tx, { queue, job });
+  return job;
+}
+
+export function retryFinished(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  state: Finished,
+  options: RetryOptions,
+): void {
+  const job = reopen(tx, queue, requireJob(queue, id, state));
+  if (options.resetsAttemptsMade) job.attemptsMade = 0;
+  if (options.resetsAttemptsStarted) job.attemptsStarted = 0;
+  wait(tx, queue, job, options.isLifo, state);
+}
+
+/**
+ * Makes up to `maxCount` jobs ready that finished, or are due, at or before a time.
+ * @returns whether there may be more
+ */
+export function moveToWaiting(
+  tx: Transaction,
+  queue: QueueState,
+  state: Finished | 'delayed',
+  untilMs: number,
+  maxCount: number,
+): boolean {
+  const jobs = queue.lists[state].upTo(untilMs, Math.max(1, maxCount));
+  for (const found of jobs) {
+    const job = state === 'delayed' ? found.copy() : reopen(tx, queue, found);
+    if (state === 'delayed') job.delay = 0;
+    place(tx, queue, job, 'waiting');
+    emitWaiting(tx, queue, job, state);
+  }
+  return jobs.length >= Math.max(1, maxCount);
+}

@@ -1,0 +1,175 @@
+import { type Job, type JobDetails, type JobRow, type QueueState, textOf, type Transaction } from '../state/index.js';
+import { endDeduplication } from './adding.js';
+import { childCount, onChildCompleted, onChildFailed } from './flows.js';
+import { countFinished, type Finished } from './metrics.js';
+import { delay, emitWaiting, enqueue, place, wait } from './placement.js';
+import { windowRestMs } from './queue-settings.js';
+import { RefusedError, requireJob } from './refused.error.js';
+import { applyKeepRule, discard, type KeepRule } from './removal.js';
+import { claimNext, promoteDue, take, type Taken, takenOf, type Taker } from './taking.js';
+
+/** With this token, a caller moves an active job without holding its lock. */
+const ANY_TOKEN = '0';
+const CUT = '… (truncated)';
+
+export interface Finish {
+  readonly id: string;
+  readonly token: string;
+  readonly finishedOn: number;
+  readonly keep: KeepRule;
+  /** The minutes of metrics to keep. Undefined if the worker collects none. */
+  readonly maxMetricPoints: number | undefined;
+  /** Set if the worker takes its next job in the same step. */
+  readonly next: Taker | undefined;
+}
+
+export interface FailureFields {
+  readonly failedReason?: string | undefined;
+  /** A JSON array. */
+  readonly stacktrace?: string | undefined;
+}
+
+/** A copy of an active job, for its next state. The attempt has ended without a crash. */
+function unlock(tx: Transaction, job: Job, token: string, details?: JobDetails): JobRow {
+  if (token !== ANY_TOKEN) {
+    if (!tx.isValid(job.lock)) throw new RefusedError('missing-lock', job.key);
+    if (job.lock.token !== token) throw new RefusedError('wrong-lock', job.key);
+  }
+  if (job.state !== 'active') throw new RefusedError('wrong-state', job.key);
+  return job.copy(job.details?.crashes === undefined ? details : { ...details, crashes: undefined });
+}
+
+/** A failure must always be stored, so what is too large is cut. */
+function cut({ limits }: Transaction, reason: string): string {
+  if (Buffer.byteLength(reason) <= limits.maxDataBytes) return reason;
+  return reason.slice(0, Math.floor(limits.maxDataBytes / 3)) + CUT;
+}
+
+function failureDetails(tx: Transaction, { failedReason, stacktrace }: FailureFields): JobDetails {
+  const isTooLarge = stacktrace !== undefined && cut(tx, stacktrace) !== stacktrace;
+  const lastTrace = (): string => JSON.stringify([cut(tx, (JSON.parse(stacktrace ?? '') as string[]).at(-1) ?? '')]);
+  return {
+    ...(failedReason !== undefined && { failedReason: textOf(cut(tx, failedReason)) }),
+    ...(stacktrace !== undefined && { stacktrace: textOf(isTooLarge ? lastTrace() : stacktrace) }),
+  };
+}
+
+/** @param result JSON */
+export function complete(tx: Transaction, queue: QueueState, finish: Finish, result: string): Taken | Promise<Taken> {
+  const { id, token } = finish;
+  const active = requireJob(queue, id);
+  if (childCount(queue, id, 'pending') > 0) throw new RefusedError('pending-children', id);
+  if (childCount(queue, id, 'failed') > 0) throw new RefusedError('failed-children', id);
+  const job = unlock(tx, active, token);
+  job.result = tx.text(result, "the job's result");
+  onChildCompleted(tx, { queue, job }, job.result);
+  retire(tx, queue, job, 'completed', finish);
+  tx.emit(queue, 'event', 'completed', 'jobId', id, 'returnvalue', result, 'prev', 'active');
+  return afterFinish(tx, queue, job, 'completed', finish);
+}
+
+/** @param maxAttempts the job's `attempts` option */
+export function fail(
+  tx: Transaction,
+  queue: QueueState,
+  finish: Finish,
+  fields: FailureFields,
+  maxAttempts: number,
+): Taken | Promise<Taken> {
+  const { id, token } = finish;
+  const failedReason = cut(tx, fields.failedReason ?? '');
+  const details = failureDetails(tx, { ...fields, failedReason });
+  const job = unlock(tx, requireJob(queue, id), token, { ...details, deferredFailure: undefined });
+  onChildFailed(tx, { queue, job }, details.failedReason ?? '');
+  retire(tx, queue, job, 'failed', finish);
+  tx.emit(queue, 'event', 'failed', 'jobId', id, 'failedReason', failedReason, 'prev', 'active');
+  if (job.attemptsMade >= maxAttempts)
+    tx.emit(queue, 'event', 'retries-exhausted', 'jobId', id, 'attemptsMade', String(job.attemptsMade));
+  return afterFinish(tx, queue, job, 'failed', finish);
+}
+
+function retire(tx: Transaction, queue: QueueState, job: JobRow, state: Finished, { keep, finishedOn }: Finish): void {
+  job.attemptsMade += 1;
+  if (keep.count === 0) return discard(tx, queue, job);
+  place(tx, queue, job, state, finishedOn);
+  applyKeepRule(tx, queue, state, keep);
+}
+
+function afterFinish(
+  tx: Transaction,
+  queue: QueueState,
+  job: Job,
+  state: Finished,
+  { maxMetricPoints, next }: Finish,
+): Taken | Promise<Taken> {
+  endDeduplication(tx, queue, job);
+  if (maxMetricPoints !== undefined) countFinished(tx, queue, state, maxMetricPoints);
+  const claimed = next === undefined ? {} : claimNext(tx, queue, next);
+  const { waiting, active, prioritized } = queue.lists;
+  if (waiting.size + active.size + prioritized.size === 0 && claimed !== 'stopped' && Object.keys(claimed).length === 0)
+    tx.emit(queue, 'event', 'drained');
+  return takenOf(tx, claimed);
+}
+
+export interface DelayOptions extends FailureFields {
+  readonly fromMs: number;
+  readonly delayMs: number;
+  readonly countsAsAttempt: boolean;
+  readonly next: Taker | undefined;
+}
+
+export function delayActive(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  token: string,
+  options: DelayOptions,
+): Taken | Promise<Taken> {
+  const job = unlock(tx, requireJob(queue, id), token, failureDetails(tx, options));
+  if (options.countsAsAttempt) job.attemptsMade += 1;
+  delay(tx, queue, job, options.fromMs, options.delayMs);
+  return options.next === undefined ? {} : take(tx, queue, options.next);
+}
+
+/** Ends a failed attempt, and makes the job ready for the next. */
+export function retryActive(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  token: string,
+  isLifo: boolean,
+  fields: FailureFields,
+): void {
+  const job = unlock(tx, requireJob(queue, id), token, failureDetails(tx, fields));
+  promoteDue(tx, queue);
+  job.attemptsMade += 1;
+  wait(tx, queue, job, isLifo, 'active');
+}
+
+/** Puts an active job back at the front, without counting an attempt. @returns the rest of the rate limit's window */
+export function returnActive(tx: Transaction, queue: QueueState, id: string, token: string): number {
+  const job = unlock(tx, requireJob(queue, id), token);
+  enqueue(tx, queue, job, true);
+  emitWaiting(tx, queue, job, 'active');
+  return Math.max(0, windowRestMs(tx, queue));
+}
+
+/**
+ * @param childKey if given, the job waits only if this child is pending
+ * @returns false if there is nothing to wait for
+ */
+export function waitForChildren(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  token: string,
+  childKey?: string,
+): boolean {
+  const active = requireJob(queue, id);
+  if (childCount(queue, id, 'failed') > 0) throw new RefusedError('failed-children', id);
+  const { byKey } = queue.table('pending', id);
+  if (childKey === undefined ? byKey.size === 0 : !byKey.has(childKey)) return false;
+  place(tx, queue, unlock(tx, active, token), 'waiting-children', tx.now);
+  tx.emit(queue, 'event', 'waiting-children', 'jobId', id, 'prev', 'active');
+  return true;
+}

@@ -1,0 +1,141 @@
+import type { Job, Note, ParentLink, QueueState, Text, Transaction } from '../state/index.js';
+import { orUndefined } from './job-view.js';
+import { delay, wait } from './placement.js';
+import { RefusedError, requireJob } from './refused.error.js';
+
+/*
+ * A parent has a table for each state of its children. A note's key is the child's key, its value is the child's
+ * queue, and its text is the result or the reason. The note outlives a finished child that is removed.
+ */
+export const CHILD_STATES = ['pending', 'processed', 'ignored', 'failed'] as const;
+export type ChildState = (typeof CHILD_STATES)[number];
+
+export interface Located {
+  readonly queue: QueueState;
+  readonly job: Job;
+}
+
+export function keyOf(queue: string, id: string): string {
+  return `${queue}:${id}`;
+}
+
+export function find(tx: Transaction, link: Pick<ParentLink, 'queue' | 'id'> | undefined): Located | undefined {
+  if (link === undefined) return undefined;
+  const queue = tx.queue(link.queue);
+  const job = queue.jobs.get(link.id);
+  return job === undefined ? undefined : { queue, job };
+}
+
+export function childCount(queue: QueueState, id: string, state: ChildState): number {
+  return queue.table(state, id).rows.size;
+}
+
+function linkOf({ key, value }: Note<string>): Pick<ParentLink, 'queue' | 'id'> {
+  return { queue: value, id: key.slice(value.length + 1) };
+}
+
+/** The children in the given states that still exist. */
+export function childrenOf(tx: Transaction, { queue, job }: Located, states: readonly ChildState[]): Located[] {
+  const notes = states.flatMap((state) => queue.table<string>(state, job.key).rows.slice());
+  return notes.flatMap((note) => find(tx, linkOf(note)) ?? []);
+}
+
+/** Moves a child to one of its parent's tables, or to none. */
+export function setChild(tx: Transaction, parent: Located, child: Located, state?: ChildState, text?: Text): void {
+  const key = keyOf(child.queue.name, child.job.key);
+  const owner = parent.job.key;
+  for (const other of CHILD_STATES) if (other !== state) tx.delete(parent.queue, parent.queue.note(other, key, owner));
+  if (state !== undefined) tx.putNote(parent.queue, state, key, { owner, value: child.queue.name, text });
+}
+
+export function stateOfChild(parent: Located, child: Located): ChildState | undefined {
+  const key = keyOf(child.queue.name, child.job.key);
+  return CHILD_STATES.find((state) => parent.queue.note(state, key, parent.job.key) !== undefined);
+}
+
+/** The parent, if it still waits for this child. */
+export function waitingParentOf(tx: Transaction, child: Located): Located | undefined {
+  const parent = find(tx, child.job.details?.parent);
+  return parent !== undefined && stateOfChild(parent, child) === 'pending' ? parent : undefined;
+}
+
+function release(tx: Transaction, queue: QueueState, job: Job): void {
+  if (job.delay > 0) delay(tx, queue, job.copy(), tx.now, job.delay);
+  else wait(tx, queue, job.copy(), true, 'waiting-children');
+}
+
+/** Ends a parent's wait if no child is pending. */
+export function releaseIfReady(tx: Transaction, queue: QueueState, id: string): void {
+  const job = queue.jobs.get(id);
+  if (job?.state === 'waiting-children' && childCount(queue, id, 'pending') === 0) release(tx, queue, job);
+}
+
+export function onChildCompleted(tx: Transaction, child: Located, result: Text): void {
+  const parent = waitingParentOf(tx, child);
+  if (parent === undefined) return;
+  setChild(tx, parent, child, 'processed', result);
+  releaseIfReady(tx, parent.queue, parent.job.key);
+}
+
+export function onChildFailed(tx: Transaction, child: Located, reason: Text): void {
+  const policy = child.job.details?.parent?.onFailure;
+  const parent = waitingParentOf(tx, child);
+  if (parent === undefined || policy === undefined) return;
+  const { queue, job } = parent;
+  if (policy === 'fail') {
+    setChild(tx, parent, child, 'failed');
+    if (job.state !== 'waiting-children' && job.state !== 'delayed') return;
+    const next = job.copy({ deferredFailure: `child ${keyOf(child.queue.name, child.job.key)} failed` });
+    next.delay = 0;
+    return release(tx, queue, next);
+  }
+  if (policy === 'remove') setChild(tx, parent, child);
+  else setChild(tx, parent, child, 'ignored', reason);
+  if (policy !== 'continue') releaseIfReady(tx, queue, job.key);
+  else if (job.state === 'waiting-children') release(tx, queue, job);
+}
+
+/** A finished child runs again, so its parent waits for it again. */
+export function onChildRetried(tx: Transaction, child: Located): void {
+  const parent = find(tx, child.job.details?.parent);
+  if (parent !== undefined && stateOfChild(parent, child) !== undefined) setChild(tx, parent, child, 'pending');
+}
+
+/** @returns false if the parent does not wait for the child */
+export function removeChildDependency(tx: Transaction, queue: QueueState, id: string, parentKey: string): boolean {
+  const child = { queue, job: requireJob(queue, id) };
+  const link = child.job.details?.parent;
+  const parent = link !== undefined && keyOf(link.queue, link.id) === parentKey ? find(tx, link) : undefined;
+  if (parent === undefined && link !== undefined) throw new RefusedError('missing-parent', parentKey);
+  if (parent === undefined || stateOfChild(parent, child) !== 'pending') return false;
+  setChild(tx, parent, child);
+  releaseIfReady(tx, parent.queue, parent.job.key);
+  tx.put(queue, child.job.copy({ parent: undefined, depth: undefined }));
+  return true;
+}
+
+export interface ChildPage {
+  readonly total: number;
+  /** `text` is the result as JSON, or the reason of an ignored failure. */
+  readonly children: readonly { key: string; queue: string; id: string; text: string | undefined }[];
+}
+
+/** The children from index `from` up to, but not including, index `to`. */
+export function listChildren(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  state: ChildState,
+  from: number = 0,
+  to: number = Infinity,
+): ChildPage | Promise<ChildPage> {
+  const { rows } = queue.table<string>(state, id);
+  const [notes, total] = [rows.slice(from, to), rows.size];
+  return tx.load(
+    notes.map(({ text }) => text ?? ''),
+    (loaded) => ({
+      total,
+      children: notes.map((note, index) => ({ key: note.key, ...linkOf(note), text: orUndefined(loaded[index]) })),
+    }),
+  );
+}

@@ -1,0 +1,60 @@
+export { addFlow, addJobs, type NewJob } from './adding.js';
+export { getDeduplicated, removeDeduplication } from './deduplication-keys.js';
+export {
+  addLog,
+  changeDelay,
+  changePriority,
+  clearLogs,
+  moveToWaiting,
+  promote,
+  retryFinished,
+  updateData,
+  updateProgress,
+} from './editing.js';
+export {
+  type EventId,
+  hasEventsAfter,
+  lastEventId,
+  publishEvent,
+  readEvents,
+  storeEvents,
+  trimEvents,
+} from './events.js';
+export {
+  complete,
+  delayActive,
+  fail,
+  type FailureFields,
+  type Finish,
+  retryActive,
+  returnActive,
+  waitForChildren,
+} from './finishing.js';
+export { type ChildState, listChildren, removeChildDependency } from './flows.js';
+export { skipLostIds } from './job-ids.js';
+export type { JobView } from './job-view.js';
+export { getMetrics } from './metrics.js';
+export {
+  getMeta,
+  getRateLimitMs,
+  isMaxed,
+  pause,
+  removeMeta,
+  removeRateLimit,
+  setMeta,
+  setRateLimit,
+} from './queue-settings.js';
+export { count, countByPriority, getJobs, getLogs, getOutcome, getState, listIds, type ListName } from './reading.js';
+export { type Refusal, RefusedError } from './refused.error.js';
+export { clean, drain, type KeepRule, obliterate, remove, removePendingChildren } from './removal.js';
+export {
+  advanceScheduler,
+  getScheduler,
+  type Iteration,
+  listSchedulers,
+  removeScheduler,
+  type SchedulerView,
+  upsertScheduler,
+} from './schedulers.js';
+export { recoverFromCrash, recoverStalled } from './stalls.js';
+export { extendLocks, take, type Taken, type Taker, workInMs } from './taking.js';

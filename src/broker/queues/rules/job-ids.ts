@@ -1,0 +1,24 @@
+import { type QueueState, STORE_QUEUE, type Transaction } from '../state/index.js';
+
+const COUNTERS = 'counters';
+const ID = 'id';
+const DAMAGE = 'damage';
+/** More ids than the lost end of a log can have given out. */
+const SKIPPED_IDS = 100_000_000;
+
+/** Gives out the next numeric id of a queue. */
+export function nextId(tx: Transaction, queue: QueueState): string {
+  const floor = tx.state.queues.get(STORE_QUEUE)?.note<number>(COUNTERS, DAMAGE)?.value ?? 0;
+  const id = Math.max(queue.note<number>(COUNTERS, ID)?.value ?? 0, floor) + 1;
+  // The note takes a `seq`, so no id is above the store's `seq`.
+  tx.putNote(queue, COUNTERS, ID, { value: id });
+  return String(id);
+}
+
+/** Makes all queues continue above any id that a lost record may have given out. */
+export function skipLostIds(tx: Transaction, lostAt: number): void {
+  const queue = tx.queue(STORE_QUEUE);
+  if ((queue.note(COUNTERS, DAMAGE)?.score ?? -1) >= lostAt) return;
+  tx.state.seq += SKIPPED_IDS;
+  tx.putNote(queue, COUNTERS, DAMAGE, { score: lostAt, value: tx.state.seq });
+}

@@ -1,0 +1,91 @@
+import type { Job, JobState, Loaded, ParentLink, Text, Transaction } from '../state/index.js';
+
+/** A job with its texts. The texts are JSON, except for the reasons. */
+export interface JobView {
+  readonly id: string;
+  readonly state: JobState;
+  readonly name: string;
+  readonly options: Record<string, unknown>;
+  readonly data: string;
+  readonly progress: string | undefined;
+  readonly result: string | undefined;
+  readonly failedReason: string | undefined;
+  readonly stacktrace: string | undefined;
+  readonly deferredFailure: string | undefined;
+  readonly timestamp: number;
+  readonly processedOn: number | undefined;
+  readonly finishedOn: number | undefined;
+  readonly delay: number;
+  readonly priority: number;
+  readonly attemptsMade: number;
+  readonly attemptsStarted: number;
+  readonly stalls: number;
+  readonly parent: ParentLink | undefined;
+  readonly schedulerId: string | undefined;
+  readonly deduplicationId: string | undefined;
+  readonly processedBy: string | undefined;
+}
+
+/** The body of a job: see `JobRow`. */
+export function bodyOf(name: string, options: object, data: string): string {
+  return `${JSON.stringify([name, options])}\n${data}`;
+}
+
+export function orUndefined(loaded: Loaded | undefined): string | undefined {
+  return typeof loaded === 'string' ? loaded : undefined;
+}
+
+/** Reads the texts of a job. A job whose data is lost gets a deferred failure, so no processor sees it. */
+export function withView<Result>(
+  tx: Transaction,
+  job: Job,
+  finish: (view: JobView) => Result,
+): Result | Promise<Result> {
+  const { details, result } = job;
+  const texts = [job.body, details?.data, details?.progress, result, details?.failedReason, details?.stacktrace];
+  return tx.load(
+    texts.filter((text): text is Text => text !== undefined),
+    (loaded) => {
+      let next = 0;
+      return finish(
+        viewOf(
+          job,
+          texts.map((text) => (text === undefined ? undefined : loaded[next++])),
+        ),
+      );
+    },
+  );
+}
+
+function viewOf(job: Job, [body, data, progress, result, failedReason, stacktrace]: (Loaded | undefined)[]): JobView {
+  const { details, state } = job;
+  const damage = typeof body === 'object' ? body.damage : typeof data === 'object' ? data.damage : undefined;
+  const text = orUndefined(body) ?? bodyOf('unreadable', {}, '{}');
+  const lineEnd = text.indexOf('\n');
+  const [name, options] = JSON.parse(text.slice(0, lineEnd)) as [string, Record<string, unknown>];
+  return {
+    id: job.key,
+    state,
+    name,
+    options,
+    data: data === undefined ? text.slice(lineEnd + 1) : (orUndefined(data) ?? '{}'),
+    progress: orUndefined(progress),
+    result: orUndefined(result),
+    failedReason: typeof failedReason === 'object' ? failedReason.damage : failedReason,
+    stacktrace: orUndefined(stacktrace),
+    deferredFailure: damage === undefined ? details?.deferredFailure : `the job's data is corrupt: ${damage}`,
+    timestamp: job.timestamp,
+    processedOn: job.processedOn,
+    finishedOn: state === 'completed' || state === 'failed' ? job.score : undefined,
+    delay: job.delay,
+    priority: job.priority,
+    attemptsMade: job.attemptsMade,
+    attemptsStarted: job.attemptsStarted,
+    stalls: details?.stalls ?? 0,
+    parent: details?.parent,
+    // The worker cannot advance a scheduler without the options, and would drop the job.
+    schedulerId: typeof body === 'object' ? undefined : details?.schedulerId,
+    deduplicationId: details?.deduplicationId,
+    processedBy: details?.processedBy,
+  };
+}

@@ -1,0 +1,38 @@
+import type { QueueState, Transaction } from '../state/index.js';
+
+const METRICS = 'metrics';
+const POINTS = 'points';
+const MINUTE_MS = 60_000;
+
+export type Finished = 'completed' | 'failed';
+/** All jobs so far, and the time and that count at the last data point. */
+type Totals = readonly [count: number, pointAt: number, countAtPoint: number];
+
+export interface Metrics {
+  readonly totals: Totals | undefined;
+  /** The jobs of each minute, newest first. */
+  readonly points: readonly number[];
+  readonly pointCount: number;
+}
+
+/** Counts a finished job. The first one of a minute closes the minutes before it. */
+export function countFinished(tx: Transaction, queue: QueueState, state: Finished, maxPoints: number): void {
+  const [count, pointAt, countAtPoint] = queue.note<Totals>(METRICS, state)?.value ?? [0, tx.now, 0];
+  const minutes = Math.min(Math.floor(tx.now / MINUTE_MS) - Math.floor(pointAt / MINUTE_MS), maxPoints);
+  const table = `${state}-${POINTS}`;
+  for (let minute = 0; minute < minutes; minute += 1) {
+    const seq = tx.nextSeq();
+    tx.putNote(queue, table, String(seq), { seq, value: minute === 0 ? count - countAtPoint : 0 });
+  }
+  while (queue.table(table).rows.size > maxPoints) tx.delete(queue, queue.table(table).rows.first);
+  // Fewer than 0 minutes have passed if the clock was set back.
+  const value: Totals =
+    minutes === 0 ? [count + 1, pointAt, countAtPoint] : [count + 1, tx.now, minutes > 0 ? count : countAtPoint];
+  tx.putNote(queue, METRICS, state, { value });
+}
+
+export function getMetrics(_tx: Transaction, queue: QueueState, state: Finished, start: number, end: number): Metrics {
+  const { rows } = queue.table<number>(`${state}-${POINTS}`);
+  const points = rows.range(start, end, false).map(({ value }) => value);
+  return { totals: queue.note<Totals>(METRICS, state)?.value, points, pointCount: rows.size };
+}

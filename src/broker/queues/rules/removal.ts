@@ -1,0 +1,151 @@
+import { type Job, JOB_STATES, type JobState, QUEUE_OWNER, type QueueState, type Transaction } from '../state/index.js';
+import { releaseKeyOfRemoved } from './deduplication-keys.js';
+import {
+  CHILD_STATES,
+  childCount,
+  childrenOf,
+  type ChildState,
+  type Located,
+  releaseIfReady,
+  setChild,
+  waitingParentOf,
+} from './flows.js';
+import type { Finished } from './metrics.js';
+import { eventNameOf } from './placement.js';
+import { isPaused } from './queue-settings.js';
+import { RefusedError } from './refused.error.js';
+import { isScheduled } from './scheduler-state.js';
+
+const DEFAULT_MAX_AGED = 1_000;
+
+/** Which finished jobs to keep. */
+export interface KeepRule {
+  readonly count?: number | undefined;
+  /** In seconds. */
+  readonly age?: number | undefined;
+  /** The most jobs that one finish removes for their age. */
+  readonly limit?: number | undefined;
+}
+
+/** Deletes a job and its notes, and nothing else. */
+export function erase(tx: Transaction, queue: QueueState, job: Job): void {
+  tx.delete(queue, job);
+  for (const note of queue.notesOf(job.key)) tx.delete(queue, note);
+}
+
+/** Deletes a job. Its parent no longer waits for it. */
+export function discard(tx: Transaction, queue: QueueState, job: Job): void {
+  erase(tx, queue, job);
+  const parent = waitingParentOf(tx, { queue, job });
+  if (parent === undefined) return;
+  setChild(tx, parent, { queue, job });
+  releaseIfReady(tx, parent.queue, parent.job.key);
+}
+
+/** Like {@link discard}, for a queue that is being emptied. A parent in the same queue goes with its last child. */
+function purge(tx: Transaction, queue: QueueState, first: Job): void {
+  for (let job = queue.jobs.get(first.key); job !== undefined;) {
+    releaseKeyOfRemoved(tx, queue, job);
+    const parent = waitingParentOf(tx, { queue, job });
+    const isLast = parent?.queue === queue && childCount(queue, parent.job.key, 'pending') === 1;
+    if (!isLast || parent.job.state !== 'waiting-children') return discard(tx, queue, job);
+    erase(tx, queue, job);
+    job = parent.job;
+  }
+}
+
+/** Removes the oldest finished jobs that the rule does not keep. */
+export function applyKeepRule(tx: Transaction, queue: QueueState, state: Finished, keep: KeepRule): void {
+  const list = queue.lists[state];
+  const { age, count = -1, limit = DEFAULT_MAX_AGED } = keep;
+  if (age !== undefined) for (const job of list.upTo(tx.now - age * 1000, limit)) discard(tx, queue, job);
+  if (count > 0) while (list.size > count) discard(tx, queue, list.first as Job);
+}
+
+/** The job and its descendants, parents first. Adding a job again can make a cycle. */
+function treeOf(
+  tx: Transaction,
+  root: Located,
+  states: readonly ChildState[],
+  includes: (child: Located) => boolean = () => true,
+): Located[] {
+  const tree = [root];
+  const seen = new Set([root.job]);
+  for (const parent of tree)
+    for (const child of childrenOf(tx, parent, states))
+      if (!seen.has(child.job) && includes(child)) {
+        tree.push(child);
+        seen.add(child.job);
+      }
+  return tree;
+}
+
+function removeTree(tx: Transaction, tree: readonly Located[]): void {
+  // All rows go first, so that no parent in the tree is released by the removal of its children.
+  for (const { queue, job } of tree) tx.delete(queue, job);
+  for (const { queue, job } of tree.toReversed()) {
+    releaseKeyOfRemoved(tx, queue, job);
+    discard(tx, queue, job);
+    tx.emit(queue, 'event', 'removed', 'jobId', job.key, 'prev', eventNameOf(job.state));
+  }
+}
+
+/** @returns false if a worker holds the job or one of the descendants */
+export function remove(tx: Transaction, queue: QueueState, id: string, withChildren: boolean): boolean {
+  const job = queue.jobs.get(id);
+  if (job === undefined) return true;
+  if (isScheduled(queue, job)) throw new RefusedError('scheduled-job', id);
+  const tree = treeOf(tx, { queue, job }, withChildren ? CHILD_STATES : []);
+  if (tree.some((member) => tx.isValid(member.job.lock))) return false;
+  removeTree(tx, tree);
+  return true;
+}
+
+/** Removes the descendants that have not finished, except those that a worker holds. */
+export function removePendingChildren(tx: Transaction, queue: QueueState, id: string): void {
+  const job = queue.jobs.get(id);
+  if (job === undefined) return;
+  removeTree(tx, treeOf(tx, { queue, job }, ['pending'], (child) => !tx.isValid(child.job.lock)).slice(1));
+}
+
+export function drain(tx: Transaction, queue: QueueState, withDelayed: boolean): void {
+  const states: JobState[] = withDelayed ? ['waiting', 'delayed', 'prioritized'] : ['waiting', 'prioritized'];
+  for (const state of states)
+    for (const job of queue.lists[state].slice()) if (!isScheduled(queue, job)) purge(tx, queue, job);
+}
+
+/**
+ * Removes the jobs of a state that have not changed since a time.
+ * @param maxCount 0 for no limit
+ */
+export function clean(
+  tx: Transaction,
+  queue: QueueState,
+  state: JobState | undefined,
+  untilMs: number,
+  maxCount: number,
+): string[] {
+  const isFinished = state === 'completed' || state === 'failed';
+  const isOld = (job: Job): boolean =>
+    (isFinished || (job.processedOn ?? job.timestamp) <= untilMs) && !tx.isValid(job.lock) && !isScheduled(queue, job);
+  const list = state === undefined ? undefined : queue.lists[state];
+  const jobs = list?.filter(isOld, maxCount || Infinity, isFinished ? untilMs : Infinity) ?? [];
+  for (const job of jobs) purge(tx, queue, job);
+  tx.emit(queue, 'event', 'cleaned', 'count', String(jobs.length));
+  return jobs.map(({ key }) => key);
+}
+
+/** Removes up to `maxCount` jobs, and the queue itself after the last. @returns whether it is gone */
+export function obliterate(tx: Transaction, queue: QueueState, isForced: boolean, maxCount: number): boolean {
+  if (!isPaused(queue)) throw new RefusedError('not-paused', queue.name);
+  if (queue.lists.active.size > 0 && !isForced) throw new RefusedError('active-jobs', queue.name);
+  let left = Math.max(1, maxCount);
+  for (const state of JOB_STATES)
+    for (const job of queue.lists[state].slice(0, left)) {
+      purge(tx, queue, job);
+      left -= 1;
+    }
+  if (queue.jobs.size > 0) return false;
+  for (const note of queue.notesOf(QUEUE_OWNER)) tx.delete(queue, note);
+  return true;
+}

@@ -1,0 +1,176 @@
+import { assertWithin, type Json, type QueueState, type Text, type Transaction } from '../state/index.js';
+import { type NewJob, newRow } from './adding.js';
+import { nextId } from './job-ids.js';
+import { orUndefined } from './job-view.js';
+import { placeNew } from './placement.js';
+import { RefusedError } from './refused.error.js';
+import { erase } from './removal.js';
+import { scheduledIdOf, SCHEDULERS } from './scheduler-state.js';
+
+/** When a scheduler's jobs run. The client computes the times of a `pattern`, and the store those of `every`. */
+export type Schedule = {
+  readonly name: string;
+  readonly pattern?: string | undefined;
+  readonly tz?: string | undefined;
+  readonly every?: number | undefined;
+  readonly offset?: number | undefined;
+  readonly startDate?: number | undefined;
+  readonly endDate?: number | undefined;
+  readonly limit?: number | undefined;
+};
+
+type Scheduler = Schedule & {
+  readonly iterations: number;
+  /** The options of the template, for the client. */
+  readonly options: Json;
+};
+
+export type SchedulerView = Scheduler & { readonly nextAt: number; readonly data: string | undefined };
+
+/** The next job, as the client has prepared it. Its id and delay follow from its time. */
+export type Iteration = Pick<NewJob, 'options' | 'priority' | 'isLifo'>;
+
+/** The time of the next job of an `every` schedule. Times that have passed are skipped. */
+function nextOfEvery(
+  { startDate, offset }: Schedule,
+  every: number,
+  previousAt: number | undefined,
+  now: number,
+): number {
+  if (previousAt !== undefined)
+    return previousAt + every >= now ? previousAt + every : (Math.floor(now / every) + 1) * every + (offset ?? 0);
+  if (startDate !== undefined) return Math.max(startDate, now);
+  if (offset === undefined || offset === 0) return now;
+  const aligned = Math.floor(now / every) * every + offset;
+  return aligned > now ? aligned : aligned + every;
+}
+
+function schedule(
+  tx: Transaction,
+  queue: QueueState,
+  [id, scheduler, data]: readonly [string, Scheduler, Text],
+  atMs: number,
+  { options, priority, isLifo }: Iteration,
+): [jobId: string, delayMs: number] {
+  const [jobId, delay] = [scheduledIdOf(id, atMs), Math.max(0, atMs - tx.now)];
+  const { name, every, offset } = scheduler;
+  const value = every === undefined || offset ? scheduler : { ...scheduler, offset: atMs % every };
+  tx.putNote(queue, SCHEDULERS, id, { score: atMs, value, text: data });
+  nextId(tx, queue);
+  const given = { id: jobId, name, data: '', timestamp: tx.now, delay, priority, isLifo, schedulerId: id };
+  const { repeat } = options as { repeat?: object };
+  const stored = {
+    ...options,
+    jobId,
+    delay,
+    repeat: { ...repeat, ...(every !== undefined && { offset: value.offset }) },
+  };
+  // The job shares the text of the template.
+  const job = newRow(tx, jobId, { ...given, options: stored }).copy({ data });
+  tx.emit(queue, 'event', 'added', 'jobId', jobId, 'name', name);
+  placeNew(tx, queue, job, isLifo);
+  return [jobId, delay];
+}
+
+/** Removes the next job of a scheduler, unless it has started. @returns whether it did */
+function withdraw(tx: Transaction, queue: QueueState, id: string, atMs: number): boolean {
+  const job = queue.jobs.get(scheduledIdOf(id, atMs));
+  if (job?.state !== 'delayed' && job?.state !== 'waiting' && job?.state !== 'prioritized') return false;
+  erase(tx, queue, job);
+  return true;
+}
+
+export interface SchedulerTemplate {
+  readonly schedule: Schedule;
+  readonly data: string;
+  readonly options: Json;
+}
+
+/** Creates or replaces a scheduler, and adds its next job. @param patternAt the next time of a pattern */
+export function upsertScheduler(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  template: SchedulerTemplate,
+  patternAt: number,
+  iteration: Iteration,
+): [jobId: string, delayMs: number] {
+  const previous = queue.note<Scheduler>(SCHEDULERS, id);
+  const { every } = template.schedule;
+  const wasWithdrawn = previous !== undefined && withdraw(tx, queue, id, previous.score);
+  // An application upserts its schedulers at each start. That must not move their times.
+  const keptAt = every !== undefined && previous?.value.every === every ? previous.score : undefined;
+  const offset = template.schedule.offset || (keptAt === undefined ? undefined : previous?.value.offset);
+  const scheduler = {
+    ...template.schedule,
+    offset,
+    iterations: previous?.value.iterations ?? 1,
+    options: template.options,
+  };
+  let atMs = patternAt;
+  if (every !== undefined)
+    atMs = wasWithdrawn && keptAt !== undefined ? keptAt : nextOfEvery(scheduler, every, keptAt, tx.now);
+  if (queue.jobs.has(scheduledIdOf(id, atMs)) && !withdraw(tx, queue, id, atMs)) {
+    if (every === undefined) throw new RefusedError('scheduler-id-taken', id);
+    atMs += every;
+    if (queue.jobs.has(scheduledIdOf(id, atMs))) throw new RefusedError('scheduler-slots-taken', id);
+  }
+  if (!wasWithdrawn) assertWithin(tx.limits, 'maxJobs', tx.state.jobCount + 1, 'the number of jobs');
+  return schedule(tx, queue, [id, scheduler, tx.text(template.data, "the job's data")], atMs, iteration);
+}
+
+/**
+ * Adds the next job when a worker has taken the last one. No limit applies, because the scheduler would end.
+ * @returns undefined unless `takenId` is the scheduler's last job
+ */
+export function advanceScheduler(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  takenId: string | undefined,
+  patternAt: number,
+  iteration: Iteration,
+): string | undefined {
+  const note = queue.note<Scheduler>(SCHEDULERS, id);
+  if (note === undefined || scheduledIdOf(id, note.score) !== takenId) return undefined;
+  const { value, score, text = '{}' } = note;
+  const atMs = value.every === undefined ? patternAt : nextOfEvery(value, value.every, score, tx.now);
+  if (!queue.jobs.has(scheduledIdOf(id, atMs)))
+    return schedule(tx, queue, [id, { ...value, iterations: value.iterations + 1 }, text], atMs, iteration)[0];
+  tx.emit(queue, 'event', 'duplicated', 'jobId', scheduledIdOf(id, atMs));
+  return undefined;
+}
+
+/** @returns whether it existed. A job that is already due still runs. */
+export function removeScheduler(tx: Transaction, queue: QueueState, id: string): boolean {
+  const note = queue.note(SCHEDULERS, id);
+  if (note === undefined) return false;
+  tx.delete(queue, note);
+  const job = queue.jobs.get(scheduledIdOf(id, note.score));
+  if (job?.state === 'delayed') {
+    erase(tx, queue, job);
+    tx.emit(queue, 'event', 'removed', 'jobId', job.key, 'prev', 'delayed');
+  }
+  return true;
+}
+
+export function getScheduler(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+): SchedulerView | undefined | Promise<SchedulerView> {
+  const note = queue.note<Scheduler>(SCHEDULERS, id);
+  if (note === undefined) return undefined;
+  return tx.load([note.text ?? '{}'], ([data]) => ({ ...note.value, nextAt: note.score, data: orUndefined(data) }));
+}
+
+export function listSchedulers(
+  _tx: Transaction,
+  queue: QueueState,
+  start: number,
+  end: number,
+  isAscending: boolean,
+): [id: string, nextAt: number][] {
+  const notes = queue.table(SCHEDULERS).rows.range(start, end, isAscending);
+  return notes.map(({ key, score }) => [key, score]);
+}

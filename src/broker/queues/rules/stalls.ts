@@ -1,0 +1,66 @@
+import type { Job, QueueState, StoreState, Transaction } from '../state/index.js';
+import { emitWaiting, place } from './placement.js';
+import { SCHEDULERS } from './scheduler-state.js';
+
+const STALLED_TOO_OFTEN = 'job stalled more than allowable limit';
+/** How long a job runs apart after one crash. Each further crash makes that ten times longer. */
+const APART_MS = 10_000;
+/** A job that was active in this many crashes in a row is blamed, even if it never ran alone. */
+const MAX_SHARED_CRASHES = 5;
+
+/*
+ * A job that was active when its process ended is a suspect. Suspects run one at a time. After its second crash, a
+ * suspect runs with no other job beside it. A crash counts as a stall only for a job that ran alone, so the neighbours
+ * of a job that kills the process do not fail. The time apart is limited, since a job may be slow or wait for another.
+ */
+
+function crashesOf(job: Job): number {
+  return job.details?.crashes ?? 0;
+}
+
+/** Ends the locks of the process that had the store before. Their jobs stall at the next check. */
+export function recoverFromCrash(tx: Transaction): void {
+  const isAlone = tx.state.lockCount === 1;
+  for (const queue of tx.state.queues.values())
+    for (const job of queue.lists.active.slice()) {
+      if (job.lock === undefined) continue;
+      const [crashes, stalls = 0] = [crashesOf(job) + 1, job.details?.stalls];
+      const isBlamed = isAlone || crashes >= MAX_SHARED_CRASHES;
+      const next = job.copy({ crashes, stalls: isBlamed ? Math.max(stalls + 1, crashes) : job.details?.stalls });
+      next.lock = undefined;
+      tx.put(queue, next);
+    }
+}
+
+/** The times from which a suspect, and any other job, may start. */
+export function apartUntil({ activeSuspects }: StoreState, now: number): { suspect: number; other: number } {
+  const until = { suspect: 0, other: 0 };
+  for (const job of activeSuspects) {
+    const { processedOn = 0 } = job;
+    // The clock has been set back.
+    if (processedOn > now) continue;
+    const endMs = processedOn + APART_MS * 10 ** (crashesOf(job) - 1);
+    until.suspect = Math.max(until.suspect, endMs);
+    if (crashesOf(job) > 1) until.other = Math.max(until.other, endMs);
+  }
+  return until;
+}
+
+/** Returns active jobs without a valid lock to the front of the queue. @returns their ids */
+export function recoverStalled(tx: Transaction, queue: QueueState, maxStalls: number): string[] {
+  const stalled = queue.lists.active.filter(({ lock }) => !tx.isValid(lock), Infinity);
+  // The last one ends up first.
+  for (const job of stalled.toReversed().toSorted((a, b) => crashesOf(a) - crashesOf(b))) {
+    const { schedulerId, deferredFailure } = job.details ?? {};
+    // A crash has been counted already.
+    const stalls = (job.details?.stalls ?? 0) + (job.lock === undefined ? 0 : 1);
+    const isScheduled = schedulerId !== undefined && queue.note(SCHEDULERS, schedulerId) !== undefined;
+    // As on Redis, a scheduler's job may stall any number of times. It may not kill the process for ever, though.
+    const hasFailed = stalls > maxStalls && (!isScheduled || (job.lock === undefined && crashesOf(job) > maxStalls));
+    const next = job.copy({ stalls, deferredFailure: hasFailed ? STALLED_TOO_OFTEN : deferredFailure });
+    place(tx, queue, next, 'waiting', 0, true);
+    emitWaiting(tx, queue, next, 'active');
+    tx.emit(queue, 'event', 'stalled', 'jobId', job.key);
+  }
+  return stalled.map(({ key }) => key);
+}

@@ -1,0 +1,99 @@
+import type { Job, QueueState, StoreState, Transaction } from '../state/index.js';
+import { type JobView, withView } from './job-view.js';
+import { endDelay, place } from './placement.js';
+import { countStart, hasNoFreeSlot, isPaused, type RateLimit, rateLimitedMs, rateLimitOf } from './queue-settings.js';
+import { apartUntil } from './stalls.js';
+
+const MAX_PROMOTIONS = 1_000;
+
+/** The worker that asks for a job. */
+export interface Taker {
+  readonly token: string;
+  readonly lockMs: number;
+  readonly name?: string | undefined;
+  readonly rateLimit?: RateLimit | undefined;
+}
+
+/** A job, or why there is none. Empty if the queue is empty, paused or at its concurrency. */
+export interface Taken {
+  readonly job?: JobView;
+  readonly rateLimitedMs?: number;
+  readonly nextDueAt?: number;
+}
+
+export function promoteDue(tx: Transaction, queue: QueueState): void {
+  const { delayed } = queue.lists;
+  if ((delayed.first?.score ?? Infinity) > tx.now) return;
+  for (const job of delayed.upTo(tx.now, MAX_PROMOTIONS)) endDelay(tx, queue, job);
+}
+
+/** The job that is next and may start now. */
+function pick(state: StoreState, { lists }: QueueState, now: number): Job | undefined {
+  const { waiting, prioritized } = lists;
+  if (state.activeSuspects.size === 0) return waiting.first ?? prioritized.first;
+  const until = apartUntil(state, now);
+  if (now < until.other) return undefined;
+  const mayStart = (job: Job): boolean => now >= until.suspect || job.details?.crashes === undefined;
+  return waiting.filter(mayStart, 1)[0] ?? prioritized.first;
+}
+
+/** The time until a take would change something, unless the queue changes first. */
+export function workInMs(state: StoreState, name: string, now: number): number {
+  const queue = state.queues.get(name);
+  if (queue === undefined) return Infinity;
+  const dueInMs = (queue.lists.delayed.first?.score ?? Infinity) - now;
+  if (isPaused(queue) || hasNoFreeSlot(queue)) return dueInMs;
+  if (pick(state, queue, now) !== undefined) return 0;
+  const apart = Object.values(apartUntil(state, now)).filter((untilMs) => untilMs > now);
+  return Math.min(dueInMs, ...apart.map((untilMs) => untilMs - now));
+}
+
+/** Makes the next job active, or finds out why there is none. */
+export function claimNext(tx: Transaction, queue: QueueState, taker: Taker): Job | Omit<Taken, 'job'> | 'stopped' {
+  promoteDue(tx, queue);
+  const rateLimit = rateLimitOf(queue, taker.rateLimit);
+  const limitedMs = rateLimit === undefined ? 0 : rateLimitedMs(tx, queue, rateLimit.max);
+  if (limitedMs > 0) return { rateLimitedMs: limitedMs };
+  if (isPaused(queue) || hasNoFreeSlot(queue)) return 'stopped';
+  const waiting = pick(tx.state, queue, tx.now);
+  if (waiting === undefined) {
+    const nextDueAt = queue.lists.delayed.first?.score;
+    return nextDueAt === undefined ? {} : { nextDueAt };
+  }
+  if (rateLimit !== undefined) countStart(tx, queue, rateLimit);
+  const job = waiting.copy(taker.name === undefined ? undefined : { processedBy: taker.name });
+  job.lock = tx.newLock(taker.token, taker.lockMs);
+  job.processedOn = tx.now;
+  job.attemptsStarted += 1;
+  place(tx, queue, job, 'active');
+  tx.emit(queue, 'event', 'active', 'jobId', job.key, 'prev', 'waiting');
+  return job;
+}
+
+export function takenOf(tx: Transaction, claimed: ReturnType<typeof claimNext>): Taken | Promise<Taken> {
+  if (claimed === 'stopped') return {};
+  return 'key' in claimed ? withView(tx, claimed, (job) => ({ job })) : claimed;
+}
+
+export function take(tx: Transaction, queue: QueueState, taker: Taker): Taken | Promise<Taken> {
+  return takenOf(tx, claimNext(tx, queue, taker));
+}
+
+/** @returns the ids of the jobs whose lock has expired or belongs to another token */
+export function extendLocks(
+  tx: Transaction,
+  queue: QueueState,
+  locks: readonly (readonly [id: string, token: string])[],
+  durationMs: number,
+): string[] {
+  const lost: string[] = [];
+  for (const [id, token] of locks) {
+    const job = queue.jobs.get(id)?.copy();
+    if (job === undefined || !tx.isValid(job.lock) || job.lock.token !== token) lost.push(id);
+    else {
+      job.lock = tx.newLock(token, durationMs);
+      tx.put(queue, job);
+    }
+  }
+  return lost;
+}

@@ -1,0 +1,32 @@
+export { assertWithin, DEFAULT_LIMITS, type QueueLimits } from './limits.js';
+export {
+  DETAIL_TEXTS,
+  type FailurePolicy,
+  type Job,
+  JOB_STATES,
+  type JobDetails,
+  JobRow,
+  type JobState,
+  type Json,
+  type Lock,
+  logBytesOf,
+  Note,
+  oldestOffsetOf,
+  type ParentLink,
+  QUEUE_OWNER,
+  type Row,
+  StoredText,
+  type Text,
+  textOf,
+  UNWRITTEN,
+} from './rows.js';
+export { QueueState, StoreState } from './store-state.js';
+export {
+  type Change,
+  ChangeSet,
+  type EventRecord,
+  type Loaded,
+  STORE_QUEUE,
+  type Surroundings,
+  Transaction,
+} from './transaction.js';

@@ -1,0 +1,40 @@
+import { getHeapStatistics } from 'node:v8';
+import { ErrorCode, MmmqError } from '../../../core/index.js';
+
+/** Past a limit, a call is rejected and stores nothing. */
+export interface QueueLimits {
+  /** The size of a job's data, result or progress, or of a log line, in bytes. Default 8 MiB. */
+  readonly maxDataBytes: number;
+  /** The number of jobs in all queues and states. Default ten million, or as many as fit in the heap. */
+  readonly maxJobs: number;
+  /** Default 10,000. */
+  readonly maxQueues: number;
+  /** The number of jobs in one bulk or flow. Default 100,000. */
+  readonly maxBulkJobs: number;
+  /** The size of one bulk or flow in bytes. Default 256 MiB. */
+  readonly maxBulkBytes: number;
+  /** The number of levels of a flow. Default 1,000. */
+  readonly maxFlowDepth: number;
+}
+
+/** Twice a job's row. A store that outgrew the heap could not be opened again. */
+const HEAP_BYTES_PER_JOB = 700;
+
+export const DEFAULT_LIMITS: QueueLimits = {
+  maxDataBytes: 8 * 1024 * 1024,
+  maxJobs: Math.min(10_000_000, Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_JOB)),
+  maxQueues: 10_000,
+  maxBulkJobs: 100_000,
+  maxBulkBytes: 256 * 1024 * 1024,
+  maxFlowDepth: 1_000,
+};
+
+/** @param what the measured quantity, such as "the number of jobs" */
+export function assertWithin(limits: QueueLimits, name: keyof QueueLimits, value: number, what: string): void {
+  if (value <= limits[name]) return;
+  throw new MmmqError(
+    ErrorCode.QUEUE_LIMIT,
+    `${what} would be ${value}, above the limit of ${limits[name]}, so nothing was stored; ` +
+      `reduce it, or raise limits.${name} of the connection`,
+  );
+}

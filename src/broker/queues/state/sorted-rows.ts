@@ -1,0 +1,121 @@
+export interface Position {
+  readonly score: number;
+  readonly seq: number;
+}
+
+const CHUNK_MAX_ROWS = 512;
+
+function isBefore(a: Position, b: Position): boolean {
+  return a.score < b.score || (a.score === b.score && a.seq < b.seq);
+}
+
+/** The index of the first item that is not before the position. */
+function lowerBound(length: number, at: (index: number) => Position, position: Position): number {
+  let [low, high] = [0, length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(at(middle), position)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Rows in the order of their positions. They are held in chunks, so a change costs the same at any size. */
+export class SortedRows<Item extends Position> {
+  /** No chunk is empty. */
+  readonly #chunks: Item[][] = [];
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get first(): Item | undefined {
+    return this.#chunks[0]?.[0];
+  }
+
+  get last(): Item | undefined {
+    return this.#chunks.at(-1)?.at(-1);
+  }
+
+  add(item: Item): void {
+    const { last } = this;
+    this.#size += 1;
+    if (last === undefined || !isBefore(item, last)) {
+      const chunk = this.#chunks.at(-1);
+      if (chunk === undefined || chunk.length >= CHUNK_MAX_ROWS) this.#chunks.push([item]);
+      else chunk.push(item);
+      return;
+    }
+    const [chunkIndex, index] = this.#find(item);
+    const chunk = this.#chunks[chunkIndex] as Item[];
+    chunk.splice(index, 0, item);
+    if (chunk.length > CHUNK_MAX_ROWS) this.#chunks.splice(chunkIndex + 1, 0, chunk.splice(CHUNK_MAX_ROWS / 2));
+  }
+
+  /** The item must be present. */
+  remove(item: Item): void {
+    let [chunkIndex, index] = item === this.first ? [0, 0] : this.#find(item);
+    let chunk = this.#chunks[chunkIndex] as Item[];
+    // Positions are unique, unless a part of the log was lost.
+    while (chunk[index] !== item) {
+      index += 1;
+      if (index >= chunk.length) [chunk, index] = [this.#chunks[(chunkIndex += 1)] as Item[], 0];
+    }
+    if (chunk.length === 1) this.#chunks.splice(chunkIndex, 1);
+    else if (index === 0) chunk.shift();
+    else chunk.splice(index, 1);
+    this.#size -= 1;
+  }
+
+  /** The number of rows before the position. */
+  countBefore(score: number, seq: number = -Infinity): number {
+    const [chunkIndex, index] = this.#find({ score, seq });
+    let count = index;
+    for (let before = 0; before < chunkIndex; before += 1) count += (this.#chunks[before] as Item[]).length;
+    return count;
+  }
+
+  /** The rows from index `from` up to, but not including, index `to`. */
+  slice(from: number = 0, to: number = Infinity): Item[] {
+    const found: Item[] = [];
+    let start = 0;
+    for (const chunk of this.#chunks) {
+      if (start >= to) break;
+      const end = Math.min(chunk.length, to - start);
+      for (let index = Math.max(0, from - start); index < end; index += 1) found.push(chunk[index] as Item);
+      start += chunk.length;
+    }
+    return found;
+  }
+
+  /** The rows from `start` to `end` inclusive, counted from either end. A negative index counts from the other end. */
+  range(start: number, end: number, isAscending: boolean): Item[] {
+    const from = start < 0 ? Math.max(0, this.#size + start) : start;
+    const to = (end < 0 ? this.#size + end : end) + 1;
+    return isAscending ? this.slice(from, to) : this.slice(this.#size - to, this.#size - from).toReversed();
+  }
+
+  /** The first rows that pass the test, at most `maxCount`. The search ends after `maxScore`. */
+  filter(test: (item: Item) => boolean, maxCount: number, maxScore: number = Infinity): Item[] {
+    const found: Item[] = [];
+    for (const chunk of this.#chunks)
+      for (const item of chunk) {
+        if (found.length >= maxCount || item.score > maxScore) return found;
+        if (test(item)) found.push(item);
+      }
+    return found;
+  }
+
+  /** The first rows with a score of at most `maxScore`. */
+  upTo(maxScore: number, maxCount: number): Item[] {
+    return this.filter(() => true, maxCount, maxScore);
+  }
+
+  #find(position: Position): [chunkIndex: number, index: number] {
+    const chunks = this.#chunks;
+    const chunkIndex = lowerBound(chunks.length, (index) => (chunks[index] as Item[]).at(-1) as Item, position);
+    const chunk = chunks[chunkIndex] ?? [];
+    return [chunkIndex, lowerBound(chunk.length, (index) => chunk[index] as Item, position)];
+  }
+}

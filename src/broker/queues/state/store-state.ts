@@ -1,0 +1,138 @@
+import {
+  type Job,
+  JOB_STATES,
+  JobRow,
+  type JobState,
+  type Json,
+  logBytesOf,
+  type Note,
+  QUEUE_OWNER,
+  type Row,
+} from './rows.js';
+import { SortedRows } from './sorted-rows.js';
+
+export class Table<Value extends Json = Json> {
+  readonly byKey = new Map<string, Note<Value>>();
+  readonly rows = new SortedRows<Note<Value>>();
+  /** The sum of the values that are numbers. */
+  total = 0;
+  logBytes = 0;
+}
+
+const NO_TABLE = new Table();
+
+/** The jobs and notes of one queue. Only {@link StoreState.replace} changes them. */
+export class QueueState {
+  readonly jobs = new Map<string, Job>();
+  readonly lists = Object.fromEntries(JOB_STATES.map((state) => [state, new SortedRows<Job>()])) as Readonly<
+    Record<JobState, SortedRows<Job>>
+  >;
+  /** By owner, then by name. No table is empty. */
+  readonly tables = new Map<string, Map<string, Table>>();
+
+  /** @param name includes the prefix, as in `bull:mail` */
+  constructor(readonly name: string) {}
+
+  get isEmpty(): boolean {
+    return this.jobs.size === 0 && this.tables.size === 0;
+  }
+
+  /** A table that does not exist is empty. Ask again after a change. */
+  table<Value extends Json = Json>(name: string, owner: string = QUEUE_OWNER): Table<Value> {
+    return (this.tables.get(owner)?.get(name) ?? NO_TABLE) as Table<Value>;
+  }
+
+  note<Value extends Json = Json>(table: string, key: string, owner: string = QUEUE_OWNER): Note<Value> | undefined {
+    return this.table<Value>(table, owner).byKey.get(key);
+  }
+
+  notesOf(owner: string): Note[] {
+    const tables = this.tables.get(owner);
+    return tables === undefined ? [] : [...tables.values()].flatMap((table) => table.rows.slice());
+  }
+
+  /** The present version of a row. */
+  current(row: Row): Row | undefined {
+    return row instanceof JobRow ? this.jobs.get(row.key) : this.note(row.table, row.key, row.owner);
+  }
+
+  forEachRow(visit: (row: Row) => void): void {
+    for (const job of this.jobs.values()) visit(job);
+    for (const tables of this.tables.values())
+      for (const table of tables.values()) for (const note of table.byKey.values()) visit(note);
+  }
+}
+
+/** All queues, as the log and the operations in flight have left them. It holds no rule about jobs. */
+export class StoreState {
+  readonly queues = new Map<string, QueueState>();
+  /** The active jobs that a crash has interrupted before. */
+  readonly activeSuspects = new Set<Job>();
+  jobCount = 0;
+  lockCount = 0;
+  /** The approximate size of the log after a complete compaction. */
+  liveBytes = 0;
+  /** The last number given to a position or an event. It never decreases, not even in an undo. */
+  seq = 0;
+  /** The time in the id of the last event. It never decreases. */
+  eventMs = 0;
+
+  /** Creates the queue if needed. Call {@link prune} afterwards. */
+  queue(name: string): QueueState {
+    let queue = this.queues.get(name);
+    if (queue === undefined) this.queues.set(name, (queue = new QueueState(name)));
+    return queue;
+  }
+
+  prune(queue: QueueState): void {
+    if (queue.isEmpty) this.queues.delete(queue.name);
+  }
+
+  /** @param previous the present version of the row, if any */
+  replace(queue: QueueState, previous: Row | undefined, next: Row | undefined): void {
+    const bytes = (next === undefined ? 0 : logBytesOf(next)) - (previous === undefined ? 0 : logBytesOf(previous));
+    this.liveBytes += bytes;
+    if ((previous ?? next) instanceof JobRow)
+      this.#replaceJob(queue, previous as Job | undefined, next as Job | undefined);
+    else replaceNote(queue, previous as Note | undefined, next as Note | undefined, bytes);
+  }
+
+  #replaceJob(queue: QueueState, previous: Job | undefined, next: Job | undefined): void {
+    if (previous !== undefined) {
+      queue.lists[previous.state].remove(previous);
+      if (previous.details !== undefined) this.activeSuspects.delete(previous);
+      if (next === undefined) queue.jobs.delete(previous.key);
+      if (previous.lock !== undefined) this.lockCount -= 1;
+      this.jobCount -= 1;
+    }
+    if (next === undefined) return;
+    queue.lists[next.state].add(next);
+    queue.jobs.set(next.key, next);
+    if (next.lock !== undefined && next.details?.crashes !== undefined) this.activeSuspects.add(next);
+    if (next.lock !== undefined) this.lockCount += 1;
+    this.jobCount += 1;
+  }
+}
+
+function replaceNote(queue: QueueState, previous: Note | undefined, next: Note | undefined, bytes: number): void {
+  const { owner, table: name, key } = (previous ?? next) as Note;
+  let tables = queue.tables.get(owner);
+  if (tables === undefined) queue.tables.set(owner, (tables = new Map()));
+  let table = tables.get(name);
+  if (table === undefined) tables.set(name, (table = new Table()));
+  table.logBytes += bytes;
+  table.total += numberOf(next) - numberOf(previous);
+  if (previous !== undefined) table.rows.remove(previous);
+  if (next !== undefined) {
+    table.rows.add(next);
+    table.byKey.set(key, next);
+    return;
+  }
+  table.byKey.delete(key);
+  if (table.byKey.size === 0) tables.delete(name);
+  if (tables.size === 0) queue.tables.delete(owner);
+}
+
+function numberOf(note: Note | undefined): number {
+  return typeof note?.value === 'number' ? note.value : 0;
+}

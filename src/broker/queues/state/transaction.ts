@@ -1,0 +1,161 @@
+import { ErrorCode, InvalidValueError, MmmqError } from '../../../core/index.js';
+import { assertWithin, type QueueLimits } from './limits.js';
+import { type Json, type Lock, Note, QUEUE_OWNER, type Row, type Text, textOf } from './rows.js';
+import type { QueueState, StoreState } from './store-state.js';
+
+/** Even with every character escaped, such a row fits in a log entry. */
+const ROW_MAX_LENGTH = 512 * 1024;
+
+export interface Change {
+  readonly queue: string;
+  readonly previous: Row | undefined;
+  readonly next: Row | undefined;
+}
+
+/** The time and number of the id, then names and values in turn. */
+export type EventRecord = readonly [ms: number, seq: number, ...fields: string[]];
+
+/** What the operations of one append have done to the state. */
+export class ChangeSet {
+  readonly changes: Change[] = [];
+  readonly events: { readonly queue: string; readonly record: EventRecord }[] = [];
+
+  get size(): number {
+    return this.changes.length + this.events.length;
+  }
+
+  /** Takes back everything after the given numbers of changes and events. */
+  undo(state: StoreState, changeCount: number = 0, eventCount: number = 0): void {
+    this.events.length = eventCount;
+    for (const { queue: name, previous, next } of this.changes.splice(changeCount).toReversed()) {
+      const queue = state.queue(name);
+      state.replace(queue, next, previous);
+      state.prune(queue);
+    }
+  }
+}
+
+/** A text that was read, or why it is lost. */
+export type Loaded = string | { readonly damage: string };
+
+/** What an operation needs besides the state. */
+export interface Surroundings {
+  readonly limits: QueueLimits;
+  /** See `LockClock`. Undefined if locks follow only the wall clock. */
+  runningMs(): number | undefined;
+  /** @returns synchronously if all texts are cached */
+  load(texts: readonly Text[]): Loaded[] | Promise<Loaded[]>;
+}
+
+export interface NoteFields<Value extends Json> {
+  readonly owner?: string;
+  readonly score?: number;
+  readonly seq?: number;
+  readonly value: Value;
+  readonly text?: Text | undefined;
+}
+
+/** One operation's access to the state. It runs synchronously, and may be undone and run again. */
+export class Transaction {
+  readonly now: number = Date.now();
+  /** The queues that the operation has looked at. */
+  readonly queues: QueueState[] = [];
+
+  constructor(
+    readonly state: StoreState,
+    private readonly changeSet: ChangeSet,
+    private readonly surroundings: Surroundings,
+  ) {}
+
+  get limits(): QueueLimits {
+    return this.surroundings.limits;
+  }
+
+  queue(name: string): QueueState {
+    const queue = this.state.queue(name);
+    if (queue !== this.queues.at(-1)) this.queues.push(queue);
+    return queue;
+  }
+
+  nextSeq(): number {
+    return (this.state.seq += 1);
+  }
+
+  put(queue: QueueState, row: Row): void {
+    if (row.inlineBytes > ROW_MAX_LENGTH)
+      throw new MmmqError(
+        ErrorCode.QUEUE_LIMIT,
+        `ids, names and settings may have ${ROW_MAX_LENGTH} characters together, so nothing was stored; shorten them`,
+      );
+    // It could be neither sorted nor stored as JSON.
+    if (!Number.isFinite(row.score)) throw new InvalidValueError('a time or priority', row.score, 'must be finite');
+    if (queue.isEmpty) this.#admit(queue);
+    this.#replace(queue, queue.current(row), row);
+  }
+
+  /** Does nothing if the row is gone. */
+  delete(queue: QueueState, row: Row | undefined): void {
+    const previous = row === undefined ? undefined : queue.current(row);
+    if (previous !== undefined) this.#replace(queue, previous, undefined);
+  }
+
+  /** A new note comes after those with the same score. */
+  putNote<Value extends Json>(queue: QueueState, table: string, key: string, fields: NoteFields<Value>): void {
+    const { owner = QUEUE_OWNER, score = 0, seq = this.nextSeq(), value, text } = fields;
+    this.put(queue, new Note(owner, table, key, score, seq, value, text));
+  }
+
+  /**
+   * @param fields names and values in turn
+   * @returns the event's time and number
+   */
+  emit(queue: QueueState, ...fields: string[]): EventRecord {
+    const { state } = this;
+    state.eventMs = Math.max(state.eventMs, this.now);
+    const record: EventRecord = [state.eventMs, this.nextSeq(), ...fields];
+    this.changeSet.events.push({ queue: queue.name, record });
+    return record;
+  }
+
+  /** @param what names the text in the error if it is too large */
+  text(value: string, what: string): Text {
+    const text = textOf(value);
+    this.assertSize(typeof text === 'string' ? text.length : text.bytes, what);
+    return text;
+  }
+
+  assertSize(bytes: number, what: string): void {
+    assertWithin(this.limits, 'maxDataBytes', bytes, `the size of ${what} in bytes`);
+  }
+
+  /** Reads texts for the operation's result. `finish` must not use the state, because it may run later. */
+  load<Result>(texts: readonly Text[], finish: (loaded: Loaded[]) => Result): Result | Promise<Result> {
+    const loaded = this.surroundings.load(texts);
+    return Array.isArray(loaded) ? finish(loaded) : loaded.then(finish);
+  }
+
+  newLock(token: string, durationMs: number): Lock {
+    const expiresAtRunningMs = (this.surroundings.runningMs() ?? 0) + durationMs;
+    return { token, durationMs, expiresAt: this.now + durationMs, expiresAtRunningMs };
+  }
+
+  /** A lock lasts until both clocks have passed it. A worker does not renew while the wall clock is set back. */
+  isValid(lock: Lock | undefined): lock is Lock {
+    if (lock === undefined) return false;
+    return this.now < lock.expiresAt || (this.surroundings.runningMs() ?? Infinity) < lock.expiresAtRunningMs;
+  }
+
+  #admit(queue: QueueState): void {
+    if (queue.name === STORE_QUEUE) return;
+    const count = this.state.queues.size - (this.state.queues.has(STORE_QUEUE) ? 1 : 0);
+    assertWithin(this.limits, 'maxQueues', count, 'the number of queues');
+  }
+
+  #replace(queue: QueueState, previous: Row | undefined, next: Row | undefined): void {
+    this.state.replace(queue, previous, next);
+    this.changeSet.changes.push({ queue: queue.name, previous, next });
+  }
+}
+
+/** Holds the notes of the store itself. The name of a real queue contains a colon. */
+export const STORE_QUEUE = '';

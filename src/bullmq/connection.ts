@@ -1,0 +1,61 @@
+import * as bullmq from 'bullmq';
+import type { BackendFactory, QueueBaseOptions } from 'bullmq';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import { clientNameOf } from './base.backend.js';
+import { connectionSettings, MARK, type MmmqConnectionOptions } from './connection.options.js';
+import { MmmqBackend } from './mmmq.backend.js';
+import { Session } from './session.js';
+import type { OwnerOptions } from './working.backend.js';
+
+const DEFAULT_PREFIX = 'bull';
+
+/** The result of {@link mmmqConnection}. It fits wherever BullMQ expects the options of Redis. */
+export type MmmqConnection = MmmqConnectionOptions & { readonly mmmq: true; readonly [option: string]: unknown };
+
+/**
+ * BullMQ's `BackendFactory` for mmmq. Pass it to `withBackend`, or as the last argument of a constructor.
+ * @throws {MmmqError} if the connection is invalid
+ */
+export const createMmmqBackend: BackendFactory<MmmqBackend, MmmqConnectionOptions> = (name, options, kind = {}) => {
+  assertBullmq6();
+  const settings = connectionSettings(options.connection, 'the mmmq connection');
+  const owner = options as OwnerOptions;
+  const prefix = owner.prefix ?? DEFAULT_PREFIX;
+  const isWorker = kind.withBlockingConnection === true;
+  const clientName = isWorker ? clientNameOf(prefix, name, owner.name ? `:w:${owner.name}` : '') : '';
+  return new MmmqBackend(new Session(settings, clientName, isWorker), true, name, prefix, owner);
+};
+
+/** The default factory that {@link mmmqConnection} installed last. */
+let installed: BackendFactory | undefined;
+
+/**
+ * A `connection` for `BullModule.forRoot`, or for any class of BullMQ, that keeps the jobs in mmmq. Queues with other
+ * connections stay on Redis.
+ * @throws {MmmqError} if the options are invalid, or BullMQ is older than version 6
+ */
+export function mmmqConnection(options: MmmqConnectionOptions): MmmqConnection {
+  assertBullmq6();
+  connectionSettings(options, 'mmmqConnection');
+  const others: BackendFactory = bullmq.getDefaultBackendFactory();
+  if (others !== installed) {
+    installed = (name, given, kind) =>
+      isMarked(given.connection)
+        ? createMmmqBackend(name, given as QueueBaseOptions<MmmqConnectionOptions>, kind)
+        : others(name, given, kind);
+    bullmq.setDefaultBackendFactory(installed);
+  }
+  return { ...options, [MARK]: true };
+}
+
+function isMarked(connection: unknown): boolean {
+  return typeof connection === 'object' && connection !== null && (connection as MmmqConnection)[MARK] === true;
+}
+
+function assertBullmq6(): void {
+  if (typeof bullmq.setDefaultBackendFactory === 'function') return;
+  throw new MmmqError(
+    ErrorCode.PACKAGE_MISSING,
+    'mmmq/bullmq needs BullMQ 6, the first version with other backends than Redis; run "npm install bullmq@6"',
+  );
+}

@@ -1,0 +1,123 @@
+import type { JobJson, JobsOptions, KeepJobs, ParentKeys } from 'bullmq';
+import {
+  type FailurePolicy,
+  JOB_STATES,
+  type JobView,
+  type KeepRule,
+  type ListName,
+  type NewJob,
+  type ParentLink,
+  type SchedulerView,
+  type Taken,
+} from '../broker/queues/index.js';
+import { InvalidValueError } from '../core/index.js';
+
+const POLICY_FLAGS = { fail: 'fpof', remove: 'rdof', ignore: 'idof', continue: 'cpof' } as const;
+const POLICIES = Object.keys(POLICY_FLAGS) as FailurePolicy[];
+
+/** Accepts a number that was read from the environment as a string. */
+export function finite(value: unknown, what: string): number {
+  const number = Number(value);
+  if (!Number.isFinite(number)) throw new InvalidValueError(what, value, 'must be a finite number');
+  return number;
+}
+
+export function priorityOf(priority: unknown): number {
+  return finite(priority || 0, 'the priority of a job');
+}
+
+export function newJobOf(json: JobJson, id: string | undefined, waitsForChildren: boolean = false): NewJob {
+  const { opts, parent } = json;
+  const { deduplication } = opts;
+  return {
+    id: id === undefined || id === null || id === '' ? undefined : String(id),
+    name: json.name === undefined || json.name === null ? '' : String(json.name),
+    data: json.data ?? '{}',
+    options: opts,
+    timestamp: Math.floor(finite(json.timestamp, 'the timestamp of a job')),
+    delay: Math.trunc(finite(opts.delay || 0, 'the delay of a job')),
+    priority: priorityOf(opts.priority),
+    isLifo: Boolean(opts.lifo),
+    parent: parent && {
+      queue: String(parent.queueKey),
+      id: String(parent.id),
+      onFailure: POLICIES.find((policy) => parent[POLICY_FLAGS[policy]]),
+    },
+    waitsForChildren,
+    deduplication: deduplication && {
+      ...deduplication,
+      id: String(deduplication.id),
+      ttl: finite(deduplication.ttl || 0, 'the ttl of a deduplication'),
+    },
+    schedulerId: json.repeatJobKey,
+  };
+}
+
+function parentKeysOf({ queue, id, onFailure }: ParentLink): ParentKeys {
+  return { id, queueKey: queue, ...(onFailure !== undefined && { [POLICY_FLAGS[onFailure]]: true }) };
+}
+
+export function jobJsonOf(job: JobView): JobJson {
+  const { parent } = job;
+  // BullMQ's type has no `undefined`, but its own backends return it for an absent field.
+  return {
+    id: job.id,
+    name: job.name,
+    data: job.data,
+    opts: job.options as JobsOptions,
+    progress: job.progress === undefined ? 0 : (JSON.parse(job.progress) as JobJson['progress']),
+    delay: job.delay,
+    priority: job.priority,
+    timestamp: job.timestamp,
+    attemptsStarted: job.attemptsStarted,
+    attemptsMade: job.attemptsMade,
+    stalledCounter: job.stalls,
+    finishedOn: job.finishedOn,
+    processedOn: job.processedOn,
+    repeatJobKey: job.schedulerId,
+    debounceId: job.deduplicationId,
+    deduplicationId: job.deduplicationId,
+    failedReason: job.failedReason,
+    deferredFailure: job.deferredFailure,
+    stacktrace: job.stacktrace,
+    returnvalue: job.result,
+    parentKey: parent && `${parent.queue}:${parent.id}`,
+    parent: parent && parentKeysOf(parent),
+    processedBy: job.processedBy,
+  } as JobJson;
+}
+
+/** The tuple from which a worker reads its next job. */
+export function nextJobOf({ job, rateLimitedMs = 0, nextDueAt = 0 }: Taken): unknown[] {
+  return job === undefined ? [null, 0, rateLimitedMs, nextDueAt] : [jobJsonOf(job), job.id, 0, 0];
+}
+
+/** A job's own option replaces that of its worker. */
+export function keepRuleOf(ofJob: boolean | number | KeepJobs | undefined, ofWorker: KeepJobs | undefined): KeepRule {
+  if (ofJob === undefined || ofJob === null) return ofWorker ?? {};
+  if (typeof ofJob === 'object') return ofJob;
+  if (typeof ofJob === 'number') return { count: ofJob };
+  return ofJob ? { count: 0 } : {};
+}
+
+export function listNameOf(type: string): ListName {
+  if (type === 'wait') return 'waiting';
+  if (type === 'repeat') return 'schedulers';
+  // Jobs keep their state while their queue is paused, so the list `paused` is empty.
+  return JOB_STATES.find((state) => state === type) ?? 'none';
+}
+
+/** The fields from which BullMQ builds a scheduler. */
+export function schedulerFieldsOf(scheduler: SchedulerView): Record<string, string> {
+  const { iterations, options, data, nextAt: _, ...schedule } = scheduler;
+  const opts = JSON.stringify(options);
+  const fields = {
+    ...schedule,
+    ic: iterations,
+    data: data === '{}' ? undefined : data,
+    opts: opts === '{}' ? undefined : opts,
+  };
+  return Object.fromEntries(
+    Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]])),
+  );
+}

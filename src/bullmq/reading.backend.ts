@@ -1,0 +1,198 @@
+import type { DependenciesOpts, IQueueBackend, JobJson, JobState, JobType } from 'bullmq';
+import type { ChildState } from '../broker/queues/index.js';
+import { BaseBackend } from './base.backend.js';
+import { jobJsonOf, listNameOf, schedulerFieldsOf } from './conversions.js';
+
+type ResultOf<Method extends 'getDependencies' | 'paginate'> = Awaited<ReturnType<IQueueBackend[Method]>>;
+
+/** BullMQ's name for each state of a child. */
+const CHILD_STATES = { processed: 'processed', unprocessed: 'pending', ignored: 'ignored', failed: 'failed' } as const;
+const CURSORS = {
+  processed: 'nextProcessedCursor',
+  unprocessed: 'nextUnprocessedCursor',
+  ignored: 'nextIgnoredCursor',
+  failed: 'nextFailedCursor',
+} as const;
+const CHILD_TYPES = Object.keys(CHILD_STATES) as (keyof typeof CHILD_STATES)[];
+const DEFAULT_PAGE_SIZE = 20;
+
+/** The part of the backend that changes nothing. */
+export abstract class ReadingBackend extends BaseBackend {
+  async getJobData(jobId: string): Promise<JobJson | undefined> {
+    const [job] = await this.call('getJobs', this.qualifiedName, [String(jobId)]);
+    return job && jobJsonOf(job);
+  }
+
+  async getState(jobId: string): Promise<JobState | 'unknown'> {
+    return (await this.call('getState', this.qualifiedName, String(jobId))) ?? 'unknown';
+  }
+
+  async isJobInState(state: string, jobId: string): Promise<boolean> {
+    const name = listNameOf(state);
+    if (name === 'schedulers' || (name === 'none' && state !== 'paused'))
+      throw new Error(`Unknown job state: ${state}`);
+    return (await this.getState(jobId)) === name;
+  }
+
+  /** 1 for completed, 2 for failed, 0 for any other state, and -1 for a missing job. */
+  async isFinished(jobId: string, withValue: boolean = false): Promise<number | [number, string]> {
+    const { state, text } = await this.call('getOutcome', this.qualifiedName, String(jobId));
+    if (state === undefined) return withValue ? [-1, `Missing key for job ${this.toKey(jobId)}. isFinished`] : -1;
+    const status = state === 'completed' ? 1 : state === 'failed' ? 2 : 0;
+    return withValue ? [status, text ?? 'null'] : status;
+  }
+
+  isMaxed(): Promise<boolean> {
+    return this.call('isMaxed', this.qualifiedName);
+  }
+
+  async getDeduplicationJobId(deduplicationId: string): Promise<string | null> {
+    return (await this.call('getDeduplicated', this.qualifiedName, String(deduplicationId))) ?? null;
+  }
+
+  getJobLogs(jobId: string, start: number, end: number, asc: boolean): Promise<{ logs: string[]; count: number }> {
+    return this.call('getLogs', this.qualifiedName, String(jobId), Number(start), Number(end), asc);
+  }
+
+  getRateLimitTtl(maxJobs?: number): Promise<number> {
+    return this.call('getRateLimitMs', this.qualifiedName, maxJobs);
+  }
+
+  getCounts(types: JobType[], delayedTimestamp?: number): Promise<number[]> {
+    return this.call('count', this.qualifiedName, types.map(listNameOf), delayedTimestamp);
+  }
+
+  getCountsPerPriority(priorities: number[]): Promise<number[]> {
+    return this.call('countByPriority', this.qualifiedName, priorities.map(Number));
+  }
+
+  async getRanges(types: JobType[], start: number = 0, end: number = 1, asc: boolean = false): Promise<[string][]> {
+    const names = types.map(listNameOf);
+    const lists = await this.call('listIds', this.qualifiedName, names, Number(start), Number(end), asc);
+    // BullMQ reverses the ascending ranges of the states that are lists on Redis. It finds them by their index among
+    // the types that it knows.
+    const known = names.filter((name) => name !== 'none');
+    const isReversed = (index: number): boolean => asc && (known[index] === 'waiting' || known[index] === 'active');
+    return lists.map((ids, index) => (isReversed(index) ? ids.toReversed() : ids)) as [string][];
+  }
+
+  async getMetrics(
+    type: 'completed' | 'failed',
+    start: number = 0,
+    end: number = -1,
+  ): Promise<[string[], string[], number]> {
+    const { totals = [], points, pointCount } = await this.call('getMetrics', this.qualifiedName, type, start, end);
+    return [totals.map(String), points.map(String), pointCount];
+  }
+
+  getQueueMeta(): Promise<Record<string, string>> {
+    return this.call('getMeta', this.qualifiedName);
+  }
+
+  async getQueueMetaFields(fields: string[]): Promise<(string | null)[]> {
+    const meta = await this.getQueueMeta();
+    return fields.map((field) => (Object.hasOwn(meta, field) ? (meta[field] as string) : null));
+  }
+
+  async getQueueMetaField(field: string): Promise<string | null> {
+    return (await this.getQueueMetaFields([field]))[0] ?? null;
+  }
+
+  async hasQueueMetaField(field: string): Promise<boolean> {
+    return (await this.getQueueMetaField(field)) !== null;
+  }
+
+  async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
+    const scheduler = await this.call('getScheduler', this.qualifiedName, String(id));
+    return scheduler === undefined
+      ? [null, null]
+      : [Object.entries(schedulerFieldsOf(scheduler)).flat(), String(scheduler.nextAt)];
+  }
+
+  async getJobSchedulerData(id: string): Promise<Record<string, string>> {
+    const scheduler = await this.call('getScheduler', this.qualifiedName, String(id));
+    return scheduler === undefined ? {} : schedulerFieldsOf(scheduler);
+  }
+
+  async isJobScheduler(id: string): Promise<boolean> {
+    return (await this.call('getScheduler', this.qualifiedName, String(id))) !== undefined;
+  }
+
+  async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
+    return (await this.call('listSchedulers', this.qualifiedName, Number(start), Number(end), asc)).flat().map(String);
+  }
+
+  async getJobSchedulersCount(): Promise<number> {
+    return (await this.call('count', this.qualifiedName, ['schedulers']))[0] ?? 0;
+  }
+
+  getDependencyCounts(jobId: string, types: string[]): Promise<number[]> {
+    return Promise.all(
+      types.map(async (type) => {
+        const state = CHILD_STATES[type as keyof typeof CHILD_STATES] as ChildState | undefined;
+        return state === undefined
+          ? 0
+          : (await this.call('listChildren', this.qualifiedName, jobId, state, 0, 0)).total;
+      }),
+    );
+  }
+
+  getProcessedChildrenValues(jobId: string): Promise<Record<string, string>> {
+    return this.#textsOfChildren(jobId, 'processed');
+  }
+
+  getIgnoredChildrenFailures(jobId: string): Promise<Record<string, string>> {
+    return this.#textsOfChildren(jobId, 'ignored');
+  }
+
+  /** A cursor is an index, and 0 after the last page. Without options, all children are returned. */
+  async getDependencies(jobId: string, opts: DependenciesOpts = {}): Promise<ResultOf<'getDependencies'>> {
+    const paged = CHILD_TYPES.filter((type) => opts[type]);
+    const parts = (paged.length > 0 ? paged : CHILD_TYPES).map(async (type) => {
+      const { cursor = 0, count = paged.length > 0 ? DEFAULT_PAGE_SIZE : undefined } = opts[type] ?? {};
+      const to = count === undefined ? undefined : cursor + count;
+      const { total, children } = await this.call(
+        'listChildren',
+        this.qualifiedName,
+        jobId,
+        CHILD_STATES[type],
+        cursor,
+        to,
+      );
+      const valueOf = (text: string | undefined): unknown => (type === 'processed' ? JSON.parse(text ?? 'null') : text);
+      const value =
+        type === 'unprocessed' || type === 'failed'
+          ? children.map(({ key }) => key)
+          : Object.fromEntries(children.map(({ key, text }) => [key, valueOf(text)]));
+      return { [type]: value, ...(to !== undefined && { [CURSORS[type]]: to < total || type === 'failed' ? to : 0 }) };
+    });
+    return Object.assign({}, ...(await Promise.all(parts))) as ResultOf<'getDependencies'>;
+  }
+
+  /** @param key `<queue>:<job id>:processed` or `<queue>:<job id>:dependencies` */
+  async paginate(
+    key: string,
+    opts: { start: number; end: number; fetchJobs?: boolean },
+  ): Promise<ResultOf<'paginate'>> {
+    const typeAt = key.lastIndexOf(':');
+    const id = key.slice(this.qualifiedName.length + 1, typeAt);
+    const state = key.slice(typeAt + 1) === 'processed' ? 'processed' : 'pending';
+    const to = opts.end < 0 ? undefined : opts.end + 1;
+    const { total, children } = await this.call('listChildren', this.qualifiedName, id, state, opts.start, to);
+    const fetched =
+      opts.fetchJobs === true ? children.map((child) => this.call('getJobs', child.queue, [child.id])) : [];
+    return {
+      cursor: '0',
+      total,
+      items: children.map(({ key: childKey, text = 'null' }) =>
+        state === 'pending' ? { id: childKey } : { id: childKey, v: JSON.parse(text) as unknown },
+      ),
+      jobs: (await Promise.all(fetched)).flatMap(([job]) => (job === undefined ? [] : [jobJsonOf(job)])),
+    };
+  }
+
+  async #textsOfChildren(jobId: string, state: ChildState): Promise<Record<string, string>> {
+    const { children } = await this.call('listChildren', this.qualifiedName, jobId, state);
+    return Object.fromEntries(children.map(({ key, text = 'null' }) => [key, text]));
+  }
+}

@@ -1,0 +1,177 @@
+import type {
+  KeepJobs,
+  MinimalJob,
+  MoveToDelayedOpts,
+  MoveToWaitingChildrenOpts,
+  RetryJobOpts,
+  WorkerOptions,
+} from 'bullmq';
+import type { FailureFields, Finish, KeepRule, Taker } from '../broker/queues/index.js';
+import { finite, keepRuleOf, nextJobOf } from './conversions.js';
+import { asBullmqError } from './errors.js';
+import { ReadingBackend } from './reading.backend.js';
+import type { Session } from './session.js';
+
+/** The options of the BullMQ object that owns a backend. Only a worker has more than a prefix. */
+export type OwnerOptions = Pick<
+  WorkerOptions,
+  'prefix' | 'name' | 'lockDuration' | 'limiter' | 'maxStalledCount' | 'metrics' | 'removeOnComplete' | 'removeOnFail'
+>;
+
+type Removal = boolean | number | KeepJobs;
+type Finished = Promise<{ result: unknown[]; finishedOn: number }>;
+
+const DEFAULT_LOCK_MS = 30_000;
+const FINISH_ERROR = asBullmqError({ command: 'moveToFinished', state: 'active' });
+
+/** The part of the backend that takes jobs and ends their attempts. */
+export abstract class WorkingBackend extends ReadingBackend {
+  /** @internal */
+  constructor(
+    session: Session,
+    ownsSession: boolean,
+    name: string,
+    prefix: string,
+    protected readonly options: OwnerOptions,
+  ) {
+    super(session, ownsSession, name, prefix);
+  }
+
+  async waitForJob(timeoutSeconds: number): Promise<null> {
+    await this.session.waitForWork(this.qualifiedName, timeoutSeconds * 1000);
+    // The take that follows tells the worker about delayed jobs.
+    return null;
+  }
+
+  async disconnectBlocking(): Promise<void> {
+    this.session.stopFetching();
+  }
+
+  async reconnectBlocking(): Promise<void> {
+    this.session.resumeFetching();
+  }
+
+  async moveToActive(token: string, name?: string): Promise<unknown[]> {
+    return nextJobOf(
+      await this.session.fetch('take', this.qualifiedName, this.#taker(token, name)).catch(this.#unlessStopped),
+    );
+  }
+
+  async moveToCompleted(
+    job: MinimalJob,
+    value: unknown,
+    removal: Removal,
+    token: string,
+    fetchNext: boolean,
+  ): Finished {
+    const finish = this.#finish(job, keepRuleOf(removal, this.options.removeOnComplete), token, fetchNext);
+    const taken = await this.call('complete', this.qualifiedName, finish, JSON.stringify(value) ?? 'null').catch(
+      FINISH_ERROR,
+    );
+    return { result: nextJobOf(taken), finishedOn: finish.finishedOn };
+  }
+
+  async moveToFailed(
+    job: MinimalJob,
+    failedReason: string,
+    removal: Removal,
+    token: string,
+    fetchNext: boolean,
+    fields?: Record<string, unknown>,
+  ): Finished {
+    const finish = this.#finish(job, keepRuleOf(removal, this.options.removeOnFail), token, fetchNext);
+    const failure = failureOf({ ...fields, failedReason });
+    const taken = await this.call('fail', this.qualifiedName, finish, failure, job.opts.attempts ?? 0).catch(
+      FINISH_ERROR,
+    );
+    return { result: nextJobOf(taken), finishedOn: finish.finishedOn };
+  }
+
+  async moveToDelayed(
+    jobId: string,
+    timestamp: number,
+    delay: number,
+    token: string = '0',
+    { skipAttempt, fieldsToUpdate, fetchNext }: MoveToDelayedOpts = {},
+  ): Promise<unknown[]> {
+    const taken = await this.call('delayActive', this.qualifiedName, jobId, token, {
+      ...failureOf(fieldsToUpdate),
+      fromMs: timestamp,
+      // An exponential back-off can grow without limit, and the failure must still be stored.
+      delayMs: Math.floor(Math.min(Number(delay) || 0, Number.MAX_SAFE_INTEGER - timestamp)),
+      countsAsAttempt: skipAttempt !== true,
+      next: this.#next(token, fetchNext),
+    }).catch(asBullmqError({ command: 'moveToDelayed', state: 'active' }));
+    return nextJobOf(taken);
+  }
+
+  retryJob(jobId: string, lifo: boolean, token: string = '0', opts: RetryJobOpts = {}): Promise<void> {
+    return this.call(
+      'retryActive',
+      this.qualifiedName,
+      jobId,
+      token,
+      Boolean(lifo),
+      failureOf(opts.fieldsToUpdate),
+    ).catch(asBullmqError({ command: 'retryJob', state: 'active' }));
+  }
+
+  moveJobFromActiveToWait(jobId: string, token: string = '0'): Promise<number> {
+    return this.call('returnActive', this.qualifiedName, jobId, token).catch(
+      asBullmqError({ command: 'moveJobFromActiveToWait', state: 'active' }),
+    );
+  }
+
+  moveToWaitingChildren(jobId: string, token: string, { child }: MoveToWaitingChildrenOpts = {}): Promise<boolean> {
+    return this.call('waitForChildren', this.qualifiedName, jobId, token, child && `${child.queue}:${child.id}`).catch(
+      asBullmqError({ command: 'moveToWaitingChildren', state: 'active' }),
+    );
+  }
+
+  async extendLock(jobId: string, token: string, duration: number): Promise<number> {
+    return (await this.extendLocks([jobId], [token], duration)).length === 0 ? 1 : 0;
+  }
+
+  async extendLocks(jobIds: string[], tokens: string[], duration: number): Promise<string[]> {
+    const locks = jobIds.map((id, index) => [id, tokens[index] as string] as const);
+    return this.call('extendLocks', this.qualifiedName, locks, finite(duration, 'the duration of a lock'));
+  }
+
+  moveStalledJobsToWait(): Promise<string[]> {
+    return this.call('recoverStalled', this.qualifiedName, this.options.maxStalledCount ?? 1);
+  }
+
+  readonly #unlessStopped = (error: unknown): object => {
+    if (this.session.isFetching || this.closing !== undefined) throw error;
+    return {};
+  };
+
+  #taker(token: string, name: string | undefined): Taker {
+    const { lockDuration, limiter } = this.options;
+    return { token: String(token), lockMs: Number(lockDuration) || DEFAULT_LOCK_MS, name, rateLimit: limiter };
+  }
+
+  #next(token: string, fetchNext: boolean | undefined): Taker | undefined {
+    return fetchNext === true ? this.#taker(token, this.options.name) : undefined;
+  }
+
+  #finish(job: MinimalJob, keep: KeepRule, token: string, fetchNext: boolean): Finish {
+    const maxMetricPoints = this.options.metrics?.maxDataPoints || undefined;
+    return {
+      id: job.id as string,
+      token,
+      finishedOn: Date.now(),
+      keep,
+      maxMetricPoints,
+      next: this.#next(token, fetchNext),
+    };
+  }
+}
+
+/** A processor can throw anything, so the reason may not be a string. */
+function failureOf({ failedReason, stacktrace }: Record<string, unknown> = {}): FailureFields {
+  return {
+    failedReason: failedReason === undefined || failedReason === null ? undefined : String(failedReason),
+    stacktrace: stacktrace as string | undefined,
+  };
+}
