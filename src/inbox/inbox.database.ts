@@ -1,4 +1,4 @@
-import { serverErrorOf } from '../common/postgres/index.js';
+import { serverErrorOf, Standbys, STANDBYS_QUERY } from '../common/postgres/index.js';
 import { ErrorCode, errorMessage, InvalidValueError, MmmqError } from '../core/index.js';
 import type { InboxQuery, InboxTransactions } from './transactions/index.js';
 
@@ -28,6 +28,13 @@ export type Sql = <Row = unknown>(
   ...values: readonly (string | number | bigint | boolean | undefined)[]
 ) => Promise<Row[]>;
 
+const STANDBYS: TemplateStringsArray = Object.assign([STANDBYS_QUERY], { raw: [STANDBYS_QUERY] });
+
+export async function standbysIn(sql: Sql): Promise<Standbys> {
+  const [row] = await sql<{ report: string }>(STANDBYS);
+  return new Standbys((row as NonNullable<typeof row>).report);
+}
+
 /** @throws {InvalidValueError} if the name cannot be the inbox's schema */
 export function checkedSchema(name: string): string {
   if (typeof name === 'string' && SCHEMA_NAME.test(name)) return name;
@@ -56,6 +63,10 @@ export class InboxDatabase {
 
   /** Runs one statement in a transaction of its own. */
   readonly sql: Sql = <Row>(...statement: Parameters<Sql>) => this.transaction((sql) => sql<Row>(...statement));
+
+  get hidesWarnings(): boolean {
+    return this.transactions.hidesWarnings === true;
+  }
 
   transaction<Result>(work: (sql: Sql, transaction: unknown) => Promise<Result>, last?: string): Promise<Result> {
     return this.transactions.run((transaction, query) => work(this.sqlOf(query), transaction), last);

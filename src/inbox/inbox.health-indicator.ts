@@ -1,6 +1,6 @@
 import { systemClock, WaitEnd } from '../common/async/index.js';
 import { indicatorResult, type IndicatorResult } from '../common/health/index.js';
-import { type InboxDatabase, InboxDatabaseError } from './inbox.database.js';
+import { type InboxDatabase, InboxDatabaseError, standbysIn } from './inbox.database.js';
 
 const TIMEOUT_MS = 3000;
 
@@ -12,7 +12,7 @@ export class InboxHealthIndicator {
   /** @internal */
   constructor(private readonly database: InboxDatabase) {}
 
-  /** Up if the database responds within 3 seconds and has the inbox tables. */
+  /** Up if the database responds within 3 seconds, and has the inbox tables and its synchronous standbys. */
   async check(): Promise<IndicatorResult<'inbox'>> {
     this.probe ??= this.problem().finally(() => (this.probe = undefined));
     const ended = new WaitEnd();
@@ -25,7 +25,8 @@ export class InboxHealthIndicator {
   private async problem(): Promise<string | undefined> {
     try {
       await this.database.check();
-      return undefined;
+      // A role may be denied the view of the standbys.
+      return (await standbysIn(this.database.sql).catch(() => undefined))?.absence;
     } catch (error) {
       // A driver's message may name hosts and roles, and health routes are often public.
       return error instanceof InboxDatabaseError ? error.message : 'the database is unavailable';

@@ -1,6 +1,7 @@
 import { safeCommitSettings, serverErrorOf } from '../common/postgres/index.js';
 import type { InboxClaim, InboxConsumer, InboxPort, InboxResult } from '../consumer/index.js';
 import { ErrorCode, MmmqError, settingsError } from '../core/index.js';
+import { awaitStandbys, confirmCommit } from './commit-confirmation.js';
 import { guarded } from './guarded-transaction.js';
 import { databaseProblem, type InboxDatabase, type Sql } from './inbox.database.js';
 import type { InboxMetrics } from './inbox.metrics.js';
@@ -47,6 +48,8 @@ export class PostgresInbox implements InboxPort {
   readonly consumers = new Set<string>();
   /** Every library reports a successful commit of an aborted transaction, so this statement has to fail first. */
   private readonly confirmation: string;
+  /** Whether the server required synchronous standbys at the latest claim. */
+  private hasStandbys = false;
 
   constructor(
     private readonly database: InboxDatabase,
@@ -70,11 +73,22 @@ export class PostgresInbox implements InboxPort {
     const startMs = performance.now();
     let outcome = 'failed';
     try {
-      const result = await this.attempt(claim, work, signal, 1);
+      const result = await this.confirmed(await this.attempt(claim, work, signal, 1), claim, signal);
       outcome = result.kind;
       return result;
     } finally {
       this.metrics?.handled(claim.consumer, outcome, (performance.now() - startMs) / 1000);
+    }
+  }
+
+  private async confirmed(result: InboxResult, claim: InboxClaim, signal: AbortSignal): Promise<InboxResult> {
+    const isAcknowledged = result.kind === 'applied' || result.kind === 'duplicate';
+    if (!isAcknowledged || !this.hasStandbys || !this.database.hidesWarnings) return result;
+    try {
+      await confirmCommit(this.database, claim, signal);
+      return result;
+    } catch (error) {
+      return { kind: 'retry', reason: `the inbox's commit may not be replicated: ${databaseProblem(error)}` };
     }
   }
 
@@ -87,7 +101,7 @@ export class PostgresInbox implements InboxPort {
         const startMs = performance.now();
         const result = RESULTS[await this.claim(sql, claim)];
         isClaimed = true;
-        if (result.kind === 'duplicate') await this.awaitStandbys(sql, claim);
+        if (result.kind === 'duplicate') await awaitStandbys(sql, claim);
         if (result.kind !== 'applied') return result;
         const { handle, end } = guarded(transaction);
         try {
@@ -138,18 +152,6 @@ export class PostgresInbox implements InboxPort {
     );
   }
 
-  /**
-   * The record is visible before it is safe if the wait of its commit was cancelled. A row lock is a write, so this
-   * transaction's commit waits for the standbys, and thus for the earlier one.
-   */
-  private async awaitStandbys(sql: Sql, { consumer, effectGeneration, scope, id }: InboxClaim): Promise<void> {
-    await sql`SELECT true FROM inbox_consumption
-      WHERE (consumer_id, effect_generation, tenant_scope, event_id) =
-          (${consumer}, ${effectGeneration}::integer, ${scope}, ${id})
-        AND pg_catalog.current_setting('synchronous_standby_names') <> ''
-      FOR KEY SHARE`;
-  }
-
   private async claim(sql: Sql, claim: InboxClaim): Promise<keyof typeof RESULTS> {
     const state = await this.claimOnce(sql, claim);
     if (state !== 'EXPIRED') return state;
@@ -172,12 +174,14 @@ export class PostgresInbox implements InboxPort {
   }
 
   private async claimOnce(sql: Sql, claim: InboxClaim): Promise<keyof typeof RESULTS> {
-    const [row] = await sql<{ state: keyof typeof RESULTS }>`SELECT inbox_claim(
+    const [row] = await sql<{ state: keyof typeof RESULTS; standbys: string }>`SELECT inbox_claim(
       ${claim.consumer}, ${claim.effectGeneration}::integer, ${claim.scope}, ${claim.id},
       decode(${claim.sha256}, 'hex'), ${claim.effectVersion}::integer, ${claim.contractId},
       ${claim.payloadVersion}::integer, ${claim.source}, to_timestamp(${claim.createdAtMs}::float8 / 1000),
-      ${this.settings.idleTimeoutMs}) AS state`;
-    return (row as NonNullable<typeof row>).state;
+      ${this.settings.idleTimeoutMs}) AS state, pg_catalog.current_setting('synchronous_standby_names') AS standbys`;
+    const { state, standbys } = row as NonNullable<typeof row>;
+    this.hasStandbys = standbys !== '';
+    return state;
   }
 }
 

@@ -176,9 +176,12 @@ async function ready(server: ChildProcess, marker = 'ready to accept connections
 
 /** Runs a client program of the installed PostgreSQL, such as `pg_dump`. */
 export async function runProgram(name: string, args: readonly string[]): Promise<void> {
+  await run(await programPath(name), args);
+}
+
+export async function programPath(name: string): Promise<string> {
   // PATH may have links to only some of the programs.
-  const server = await realpath(join(await findPrograms({}), 'postgres'));
-  await run(join(dirname(server), name), args);
+  return join(dirname(await realpath(join(await findPrograms({}), 'postgres'))), name);
 }
 
 /** @returns the directory that contains `initdb` and `postgres` */

@@ -26,3 +26,4 @@ export { CommitFailedError, PostgresDatabase, type DatabaseOptions, type Queries
 export { CommitWatch, HAS_SYNCHRONOUS_STANDBY, safeCommitSettings } from './safe-commit.js';
 export { checkedSchemaName, quotedName } from './schema-name.js';
 export type { Statement } from './session.js';
+export { Standbys, STANDBYS_QUERY } from './standbys.js';

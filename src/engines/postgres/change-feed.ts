@@ -112,6 +112,7 @@ export class ChangeFeed implements LogContext {
     const [head, ...rows] = await database.probe('poll', [LOCK_LIKE_APPEND, statement], isFull ? ALL_TOPICS_BYTES : 0);
     const [, , snapshot, controlVersion, claimsVersion, staged] = head as Row;
     const [incarnation, backend, hasStandby] = (head as Row).slice(-3) as [string, string, string];
+    if (hasStandby === 't') await database.explainOutage();
     this.checked ??= incarnation;
     if (incarnation !== this.checked) {
       await this.checkHistory();

@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { safeCommitSettings, serverErrorOf } from '../../common/postgres/index.js';
+import { safeCommitSettings, serverErrorOf, Standbys, STANDBYS_QUERY } from '../../common/postgres/index.js';
 import { ErrorCode, errorMessage, MmmqError, postgresAddress } from '../../core/index.js';
 import { APPLICATION_NAME, ConnectionPool, TimeoutError } from './connection-pool.js';
 import type { Row, Statement, Value } from './pipeline.js';
@@ -44,6 +44,8 @@ export class Database {
   private readonly work: ConnectionPool;
   private readonly watch: ConnectionPool;
   private readonly outages = new Map<Watcher | 'data', string>();
+  /** The cause of the outage, whose own errors are only timeouts. */
+  private absentStandby: string | undefined;
   private isClosed = false;
 
   constructor(
@@ -65,7 +67,8 @@ export class Database {
 
   /** Why calls currently fail without being sent. */
   get outage(): string | undefined {
-    return this.outages.size === 0 ? undefined : (this.outages.get('data') ?? this.outages.values().next().value);
+    if (this.outages.size === 0) return undefined;
+    return this.outages.get('data') ?? this.absentStandby ?? this.outages.values().next().value;
   }
 
   get isAbandoned(): boolean {
@@ -124,15 +127,33 @@ export class Database {
         this.watch.reset();
         return run();
       });
-      if (this.outages.delete(watcher) && this.outage === undefined) this.logger.log(`${this.name} is available again`);
+      if (this.outages.delete(watcher) && this.outage === undefined) {
+        this.absentStandby = undefined;
+        this.logger.log(`${this.name} is available again`);
+      }
       return rows;
     } catch (error) {
       const failure = this.failure(error);
+      // The poll waits for no standby, so its failure has another cause.
+      if (watcher === 'poll') this.absentStandby = undefined;
       this.startOutage(watcher, failure.message);
       // A table is locked. A call that had to queue first would wait for the lock as long again.
       if (watcher === 'poll' && isLockTimeout(error)) this.work.abort(error);
       throw failure;
     }
+  }
+
+  /** Finds out whether an absent synchronous standby causes the current outage. Never throws. */
+  async explainOutage(): Promise<void> {
+    if (this.outage === undefined || this.isClosed) return;
+    const { timeoutMs } = this.options;
+    const statements = [this.prelude(timeoutMs, false), { text: STANDBYS_QUERY }];
+    const [row] = await this.watch.run(statements, timeoutMs, false).catch(() => []);
+    if (row === undefined || this.outage === undefined) return;
+    const { absence } = new Standbys(row[0] as string);
+    const reason = absence === undefined ? undefined : `${this.name} cannot commit: ${absence}`;
+    if (reason !== undefined && reason !== this.absentStandby) this.logger.error(reason);
+    this.absentStandby = reason;
   }
 
   /** Rejects all further calls, because this node's state no longer matches the data. */

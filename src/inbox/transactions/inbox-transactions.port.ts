@@ -8,6 +8,11 @@ export type InboxQuery = (text: string, values: readonly (string | null)[]) => P
 /** Opens transactions of the application's database library. Create one with an adapter such as `pgTransactions`. */
 export interface InboxTransactions {
   /**
+   * Set it if `run` cannot reject a commit whose wait for a synchronous standby was cancelled, which only a warning
+   * shows. The inbox then checks the standbys after each commit, if the server requires any.
+   */
+  readonly hidesWarnings?: boolean;
+  /**
    * Commits if `work` resolves, and rolls back if it rejects. An error of the database must carry its SQLSTATE, on the
    * error or on one of its causes.
    * @param work gets the library's own handle, which the listener receives

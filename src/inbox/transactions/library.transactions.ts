@@ -65,10 +65,12 @@ export function drizzleTransactions<Query>(
   pool?.on?.('acquire', (client: NodeJS.EventEmitter) => {
     if (!client.listeners('error').includes(ignoreConnectionError)) client.on('error', ignoreConnectionError);
   });
-  return transactionsOf<DrizzleTransaction<Query>>(
+  const transactions = transactionsOf<DrizzleTransaction<Query>>(
     (work) => database.transaction(work),
     (transaction) => drizzleTransaction(transaction, sql).query,
   );
+  // Only the clients of `pg` emit the server's warnings.
+  return { ...transactions, hidesWarnings: pool?.on === undefined };
 }
 
 /** The listener receives a fork of the `EntityManager`, which is flushed before the commit. */
@@ -81,11 +83,12 @@ export function mikroOrmTransactions(entityManager: MikroOrmSource): InboxTransa
 
 /** The listener receives a `Prisma.TransactionClient`. */
 export function prismaTransactions(prisma: PrismaSource): InboxTransactions {
-  return transactionsOf<Parameters<Parameters<PrismaSource['$transaction']>[0]>[0]>(
+  const transactions = transactionsOf<Parameters<Parameters<PrismaSource['$transaction']>[0]>[0]>(
     (work) => prisma.$transaction(work, PRISMA_LIMITS),
     // Safe despite the name: the SQL is fixed and the values are bound.
     (transaction) => async (text, values) => transaction.$queryRawUnsafe(text, ...values),
   );
+  return { ...transactions, hidesWarnings: true };
 }
 
 /** How TypeORM, Knex, MikroORM and Drizzle lead to the driver's client. Prisma does not. */

@@ -1,5 +1,5 @@
 import { DebouncedStatus, systemClock, type Clock } from '../../common/async/index.js';
-import type { PostgresDatabase, Statement } from '../../common/postgres/index.js';
+import { type PostgresDatabase, Standbys, STANDBYS_QUERY, type Statement } from '../../common/postgres/index.js';
 import type { BacklogSampler, WriteAdmission } from '../backlog/index.js';
 import type { CdcMonitor } from '../cdc/index.js';
 
@@ -33,6 +33,8 @@ const pingStatement: Statement = {
   name: 'outbox_readiness_ping',
   text: `INSERT INTO outbox_scope_wake (scope_key) SELECT '' FROM outbox_resource WHERE false`,
 };
+
+const standbysStatement: Statement = { name: 'outbox_readiness_standbys', text: STANDBYS_QUERY };
 
 /** An ongoing maintenance window. */
 export interface Maintenance {
@@ -78,6 +80,9 @@ export class OutboxReadiness {
       () => false,
     );
     this.writeStatus.record(reachable);
+    // Only a detail, because the application decides whether its own commits wait for a standby.
+    const [row] = reachable ? await database.run<{ report: string }>(standbysStatement).catch(() => []) : [];
+    const standby = row === undefined ? undefined : new Standbys(row.report).absence;
     const { isUp, ...times } = this.writeStatus.state;
     const { fullReason, rejectionReason } = admission;
     const { count, oldestAgeMs, blockedScopes } = sampler.snapshot ?? {};
@@ -87,6 +92,7 @@ export class OutboxReadiness {
       ...times,
       ...this.inMaintenance(),
       database: reachable ? 'reachable' : 'unreachable',
+      ...(standby === undefined ? {} : { standby }),
       ...(fullReason === undefined ? {} : { full: fullReason }),
       backlog: { count, oldestAgeMs, blockedScopes },
     };
