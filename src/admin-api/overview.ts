@@ -12,6 +12,16 @@ export interface OverviewProblem {
   readonly schedule?: string | undefined;
 }
 
+/** An internal log that takes storage in addition to the topics. */
+export interface JournalUsage {
+  /** Such as `@delay`. */
+  readonly name: string;
+  /** Such as `delayed messages`. */
+  readonly contents: string;
+  /** Includes finished records until they are compacted. */
+  readonly bytes: number;
+}
+
 export interface Overview {
   /** The broker's time. A rate is the difference of two totals over the difference of their times. */
   readonly at: number;
@@ -32,6 +42,8 @@ export interface Overview {
   readonly deadLettersOpen: number;
   /** Null if the engine has no disk of its own. `daysLeft` is absent unless the data is growing. */
   readonly disk: { readonly freeBytes: number; readonly daysLeft?: number | undefined } | null;
+  /** Those that take space on `disk`, largest first. `bytes` omits them, and older brokers omit the field. */
+  readonly journals?: readonly JournalUsage[] | undefined;
   /** Oldest lag first. */
   readonly dispatchers: readonly (DispatcherView & { readonly deadLettersOpen: number })[];
 }

@@ -122,4 +122,6 @@ export interface PublishResponse {
   readonly offset?: number | undefined;
   readonly id?: string | undefined;
   readonly deliverAt?: number | undefined;
+  /** Present if the id was published before. Nothing was stored, and the other fields describe the first message. */
+  readonly duplicate?: true | undefined;
 }

@@ -142,6 +142,15 @@ describe('mmmq publish', () => {
     expect(await ok('messages exact 0')).toContain(`Header   tenant: x=y\nContent  ${content}\n`);
   });
 
+  it.each(['', ' --delay 1h'])('reports a duplicate through the admin API%s', async (delay) => {
+    const args = `publish twice 1 --admin --id id${delay.length}${delay}`;
+    const first = await json(args);
+    expect(first).not.toHaveProperty('duplicate');
+    expect(await json(args)).toEqual({ ...first, duplicate: true });
+    expect(await ok(args)).toContain('This id was published before');
+    if (delay !== '') await ok(`delayed cancel twice ${first.id} --yes`);
+  });
+
   it('publishes lines across chunks, with a BOM and CRLF, and reports bad lines by number', async () => {
     const bytes = Buffer.from('\ufeff"é"\r\n\r\n1,"key":"x"\nnull\n90071992547409931');
     const input = Array.from(bytes, (byte) => Buffer.of(byte));

@@ -81,7 +81,7 @@ export function addBrokerCommands(program: Command, commands: Commands): void {
 
 async function status({ client, output }: Context): Promise<ExitCode> {
   const overview = await client.get<Overview>('overview');
-  const { problems, disk, dispatchers } = overview;
+  const { problems, disk, dispatchers, journals = [] } = overview;
   const daysLeft = disk?.daysLeft === undefined ? '' : `, full in about ${counted(disk.daysLeft, 'day')}`;
   await output.result(overview, async () => [
     ...(problems.length === 0
@@ -96,6 +96,7 @@ async function status({ client, output }: Context): Promise<ExitCode> {
     ...fieldLines([
       ['Topics', amount(overview.topics)],
       ['Stored', `${counted(overview.messages, 'message')}, ${size(overview.bytes)}`],
+      ['Journals', journals.map(({ contents, bytes }) => `${size(bytes)} of ${contents}`).join(', ') || undefined],
       ['Published', amount(overview.published)],
       ['Delivered', `${amount(overview.delivered)} since the broker started`],
       ['Lag', counted(overview.lag, 'message')],

@@ -78,7 +78,8 @@ async function publishOne(context: Context<PublishOptions>, body: Buffer): Promi
   assertDelayed(context.options, receipt);
   const { topic, offset, id, deliverAt } = receipt;
   const effect = deliverAt === undefined ? 'it is not delivered again' : 'its first time stays';
-  const note = duplicatesIn(response.headers) === undefined ? '' : ` This id was published before, so ${effect}.`;
+  const isDuplicate = receipt.duplicate ?? duplicatesIn(response.headers) !== undefined;
+  const note = isDuplicate ? ` This id was published before, so ${effect}.` : '';
   await context.output.result(receipt, () => [
     deliverAt === undefined
       ? `Published to ${topic} at offset ${offset}.${note}`

@@ -8,15 +8,13 @@ import { TopicQueueService } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
 import { type Backlog, DispatchersService } from '../dispatchers/index.js';
 import { RetentionService } from '../retention/retention.service.js';
+import { diskProblems, journalUsages } from './disk-problems.js';
 import { Growth } from './growth.js';
 import { stuckProblems } from './stuck-problem.js';
 
 const MAX_PROBLEMS = 100;
 /** The section of a node's report. Only the node that releases delayed messages knows why it cannot. */
 const DELAY_PROBLEMS = 'delayProblems';
-const WARN_BELOW_DAYS = 7;
-/** Less than one segment of the default size. */
-const MIN_FREE_BYTES = 64 * 1024 * 1024;
 
 /** Summarizes the broker, with the things that need an operator first. */
 @Injectable()
@@ -35,25 +33,27 @@ export class OverviewService implements OnApplicationBootstrap {
     reports.add(DELAY_PROBLEMS, () => delays.problems.slice(0, MAX_PROBLEMS));
   }
 
-  onApplicationBootstrap(): void {
-    this.growth.bytesPerDay(systemClock.monotonicMs(), this.totals().bytes);
+  async onApplicationBootstrap(): Promise<void> {
+    const journals = await journalUsages(this.engine);
+    this.growth.bytesPerDay(systemClock.monotonicMs(), bytesOf([this.totals(), ...journals]));
   }
 
   /** @param scheduleProblems passed in, because the schedules depend on this folder */
   async get(scheduleProblems: readonly OverviewProblem[] = []): Promise<Overview> {
-    const [views, absent, storageProblems, freeBytes, nodes, rejections] = await Promise.all([
+    const [views, absent, storageProblems, freeBytes, nodes, rejections, journals] = await Promise.all([
       this.dispatchers.all(),
       this.dispatchers.absent(),
       this.topicQueues.problems(),
       this.engine.freeBytes(),
       this.reports.nodes<readonly EngineProblem[]>(DELAY_PROBLEMS),
       stagingOf(this.engine)?.rejections(),
+      journalUsages(this.engine),
       this.deadLetters.findVoids(),
     ]);
     const delayProblems = [...this.delays.problems, ...nodes.flatMap(({ section = [] }) => section)];
     const totals = this.totals();
     const open = this.deadLetters.openCounts();
-    const disk = freeBytes === undefined ? null : this.diskOf(freeBytes, totals.bytes);
+    const disk = freeBytes === undefined ? null : this.diskOf(freeBytes, bytesOf([totals, ...journals]));
     const dispatchers = views
       .map((view) => ({ ...view, deadLettersOpen: open.get(view.name) ?? 0 }))
       .sort((a, b) => b.oldestAgeMs - a.oldestAgeMs);
@@ -66,7 +66,7 @@ export class OverviewService implements OnApplicationBootstrap {
         return { kind: 'storage', severity: 'error', message: `The broker ${reason}`, topic };
       }),
       ...(rejections === undefined ? [] : [{ kind: 'storage', severity: 'error', message: rejections } as const]),
-      ...diskProblems(disk),
+      ...diskProblems(disk, totals.bytes, journals),
       ...absent.flatMap(absentProblems),
       ...dispatchers.flatMap(dispatcherProblems),
       ...dispatchers.flatMap(conflictProblems),
@@ -89,6 +89,7 @@ export class OverviewService implements OnApplicationBootstrap {
       oldestAgeMs: Math.max(0, ...[...views, ...absent].map(({ oldestAgeMs }) => oldestAgeMs)),
       deadLettersOpen: sumOf([...open.values()]),
       disk,
+      journals,
       dispatchers,
     };
   }
@@ -108,18 +109,6 @@ export class OverviewService implements OnApplicationBootstrap {
     const perDay = this.growth.bytesPerDay(systemClock.monotonicMs(), bytes);
     return { freeBytes, daysLeft: perDay === undefined ? undefined : Math.round((10 * freeBytes) / perDay) / 10 };
   }
-}
-
-function diskProblems(disk: Overview['disk']): OverviewProblem[] {
-  if (disk !== null && disk.freeBytes < MIN_FREE_BYTES) {
-    const free = `${Math.floor(disk.freeBytes / 1024 / 1024)} MiB free`;
-    const message = `The disk is full or nearly full, with ${free}. Add space, purge a topic or set a retention policy`;
-    return [{ kind: 'disk', severity: 'error', message }];
-  }
-  const daysLeft = disk?.daysLeft ?? Infinity;
-  if (daysLeft >= WARN_BELOW_DAYS) return [];
-  const message = `At the current growth, the disk is full in ${daysLeft < 1 ? 'less than a day' : `${daysLeft} days`}`;
-  return [{ kind: 'disk', severity: daysLeft < 1 ? 'error' : 'warning', message }];
 }
 
 function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProblem[] {
@@ -159,6 +148,10 @@ function heldProblem(topic: string, dispatcher: string): OverviewProblem {
 
 function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+function bytesOf(logs: readonly { readonly bytes: number }[]): number {
+  return sumOf(logs.map(({ bytes }) => bytes));
 }
 
 function sumOf(numbers: readonly number[]): number {

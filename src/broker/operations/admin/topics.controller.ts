@@ -74,7 +74,7 @@ export class TopicsController extends AdminController {
       const stored = await exchange.audited<object>({ act: 'message.publish', target: message.topic }, () =>
         message.delay === undefined ? this.services.topicQueues.append(message) : this.services.delays.hold(message),
       );
-      return { acknowledgement: Acknowledgement.ACK, ...stored };
+      return { acknowledgement: Acknowledgement.ACK, ...stored, ...(message.isDuplicate && { duplicate: true }) };
     });
   }
 }

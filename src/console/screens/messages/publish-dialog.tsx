@@ -1,4 +1,5 @@
 import type { VNode } from 'preact';
+import type { PublishResponse } from '../../../admin-api/index.js';
 import { send } from '../../api/client.js';
 import { links } from '../../state/route.js';
 import { Field, useFields } from '../../ui/fields.js';
@@ -10,9 +11,10 @@ import { useTopicNames } from './use-topic-names.js';
 export function PublishDialog({ topic }: { readonly topic: string }): VNode {
   const [values, bind] = useFields<PublishForm>({ topic, content: '', id: '', key: '', headers: '' });
   const publish = async (): Promise<void> => {
-    const stored = await send<{ topic: string; offset: number }>('POST', 'messages', publishBody(values));
+    const stored = await send<PublishResponse & { offset: number }>('POST', 'messages', publishBody(values));
     const link = { href: links.message(stored.topic, stored.offset), text: 'View message' };
-    toast(`Stored in ${stored.topic} at offset ${stored.offset}.`, 'ok', link);
+    const place = `in ${stored.topic} at offset ${stored.offset}`;
+    toast(stored.duplicate ? `This id is already ${place}. Nothing was stored.` : `Stored ${place}.`, 'ok', link);
   };
   return (
     <FormDialog title="Publish a message" submit="Publish" onSubmit={publish}>

@@ -1,0 +1,53 @@
+import type { JournalUsage, Overview, OverviewProblem } from '../../../admin-api/index.js';
+import { DELAY_LOG, type Engine, JOURNAL_LOGS, RETRY_LOG } from '../../../core/index.js';
+
+const MIB = 1024 * 1024;
+const WARN_BELOW_DAYS = 7;
+/** Less than one segment of the default size. */
+const MIN_FREE_BYTES = 64 * MIB;
+
+/** Neither a purge nor retention frees a journal's space. */
+const JOURNALS: Readonly<Record<string, { readonly contents: string; readonly remedy: string }>> = {
+  [DELAY_LOG]: {
+    contents: 'delayed messages',
+    remedy: 'cancel delayed messages; "mmmq delayed list" shows the earliest',
+  },
+  [RETRY_LOG]: { contents: 'waiting retries', remedy: 'fix the failing consumers; "mmmq dispatchers list" shows them' },
+};
+
+/** The journals that take space on the engine's own disk, largest first. */
+export async function journalUsages(engine: Pick<Engine, 'freeBytes' | 'internalLog'>): Promise<JournalUsage[]> {
+  if ((await engine.freeBytes()) === undefined) return [];
+  const usages = JOURNAL_LOGS.map(async (name): Promise<JournalUsage> => {
+    const log = await engine.internalLog(name);
+    return { name, contents: JOURNALS[name]?.contents ?? `records of ${name}`, bytes: log?.usage.bytes ?? 0 };
+  });
+  return (await Promise.all(usages)).filter(({ bytes }) => bytes > 0).sort((a, b) => b.bytes - a.bytes);
+}
+
+/** Names the largest journal if it is larger than all topics together. */
+export function diskProblems(
+  disk: Overview['disk'],
+  topicBytes: number,
+  [largest]: readonly JournalUsage[],
+): OverviewProblem[] {
+  if (disk === null) return [];
+  const journal = largest !== undefined && largest.bytes >= Math.max(topicBytes, MIB) ? largest : undefined;
+  const cause = journal && `The ${journal.contents} take ${mib(journal.bytes)}, and the topics ${mib(topicBytes)}`;
+  const remedy = journal && JOURNALS[journal.name]?.remedy;
+  const advice = remedy && `Add space, or ${remedy}.`;
+  if (disk.freeBytes < MIN_FREE_BYTES) {
+    const more = cause ?? 'Add space, purge a topic or set a retention policy';
+    const message = `The disk is full or nearly full, with ${mib(disk.freeBytes)} free. ${more}`;
+    return [{ kind: 'disk', severity: 'error', message, advice }];
+  }
+  const { daysLeft = Infinity } = disk;
+  if (daysLeft >= WARN_BELOW_DAYS) return [];
+  const time = daysLeft < 1 ? 'less than a day' : `${daysLeft} days`;
+  const message = `At the current growth, the disk is full in ${time}${cause === undefined ? '' : `. ${cause}`}`;
+  return [{ kind: 'disk', severity: daysLeft < 1 ? 'error' : 'warning', message, advice }];
+}
+
+function mib(bytes: number): string {
+  return `${Math.floor(bytes / MIB).toLocaleString('en-US')} MiB`;
+}
