@@ -33,6 +33,7 @@ import { concat, defer, EMPTY, lastValueFrom, of, throwError } from 'rxjs';
 import { brokerApplication, SILENT } from '../../test/support/broker-application.js';
 import { freePort } from '../../test/support/free-port.js';
 import { Gate } from '../../test/support/gate.js';
+import { patientClient } from '../../test/support/patient-client.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { until } from '../../test/support/until.js';
 import { DispatcherModule } from '../index.js';
@@ -157,12 +158,14 @@ describe('a microservice with a broker', () => {
     const common = { host: url, backoff: { initialMs: 1, maxMs: 5 }, maxResends: 1 };
     const dispatchers = DispatcherModule.forRoot([
       { ...common, name: 'single', patterns: ['order.*', 'dlq.**'] },
-      { ...common, name: 'slow', patterns: ['slow.*'], timeoutMs: 100 },
       { ...common, name: 'batch', patterns: ['bulk.*'], batch: { maxMessages: 10 } },
     ]);
+    const slow = DispatcherModule.forRoot([{ ...common, name: 'slow', patterns: ['slow.*'], timeoutMs: 100 }], {
+      consumerClient: { useFactory: patientClient },
+    });
     ({ app: broker, url: brokerUrl } = await brokerApplication({
       broker: { storage: { rootDir } },
-      metadata: { imports: [dispatchers] },
+      metadata: { imports: [dispatchers, slow] },
     }));
     client = new MmmqClient({ broker: brokerUrl });
   });

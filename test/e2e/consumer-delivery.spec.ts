@@ -20,6 +20,7 @@ import {
 import { Dispatcher, type DispatcherOptions, DispatcherRegistry, Host, TopicPattern } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { consumerApplication, type ConsumerApplicationOptions } from '../support/consumer-application.js';
+import { patientClient } from '../support/patient-client.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { storedTexts } from '../support/test-engine.js';
 import { until } from '../support/until.js';
@@ -91,6 +92,13 @@ async function open(
   const stopBroker = (): Promise<void> => (closed ??= broker.close());
   stops.push(stopBroker);
   return { listeners: consuming.app.get(Listeners), broker, rootDir, stopBroker, consumerPort: consuming.port };
+}
+
+/** Like `open`, with a timeout that a listener soon reaches. */
+function openWithShortTimeout(dispatcher: DispatcherOptions): Promise<Shop> {
+  const client = patientClient();
+  stops.push(() => client.close());
+  return open({ ...dispatcher, timeoutMs: 100, client }, { abandonAfterTimeouts: 1000 });
 }
 
 async function publish({ broker }: Shop, topic: string, ...contents: unknown[]): Promise<void> {
@@ -216,7 +224,7 @@ describe('a consumer of a real broker', () => {
   });
 
   it('sees its signal abort at the timeout, and gets the message again if it then fails', async () => {
-    const shop = await open({ timeoutMs: 100, maxResends: 0 });
+    const shop = await openWithShortTimeout({ maxResends: 0 });
     shop.listeners.act = async (_content, { signal }) => {
       if (contents(shop).length > 1) return;
       await until(() => signal.aborted);
@@ -230,7 +238,7 @@ describe('a consumer of a real broker', () => {
   it.each<DispatcherOptions>([{}, { batch: { maxMessages: 10 } }, { answer: 'status' }])(
     'handles a message once although it outlasts the timeout, with %j',
     async (options) => {
-      const shop = await open({ ...options, timeoutMs: 100 }, { abandonAfterTimeouts: 1000 });
+      const shop = await openWithShortTimeout(options);
       shop.listeners.act = (content, { signal }) => content === 'slow' && until(() => signal.aborted);
       await publish(shop, 'order.created', 'first', 'slow', 'next');
       await until(() => counters(shop)?.delivered === 3);
