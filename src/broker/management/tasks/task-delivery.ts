@@ -1,0 +1,220 @@
+import { untilAborted, type Clock, type WaitEnd } from '../../../common/async/index.js';
+import { isDeadLetterTopic } from '../../../core/index.js';
+import type { DeadLetter, FailedAttempt } from '../../../message/index.js';
+import {
+  crashLimitOf,
+  crashText,
+  exhaustionOf,
+  isUnreachable,
+  writeDeadLetter,
+  type Verdicts,
+} from '../../dispatcher/index.js';
+import type { TopicQueueService } from '../../topic-queue/index.js';
+import type { DeadLetterLog } from '../dead-letters/index.js';
+import type { TaskItem, TaskMessage } from './task-items.js';
+import type { TaskProgress } from './task-progress.js';
+import { TaskSuspects } from './task-suspects.js';
+import type { TaskLogger, TaskWaits } from './task-waits.js';
+import type { TaskRecord } from './task.record.js';
+import type { TaskSender } from './task.sender.js';
+
+export interface DeliveryRuntime {
+  readonly topicQueues: Pick<TopicQueueService, 'topicQueue' | 'append'>;
+  readonly clock: Clock;
+  /** Whether this node may still run the task. */
+  readonly isLeader: () => boolean;
+}
+
+/** A step starts no send after this time, so that progress shows and other tasks get their turn. */
+const STEP_MS = 250;
+/** The failed attempts that a dead letter lists. */
+const MAX_HISTORY = 10;
+
+/** The failed attempts at the task's first unfinished item. */
+interface Head {
+  readonly offset: number;
+  attempts: number;
+  nacks: number;
+  invalid: number;
+  history: readonly FailedAttempt[];
+}
+
+/**
+ * Sends the items of a redrive or a replay, and decides what follows a refusal: a wait or a dead letter.
+ *
+ * A crash does not repeat a dead letter: the task commits before it writes one, and after a restart it first looks for
+ * a letter of its own that the record does not count.
+ */
+export class TaskDelivery {
+  readonly suspects: TaskSuspects;
+  private head: Head | undefined;
+
+  constructor(
+    private readonly progress: TaskProgress,
+    private readonly log: DeadLetterLog,
+    private readonly waits: TaskWaits,
+    private readonly logger: TaskLogger,
+    private readonly runtime: DeliveryRuntime,
+  ) {
+    this.suspects = new TaskSuspects(progress);
+  }
+
+  /** Counts the dead letter that an earlier runner wrote after its last commit, if there is one. */
+  async recover(): Promise<void> {
+    const refused = await this.waits.retry('cannot read the dead letters', () => this.findOwnLetter());
+    if (refused !== undefined) this.progress.replace(refused);
+  }
+
+  /** Sends items in order, until one has to wait. */
+  async deliver(items: readonly TaskItem[], sender: TaskSender): Promise<void> {
+    const { clock } = this.runtime;
+    const deadlineMs = clock.monotonicMs() + STEP_MS;
+    for (let index = 0; index < items.length && clock.monotonicMs() < deadlineMs;) {
+      const { offset, message } = items[index] as TaskItem;
+      if (message === undefined) {
+        this.logger.error(`the entry at offset ${offset} is unreadable and was not sent`);
+        this.progress.fail(offset);
+        index += 1;
+        continue;
+      }
+      const crashes = this.suspects.crashesOf(offset);
+      if (crashes >= crashLimitOf(sender.dispatcher)) return await this.giveUpFatal(items[index] as TaskItem, crashes);
+      if (!(await this.takeTurn(sender))) return;
+      const verdicts = await this.send(sender, items.slice(index), crashes);
+      if (verdicts === undefined) return;
+      this.waits.problem = undefined;
+      this.waits.endBackoff();
+      for (const acknowledged of items.slice(index, index + verdicts.acks)) this.progress.succeed(acknowledged.offset);
+      index += verdicts.acks;
+      if (verdicts.other !== undefined) {
+        if (!(await this.handleRefusal(items[index] as TaskItem, verdicts, sender))) return;
+        index += 1;
+      }
+      // The others wait for the commit.
+      if (crashes > 0) return;
+    }
+  }
+
+  /** @returns undefined if the task has stopped waiting for the response */
+  private async send(sender: TaskSender, items: readonly TaskItem[], crashes: number): Promise<Verdicts | undefined> {
+    const { suspects } = this;
+    const head = this.headAt((items[0] as TaskItem).offset);
+    head.attempts = Math.max(head.attempts, crashes > 1 ? crashes : 0) + 1;
+    const onAlone = async (isolated: WaitEnd): Promise<void> => {
+      suspects.isolated = isolated;
+      if (!sender.dispatcher.mayBeInProcess) return;
+      suspects.setRunning(true);
+      await this.waits.commit(this.progress);
+    };
+    const sending = sender.send(
+      items,
+      head.attempts,
+      this.waits.ending,
+      crashes > 0 ? { crashes, onAlone } : undefined,
+    );
+    const verdicts = await untilAborted(sending, this.waits.abandoning);
+    suspects.setRunning(false);
+    const reply = verdicts && sender.lastReply;
+    if (reply?.kind === 'failure' && reply.hasCrashed === true) suspects.addCrash(head.offset, sender.lastCount);
+    else if (reply?.kind === 'answer' || (reply !== undefined && !isUnreachable(reply.reason))) suspects.clear();
+    return verdicts;
+  }
+
+  private async giveUpFatal(item: TaskItem, crashes: number): Promise<void> {
+    const reason = `${crashText(false)} during each of the last ${crashes} attempts`;
+    await this.giveUp(item, { attempts: crashes, reason, answer: undefined });
+    this.logger.error(`offset ${item.offset}: ${reason}`);
+  }
+
+  /** Tells whether the task may send now, and if so counts the send against its rate. */
+  private async takeTurn({ dispatcher }: TaskSender): Promise<boolean> {
+    const { waits } = this;
+    const { perSecond } = this.record;
+    if (!(await waits.isTurn()) || waits.ending.aborted) return false;
+    if (!this.runtime.isLeader() || dispatcher.isPaused) return false;
+    if (perSecond !== undefined) waits.countSend(perSecond);
+    return true;
+  }
+
+  /** @returns true if the item is finished, false if it is sent again after a wait */
+  private async handleRefusal(item: TaskItem, { other, answer }: Verdicts, sender: TaskSender): Promise<boolean> {
+    const { dispatcher } = sender;
+    const { backoff, maxResends, maxAttempts } = dispatcher;
+    const head = this.headAt(item.offset);
+    // The item was not the first of its batch.
+    head.attempts ||= 1;
+    if (other !== undefined) {
+      const error = other.reason || 'NACK';
+      const failed = { attempt: head.attempts, at: this.runtime.clock.now(), error, stack: sender.lastStack };
+      head.history = [...head.history, failed].slice(-MAX_HISTORY);
+    }
+    const attempt = `offset ${item.offset}, attempt ${head.attempts}`;
+    const exhaustion = other && exhaustionOf(maxAttempts, head.attempts, other, sender.lastCount);
+    if (other?.kind !== 'nack') {
+      // A pause, a cancellation, a change of the dispatcher or a restart of its consumer fails an attempt too.
+      const run = dispatcher.currentRun;
+      const isInterrupted = this.waits.ending.aborted || run?.isSending !== true || run.isRestarting;
+      if (exhaustion !== undefined && !isInterrupted) {
+        await this.giveUp(item, { attempts: head.attempts, reason: exhaustion, answer });
+        this.logger.error(`${attempt}: ${exhaustion}`);
+        return true;
+      }
+      const problem = `${attempt}: no valid response from ${dispatcher.host} (${other?.reason})`;
+      if (!this.waits.ending.aborted && !dispatcher.isPaused)
+        this.waits.backOff((head.invalid += 1), backoff, problem, other?.retryAfterMs);
+      return false;
+    }
+    head.invalid = 0;
+    head.nacks += 1;
+    if (other.retry && head.nacks <= maxResends && exhaustion === undefined) {
+      this.waits.backOff(head.nacks, backoff, `${attempt}: NACK, resend ${head.nacks} of ${maxResends} follows`);
+      return false;
+    }
+    const cause = other.retry ? (exhaustion ?? `NACK after ${maxResends} resends`) : 'NACK with retry: false';
+    await this.giveUp(item, { attempts: head.attempts, reason: other.reason || cause, answer });
+    this.logger.error(`${attempt}: ${cause}`);
+    return true;
+  }
+
+  private async giveUp(item: TaskItem, rejection: Pick<DeadLetter, 'attempts' | 'reason' | 'answer'>): Promise<void> {
+    const { topic, offset, payload: message } = item.message as TaskMessage;
+    // As in live delivery, a rejected dead letter gets no dead letter of its own.
+    if (isDeadLetterTopic(topic)) return this.progress.fail(item.offset);
+    // The commit also fails if another node has taken over the task, which then writes the letter.
+    if (this.progress.hasChanged || !this.runtime.isLeader()) await this.waits.commit(this.progress);
+    const { id, kind, dispatcher, createdAt } = this.record;
+    const redriveOf = kind === 'redrive' ? item.offset : undefined;
+    const { history } = this.headAt(item.offset);
+    const letter = { ...rejection, dispatcher, topic, offset, job: id, redriveOf, history, message };
+    const { topicQueues } = this.runtime;
+    const occasion = topicQueues.topicQueue(this.record.topic)?.isShared === true ? `${createdAt}` : undefined;
+    await this.waits.retry('cannot write the dead letter', async (isRetry) => {
+      // An append that reported a failure may have stored the letter.
+      if (!isRetry || (await this.findOwnLetter()) === undefined) await writeDeadLetter(topicQueues, letter, occasion);
+    });
+    return this.progress.replace(item.offset);
+  }
+
+  /** The offset of the item for which the task wrote a dead letter after its last commit. */
+  private async findOwnLetter(): Promise<number | undefined> {
+    const { id, lettersFrom, cursor } = this.record;
+    let found: number | undefined;
+    await this.log.refresh();
+    const scan = { from: lettersFrom, to: this.log.nextOffset, budget: { bytes: Number.POSITIVE_INFINITY } };
+    await this.log.scan(scan, (_offset, letter) => {
+      const item = letter?.job === id ? (letter.redriveOf ?? letter.offset) : -1;
+      if (item >= cursor) found = item;
+      return found === undefined;
+    });
+    return found;
+  }
+
+  private headAt(offset: number): Head {
+    if (this.head?.offset !== offset) this.head = { offset, attempts: 0, nacks: 0, invalid: 0, history: [] };
+    return this.head;
+  }
+
+  private get record(): TaskRecord {
+    return this.progress.record;
+  }
+}
