@@ -17,6 +17,8 @@ const shared = {
         },
         // Jest compiles a .cts file to CommonJS. The annotation lets ES modules import its names.
         module: { type: 'es6', exportInteropAnnotation: true },
+        // By default the map is inline, and V8 reads it again with the module for each spec.
+        sourceMaps: true,
       },
     ],
   },

@@ -1,15 +1,13 @@
-import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
-import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { ErrorCode, HealthModule, OperationsModule } from '../../src/index.js';
 import { loadSettings } from '../../src/broker/settings/standalone/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { fixturePath, readFixture, RELEASES } from './fixture.js';
+import { readFixture, RELEASES } from './fixture.js';
 
 interface PublicNames {
   readonly subpaths: string[];
@@ -61,15 +59,6 @@ const VARIABLES = {
   CRM_SIGNING: `whsec_${'a'.repeat(32)}`,
   CRM_CA: rootCertificates[0],
 };
-
-describe('the types of the released versions', () => {
-  it('keep every exported value and type, and their members', async () => {
-    const lists = RELEASES.map(({ folder }) => fixturePath(`${folder}/public-api.json`));
-    const words = [join(import.meta.dirname, 'public-api.mjs'), 'check', ROOT, ...lists];
-    const { stdout } = await promisify(execFile)(process.execPath, words);
-    expect(JSON.parse(stdout)).toEqual([]);
-  });
-});
 
 describe.each(RELEASES)('the public names of release $commit', ({ commit, folder }) => {
   const released = readFixture<PublicNames>(`${folder}/public-names.json`);

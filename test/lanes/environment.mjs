@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import vm from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
+import './compile-cache.mjs';
 
 /**
  * Jest creates an AsyncLocalStorage for each spec and never disables it. Node 20 visits every enabled one for each new

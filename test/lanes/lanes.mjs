@@ -1,5 +1,5 @@
 /** End-to-end specs that are quick enough for `npm test`, so that it covers a real publish and delivery. */
-const QUICK_E2E = ['test/e2e/publish.spec.ts', 'test/e2e/consumer-delivery.spec.ts', 'test/e2e/health.spec.ts'];
+const QUICK_E2E = ['test/e2e/consumer-delivery.spec.ts', 'test/e2e/health.spec.ts'];
 /** Specs next to the source that run the built package in a child process. */
 const NEED_BUILD = ['src/cli/main.spec.ts', 'src/common/telemetry/safe.logger.spec.ts'];
 /** Specs next to the source that damage files in many ways, which takes too long for `npm test`. */
@@ -8,6 +8,7 @@ const DAMAGE_FILES = ['src/cli/repair.command.spec.ts'];
 const SLOW_ON_FILES = [
   'src/broker/management/dispatchers/several-nodes.spec.ts',
   'src/broker/management/retention/retention.service.spec.ts',
+  'src/broker/management/tasks/several-nodes.spec.ts',
   'src/broker/management/tasks/tasks.service.spec.ts',
   'src/cli/backup.command.spec.ts',
   'src/cli/verify.command.spec.ts',
@@ -15,6 +16,19 @@ const SLOW_ON_FILES = [
   'src/engines/file/recovery/segment.inspection.spec.ts',
   'src/producer/spool/spool.spec.ts',
 ];
+/** Other slow specs next to the source: large bodies, many requests, commands. The gate runs them in the e2e lane. */
+const SLOW_UNITS = [
+  'src/broker/dispatcher/consumer-client/consumer-client.spec.ts',
+  'src/broker/management/dead-letters/dead-letters.service.spec.ts',
+  'src/broker/management/several-applications.spec.ts',
+  'src/cli/admin/admin.commands.spec.ts',
+  'src/cli/contracts/contracts.commands.spec.ts',
+  'src/consumer/dto-libraries.spec.ts',
+  'src/express/broker-express.adapter.spec.ts',
+  'src/message/batch.parser.spec.ts',
+];
+/** Runs the TypeScript compiler on all the source. The gate runs it in the package lane. */
+const RELEASED_TYPES = 'test/compatibility/types.spec.ts';
 const POSTGRES_SPECS = 'test/**/*.postgres.spec.ts';
 const KAFKA_SPECS = 'test/**/*.kafka.spec.ts';
 
@@ -102,7 +116,15 @@ export const LANES = {
       'test/mutants/',
       ...QUICK_E2E,
     ],
-    exclude: [...NEED_BUILD, ...DAMAGE_FILES, ...SLOW_ON_FILES, POSTGRES_SPECS, KAFKA_SPECS],
+    exclude: [
+      ...NEED_BUILD,
+      ...DAMAGE_FILES,
+      ...SLOW_ON_FILES,
+      ...SLOW_UNITS,
+      RELEASED_TYPES,
+      POSTGRES_SPECS,
+      KAFKA_SPECS,
+    ],
     gate: 'all',
     covers: [
       'ARCHITECTURE.md',
@@ -116,22 +138,27 @@ export const LANES = {
     ],
   },
   e2e: {
-    include: ['test/e2e/', ...NEED_BUILD],
+    include: ['test/e2e/', ...NEED_BUILD, ...SLOW_UNITS],
     exclude: QUICK_E2E,
-    gate: specs(
-      'e2e/process',
-      'e2e/delivery',
-      'e2e/delayed',
-      'e2e/admin-api',
-      'e2e/access',
-      'e2e/producer',
-      'e2e/light-start',
-    ),
+    gate: [
+      ...specs(
+        'e2e/process',
+        'e2e/publish',
+        'e2e/delivery',
+        'e2e/delayed',
+        'e2e/admin-api',
+        'e2e/access',
+        'e2e/producer',
+        'e2e/light-start',
+      ),
+      ...SLOW_UNITS,
+    ],
     covers: [
       ...MANUAL,
       'deploy/',
       'src/cli/',
       'src/consumer/',
+      'src/contracts/',
       'src/disk-queue/',
       'src/engines/memory/',
       'src/kafka/',
@@ -214,8 +241,8 @@ export const LANES = {
     engine: 'postgres',
   },
   package: {
-    include: ['test/package/', 'test/deploy/', 'test/examples/', 'test/bench/'],
-    gate: specs('package/package'),
+    include: ['test/package/', 'test/deploy/', 'test/examples/', 'test/bench/', RELEASED_TYPES],
+    gate: [...specs('package/package'), RELEASED_TYPES],
     // The package lane installs and runs every subpath.
     covers: [
       ...MANUAL,

@@ -23,11 +23,18 @@ async function specsBelow(directory: string): Promise<string[]> {
   return specs;
 }
 
-/** Asks Jest itself, so that the check cannot disagree with a real run. */
-async function specsOfLane(name: string): Promise<string[]> {
-  const jest = ['node_modules/jest/bin/jest.js', '--listTests', `--selectProjects=${name}`];
-  const { stdout } = await promisify(execFile)(process.execPath, jest, { cwd: ROOT });
-  return stdout.split('\n').filter((line) => line.endsWith('.spec.ts'));
+/** Asks Jest itself, so that the check cannot disagree with a real run. One process, because Jest starts slowly. */
+async function specsByLane(): Promise<string[][]> {
+  const program = `const { runCLI } = require('jest');
+    (async () => {
+      for (const name of process.argv.slice(1))
+        await runCLI({ listTests: true, json: true, selectProjects: [name] }, [process.cwd()]);
+    })();`;
+  const { stdout } = await promisify(execFile)(process.execPath, ['-e', program, ...NAMES], { cwd: ROOT });
+  return stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line) as string[]);
 }
 
 /** The files that the given ones import, directly or through other test code. */
@@ -43,7 +50,7 @@ function importsOf(files: readonly string[]): string[] {
 
 describe('the test lanes', () => {
   it('run every spec of the repository exactly once', async () => {
-    const byLane = await Promise.all(NAMES.map(specsOfLane));
+    const byLane = await specsByLane();
     const listed = byLane.flat();
     const specs = await specsBelow(ROOT);
     expect(specs).toContain(import.meta.filename);
