@@ -30,11 +30,13 @@ export interface Attempt {
   readonly count: number;
   readonly path: string;
   readonly reply: ConsumerReply;
+  /** In epoch milliseconds. */
+  readonly startedAt: number;
 }
 
 /** Counts a NACK, and decides what follows it. */
 export function afterNack(
-  { deps, failures, attempts, reply }: Attempt,
+  { deps, failures, attempts, reply, startedAt }: Attempt,
   verdict: NackVerdict,
   answer: ConsumerResponse | undefined,
 ): NextTry | Rejection {
@@ -42,7 +44,7 @@ export function afterNack(
   const { maxResends, maxAttempts } = deps.dispatcher;
   const run = (failures.nacks += 1);
   failures.crashes = 0;
-  failures.add(attempts, reason || 'NACK', reply.kind === 'answer' ? reply.stack : undefined);
+  failures.add(attempts, startedAt, reason || 'NACK', reply.kind === 'answer' ? reply.stack : undefined);
   const exhaustion = exhaustionOf(maxAttempts, attempts - failures.excused, verdict);
   if (retry && run <= maxResends && exhaustion === undefined) {
     const problem = `attempt ${attempts}: NACK, resend ${run} of ${maxResends} follows`;
@@ -54,7 +56,7 @@ export function afterNack(
 
 /** Counts an invalid or missing response, and decides what follows it. */
 export function afterInvalidResponse(attempt: Attempt, verdict: InvalidResponseVerdict): NextTry | Rejection {
-  const { deps, failures, attempts, count, path, reply } = attempt;
+  const { deps, failures, attempts, count, path, reply, startedAt } = attempt;
   const { dispatcher, group } = deps;
   const { reason, retryAfterMs } = verdict;
   const run = (failures.invalid += 1);
@@ -65,7 +67,7 @@ export function afterInvalidResponse(attempt: Attempt, verdict: InvalidResponseV
   // The time that a consumer needs to restart is no message's fault.
   const isRestarting = !hasReached && (group.isRestarting || failures.isSuspect);
   if (isRestarting || (response === undefined && isBrokersOwn(reason))) failures.excuse(attempts);
-  else failures.add(attempts, reason, response?.stack);
+  else failures.add(attempts, startedAt, reason, response?.stack);
   const counted = isRestarting ? 0 : attempts - failures.excused;
   const cause = exhaustionOf(dispatcher.maxAttempts, counted, verdict, count);
   if (cause !== undefined) return { attempts, cause, reason: cause, answer: response };
@@ -77,8 +79,8 @@ export function afterInvalidResponse(attempt: Attempt, verdict: InvalidResponseV
 }
 
 /** A consumer in another process has died during the attempt. Any message of a batch may be the cause. */
-function afterCrash({ deps, failures, attempts, count }: Attempt): NextTry | Rejection {
-  failures.addCrash(attempts);
+function afterCrash({ deps, failures, attempts, count, startedAt }: Attempt): NextTry | Rejection {
+  failures.addCrash(attempts, startedAt);
   if (count > 1) deps.retries.suspect(count - 1, failures.offset + count);
   const problem = `attempt ${attempts}: ${failures.crashProblem}`;
   return rejectionOfFatal(failures) ?? { run: failures.invalid, problem, outlastsRestart: false };

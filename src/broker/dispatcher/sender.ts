@@ -71,6 +71,8 @@ export interface Sent {
   readonly count: number;
   readonly verdicts: Verdicts;
   readonly reply: ConsumerReply;
+  /** In epoch milliseconds. */
+  readonly startedAt: number;
 }
 
 /** The result of a send, or the entry that prevented it. */
@@ -126,9 +128,10 @@ export abstract class Sender {
       this.assertMaySend();
       const { count } = request;
       call = permits.beginCall();
+      const startedAt = this.deps.runtime.clock.now();
       const reply = await this.post(request, offset, this.sends.add(offset, count));
       noteReply(group, reply);
-      return { count, verdicts: this.verdictsOf(reply, count), reply };
+      return { count, verdicts: this.verdictsOf(reply, count), reply, startedAt };
     } finally {
       company?.leave();
       if (call !== undefined) permits.endCall(call);

@@ -51,7 +51,7 @@ export interface StuckHead {
   readonly attempts: number;
   /** Set while it waits. */
   readonly nextTryAt: number | undefined;
-  /** In epoch milliseconds. */
+  /** When its first failed attempt started, in epoch milliseconds. */
   readonly firstFailedAt?: number | undefined;
   /** The consecutive attempts during which the consumer's process ended. Omitted if there was none. */
   readonly crashes?: number | undefined;

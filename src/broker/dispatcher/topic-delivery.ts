@@ -241,6 +241,7 @@ export class TopicDelivery {
     const attempt = {
       count: sent.count,
       reply: sent.reply,
+      startedAt: sent.startedAt,
       deps,
       failures,
       attempts: sender.attemptsOf(offset),

@@ -22,6 +22,7 @@ export class Failures {
   crashes = 0;
   /** The attempts that do not count toward `maxAttempts`. */
   excused = 0;
+  /** When the first failed attempt started, so that a call that hung counts as stuck from its start. */
   firstFailedAt: number | undefined;
   history: readonly FailedAttempt[] = [];
   /** Whether the latest note is durable. It never rejects. */
@@ -81,7 +82,7 @@ export class Failures {
   }
 
   /** Adds a failed attempt to the history. Of equal errors, only the latest keeps its stack. */
-  add(attempt: number, fullError: string, fullStack?: string): void {
+  add(attempt: number, startedAt: number, fullError: string, fullStack?: string): void {
     const at = this.deps.runtime.clock.now();
     const error = fullError.slice(0, MAX_ERROR_LENGTH);
     const stack = fullStack?.slice(0, MAX_STACK_LENGTH);
@@ -91,7 +92,7 @@ export class Failures {
     const kept = earlier.map((each) => (drops(each) ? { ...each, stack: undefined } : each));
     this.history = [...kept, { attempt, at, error, stack }];
     this.attempts = attempt;
-    this.firstFailedAt ??= at;
+    this.firstFailedAt ??= startedAt;
   }
 
   /** Counts an attempt that says nothing about the message. */
@@ -101,11 +102,11 @@ export class Failures {
   }
 
   /** Counts an attempt after which a consumer in another process was gone. */
-  addCrash(attempt: number): void {
+  addCrash(attempt: number, startedAt: number): void {
     const wasAlone = this.isolated !== undefined;
     this.attempts = attempt;
     this.excused = wasAlone ? 0 : this.excused + 1;
-    this.countCrash(wasAlone);
+    this.countCrash(wasAlone, startedAt);
   }
 
   get crashProblem(): string {
@@ -150,9 +151,10 @@ export class Failures {
     return crashText(this.deps.group.isInProcess && this.deps.claim.log.isShared);
   }
 
-  private countCrash(wasAlone: boolean): void {
+  /** @param startedAt unknown for an attempt of an earlier process */
+  private countCrash(wasAlone: boolean, startedAt = this.deps.runtime.clock.now()): void {
     this.crashes += 1;
-    this.add(this.attempts, `${this.crash}${wasAlone ? '' : ', possibly'} during this attempt`);
+    this.add(this.attempts, startedAt, `${this.crash}${wasAlone ? '' : ', possibly'} during this attempt`);
   }
 
   private restore(note: RetryNote): void {

@@ -46,6 +46,17 @@ describe.each(ORDERS)('a message that fails, with order %s', (order) => {
     expect(setBack.status?.stuck[0]?.nextTryAt).toBe(nowMs + HOUR);
   });
 
+  it('has failed since the start of its first attempt, also after more attempts and a restart', async () => {
+    fixture.engine.withTopic('t', keyed(['a']));
+    const startMs = fixture.clock.now();
+    const scripted = await fixture.start(options, () => (fixture.clock.advance(5000), REPLIES.nack));
+    fixture.clock.advance(HOUR);
+    await scripted.settle();
+    const stuck = [{ attempts: 2, firstFailedAt: startMs }];
+    expect(scripted.status?.stuck).toMatchObject(stuck);
+    expect((await fixture.restart(options, nacking)).status?.stuck).toMatchObject(stuck);
+  });
+
   it('is sent at once after a restart if the consumer was unreachable', async () => {
     fixture.engine.withTopic('t', keyed(['a']));
     await fixture.start(options, () => REPLIES.down);

@@ -3,8 +3,6 @@ import { LOCAL_TARGET } from '../../../core/index.js';
 import type { OverdueCall, Problem, WorkerStatus } from '../../dispatcher/index.js';
 import { adviceFor, causeOf } from './stuck-advice.js';
 
-const FIRST_ABANDONED = /^attempt 1\b.*\(the listener was abandoned after (\d+) ms\)/;
-
 /** A message that has failed, or whose call is overdue, or both. */
 export interface Stuck {
   readonly offset: number;
@@ -27,7 +25,7 @@ export function stuckIn(status: WorkerStatus | undefined, calls: readonly Overdu
         ? status?.problem
         : failed.problem;
     // A node of an older version reports only the last failure.
-    const since = (failed.firstFailedAt ?? problem?.atMs ?? nowMs) - firstAttemptMs(problem);
+    const since = failed.firstFailedAt ?? problem?.atMs ?? nowMs;
     byOffset.set(failed.offset, { offset: failed.offset, since, failed, problem });
   }
   for (const call of calls) {
@@ -36,11 +34,6 @@ export function stuckIn(status: WorkerStatus | undefined, calls: readonly Overdu
     byOffset.set(call.offset, { ...known, offset: call.offset, since, call });
   }
   return [...byOffset.values()].sort((a, b) => a.offset - b.offset);
-}
-
-/** Without it, the stuck time of a hung call would fall back to zero when the call is abandoned. */
-function firstAttemptMs(problem: Problem | undefined): number {
-  return Number(FIRST_ABANDONED.exec(problem?.reason ?? '')?.[1] ?? 0);
 }
 
 /** @param storedKey read from the log, because a worker in topic order does not know the key */
