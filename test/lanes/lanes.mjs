@@ -204,6 +204,12 @@ export const LANES = {
     covers: ['src/cli/', 'src/disk-queue/', 'src/engines/memory/', 'src/producer/', 'src/testing/', 'test/crash/'],
     builds: ['package'],
   },
+  queues: {
+    include: ['test/queues/'],
+    gate: specs('queues/differential'),
+    covers: ['src/broker/queues/', 'src/bullmq/', 'src/cli/', 'src/local/', 'test/crash/', 'test/queues/'],
+    builds: ['package'],
+  },
   postgres: {
     include: ['test/outbox/', 'test/postgres/', POSTGRES_SPECS],
     gate: specs(
@@ -250,6 +256,8 @@ export const LANES = {
       'bench/',
       'deploy/',
       'examples/',
+      'src/broker/queues/',
+      'src/bullmq/',
       'src/cli/',
       'src/console/',
       'src/consumer/',
