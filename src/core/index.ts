@@ -49,7 +49,7 @@ export {
 } from './mmmq.error.js';
 export { OperationError } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
-export { epochMsOf, mistakenUnitOf } from './rfc-3339.js';
+export { epochMsOf, isDateAsNumber, mistakenUnitOf } from './rfc-3339.js';
 export { sha256 } from './sha256.js';
 export { shellWord } from './shell-word.js';
 export { TopicPattern } from './topic-pattern.js';

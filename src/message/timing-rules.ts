@@ -1,4 +1,4 @@
-import { epochMsOf, mistakenUnitOf } from '../core/index.js';
+import { epochMsOf, isDateAsNumber, mistakenUnitOf } from '../core/index.js';
 
 /** The year 9999, where RFC 3339 ends. The sum of a time and a duration stays a safe integer. */
 const MAX_MS = 253_402_300_799_999;
@@ -25,7 +25,7 @@ export function timingOf(field: TimingField, value: unknown): number | undefined
 /** Returns the rule that a published value violates, or undefined. */
 export function timingProblem(field: TimingField, value: unknown): string | undefined {
   if (timingOf(field, value) === undefined) return RULES[field];
-  if (field === 'deliverAt' && typeof value === 'number' && mistakenUnitOf(value) === 'seconds')
-    return `${value} looks like epoch seconds; send epoch milliseconds`;
-  return undefined;
+  if (field !== 'deliverAt' || typeof value !== 'number') return undefined;
+  if (mistakenUnitOf(value) === 'seconds') return `${value} looks like epoch seconds; send epoch milliseconds`;
+  return isDateAsNumber(value) ? `${value} looks like a date; send epoch milliseconds or an RFC 3339 time` : undefined;
 }

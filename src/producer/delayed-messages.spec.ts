@@ -106,6 +106,7 @@ describe('Producer with delayed messages', () => {
     [{ delayMs: 1, deliverAt: NOW }, 'delayMs'],
     [{ deliverAt: new Date('nonsense') }, 'deliverAt'],
     [{ deliverAt: '2026-01-01T09:00:00' }, 'deliverAt'],
+    [{ deliverAt: 20_261_228 }, 'deliverAt'],
     [{ deliverAt: null }, 'deliverAt'],
     [{ ttlMs: Number.NaN }, 'ttlMs'],
     [{ ttlMs: 0 }, 'ttlMs'],

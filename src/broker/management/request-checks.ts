@@ -1,6 +1,6 @@
 import { DEFAULT_PAGE_LIMIT, MAX_PAGE_LIMIT, type DeadLetterFilter, type PageQuery } from '../../admin-api/index.js';
 import { integerProblem, isObject, unknownKeyProblem } from '../../common/options/index.js';
-import { epochMsOf, mistakenUnitOf, OperationError, topicProblem } from '../../core/index.js';
+import { epochMsOf, isDateAsNumber, mistakenUnitOf, OperationError, topicProblem } from '../../core/index.js';
 
 /* The admin routes check the shape of a request with `Field`s. The services check its meaning with `check…`. */
 
@@ -81,14 +81,13 @@ export const time: Field<number> = (value, field) => {
   return ms;
 };
 
-/** Such as 2026 or 20261227. */
-const YEAR_OR_DATE = /^20[2-9]\d(?:[01]\d[0-3]\d)?$/;
+const YEAR = /^20[2-9]\d$/;
 
 /** Seconds would be read as January 1970 and select everything. Microseconds would select nothing. */
 export function checkTimeUnit(ms: number, field: string): void {
   const unit = mistakenUnitOf(ms);
   check(
-    !YEAR_OR_DATE.test(String(ms)),
+    !YEAR.test(String(ms)) && !isDateAsNumber(ms),
     field,
     'looks like a year or a date; send epoch milliseconds or an RFC 3339 time',
   );
