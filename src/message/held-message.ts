@@ -1,4 +1,4 @@
-import { spanOf } from '../common/json/index.js';
+import { JsonScanner, MAX_SCAN_DEPTH, spanOf, textOf } from '../common/json/index.js';
 import { fingerprintOf } from './id-fingerprint.js';
 import { Message } from './message.js';
 import { readStored } from './stored-message.reader.js';
@@ -19,8 +19,29 @@ export function heldMessageOf(topic: string, id: string, bytes: Buffer): Message
   });
 }
 
-/** Whether a topic's entry is the held message with a timestamp. */
+/** A copy of a valid message with another value in its `deliverAt`. All other bytes stay. */
+export function withDeliverAt(bytes: Buffer, deliverAt: number): Buffer {
+  const json = new JsonScanner(bytes, MAX_SCAN_DEPTH);
+  let value = spanOf(bytes);
+  json.enterObject();
+  while (json.nextMember()) {
+    const name = textOf(bytes, json.nameStart, json.nameEnd);
+    json.skipValue();
+    // The last one counts. The broker adds its own after a `"deliverAt":null`.
+    if (name === 'deliverAt') value = { start: json.valueStart, end: json.valueEnd };
+  }
+  if (value.start === 0) return bytes;
+  return Buffer.concat([bytes.subarray(0, value.start), Buffer.from(String(deliverAt)), bytes.subarray(value.end)]);
+}
+
+/** Whether a topic's entry is the held message with a timestamp. A jump of the clock may have changed `deliverAt`. */
 export function isStoredCopyOf(held: Buffer, stored: Buffer): boolean {
+  if (isWithTimestamp(held, stored)) return true;
+  const deliverAt = readStored(stored)?.deliverAt;
+  return deliverAt !== undefined && isWithTimestamp(withDeliverAt(held, deliverAt), stored);
+}
+
+function isWithTimestamp(held: Buffer, stored: Buffer): boolean {
   const end = held.length - 1;
   return (
     stored.toString('latin1', end, end + TIMESTAMP_FIELD.length) === TIMESTAMP_FIELD &&

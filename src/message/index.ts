@@ -3,7 +3,7 @@ export { ATTRIBUTE_PREFIX, EVENT_BATCH_TYPE, STRUCTURED_TYPE } from './cloud-eve
 export { messageOfEvent, readBinaryEvent, readStructuredEvent } from './cloud-event.reader.js';
 export { deadLetterOf, type DeadLetter, type FailedAttempt } from './dead-letter.js';
 export { readDeadLetter, type StoredDeadLetter } from './dead-letter.reader.js';
-export { heldMessageOf, isStoredCopyOf } from './held-message.js';
+export { heldMessageOf, isStoredCopyOf, withDeliverAt } from './held-message.js';
 export { fingerprintOf } from './id-fingerprint.js';
 export { batchDuplicateHeaders, DUPLICATE_HEADERS, duplicatesIn } from './duplicate-headers.js';
 export { headerNameProblem, idProblem } from './field-rules.js';
@@ -16,5 +16,5 @@ export { PublishRefusedError, type RefusalStatus } from './publish-refused.error
 export { MAX_CONTENT_DEPTH, PublishReader, readPublish, type PublishHeaders } from './publish.reader.js';
 export { StoredEvent } from './stored-event.js';
 export { readStored, type StoredMessage } from './stored-message.reader.js';
-export { timingOf, timingProblem, type TimingField } from './timing-rules.js';
+export { CLOCK_HEADER, timingOf, timingProblem, type TimingField } from './timing-rules.js';
 export { traceContextOf, type TraceContext } from './trace-context.js';

@@ -4,7 +4,15 @@ import type { TraceContext } from './trace-context.js';
 
 /** When a message is due: at a time in epoch milliseconds, or a duration after the broker has received it. */
 export type Delay =
-  | { readonly deliverAt: number; readonly delayMs?: undefined }
+  | {
+      readonly deliverAt: number;
+      readonly delayMs?: undefined;
+      /**
+       * Set if the sender has computed the time from a delay: what its clock read when it sent the request.
+       * @internal
+       */
+      readonly sentAt?: number;
+    }
   | { readonly deliverAt?: undefined; readonly delayMs: number };
 
 export interface MessageInit {

@@ -15,7 +15,7 @@ import { type Delay, Message } from './message.js';
 import { printable } from './printable.js';
 import { PublishRefusedError } from './publish-refused.error.js';
 import { afterByteOrderMark, isUtf16, UTF16_RULE } from './text-encoding.js';
-import { type TimingField, timingOf, timingProblem } from './timing-rules.js';
+import { CLOCK_HEADER, type TimingField, timingOf, timingProblem } from './timing-rules.js';
 import { type TraceContext, traceContextOf } from './trace-context.js';
 
 /** The raw request headers that affect a publish. Undefined if absent. */
@@ -23,6 +23,7 @@ export interface PublishHeaders {
   readonly idempotencyKey?: string | undefined;
   readonly traceparent?: string | undefined;
   readonly tracestate?: string | undefined;
+  readonly clock?: string | undefined;
 }
 
 /** Content that is a flat array or object has depth 1. */
@@ -60,7 +61,7 @@ export class PublishReader {
   ) {
     this.isUtf8 = isUtf8(body);
     this.trace = traceContextOf(headers.traceparent, headers.tracestate);
-    this.fields = new FieldsReader(body);
+    this.fields = new FieldsReader(body, headers.clock);
   }
 
   /**
@@ -157,7 +158,10 @@ class FieldsReader {
   /** The prefix of an earlier message. The messages of a request usually come from one serializer and share it. */
   private prefix: Prefix | undefined;
 
-  constructor(private readonly body: Buffer) {
+  constructor(
+    private readonly body: Buffer,
+    private readonly clock: string | undefined,
+  ) {
     this.json = new JsonScanner(body, MAX_CONTENT_DEPTH);
     this.topics = new TopicReader(body);
   }
@@ -211,6 +215,8 @@ class FieldsReader {
   private delay(): Delay | undefined {
     if (this.timing === undefined) return undefined;
     const { deliverAt, delayMs } = this.timing;
+    if (typeof deliverAt === 'number' && delayMs === null && this.clock !== undefined)
+      return { deliverAt, sentAt: sentAtOf(this.clock) };
     if (typeof delayMs !== 'number') return typeof deliverAt === 'number' ? { deliverAt } : undefined;
     if (typeof deliverAt === 'number') reject('delayMs', 'set either "deliverAt" or "delayMs", not both');
     return { delayMs };
@@ -414,6 +420,10 @@ class FieldsReader {
 
 function rejectIf(field: string, rule: string | undefined): void {
   if (rule !== undefined) reject(field, rule);
+}
+
+function sentAtOf(header: string): number {
+  return /^\d{1,15}$/.test(header) ? Number(header) : reject(CLOCK_HEADER, 'the header must be epoch milliseconds');
 }
 
 function reject(field: string | undefined, reason: string): never {

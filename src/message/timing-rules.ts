@@ -3,6 +3,12 @@ import { epochMsOf, isDateAsNumber, mistakenUnitOf } from '../core/index.js';
 /** The year 9999, where RFC 3339 ends. The sum of a time and a duration stays a safe integer. */
 const MAX_MS = 253_402_300_799_999;
 
+/**
+ * The request header with the sender's time in epoch milliseconds. It applies to the messages with a `deliverAt` and
+ * `"delayMs":null`, whose time the sender has computed from a delay. Older brokers accept and ignore both.
+ */
+export const CLOCK_HEADER = 'mmmq-clock';
+
 /** The timing fields of a publish. */
 export type TimingField = 'deliverAt' | 'delayMs' | 'ttlMs';
 

@@ -16,17 +16,20 @@ import {
 } from './index.js';
 
 const NOW = new ImpatientClock().now();
+const YEAR_MS = 365 * 86_400_000;
 
 /** Responds as a broker does, and lists what it received. */
 class Broker {
   readonly received: string[] = [];
   readonly bodies: string[] = [];
+  readonly clocks: (string | undefined)[] = [];
   readonly pending = new Set<string>();
   isUp = true;
   knowsDelays = true;
 
   async send(request: TransportRequest): Promise<TransportAnswer> {
     this.bodies.push(request.body.toString());
+    this.clocks.push(request.headers['mmmq-clock']);
     if (!this.isUp) return unreachable([], request);
     const items = request.body
       .toString()
@@ -96,7 +99,30 @@ describe('Producer with delayed messages', () => {
   ])('sends %j as deliverAt and returns a receipt without an offset', async (delay, deliverAt) => {
     const receipt = await (await open()).produce('a', rawJson(Buffer.from('1.0')), { id: 'm', ttlMs: 9, ...delay });
     expect(receipt).toEqual({ outcome: 'delayed', topic: 'a', id: 'm', deliverAt });
-    expect(broker.bodies).toEqual([`{"topic":"a","id":"m","deliverAt":${deliverAt},"ttlMs":9,"content":1.0}`]);
+    const timing = `"deliverAt":${deliverAt}${'delayMs' in delay ? ',"delayMs":null' : ''}`;
+    expect(broker.bodies).toEqual([`{"topic":"a","id":"m",${timing},"ttlMs":9,"content":1.0}`]);
+    expect(broker.clocks).toEqual(['delayMs' in delay ? String(NOW) : undefined]);
+  });
+
+  it.each([
+    ['is set back while it runs', -YEAR_MS, false],
+    ['is set forward while it runs', YEAR_MS, false],
+    ['is set back before a restart', -YEAR_MS, true],
+  ])('keeps the delay of a spooled message if the clock %s', async (_, byMs, isRestarted) => {
+    broker.isUp = false;
+    let offMs = 0;
+    const newClock = () => Object.assign(new ImpatientClock(), { now: () => NOW + offMs, monotonicMs: () => 0 });
+    let producer = await open({ spool: { dir }, clock: newClock() });
+    await producer.produce('a', 'é', { id: 'relative', delayMs: 1000 });
+    await producer.produce('a', 'é', { id: 'absolute', deliverAt: NOW + 1000 });
+    if (isRestarted) await producer.close();
+    offMs = byMs;
+    if (isRestarted) producer = await open({ spool: { dir }, clock: newClock() });
+    await drained(producer);
+    const sent = broker.bodies.flatMap((body) => body.split('\n')).map((line) => JSON.parse(line));
+    expect(sent.findLast(({ id }) => id === 'relative')).toMatchObject({ deliverAt: NOW + byMs + 1000, content: 'é' });
+    expect(sent.findLast(({ id }) => id === 'absolute').deliverAt).toBe(NOW + 1000);
+    expect(broker.clocks.findLast(Boolean)).toBe(String(NOW + byMs));
   });
 
   it.each([

@@ -1,4 +1,5 @@
 import { Buffer, isUtf8 } from 'node:buffer';
+import { type Clock, systemClock } from '../common/async/index.js';
 import { JsonScanError, JsonScanner, MAX_SCAN_DEPTH } from '../common/json/index.js';
 import { isReservedName, MESSAGE_MAX_BYTES, topicProblem } from '../core/index.js';
 import {
@@ -8,11 +9,12 @@ import {
   readPublish,
   traceContextOf,
   type TraceContext,
+  withDeliverAt,
 } from '../message/index.js';
 import { messageId } from './message-id.js';
 import { ProduceRefusedError } from './producer.errors.js';
 import { RawJson } from './raw-json.js';
-import { deliverAtOf, type DelayOptions } from './timing.js';
+import { deliverAtOf, type DelayOptions, type DelayStart, delayStartOf, jumpBetween } from './timing.js';
 
 /** A validated message, serialized once so that every retry sends the same bytes. */
 export interface OutgoingMessage {
@@ -28,6 +30,8 @@ export interface OutgoingMessage {
   readonly trace: TraceContext | undefined;
   /** Epoch milliseconds, if the message is delayed. */
   readonly deliverAt?: number | undefined;
+  /** Set if `deliverAt` was computed from a delay. */
+  readonly delayStart?: DelayStart | undefined;
 }
 
 /** Content that exceeds the depth limit has at least this many brackets. */
@@ -57,11 +61,12 @@ export function outgoingMessage(
   content: unknown,
   details: MessageDetails & DelayOptions,
   traced: TraceHeaders,
-  now: () => number = Date.now,
+  clock: Clock = systemClock,
 ): OutgoingMessage {
   const { id = messageId(), key, headers, ttlMs } = details;
   try {
-    const deliverAt = deliverAtOf(details, now);
+    const delayStart = details.delayMs === undefined ? undefined : delayStartOf(clock);
+    const deliverAt = deliverAtOf(details, delayStart?.atMs ?? 0);
     // JSON.stringify would turn NaN into null, which means no limit.
     if (ttlMs !== undefined && !(Number.isSafeInteger(ttlMs) && ttlMs > 0))
       throw new PublishRefusedError(400, 'ttlMs', 'must be an integer of milliseconds, 1 or more');
@@ -94,11 +99,21 @@ export function outgoingMessage(
       isOneLine: !(content instanceof RawJson) || !json.includes('\n'),
       trace: traceContextOf(traced.traceparent, traced.tracestate),
       deliverAt,
+      delayStart,
     };
   } catch (error) {
     if (!(error instanceof PublishRefusedError)) throw error;
     throw new ProduceRefusedError(String(topic).slice(0, 200), String(id).slice(0, 100), error, { cause: error });
   }
+}
+
+/** The message to send now. If the wall clock has jumped since its delay began, its time moves with the clock. */
+export function redated(message: OutgoingMessage, now: DelayStart): OutgoingMessage {
+  const { deliverAt, delayStart } = message;
+  const byMs = delayStart === undefined ? 0 : jumpBetween(delayStart, now);
+  if (deliverAt === undefined || byMs === 0) return message;
+  const bytes = withDeliverAt(Buffer.from(message.json), Math.max(0, deliverAt + byMs));
+  return { ...message, json: bytes.toString(), length: bytes.length };
 }
 
 function checkSize(bytes: number): void {
@@ -163,13 +178,16 @@ function isPlainContent(content: unknown): boolean {
 function jsonOfAll(
   topic: unknown,
   id: unknown,
-  { key, headers, ttlMs }: MessageDetails,
+  { key, headers, ttlMs, delayMs: delay }: MessageDetails & DelayOptions,
   deliverAt: number | undefined,
   content: unknown,
 ): string {
+  // See CLOCK_HEADER.
+  const delayMs = delay === undefined ? undefined : null;
   // Object literals, because V8 gives each spread copy a new shape.
-  if (content instanceof RawJson) return jsonAround(content.bytes, { topic, id, key, headers, deliverAt, ttlMs });
-  return jsonOf({ topic, id, key, headers, deliverAt, ttlMs, content }) as string;
+  if (content instanceof RawJson)
+    return jsonAround(content.bytes, { topic, id, key, headers, deliverAt, delayMs, ttlMs });
+  return jsonOf({ topic, id, key, headers, deliverAt, delayMs, ttlMs, content }) as string;
 }
 
 /** The content must be a single JSON value. Unchecked, `1,"key":"k"` would inject a second field. */

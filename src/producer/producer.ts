@@ -90,7 +90,6 @@ interface ProducerDependencies {
 export class Producer {
   private readonly queues = new Map<string, TopicSendQueue>();
   private readonly canceller: Canceller;
-  private readonly now = (): number => this.deps.queueDeps.clock.now();
   private closing: Promise<void> | undefined;
 
   private constructor(private readonly deps: ProducerDependencies) {
@@ -253,7 +252,7 @@ export class Producer {
   ): Promise<Receipt | DelayedReceipt> {
     try {
       const trace = options.traceparent === undefined ? this.deps.activeTrace() : options;
-      const message = outgoingMessage(topic, content, options, trace, this.now);
+      const message = outgoingMessage(topic, content, options, trace, this.deps.queueDeps.clock);
       this.deps.contentCheck.check(message, content);
       // Checked after serializing, because `toJSON` could abort the signal before a listener is attached.
       options.signal?.throwIfAborted();

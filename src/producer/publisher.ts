@@ -1,8 +1,9 @@
 import { RunningTimer, WaitEnd, type Clock, type WaitSignal } from '../common/async/index.js';
-import type { TraceContext } from '../message/index.js';
+import { CLOCK_HEADER, type TraceContext } from '../message/index.js';
 import { brokerCheckOf, CHECK_BODY, failedBrokerCheck, type BrokerCheck } from './broker-check.js';
 import type { BatchLimits } from './next-batch.js';
-import type { OutgoingMessage } from './outgoing-message.js';
+import { type OutgoingMessage, redated } from './outgoing-message.js';
+import { delayStartOf } from './timing.js';
 import { TransportError, type AttemptRequest, type AttemptTransport } from './transport/index.js';
 import {
   classifyCancel,
@@ -115,6 +116,16 @@ export class Publisher {
   }
 
   private requestOf(messages: readonly OutgoingMessage[], signal: WaitSignal): AttemptRequest {
+    if (messages.every(({ delayStart }) => delayStart === undefined)) return this.plainRequestOf(messages, signal);
+    const now = delayStartOf(this.clock);
+    const request = this.plainRequestOf(
+      messages.map((message) => redated(message, now)),
+      signal,
+    );
+    return { ...request, headers: { ...request.headers, [CLOCK_HEADER]: String(Math.floor(now.atMs)) } };
+  }
+
+  private plainRequestOf(messages: readonly OutgoingMessage[], signal: WaitSignal): AttemptRequest {
     const [{ json, trace }] = messages as readonly [OutgoingMessage, ...OutgoingMessage[]];
     if (messages.length === 1) {
       return { path: '/messages', headers: this.headersOf('application/json', trace), body: Buffer.from(json), signal };

@@ -37,7 +37,7 @@ export function withMemoryStorage(
 ): TestingModuleBuilder {
   builder.overrideProvider(ENGINE).useFactory({ factory: () => new MemoryEngine() });
   if (clock === undefined) return builder;
-  const brokerClock: Clock = { ...systemClock, now: () => clock.now() };
+  const brokerClock: Clock = { ...systemClock, now: () => clock.now(), isSimulated: true };
   TESTING_CLOCKS.set(brokerClock, clock);
   class ClockedTopicQueueService extends TopicQueueService {
     override get clock(): Clock {

@@ -179,7 +179,7 @@ export class TestingBroker {
    */
   async compile(builder: TestingModuleBuilder, dispatchers?: readonly TestingDispatcher[]): Promise<TestingModule> {
     // A producer turns `delayMs` into a time, so it needs the broker's.
-    const clock = { ...systemClock, now: (): number => this.clock.now() };
+    const clock = { ...systemClock, now: (): number => this.clock.now(), isSimulated: true };
     const module = await builder
       .overrideProvider(Producer)
       .useFactory({ factory: () => Producer.open({ broker: BROKER, transport: this.transport, clock }) })

@@ -49,6 +49,10 @@ export class DelayNode {
     return this.delays.hold(messageOf({ topic: 't', content: id, id, delayMs, ...more }));
   }
 
+  holdUntil(id: string, deliverAt: number) {
+    return this.hold(id, 0, { delayMs: undefined, deliverAt });
+  }
+
   /** The parsed messages of a topic, without void entries. */
   async messages(topic = 't'): Promise<{ id: string; content: unknown; deliverAt: number; timestamp: number }[]> {
     if (this.topicQueues.topicQueue(topic) === undefined) return [];

@@ -1,4 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
+import type { Clock } from '../../common/async/index.js';
 import type { LogEntry, TopicLog } from '../../core/index.js';
 import { Journal } from '../journal/index.js';
 import { decodeRecord, type MessageRecord, messageIn } from './delay-record.js';
@@ -15,14 +16,15 @@ export interface DelayedEntry extends Pending {
 /** The journal on `@delay`. */
 export class DelayJournal extends Journal<DelayState> {
   /** @param onChange gets the earliest time at which the newly applied records need a release */
-  constructor(log: TopicLog, logger: LoggerService, onChange: (dueAt: number) => void) {
+  constructor(log: TopicLog, clock: Clock, logger: LoggerService, onChange: (dueAt: number) => void) {
     const onLost = (topic: string, count: number): void =>
       logger.error(`${count} delayed messages of topic ${topic} are lost: their records in @delay are corrupt`);
     super(log, {
       logger,
       corruptionEffect: 'a delayed message may be lost, repeated or delivered although it was cancelled',
-      newState: (startOffset) => new DelayState(startOffset, onLost),
+      newState: (startOffset) => new DelayState(startOffset, clock, onLost),
       onChange: (state, isRebuilt) => {
+        state.clock.onSynced();
         const dueAt = state.takeNewDueAt();
         onChange(isRebuilt ? -Infinity : dueAt);
       },
@@ -46,7 +48,8 @@ export class DelayJournal extends Journal<DelayState> {
         this.reportCorrupt(entry);
       return [];
     }
-    const { topic, id } = decodeRecord(entry.payload, entry.offset) as MessageRecord;
-    return [{ ...pending, topic, id, message: messageIn(entry.payload) }];
+    const record = decodeRecord(entry.payload, entry.offset) as MessageRecord;
+    const { topic, id } = record;
+    return [{ ...pending, topic, id, message: messageIn(entry.payload, record, pending.deliverAt) }];
   }
 }

@@ -1,13 +1,26 @@
 import { ErrorCode, MmmqError, type Payload } from '../../core/index.js';
+import { withDeliverAt } from '../../message/index.js';
 import type { Encoded, RoundRecord } from '../journal/index.js';
 
 /** Names a pending message within its topic: the offset of its `hold` record, and its id. */
 export type HoldName = readonly [seq: number, id: string];
 
-interface MessageFields {
+export interface Due {
+  readonly deliverAt: number;
+  /**
+   * Set if the message waits for a duration: the writer's time, on the clock that `deliverAt` refers to. Older versions
+   * ignore it, and leave it out of their copies.
+   */
+  readonly writtenAt?: number | undefined;
+}
+
+/** A relative message's time on a clock that has been set since. That clock may have been the right one. */
+export type FormerDue = readonly [deliverAt: number, writtenAt: number];
+
+interface MessageFields extends Due {
+  readonly former?: readonly FormerDue[] | undefined;
   readonly topic: string;
   readonly id: string;
-  readonly deliverAt: number;
   /** {@link HOLD_PAD} in a `hold` record, and empty in a `move`. Older versions did not write it. */
   readonly pad?: string | undefined;
 }
@@ -73,7 +86,8 @@ export function decodeRecord(payload: Buffer, offset: number): DelayRecord | Rou
   throw new MmmqError(ErrorCode.CORRUPT, reason, { cause });
 }
 
-/** A view of the message in a `hold` or `move` record. */
-export function messageIn(payload: Buffer): Buffer {
-  return payload.subarray(payload.indexOf(MESSAGE_FIELD_BYTES) + MESSAGE_FIELD_BYTES.length, -1);
+/** The message in a `hold` or `move` record, with its current time. Its time to live counts from that. */
+export function messageIn(payload: Buffer, record: MessageRecord, deliverAt: number): Buffer {
+  const message = payload.subarray(payload.indexOf(MESSAGE_FIELD_BYTES) + MESSAGE_FIELD_BYTES.length, -1);
+  return deliverAt === record.deliverAt ? message : withDeliverAt(message, deliverAt);
 }

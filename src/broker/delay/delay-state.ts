@@ -1,18 +1,22 @@
+import type { Clock } from '../../common/async/index.js';
 import { ENTRY_HEADER_BYTES, type Payload } from '../../core/index.js';
 import { type Encoded, JournalState, type RoundRecord } from '../journal/index.js';
+import { DelayClock, formerOf } from './delay-clock.js';
 import {
   type ChangeRecord,
   decodeRecord,
   type DelayRecord,
   encodeRecord,
+  type MessageRecord,
   messageIn,
   type MoveRecord,
 } from './delay-record.js';
-import { PendingIndex } from './pending-index.js';
+import { PendingIndex, type PendingRow } from './pending-index.js';
 
 /** What the `@delay` log means. All nodes agree on whether a cancellation or a release came first. */
 export class DelayState extends JournalState<DelayRecord> {
   readonly index = new PendingIndex();
+  readonly clock: DelayClock;
   /**
    * The changes since the round began to messages whose `hold` record was trimmed before this state read the log. A
    * copy may follow such a change, and must not undo it. Undefined between rounds.
@@ -24,9 +28,14 @@ export class DelayState extends JournalState<DelayRecord> {
   /** @param onLost called if a compaction could not read pending messages */
   constructor(
     startOffset: number,
+    clock: Clock,
     private readonly onLost: (topic: string, count: number) => void,
   ) {
     super(startOffset);
+    this.clock = new DelayClock(clock, (byMs) => {
+      this.#newDueAt = -Infinity;
+      return this.index.shift(byMs);
+    });
   }
 
   get liveBytes(): number {
@@ -57,25 +66,33 @@ export class DelayState extends JournalState<DelayRecord> {
     return decodeRecord(payload, offset);
   }
 
-  copyOf(payload: Buffer, offset: number, round: number): Encoded<DelayRecord>[] {
+  copyOf(payload: Buffer, offset: number, round: number, mayGrow: boolean = false): Encoded<DelayRecord>[] {
     const record = decodeRecord(payload, offset);
     if (record.kind !== 'hold' && record.kind !== 'move') return [];
-    const { topic, id, deliverAt } = record;
+    const { topic, id } = record;
+    const nowMs = Math.ceil(this.clock.now());
     const seq = record.kind === 'hold' ? offset : record.seq;
     const pending = this.index.get(topic, id, seq);
     if (pending?.offset !== offset) return [];
-    const move: MoveRecord = { kind: 'move', topic, id, deliverAt, seq, round, from: pending.from, pad: '' };
-    return [encodeRecord(move, messageIn(payload))];
+    const { deliverAt, from } = pending;
+    const writtenAt = pending.isRelative ? nowMs : undefined;
+    const former = mayGrow ? formerOf(record, deliverAt) : record.former;
+    const message = messageIn(payload, record, deliverAt);
+    return [
+      encodeRecord({ kind: 'move', topic, id, deliverAt, writtenAt, former, seq, round, from, pad: '' }, message),
+    ];
   }
 
   /** @returns false if an earlier record has decided otherwise, for at least one of its messages */
   protected apply(record: DelayRecord, offset: number, bytes: number): boolean {
     if ((record.kind === 'hold' || record.kind === 'move') && record.pad === undefined) this.#outdatedTo = offset + 1;
     switch (record.kind) {
-      case 'hold':
-        this.index.add(record.topic, record.id, { deliverAt: record.deliverAt, seq: offset, offset, bytes });
-        this.#newDueAt = Math.min(this.#newDueAt, record.deliverAt);
+      case 'hold': {
+        const row = this.#rowOf(record, offset, offset, bytes);
+        this.index.add(record.topic, record.id, row);
+        this.#newDueAt = Math.min(this.#newDueAt, row.deliverAt);
         return true;
+      }
       case 'move':
         return this.#move(record, offset, bytes);
       default:
@@ -115,10 +132,18 @@ export class DelayState extends JournalState<DelayRecord> {
     }
   }
 
-  #move({ topic, id, deliverAt, seq, round, from }: MoveRecord, offset: number, bytes: number): boolean {
+  #rowOf(record: MessageRecord, seq: number, offset: number, bytes: number): PendingRow {
+    const deliverAt = this.clock.deliverAtOf(record);
+    return { deliverAt, isRelative: record.writtenAt !== undefined, seq, offset, bytes };
+  }
+
+  #move(copy: MoveRecord, offset: number, bytes: number): boolean {
+    const { topic, id, seq, round, from } = copy;
     if (!this.acceptCopy(round, bytes)) return false;
-    const row = { deliverAt, seq, offset, bytes };
-    if (this.index.relocate(topic, id, row)) return true;
+    const row = this.#rowOf(copy, seq, offset, bytes);
+    // A running node has measured the wait itself. In a replay, the latest copy knows best.
+    const known = this.clock.isReplaying ? undefined : this.index.get(topic, id, seq);
+    if (this.index.relocate(topic, id, { ...(known ?? row), offset, bytes })) return true;
     if (seq >= this.startOffset) return false;
     this.index.add(topic, id, row);
     if (from !== undefined) this.index.beginRelease(topic, id, seq, from);

@@ -1,10 +1,16 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { ErrorCode, type IdCheck, MESSAGE_MAX_BYTES, MmmqError } from '../../core/index.js';
-import { type Message, PublishRefusedError, readStored, type StoredMessage } from '../../message/index.js';
+import { ErrorCode, type IdCheck, MESSAGE_MAX_BYTES, MmmqError, type Payload } from '../../core/index.js';
+import {
+  type Message,
+  PublishRefusedError,
+  readStored,
+  type StoredMessage,
+  withDeliverAt,
+} from '../../message/index.js';
 import { APPEND_MAX_BYTES, type Encoded, withinBytes } from '../journal/index.js';
 import type { TopicQueue } from '../topic-queue/index.js';
 import type { DelayJournal } from './delay-journal.js';
-import { type DelayRecord, encodeRecord, HOLD_PAD } from './delay-record.js';
+import { type DelayRecord, type Due, encodeRecord, HOLD_PAD } from './delay-record.js';
 import { keyOf } from './pending-index.js';
 import { storedCopyOf } from './stored-copy.js';
 
@@ -42,10 +48,12 @@ export class DelayWriter {
     private readonly maxPending: number,
   ) {}
 
-  enqueue(message: Message, deliverAt: number, topicQueue: TopicQueue): Promise<DelayReceipt> {
+  enqueue(message: Message, { deliverAt, writtenAt }: Due, topicQueue: TopicQueue): Promise<DelayReceipt> {
     const receipt = { topic: message.topic, id: message.id ?? randomUUID(), deliverAt };
-    const held = message.held(receipt.id, deliverAt);
-    const { record, payload } = encodeRecord({ kind: 'hold', ...receipt, pad: HOLD_PAD }, held);
+    const { record, payload } = encodeRecord(
+      { kind: 'hold', ...receipt, writtenAt, pad: HOLD_PAD },
+      heldOf(message, receipt),
+    );
     if (payload.length > RECORD_MAX_BYTES) {
       const rule = `the message is larger than ${MESSAGE_MAX_BYTES} bytes, the limit of a delayed message`;
       return Promise.reject(new PublishRefusedError(413, undefined, rule));
@@ -152,6 +160,15 @@ export class DelayWriter {
         'raise mmmq.broker.delay.max-pending (embedded: delay.maxPending)',
     );
   }
+}
+
+/** The message has another time than its receipt if the sender's clock differs from this node's. */
+function heldOf(message: Message, { id, deliverAt }: DelayReceipt): Payload {
+  const held = message.held(id, deliverAt);
+  if ((message.delay?.deliverAt ?? deliverAt) === deliverAt) return held;
+  const bytes = Buffer.allocUnsafe(held.length);
+  held.copy(bytes, 0);
+  return withDeliverAt(bytes, deliverAt);
 }
 
 /** All topics share the log, so the id of an entry covers both. A hash keeps it within the length of an id. */

@@ -86,8 +86,8 @@ describe('DelayService', () => {
     expect(Math.max(...clock.asked)).toBe(60_000);
   });
 
-  it('follows the wall clock when it jumps in either direction', async () => {
-    await Promise.all([node.hold('a', 1000), node.hold('b', DAY_MS)]);
+  it('follows the wall clock with deliverAt when it jumps in either direction', async () => {
+    await Promise.all([node.holdUntil('a', clock.now() + 1000), node.holdUntil('b', clock.now() + DAY_MS)]);
     await node.delays.settled();
     clock.jump(-DAY_MS);
     clock.advance(60_000);
@@ -98,7 +98,7 @@ describe('DelayService', () => {
   });
 
   it('releases a new message on time after the wall clock has jumped ahead', async () => {
-    await node.hold('a', DAY_MS);
+    await node.holdUntil('a', clock.now() + DAY_MS);
     await node.delays.settled();
     clock.jump(2 * DAY_MS);
     await node.hold('b', 1000);

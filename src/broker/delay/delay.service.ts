@@ -8,6 +8,7 @@ import {
   type OnModuleDestroy,
 } from '@nestjs/common';
 import { DEFAULT_PAGE_LIMIT, type DelayedList, type DelayedQuery } from '../../admin-api/index.js';
+import { CLOCK_SKEW_MS } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
   DELAY_LOG,
@@ -18,11 +19,12 @@ import {
   MmmqError,
   topicProblem,
 } from '../../core/index.js';
-import { heldMessageOf, idProblem, type Message, PublishRefusedError } from '../../message/index.js';
+import { type Delay, heldMessageOf, idProblem, type Message, PublishRefusedError } from '../../message/index.js';
 import { APPEND_MAX_BYTES, JournalFollower, withinBytes } from '../journal/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { type DelayedEntry, DelayJournal } from './delay-journal.js';
+import type { Due } from './delay-record.js';
 import type { DelayState } from './delay-state.js';
 import { type DelayReceipt, DelayWriter } from './delay-writer.js';
 import type { Pending } from './pending-index.js';
@@ -53,7 +55,8 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
       logName: DELAY_LOG,
       role: 'delay',
       contents: 'delayed messages',
-      newJournal: (log) => new DelayJournal(log, logger, (dueAt) => this.follower.term?.notify(dueAt)),
+      newJournal: (log) =>
+        new DelayJournal(log, topicQueues.clock, logger, (dueAt) => this.follower.term?.notify(dueAt)),
       newTerm: (journal, leadership) => {
         const { clock } = topicQueues;
         const { compactBytes } = settings.delay;
@@ -90,12 +93,12 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
    * @throws {MmmqError} TOO_MANY_DELAYED; CLOSED during a long startup; and as `TopicQueueService.append`
    */
   async hold(message: Message): Promise<DelayReceipt> {
-    const deliverAt = this.deliverAtOf(message);
+    const due = this.dueOf(message);
     const topicQueue = await this.topicQueues.open(message.topic);
     const journal = this.follower.journal ?? (await this.follower.create());
     if (!journal.isReady) await this.follower.loaded(journal);
     this.writer ??= new DelayWriter(journal, this.settings.delay.maxPending);
-    return this.writer.enqueue(message, deliverAt, topicQueue);
+    return this.writer.enqueue(message, due, topicQueue);
   }
 
   /**
@@ -177,19 +180,28 @@ export class DelayService implements OnApplicationBootstrap, OnModuleDestroy, Be
     return false;
   }
 
-  private deliverAtOf({ delay }: Message): number {
+  private dueOf({ delay }: Message): Due {
     if (delay === undefined)
       throw new PublishRefusedError(400, 'delayMs', 'a delayed message needs "deliverAt" or "delayMs"');
     const { maxMs } = this.settings.delay;
     const nowMs = this.topicQueues.clock.now();
-    const deliverAt = delay.deliverAt === undefined ? Math.ceil(nowMs + delay.delayMs) : delay.deliverAt;
-    if (deliverAt - Math.ceil(nowMs) <= maxMs) return deliverAt;
+    const deliverAt = deliverAtOf(delay, nowMs);
+    const isRelative = delay.deliverAt === undefined || delay.sentAt !== undefined;
+    const writtenAt = Math.ceil(nowMs);
+    if (deliverAt - writtenAt <= maxMs) return isRelative ? { deliverAt, writtenAt } : { deliverAt };
     throw new PublishRefusedError(
       400,
-      delay.deliverAt === undefined ? 'delayMs' : 'deliverAt',
+      isRelative ? 'delayMs' : 'deliverAt',
       `the delay is longer than mmmq.broker.delay.max-ms, which is ${maxMs}`,
     );
   }
+}
+
+/** A sender's time stays as it is while the clocks agree, so that slow requests do not reorder its messages. */
+function deliverAtOf(delay: Delay, nowMs: number): number {
+  if (delay.deliverAt === undefined) return Math.ceil(nowMs + delay.delayMs);
+  const behindMs = nowMs - (delay.sentAt ?? nowMs);
+  return Math.abs(behindMs) <= CLOCK_SKEW_MS ? delay.deliverAt : Math.max(0, Math.ceil(delay.deliverAt + behindMs));
 }
 
 function assertValid(field: string, rule: string | undefined): void {

@@ -1,13 +1,16 @@
 import { fingerprintOf } from '../../message/index.js';
 import { DueHeap, DueTable, type Slot } from '../journal/index.js';
 
-/** The table's only further column. Its count is the size of the record. */
+/** The table's only further column. Its count is twice the size of the record, plus 1 if the row is relative. */
 const OFFSET = 0;
 const keyBytes = Buffer.alloc(512);
 
 /** What memory holds about a pending message. Its topic, id and content stay in the log. */
 export interface PendingRow {
+  /** On this node's clock. For a relative message it may differ from the time in the record. */
   readonly deliverAt: number;
+  /** Whether it waits for a duration, and not for a time of the wall clock. */
+  readonly isRelative: boolean;
   /** The offset of its `hold` record, which identifies it and orders messages with the same time. */
   readonly seq: number;
   /** The offset of its latest copy. */
@@ -86,9 +89,23 @@ export class PendingIndex {
   relocate(topic: string, id: string, row: PendingRow): boolean {
     const slot = this.#table.find(hashOf(topic, id), row.seq);
     if (slot === undefined) return false;
-    this.#bytes -= this.#table.count(slot);
+    this.#bytes -= this.#bytesAt(slot);
     this.#locate(slot, row);
+    this.#redate(topic, slot, row.deliverAt);
     return true;
+  }
+
+  /** Moves the time of every relative message. Returns false if there is none. */
+  shift(byMs: number): boolean {
+    let hasShifted = false;
+    for (const [topic, { waiting, releasing }] of this.#topics)
+      for (const slots of [waiting.slots.slice(), releasing.keys()])
+        for (const slot of slots) {
+          if (!this.#isRelativeAt(slot)) continue;
+          this.#redate(topic, slot, Math.max(0, this.#table.dueAt(slot) + byMs));
+          hasShifted = true;
+        }
+    return hasShifted;
   }
 
   /** Returns false unless the message was waiting. */
@@ -147,16 +164,34 @@ export class PendingIndex {
     return {
       topic,
       deliverAt: table.dueAt(slot),
+      isRelative: this.#isRelativeAt(slot),
       seq: table.seq(slot),
       offset: table.column(slot, OFFSET),
-      bytes: table.count(slot),
+      bytes: this.#bytesAt(slot),
       from: this.#topics.get(topic)?.releasing.get(slot),
     };
   }
 
-  #locate(slot: Slot, { offset, bytes }: PendingRow): void {
+  #bytesAt(slot: Slot): number {
+    return this.#table.count(slot) >>> 1;
+  }
+
+  #isRelativeAt(slot: Slot): boolean {
+    return (this.#table.count(slot) & 1) === 1;
+  }
+
+  #redate(topic: string, slot: Slot, deliverAt: number): void {
+    if (deliverAt === this.#table.dueAt(slot)) return;
+    const { waiting, releasing } = this.#topics.get(topic) as TopicRows;
+    const isWaiting = !releasing.has(slot);
+    if (isWaiting) waiting.remove(slot);
+    this.#table.setDueAt(slot, deliverAt);
+    if (isWaiting) waiting.add(slot);
+  }
+
+  #locate(slot: Slot, { offset, bytes, isRelative }: PendingRow): void {
     this.#table.setColumn(slot, OFFSET, offset);
-    this.#table.setCount(slot, bytes);
+    this.#table.setCount(slot, 2 * bytes + Number(isRelative));
     this.#bytes += bytes;
   }
 
@@ -164,7 +199,7 @@ export class PendingIndex {
     const { waiting, releasing } = this.#topics.get(topic) as TopicRows;
     if (!releasing.delete(slot)) waiting.remove(slot);
     if (waiting.size + releasing.size === 0) this.#topics.delete(topic);
-    this.#bytes -= this.#table.count(slot);
+    this.#bytes -= this.#bytesAt(slot);
     this.#table.remove(slot);
   }
 }

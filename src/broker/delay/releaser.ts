@@ -91,8 +91,8 @@ export class Releaser implements Term {
 
   #scan(): void {
     if (this.#stop.aborted) return;
-    const { index } = this.deps.journal.state;
-    const nowMs = this.deps.clock.now();
+    const { index, clock } = this.deps.journal.state;
+    const nowMs = clock.now();
     let wakeAt = Infinity;
     for (const topic of index.topics) {
       const dueAt = index.dueAt(topic);
@@ -103,9 +103,9 @@ export class Releaser implements Term {
   }
 
   #hasWork(task: string): boolean {
-    const { journal, clock } = this.deps;
+    const { index, clock } = this.deps.journal.state;
     if (this.#stop.aborted) return false;
-    return task === COMPACTION ? this.#compaction.isDue : journal.state.index.dueAt(task) <= clock.now();
+    return task === COMPACTION ? this.#compaction.isDue || clock.isUnsaved : clock.now() >= index.dueAt(task);
   }
 
   #start(task: string): void {
@@ -131,11 +131,19 @@ export class Releaser implements Term {
   /** Released messages are garbage in `@delay`, and on a full disk the next ones need their space. */
   async #release(topic: string): Promise<void> {
     try {
-      await releaseNext(this.deps, topic, this.deps.clock.now());
+      await releaseNext(this.deps, topic);
     } catch (error) {
       const isDiskFull = error instanceof MmmqError && error.code === ErrorCode.DISK_FULL;
       if (!isDiskFull || !(await this.#compaction.reclaim(this.#stop))) throw error;
     }
+  }
+
+  /** The copies have the current times, so a correction outlasts a restart. */
+  async #compact(): Promise<void> {
+    const { clock } = this.deps.journal.state;
+    const { corrections } = clock;
+    await this.#compaction.run(this.#stop, clock.isUnsaved);
+    if (!this.#stop.aborted) clock.savedCorrections = corrections;
   }
 
   /** @returns whether it succeeded */
@@ -144,7 +152,7 @@ export class Releaser implements Term {
     // The task is registered first, because the work notifies this releaser.
     await undefined;
     try {
-      if (task === COMPACTION) await this.#compaction.run(this.#stop);
+      if (task === COMPACTION) await this.#compact();
       else await this.#permits.run(() => this.#release(task), { signal: this.#stop });
       this.#problems.delete(task);
       return true;

@@ -25,12 +25,14 @@ export interface ReleaseDependencies {
  *
  * Any step may be repeated, by any leader. If two leaders append the same message, the engine voids the second entry.
  */
-export async function releaseNext(deps: ReleaseDependencies, topic: string, nowMs: number): Promise<void> {
+export async function releaseNext(deps: ReleaseDependencies, topic: string): Promise<void> {
   const { journal, topicQueues } = deps;
   // On a full disk, the messages pass through the reserve in portions.
   const freeBytes = journal.log.isShared ? undefined : await deps.engine.freeBytes();
   const maxBytes = Math.min(MAX_BYTES, (freeBytes ?? Infinity) / 8);
-  const due = await journal.read(({ index }) => withinBytes(index.earliest(topic, MAX_MESSAGES, nowMs), maxBytes));
+  const due = await journal.read(({ index, clock }) =>
+    withinBytes(index.earliest(topic, MAX_MESSAGES, clock.now()), maxBytes),
+  );
   if (due.length === 0) return;
   const topicQueue = await topicQueues.open(topic);
   await topicQueue.refresh();

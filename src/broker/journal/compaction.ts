@@ -38,6 +38,8 @@ export class Compaction {
   #steppedTo = 0;
   /** The live bytes when {@link reclaim} last went through the log in vain. Until they change, so would the next. */
   #exhaustedAtBytes: number | undefined;
+  /** Set during a requested run that has ample space. */
+  #mayGrow = false;
   readonly #running = new Semaphore(1);
 
   constructor(
@@ -52,8 +54,9 @@ export class Compaction {
     return !this.journal.log.isShared && this.#isWorthIfFull(this.#leftBytes + MIN_BYTES_ON_FULL_DISK);
   }
 
-  run(stop: WaitSignal): Promise<void> {
-    return this.#running.run(() => this.#run(stop));
+  /** @param isRequested copies the live records without any garbage too, unless the disk is nearly full */
+  run(stop: WaitSignal, isRequested: boolean = false): Promise<void> {
+    return this.#running.run(() => this.#run(stop, isRequested).finally(() => (this.#mayGrow = false)));
   }
 
   /**
@@ -75,16 +78,21 @@ export class Compaction {
     });
   }
 
-  async #run(stop: WaitSignal): Promise<void> {
+  async #run(stop: WaitSignal, isRequested: boolean): Promise<void> {
     const { journal } = this;
     const { engine, minBytes } = this.options;
     this.#hasTrimmed = false;
     await journal.sync();
     await this.#trim();
-    if (this.#isWorthIfFull(Math.min(minBytes, MIN_BYTES_ON_FULL_DISK))) {
+    if (isRequested || this.#isWorthIfFull(Math.min(minBytes, MIN_BYTES_ON_FULL_DISK))) {
       const freeBytes = (await engine.freeBytes()) ?? Infinity;
       const { copyBytes } = journal.state;
-      if (freeBytes < minBytes || this.#isHalfGarbage(minBytes)) {
+      const isForSpace =
+        freeBytes < minBytes
+          ? this.#isWorthIfFull(Math.min(minBytes, MIN_BYTES_ON_FULL_DISK))
+          : this.#isHalfGarbage(minBytes);
+      this.#mayGrow = isRequested && freeBytes >= minBytes + 2 * copyBytes;
+      if (isForSpace || this.#mayGrow) {
         if (journal.log.isShared || copyBytes <= Math.min(ROUND_MAX_BYTES, freeBytes / 4)) {
           this.#assertSpace(copyBytes, freeBytes);
           await this.#runRound(stop);
@@ -176,7 +184,7 @@ export class Compaction {
   #copiesOf(entries: readonly LogEntry[], round: number): Encoded<JournalRecord>[] {
     const { state } = this.journal;
     return entries.flatMap(({ payload, offset }) =>
-      payload === undefined ? [] : state.copyOf(payload, offset, round),
+      payload === undefined ? [] : state.copyOf(payload, offset, round, this.#mayGrow),
     );
   }
 

@@ -73,8 +73,11 @@ export abstract class JournalState<Own extends JournalRecord = JournalRecord> {
   /** @throws if the format is unknown. The journal then stops at this record. */
   abstract decode(payload: Buffer, offset: number): Own | RoundRecord;
 
-  /** The records that replace this one in a round of compaction. None if it is garbage. */
-  abstract copyOf(payload: Buffer, offset: number, round: number): Encoded<Own>[];
+  /**
+   * The records that replace this one in a round of compaction. None if it is garbage.
+   * @param mayGrow whether the disk has space for copies that are larger than their originals
+   */
+  abstract copyOf(payload: Buffer, offset: number, round: number, mayGrow?: boolean): Encoded<Own>[];
 
   /**
    * The highest offset up to `offset` to which the log may be trimmed once no live record precedes it. A copy counts

@@ -1,5 +1,5 @@
 import type { RequestHead } from '../../common/http/index.js';
-import type { PublishHeaders } from '../../message/index.js';
+import { CLOCK_HEADER, type PublishHeaders } from '../../message/index.js';
 
 /** The request headers that apply to a message. The values of a repeated header are joined by ", ". */
 export function publishHeadersOf({ headers }: RequestHead): PublishHeaders {
@@ -7,5 +7,6 @@ export function publishHeadersOf({ headers }: RequestHead): PublishHeaders {
     idempotencyKey: headers['idempotency-key']?.toString(),
     traceparent: headers['traceparent']?.toString(),
     tracestate: headers['tracestate']?.toString(),
+    clock: headers[CLOCK_HEADER]?.toString(),
   };
 }

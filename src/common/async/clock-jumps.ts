@@ -3,10 +3,12 @@ import type { Clock } from './clock.js';
 /** A smaller change may be a pause between the readings of the two clocks. */
 const MIN_JUMP_MS = 5_000;
 const MAX_JUMPS = 100;
+/** The clocks of two hosts may differ by this much before one of them counts as wrong. */
+export const CLOCK_SKEW_MS = 60_000;
 
 /** The wall time at which the monotonic clock read 0. It changes only if the wall clock is set, or the host sleeps. */
-export function originOf(clock: Clock): number {
-  return clock.now() - clock.monotonicMs();
+export function originOf(clock: Clock, nowMs: number = clock.now()): number {
+  return clock.isSimulated === true ? 0 : nowMs - clock.monotonicMs();
 }
 
 /** Whether the wall clock was set between two readings of {@link originOf}. */

@@ -17,6 +17,11 @@ export interface Clock {
    * @param signal ends the wait early; the promise still resolves, so the caller must check the signal
    */
   sleep(ms: number, signal: WaitSignal): Promise<void>;
+  /**
+   * A test moves `now` alone to let time pass, so that is not a jump.
+   * @internal
+   */
+  readonly isSimulated?: boolean;
 }
 
 export const systemClock: Clock = {

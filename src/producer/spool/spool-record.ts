@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { traceContextOf, type TraceContext } from '../../message/index.js';
 import type { OutgoingMessage } from '../outgoing-message.js';
+import type { DelayStart } from '../timing.js';
 
 /** The header line of a spool record. */
 interface RecordHead {
@@ -8,6 +9,7 @@ interface RecordHead {
   readonly id: string;
   readonly trace?: TraceContext | undefined;
   readonly deliverAt?: number | undefined;
+  readonly delayStart?: DelayStart | undefined;
 }
 
 const LINE_FEED = 0x0a;
@@ -18,8 +20,8 @@ const LINE_FEED = 0x0a;
  *     {"topic":"order.created","id":"0197…","trace":{"traceparent":"00-…"}}
  *     {"topic":"order.created","id":"0197…","content":{"orderId":7}}
  */
-export function encodeRecord({ topic, id, trace, deliverAt, json }: OutgoingMessage): Buffer {
-  const head: RecordHead = { topic, id, trace, deliverAt };
+export function encodeRecord({ topic, id, trace, deliverAt, delayStart, json }: OutgoingMessage): Buffer {
+  const head: RecordHead = { topic, id, trace, deliverAt, delayStart };
   return Buffer.from(`${JSON.stringify(head)}\n${json}`);
 }
 
@@ -38,6 +40,7 @@ export function decodeRecord(record: Buffer): OutgoingMessage | undefined {
       id: head.id,
       trace,
       deliverAt: typeof head.deliverAt === 'number' ? head.deliverAt : undefined,
+      delayStart: typeof head.delayStart?.atMs === 'number' ? head.delayStart : undefined,
       json,
       length: record.length - end - 1,
       isOneLine: !json.includes('\n'),
