@@ -1,3 +1,4 @@
+import { CLOCK_SKEW_MS } from '../common/async/index.js';
 import { isTrimmed, type TopicLog } from '../core/index.js';
 import { readStored } from './stored-message.reader.js';
 
@@ -11,8 +12,6 @@ interface Dated {
 
 const ONE_ENTRY = { maxCount: 1, maxBytes: 1 };
 const SAMPLE = { maxCount: 32, maxBytes: 256 * 1024 };
-/** The clocks of two nodes may differ by this much. */
-const CLOCK_SKEW_MS = 60_000;
 
 /** The first dated entry of each log. Most retention sweeps find nothing old enough, and so read nothing. */
 const oldest = new WeakMap<SearchedLog, Dated>();

@@ -8,6 +8,7 @@ import {
   type Membership,
   type TopicLog,
 } from '../../src/core/index.js';
+import { endOfTime, startOfTime } from '../../src/message/index.js';
 import { readTexts } from '../support/file-engine.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { describeDivergence } from './divergence.suite.js';
@@ -141,6 +142,13 @@ export function describeEngine(subject: EngineUnderTest): void {
         await log.append(payloads(0, 12));
         const found = await Promise.all([0, 1000, 1001, 1050, 1110, 1111].map((timeMs) => log.offsetAt(timeMs)));
         expect(found).toEqual([0, 0, 1, 5, 11, 12]);
+      });
+
+      it('selects by time without leaving out what a wrong clock has dated', async () => {
+        const hours = [10, 11, 2, 3, 4, 15, 16, 9000, 9001, 19, 20];
+        await log.append(hours.map((hour) => Buffer.from(`{"timestamp":${hour * 3_600_000}}`)));
+        const [from, to, now] = [13, 18, 21].map((hour) => hour * 3_600_000);
+        expect([await startOfTime(log, from, now), await endOfTime(log, to, now)]).toEqual([2, 9]);
       });
 
       it('reports the failure of an append after the close', async () => {

@@ -2,8 +2,10 @@ import { createHash } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { systemClock } from '../../src/common/async/index.js';
 import { BrokerExpressAdapter } from '../../src/express/index.js';
 import { DispatcherModule, OperationsModule } from '../../src/index.js';
+import { Producer } from '../../src/producer/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { TestConsumer } from '../support/test-consumer.js';
@@ -55,6 +57,21 @@ describe('delayed messages over HTTP', () => {
     expect(await cancel('topic=t&id=a%3A1')).toEqual({ status: 200, body: { cancelled: true } });
     for (const gone of ['a:1', id, 'ordinary'])
       expect(await cancel(`topic=t&id=${gone}`)).toMatchObject({ status: 404, body: { cancelled: false } });
+  });
+
+  it.each([9000, -9000])('wait for their delayMs if the clock of the producer is off by %i hours', async (hours) => {
+    await start();
+    const clock = { ...systemClock, now: () => Date.now() + hours * HOUR_MS };
+    const producer = await Producer.open({ broker: url, clock });
+    const results = await producer.produceBatch([
+      { topic: 't', content: 1, id: 'later', delayMs: HOUR_MS },
+      { topic: 't', content: 1, id: 'soon', delayMs: 50, ttlMs: HOUR_MS },
+    ]);
+    await producer.close();
+    expect(Math.round((results[0].receipt.deliverAt - Date.now()) / HOUR_MS)).toBe(1);
+    const [{ body }] = await consumer.until(({ length }) => length === 1);
+    expect(JSON.parse(body)).toMatchObject({ id: 'soon', deliverAt: results[1].receipt.deliverAt });
+    expect((await cancel('topic=t&id=later')).status).toBe(200);
   });
 
   it('get their own results in a batch with ordinary messages', async () => {

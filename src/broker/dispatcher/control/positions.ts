@@ -1,4 +1,5 @@
 import { Semaphore } from '../../../common/async/index.js';
+import { startOfTime } from '../../../message/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
 
 /** A search by time reads the log, and must leave room for publishes. */
@@ -17,7 +18,7 @@ export async function offsetsAt(position: Position, topicQueues: readonly TopicQ
   const searches = new Semaphore(MAX_CONCURRENT_SEARCHES);
   const offsetIn = async (topicQueue: TopicQueue): Promise<[string, number]> => {
     await topicQueue.refresh();
-    if (typeof position === 'object') return [topicQueue.topic, await topicQueue.offsetAt(position.time)];
+    if (typeof position === 'object') return [topicQueue.topic, await startOfTime(topicQueue, position.time)];
     return [topicQueue.topic, position === 'first' ? topicQueue.firstOffset : topicQueue.nextOffset];
   };
   return new Map(await Promise.all(topicQueues.map((topicQueue) => searches.run(() => offsetIn(topicQueue)))));

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import type { DeadLetterFilter, DeadLetterState } from '../../../admin-api/index.js';
 import { Semaphore } from '../../../common/async/index.js';
 import { deadLetterTopic, ErrorCode, MmmqError, type LogEntry, type ReadLimits } from '../../../core/index.js';
-import { readDeadLetter, type StoredDeadLetter } from '../../../message/index.js';
+import { readDeadLetter, startOfTime, type StoredDeadLetter } from '../../../message/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import type { SearchSignal } from '../topics/message-matcher.js';
 import type { LetterStates } from './letter-states.js';
@@ -98,7 +98,8 @@ export class DeadLetterLog {
 
   /** The offset below which no letter can match the filter. */
   async startOf({ since }: DeadLetterFilter): Promise<number> {
-    return since === undefined ? this.firstOffset : ((await this.queue?.offsetAt(since)) ?? 0);
+    const { queue } = this;
+    return since === undefined || queue === undefined ? this.firstOffset : startOfTime(queue, since);
   }
 
   /** Makes the states durable, without those of offsets that the topic does not have. */

@@ -1,5 +1,6 @@
-import { isTrimmed, type LogEntry, type TopicLog } from '../../../core/index.js';
-import { offsetAt, readStored } from '../../../message/index.js';
+import { CLOCK_SKEW_MS } from '../../../common/async/index.js';
+import { isTrimmed, type TopicLog } from '../../../core/index.js';
+import { searchBetween, timeAt } from '../../../message/index.js';
 
 type SearchedLog = Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'read' | 'offsetAt'>;
 
@@ -7,10 +8,6 @@ interface Range {
   readonly from: number;
   readonly end: number;
 }
-
-/** The clocks of two nodes may differ by this much. A later timestamp was written by a wrong clock. */
-const CLOCK_SKEW_MS = 60_000;
-const ONE_ENTRY = { maxCount: 1, maxBytes: 1 };
 
 /** The timestamp at each log's last result. Most sweeps then read nothing. */
 const found = new WeakMap<SearchedLog, { readonly offset: number; readonly timeMs: number }>();
@@ -22,24 +19,19 @@ const found = new WeakMap<SearchedLog, { readonly offset: number; readonly timeM
  */
 export async function firstSince(log: SearchedLog, timeMs: number, nowMs: number, range?: Range): Promise<number> {
   const isFuture = (atMs: number): boolean => atMs > nowMs + CLOCK_SKEW_MS;
-  const search = ({ from, end }: Range): Promise<number> => {
-    const read: SearchedLog['read'] = async (offset, limits) =>
-      (await log.read(offset, limits)).map((entry) =>
-        isFuture(timeOf(entry)) ? { offset: entry.offset, corruption: 'dated in the future' } : entry,
-      );
-    return offsetAt({ firstOffset: from, nextOffset: end, read }, timeMs, Infinity);
-  };
+  const search = ({ from, end }: Range): Promise<number> =>
+    searchBetween(log, from, end, timeMs, nowMs + CLOCK_SKEW_MS);
   const from = range?.from ?? log.firstOffset;
   try {
     let offset = await (range === undefined ? log.offsetAt(timeMs) : search(range));
     if (range === undefined && offset < log.nextOffset) {
       const known = found.get(log);
-      const atMs = known?.offset === offset ? known.timeMs : await timeAt(log, offset);
+      const atMs = known?.offset === offset ? known.timeMs : ((await timeAt(log, offset)) ?? -Infinity);
       found.set(log, { offset, timeMs: atMs });
       if (isFuture(atMs)) offset = await search({ from: offset, end: log.nextOffset });
     }
     for (let distance = 1; from + distance < offset; distance *= 2) {
-      const atMs = await timeAt(log, from + distance);
+      const atMs = (await timeAt(log, from + distance)) ?? -Infinity;
       if (atMs >= timeMs && !isFuture(atMs)) return await search({ from, end: from + distance });
     }
     return offset;
@@ -47,13 +39,4 @@ export async function firstSince(log: SearchedLog, timeMs: number, nowMs: number
     if (!isTrimmed(error)) throw error;
     return log.firstOffset;
   }
-}
-
-async function timeAt(log: SearchedLog, offset: number): Promise<number> {
-  const [entry] = await log.read(offset, ONE_ENTRY);
-  return timeOf(entry);
-}
-
-function timeOf(entry: LogEntry | undefined): number {
-  return (entry?.payload && readStored(entry.payload)?.timestamp) ?? -Infinity;
 }

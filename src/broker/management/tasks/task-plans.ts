@@ -1,5 +1,6 @@
 import type { DeadLetterSelection, ReplayRequest } from '../../../admin-api/index.js';
 import { OperationError } from '../../../core/index.js';
+import { endOfTime, startOfTime } from '../../../message/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
 import { matches, MAX_SCAN_BYTES, type DeadLetterLog } from '../dead-letters/index.js';
 import { check, checkCount, checkedFilter, checkTimeUnit, checkTopic } from '../request-checks.js';
@@ -85,10 +86,10 @@ export async function planLetters(log: DeadLetterLog, { offsets, filter }: DeadL
   return { topic, cursor: first ?? countedTo, end, total: count + log.countOpen(countedTo, end), filter, countedTo };
 }
 
-export async function planReplay(queue: TopicQueue, { from, to }: ReplayRequest): Promise<TaskPlan> {
+export async function planReplay(queue: TopicQueue, { from, to }: ReplayRequest, nowMs: number): Promise<TaskPlan> {
   const { topic } = queue;
-  const cursor = typeof from === 'object' ? await queue.offsetAt(from.time) : (from ?? queue.firstOffset);
-  const end = typeof to === 'object' ? await queue.offsetAt(to.time) : (to ?? queue.nextOffset);
+  const cursor = typeof from === 'object' ? await startOfTime(queue, from.time, nowMs) : (from ?? queue.firstOffset);
+  const end = typeof to === 'object' ? await endOfTime(queue, to.time, nowMs) : (to ?? queue.nextOffset);
   const { firstOffset, nextOffset } = queue;
   if (cursor < firstOffset)
     throw new OperationError(410, `offset ${cursor} was deleted; ${topic} begins at ${firstOffset}`, 'from');

@@ -118,7 +118,7 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
       if (queue === undefined) throw new OperationError(404, `there is no topic ${topic}`, 'topic');
       check(isMatch, 'topic', `must match a pattern of the dispatcher ${dispatcher}`);
       await queue.refresh();
-      return { ...(await planReplay(queue, replay)), perSecond };
+      return { ...(await planReplay(queue, replay, this.topicQueues.clock.now())), perSecond };
     };
     return await this.trimLock.run(() => this.create('replay', dispatcher, replay, idempotencyKey, plan));
   }

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { setImmediate } from 'node:timers/promises';
 import { DEFAULT_PAGE_LIMIT, type MessageQuery, type MessageView, type Page } from '../../../admin-api/index.js';
 import { isTrimmed, type LogEntry, OperationError } from '../../../core/index.js';
-import { readStored } from '../../../message/index.js';
+import { readStored, startOfTime } from '../../../message/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
 import { matcherOf, type SearchSignal } from './message-matcher.js';
 
@@ -57,7 +57,7 @@ export async function messageAt(topicQueue: TopicQueue, offset: number): Promise
 async function startOf(topicQueue: TopicQueue, { cursor, from, since }: MessageQuery): Promise<number> {
   if (cursor !== undefined) return Math.max(offsetOfCursor(cursor), topicQueue.firstOffset);
   if (from !== undefined) assertNotDeleted(topicQueue, from, 'from');
-  return Math.max(from ?? topicQueue.firstOffset, since === undefined ? 0 : await topicQueue.offsetAt(since));
+  return Math.max(from ?? topicQueue.firstOffset, since === undefined ? 0 : await startOfTime(topicQueue, since));
 }
 
 /** @throws {OperationError} 400 */
