@@ -1,10 +1,11 @@
 import { Inject, Injectable, Logger, Optional } from '@nestjs/common';
 import { type AuditEntry, DEFAULT_PAGE_LIMIT, type Page, type PageQuery } from '../../../admin-api/index.js';
-import { originOf, Semaphore, systemClock } from '../../../common/async/index.js';
+import { Semaphore, systemClock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { ENGINE, type Engine, ErrorCode, errorMessage, MmmqError, type TopicLog } from '../../../core/index.js';
 import { OPERATIONS_SETTINGS, type OperationsSettings } from '../../settings/index.js';
 import { LogAges } from '../retention/log-ages.js';
+import { StartupClock } from '../retention/startup-clock.js';
 import { offsetOfCursor } from '../topics/message-search.js';
 
 export type AuditedAction = Omit<AuditEntry, 'at' | 'result'>;
@@ -27,7 +28,8 @@ export class AuditService {
   /** A log has one writer. */
   private readonly writing = new Semaphore(1);
   private trimmedAtMs = -Infinity;
-  private readonly startOriginMs = originOf(systemClock);
+  private readonly startup = new StartupClock(systemClock, () => (this.log === undefined ? [] : [this.log]));
+  private log: TopicLog | undefined;
   private ages: LogAges | undefined;
 
   constructor(
@@ -103,7 +105,8 @@ export class AuditService {
   }
 
   private agesOf(log: TopicLog): LogAges {
-    return (this.ages ??= new LogAges(log, systemClock, this.startOriginMs));
+    this.log = log;
+    return (this.ages ??= new LogAges(log, systemClock, this.startup));
   }
 
   private append(record: AuditRecord): Promise<number> {

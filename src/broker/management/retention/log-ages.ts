@@ -1,6 +1,7 @@
 import { type Clock, isClockJump, originOf } from '../../../common/async/index.js';
 import type { TopicLog } from '../../../core/index.js';
 import { firstSince } from './first-since.js';
+import type { StartupClock } from './startup-clock.js';
 
 type AgedLog = Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'read' | 'offsetAt'>;
 
@@ -24,11 +25,10 @@ export class LogAges {
   /** Oldest first, and never empty. */
   readonly #marks: Mark[];
 
-  /** @param startOriginMs the clock's origin at startup, if that was a while ago */
   constructor(
     private readonly log: AgedLog,
     private readonly clock: Clock,
-    private readonly startOriginMs: number = Infinity,
+    private readonly startup: StartupClock,
   ) {
     this.#marks = [this.#now()];
   }
@@ -47,8 +47,12 @@ export class LogAges {
     const [older, younger = now] = [this.#marks[index], this.#marks[index + 1]];
     if (older === undefined) {
       // Only timestamps date what an earlier process stored. Of the clock's readings, the earliest deletes least.
-      const originMs = Math.min(this.startOriginMs, younger.originMs, now.originMs);
-      const offset = await firstSince(log, originMs + limitMs, Math.max(younger.originMs, now.originMs) + now.atMs);
+      const { startup } = this;
+      const originMs = Math.min(startup.originMs, younger.originMs, now.originMs);
+      const nowMs = Math.max(younger.originMs, now.originMs) + now.atMs;
+      let offset = await firstSince(log, originMs + limitMs, nowMs);
+      const safeOriginMs = startup.originMs - (offset > log.firstOffset ? await startup.doubtMs(now.atMs) : 0);
+      if (safeOriginMs < originMs) offset = await firstSince(log, safeOriginMs + limitMs, nowMs);
       return Math.max(log.firstOffset, Math.min(offset, younger.offset));
     }
     const from = Math.max(log.firstOffset, older.offset);

@@ -145,6 +145,69 @@ describe('retention', () => {
     expect(await firstAfterSweep()).toBe(1);
   });
 
+  describe('after a start with a clock that is far ahead of the last message', () => {
+    const settings = { policies: [{ ...BY_AGE, maxAgeMs: 48 * HOUR }] };
+    const firstIs = (offset: number) => until(async () => (await view()).first === offset);
+    /** As the timer would start it. */
+    const sweep = (): Promise<number> => app.get(RetentionService)['sweepOnSchedule']();
+
+    /** The first message is due by any clock, and the other two only by the one at the restart. */
+    async function restartAhead(): Promise<string> {
+      const rootDir = await start({ policies: [] });
+      await publish(1);
+      later(50 * HOUR);
+      await publish(2);
+      jump(9000 * HOUR);
+      await start({ ...settings, rootDir });
+      await firstIs(1);
+      expect(warnings).toEqual([expect.stringContaining('the clock may be ahead')]);
+      return rootDir;
+    }
+
+    it('deletes nothing early if the clock is corrected within an hour, also after another restart', async () => {
+      const rootDir = await restartAhead();
+      await publish(1);
+      later(HOUR / 2);
+      await start({ ...settings, rootDir });
+      await sweep();
+      jump(-9000 * HOUR);
+      later(2 * HOUR);
+      await sweep();
+      expect((await view()).first).toBe(1);
+    });
+
+    it('believes the clock after an hour', async () => {
+      await restartAhead();
+      later(HOUR + 1);
+      await sweep();
+      await firstIs(3);
+    });
+
+    it('believes it after an hour of short runs', async () => {
+      const rootDir = await restartAhead();
+      await publish(1);
+      later(HOUR + 1);
+      await start({ ...settings, rootDir });
+      await firstIs(3);
+    });
+
+    it("believes it at an operator's request", async () => {
+      await restartAhead();
+      expect(await firstAfterSweep()).toBe(3);
+    });
+  });
+
+  it('does not doubt the clock because one topic is quiet', async () => {
+    const rootDir = await start({ policies: [] });
+    await publish(2);
+    later(9000 * HOUR);
+    await publish(1, 'busy');
+    later(2 * HOUR);
+    await start({ policies: [BY_AGE], rootDir });
+    await until(async () => (await view()).first === 2);
+    expect(warnings).toEqual([]);
+  });
+
   it('deletes by size, and counts the bytes', async () => {
     await start({ policies: [{ patterns: ['**'], maxBytes: 200 }] });
     await publish(10);
@@ -294,6 +357,28 @@ describe('retention', () => {
     const read = jest.spyOn(FileTopicLog.prototype, 'read');
     expect(await firstAfterSweep()).toBe(0);
     expect(read).not.toHaveBeenCalled();
+  });
+});
+
+describe('after a clock was behind for a while', () => {
+  it('a seek and a search by time skip nothing', async () => {
+    consumer = await TestConsumer.start();
+    await start({ policies: [], dispatchers: [{ name: 'd' }] });
+    await publish(2);
+    const time = systemClock.now() + HOUR;
+    jump(2 * HOUR - 9000 * HOUR);
+    await publish(2);
+    jump(9000 * HOUR);
+    await publish(1);
+    await positionIs(5);
+    const { items } = await app.get(TopicsService).messages('a', { since: time });
+    expect(items.map(({ offset }) => offset)).toEqual([2, 3, 4]);
+    const dispatchers = app.get(DispatchersService);
+    await dispatchers.pause('d');
+    await dispatchers.seek('d', { to: { time } });
+    await dispatchers.resume('d');
+    const received = await consumer.until(({ length }) => length === 8);
+    expect(received.slice(5).map(({ offset }) => offset)).toEqual([2, 3, 4]);
   });
 });
 

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { Inject, Injectable, Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import type { Holder, PurgeRequest, RetentionView, TrimResult } from '../../../admin-api/index.js';
-import { Loop, originOf, Semaphore, systemClock, unreferencedClock } from '../../../common/async/index.js';
+import { Loop, Semaphore, systemClock, unreferencedClock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import {
   ENGINE,
@@ -21,6 +21,7 @@ import { HoldersService } from './holders.service.js';
 import { LogAges } from './log-ages.js';
 import { PolicyConflicts } from './policy-conflicts.js';
 import { firstKept, firstNeededForIds, firstWithinLimits } from './retention.policy.js';
+import { StartupClock } from './startup-clock.js';
 import { TrimLock } from './trim-lock.js';
 
 const NOTHING: TrimResult = { topics: 0, messages: 0, bytes: 0, undelivered: 0, failed: 0 };
@@ -58,7 +59,15 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   /** Topics whose last trim failed. Files below their first offset may remain, and only another trim removes them. */
   private readonly unfinished = new Set<string>();
   private readonly ages = new Map<string, LogAges>();
-  private readonly startOriginMs = originOf(systemClock);
+  private readonly startup = new StartupClock(
+    systemClock,
+    () => this.topicQueues.topicQueues(),
+    (lastMs) =>
+      this.logger.warn(
+        `no message is dated between ${new Date(lastMs).toISOString()} and the last hour, so the clock may be ahead; ` +
+          'retention ignores that time for one hour; correct the clock, or run "mmmq retention run" if it is right',
+      ),
+  );
   private readonly role: Role;
   private leadership: Leadership | undefined;
   private readonly loop = new Loop(() => this.sweepOnSchedule(), { clock: unreferencedClock });
@@ -115,8 +124,12 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     return this.policies.of(topic)[0]?.policy;
   }
 
-  /** Applies the policies to all topics. A topic that fails is logged and counted, and does not stop the others. */
+  /**
+   * Applies the policies to all topics. A topic that fails is logged and counted, and does not stop the others. The
+   * clock is believed from now on, even if it shows a long downtime.
+   */
   run(): Promise<TrimResult> {
+    this.startup.believe();
     return this.sweep(() => true);
   }
 
@@ -210,7 +223,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
   private agesOf(log: TopicLog | TopicQueue): LogAges {
     const known = this.ages.get(log.topic);
     if (known !== undefined) return known;
-    const ages = new LogAges(log, systemClock, this.startOriginMs);
+    const ages = new LogAges(log, systemClock, this.startup);
     this.ages.set(log.topic, ages);
     log.onArrival(() => ages.onArrival());
     return ages;
