@@ -1,4 +1,4 @@
-import type { Clock } from '../common/async/index.js';
+import { systemClock } from '../common/async/index.js';
 import { DatabaseClock } from '../common/postgres/index.js';
 import type { InboxDatabase } from './inbox.database.js';
 import { STALE_LEASE_MS } from './operator/index.js';
@@ -9,13 +9,23 @@ const BATCH_ROWS = 2000;
 export function purgeClock(
   database: InboxDatabase,
   horizonMs: number,
-  clock?: Pick<Clock, 'monotonicMs'>,
+  consumers: () => Iterable<string>,
+  warn: (text: string) => void,
 ): DatabaseClock {
   const read = async (): Promise<number> => {
     const [row] = await database.sql<{ ms: number }>`SELECT extract(epoch FROM clock_timestamp()) * 1000 AS ms`;
     return (row as NonNullable<typeof row>).ms;
   };
-  return new DatabaseClock(read, horizonMs, clock);
+  const lastBefore = async (timeMs: number): Promise<number | undefined> => {
+    const [row] = await database.sql<{ ms: number | null }>`
+      SELECT extract(epoch FROM max((
+        SELECT max(greatest(applied_at, created_at)) FROM inbox_consumption
+        WHERE consumer_id = consumer AND greatest(applied_at, created_at) < to_timestamp(${timeMs}::float8 / 1000)
+      ))) * 1000 AS ms
+      FROM json_array_elements_text(${JSON.stringify([...consumers()])}::json) AS consumer`;
+    return row?.ms ?? undefined;
+  };
+  return new DatabaseClock(read, horizonMs, systemClock, { lastBefore, warn });
 }
 
 /**

@@ -238,6 +238,18 @@ describe('the horizon', () => {
       expect(await registry.metrics()).toContain(`inbox_messages_total{consumer="shop",outcome="${outcome}"} ${count}`);
   });
 
+  it('does not count a long gap before startup, because the clock may be ahead', async () => {
+    const first = await start(plain());
+    for (const id of ['older', 'last']) await deliver(first, { id, timestamp: Date.now() - 400 * DAY_MS });
+    await client.query(
+      `UPDATE mmmq_inbox.inbox_consumption
+       SET applied_at = now() - CASE event_id WHEN 'last' THEN interval '365 days' ELSE interval '400 days' END`,
+    );
+    await start(plain(), { purgeIntervalMs: 10 });
+    await until(async () => !(await remembered()).includes('older'));
+    expect(await remembered()).toEqual(['last']);
+  });
+
   describe('after a purge', () => {
     const timestamp = Date.now() - 40 * DAY_MS;
     let app: INestApplicationContext;

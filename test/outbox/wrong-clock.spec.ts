@@ -2,13 +2,14 @@ import { describe, expect, it } from '@jest/globals';
 import { systemClock } from '../../src/common/async/index.js';
 import { outboxClock, Relay } from '../../src/outbox/relay/index.js';
 import { redateStatement } from '../../src/outbox/relay/sql/redate.statement.js';
-import { Retention } from '../../src/outbox/retention/index.js';
+import { lastResolvedBefore, Retention } from '../../src/outbox/retention/index.js';
 import { SILENT } from '../support/broker-application.js';
 import { appendEvent } from '../support/outbox-events.js';
 import { outboxes, type OutboxFixture } from '../support/outbox-fixture.js';
 import { ManualWorker } from '../support/outbox-worker.js';
 import { ScriptedPublisher } from '../support/scripted-publisher.js';
 import { until } from '../support/until.js';
+import { CdcOutbox } from './support/cdc-outbox.js';
 
 const DAY_MS = 86_400_000;
 const newOutbox = outboxes();
@@ -82,6 +83,35 @@ describe("when the database's clock jumps a year ahead", () => {
     } finally {
       await relay.stop();
     }
+  });
+
+  it.each([false, true])('retention waits an hour if that was before startup (CDC: %s)', async (hasCdc) => {
+    const outbox = await newOutbox();
+    if (hasCdc) await CdcOutbox.prepare(outbox);
+    const database = outbox.open();
+    await outbox.append({ eventId: 'e1' });
+    const worker = new ManualWorker(await outbox.connect(), 'a');
+    for (const row of await worker.claim()) await worker.finish(row);
+    await outbox.query(`SET session_replication_role = replica;
+      UPDATE outbox_delivery SET terminal_at = terminal_at - interval '365 days';
+      UPDATE outbox_event SET same_event_requeue_until = created_at - interval '365 days'`);
+    let shiftMs = 0;
+    const warnings: string[] = [];
+    const clock = outboxClock(
+      database,
+      DAY_MS,
+      { monotonicMs: () => performance.now() + shiftMs },
+      {
+        lastBefore: (timeMs) => lastResolvedBefore(database, timeMs, hasCdc),
+        warn: (text) => void warnings.push(text),
+      },
+    );
+    const settings = { auditMs: DAY_MS, replayHorizonMs: 0, heldEventIds: [], heldContractIds: [] };
+    const retention = new Retention(database, settings, clock);
+    expect(await retention.run()).toMatchObject({ deletedEvents: 0 });
+    expect(warnings).toEqual([expect.stringContaining('may be ahead')]);
+    shiftMs = 3_600_000;
+    expect(await retention.run()).toMatchObject({ deletedEvents: 1 });
   });
 
   it('retention keeps an event until the process has seen its period pass', async () => {

@@ -5,6 +5,10 @@ const MIN_JUMP_MS = 5_000;
 const MAX_JUMPS = 100;
 /** The clocks of two hosts may differ by this much before one of them counts as wrong. */
 export const CLOCK_SKEW_MS = 60_000;
+/** If nothing was stored for longer than this before a startup, the clock may be ahead. */
+export const UNUSUAL_GAP_MS = 86_400_000;
+/** How long such a gap does not count as age, so that the clock can be corrected. */
+export const GAP_GRACE_MS = 3_600_000;
 
 /** The wall time at which the monotonic clock read 0. It changes only if the wall clock is set, or the host sleeps. */
 export function originOf(clock: Clock, nowMs: number = clock.now()): number {

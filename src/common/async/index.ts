@@ -1,7 +1,7 @@
 export { backoffMs, type Backoff } from './backoff.js';
 export { ByteBudget } from './byte-budget.js';
 export { systemClock, unreferencedClock, type Clock, type WaitSignal } from './clock.js';
-export { CLOCK_SKEW_MS, ClockJumps, isClockJump, originOf } from './clock-jumps.js';
+export { CLOCK_SKEW_MS, ClockJumps, GAP_GRACE_MS, isClockJump, originOf, UNUSUAL_GAP_MS } from './clock-jumps.js';
 export { Coalescer } from './coalescer.js';
 export { Deadlines, type Cohort, type DeadlineWait } from './deadlines.js';
 export { DebouncedStatus } from './debounced-status.js';

@@ -26,4 +26,17 @@ describe('DatabaseClock', () => {
   ])('%s', async (_, errorsMs, expected) => {
     expect(await errorsOf(errorsMs)).toEqual(expected);
   });
+
+  it.each([
+    ['ignores a long gap before its first reading for an hour', YEAR_MS, [YEAR_MS, YEAR_MS, 0], 1],
+    ['believes a gap of a day', DAY_MS, [0, 0, 0], 0],
+  ])('%s', async (_, gapMs, expected, warningCount) => {
+    let atMs = 0;
+    const warnings: string[] = [];
+    const rows = { lastBefore: async () => 0, warn: (text: string) => void warnings.push(text) };
+    const clock = new DatabaseClock(async () => gapMs + atMs, 2 * DAY_MS, { monotonicMs: () => atMs }, rows);
+    const ignored: number[] = [];
+    for (atMs of [0, 3_599_999, 3_600_000]) ignored.push(gapMs + atMs - (await clock.now()));
+    expect([ignored, warnings.length]).toEqual([expected, warningCount]);
+  });
 });

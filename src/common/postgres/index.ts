@@ -16,7 +16,7 @@ export {
   typeOrmTransaction,
 } from './outbox-transaction.js';
 export { loadPg } from './pg.loader.js';
-export { DatabaseClock } from './database-clock.js';
+export { DatabaseClock, type DatedRows } from './database-clock.js';
 export { isDatabaseOutage, serverErrorOf } from './database-errors.js';
 export { STARTUP_WAIT, whenAvailable } from './database-wait.js';
 export { isolatedClientClass } from './isolated-client.js';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../common/async/index.js';
-import { DatabaseClock, type PostgresDatabase, type Statement } from '../../common/postgres/index.js';
+import { DatabaseClock, type DatedRows, type PostgresDatabase, type Statement } from '../../common/postgres/index.js';
 
 const nowStatement: Statement = {
   name: 'outbox_now',
@@ -11,10 +11,11 @@ export function outboxClock(
   database: Pick<PostgresDatabase, 'run'>,
   periodMs: number,
   clock?: Pick<Clock, 'monotonicMs'>,
+  rows?: DatedRows,
 ): DatabaseClock {
   const read = async (): Promise<number> => {
     const [row] = await database.run<{ now_ms: number }>(nowStatement);
     return (row as NonNullable<typeof row>).now_ms;
   };
-  return new DatabaseClock(read, periodMs, clock);
+  return new DatabaseClock(read, periodMs, clock, rows);
 }

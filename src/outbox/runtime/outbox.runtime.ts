@@ -15,7 +15,7 @@ import { MmmqBrokerPublisher } from '../publisher/index.js';
 import { OutboxReadiness } from '../readiness/index.js';
 import { outboxClock, Relay, RelayLog } from '../relay/index.js';
 import { assertSameDatabase, openResource, type OutboxResource } from '../resource/index.js';
-import { CdcRetention, Retention, startRetentionLoop } from '../retention/index.js';
+import { CdcRetention, lastResolvedBefore, Retention, startRetentionLoop } from '../retention/index.js';
 import type { OutboxModuleOptions, OutboxSettings } from '../settings/index.js';
 import { committedHashOf } from './committed-hash.js';
 import { checkContracts } from './contract.checks.js';
@@ -184,7 +184,10 @@ export class OutboxRuntime {
     }
     if (retention === undefined) return;
     const periodMs = Math.max(retention.auditMs, retention.replayHorizonMs, ...this.requeueHorizonsMs);
-    const databaseClock = outboxClock(this.database, periodMs);
+    const databaseClock = outboxClock(this.database, periodMs, undefined, {
+      lastBefore: (timeMs) => lastResolvedBefore(this.database, timeMs, Boolean(this.cdc)),
+      warn: (text) => this.logger.warn(`outbox retention: ${text}`),
+    });
     // This reading shows a jump of the clock before the first run. That run reports a database that is down.
     databaseClock.now().catch(() => undefined);
     const runs = [

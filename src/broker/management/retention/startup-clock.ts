@@ -1,13 +1,8 @@
-import { type Clock, originOf } from '../../../common/async/index.js';
+import { type Clock, GAP_GRACE_MS, originOf, UNUSUAL_GAP_MS } from '../../../common/async/index.js';
 import type { TopicLog } from '../../../core/index.js';
 import { timeAt } from '../../../message/index.js';
 
 type DatedLog = Pick<TopicLog, 'firstOffset' | 'read' | 'offsetAt'>;
-
-/** A longer time without any new entry is unusual. */
-const MAX_GAP_MS = 86_400_000;
-/** How long the clock has to be corrected. */
-const GRACE_MS = 3_600_000;
 
 /**
  * The clock as it was at startup. One that is far ahead cannot be told from a long downtime. So after a long gap in all
@@ -21,13 +16,13 @@ export class StartupClock {
 
   /** @param onDoubt called once, with the time of the last entry before a gap */
   constructor(
-    private readonly clock: Clock,
+    clock: Clock,
     private readonly logs: () => readonly DatedLog[],
     private readonly onDoubt?: (lastMs: number) => void,
   ) {
     this.#startedAtMs = clock.now();
     this.originMs = originOf(clock, this.#startedAtMs);
-    this.#graceEndsMs = clock.monotonicMs() + GRACE_MS;
+    this.#graceEndsMs = clock.monotonicMs() + GAP_GRACE_MS;
   }
 
   /** Ends the grace period. */
@@ -46,8 +41,8 @@ export class StartupClock {
     const startedAtMs = this.#startedAtMs;
     let lastMs = -Infinity;
     for (const log of this.logs()) {
-      lastMs = Math.max(lastMs, await lastTimeBefore(log, startedAtMs - GRACE_MS));
-      if (startedAtMs - lastMs <= MAX_GAP_MS) return 0;
+      lastMs = Math.max(lastMs, await lastTimeBefore(log, startedAtMs - GAP_GRACE_MS));
+      if (startedAtMs - lastMs <= UNUSUAL_GAP_MS) return 0;
     }
     if (lastMs === -Infinity) return 0;
     this.onDoubt?.(lastMs);
