@@ -29,12 +29,7 @@ export class InboxRuntime {
   ) {
     this.database = new InboxDatabase(settings.transactions, settings.schema);
     this.inbox = new PostgresInbox(this.database, settings, metrics);
-    this.clock = purgeClock(
-      this.database,
-      settings.dedupeHorizonMs,
-      () => this.inbox.consumers,
-      (text) => this.logger.warn(text),
-    );
+    this.clock = purgeClock(this.database, settings.dedupeHorizonMs, (text) => this.logger.warn(text));
   }
 
   static async create(settings: InboxSettings): Promise<InboxRuntime> {

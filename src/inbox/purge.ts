@@ -6,23 +6,24 @@ import { STALE_LEASE_MS } from './operator/index.js';
 const BATCH_ROWS = 2000;
 
 /** The clock that decides which rows are older than the horizon. */
-export function purgeClock(
-  database: InboxDatabase,
-  horizonMs: number,
-  consumers: () => Iterable<string>,
-  warn: (text: string) => void,
-): DatabaseClock {
+export function purgeClock(database: InboxDatabase, horizonMs: number, warn: (text: string) => void): DatabaseClock {
   const read = async (): Promise<number> => {
     const [row] = await database.sql<{ ms: number }>`SELECT extract(epoch FROM clock_timestamp()) * 1000 AS ms`;
     return (row as NonNullable<typeof row>).ms;
   };
   const lastBefore = async (timeMs: number): Promise<number | undefined> => {
+    // The index begins with the consumer, so it is searched once for each.
     const [row] = await database.sql<{ ms: number | null }>`
+      WITH RECURSIVE consumers (consumer) AS (
+        SELECT min(consumer_id) FROM inbox_consumption
+        UNION ALL
+        SELECT (SELECT min(consumer_id) FROM inbox_consumption WHERE consumer_id > consumer)
+        FROM consumers WHERE consumer IS NOT NULL)
       SELECT extract(epoch FROM max((
         SELECT max(greatest(applied_at, created_at)) FROM inbox_consumption
         WHERE consumer_id = consumer AND greatest(applied_at, created_at) < to_timestamp(${timeMs}::float8 / 1000)
       ))) * 1000 AS ms
-      FROM json_array_elements_text(${JSON.stringify([...consumers()])}::json) AS consumer`;
+      FROM consumers`;
     return row?.ms ?? undefined;
   };
   return new DatabaseClock(read, horizonMs, systemClock, { lastBefore, warn });
