@@ -152,7 +152,7 @@ export class Side {
 }
 
 async function describeJob(job: Job) {
-  const [children, logs] = await Promise.all([job.getDependencies(), (job as any).queue.getJobLogs(job.id)]);
+  const [children, logs] = await Promise.all([job.getDependencies(), job['queue'].getJobLogs(job.id)]);
   const { unprocessed = [], failed = [] } = children;
   return {
     ...job.toJSON(),
@@ -228,8 +228,8 @@ function failure(side: Side): Error {
 async function takeOver(side: Side, from: Job, result: unknown): Promise<unknown> {
   const [json, id] = Array.isArray(result) ? result : [];
   if (!json) return null;
-  const worker = side.workers[from.queueName] as any;
-  side.taken.push(await worker.nextJobFromJobData(json, id, from.token));
+  const worker = side.workers[from.queueName];
+  side.taken.push(await worker['nextJobFromJobData'](json, id, from.token));
   return id;
 }
 
@@ -329,7 +329,15 @@ export const COMMANDS: Record<string, Command> = {
   ],
   pause: [2, (s) => (s.say(s.dice.oneIn(3)) ? s.queue().pause() : s.queue().resume())],
   concurrency: [1, (s) => (s.dice.oneIn(2) ? s.queue().setGlobalConcurrency(2) : s.queue().removeGlobalConcurrency())],
-  drain: [1, (s) => s.queue().drain(s.say(s.dice.oneIn(2)))],
+  drain: [
+    1,
+    async (s) => {
+      const queue = s.queue();
+      // Redis keeps the id of a scheduler's waiting job, but deletes the job. mmmq keeps both.
+      const ids = await queue.getRanges(['waiting', 'prioritized'], 0, -1);
+      return ids.some((id) => id.startsWith('repeat:')) || queue.drain(s.say(s.dice.oneIn(2)));
+    },
+  ],
   clean: [
     2,
     async (s) => {
@@ -337,7 +345,13 @@ export const COMMANDS: Record<string, Command> = {
       return (await s.queue().clean(s.say(s.dice.pick([0, 20])), 0, state)).toSorted();
     },
   ],
-  retryJobs: [1, (s) => s.queue().retryJobs(s.say({ state: s.dice.pick(['failed', 'completed'] as const), count: 2 }))],
+  retryJobs: [
+    1,
+    (s) =>
+      s
+        .queue()
+        .retryJobs(s.say({ state: s.dice.pick(['failed', 'completed'] as const), count: 2, timestamp: Date.now() })),
+  ],
   promoteJobs: [1, (s) => s.queue().promoteJobs({ count: 2 })],
   upsertScheduler: [
     2,

@@ -180,7 +180,8 @@ function deduplicate(
     const value: Successor = [id, given.name, given.delay, given.priority, given.isLifo];
     tx.putNote(queue, SUCCESSORS, key, { value, text: bodyText(tx, given) });
     setKey(tx, queue, key, note.value);
-  } else if (replace !== true) {
+  } else if (replace === true) return note.value;
+  else {
     if (extend === true && expiresAt !== undefined) setKey(tx, queue, key, note.value, expiresAt);
     if (reschedule === true && keeper?.state === 'delayed')
       delay(tx, queue, keeper.copy(), given.timestamp, given.delay);

@@ -96,7 +96,6 @@ export function moveToWaiting(
   const jobs = queue.lists[state].upTo(untilMs, Math.max(1, maxCount));
   for (const found of jobs) {
     const job = state === 'delayed' ? found.copy() : reopen(tx, queue, found);
-    if (state === 'delayed') job.delay = 0;
     place(tx, queue, job, 'waiting');
     emitWaiting(tx, queue, job, state);
   }

@@ -6,12 +6,11 @@ import {
   childrenOf,
   type ChildState,
   type Located,
-  releaseIfReady,
   setChild,
   waitingParentOf,
 } from './flows.js';
 import type { Finished } from './metrics.js';
-import { eventNameOf } from './placement.js';
+import { emitWaiting, eventNameOf, place } from './placement.js';
 import { isPaused } from './queue-settings.js';
 import { RefusedError } from './refused.error.js';
 import { isScheduled } from './scheduler-state.js';
@@ -33,13 +32,19 @@ export function erase(tx: Transaction, queue: QueueState, job: Job): void {
   for (const note of queue.notesOf(job.key)) tx.delete(queue, note);
 }
 
-/** Deletes a job. Its parent no longer waits for it. */
-export function discard(tx: Transaction, queue: QueueState, job: Job): void {
+/**
+ * Deletes a job. Its parent no longer waits for it. As on Redis, a parent that loses its last child this way is next,
+ * whatever its delay and priority.
+ * @param isQuiet omits the parent's event
+ */
+export function discard(tx: Transaction, queue: QueueState, job: Job, isQuiet: boolean = false): void {
   erase(tx, queue, job);
   const parent = waitingParentOf(tx, { queue, job });
   if (parent === undefined) return;
   setChild(tx, parent, { queue, job });
-  releaseIfReady(tx, parent.queue, parent.job.key);
+  if (parent.job.state !== 'waiting-children' || childCount(parent.queue, parent.job.key, 'pending') > 0) return;
+  place(tx, parent.queue, parent.job.copy(), 'waiting', 0, true);
+  if (!isQuiet) emitWaiting(tx, parent.queue, parent.job, 'waiting-children');
 }
 
 /** Like {@link discard}, for a queue that is being emptied. A parent in the same queue goes with its last child. */
@@ -48,7 +53,7 @@ function purge(tx: Transaction, queue: QueueState, first: Job): void {
     releaseKeyOfRemoved(tx, queue, job);
     const parent = waitingParentOf(tx, { queue, job });
     const isLast = parent?.queue === queue && childCount(queue, parent.job.key, 'pending') === 1;
-    if (!isLast || parent.job.state !== 'waiting-children') return discard(tx, queue, job);
+    if (!isLast || parent.job.state !== 'waiting-children') return discard(tx, queue, job, true);
     erase(tx, queue, job);
     job = parent.job;
   }
@@ -81,9 +86,9 @@ function treeOf(
 }
 
 function removeTree(tx: Transaction, tree: readonly Located[]): void {
-  // All rows go first, so that no parent in the tree is released by the removal of its children.
-  for (const { queue, job } of tree) tx.delete(queue, job);
-  for (const { queue, job } of tree.toReversed()) {
+  for (const { queue, job: found } of tree.toReversed()) {
+    // The removal of its children may have released it.
+    const job = queue.jobs.get(found.key) as Job;
     releaseKeyOfRemoved(tx, queue, job);
     discard(tx, queue, job);
     tx.emit(queue, 'event', 'removed', 'jobId', job.key, 'prev', eventNameOf(job.state));
@@ -130,7 +135,7 @@ export function clean(
     (isFinished || (job.processedOn ?? job.timestamp) <= untilMs) && !tx.isValid(job.lock) && !isScheduled(queue, job);
   const list = state === undefined ? undefined : queue.lists[state];
   const jobs = list?.filter(isOld, maxCount || Infinity, isFinished ? untilMs : Infinity) ?? [];
-  for (const job of jobs) purge(tx, queue, job);
+  for (const job of state === 'waiting' || state === 'active' ? jobs.toReversed() : jobs) purge(tx, queue, job);
   tx.emit(queue, 'event', 'cleaned', 'count', String(jobs.length));
   return jobs.map(({ key }) => key);
 }

@@ -45,6 +45,11 @@ function nextOfEvery(
   return aligned > now ? aligned : aligned + every;
 }
 
+/** The distance of an `every` schedule's times from the multiples of its interval. */
+function offsetOf({ every, offset }: Schedule, atMs: number): number | undefined {
+  return every === undefined ? offset : (offset ?? atMs % every);
+}
+
 function schedule(
   tx: Transaction,
   queue: QueueState,
@@ -53,18 +58,16 @@ function schedule(
   { options, priority, isLifo }: Iteration,
 ): [jobId: string, delayMs: number] {
   const [jobId, delay] = [scheduledIdOf(id, atMs), Math.max(0, atMs - tx.now)];
-  const { name, every, offset } = scheduler;
-  const value = every === undefined || offset ? scheduler : { ...scheduler, offset: atMs % every };
-  tx.putNote(queue, SCHEDULERS, id, { score: atMs, value, text: data });
+  const { name } = scheduler;
+  tx.putNote(queue, SCHEDULERS, id, {
+    score: atMs,
+    value: { ...scheduler, offset: offsetOf(scheduler, atMs) },
+    text: data,
+  });
   nextId(tx, queue);
   const given = { id: jobId, name, data: '', timestamp: tx.now, delay, priority, isLifo, schedulerId: id };
-  const { repeat } = options as { repeat?: object };
-  const stored = {
-    ...options,
-    jobId,
-    delay,
-    repeat: { ...repeat, ...(every !== undefined && { offset: value.offset }) },
-  };
+  const { repeat } = options as { repeat?: { offset?: number | null } };
+  const stored = { ...options, jobId, delay, repeat: { ...repeat, offset: repeat?.offset ?? undefined } };
   // The job shares the text of the template.
   const job = newRow(tx, jobId, { ...given, options: stored }).copy({ data });
   tx.emit(queue, 'event', 'added', 'jobId', jobId, 'name', name);
@@ -100,7 +103,7 @@ export function upsertScheduler(
   const wasWithdrawn = previous !== undefined && withdraw(tx, queue, id, previous.score);
   // An application upserts its schedulers at each start. That must not move their times.
   const keptAt = every !== undefined && previous?.value.every === every ? previous.score : undefined;
-  const offset = template.schedule.offset || (keptAt === undefined ? undefined : previous?.value.offset);
+  const offset = template.schedule.offset ?? previous?.value.offset;
   const scheduler = {
     ...template.schedule,
     offset,
@@ -109,7 +112,7 @@ export function upsertScheduler(
   };
   let atMs = patternAt;
   if (every !== undefined)
-    atMs = wasWithdrawn && keptAt !== undefined ? keptAt : nextOfEvery(scheduler, every, keptAt, tx.now);
+    atMs = wasWithdrawn && keptAt !== undefined ? keptAt : nextOfEvery(template.schedule, every, keptAt, tx.now);
   if (queue.jobs.has(scheduledIdOf(id, atMs)) && !withdraw(tx, queue, id, atMs)) {
     if (every === undefined) throw new RefusedError('scheduler-id-taken', id);
     atMs += every;
@@ -135,8 +138,8 @@ export function advanceScheduler(
   if (note === undefined || scheduledIdOf(id, note.score) !== takenId) return undefined;
   const { value, score, text = '{}' } = note;
   const atMs = value.every === undefined ? patternAt : nextOfEvery(value, value.every, score, tx.now);
-  if (!queue.jobs.has(scheduledIdOf(id, atMs)))
-    return schedule(tx, queue, [id, { ...value, iterations: value.iterations + 1 }, text], atMs, iteration)[0];
+  const next = { ...value, iterations: value.iterations + 1 };
+  if (!queue.jobs.has(scheduledIdOf(id, atMs))) return schedule(tx, queue, [id, next, text], atMs, iteration)[0];
   tx.emit(queue, 'event', 'duplicated', 'jobId', scheduledIdOf(id, atMs));
   return undefined;
 }
