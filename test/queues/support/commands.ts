@@ -258,6 +258,8 @@ export const COMMANDS: Record<string, Command> = {
   addChild: [
     2,
     onTaken(async (job, _, s) => {
+      // Redis misreads the colons in the id of such a parent.
+      if (job.repeatJobKey) return undefined;
       const parent = { id: job.id as string, queue: job.queueQualifiedName };
       s.taken.push(job);
       return (await s.queue().add('child', {}, s.say({ ...childOptions(s), parent }))).id;
@@ -363,7 +365,10 @@ export const COMMANDS: Record<string, Command> = {
         { pattern: '* * * * *' },
       ]);
       const template = { data: { n: s.next() }, opts: s.dice.pick([{}, { priority: 2 }, { attempts: 2 }]) };
-      const job = await s.queue().upsertJobScheduler(s.say(s.dice.pick(['s', 't'])), s.say(repeat), s.say(template));
+      const queue = s.queue();
+      // Redis leaves the former job in a paused queue. mmmq replaces it, as in any other queue.
+      if (await queue.isPaused()) return undefined;
+      const job = await queue.upsertJobScheduler(s.say(s.dice.pick(['s', 't'])), s.say(repeat), s.say(template));
       return [job.id, job.delay];
     },
   ],

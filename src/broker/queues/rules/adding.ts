@@ -77,8 +77,9 @@ export function addFlow(
     }
   });
   // Children that existed may all have completed already.
-  for (const { job } of nodes)
-    if (job.parent !== undefined) releaseIfReady(tx, tx.queue(job.parent.queue), job.parent.id);
+  for (const [index, { job }] of nodes.entries())
+    if (job.parent !== undefined && 'id' in (results[index] ?? {}))
+      releaseIfReady(tx, tx.queue(job.parent.queue), job.parent.id);
   return results;
 }
 

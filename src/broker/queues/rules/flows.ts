@@ -1,6 +1,6 @@
 import type { Job, Note, ParentLink, QueueState, Text, Transaction } from '../state/index.js';
 import { orUndefined } from './job-view.js';
-import { delay, wait } from './placement.js';
+import { delay, emitWaiting, place, wait } from './placement.js';
 import { RefusedError, requireJob } from './refused.error.js';
 
 /*
@@ -70,6 +70,15 @@ export function releaseIfReady(tx: Transaction, queue: QueueState, id: string): 
   if (job?.state === 'waiting-children' && childCount(queue, id, 'pending') === 0) release(tx, queue, job);
 }
 
+/** Ends a parent's wait for a child. As on Redis, it is next after its last one, whatever its delay and priority. */
+export function dropChild(tx: Transaction, parent: Located, child: Located, isQuiet: boolean = false): void {
+  const { queue, job } = parent;
+  setChild(tx, parent, child);
+  if (job.state !== 'waiting-children' || childCount(queue, job.key, 'pending') > 0) return;
+  place(tx, queue, job.copy(), 'waiting', 0, true);
+  if (!isQuiet) emitWaiting(tx, queue, job, 'waiting-children');
+}
+
 export function onChildCompleted(tx: Transaction, child: Located, result: Text): void {
   const parent = waitingParentOf(tx, child);
   if (parent === undefined) return;
@@ -108,8 +117,7 @@ export function removeChildDependency(tx: Transaction, queue: QueueState, id: st
   const parent = link !== undefined && keyOf(link.queue, link.id) === parentKey ? find(tx, link) : undefined;
   if (parent === undefined && link !== undefined) throw new RefusedError('missing-parent', parentKey);
   if (parent === undefined || stateOfChild(parent, child) !== 'pending') return false;
-  setChild(tx, parent, child);
-  releaseIfReady(tx, parent.queue, parent.job.key);
+  dropChild(tx, parent, child);
   tx.put(queue, child.job.copy({ parent: undefined, depth: undefined }));
   return true;
 }

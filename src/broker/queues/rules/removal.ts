@@ -6,11 +6,11 @@ import {
   childrenOf,
   type ChildState,
   type Located,
-  setChild,
+  dropChild,
   waitingParentOf,
 } from './flows.js';
 import type { Finished } from './metrics.js';
-import { emitWaiting, eventNameOf, place } from './placement.js';
+import { eventNameOf } from './placement.js';
 import { isPaused } from './queue-settings.js';
 import { RefusedError } from './refused.error.js';
 import { isScheduled } from './scheduler-state.js';
@@ -33,18 +33,13 @@ export function erase(tx: Transaction, queue: QueueState, job: Job): void {
 }
 
 /**
- * Deletes a job. Its parent no longer waits for it. As on Redis, a parent that loses its last child this way is next,
- * whatever its delay and priority.
+ * Deletes a job. Its parent no longer waits for it.
  * @param isQuiet omits the parent's event
  */
 export function discard(tx: Transaction, queue: QueueState, job: Job, isQuiet: boolean = false): void {
   erase(tx, queue, job);
   const parent = waitingParentOf(tx, { queue, job });
-  if (parent === undefined) return;
-  setChild(tx, parent, { queue, job });
-  if (parent.job.state !== 'waiting-children' || childCount(parent.queue, parent.job.key, 'pending') > 0) return;
-  place(tx, parent.queue, parent.job.copy(), 'waiting', 0, true);
-  if (!isQuiet) emitWaiting(tx, parent.queue, parent.job, 'waiting-children');
+  if (parent !== undefined) dropChild(tx, parent, { queue, job }, isQuiet);
 }
 
 /** Like {@link discard}, for a queue that is being emptied. A parent in the same queue goes with its last child. */

@@ -32,22 +32,20 @@ export type Iteration = Pick<NewJob, 'options' | 'priority' | 'isLifo'>;
 
 /** The time of the next job of an `every` schedule. Times that have passed are skipped. */
 function nextOfEvery(
-  { startDate, offset }: Schedule,
+  { startDate, offset = 0 }: Schedule,
   every: number,
   previousAt: number | undefined,
   now: number,
 ): number {
-  if (previousAt !== undefined)
-    return previousAt + every >= now ? previousAt + every : (Math.floor(now / every) + 1) * every + (offset ?? 0);
+  const aligned = Math.floor((now - offset) / every) * every + offset;
+  if (previousAt !== undefined) return previousAt + every >= now ? previousAt + every : aligned + every;
   if (startDate !== undefined) return Math.max(startDate, now);
-  if (offset === undefined || offset === 0) return now;
-  const aligned = Math.floor(now / every) * every + offset;
-  return aligned > now ? aligned : aligned + every;
+  return offset === 0 ? now : aligned + every;
 }
 
 /** The distance of an `every` schedule's times from the multiples of its interval. */
-function offsetOf({ every, offset }: Schedule, atMs: number): number | undefined {
-  return every === undefined ? offset : (offset ?? atMs % every);
+function offsetOf({ every, offset }: Schedule, atMs: number): number {
+  return offset ?? (every === undefined ? 0 : atMs % every);
 }
 
 function schedule(
@@ -103,7 +101,8 @@ export function upsertScheduler(
   const wasWithdrawn = previous !== undefined && withdraw(tx, queue, id, previous.score);
   // An application upserts its schedulers at each start. That must not move their times.
   const keptAt = every !== undefined && previous?.value.every === every ? previous.score : undefined;
-  const offset = template.schedule.offset ?? previous?.value.offset;
+  const offset =
+    template.schedule.offset ?? (wasWithdrawn || keptAt !== undefined ? previous?.value.offset : undefined);
   const scheduler = {
     ...template.schedule,
     offset,
