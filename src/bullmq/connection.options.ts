@@ -1,13 +1,13 @@
 import { DEFAULT_LIMITS, type QueueLimits } from '../broker/queues/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 
-interface CommonOptions {
+export interface CommonConnectionOptions {
   /** Raises or lowers the limits for the calls of this connection. */
   readonly limits?: Partial<QueueLimits> | undefined;
 }
 
 /** Jobs in a data directory. */
-export interface DirectoryConnection extends CommonOptions {
+export interface DirectoryConnection extends CommonConnectionOptions {
   /** Created if missing. A `LocalModule` or `BrokerModule` of the same process may use it too. */
   readonly dir: string;
   /** How long to wait for another process to release the directory, as after a restart. Default 15,000. */
@@ -16,7 +16,7 @@ export interface DirectoryConnection extends CommonOptions {
 }
 
 /** Jobs in memory, for tests. They are gone when the last queue or worker with this name closes. */
-export interface MemoryConnection extends CommonOptions {
+export interface MemoryConnection extends CommonConnectionOptions {
   /** Connections with the same name share their jobs. */
   readonly memory: string;
   readonly dir?: undefined;
@@ -34,6 +34,8 @@ export interface ConnectionSettings {
 
 /** Marks the result of `mmmqConnection`. It is an ordinary property, because options get copied. */
 export const MARK = 'mmmq';
+/** The option of ioredis that replaces its socket. */
+export const REDIS_CONNECTOR = 'Connector';
 
 const EXAMPLE = "pass { dir: './data' }, or { memory: 'test' } in tests";
 const REDIS_OPTIONS = ['host', 'port', 'url', 'path', 'sentinels'];
@@ -58,7 +60,7 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
   const redisOption = REDIS_OPTIONS.find((name) => name in given);
   if (redisOption !== undefined)
     throw rules.invalid(redisOption, undefined, `is an option of Redis, and mmmq needs no server; ${EXAMPLE}`);
-  rules.object('', given, ['dir', 'memory', 'lockWaitMs', 'limits'], [MARK]);
+  rules.object('', given, ['dir', 'memory', 'lockWaitMs', 'limits'], [MARK, REDIS_CONNECTOR]);
   const {
     dir,
     memory,

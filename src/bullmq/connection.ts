@@ -1,8 +1,8 @@
 import * as bullmq from 'bullmq';
-import type { BackendFactory, QueueBaseOptions } from 'bullmq';
+import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { clientNameOf } from './base.backend.js';
-import { connectionSettings, MARK, type MmmqConnectionOptions } from './connection.options.js';
+import { connectionSettings, MARK, type MmmqConnectionOptions, REDIS_CONNECTOR } from './connection.options.js';
 import { MmmqBackend } from './mmmq.backend.js';
 import { Session } from './session.js';
 import type { OwnerOptions } from './working.backend.js';
@@ -16,7 +16,7 @@ export type MmmqConnection = MmmqConnectionOptions & { readonly mmmq: true; read
  * BullMQ's `BackendFactory` for mmmq. Pass it to `withBackend`, or as the last argument of a constructor.
  * @throws {MmmqError} if the connection is invalid
  */
-export const createMmmqBackend: BackendFactory<MmmqBackend, MmmqConnectionOptions> = (name, options, kind = {}) => {
+export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOptions> = (name, options, kind = {}) => {
   assertBullmq6();
   const settings = connectionSettings(options.connection, 'the mmmq connection');
   const owner = options as OwnerOptions;
@@ -45,7 +45,19 @@ export function mmmqConnection(options: MmmqConnectionOptions): MmmqConnection {
         : others(name, given, kind);
     bullmq.setDefaultBackendFactory(installed);
   }
-  return { ...options, [MARK]: true };
+  return { ...options, [MARK]: true, [REDIS_CONNECTOR]: NoRedis };
+}
+
+/**
+ * ioredis constructs this in place of its socket. Without it, a connection that missed the factory would store its jobs
+ * in whatever Redis listens on the default port.
+ */
+function NoRedis(): never {
+  throw new MmmqError(
+    ErrorCode.INVALID_VALUE,
+    'the result of mmmqConnection() was given to Redis; pass it only to BullMQ, keep one copy of BullMQ ' +
+      '(see "npm ls bullmq"), and do not call setDefaultBackendFactory after mmmqConnection',
+  );
 }
 
 function isMarked(connection: unknown): boolean {

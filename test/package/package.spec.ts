@@ -326,6 +326,7 @@ describe('the package, installed from its tarball', () => {
       join(app, 'imports.mjs'),
       importProgram([
         'mmmq',
+        'mmmq/bullmq',
         'mmmq/consumer',
         'mmmq/contracts',
         'mmmq/contracts/envelope/v1.schema.json',
@@ -347,6 +348,7 @@ describe('the package, installed from its tarball', () => {
     expect(await program.ended()).toEqual({ code: 0, signal: null });
     expect(JSON.parse(program.output)).toEqual({
       mmmq: 'found',
+      'mmmq/bullmq': 'found',
       'mmmq/consumer': 'found',
       'mmmq/contracts': 'found',
       'mmmq/contracts/envelope/v1.schema.json': 'found',
@@ -368,6 +370,7 @@ describe('the package, installed from its tarball', () => {
   it('exports every type that one of its declarations mentions', () => {
     for (const index of [
       'index.d.ts',
+      'bullmq/index.d.ts',
       'consumer/index.d.ts',
       'contracts/index.d.ts',
       'disk-queue/index.d.ts',
