@@ -1,7 +1,7 @@
 import { backoffMs, type WaitSignal } from '../../common/async/index.js';
 import { type AppendOptions, ErrorCode, isConflict, isTrimmed, MmmqError } from '../../core/index.js';
 import { encodeGroup, type QueueLog, type QueueLogger, Replay, type TextCache } from './log/index.js';
-import { areTimersFake, clearTimeout, setImmediate, setTimeout } from './real-timers.js';
+import { areTimersFake, clearTimeout, monotonicMs, setImmediate, setTimeout } from './real-timers.js';
 import { ChangeSet, type StoreState, type Surroundings, Transaction } from './state/index.js';
 
 /**
@@ -18,6 +18,8 @@ export type Space = keyof typeof SPACES;
 const SPACE_ORDER = Object.keys(SPACES) as Space[];
 
 const RETRY_BACKOFF = { initialMs: 20, maxMs: 1_000 };
+/** A group that takes longer shows a stuck disk. */
+const STUCK_MS = 100;
 /** Under fake timers, groups follow each other without the event loop. After this many, it gets a turn. */
 const MAX_GROUPS_PER_TURN = 500;
 
@@ -33,7 +35,7 @@ export interface Call<Result = unknown> {
   readonly run: (tx: Transaction) => Result | Promise<Result>;
   readonly space: Space;
   readonly surroundings: Surroundings;
-  readonly patience: Patience | undefined;
+  readonly patience?: Patience | undefined;
 }
 
 interface Pending extends Call {
@@ -49,6 +51,9 @@ class Group extends ChangeSet {
   readonly calls: Pending[] = [];
 }
 
+/** `added` is a stored group that needed none of the disk's reserve. `followed` is a group of another writer. */
+export type Settled = 'added' | 'stored' | 'undone' | 'disk-full' | 'followed';
+
 export interface GroupCommitOptions {
   readonly log: QueueLog;
   readonly texts: TextCache;
@@ -58,7 +63,7 @@ export interface GroupCommitOptions {
   /** Called with each run of a call that has changed something. The change is not durable yet. */
   onChange(tx: Transaction): void;
   /** Called after changes were stored, undone or read from the log. */
-  onSettled(outcome: 'stored' | 'undone' | 'disk-full'): void;
+  onSettled(outcome: Settled): void;
 }
 
 /**
@@ -66,7 +71,7 @@ export interface GroupCommitOptions {
  * during one append form the next group. A read joins a group too, so it never shows what a crash could take back.
  *
  * If an append fails, its group and the open one are undone. The state then follows the log again, and the calls are
- * rejected, held or run again.
+ * rejected, held or run again. On a full disk, they run in smaller groups, so that none waits for the space of another.
  */
 export class GroupCommit {
   #replay: Replay;
@@ -78,6 +83,9 @@ export class GroupCommit {
   #retryTimer: NodeJS.Timeout | undefined;
   #failures = 0;
   #groupsThisTurn = 0;
+  #groupBeganAtMs = 0;
+  /** After a group has found the disk full: the most calls of the backlog that share a group. */
+  #maxCalls: number | undefined;
 
   constructor(private readonly options: GroupCommitOptions) {
     this.#replay = new Replay(options.log, options.logger);
@@ -87,9 +95,14 @@ export class GroupCommit {
     return this.#replay.state;
   }
 
+  get appliedOffset(): number {
+    return this.#replay.nextOffset;
+  }
+
   /** Whether calls of workers wait for the storage. */
   get isHolding(): boolean {
-    return this.#failures > 0 && (this.#held.length > 0 || this.#isFlushing);
+    if (this.#held.length > 0) return true;
+    return this.#isFlushing && (this.#failures > 0 || monotonicMs() - this.#groupBeganAtMs > STUCK_MS);
   }
 
   /** Reads the log. @returns the offset of the last damage that may have cost changes */
@@ -154,8 +167,9 @@ export class GroupCommit {
 
   async #flush(): Promise<void> {
     do {
+      this.#groupBeganAtMs = monotonicMs();
       await this.#nextTurn();
-      if (this.#backlog !== undefined) await this.#catchUp();
+      if (this.#backlog !== undefined && (await this.#catchUp())) this.#runBacklog();
       const group = this.#open;
       this.#open = new Group();
       const failure = group.size === 0 ? undefined : await this.#store(group);
@@ -176,11 +190,12 @@ export class GroupCommit {
   async #store(group: Group): Promise<Error | undefined> {
     const { log, texts } = this.options;
     const replay = this.#replay;
+    const space = spaceOf(group);
     try {
       this.options.seal(group);
       const at = replay.nextOffset;
       const encoded = encodeGroup(replay.state, group.changes, replay.group + 1, at);
-      const { offsets, failure } = await log.appendAt(at, encoded.payloads, SPACES[spaceOf(group)]);
+      const { offsets, failure } = await log.appendAt(at, encoded.payloads, SPACES[space]);
       if (failure !== undefined && offsets.length < encoded.requiredCount) return failure;
       replay.pass(encoded, at + offsets.length);
       texts.keep(encoded.texts);
@@ -188,7 +203,8 @@ export class GroupCommit {
       return error as Error;
     }
     if (this.#held.length === 0) this.#failures = 0;
-    this.options.onSettled('stored');
+    if (this.#maxCalls !== undefined) this.#maxCalls = space === 'add' ? undefined : 2 * this.#maxCalls;
+    this.options.onSettled(space === 'add' ? 'added' : 'stored');
     return undefined;
   }
 
@@ -197,22 +213,25 @@ export class GroupCommit {
     this.#open = new Group();
     later.undo(this.state);
     group.undo(this.state);
-    const isDiskFull = failure instanceof MmmqError && failure.code === ErrorCode.DISK_FULL;
+    const isFull = isDiskFull(failure);
     const space = spaceOf(group);
+    const writers = group.calls.filter((call) => call.hasChanges).length;
+    // A smaller write, or one that may take more of the disk, gets its own chance. Adds fail together.
+    const isToBlame = (call: Pending): boolean =>
+      isFull ? writers === 1 || call.space === 'add' : !isConflict(failure);
     const backlog: Pending[] = [];
-    for (const call of group.calls) {
-      // A call that may take more of a full disk gets its own chance.
-      const isCause = call.hasChanges && !isConflict(failure) && (!isDiskFull || call.space === space);
-      if (isCause) this.#rejectOrHold(call, failure);
+    for (const call of group.calls)
+      if (call.hasChanges && isToBlame(call)) this.#rejectOrHold(call, failure);
       else backlog.push(call);
-    }
-    this.#backlog = backlog.concat(later.calls);
-    this.options.onSettled(isDiskFull ? 'disk-full' : 'undone');
+    if (isFull) this.#maxCalls = space === 'add' ? (this.#maxCalls ?? Infinity) : Math.ceil(writers / 2);
+    this.#backlog = backlog.concat(later.calls, this.#backlog ?? []);
+    this.options.onSettled(isFull ? 'disk-full' : 'undone');
   }
 
-  /** Applies what the failed append, or another writer, has left in the log. Never throws. */
-  async #catchUp(): Promise<void> {
+  /** Applies what the failed append, or another writer, has left in the log. @returns whether that worked */
+  async #catchUp(): Promise<boolean> {
     const { log, logger } = this.options;
+    const { group } = this.#replay;
     try {
       await this.#replay.readOn().catch(async (error: unknown) => {
         if (!isTrimmed(error)) throw error;
@@ -222,10 +241,17 @@ export class GroupCommit {
       });
     } catch (error) {
       for (const call of this.#backlog?.splice(0) ?? []) this.#rejectOrHold(call, error as Error);
-      return;
+      return false;
+    } finally {
+      if (this.#replay.group !== group) this.options.onSettled('followed');
     }
-    const calls = this.#backlog ?? [];
-    this.#backlog = undefined;
+    return true;
+  }
+
+  #runBacklog(): void {
+    const backlog = this.#backlog ?? [];
+    const calls = backlog.splice(0, this.#maxCalls === undefined ? Infinity : leadingCount(backlog, this.#maxCalls));
+    if (backlog.length === 0) this.#backlog = this.#maxCalls = undefined;
     for (const call of calls) this.#runInOpenGroup(call);
     this.options.onSettled('undone');
   }
@@ -241,7 +267,18 @@ export class GroupCommit {
   }
 }
 
+/** The number of leading calls that may take the same space. Adds need no limit. */
+function leadingCount(calls: readonly Pending[], maxCount: number): number {
+  const space = calls[0]?.space;
+  const other = calls.findIndex((call) => call.space !== space);
+  return Math.min(other === -1 ? Infinity : other, space === 'add' ? Infinity : maxCount);
+}
+
 /** The least that any change of the group may take. */
 function spaceOf({ calls }: Group): Space {
   return SPACE_ORDER.find((space) => calls.some((call) => call.hasChanges && call.space === space)) ?? 'add';
+}
+
+export function isDiskFull(error: unknown): boolean {
+  return error instanceof MmmqError && error.code === ErrorCode.DISK_FULL;
 }

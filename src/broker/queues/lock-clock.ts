@@ -6,17 +6,21 @@ const MAX_STEP_MS = 2 * BEAT_MS;
 
 /**
  * Measures the time during which a worker could have renewed its locks. A blocked event loop, a frozen process and a
- * storage outage do not count.
+ * failing or stuck disk do not count.
  */
 export class LockClock {
-  /** Set while calls of workers wait for the storage. */
-  isPaused = false;
   #runningMs = 0;
   #beatAtMs = monotonicMs();
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param isNeeded whether any job is active. If none is, the clock stops, so an idle process does not wake up. */
-  constructor(private readonly isNeeded: () => boolean) {}
+  /**
+   * @param isNeeded whether any job is active. If none is, the clock stops, so an idle process does not wake up.
+   * @param isPaused whether calls of workers wait for the storage
+   */
+  constructor(
+    private readonly isNeeded: () => boolean,
+    private readonly isPaused: () => boolean,
+  ) {}
 
   now(): number {
     this.#timer ??= setInterval(() => this.#beat(), BEAT_MS).unref();
@@ -35,7 +39,7 @@ export class LockClock {
 
   #advance(): number {
     const nowMs = monotonicMs();
-    if (!this.isPaused) this.#runningMs += Math.min(nowMs - this.#beatAtMs, MAX_STEP_MS);
+    if (!this.isPaused()) this.#runningMs += Math.min(nowMs - this.#beatAtMs, MAX_STEP_MS);
     this.#beatAtMs = nowMs;
     return this.#runningMs;
   }

@@ -1,15 +1,14 @@
 import { errorMessage, QUEUES_LOG } from '../../core/index.js';
-import type { QueueLog, QueueLogger, TextCache } from './log/index.js';
+import type { Settled } from './group-commit.js';
+import { type OldPart, OldParts, oldPartsOf, type QueueLog, type QueueLogger, type TextCache } from './log/index.js';
 import { clearTimeout, setTimeout } from './real-timers.js';
 import {
   type Change,
   type Loaded,
-  logBytesOf,
-  oldestOffsetOf,
   type Row,
+  STORE_QUEUE,
   StoredText,
   type StoreState,
-  type Text,
   type Transaction,
   UNWRITTEN,
 } from './state/index.js';
@@ -17,70 +16,97 @@ import {
 /** Less garbage than this stays in the log, unless the disk is full. */
 const MIN_GARBAGE_BYTES = 1024 * 1024;
 const MIN_GARBAGE_BYTES_ON_FULL_DISK = 16 * 1024;
+/** With this much free space, the disk no longer counts as full. It is more than the reserve needs to be refilled. */
+const AMPLE_FREE_BYTES = 32 * 1024 * 1024;
 const PAUSE_MS = 1_000;
 const PAUSE_ON_FULL_DISK_MS = 50;
 const STEP_MAX_BYTES = 256 * 1024;
-/** Rows are sorted only within such a range of offsets, when a step reaches it. */
-const BUCKET_OFFSETS = 1024;
-
-interface Item {
-  readonly queue: string;
-  readonly row: Row;
-  readonly oldest: number;
-}
 
 export interface QueueCompactionOptions {
   readonly log: QueueLog;
   readonly texts: TextCache;
   readonly logger: QueueLogger;
   state(): StoreState;
+  /** The state includes the log up to this offset. */
+  appliedOffset(): number;
   /** Runs an operation that may take the last of the disk. */
   run<Result>(operation: (tx: Transaction) => Result): Promise<Result>;
 }
 
+interface Pass {
+  /** Everything below this offset is copied or dropped. */
+  readonly end: number;
+  /** The old texts that rows have taken over from others during the pass. */
+  readonly late: OldPart[];
+  /** The copies of the last step, by their old offsets. Rows that share a text keep sharing it. */
+  copies: ReadonlyMap<number, StoredText>;
+  /** The number of changes that reached the log during the pass, less its own. */
+  otherChanges: number;
+}
+
 /**
- * Gives the space of removed jobs back. It copies the oldest live rows and their texts to the end of the log, and trims
- * what precedes the next live row. A copy is an ordinary change, so a crash at any point loses nothing. Each step is
- * small, so it needs little free space.
+ * Gives the space of removed jobs back. It copies the oldest live texts and rows to the end of the log, and trims what
+ * precedes the next one. A copy is an ordinary change, so a crash at any point loses nothing. A step copies only what
+ * is about to be trimmed, so a pass needs little free space.
  */
 export class QueueCompaction {
   #timer: NodeJS.Timeout | undefined;
   #running: Promise<void> | undefined;
+  #pass: Pass | undefined;
   #isStopped = false;
   #isDiskFull = false;
-  /** What a complete pass has left. The live bytes are an estimate, and this keeps its error from causing a loop. */
-  #residueBytes = 0;
-  /** Rows that took over an old text during the pass. */
-  #late: Item[] | undefined;
-  #hasReported = false;
+  /** The sizes after a pass that left no garbage. The live bytes are an estimate, whose error must not cause a loop. */
+  #clean: { readonly logBytes: number; readonly liveBytes: number } | undefined;
+  /** The append in flight. */
+  #sealed: { readonly at: number; readonly changes: number } | undefined;
+  #hasFailed = false;
 
   constructor(private readonly options: QueueCompactionOptions) {}
 
+  /** Must follow each append. */
+  onSettled(outcome: Settled): void {
+    const sealed = this.#sealed;
+    this.#sealed = undefined;
+    if (this.#pass !== undefined && sealed !== undefined && sealed.at < this.options.log.nextOffset)
+      this.#pass.otherChanges += sealed.changes;
+    // Those changes were not observed, so the pass may not know all that is needed.
+    if (outcome === 'followed') this.#pass = undefined;
+    if (outcome === 'disk-full' && !this.#isDiskFull) this.#cancel();
+    if (outcome === 'disk-full' || outcome === 'added') this.#isDiskFull = outcome === 'disk-full';
+    this.consider();
+  }
+
   /** Schedules a pass if one is worthwhile. */
-  consider(isDiskFull: boolean): void {
-    if (isDiskFull && !this.#isDiskFull) this.#cancel();
-    this.#isDiskFull ||= isDiskFull;
+  consider(): void {
     if (this.#isStopped || this.#timer !== undefined || this.#running !== undefined) return;
-    this.#timer = setTimeout(() => this.#start(), this.#isDiskFull ? PAUSE_ON_FULL_DISK_MS : PAUSE_MS).unref();
+    const pauseMs = this.#isDiskFull && !this.#hasFailed ? PAUSE_ON_FULL_DISK_MS : PAUSE_MS;
+    this.#timer = setTimeout(() => {
+      this.#timer = undefined;
+      if (this.#running === undefined) this.#startIfDue();
+    }, pauseMs).unref();
   }
 
   /** Must see each group's changes before they are stored. */
   observe(changes: readonly Change[]): void {
-    if (this.#late === undefined) return;
-    for (const { queue, previous, next } of changes) {
-      if (next === undefined) continue;
-      const oldest = oldestOffsetOf(next);
-      if (oldest < (previous === undefined ? Infinity : oldestOffsetOf(previous)))
-        this.#late.push({ queue, row: next, oldest });
-    }
+    const pass = this.#pass;
+    this.#sealed = { at: this.options.log.nextOffset, changes: changes.length };
+    if (pass === undefined) return;
+    for (const { queue, previous, next } of changes)
+      for (const part of next === undefined ? [] : oldPartsOf(queue, next, pass.end))
+        if (previous === undefined || !needs(previous, part)) pass.late.push(part);
   }
 
   /** Copies everything that is live, and trims the rest. */
   async compactAll(): Promise<void> {
     while (this.#running !== undefined) await this.#running;
-    const pass = this.#pass(() => false).finally(() => (this.#running = undefined));
-    this.#running = pass.catch(() => undefined);
-    await pass;
+    await this.#start(() => false);
+  }
+
+  /** After a write has found the disk full, waits until the garbage so far is freed. Never throws. */
+  async reclaim(): Promise<void> {
+    await this.#running;
+    if (this.#running === undefined) this.#startIfDue();
+    await this.#running;
   }
 
   async stop(): Promise<void> {
@@ -94,132 +120,105 @@ export class QueueCompaction {
     this.#timer = undefined;
   }
 
-  get #garbageBytes(): number {
-    const bytes = this.options.log.usage.bytes - this.options.state().liveBytes;
-    this.#residueBytes = Math.min(this.#residueBytes, Math.max(0, bytes));
-    return bytes - this.#residueBytes;
+  /** The garbage as a multiple of what makes a pass worthwhile. */
+  get #need(): number {
+    const [logBytes, { liveBytes }] = [this.options.log.usage.bytes, this.options.state()];
+    const clean = this.#clean;
+    const atMost =
+      clean === undefined ? Infinity : logBytes - clean.logBytes + Math.max(0, clean.liveBytes - liveBytes);
+    // The estimate can hide more garbage than the whole reserve.
+    if (this.#isDiskFull) return atMost / MIN_GARBAGE_BYTES_ON_FULL_DISK;
+    // With as much garbage as live bytes, each byte is copied at most once per byte freed.
+    return Math.min(atMost, logBytes - liveBytes) / Math.max(MIN_GARBAGE_BYTES, liveBytes);
   }
 
-  #start(): void {
-    this.#timer = undefined;
-    const isDiskFull = this.#isDiskFull;
-    this.#isDiskFull = false;
-    // With as much garbage as live bytes, each byte is copied at most once per byte freed.
-    const dueBytes = (): number =>
-      isDiskFull ? MIN_GARBAGE_BYTES_ON_FULL_DISK : Math.max(MIN_GARBAGE_BYTES, this.options.state().liveBytes);
-    if (this.#running !== undefined || this.#garbageBytes < dueBytes()) return;
-    this.#running = this.#pass(() => this.#garbageBytes < dueBytes() / 4)
+  #startIfDue(): void {
+    if (this.#isStopped || this.#need < 1) return;
+    this.#start(() => this.#need < 1 / 4).catch((error: unknown) => {
+      if (!this.#hasFailed) this.options.logger.warn(`cannot compact ${QUEUES_LOG}: ${errorMessage(error)}; retrying`);
+      this.#hasFailed = true;
+    });
+  }
+
+  #start(isEnough: () => boolean): Promise<void> {
+    const pass = this.#compact(isEnough);
+    this.#running = pass
       .then(
-        () => void (this.#hasReported = false),
-        (error: unknown) => this.#report(error),
+        () => void (this.#hasFailed = false),
+        () => undefined,
       )
       .finally(() => {
-        this.#running = undefined;
-        this.consider(false);
+        this.#running = this.#pass = undefined;
+        this.consider();
       });
+    return pass;
   }
 
-  #report(error: unknown): void {
-    if (!this.#hasReported) this.options.logger.warn(`cannot compact ${QUEUES_LOG}: ${errorMessage(error)}; retrying`);
-    this.#hasReported = true;
-  }
-
-  async #pass(isEnough: () => boolean): Promise<void> {
+  async #compact(isEnough: () => boolean): Promise<void> {
     const { log, texts, run } = this.options;
-    const end = log.nextOffset;
-    const late: Item[] = (this.#late = []);
-    try {
-      const items = await run(({ state }) => new OldRows(state, end));
-      for (;;) {
-        const trimTo = (): number => late.reduce((min, { oldest }) => Math.min(min, oldest), items.oldest);
-        await texts.settled();
-        await this.#trim(trimTo());
-        if (trimTo() >= end) break;
-        if (this.#isStopped || isEnough()) return;
-        const maxBytes = Math.min(STEP_MAX_BYTES, ((await log.freeBytes()) ?? Infinity) / 8);
-        late.push(...(await this.#copy([...late.splice(0), ...items.take(maxBytes)], end)));
-      }
-    } finally {
-      this.#late = undefined;
+    this.#clean = undefined;
+    const [pass, parts] = await run((tx) => {
+      // The last record holds the position of the last event, so one must remain.
+      if (tx.state.queues.size === 0) tx.putNote(tx.queue(STORE_QUEUE), 'log', 'end', { value: 0 });
+      this.#pass = { end: this.options.appliedOffset(), late: [], copies: new Map(), otherChanges: 0 };
+      return [this.#pass, new OldParts(tx.state, this.#pass.end)] as const;
+    });
+    const { end } = pass;
+    const oldest = (): number => pass.late.reduce((min, { offset }) => Math.min(min, offset), parts.oldest);
+    for (;;) {
+      await texts.settled();
+      if (this.#pass !== pass) return;
+      if (oldest() > log.firstOffset) await log.trim(oldest());
+      const freeBytes = (await log.freeBytes()) ?? Infinity;
+      if (oldest() >= end && freeBytes >= AMPLE_FREE_BYTES) this.#isDiskFull = false;
+      if (oldest() >= end) break;
+      if (this.#isStopped || isEnough()) return;
+      await this.#copy(pass, [...pass.late.splice(0), ...parts.take(Math.min(STEP_MAX_BYTES, freeBytes / 8))]);
     }
-    if (log.firstOffset >= end) this.#residueBytes = Math.max(0, log.usage.bytes - this.options.state().liveBytes);
+    if (pass.otherChanges === 0) this.#clean = { logBytes: log.usage.bytes, liveBytes: this.options.state().liveBytes };
   }
 
-  async #trim(offset: number): Promise<void> {
-    if (offset > this.options.log.firstOffset) await this.options.log.trim(offset);
-  }
-
-  /** @returns the rows that got another old text meanwhile */
-  async #copy(items: readonly Item[], end: number): Promise<Item[]> {
+  async #copy(pass: Pass, parts: readonly OldPart[]): Promise<void> {
     const { texts, run } = this.options;
-    const isOld = ({ offset }: StoredText): boolean => offset !== UNWRITTEN && offset < end;
-    const current = (state: StoreState, { queue, row }: Item): Row | undefined => state.queues.get(queue)?.current(row);
-    const old = items.flatMap((item) => current(this.options.state(), item)?.storedTexts().filter(isOld) ?? []);
+    const rowOf = (state: StoreState, part: OldPart): Row | undefined => {
+      const row = state.queues.get(part.queue)?.current(part.row);
+      return row !== undefined && needs(row, part) ? row : undefined;
+    };
+    const old = parts.flatMap((part) => (rowOf(this.options.state(), part) && part.text) ?? []);
     const values = await texts.load(old);
-    const loaded = new Map(old.map((text, index) => [text, values[index] as Loaded]));
-    return run((tx) =>
-      items.filter((item) => {
-        const row = current(tx.state, item);
-        if (row === undefined || oldestOffsetOf(row) >= end) return false;
-        if (row.storedTexts().some((text) => isOld(text) && !loaded.has(text))) return true;
-        tx.put(
-          tx.queue(item.queue),
-          row.mapTexts((text) => (typeof text === 'object' && isOld(text) ? copyOf(text, loaded.get(text)) : text)),
-        );
-        return false;
-      }),
-    );
+    const loaded = new Map(old.map((text, index) => [text.offset, values[index] as Loaded]));
+    const step = await run((tx) => {
+      const [copies, unread] = [new Map<number, StoredText>(), [] as OldPart[]];
+      let changes = 0;
+      for (const part of parts) {
+        const { offset, text } = part;
+        const [row, value] = [rowOf(tx.state, part), loaded.get(offset)];
+        if (row === undefined) continue;
+        if (text !== undefined && !copies.has(offset)) {
+          // The row was gone when the texts were read, but that change has been undone.
+          if (value === undefined) {
+            unread.push(part);
+            continue;
+          }
+          copies.set(offset, pass.copies.get(offset) ?? copyOf(text, value));
+        }
+        const copy = row.mapTexts((each) => (typeof each === 'string' ? each : (copies.get(each.offset) ?? each)));
+        tx.put(tx.queue(part.queue), copy);
+        changes += 1;
+      }
+      return { copies, unread, changes };
+    });
+    pass.copies = step.copies;
+    pass.otherChanges -= step.changes;
+    for (const part of step.unread) pass.late.push(part);
   }
+}
+
+function needs(row: Row, { offset, text }: OldPart): boolean {
+  return text === undefined ? row.offset === offset : row.storedTexts().some((each) => each.offset === offset);
 }
 
 /** A lost text stays lost, and no longer holds the log. */
-function copyOf({ bytes }: StoredText, loaded: Loaded | undefined): Text {
+function copyOf({ bytes }: StoredText, loaded: Loaded): StoredText {
   return typeof loaded === 'string' ? new StoredText(UNWRITTEN, bytes, loaded) : StoredText.lost();
-}
-
-/** The rows that need an offset below `end`, oldest first. */
-class OldRows {
-  /** Newest first. */
-  readonly #buckets: { readonly queues: string[]; readonly rows: Row[] }[];
-  /** The rest of the current bucket, newest first. */
-  #next: Item[] = [];
-
-  constructor(
-    state: StoreState,
-    private readonly end: number,
-  ) {
-    const buckets = new Map<number, { queues: string[]; rows: Row[] }>();
-    for (const queue of state.queues.values())
-      queue.forEachRow((row) => {
-        const oldest = oldestOffsetOf(row);
-        if (oldest >= end) return;
-        const index = Math.floor(oldest / BUCKET_OFFSETS);
-        let bucket = buckets.get(index);
-        if (bucket === undefined) buckets.set(index, (bucket = { queues: [], rows: [] }));
-        bucket.queues.push(queue.name);
-        bucket.rows.push(row);
-      });
-    this.#buckets = [...buckets].toSorted(([a], [b]) => b - a).map(([, bucket]) => bucket);
-  }
-
-  /** The lowest offset that a remaining row needs, or `end`. */
-  get oldest(): number {
-    if (this.#next.length === 0) {
-      const { queues = [], rows = [] } = this.#buckets.pop() ?? {};
-      this.#next = rows.map((row, index) => ({ queue: queues[index] as string, row, oldest: oldestOffsetOf(row) }));
-      this.#next.sort((a, b) => b.oldest - a.oldest);
-    }
-    return Math.min(this.#next.at(-1)?.oldest ?? Infinity, this.end);
-  }
-
-  /** At least one row, unless none remains. */
-  take(maxBytes: number): Item[] {
-    const taken: Item[] = [];
-    for (let bytes = 0; (bytes < maxBytes || taken.length === 0) && this.oldest < this.end;) {
-      const item = this.#next.pop() as Item;
-      taken.push(item);
-      bytes += logBytesOf(item.row);
-    }
-    return taken;
-  }
 }

@@ -1,6 +1,6 @@
 import { backoffMs, type WaitSignal } from '../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
-import { GroupCommit, type Patience, type Space } from './group-commit.js';
+import { type Call, GroupCommit, isDiskFull, type Patience, type Settled, type Space } from './group-commit.js';
 import { LockClock } from './lock-clock.js';
 import { type QueueLog, type QueueLogger, TextCache } from './log/index.js';
 import { type ArgumentsOf, type OperationName, OPERATIONS, type ResultOf } from './operations.js';
@@ -57,6 +57,10 @@ export class QueueStore {
   readonly #own: Surroundings;
   /** Whether a job that a crash has interrupted was active after the last change. It holds up other queues too. */
   #hadSuspects = false;
+  /** What the store must write after it has opened, until that is durable. */
+  #recovery: ((tx: Transaction) => void) | undefined;
+  /** The number of workers' calls that wait for a read to work again. */
+  #failingReads = 0;
   #isClosed = false;
 
   private constructor(
@@ -64,7 +68,8 @@ export class QueueStore {
     { logger, hasStrictLocks = false }: QueueStoreOptions,
   ) {
     const texts = (this.#texts = new TextCache(log));
-    this.#lockClock = hasStrictLocks ? undefined : new LockClock(() => this.state.lockCount > 0);
+    const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
+    this.#lockClock = hasStrictLocks ? undefined : new LockClock(() => this.state.lockCount > 0, isPaused);
     this.#own = this.#surroundingsOf({ limits: NO_LIMITS });
     this.#commit = new GroupCommit({
       log,
@@ -75,7 +80,8 @@ export class QueueStore {
       onSettled: (outcome) => this.#onSettled(outcome),
     });
     const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> => this.#run(operation, 'copy');
-    this.#compaction = new QueueCompaction({ log, texts, logger, state: () => this.state, run });
+    const appliedOffset = (): number => this.#commit.appliedOffset;
+    this.#compaction = new QueueCompaction({ log, texts, logger, state: () => this.state, appliedOffset, run });
   }
 
   /** Reads the log. The store owns it from now on, and closes it if this fails. */
@@ -83,15 +89,17 @@ export class QueueStore {
     const store = new QueueStore(log, options);
     try {
       const lostAt = await store.#commit.open();
-      await store.#run((tx) => {
+      store.#recovery = (tx) => {
         if (lostAt !== undefined) skipLostIds(tx, lostAt);
         recoverFromCrash(tx);
-      }, 'copy');
+      };
     } catch (error) {
       await store.close();
       throw error;
     }
-    store.#compaction.consider(false);
+    // On a full disk, the store still opens and can be read.
+    await store.#submit({ run: () => undefined, space: 'remove', surroundings: store.#own }).catch(() => undefined);
+    store.#compaction.consider();
     return store;
   }
 
@@ -110,7 +118,8 @@ export class QueueStore {
       // What a processor writes, such as its progress, must not wait for more space than its result.
       const space = patience !== undefined && given === 'add' ? 'work' : given;
       const run = (tx: Transaction): unknown => operation(tx, tx.queue(queue), ...args);
-      return this.#commit.submit({ run, space, surroundings, patience }) as Promise<never>;
+      const call = { run, space, surroundings, patience };
+      return (space === 'remove' ? this.#remove(call) : this.#submit(call)) as Promise<never>;
     };
   }
 
@@ -140,8 +149,26 @@ export class QueueStore {
     await this.log.close();
   }
 
+  /** Every call of a client that can write makes up for a recovery that could not be stored. */
+  #submit(call: Call): Promise<unknown> {
+    const recovery = this.#recovery;
+    if (recovery === undefined || call.space === 'copy') return this.#commit.submit(call);
+    const run = (tx: Transaction): unknown => (recovery(tx), call.run(tx));
+    return this.#commit.submit({ ...call, run }).then((result) => ((this.#recovery = undefined), result));
+  }
+
+  /** A series of removals can be faster than the compaction that frees their space. */
+  #remove(call: Call): Promise<unknown> {
+    return this.#submit(call).catch(async (error: unknown) => {
+      if (!isDiskFull(error)) throw error;
+      await this.#compaction.reclaim();
+      if (this.#isClosed) throw error;
+      return this.#submit(call);
+    });
+  }
+
   #run<Result>(run: (tx: Transaction) => Result, space: Space): Promise<Result> {
-    return this.#commit.submit({ run, space, surroundings: this.#own, patience: undefined });
+    return this.#commit.submit({ run, space, surroundings: this.#own });
   }
 
   #surroundingsOf({ limits, patience }: ClientOptions): Surroundings {
@@ -164,8 +191,10 @@ export class QueueStore {
       } catch (error) {
         if (patience.signal.aborted) throw patience.signal.reason;
         if (failures === 0) patience.onError(error as Error);
-        await new Promise((resolve) => setTimeout(resolve, backoffMs(failures + 1, READ_BACKOFF)));
       }
+      this.#failingReads += 1;
+      await new Promise((resolve) => setTimeout(resolve, backoffMs(failures + 1, READ_BACKOFF)));
+      this.#failingReads -= 1;
     }
   }
 
@@ -182,9 +211,8 @@ export class QueueStore {
     this.#hadSuspects = state.activeSuspects.size > 0;
   }
 
-  #onSettled(outcome: 'stored' | 'undone' | 'disk-full'): void {
-    if (this.#lockClock !== undefined) this.#lockClock.isPaused = this.#commit.isHolding;
-    this.#compaction.consider(outcome === 'disk-full');
+  #onSettled(outcome: Settled): void {
+    this.#compaction.onSettled(outcome);
     if (outcome !== 'undone') return;
     this.#workers.onChangeOfAll();
     this.#eventReaders.onChangeOfAll();

@@ -1,4 +1,5 @@
 export { MemoryQueueLog } from './memory.queue-log.js';
+export { type OldPart, OldParts, oldPartsOf } from './old-parts.js';
 export type { QueueLog, QueueLogger } from './queue-log.port.js';
 export { type EncodedGroup, encodeGroup } from './record.codec.js';
 export { Replay } from './replay.js';

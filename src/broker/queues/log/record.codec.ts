@@ -16,14 +16,18 @@ import {
 } from '../state/index.js';
 
 /*
- * The format of `@queues`, version 1. One append stores a group: its new texts, its records, and the same records
- * again. A group counts once each of its records has been read in either copy. See docs/internals/job-queues.md.
+ * The format of `@queues`, version 1. One append stores a group. A small group is its new texts, its record, and the
+ * same record again. A large one has several such parts, so that compaction can free it piece by piece. There, a
+ * record's second copy follows the next record. A group counts once each of its records has been read in either copy.
+ * See docs/internals/job-queues.md.
  */
 const FORMAT_VERSION = 1;
 const TEXT_MARK = 'T'.charCodeAt(0);
 /** A longer text continues in the next entries. */
 export const TEXT_ENTRY_MAX_BYTES = 4 * 1024 * 1024;
+/** A part ends when its record or its texts have reached these sizes. */
 const RECORD_MAX_LENGTH = 64 * 1024;
+const PART_MAX_TEXT_BYTES = 256 * 1024;
 
 const PUT_JOB = 0;
 const DELETE_JOB = 1;
@@ -60,10 +64,13 @@ type ChangeFields =
 export interface RecordHeader {
   /** Groups are numbered without gaps, which shows a lost one. */
   readonly group: number;
-  /** The offset of the group's first record. */
+  /** The offset of the group's first entry. */
   readonly start: number;
   readonly index: number;
   readonly count: number;
+  /** The offsets of the first copies of this record, and of the one before it in the group or -1. */
+  readonly offset: number;
+  readonly previousOffset: number;
   readonly seq: number;
   readonly eventMs: number;
 }
@@ -83,21 +90,48 @@ export function encodeGroup(state: StoreState, changes: readonly Change[], group
   );
   const payloads: Payload[] = [];
   const texts: StoredText[] = [];
-  for (const { next } of last)
+  const records: { readonly body: string; readonly offset: number; copyOffset: number }[] = [];
+  // The headers need the number of records, so the records' places are filled last.
+  const reserve = (): number => at + (payloads.length += 1) - 1;
+  let from = 0;
+  do {
+    const to = addTextsOfPart(last, from, at, payloads, texts);
+    const [offset, previous] = [reserve(), records.at(-1)];
+    if (previous !== undefined) previous.copyOffset = reserve();
+    records.push({ body: recordBodyOf(last, from, to, offset), offset, copyOffset: at + payloads.length });
+    from = to;
+  } while (from < last.length);
+  let previousOffset = -1;
+  for (const [index, { body, offset, copyOffset }] of records.entries()) {
+    const header = [FORMAT_VERSION, group, at, index, records.length, offset, previousOffset, state.seq, state.eventMs];
+    payloads[offset - at] = payloads[copyOffset - at] = Buffer.from(`[${header.join()}]\n${body}`);
+    previousOffset = offset;
+  }
+  return { payloads, requiredCount: previousOffset - at + 1, start: at, texts };
+}
+
+/** @returns the index of the first change of the next part */
+function addTextsOfPart(
+  changes: readonly Change[],
+  from: number,
+  at: number,
+  payloads: Payload[],
+  texts: StoredText[],
+): number {
+  let [to, length, textBytes] = [from, 0, 0];
+  for (; to < changes.length && length < RECORD_MAX_LENGTH && textBytes < PART_MAX_TEXT_BYTES; to += 1) {
+    const { queue, previous, next } = changes[to] as Change;
+    if (to === from || queue !== changes[to - 1]?.queue) length += queue.length;
+    length += ((next ?? previous) as Row).inlineBytes;
     for (const text of next?.storedTexts() ?? []) {
       if (text.offset !== UNWRITTEN) continue;
       text.offset = at + payloads.length;
+      textBytes += text.bytes;
       texts.push(text);
       addText(payloads, text);
     }
-  const start = at + payloads.length;
-  const bodies = recordBodiesOf(last, start);
-  const records = bodies.map((body, index) =>
-    Buffer.from(
-      `[${[FORMAT_VERSION, group, start, index, bodies.length, state.seq, state.eventMs].join()}]\n[${body}]`,
-    ),
-  );
-  return { payloads: payloads.concat(records, records), requiredCount: payloads.length + records.length, start, texts };
+  }
+  return to;
 }
 
 function addText(payloads: Payload[], { bytes, cached }: StoredText): void {
@@ -119,25 +153,16 @@ class TextPayload implements Payload {
   }
 }
 
-function recordBodiesOf(changes: readonly Change[], start: number): string[] {
-  const bodies: string[] = [];
-  let fields: ChangeFields[] = [];
-  let length = 0;
+function recordBodyOf(changes: readonly Change[], from: number, to: number, offset: number): string {
+  const fields: ChangeFields[] = [];
   let selected: string | undefined;
-  const end = (): void => {
-    bodies.push(JSON.stringify(fields).slice(1, -1));
-    [fields, length, selected] = [[], 0, undefined];
-  };
-  for (const { queue, previous, next } of changes) {
-    if (length >= RECORD_MAX_LENGTH) end();
-    if (queue !== selected) length += queue.length;
+  for (let index = from; index < to; index += 1) {
+    const { queue, previous, next } = changes[index] as Change;
     if (queue !== selected) fields.push((selected = queue));
-    if (next !== undefined) next.offset = start;
+    if (next !== undefined) next.offset = offset;
     fields.push(next === undefined ? deletionOf(previous as Row) : fieldsOf(next));
-    length += ((next ?? previous) as Row).inlineBytes;
   }
-  end();
-  return bodies;
+  return JSON.stringify(fields);
 }
 
 function deletionOf(row: Row): ChangeFields {
@@ -193,20 +218,21 @@ export function textBytesOf(payload: Buffer): Buffer | undefined {
  * @returns undefined for a text
  * @throws {MmmqError} CORRUPT if the format is unknown
  */
-export function decodeHeader(payload: Buffer, offset: number): RecordHeader | undefined {
+export function decodeHeader(payload: Buffer, at: number): RecordHeader | undefined {
   if (payload[0] === TEXT_MARK) return undefined;
   const line = payload.toString('latin1', 0, Math.max(0, payload.indexOf('\n')));
   if (!line.startsWith(`[${FORMAT_VERSION},`))
     throw new MmmqError(
       ErrorCode.CORRUPT,
-      `the entry at offset ${offset} of ${QUEUES_LOG} has an unknown format; use the newer mmmq that wrote it`,
+      `the entry at offset ${at} of ${QUEUES_LOG} has an unknown format; use the newer mmmq that wrote it`,
     );
-  const [, group = 0, start = 0, index = 0, count = 0, seq = 0, eventMs = 0] = JSON.parse(line) as number[];
-  return { group, start, index, count, seq, eventMs };
+  const [, group = 0, start = 0, index = 0, count = 0, offset = 0, previousOffset = 0, seq = 0, eventMs = 0] =
+    JSON.parse(line) as number[];
+  return { group, start, index, count, offset, previousOffset, seq, eventMs };
 }
 
 /** Sets and deletes rows. It applies no rule about jobs, so a later change of a rule cannot alter an old log. */
-export function applyRecord(state: StoreState, payload: Buffer, { start, seq, eventMs }: RecordHeader): void {
+export function applyRecord(state: StoreState, payload: Buffer, { offset, seq, eventMs }: RecordHeader): void {
   state.seq = Math.max(state.seq, seq);
   state.eventMs = Math.max(state.eventMs, eventMs);
   const [first, ...changes] = JSON.parse(payload.toString('utf8', payload.indexOf('\n'))) as ChangeFields[];
@@ -218,7 +244,7 @@ export function applyRecord(state: StoreState, payload: Buffer, { start, seq, ev
       queue = state.queue(fields);
     } else if (fields[0] === PUT_JOB || fields[0] === PUT_NOTE) {
       const row = rowFrom(fields);
-      row.offset = start;
+      row.offset = offset;
       state.replace(queue, queue.current(row), row);
     } else {
       const row = fields[0] === DELETE_JOB ? queue.jobs.get(fields[1]) : queue.note(fields[2], fields[3], fields[1]);

@@ -6,8 +6,10 @@ import { applyRecord, decodeHeader, type EncodedGroup, type RecordHeader } from 
 const READ_LIMITS = { maxCount: 4_000, maxBytes: 1024 * 1024 };
 
 interface PartialGroup {
-  readonly header: RecordHeader;
-  readonly records: Map<number, Buffer>;
+  readonly start: number;
+  /** The index of the first record that has not been trimmed. Compaction has copied the rows of the others. */
+  first: number;
+  readonly records: Map<number, readonly [Buffer, RecordHeader]>;
 }
 
 /** Builds the state from the log, and knows how far the state has come. */
@@ -19,6 +21,7 @@ export class Replay {
   group = 0;
   /** The offset of the last damage that may have cost changes. */
   lostAt: number | undefined;
+  readonly #firstOffset: number;
   /** The start of the last group that was applied. */
   #appliedStart = -1;
   /** The offset after both copies of that group. */
@@ -26,12 +29,14 @@ export class Replay {
   #partial: PartialGroup | undefined;
   /** The last corrupt entry, unless a later group has shown that nothing is missing. */
   #corruptAt: number | undefined;
+  /** The second of the corrupt entries since the last group. It takes two to lose a record. */
+  #secondCorruptAt = Infinity;
 
   constructor(
     private readonly log: Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'read'>,
     private readonly logger: QueueLogger,
   ) {
-    this.nextOffset = log.firstOffset;
+    this.nextOffset = this.#firstOffset = log.firstOffset;
   }
 
   /**
@@ -58,26 +63,36 @@ export class Replay {
 
   #read({ offset, payload }: LogEntry): void {
     if (payload === undefined) {
-      if (offset >= this.#appliedEnd) this.#corruptAt = offset;
+      if (offset < this.#appliedEnd) return;
+      if (this.#corruptAt !== undefined) this.#secondCorruptAt = Math.min(this.#secondCorruptAt, offset);
+      this.#corruptAt = offset;
       return;
     }
     const header = decodeHeader(payload, offset);
     if (header === undefined || header.start <= this.#appliedStart) return;
     // A group that stays incomplete was interrupted by a crash or a failed append. Its writer acknowledged nothing.
-    if (this.#partial?.header.start !== header.start) this.#partial = { header, records: new Map() };
-    const { records } = this.#partial;
-    if (records.set(header.index, payload).size < header.count) return;
-    if (this.#corruptAt !== undefined && header.group !== this.group + 1 && this.#mayMissGroup) this.#reportLoss();
-    for (let index = 0; index < header.count; index += 1) applyRecord(this.state, records.get(index) as Buffer, header);
+    if (this.#partial?.start !== header.start) this.#partial = { start: header.start, first: 0, records: new Map() };
+    const partial = this.#partial;
+    partial.records.set(header.index, [payload, header]);
+    if (header.previousOffset < this.#firstOffset) partial.first = Math.max(partial.first, header.index);
+    if (partial.records.size < header.count - partial.first) return;
+    const records = Array.from({ length: header.count - partial.first }, (_, n) =>
+      partial.records.get(partial.first + n),
+    );
+    if (!records.every((record) => record !== undefined)) return;
+    if (this.#followsLoss(header)) this.#reportLoss();
+    for (const record of records) applyRecord(this.state, ...record);
     this.group = header.group;
     this.#appliedStart = header.start;
-    this.#appliedEnd = header.start + 2 * header.count;
+    this.#appliedEnd = (records.at(-1)?.[1].offset ?? 0) + (header.count === 1 ? 2 : 3);
     this.#partial = this.#corruptAt = undefined;
+    this.#secondCorruptAt = Infinity;
   }
 
-  /** The first group of a trimmed log has no known predecessor. */
-  get #mayMissGroup(): boolean {
-    return this.group > 0 || this.log.firstOffset === 0;
+  #followsLoss({ group, start }: RecordHeader): boolean {
+    if (this.#corruptAt === undefined) return false;
+    // The first group of a trimmed log has no known predecessor.
+    return this.group === 0 && this.#firstOffset > 0 ? this.#secondCorruptAt < start : group !== this.group + 1;
   }
 
   #reportLoss(): void {

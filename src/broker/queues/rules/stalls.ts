@@ -23,7 +23,8 @@ export function recoverFromCrash(tx: Transaction): void {
   const isAlone = tx.state.lockCount === 1;
   for (const queue of tx.state.queues.values())
     for (const job of queue.lists.active.slice()) {
-      if (job.lock === undefined) continue;
+      // Only a lock that was read from the log has no running time.
+      if (job.lock?.expiresAtRunningMs !== 0) continue;
       const [crashes, stalls = 0] = [crashesOf(job) + 1, job.details?.stalls];
       const isBlamed = isAlone || crashes >= MAX_SHARED_CRASHES;
       const next = job.copy({ crashes, stalls: isBlamed ? Math.max(stalls + 1, crashes) : job.details?.stalls });

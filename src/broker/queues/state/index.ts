@@ -11,7 +11,6 @@ export {
   type Lock,
   logBytesOf,
   Note,
-  oldestOffsetOf,
   type ParentLink,
   QUEUE_OWNER,
   type Row,

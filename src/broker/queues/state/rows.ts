@@ -199,10 +199,3 @@ export function logBytesOf(row: Row): number {
   for (const text of row.storedTexts()) bytes += text.bytes;
   return bytes;
 }
-
-/** The lowest offset that a row needs. Infinity if no part of it has been written. */
-export function oldestOffsetOf(row: Row): number {
-  let oldest = row.offset === UNWRITTEN ? Infinity : row.offset;
-  for (const { offset } of row.storedTexts()) if (offset !== UNWRITTEN && offset < oldest) oldest = offset;
-  return oldest;
-}

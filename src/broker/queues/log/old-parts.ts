@@ -1,0 +1,82 @@
+import { type Row, type StoredText, type StoreState, UNWRITTEN } from '../state/index.js';
+
+/** Parts are sorted only within such a range of offsets, when a step reaches it. */
+const BUCKET_OFFSETS = 1024;
+
+/** An entry that a row needs: one of its texts, or else its record. The row may have changed since. */
+export interface OldPart {
+  readonly queue: string;
+  readonly row: Row;
+  readonly offset: number;
+  readonly text: StoredText | undefined;
+}
+
+/** What a row needs below `end`. A copy of a text also rewrites the record, which is never older than the text. */
+export function oldPartsOf(queue: string, row: Row, end: number): OldPart[] {
+  const isOld = ({ offset }: Row | StoredText): boolean => offset !== UNWRITTEN && offset < end;
+  const texts = row.storedTexts().filter(isOld);
+  if (texts.length > 0) return texts.map((text) => ({ queue, row, offset: text.offset, text }));
+  return isOld(row) ? [{ queue, row, offset: row.offset, text: undefined }] : [];
+}
+
+interface Bucket {
+  readonly index: number;
+  readonly queues: string[];
+  readonly rows: Row[];
+}
+
+/** What all rows need below `end`, oldest first. */
+export class OldParts {
+  /** Newest first. */
+  readonly #buckets: Bucket[];
+  /** The rest of the current bucket, newest first. */
+  #next: OldPart[] = [];
+
+  constructor(
+    state: StoreState,
+    private readonly end: number,
+  ) {
+    const buckets = new Map<number, Bucket>();
+    for (const queue of state.queues.values())
+      queue.forEachRow((row) => {
+        for (const { offset } of oldPartsOf(queue.name, row, end)) {
+          const index = bucketOf(offset);
+          let bucket = buckets.get(index);
+          if (bucket === undefined) buckets.set(index, (bucket = { index, queues: [], rows: [] }));
+          if (bucket.rows.at(-1) === row) continue;
+          bucket.queues.push(queue.name);
+          bucket.rows.push(row);
+        }
+      });
+    this.#buckets = [...buckets.values()].toSorted((a, b) => b.index - a.index);
+  }
+
+  /** The offset of the next part, or `end`. */
+  get oldest(): number {
+    while (this.#next.length === 0) {
+      const bucket = this.#buckets.pop();
+      if (bucket === undefined) return this.end;
+      this.#next = bucket.rows
+        .flatMap((row, index) => oldPartsOf(bucket.queues[index] as string, row, this.end))
+        .filter(({ offset }) => bucketOf(offset) === bucket.index)
+        .toSorted((a, b) => b.offset - a.offset);
+    }
+    return (this.#next.at(-1) as OldPart).offset;
+  }
+
+  /** At least one part, unless none remains. A large text is taken alone, since it may need all the free space. */
+  take(maxBytes: number): OldPart[] {
+    const taken: OldPart[] = [];
+    for (let bytes = 0; this.oldest < this.end;) {
+      const { row, text } = this.#next.at(-1) as OldPart;
+      bytes += 2 * row.inlineBytes + (text?.bytes ?? 0);
+      if (bytes > maxBytes && taken.length > 0) break;
+      taken.push(this.#next.pop() as OldPart);
+    }
+    return taken;
+  }
+}
+
+function bucketOf(offset: number): number {
+  return Math.floor(offset / BUCKET_OFFSETS);
+}

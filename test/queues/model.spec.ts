@@ -1,0 +1,129 @@
+import { setImmediate } from 'node:timers/promises';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { type Position, SortedRows } from '../../src/broker/queues/state/sorted-rows.js';
+import { ErrorCode, MmmqError } from '../../src/core/index.js';
+import { below, type Random, seededRandom } from '../crash/seeded-random.js';
+import { RandomClients } from './support/job-ledger.js';
+import { dump, newJob, QUEUE, replayOf, ScriptedLog, TestStore } from './support/store-fixture.js';
+
+/** `MMMQ_CRASH_SEED` sets the first seed, and `MMMQ_QUEUE_RUNS` the number of seeds. */
+const FIRST_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
+const SEEDS = Array.from({ length: Number(process.env['MMMQ_QUEUE_RUNS'] ?? 6) }, (_, index) => FIRST_SEED + index);
+const STEPS = 50;
+const FAILURES = [ErrorCode.APPEND_FAILED, ErrorCode.DISK_FULL, ErrorCode.CONFLICT];
+
+/** Is slow, fails, tears appends and trims less than it could. */
+function unreliableLog(random: Random, isFaulty: () => boolean): ScriptedLog {
+  const log = new ScriptedLog();
+  log.before = async (operation) => {
+    for (let turns = below(random, 3); turns > 0; turns -= 1) await setImmediate();
+    if (operation !== 'append' && isFaulty() && random() < 0.02) throw new MmmqError(ErrorCode.IO, 'injected');
+  };
+  log.tear = (count) => {
+    if (!isFaulty() || random() > 0.08) return undefined;
+    const code = FAILURES[below(random, FAILURES.length)];
+    return { kept: code === ErrorCode.CONFLICT ? 0 : below(random, count), failure: new MmmqError(code, 'injected') };
+  };
+  log.segmentStart = (offset) => offset - below(random, 2) * below(random, 6);
+  return log;
+}
+
+/** Memory, and a copy of the log, at a moment when no change is in flight. A compaction may run at any time. */
+async function atRest({ store, call }: TestStore, log: ScriptedLog): Promise<[string[], ScriptedLog]> {
+  for (;;) {
+    await call('count', QUEUE, []);
+    const [rows, copy, { appendCount }] = [dump(store.state), log.copy(), log];
+    await call('count', QUEUE, []);
+    if (log.appendCount === appendCount && log.nextOffset === copy.nextOffset) return [rows, copy];
+  }
+}
+
+afterEach(() => void jest.restoreAllMocks());
+
+describe('the store of job queues', () => {
+  it.each(SEEDS)('keeps what it acknowledged through failures, compactions and restarts (seed %i)', async (seed) => {
+    const random = seededRandom(seed);
+    let [nowMs, isFaulty] = [1_800_000_000_000, false];
+    jest.spyOn(Date, 'now').mockImplementation(() => nowMs);
+    const log = unreliableLog(random, () => isFaulty);
+    const clients = new RandomClients(random, 0.03, true);
+    let store = await TestStore.open(log, true);
+    try {
+      for (let step = 0; step < STEPS; step += 1) {
+        nowMs += below(random, 50) - 10;
+        const dice = random();
+        if (dice < 0.06) {
+          await store.close();
+          store = await TestStore.open(log, true);
+        } else if (dice < 0.1) {
+          // The first store learns of this writer through a conflict.
+          const { segmentStart } = log;
+          log.segmentStart = () => log.firstOffset;
+          const other = await TestStore.open(log, true);
+          await clients.step(other, 3);
+          await other.close();
+          log.segmentStart = segmentStart;
+          await store.call('publishEvent', QUEUE, ['event', 'sync'], 1_000);
+        }
+        isFaulty = true;
+        // Little free space makes a compaction take many steps.
+        log.free = [2_000, 20_000, undefined][below(random, 3)];
+        const compaction = random() < 0.3 ? store.store.compact().catch((error: MmmqError) => error) : undefined;
+        await clients.step(store, 1 + below(random, 10));
+        expect((await compaction)?.message ?? 'injected').toBe('injected');
+        isFaulty = false;
+        const [rows, copy] = await atRest(store, log);
+        expect(dump(await replayOf(copy))).toEqual(rows);
+        await clients.ledger.check(copy);
+      }
+      expect([log.firstOffset, clients.ledger.finished.size]).not.toContain(0);
+    } finally {
+      isFaulty = false;
+      await store.close();
+    }
+  });
+
+  it('keeps the order of event ids when all queues are gone and the clock is set back', async () => {
+    const log = new ScriptedLog();
+    const first = await TestStore.open(log);
+    await first.call('addJobs', QUEUE, [newJob('a', '{}')]);
+    await first.call('pause', QUEUE, true);
+    const [ms, seq] = await first.call('lastEventId', QUEUE);
+    await first.call('obliterate', QUEUE, true, 10);
+    await first.store.compact();
+    await first.close();
+    jest.spyOn(Date, 'now').mockReturnValue(ms - 1_000);
+    const second = await TestStore.open(log);
+    await second.call('pause', QUEUE, true);
+    expect((await second.call('readEvents', QUEUE, [ms, seq])).events).toHaveLength(1);
+    await second.close();
+  });
+});
+
+describe('sorted rows', () => {
+  it.each(SEEDS.slice(0, Math.ceil(SEEDS.length / 4)))('behave like a sorted array (seed %i)', (seed) => {
+    const random = seededRandom(seed);
+    const [rows, array] = [new SortedRows<Position>(), [] as Position[]];
+    const countBefore = (score: number, seq: number): number => {
+      const index = array.findIndex((item) => item.score > score || (item.score === score && item.seq >= seq));
+      return index === -1 ? array.length : index;
+    };
+    // The list grows over several chunks, and then shrinks to nothing.
+    for (let step = 1; step < 4_000 || array.length > 0; step += 1) {
+      if (array.length === 0 || random() < (step < 4_000 ? 0.75 : 0.25)) {
+        const item = { score: below(random, 4), seq: random() < 0.3 ? -step : step };
+        rows.add(item);
+        array.splice(countBefore(item.score, item.seq), 0, item);
+      } else rows.remove(array.splice(random() < 0.4 ? 0 : below(random, array.length), 1)[0]);
+      if (step % 100 !== 0 && array.length > 3) continue;
+      const [from, to, score] = [below(random, array.length + 2), below(random, array.length + 2), below(random, 5)];
+      const seqs = (items: (Position | undefined)[]): string => items.map((item) => item?.seq).join();
+      expect([rows.size, rows.countBefore(score, from)]).toEqual([array.length, countBefore(score, from)]);
+      expect(seqs([rows.first, rows.last, ...rows.slice()])).toBe(seqs([array[0], array.at(-1), ...array]));
+      expect(seqs(rows.range(from, to, true))).toBe(seqs(array.slice(from, to + 1)));
+      expect(seqs(rows.range(from, to, false))).toBe(seqs(array.toReversed().slice(from, to + 1)));
+      expect(seqs(rows.range(-from - 1, -1, true))).toBe(seqs(array.slice(-from - 1)));
+      expect(seqs(rows.upTo(score, to))).toBe(seqs(array.filter((item) => item.score <= score).slice(0, to)));
+    }
+  });
+});
