@@ -1,5 +1,5 @@
+import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import { expect } from '@jest/globals';
 import {
   type EventId,
   type JobView,
@@ -87,7 +87,7 @@ export class Ledger {
     const all = new Map([...this.keys, ...found]);
     demand(new Set(all.values()).size === all.size, 'an id was given out twice');
     demand(!isBefore([state.eventMs, state.seq], this.lastEvent), 'a new event would precede an old one');
-    expect(wrong).toEqual([]);
+    assert.equal(wrong.join('; '), '');
   }
 }
 
@@ -194,8 +194,8 @@ export class RandomClients {
 
   async #onTaken({ work }: TestStore, queue: string, { job }: Taken): Promise<void> {
     if (job === undefined) return;
-    expect([job.data, job.deferredFailure]).toEqual([textFor(job.name, 'data'), undefined]);
-    expect(this.ledger.finished).not.toContain(job.name);
+    assert.equal(job.deferredFailure ?? job.data, textFor(job.name, 'data'));
+    assert.ok(!this.ledger.finished.has(job.name), `${job.name} runs again`);
     this.#active.push({ queue, job });
     if (job.schedulerId !== undefined)
       await work('advanceScheduler', queue, 's', job.id, 0, { options: {}, priority: 0, isLifo: false });
@@ -216,7 +216,7 @@ export class RandomClients {
       ? store.work('fail', queue, finish, failure, 1)
       : store.work('complete', queue, finish, textFor(key, 'result')));
     if (queue !== UNTRACKED) {
-      expect(ledger.finished).not.toContain(job.name);
+      assert.ok(!ledger.finished.has(job.name), `${job.name} has finished twice`);
       ledger.finished.add(job.name);
       if (!isKept) ledger.removed.add(job.name);
     }
@@ -239,7 +239,10 @@ export class RandomClients {
   async #readEvents({ call }: TestStore, queue: string): Promise<void> {
     const { events } = await call('readEvents', queue, [0, 0]);
     const ids = events.map(([ms, seq]): EventId => [ms, seq]);
-    expect(ids.filter((id, index) => index > 0 && !isBefore(ids[index - 1], id))).toEqual([]);
+    assert.ok(
+      ids.every((id, index) => index === 0 || isBefore(ids[index - 1], id)),
+      'events are out of order',
+    );
     const last = ids.at(-1);
     if (last !== undefined && isBefore(this.ledger.lastEvent, last)) this.ledger.lastEvent = last;
   }
