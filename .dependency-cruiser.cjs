@@ -186,8 +186,6 @@ module.exports = {
           '^src/cli/terminal\\.ts$',
           // Input files may be links or pipes.
           '^src/cli/admin/process-shell\\.ts$',
-          // Only to resolve links in its arguments.
-          '^src/cli/backup\\.command\\.ts$',
         ],
       },
       { path: '^(node:)?fs(/promises)?$' },

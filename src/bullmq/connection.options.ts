@@ -1,4 +1,5 @@
 import { DEFAULT_LIMITS, type QueueLimits } from '../broker/queues/index.js';
+import { directoryProblem, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 
 export interface CommonConnectionOptions {
@@ -25,6 +26,7 @@ export interface MemoryConnection extends CommonConnectionOptions {
 /** Where the jobs are. */
 export type MmmqConnectionOptions = DirectoryConnection | MemoryConnection;
 
+/** `dir` is a real path, so all spellings of a directory are one location. */
 export type Location = { readonly dir: string; readonly lockWaitMs: number } | { readonly memory: string };
 
 export interface ConnectionSettings {
@@ -74,8 +76,11 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
     throw rules.invalid(option, name, `must be a non-empty string; ${EXAMPLE}`);
   rules.object('limits', limits, Object.keys(LIMIT_RULES));
   const waitMs = rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT);
+  const problem = dir === undefined ? undefined : directoryProblem(name);
+  if (problem !== undefined)
+    throw rules.invalid('dir', name, `${problem}; set dir to a directory that this process can write to or create`);
   return {
-    location: dir === undefined ? { memory: name } : { dir: name, lockWaitMs: waitMs },
+    location: dir === undefined ? { memory: name } : { dir: realPathOf(name), lockWaitMs: waitMs },
     limits: rules.integers('limits', limits, LIMIT_RULES),
   };
 }

@@ -1,7 +1,7 @@
-import { resolve } from 'node:path';
 import { MemoryQueueLog, type QueueLogger, QueueStore } from '../broker/queues/index.js';
+import { type WaitSignal, WaitEnd } from '../common/async/index.js';
 import type { Location } from './connection.options.js';
-import { openDirectoryLog } from './directory.queue-log.js';
+import { DirectoryQueueLog } from './directory.queue-log.js';
 
 /** There may be no Nest application, and so no Nest logger. */
 const logger: QueueLogger = {
@@ -16,20 +16,28 @@ export interface Client {
   name: string;
 }
 
+/** One attempt to open a store, and the store if it succeeds. */
+interface Opening {
+  readonly store: Promise<QueueStore>;
+  /** Aborts when the attempt begins to wait for another process. */
+  readonly blocked: WaitEnd;
+  readonly end: WaitEnd;
+}
+
 /** A directory or a named memory. All connections of a process to it share one store, which closes with the last. */
 export class Place {
   static readonly #open = new Map<string, Place>();
   static #lastClientId = 0;
 
   readonly clients = new Set<Client>();
-  #store: Promise<QueueStore> | undefined;
+  #opening: Opening | undefined;
   /** The end of the previous store. Never rejects. */
   #closed: Promise<unknown> = Promise.resolve();
 
   private constructor(private readonly key: string) {}
 
   static join(location: Location, name: string): [Place, Client] {
-    const key = 'dir' in location ? `dir:${resolve(location.dir)}` : `memory:${location.memory}`;
+    const key = 'dir' in location ? `dir:${location.dir}` : `memory:${location.memory}`;
     const place = Place.#open.get(key) ?? new Place(key);
     const client = { id: (Place.#lastClientId += 1), connectedAtMs: Date.now(), name };
     Place.#open.set(key, place);
@@ -37,19 +45,35 @@ export class Place {
     return [place, client];
   }
 
-  /** Opens the store unless it is open. After a failure, the next call tries again. */
-  store(location: Location): Promise<QueueStore> {
-    if (this.#store !== undefined) return this.#store;
-    const store = this.#closed.then(() => openStore(location));
-    store.catch(() => (this.#store = this.#store === store ? undefined : this.#store));
-    return (this.#store = store);
+  /**
+   * Opens the store unless it is open. After a failure, the next call tries again.
+   * @param signal ends this caller's wait for another process. An attempt that need not wait is completed.
+   */
+  store(location: Location, signal: WaitSignal): Promise<QueueStore> {
+    const { store, blocked } = (this.#opening ??= this.#startOpening(location));
+    return new Promise((resolve, reject) => {
+      const check = (): void => void (signal.aborted && blocked.aborted && reject(signal.reason));
+      for (const each of [signal, blocked]) each.addEventListener('abort', check);
+      check();
+      void store.then(resolve, reject).finally(() => {
+        for (const each of [signal, blocked]) each.removeEventListener('abort', check);
+      });
+    });
+  }
+
+  #startOpening(location: Location): Opening {
+    const [blocked, end] = [new WaitEnd(), new WaitEnd()];
+    const store = this.#closed.then(() => openStore(location, end, () => blocked.end()));
+    store.catch(() => (this.#opening = this.#opening?.store === store ? undefined : this.#opening));
+    return { store, blocked, end };
   }
 
   async leave(client: Client): Promise<void> {
     this.clients.delete(client);
     if (this.clients.size > 0) return;
-    const opened = this.#store?.catch(() => undefined);
-    this.#store = undefined;
+    const opened = this.#opening?.store.catch(() => undefined);
+    this.#opening?.end.end();
+    this.#opening = undefined;
     const closing = this.#closed.then(async () => (await opened)?.close());
     const closed = (this.#closed = closing.catch(() => undefined));
     await closed;
@@ -58,7 +82,7 @@ export class Place {
   }
 }
 
-async function openStore(location: Location): Promise<QueueStore> {
+async function openStore(location: Location, signal: WaitSignal, onWait: () => void): Promise<QueueStore> {
   if ('memory' in location) return QueueStore.open(new MemoryQueueLog(), { logger, hasStrictLocks: true });
-  return QueueStore.open(await openDirectoryLog(location.dir, location.lockWaitMs, logger), { logger });
+  return QueueStore.open(await DirectoryQueueLog.open({ ...location, logger, signal, onWait }), { logger });
 }

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import type { EventId, QueueCall, QueueStore } from '../broker/queues/index.js';
-import { backoffMs, systemClock, WaitEnd } from '../common/async/index.js';
+import { backoffMs, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
 import type { ConnectionSettings } from './connection.options.js';
 import { type Client, Place } from './place.js';
 
@@ -86,7 +86,7 @@ export class Session extends EventEmitter {
 
   async #connect(): Promise<void> {
     try {
-      this.#store = await this.place.store(this.settings.location);
+      this.#store = await this.place.store(this.settings.location, this.#main.end);
     } catch (error) {
       const { message } = error as Error;
       this.#connecting = undefined;
@@ -115,11 +115,13 @@ export class Session extends EventEmitter {
   async #keepConnecting(end: WaitEnd): Promise<void> {
     for (let failures = 1; ; failures += 1) {
       try {
-        return await this.ready();
+        // A closing worker waits for its take before it closes the session, so the take must end by itself.
+        await (end === this.#main.end ? this.ready() : untilAborted(this.ready(), end));
+        if (this.#store !== undefined) return;
       } catch {
         await systemClock.sleep(backoffMs(failures, OPEN_BACKOFF), end);
-        if (end.aborted) throw end.reason;
       }
+      if (end.aborted) throw end.reason;
     }
   }
 

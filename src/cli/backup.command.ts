@@ -1,8 +1,7 @@
-import { realpath } from 'node:fs/promises';
-import { basename, dirname, join, resolve, sep } from 'node:path';
+import { join, sep } from 'node:path';
 import type { Command } from 'commander';
 import { backUp, hasFindings } from '../engines/file/offline/index.js';
-import type { FileSystem } from '../common/file-system/index.js';
+import { type FileSystem, realPathOf } from '../common/file-system/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson, formatLines } from './format-lines.js';
 import { inputError } from './input.error.js';
@@ -37,7 +36,7 @@ async function backupCommand(
   target: string,
   options: BackupOptions,
 ): Promise<ExitCode> {
-  const [sourceDir, targetDir] = [await withoutLinks(resolve(dir)), await withoutLinks(resolve(target))];
+  const [sourceDir, targetDir] = [realPathOf(dir), realPathOf(target)];
   if (join(targetDir, sep).startsWith(join(sourceDir, sep))) {
     throw inputError(`${targetDir} is inside the data directory ${sourceDir}: choose a target outside it`);
   }
@@ -54,13 +53,4 @@ async function backupCommand(
       : formatVerification(report) + formatLines([`Backed up ${sourceDir} to ${targetDir}.`]),
   );
   return hasFindings(report) ? ExitCode.FINDINGS : ExitCode.OK;
-}
-
-/** Resolves the links in the part of the path that exists. The backup itself reports a path that it cannot use. */
-async function withoutLinks(path: string): Promise<string> {
-  try {
-    return await realpath(path);
-  } catch {
-    return dirname(path) === path ? path : join(await withoutLinks(dirname(path)), basename(path));
-  }
 }

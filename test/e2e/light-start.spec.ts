@@ -29,7 +29,9 @@ const PACKAGES = [
 const UNUSED_FOLDERS = [
   'broker/migration',
   'broker/operations',
+  'broker/queues',
   'broker/settings/standalone',
+  'bullmq',
   'engines/kafka',
   'engines/postgres',
   'inbox',

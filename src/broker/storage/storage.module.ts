@@ -6,9 +6,9 @@ import {
   assertNothingLeftBehind,
   checkMovedTo,
   CheckpointStore,
-  FileEngine,
   OffsetIndexStore,
   SegmentStore,
+  SharingFileEngine,
 } from '../../engines/file/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { loadSharedEngine, type SharedEngine } from './shared-engine.js';
@@ -59,7 +59,7 @@ export class StorageModule {
             lockWaitMs: number | undefined,
           ) =>
             (await insteadOfFiles(await loadSharedEngine(broker), files.fileSystem, broker)) ??
-            new FileEngine(
+            new SharingFileEngine(
               {
                 fileSystem: files.fileSystem,
                 files,

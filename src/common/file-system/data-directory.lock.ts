@@ -10,6 +10,9 @@ export const LOCK_FILE_NAME = '.mmmq.lock';
 const MAX_OWNER_BYTES = 64;
 /** Follows the process ID after a clean shutdown. Its absence marks a crash, so that a full disk cannot hide one. */
 const CLOSED = 'closed';
+/** Follows the process ID while job queues hold the lock without a broker. */
+const QUEUES = 'queues';
+const OWNER = new RegExp(`^(\\d+)(?:$|( ${QUEUES}))`);
 
 /** The data directory is locked by another broker or an offline tool. */
 export class DataDirectoryLockedError extends MmmqError {
@@ -17,15 +20,18 @@ export class DataDirectoryLockedError extends MmmqError {
     readonly rootDir: string,
     /** Process ID of the last broker that held the lock. Empty if it is unknown, or that broker has stopped cleanly. */
     readonly owner: string,
+    /** Whether that process had only job queues in the directory. */
+    readonly isQueues: boolean = false,
   ) {
     super(
       ErrorCode.LOCKED,
-      owner === String(process.pid)
+      owner === String(process.pid) && !isQueues
         ? `the data directory ${rootDir} is in use by another broker in this process (${owner}): ` +
             'import BrokerModule once, or give each its own directory; an earlier application that was not ' +
             'closed also keeps the lock until the process exits'
-        : `the data directory ${rootDir} is in use by another broker${owner === '' ? '' : ` (process ${owner})`} ` +
-            'or an offline tool: stop it, or give this broker its own directory (--data-dir or ' +
+        : `the data directory ${rootDir} is in use by ${isQueues ? 'job queues' : 'another broker'}` +
+            `${owner === '' ? '' : ` (process ${owner})`} or an offline tool: ` +
+            'stop it, or give this broker its own directory (--data-dir or ' +
             'mmmq.broker.storage.root-dir; embedded: storage.rootDir of BrokerModule)',
     );
   }
@@ -48,7 +54,7 @@ export class DataDirectoryLock {
     for (;;) {
       const { file, created } = await openLockFile(fileSystem, path);
       try {
-        if (!(await file.tryLock())) throw new DataDirectoryLockedError(rootDir, await ownerOf(file));
+        if (!(await file.tryLock())) throw new DataDirectoryLockedError(rootDir, ...(await ownerOf(file)));
         // The previous holder may have removed the file between our open and lock. Locking an unlinked file is useless.
         if (await file.isAtItsPath()) return new DataDirectoryLock(fileSystem, file, created);
       } catch (error) {
@@ -63,16 +69,26 @@ export class DataDirectoryLock {
    * Writes the process ID for the error message of the next contender. Call it only after startup has succeeded,
    * because a failed startup must change nothing.
    */
-  async sign(): Promise<void> {
+  sign(): Promise<void> {
+    return this.write(String(process.pid));
+  }
+
+  /** Signs for job queues, or removes their signature. Whether the last broker crashed stays recorded for the next. */
+  async signForQueues(isHolding: boolean): Promise<void> {
+    const closed = (await this.followsCrash()) ? '' : ` ${CLOSED}`;
+    await this.write(`${process.pid}${isHolding ? ` ${QUEUES}` : ''}${closed}`);
+  }
+
+  private async write(line: string): Promise<void> {
     try {
       await this.file.truncate(0);
-      await writeFully(this.file, Buffer.from(`${process.pid}\n`), 0);
+      await writeFully(this.file, Buffer.from(`${line}\n`), 0);
     } catch {
       // Disk full: the lock works without a process ID.
     }
   }
 
-  /** Whether the last process that signed the file ended without {@link signOff}. Ask before {@link sign}. */
+  /** Whether the last broker that signed the file ended without {@link signOff}. Ask before {@link sign}. */
   async followsCrash(): Promise<boolean> {
     return !this.createdFile && !(await textOf(this.file)).endsWith(CLOSED);
   }
@@ -110,8 +126,9 @@ async function openLockFile(fileSystem: FileSystem, path: string): Promise<{ fil
   }
 }
 
-async function ownerOf(file: File): Promise<string> {
-  return /^\d+$/.exec(await textOf(file))?.[0] ?? '';
+async function ownerOf(file: File): Promise<[owner: string, isQueues: boolean]> {
+  const [, owner = '', queues] = OWNER.exec(await textOf(file)) ?? [];
+  return [owner, queues !== undefined];
 }
 
 async function textOf(file: File): Promise<string> {

@@ -17,4 +17,5 @@ export { MAX_IDLE_OPEN_FILES, OpenFiles } from './open-files.js';
 export { pathIn } from './path-in.js';
 export { readFully, writeFully } from './positional-io.js';
 export { ReadOnlyFileSystem } from './read-only.file-system.js';
+export { directoryProblem, realPathOf } from './real-path.js';
 export { withFile } from './with-file.js';

@@ -1,5 +1,5 @@
 import type { LoggerService } from '@nestjs/common';
-import { WaitEnd, type Clock } from '../../common/async/index.js';
+import { WaitEnd, type Clock, type WaitSignal } from '../../common/async/index.js';
 import {
   DataDirectoryLock,
   DataDirectoryLockedError,
@@ -12,15 +12,63 @@ import { ErrorCode, MmmqError } from '../../core/index.js';
 const LOCK_POLL_MS = 50;
 const OWNERSHIP_CHECK_MS = 1_000;
 
+/** The lock of a data directory, which an engine may share with others in its process. */
+export type HeldLock = Pick<DataDirectoryLock, 'followsCrash' | 'isHeld' | 'sign' | 'signOff' | 'release' | 'withdraw'>;
+
+export interface OwnershipDependencies {
+  readonly fileSystem: FileSystem;
+  readonly logger: LoggerService;
+  /** One attempt. By default the engine takes the lock for itself alone. */
+  readonly acquireLock?: (rootDir: string) => Promise<HeldLock>;
+}
+
+interface LockWait {
+  readonly clock: Clock;
+  readonly waitMs: number;
+  readonly signal: WaitSignal;
+  /** Called once, before the first pause. */
+  onWait(): void;
+}
+
+/**
+ * Repeats an attempt while the directory is in use.
+ * @throws {DataDirectoryLockedError} after `waitMs`; the signal's reason if it ends the wait
+ */
+export async function waitForLock<T>(
+  attempt: () => Promise<T>,
+  { clock, waitMs, signal, onWait }: LockWait,
+): Promise<T> {
+  const endMs = clock.monotonicMs() + waitMs;
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!(error instanceof DataDirectoryLockedError) || clock.monotonicMs() >= endMs) throw error;
+      if (isFirst) onWait();
+      await clock.sleep(LOCK_POLL_MS, signal);
+      if (signal.aborted) throw signal.reason;
+    }
+  }
+}
+
+export function lostLockError(rootDir: string): MmmqError {
+  return new MmmqError(
+    ErrorCode.LOCKED,
+    `the lock file of the data directory ${rootDir} was removed, or the directory was moved, while ` +
+      'this process was using it: another process may have written there, so this one has stopped writing; ' +
+      'stop both, then start one',
+  );
+}
+
 /** One broker's hold on its data directory, from startup to shutdown. */
 export class DirectoryOwnership {
   /** Whether the previous broker left the directory without closing it. Set by {@link take}. */
   followsCrash = false;
-  private lock: DataDirectoryLock | undefined;
+  private lock: HeldLock | undefined;
   private ownership: { readonly checkedAtMs: number; readonly isLost: boolean } = { checkedAtMs: 0, isLost: false };
 
   constructor(
-    private readonly deps: { readonly fileSystem: FileSystem; readonly logger: LoggerService },
+    private readonly deps: OwnershipDependencies,
     private readonly clock: Clock,
     private readonly rootDir: string,
     private readonly lockWaitMs: number,
@@ -77,32 +125,21 @@ export class DirectoryOwnership {
       // A concurrent check may have detected the loss already.
       if (isLost && !this.ownership.isLost) {
         this.ownership = { checkedAtMs: nowMs, isLost };
-        this.deps.logger.error(this.lostLockMessage);
+        this.deps.logger.error(lostLockError(this.rootDir).message);
       }
     }
-    if (this.ownership.isLost) throw new MmmqError(ErrorCode.LOCKED, this.lostLockMessage);
+    if (this.ownership.isLost) throw lostLockError(this.rootDir);
   }
 
-  private async acquireLock(): Promise<DataDirectoryLock> {
-    const endMs = this.clock.monotonicMs() + this.lockWaitMs;
-    for (let isFirst = true; ; isFirst = false) {
-      try {
-        return await DataDirectoryLock.acquire(this.deps.fileSystem, this.rootDir);
-      } catch (error) {
-        if (!(error instanceof DataDirectoryLockedError) || this.clock.monotonicMs() >= endMs) throw error;
-        if (isFirst)
-          this.deps.logger.warn(`the data directory ${this.rootDir} is in use; waiting up to ${this.lockWaitMs} ms`);
-        await this.clock.sleep(LOCK_POLL_MS, new WaitEnd());
-      }
-    }
-  }
-
-  private get lostLockMessage(): string {
-    return (
-      `the lock file of the data directory ${this.rootDir} was removed, or the directory was moved, while ` +
-      'this broker was running: another broker may have written there, so this one has stopped writing; ' +
-      'stop both, then start one'
-    );
+  private acquireLock(): Promise<HeldLock> {
+    const { clock, rootDir, lockWaitMs } = this;
+    const { fileSystem, logger, acquireLock } = this.deps;
+    return waitForLock(() => acquireLock?.(rootDir) ?? DataDirectoryLock.acquire(fileSystem, rootDir), {
+      clock,
+      waitMs: lockWaitMs,
+      signal: new WaitEnd(),
+      onWait: () => logger.warn(`the data directory ${rootDir} is in use; waiting up to ${lockWaitMs} ms`),
+    });
   }
 
   private async ensureRootDirectory(): Promise<void> {

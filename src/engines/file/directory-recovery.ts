@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { LoggerService } from '@nestjs/common';
 import { FileError, type FileSystem } from '../../common/file-system/index.js';
-import { isInternalLog, MmmqError, topicProblem } from '../../core/index.js';
+import { isInternalLog, MmmqError, QUEUES_LOG, topicProblem } from '../../core/index.js';
 import type { CheckpointStore } from './checkpoint/index.js';
 import { FileTopicLog, type FileTopicLogDependencies } from './file-topic-log.js';
 import { forEachTopic } from './for-each-topic.js';
@@ -48,13 +48,15 @@ export class DirectoryRecovery {
   }
 
   /** @throws {StartRefusedError} listing every problem found */
-  async inspectTopics(): Promise<FoundTopic[]> {
+  async inspectTopics(hasOnlyQueues: boolean): Promise<FoundTopic[]> {
     const { fileSystem, logger } = this.deps;
     const dirs: string[] = [];
     const entries = await fileSystem.list(this.rootDir);
     assertNoIncompleteBackup(this.rootDir, entries);
-    await assertNotMoved(fileSystem, this.rootDir, entries);
+    // A migration moves the broker. The queues stay in the directory.
+    if (!hasOnlyQueues) await assertNotMoved(fileSystem, this.rootDir, entries);
     for (const entry of entries) {
+      if (hasOnlyQueues && entry.name !== QUEUES_LOG) continue;
       if (entry.kind === 'directory' && (topicProblem(entry.name) === undefined || isInternalLog(entry.name)))
         dirs.push(entry.name);
       else if (!entry.name.startsWith('.')) {

@@ -29,6 +29,10 @@ const GROWTH_PER_RECORD_BYTE = 3;
 /** The configured size has space for a record of this share, so the reserve grows in such steps. */
 const GROWTH_STEP_SHARE = 1 / 16;
 
+/** What the space is kept for, and what a full disk stops. */
+const BROKER_WORDS = { purpose: 'dead letters and checkpoints', writes: 'publishes' };
+const QUEUES_WORDS = { purpose: 'finishing and removing jobs', writes: 'new jobs' };
+
 /** Dead letters keep deliveries going on a full disk, and internal logs let an operator act on it. */
 export function mayUseReserve(topic: string): boolean {
   return isDeadLetterTopic(topic) || isInternalLog(topic);
@@ -57,19 +61,25 @@ export class DiskReserve {
   private borrowedBytes = 0;
   /** The size of the file while it is filled. Writes borrow shares of it. */
   private currentBytes: number;
+  /** The size that a broker gave the file, if job queues use it without one. */
+  private keptBytes = 0;
+  private readonly words: typeof BROKER_WORDS;
   private readonly fileChanges = new Semaphore(1);
 
   /**
    * @param bytes the configured size; 0 disables the reserve, so it never rejects a publish
    * @param journalRecordBytes no record in a journal is larger
+   * @param hasOnlyQueues `bytes` is then only a default, and a file that exists keeps its size
    */
   constructor(
     private readonly fileSystem: FileSystem,
     private readonly logger: LoggerService,
     private readonly rootDir: string,
-    private readonly bytes: number,
+    private bytes: number,
     private readonly journalRecordBytes: () => number,
+    private readonly hasOnlyQueues = false,
   ) {
+    this.words = hasOnlyQueues ? QUEUES_WORDS : BROKER_WORDS;
     this.currentBytes = bytes;
     this.path = join(rootDir, RESERVE_FILE_NAME);
   }
@@ -89,15 +99,18 @@ export class DiskReserve {
     if (this.isIntact) return undefined;
     const growthBytes = this.neededBytes - this.bytes;
     const growth = growthBytes === 0 ? '' : `, and ${growthBytes} for delayed messages and retries`;
+    const advice = this.hasOnlyQueues
+      ? '; free disk space, or remove finished jobs'
+      : ` (twice mmmq.broker.storage.reserve-bytes${growth})`;
     return new MmmqError(
       ErrorCode.DISK_FULL,
-      `the disk of ${this.rootDir} is full: the remaining space is reserved for dead letters and checkpoints ` +
-        `until ${2 * this.bytes + growthBytes} bytes are free (twice mmmq.broker.storage.reserve-bytes${growth})`,
+      `the disk of ${this.rootDir} is full: the remaining space is reserved for ${this.words.purpose} ` +
+        `until ${2 * this.bytes + growthBytes} bytes are free${advice}`,
     );
   }
 
   private get neededBytes(): number {
-    return this.bytesFor(this.journalRecordBytes());
+    return Math.max(this.bytesFor(this.journalRecordBytes()), this.keptBytes);
   }
 
   private bytesFor(recordBytes: number): number {
@@ -114,15 +127,17 @@ export class DiskReserve {
         if (size !== undefined) await this.fileSystem.remove(this.path);
         return;
       }
+      if (this.hasOnlyQueues && size !== undefined && size > 0)
+        [this.bytes, this.keptBytes] = [Math.min(this.bytes, size), size];
       const { neededBytes } = this;
       this.isFilled = size !== undefined && size >= this.bytes;
       this.currentBytes = this.isFilled ? (size as number) : neededBytes;
       if (this.isFilled) await this.resize(neededBytes, 0);
-      else if (!(await this.fill())) this.logger.warn(`${this.problem?.message}; publishes are rejected`);
+      else if (!(await this.fill())) this.logger.warn(`${this.problem?.message}; ${this.words.writes} are rejected`);
     } catch (error) {
       this.isUnusable = true;
       this.logger.warn(
-        `cannot reserve disk space for dead letters and checkpoints (${errorMessage(error)}): ` +
+        `cannot reserve disk space for ${this.words.purpose} (${errorMessage(error)}): ` +
           `move ${this.path} elsewhere or make it writable, then restart`,
       );
     }
@@ -133,7 +148,7 @@ export class DiskReserve {
     if (this.isIntact) return;
     try {
       if (await this.fill())
-        this.logger.log(`the disk has free space again: refilled ${this.path}; publishes are accepted`);
+        this.logger.log(`the disk has free space again: refilled ${this.path}; ${this.words.writes} are accepted`);
     } catch (error) {
       this.logger.error(`cannot refill the disk reserve: ${errorMessage(error)}`);
     }
@@ -238,8 +253,8 @@ export class DiskReserve {
       });
       this.releaseCount += 1;
       this.logger.warn(
-        `the disk is full: released the ${this.currentBytes} bytes of ${this.path} for dead letters and checkpoints; ` +
-          'publishes are rejected',
+        `the disk is full: released the ${this.currentBytes} bytes of ${this.path} for ${this.words.purpose}; ` +
+          `${this.words.writes} are rejected`,
       );
       return true;
     } catch (error) {

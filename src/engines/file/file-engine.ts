@@ -21,7 +21,7 @@ import {
 } from '../../core/index.js';
 import { CHECKPOINTS_DIRECTORY } from './checkpoint/index.js';
 import { CONTROL_LOG, LogControlStore } from '../control/index.js';
-import { DirectoryOwnership } from './directory-ownership.js';
+import { DirectoryOwnership, type OwnershipDependencies } from './directory-ownership.js';
 import { DirectoryRecovery, type RecoveryDependencies } from './directory-recovery.js';
 import { DiskReserve, mayUseReserve } from './disk-reserve.js';
 import type { FileTopicLog, FileTopicLogDependencies } from './file-topic-log.js';
@@ -37,9 +37,11 @@ export interface FileEngineOptions {
   readonly reserveBytes: number;
   /** How long `open` waits for another broker to release the directory. Default 0. */
   readonly lockWaitMs?: number | undefined;
+  /** Opens only the log of job queues, and leaves all that a broker keeps in the directory as it is. */
+  readonly hasOnlyQueues?: boolean;
 }
 
-export interface FileEngineDependencies extends RecoveryDependencies {
+export interface FileEngineDependencies extends RecoveryDependencies, OwnershipDependencies {
   readonly files: OpenFiles;
   readonly clock?: Clock;
 }
@@ -74,15 +76,20 @@ export class FileEngine implements Engine {
 
   constructor(
     private readonly deps: FileEngineDependencies,
-    options: FileEngineOptions,
+    private readonly options: FileEngineOptions,
   ) {
     this.rootDir = resolve(options.rootDir);
     const { fileSystem, segments, offsetIndexes, checkpoints, logger } = deps;
     const clock = deps.clock ?? systemClock;
     this.startedAtMs = clock.now();
     this.ownership = new DirectoryOwnership(deps, clock, this.rootDir, options.lockWaitMs ?? 0);
-    this.reserve = new DiskReserve(fileSystem, logger, this.rootDir, options.reserveBytes, () =>
-      Math.max(...JOURNAL_LOGS.map((name) => this.logs.get(name)?.largestSegmentBytes ?? 0)),
+    this.reserve = new DiskReserve(
+      fileSystem,
+      logger,
+      this.rootDir,
+      options.reserveBytes,
+      () => Math.max(...JOURNAL_LOGS.map((name) => this.logs.get(name)?.largestSegmentBytes ?? 0)),
+      options.hasOnlyQueues,
     );
     this.synced = new SyncedTopics(fileSystem, logger, this.rootDir);
     this.control = new LogControlStore({ logs: this, logger, location: join(this.rootDir, CONTROL_LOG) });
@@ -135,7 +142,7 @@ export class FileEngine implements Engine {
 
   private async recover(): Promise<void> {
     await this.synced.read();
-    const topics = await this.recovery.inspectTopics();
+    const topics = await this.recovery.inspectTopics(this.options.hasOnlyQueues === true);
     await this.deps.fileSystem.syncDirectory(this.rootDir);
     const logs = await forEachTopic(topics, (topic) => this.recovery.recoverTopic(topic));
     for (const log of logs) this.logs.set(log.topic, log);
@@ -276,7 +283,7 @@ export class FileEngine implements Engine {
 
   /** Records synced topics for the next startup. Skipped on a full disk, where other writes need the space. */
   private async recordSynced(logs: readonly FileTopicLog[]): Promise<void> {
-    if (!this.reserve.isIntact) return;
+    if (!this.reserve.isIntact || this.options.hasOnlyQueues === true) return;
     const synced = logs.filter((log) => log.isSynced).map((log) => log.recordedTopic);
     await this.synced.record(synced, [...this.logs.keys()]);
   }

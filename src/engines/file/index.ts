@@ -1,5 +1,7 @@
 export { CheckpointStore } from './checkpoint/index.js';
+export { waitForLock } from './directory-ownership.js';
 export { FileEngine, MAX_FILES_IN_USE } from './file-engine.js';
-export { openFileEngine } from './open-file-engine.js';
+export { openFileEngine, openQueuesEngine } from './open-file-engine.js';
 export { assertNothingLeftBehind, checkMovedTo, DirectoryNotes, MOVED_FILE_NAME } from './recovery/index.js';
 export { OffsetIndexStore, SegmentStore } from './segment/index.js';
+export { SharedDirectory, SharingFileEngine } from './shared-directory.js';

@@ -1,22 +1,61 @@
 import type { LoggerService } from '@nestjs/common';
-import { type FileSystem, OpenFiles } from '../../common/file-system/index.js';
+import { type FileSystem, NodeFileSystem, OpenFiles } from '../../common/file-system/index.js';
 import { type Engine, GROUP_COMMIT_MAX_BYTES } from '../../core/index.js';
 import { CheckpointStore } from './checkpoint/index.js';
-import { FileEngine } from './file-engine.js';
+import { type HeldLock, lostLockError } from './directory-ownership.js';
+import { FileEngine, type FileEngineDependencies } from './file-engine.js';
 import { OffsetIndexStore, SegmentStore } from './segment/index.js';
+
+/** The broker's defaults. */
+const QUEUES_STORAGE = { segmentMaxBytes: 64 * 1024 * 1024, reserveBytes: 4 * 1024 * 1024 };
 
 /** Locks and recovers a data directory as a broker does, for a tool that reads it and appends nothing. */
 export async function openFileEngine(fileSystem: FileSystem, rootDir: string, logger: LoggerService): Promise<Engine> {
-  const files = new OpenFiles(fileSystem);
-  const stores = {
-    segments: new SegmentStore(files),
-    offsetIndexes: new OffsetIndexStore(files),
-    checkpoints: new CheckpointStore(files.fileSystem, files),
+  const engine = new FileEngine(dependenciesOn(fileSystem, logger), {
+    rootDir,
+    segmentMaxBytes: GROUP_COMMIT_MAX_BYTES,
+    reserveBytes: 0,
+  });
+  await engine.open();
+  return engine;
+}
+
+/**
+ * Recovers only the log of job queues, for a process in which no broker runs on the directory.
+ * @param lock the caller signs and releases it
+ */
+export async function openQueuesEngine(
+  rootDir: string,
+  lock: HeldLock,
+  logger: Pick<LoggerService, 'warn' | 'error'>,
+): Promise<Engine> {
+  if (!(await lock.isHeld())) throw lostLockError(rootDir);
+  const borrowed: HeldLock = {
+    isHeld: () => lock.isHeld(),
+    followsCrash: async () => false,
+    sign: nothing,
+    signOff: nothing,
+    release: nothing,
+    withdraw: nothing,
   };
   const engine = new FileEngine(
-    { fileSystem: files.fileSystem, files, ...stores, logger },
-    { rootDir, segmentMaxBytes: GROUP_COMMIT_MAX_BYTES, reserveBytes: 0 },
+    { ...dependenciesOn(new NodeFileSystem(), { ...logger, log: nothing }), acquireLock: async () => borrowed },
+    { rootDir, ...QUEUES_STORAGE, hasOnlyQueues: true },
   );
   await engine.open();
   return engine;
 }
+
+function dependenciesOn(fileSystem: FileSystem, logger: LoggerService): FileEngineDependencies {
+  const files = new OpenFiles(fileSystem);
+  return {
+    fileSystem: files.fileSystem,
+    files,
+    segments: new SegmentStore(files),
+    offsetIndexes: new OffsetIndexStore(files),
+    checkpoints: new CheckpointStore(files.fileSystem, files),
+    logger,
+  };
+}
+
+async function nothing(): Promise<void> {}

@@ -1,5 +1,5 @@
 import type { JournalUsage, Overview, OverviewProblem } from '../../../admin-api/index.js';
-import { DELAY_LOG, type Engine, JOURNAL_LOGS, RETRY_LOG } from '../../../core/index.js';
+import { DELAY_LOG, type Engine, JOURNAL_LOGS, QUEUES_LOG, RETRY_LOG } from '../../../core/index.js';
 
 const MIB = 1024 * 1024;
 const WARN_BELOW_DAYS = 7;
@@ -13,6 +13,7 @@ const JOURNALS: Readonly<Record<string, { readonly contents: string; readonly re
     remedy: 'cancel delayed messages; "mmmq delayed list" shows the earliest',
   },
   [RETRY_LOG]: { contents: 'waiting retries', remedy: 'fix the failing consumers; "mmmq dispatchers list" shows them' },
+  [QUEUES_LOG]: { contents: 'jobs', remedy: 'remove finished jobs with removeOnComplete, removeOnFail or queue.clean' },
 };
 
 /** The journals that take space on the engine's own disk, largest first. */

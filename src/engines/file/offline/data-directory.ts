@@ -164,10 +164,11 @@ async function acquire(fileSystem: FileSystem, rootDir: string, liveCommand: str
   } catch (error) {
     const liveHint = `"npx mmmq ${liveCommand}" reads without the lock`;
     if (error instanceof DataDirectoryLockedError) {
-      const owner = error.owner === '' ? '' : ` (process ${error.owner})`;
+      const owner =
+        (error.isQueues ? 'job queues' : 'a broker') + (error.owner === '' ? '' : ` (process ${error.owner})`);
       throw new MmmqError(
         error.code,
-        `data directory ${rootDir} is in use by a broker${owner} or another offline tool; stop it first; ${liveHint}`,
+        `data directory ${rootDir} is in use by ${owner} or another offline tool; stop it first; ${liveHint}`,
         {
           cause: error,
         },

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { type DirectoryEntry, FileError, type FileSystem } from '../../../common/file-system/index.js';
-import { ErrorCode, isInternalLog, MmmqError, settingsError, shellWord } from '../../../core/index.js';
+import { ErrorCode, isInternalLog, MmmqError, QUEUES_LOG, settingsError, shellWord } from '../../../core/index.js';
 import { CHECKPOINTS_DIRECTORY } from '../checkpoint/index.js';
 import { DirectoryNotes } from './directory-notes.js';
 
@@ -51,7 +51,8 @@ export async function assertNothingLeftBehind(fileSystem: FileSystem, rootDir: s
   // Users know their topics, but not the internal logs.
   const topicsFirst = entries.toSorted((a, b) => Number(isInternalLog(a.name)) - Number(isInternalLog(b.name)));
   for (const { name, kind } of topicsFirst) {
-    const inside = kind === 'directory' ? await list(join(rootDir, name)) : [];
+    // Job queues use the directory whatever the broker's engine is.
+    const inside = kind === 'directory' && name !== QUEUES_LOG ? await list(join(rootDir, name)) : [];
     if (!inside.some((entry) => entry.name === CHECKPOINTS_DIRECTORY)) continue;
     const found = isInternalLog(name) ? `delayed messages or other records in ${name}` : `topics such as ${name}`;
     throw settingsError(

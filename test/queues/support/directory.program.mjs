@@ -1,0 +1,89 @@
+// An application on the built package. Arguments: a scenario and a data directory.
+import { once } from 'node:events';
+import { setTimeout } from 'node:timers/promises';
+import { Queue, QueueEvents, Worker } from 'bullmq';
+import { mmmqConnection } from '../../../dist/bullmq/index.js';
+
+const [scenario, dir] = process.argv.slice(2);
+
+/** Unlike a timer, a signal listener does not keep the process alive. */
+const signalled = (signal) => once(process, signal);
+
+const SCENARIOS = {
+  async work() {
+    const connection = mmmqConnection({ dir });
+    const [queue, events] = [new Queue('mail', { connection }), new QueueEvents('mail', { connection })];
+    const worker = new Worker('mail', async ({ data }) => data + 1, { connection });
+    await events.waitUntilReady();
+    console.log('result', await (await queue.add('job', 1)).waitUntilFinished(events));
+    await Promise.all([queue.close(), events.close()]);
+    process.once('beforeExit', () => console.log(worker.closing === undefined ? 'ended early' : 'ended'));
+    const closing = signalled('SIGUSR2');
+    // This runs only if the idle worker keeps the process alive.
+    void setTimeout(300, undefined, { ref: false }).then(() => console.log('idle'));
+    await closing;
+    await worker.close();
+  },
+
+  async hold() {
+    const connection = mmmqConnection({ dir });
+    await new Worker('other', async () => undefined, { connection }).waitUntilReady();
+    console.log('holding');
+  },
+
+  async giveUp() {
+    const connection = mmmqConnection({ dir, lockWaitMs: 3_600_000 });
+    const [queue, events] = [new Queue('mail', { connection }), new QueueEvents('mail', { connection })];
+    const worker = new Worker('mail', async () => undefined, { connection });
+    for (const each of [queue, events, worker]) each.on('error', ({ message }) => console.log('error', message));
+    const adding = queue.add('job', 1).catch(({ message }) => console.log('rejected', message));
+    const closing = signalled('SIGUSR2');
+    console.log('waiting');
+    await closing;
+    for (const each of [worker, queue, events]) await each.close();
+    await adding;
+    console.log('closed');
+  },
+
+  async unprivileged() {
+    if (process.getuid() === 0) process.setuid(65_534);
+    try {
+      await new Queue('mail', { connection: mmmqConnection({ dir }) }).on('error', () => undefined).add('job', 1);
+    } catch ({ message }) {
+      console.log(message);
+    }
+  },
+
+  /** A Nest application whose active job outlasts its broker, until SIGUSR2. */
+  async nest() {
+    const { Module } = await import('@nestjs/common');
+    const { NestFactory } = await import('@nestjs/core');
+    const { BrokerModule } = await import('../../../dist/index.js');
+    const connection = mmmqConnection({ dir, lockWaitMs: 60_000 });
+    const queue = new Queue('mail', { connection });
+    const processor = async ({ data }) => {
+      const finishing = signalled('SIGUSR2');
+      console.log('running', data === process.pid ? 'own job' : 'old job');
+      await finishing;
+    };
+    const worker = new Worker('mail', processor, { connection });
+    const useFactory = async () => {
+      await queue.add('job', process.pid);
+      console.log('completed', await queue.getCompletedCount());
+      return {};
+    };
+    class AppModule {
+      async onApplicationShutdown() {
+        console.log('stopping');
+        await worker.close();
+        await queue.close();
+      }
+    }
+    const imports = [BrokerModule.forRoot({ storage: { rootDir: dir } })];
+    Module({ imports, providers: [{ provide: 'seed', useFactory }] })(AppModule);
+    (await NestFactory.createApplicationContext(AppModule, { logger: ['error'] })).enableShutdownHooks(['SIGTERM']);
+    console.log('started');
+  },
+};
+
+await SCENARIOS[scenario]();
