@@ -11,7 +11,7 @@ import {
 } from '../state/index.js';
 import { keyNote, releaseKeyOfFinished, setKey, SUCCESSORS } from './deduplication-keys.js';
 import { find, keyOf, type Located, releaseIfReady, setChild } from './flows.js';
-import { nextId } from './job-ids.js';
+import { nextId, nextIds } from './job-ids.js';
 import { bodyOf } from './job-view.js';
 import { delay, place, placeNew } from './placement.js';
 import { type Refusal, RefusedError } from './refused.error.js';
@@ -51,8 +51,11 @@ type Successor = readonly [id: string, name: string, delay: number, priority: nu
 /** Adds all jobs or none. @returns their ids. A duplicate has the id of the job that exists. */
 export function addJobs(tx: Transaction, queue: QueueState, jobs: readonly NewJob[]): string[] {
   assertBulk(tx, jobs);
-  return jobs.map((job) => {
-    const id = add(tx, queue, job);
+  if (jobs.length === 0) return [];
+  // A job with an id of its own uses up a number too, as it does on Redis.
+  const first = nextIds(tx, queue, jobs.length);
+  return jobs.map((job, index) => {
+    const id = add(tx, queue, job.id ?? String(first + index), job);
     if (job.parent !== undefined) releaseIfReady(tx, tx.queue(job.parent.queue), job.parent.id);
     return id;
   });
@@ -70,7 +73,8 @@ export function addFlow(
   );
   const results = nodes.map(({ queue, job }) => {
     try {
-      return { id: add(tx, tx.queue(queue), job) };
+      const number = nextId(tx, tx.queue(queue));
+      return { id: add(tx, tx.queue(queue), job.id ?? number, job) };
     } catch (error) {
       if (error instanceof RefusedError) return { refusal: error.refusal };
       throw error;
@@ -90,13 +94,10 @@ function assertBulk({ limits }: Transaction, jobs: readonly NewJob[]): void {
   assertWithin(limits, 'maxBulkBytes', bytes, 'the size of the data in this call in bytes');
 }
 
-function add(tx: Transaction, queue: QueueState, given: NewJob): string {
+function add(tx: Transaction, queue: QueueState, id: string, given: NewJob): string {
   const { parent: link, deduplication } = given;
   const parent = find(tx, link);
   if (link !== undefined && parent === undefined) throw new RefusedError('missing-parent', keyOf(link.queue, link.id));
-  // A job with an id of its own uses up a number too, as it does on Redis.
-  const number = nextId(tx, queue);
-  const id = given.id ?? number;
   const existing = queue.jobs.get(id);
   if (existing !== undefined) return addAgain(tx, { queue, job: existing }, link, parent);
   const keeper = deduplication === undefined ? undefined : deduplicate(tx, queue, id, given, deduplication);

@@ -1,4 +1,11 @@
-import { type ChangeSet, type EventRecord, type QueueState, textOf, type Transaction } from '../state/index.js';
+import {
+  type ChangeSet,
+  type EventRecord,
+  type Note,
+  type QueueState,
+  textOf,
+  type Transaction,
+} from '../state/index.js';
 import { metaNumber } from './queue-settings.js';
 
 /*
@@ -16,6 +23,50 @@ const READ_MAX_BATCHES = 1_000;
 /** Both parts never decrease, so an id keeps its place across restarts. */
 export type EventId = readonly [ms: number, seq: number];
 
+/** A batch holds the index of such a word in its place. The indexes are stored, so only append to this list. */
+const WORDS = [
+  'event',
+  'jobId',
+  'name',
+  'prev',
+  'added',
+  'waiting',
+  'active',
+  'completed',
+  'returnvalue',
+  'null',
+  'failed',
+  'failedReason',
+  'delayed',
+  'delay',
+];
+const WORD_INDEXES = new Map(WORDS.map((word, index) => [word, index]));
+const WORD_MAX_LENGTH = Math.max(...WORDS.map(({ length }) => length));
+
+/** One flat array. Each event is its id's distance from the batch's position, its number of fields, and the fields. */
+function encodeBatch(records: readonly EventRecord[], lastMs: number, lastSeq: number): string {
+  const flat: (number | string)[] = [];
+  for (const record of records) {
+    flat.push(lastMs - record[0], lastSeq - record[1], record.length - 2);
+    for (let index = 2; index < record.length; index += 1) {
+      const field = record[index] as string;
+      flat.push(field.length > WORD_MAX_LENGTH ? field : (WORD_INDEXES.get(field) ?? field));
+    }
+  }
+  return JSON.stringify(flat);
+}
+
+function decodeBatch(text: string, { score, seq }: Note): EventRecord[] {
+  const flat = JSON.parse(text) as (number | string)[];
+  const records: EventRecord[] = [];
+  for (let at = 0; at < flat.length;) {
+    const [msBefore, seqBefore, count] = flat.slice(at, (at += 3)) as [number, number, number];
+    const fields = flat.slice(at, (at += count)).map((field) => (typeof field === 'string' ? field : WORDS[field]));
+    records.push([score - msBefore, seq - seqBefore, ...(fields as string[])]);
+  }
+  return records;
+}
+
 /** Stores the events of one group. Older events make room first, so a reader that keeps up misses none. */
 export function storeEvents(tx: Transaction, events: ChangeSet['events']): void {
   const byQueue = new Map<string, EventRecord[]>();
@@ -29,7 +80,7 @@ export function storeEvents(tx: Transaction, events: ChangeSet['events']): void 
       for (const field of record) if (typeof field === 'string') length += field.length;
       if (index + 1 < records.length && index + 1 - from < BATCH_MAX_EVENTS && length < BATCH_MAX_LENGTH) continue;
       const [score, seq] = record;
-      const text = textOf(JSON.stringify(records.slice(from, index + 1)));
+      const text = textOf(encodeBatch(records.slice(from, index + 1), score, seq));
       tx.putNote(queue, EVENTS, String(seq), { score, seq, value: index + 1 - from, text });
       [from, length] = [index + 1, 0];
     }
@@ -88,7 +139,7 @@ export function readEvents(tx: Transaction, queue: QueueState, after: EventId): 
     batches.map(({ text }) => text ?? '[]'),
     (loaded) => ({
       events: loaded
-        .flatMap((text) => (typeof text === 'string' ? (JSON.parse(text) as EventRecord[]) : []))
+        .flatMap((text, index) => (typeof text === 'string' ? decodeBatch(text, batches[index] as Note) : []))
         .filter(([ms, seq]) => isAfter(ms, seq, after)),
       next: last === undefined ? after : [last.score, last.seq],
     }),

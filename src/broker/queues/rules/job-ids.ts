@@ -6,13 +6,18 @@ const DAMAGE = 'damage';
 /** More ids than the lost end of a log can have given out. */
 const SKIPPED_IDS = 100_000_000;
 
-/** Gives out the next numeric id of a queue. */
-export function nextId(tx: Transaction, queue: QueueState): string {
+/** Gives out the next numeric ids of a queue. @returns the first */
+export function nextIds(tx: Transaction, queue: QueueState, count: number): number {
   const floor = tx.state.queues.get(STORE_QUEUE)?.note<number>(COUNTERS, DAMAGE)?.value ?? 0;
-  const id = Math.max(queue.note<number>(COUNTERS, ID)?.value ?? 0, floor) + 1;
-  // The note takes a `seq`, so no id is above the store's `seq`.
-  tx.putNote(queue, COUNTERS, ID, { value: id });
-  return String(id);
+  const last = Math.max(queue.note<number>(COUNTERS, ID)?.value ?? 0, floor);
+  // No id may be above the store's `seq`.
+  tx.state.seq += count;
+  tx.putNote(queue, COUNTERS, ID, { value: last + count });
+  return last + 1;
+}
+
+export function nextId(tx: Transaction, queue: QueueState): string {
+  return String(nextIds(tx, queue, 1));
 }
 
 /** Makes all queues continue above any id that a lost record may have given out. */

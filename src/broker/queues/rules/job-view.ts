@@ -42,6 +42,8 @@ export function withView<Result>(
   finish: (view: JobView) => Result,
 ): Result | Promise<Result> {
   const { details, result } = job;
+  if (details === undefined && result === undefined)
+    return tx.load([job.body], (loaded) => finish(viewOf(job, loaded)));
   const texts = [job.body, details?.data, details?.progress, result, details?.failedReason, details?.stacktrace];
   return tx.load(
     texts.filter((text): text is Text => text !== undefined),

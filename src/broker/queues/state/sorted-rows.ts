@@ -3,18 +3,18 @@ export interface Position {
   readonly seq: number;
 }
 
-const CHUNK_MAX_ROWS = 512;
+const CHUNK_MAX_ROWS = 128;
 
 function isBefore(a: Position, b: Position): boolean {
   return a.score < b.score || (a.score === b.score && a.seq < b.seq);
 }
 
 /** The index of the first item that is not before the position. */
-function lowerBound(length: number, at: (index: number) => Position, position: Position): number {
-  let [low, high] = [0, length];
-  while (low < high) {
+function lowerBound(items: readonly Position[], position: Position): number {
+  let low = 0;
+  for (let high = items.length; low < high;) {
     const middle = (low + high) >>> 1;
-    if (isBefore(at(middle), position)) low = middle + 1;
+    if (isBefore(items[middle] as Position, position)) low = middle + 1;
     else high = middle;
   }
   return low;
@@ -47,16 +47,18 @@ export class SortedRows<Item extends Position> {
       else chunk.push(item);
       return;
     }
-    const [chunkIndex, index] = this.#find(item);
+    const chunkIndex = this.#chunkIndexOf(item);
     const chunk = this.#chunks[chunkIndex] as Item[];
-    chunk.splice(index, 0, item);
+    chunk.splice(lowerBound(chunk, item), 0, item);
     if (chunk.length > CHUNK_MAX_ROWS) this.#chunks.splice(chunkIndex + 1, 0, chunk.splice(CHUNK_MAX_ROWS / 2));
   }
 
   /** The item must be present. */
   remove(item: Item): void {
-    let [chunkIndex, index] = item === this.first ? [0, 0] : this.#find(item);
+    const isFirst = item === this.first;
+    let chunkIndex = isFirst ? 0 : this.#chunkIndexOf(item);
     let chunk = this.#chunks[chunkIndex] as Item[];
+    let index = isFirst ? 0 : lowerBound(chunk, item);
     // Positions are unique, unless a part of the log was lost.
     while (chunk[index] !== item) {
       index += 1;
@@ -70,8 +72,8 @@ export class SortedRows<Item extends Position> {
 
   /** The number of rows before the position. */
   countBefore(score: number, seq: number = -Infinity): number {
-    const [chunkIndex, index] = this.#find({ score, seq });
-    let count = index;
+    const chunkIndex = this.#chunkIndexOf({ score, seq });
+    let count = lowerBound(this.#chunks[chunkIndex] ?? [], { score, seq });
     for (let before = 0; before < chunkIndex; before += 1) count += (this.#chunks[before] as Item[]).length;
     return count;
   }
@@ -112,10 +114,15 @@ export class SortedRows<Item extends Position> {
     return this.filter(() => true, maxCount, maxScore);
   }
 
-  #find(position: Position): [chunkIndex: number, index: number] {
-    const chunks = this.#chunks;
-    const chunkIndex = lowerBound(chunks.length, (index) => (chunks[index] as Item[]).at(-1) as Item, position);
-    const chunk = chunks[chunkIndex] ?? [];
-    return [chunkIndex, lowerBound(chunk.length, (index) => chunk[index] as Item, position)];
+  /** The first chunk whose last row is not before the position. */
+  #chunkIndexOf(position: Position): number {
+    let low = 0;
+    for (let high = this.#chunks.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      const chunk = this.#chunks[middle] as Item[];
+      if (isBefore(chunk[chunk.length - 1] as Item, position)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 }
