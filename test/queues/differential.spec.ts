@@ -8,19 +8,22 @@ import { type LocalRedis, startRedis } from './support/local-redis.js';
 const FIRST_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
 const RUNS = Number(process.env['MMMQ_QUEUE_RUNS'] ?? 12);
 const STEPS = 120;
+/** Reading every job takes most of the time. Set the variable to 1 to find the step at which the states differ. */
+const SNAPSHOT_STEPS = Number(process.env['MMMQ_QUEUE_SNAPSHOT_STEPS'] ?? 10);
 const WEIGHTED = Object.entries(COMMANDS).flatMap(([name, [weight]]) => Array<string>(weight).fill(name));
 /** These remove several jobs, in the order of a set on Redis. */
 const UNORDERED = new Set(['remove', 'removeUnprocessedChildren']);
 
 /** Runs a command, and returns all that an application could observe afterwards. */
-async function observe(side: Side, command: string) {
+async function observe(side: Side, command: string, step: number) {
   side.said = [];
   const outcome = await COMMANDS[command][1](side).then(
     (result) => ({ result }),
     ({ name, message, code }) => ({ name, message, code }),
   );
   const events = await side.events();
-  const seen = { outcome, events: UNORDERED.has(command) ? events.toSorted() : events, ...(await side.snapshot()) };
+  const snapshot = (step + 1) % SNAPSHOT_STEPS === 0 ? await side.snapshot() : {};
+  const seen = { outcome, events: UNORDERED.has(command) ? events.toSorted() : events, ...snapshot };
   return JSON.parse(JSON.stringify(seen));
 }
 
@@ -46,13 +49,13 @@ describe('BullMQ on mmmq', () => {
       jest.spyOn(Date, 'now').mockImplementation(() => now);
       const connection = mmmqConnection(seed % 4 === 0 ? { dir: await newDirectory() } : { memory: 'differential' });
       sides = [redis.connection, connection].map((each) => new Side(each, `seed${seed}`, seed));
-      const [onRedis, onMmmq] = sides;
+      const [onRedis] = sides;
       await Promise.all(sides.map((side) => side.ready()));
       const history: string[] = [];
       for (let step = 0; step < STEPS; step += 1) {
         now += dice.oneIn(25) ? 45_000 : 1 + dice.below(9);
         const command = dice.pick(WEIGHTED);
-        const [expected, actual] = await Promise.all([observe(onRedis, command), observe(onMmmq, command)]);
+        const [expected, actual] = await Promise.all(sides.map((side) => observe(side, command, step)));
         history.push(`${now} ${command} ${JSON.stringify(onRedis.said)} -> ${JSON.stringify(expected.outcome)}`);
         try {
           expect(actual).toEqual(expected);
