@@ -282,9 +282,11 @@ export const COMMANDS: Record<string, Command> = {
   ],
   fail: [
     9,
-    onTaken(async (job, token, s) =>
-      takeOver(s, job, await job.moveToFailed(failure(s), token, s.say(s.dice.oneIn(2)))),
-    ),
+    onTaken(async (job, token, s) => {
+      // Redis promotes due jobs even in a retry that it refuses. A refused call to mmmq changes nothing.
+      if (job.opts.attempts && !job.opts.backoff && !(await job.extendLock(token, LONG_MS))) return undefined;
+      return takeOver(s, job, await job.moveToFailed(failure(s), token, s.say(s.dice.oneIn(2))));
+    }),
   ],
   moveToDelayed: [1, onTaken((job, token) => job.moveToDelayed(Date.now() + 30, token))],
   moveToWait: [1, onTaken(async (job, token) => (await job.moveToWait(token)) > 0)],

@@ -65,7 +65,7 @@ export function complete(tx: Transaction, queue: QueueState, finish: Finish, res
   onChildCompleted(tx, { queue, job }, job.result);
   retire(tx, queue, job, 'completed', finish);
   tx.emit(queue, 'event', 'completed', 'jobId', id, 'returnvalue', result, 'prev', 'active');
-  return afterFinish(tx, queue, job, 'completed', finish);
+  return afterFinish(tx, queue, 'completed', finish);
 }
 
 /** @param maxAttempts the job's `attempts` option */
@@ -85,24 +85,25 @@ export function fail(
   tx.emit(queue, 'event', 'failed', 'jobId', id, 'failedReason', failedReason, 'prev', 'active');
   if (job.attemptsMade >= maxAttempts)
     tx.emit(queue, 'event', 'retries-exhausted', 'jobId', id, 'attemptsMade', String(job.attemptsMade));
-  return afterFinish(tx, queue, job, 'failed', finish);
+  return afterFinish(tx, queue, 'failed', finish);
 }
 
 function retire(tx: Transaction, queue: QueueState, job: JobRow, state: Finished, { keep, finishedOn }: Finish): void {
   job.attemptsMade += 1;
-  if (keep.count === 0) return discard(tx, queue, job);
-  place(tx, queue, job, state, finishedOn);
-  applyKeepRule(tx, queue, state, keep);
+  if (keep.count === 0) discard(tx, queue, job);
+  else {
+    place(tx, queue, job, state, finishedOn);
+    applyKeepRule(tx, queue, state, keep);
+  }
+  endDeduplication(tx, queue, job);
 }
 
 function afterFinish(
   tx: Transaction,
   queue: QueueState,
-  job: Job,
   state: Finished,
   { maxMetricPoints, next }: Finish,
 ): Taken | Promise<Taken> {
-  endDeduplication(tx, queue, job);
   if (maxMetricPoints !== undefined) countFinished(tx, queue, state, maxMetricPoints);
   const claimed = next === undefined ? {} : claimNext(tx, queue, next);
   const { waiting, active, prioritized } = queue.lists;

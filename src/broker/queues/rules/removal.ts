@@ -127,7 +127,7 @@ export function clean(
 ): string[] {
   const isFinished = state === 'completed' || state === 'failed';
   const isOld = (job: Job): boolean =>
-    (isFinished || (job.processedOn ?? job.timestamp) <= untilMs) && !tx.isValid(job.lock) && !isScheduled(queue, job);
+    isFinished || ((job.processedOn ?? job.timestamp) <= untilMs && !tx.isValid(job.lock) && !isScheduled(queue, job));
   const list = state === undefined ? undefined : queue.lists[state];
   const jobs = list?.filter(isOld, maxCount || Infinity, isFinished ? untilMs : Infinity) ?? [];
   for (const job of state === 'waiting' || state === 'active' ? jobs.toReversed() : jobs) purge(tx, queue, job);
