@@ -15,6 +15,8 @@ import {
 
 /** Less garbage than this stays in the log, unless the disk is full. */
 const MIN_GARBAGE_BYTES = 1024 * 1024;
+/** A log that grows fast may reach this size first. The jobs of a burst are soon finished, and then need no copy. */
+const BUSY_LOG_BYTES = 64 * 1024 * 1024;
 const MIN_GARBAGE_BYTES_ON_FULL_DISK = 16 * 1024;
 /** With this much free space, the disk no longer counts as full. It is more than the reserve needs to be refilled. */
 const AMPLE_FREE_BYTES = 32 * 1024 * 1024;
@@ -80,9 +82,12 @@ export class QueueCompaction {
   consider(): void {
     if (this.#isStopped || this.#timer !== undefined || this.#running !== undefined) return;
     const pauseMs = this.#isDiskFull && !this.#hasFailed ? PAUSE_ON_FULL_DISK_MS : PAUSE_MS;
+    const bytesBefore = this.options.log.usage.bytes;
     this.#timer = setTimeout(() => {
+      const { bytes } = this.options.log.usage;
       this.#timer = undefined;
-      if (this.#running === undefined) this.#startIfDue();
+      if (!this.#isDiskFull && bytes - bytesBefore > MIN_GARBAGE_BYTES && bytes < BUSY_LOG_BYTES) this.consider();
+      else if (this.#running === undefined) this.#startIfDue();
     }, pauseMs).unref();
   }
 

@@ -86,7 +86,7 @@ export function countStart(tx: Transaction, queue: QueueState, { duration }: Rat
   tx.putNote(queue, LIMITER, WINDOW, { score: endsAt, value: [count + 1, startedAt] });
 }
 
-/** With a maximum, the time until another job may start. Without one, the rest of the window, or -2 if there is none. */
+/** With a maximum, the time until another job may start. Otherwise the rest of the window, or -2 if none is open. */
 export function getRateLimitMs(tx: Transaction, queue: QueueState, maxJobs?: number): number {
   const max = maxJobs || metaNumber(queue, 'max');
   return max === undefined ? windowRestMs(tx, queue) : rateLimitedMs(tx, queue, max);

@@ -29,12 +29,17 @@ export const DEFAULT_LIMITS: QueueLimits = {
   maxFlowDepth: 1_000,
 };
 
+const REMEDIES: Partial<Record<keyof QueueLimits, string>> = {
+  maxJobs: 'remove finished jobs with queue.clean() and the option removeOnComplete',
+  maxQueues: 'remove unused queues with queue.obliterate()',
+};
+
 /** @param what the measured quantity, such as "the number of jobs" */
 export function assertWithin(limits: QueueLimits, name: keyof QueueLimits, value: number, what: string): void {
   if (value <= limits[name]) return;
   throw new MmmqError(
     ErrorCode.QUEUE_LIMIT,
     `${what} would be ${value}, above the limit of ${limits[name]}, so nothing was stored; ` +
-      `reduce it, or raise limits.${name} of the connection`,
+      `${REMEDIES[name] ?? 'reduce it'}, or raise limits.${name} of the connection`,
   );
 }
