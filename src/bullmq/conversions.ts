@@ -87,9 +87,10 @@ export function jobJsonOf(job: JobView): JobJson {
   } as JobJson;
 }
 
-/** The tuple from which a worker reads its next job. */
+/** The tuple from which a worker reads its next job. It is empty if there is no job and no time to wait for. */
 export function nextJobOf({ job, rateLimitedMs = 0, nextDueAt = 0 }: Taken): unknown[] {
-  return job === undefined ? [null, 0, rateLimitedMs, nextDueAt] : [jobJsonOf(job), job.id, 0, 0];
+  if (job !== undefined) return [jobJsonOf(job), job.id, 0, 0];
+  return rateLimitedMs === 0 && nextDueAt === 0 ? [] : [null, 0, rateLimitedMs, nextDueAt];
 }
 
 /** A job's own option replaces that of its worker. */

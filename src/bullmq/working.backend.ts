@@ -6,7 +6,14 @@ import type {
   RetryJobOpts,
   WorkerOptions,
 } from 'bullmq';
-import type { FailureFields, Finish, KeepRule, Taker } from '../broker/queues/index.js';
+import {
+  afterPendingPromises,
+  type FailureFields,
+  type Finish,
+  type KeepRule,
+  type Taken,
+  type Taker,
+} from '../broker/queues/index.js';
 import { finite, keepRuleOf, nextJobOf } from './conversions.js';
 import { asBullmqError } from './errors.js';
 import { ReadingBackend } from './reading.backend.js';
@@ -52,9 +59,12 @@ export abstract class WorkingBackend extends ReadingBackend {
   }
 
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
-    return nextJobOf(
-      await this.session.fetch('take', this.qualifiedName, this.#taker(token, name)).catch(this.#unlessStopped),
-    );
+    const taken = await this.session
+      .fetch('take', this.qualifiedName, this.#taker(token, name))
+      .catch(this.#unlessStopped);
+    // One sync can release an `add` and the take of its job. As on Redis, the producer continues first.
+    if (taken.job !== undefined) await afterPendingPromises();
+    return nextJobOf(taken);
   }
 
   async moveToCompleted(
@@ -102,7 +112,8 @@ export abstract class WorkingBackend extends ReadingBackend {
       countsAsAttempt: skipAttempt !== true,
       next: this.#next(token, fetchNext),
     }).catch(asBullmqError({ command: 'moveToDelayed', state: 'active' }));
-    return nextJobOf(taken);
+    // As on Redis, the result does not say when the job is due. A waiting worker wakes up then anyway.
+    return nextJobOf({ ...taken, nextDueAt: 0 });
   }
 
   retryJob(jobId: string, lifo: boolean, token: string = '0', opts: RetryJobOpts = {}): Promise<void> {
@@ -141,7 +152,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     return this.call('recoverStalled', this.qualifiedName, this.options.maxStalledCount ?? 1);
   }
 
-  readonly #unlessStopped = (error: unknown): object => {
+  readonly #unlessStopped = (error: unknown): Taken => {
     if (this.session.isFetching || this.closing !== undefined) throw error;
     return {};
   };

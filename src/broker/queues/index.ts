@@ -1,6 +1,7 @@
 export type { Patience } from './group-commit.js';
 export { MemoryQueueLog, type QueueLog, type QueueLogger } from './log/index.js';
 export { type ClientOptions, type QueueCall, QueueStore } from './queue-store.js';
+export { afterPendingPromises } from './real-timers.js';
 export {
   type ChildState,
   type EventId,

@@ -7,6 +7,12 @@ import * as timers from 'node:timers';
  */
 export const { setImmediate, setTimeout, clearTimeout, setInterval, clearInterval } = timers;
 export const monotonicMs: () => number = performance.now.bind(performance);
+const { nextTick } = process;
+
+/** Resolves when no other promise chain can continue, within the same turn of the event loop. */
+export function afterPendingPromises(): Promise<void> {
+  return new Promise((resolve) => nextTick(resolve));
+}
 
 /** Whether Jest, Vitest or Sinon has replaced the global timers. */
 export function areTimersFake(): boolean {

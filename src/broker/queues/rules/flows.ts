@@ -93,8 +93,9 @@ export function onChildFailed(tx: Transaction, child: Located, reason: Text): vo
   const { queue, job } = parent;
   if (policy === 'fail') {
     setChild(tx, parent, child, 'failed');
-    if (job.state !== 'waiting-children' && job.state !== 'delayed') return;
+    if (job.state === 'completed' || job.state === 'failed') return;
     const next = job.copy({ deferredFailure: `child ${keyOf(child.queue.name, child.job.key)} failed` });
+    if (job.state !== 'waiting-children' && job.state !== 'delayed') return tx.put(queue, next);
     next.delay = 0;
     return release(tx, queue, next);
   }

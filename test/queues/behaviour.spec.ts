@@ -1,0 +1,256 @@
+import { describe, expect, it } from '@jest/globals';
+import { type Job, Worker } from 'bullmq';
+import { elapsedMs, emptyJobs, MemoryQueues, pass, sleep, START_MS, TOKEN } from './support/memory-queues.js';
+
+const memory = new MemoryQueues('fake');
+
+/** A processor that takes `durationMs`, and the times at which it was started. */
+function timed(durationMs: number = 0): [processor: () => Promise<void>, startsMs: number[]] {
+  const startsMs: number[] = [];
+  const processor = async (): Promise<void> => {
+    startsMs.push(elapsedMs());
+    if (durationMs > 0) await sleep(durationMs);
+  };
+  return [processor, startsMs];
+}
+
+describe('a worker', () => {
+  it('runs as many jobs at once as its concurrency allows', async () => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed(100)];
+    await queue.addBulk(emptyJobs(7));
+    memory.worker(processor, { concurrency: 3 });
+    await pass(300);
+    expect(startsMs).toEqual([0, 0, 0, 100, 100, 100, 200]);
+    expect(await queue.getCompletedCount()).toBe(7);
+  });
+
+  it('starts a job only after its add has resolved', async () => {
+    const [queue, order] = [memory.queue(), [] as string[]];
+    memory.worker(timed()[0]).on('active', () => order.push('active'));
+    await queue.add('job', {});
+    order.push('added');
+    await pass(0);
+    expect(order).toEqual(['added', 'active']);
+  });
+
+  it('wakes for a delayed job that is due before the one it waits for', async () => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed()];
+    memory.worker(processor);
+    await queue.add('job', {}, { delay: 25_000 });
+    await pass(100);
+    await queue.add('job', {}, { delay: 50 });
+    await pass(25_000);
+    expect(startsMs).toEqual([150, 25_000]);
+  });
+
+  it.each([
+    ['fixed', [0, 100, 200, 300]],
+    ['exponential', [0, 100, 300, 700]],
+  ])('retries with %s back-off, and fails the job after its last attempt', async (type, expectedMs) => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed()];
+    memory.worker(() => processor().then(() => Promise.reject(new Error('no'))));
+    await queue.add('job', {}, { attempts: 4, backoff: { type, delay: 100 } });
+    await pass(5_000);
+    expect(startsMs).toEqual(expectedMs);
+    expect(await queue.getFailed()).toMatchObject([{ attemptsMade: 4, failedReason: 'no' }]);
+  });
+
+  it('takes no job while it or its queue is paused', async () => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed()];
+    const worker = memory.worker(processor);
+    for (const paused of [queue, worker]) {
+      await pass(0);
+      await paused.pause();
+      await queue.add('job', {});
+      await pass(100);
+      await paused.resume();
+    }
+    await pass(0);
+    expect(startsMs).toEqual([100, 200]);
+  });
+
+  it('gets an empty result from the end of an attempt that leaves no job to take', async () => {
+    await memory.queue().add('job', {});
+    expect(await (await memory.take()).moveToCompleted('done', TOKEN, true)).toEqual([]);
+    await memory.queue().add('job', {}, { attempts: 2, backoff: 100 });
+    expect(await (await memory.take()).moveToFailed(new Error('no'), TOKEN, true)).toEqual([]);
+  });
+
+  it('is listed for its own queue until it closes', async () => {
+    const queue = memory.queue();
+    const worker = memory.worker(null, { name: 'first' });
+    memory.worker(null, { name: 'other' }, 'others');
+    await memory.events();
+    expect(await queue.getWorkers()).toMatchObject([{ name: 'jobs', rawname: expect.stringMatching(/:w:first$/) }]);
+    await worker.close();
+    expect(await queue.getWorkersCount()).toBe(0);
+  });
+});
+
+describe('the limits of a queue', () => {
+  it.each(['workers', 'queue'])('starts two jobs a second in all, with that rate limit on the %s', async (owner) => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed()];
+    if (owner === 'queue') await queue.setGlobalRateLimit(2, 1_000);
+    const options = owner === 'queue' ? {} : { limiter: { max: 2, duration: 1_000 } };
+    await queue.addBulk(emptyJobs(5));
+    memory.worker(processor, options);
+    memory.worker(processor, options);
+    await pass(3_000);
+    expect(startsMs).toEqual([0, 0, 1_000, 1_000, 2_000]);
+  });
+
+  it('runs a job again after the rate limit that it has set, without counting an attempt', async () => {
+    const [queue, runs] = [memory.queue(), [] as unknown[]];
+    await queue.addBulk(emptyJobs(2));
+    const processor = async ({ id, attemptsMade }: Job): Promise<void> => {
+      if (runs.push([id, attemptsMade, elapsedMs()]) > 1) return;
+      await queue.rateLimit(500);
+      throw Worker.RateLimitError();
+    };
+    memory.worker(processor, { limiter: { max: 10, duration: 1_000 } });
+    await pass(1_000);
+    expect(runs).toEqual([
+      ['1', 0, 0],
+      ['1', 0, 500],
+      ['2', 0, 500],
+    ]);
+  });
+
+  it('keeps the global concurrency across workers, and uses a higher one at once', async () => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed(100)];
+    await queue.setGlobalConcurrency(2);
+    await queue.addBulk(emptyJobs(6));
+    memory.worker(processor, { concurrency: 5 });
+    memory.worker(processor, { concurrency: 5 });
+    await pass(150);
+    await queue.setGlobalConcurrency(4);
+    await pass(200);
+    expect(startsMs).toEqual([0, 0, 100, 100, 150, 150]);
+  });
+});
+
+describe('a stalled job', () => {
+  const options = { lockDuration: 1_000, stalledInterval: 300 };
+
+  it('runs again once its lock has expired, and fails when it has stalled too often', async () => {
+    const [queue, [processor, startsMs], stalled] = [memory.queue(), timed(60_000), [] as string[]];
+    await queue.add('job', {});
+    memory
+      .worker(processor, { ...options, skipLockRenewal: true, concurrency: 3 })
+      .on('stalled', (id) => stalled.push(id));
+    await pass(5_000);
+    expect([startsMs, stalled]).toEqual([
+      [0, 1_200],
+      ['1', '1'],
+    ]);
+    expect(await queue.getFailed()).toMatchObject([{ failedReason: 'job stalled more than allowable limit' }]);
+  });
+
+  it('is not one whose worker renews the lock', async () => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed(3_000)];
+    await queue.add('job', {});
+    memory.worker(processor, { ...options, concurrency: 2 });
+    await pass(3_000);
+    expect(startsMs).toEqual([0]);
+    expect(await queue.getCompleted()).toMatchObject([{ stalledCounter: 0 }]);
+  });
+});
+
+describe('QueueEvents', () => {
+  it('reports the life of a job in order, from its own start or from a given event', async () => {
+    const queue = memory.queue();
+    await queue.add('earlier', {}, { delay: 60_000 });
+    const [live, replay] = [await memory.events(), await memory.events({ lastEventId: '0', autorun: false })];
+    const [seen, replayed] = [live, replay].map((events) => {
+      const found: string[] = [];
+      for (const name of ['added', 'delayed', 'waiting', 'active', 'progress', 'completed'] as const)
+        events.on(name, ({ jobId }: { jobId: string }) => found.push(`${name} ${jobId}`));
+      return found;
+    });
+    memory.worker((job) => job.updateProgress(50));
+    await pass(0);
+    await queue.add('job', {}, { delay: 100 });
+    await pass(100);
+    void replay.run();
+    await pass(0);
+    const life = ['added 2', 'delayed 2', 'waiting 2', 'active 2', 'progress 2', 'completed 2'];
+    expect([seen, replayed]).toEqual([life, ['added 1', 'delayed 1', ...life]]);
+  });
+
+  it('ends waitUntilFinished with the result or the reason, also for a job that has finished before', async () => {
+    const [queue, events] = [memory.queue(), await memory.events()];
+    const jobs = [await queue.add('good', {}), await queue.add('bad', {})];
+    const outcomes = (): Promise<unknown[]> =>
+      Promise.all(jobs.map((job) => job.waitUntilFinished(events).catch((error: Error) => error.message)));
+    const early = outcomes();
+    await pass(60_000);
+    memory.worker(({ name }) => (name === 'good' ? Promise.resolve({ sum: 3 }) : Promise.reject(new Error('no'))));
+    await pass(0);
+    expect(await early).toEqual([{ sum: 3 }, 'no']);
+    expect(await outcomes()).toEqual([{ sum: 3 }, 'no']);
+  });
+});
+
+describe('metrics', () => {
+  it('count the finished jobs of each minute, newest first, up to the number of points', async () => {
+    const queue = memory.queue();
+    memory.worker(timed()[0], { metrics: { maxDataPoints: 3 } });
+    for (const count of [4, 3, 0, 2, 1]) {
+      await queue.addBulk(emptyJobs(count));
+      await pass(0);
+      await pass(60_000);
+    }
+    expect(await queue.getMetrics('completed')).toEqual({
+      meta: { count: 10, prevCount: 9, prevTS: START_MS + 240_000 },
+      data: [2, 0, 3],
+      count: 3,
+    });
+    expect(await queue.getMetrics('failed')).toMatchObject({ meta: { count: 0 }, data: [] });
+  });
+});
+
+describe('a flow', () => {
+  it.each([
+    ['waiting', {}],
+    ['prioritized', { priority: 1 }],
+    ['active', {}],
+  ])('fails a parent that is %s when its child fails, without running it', async (state, options) => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed()];
+    const parent = { id: 'parent', queue: queue.qualifiedName };
+    await queue.add('job', {}, { ...options, jobId: parent.id });
+    const active = state === 'active' ? await memory.take() : undefined;
+    await memory.queue('children').add('job', {}, { parent, failParentOnFailure: true });
+    await (await memory.take('children')).moveToFailed(new Error('no'), TOKEN);
+    expect(await queue.getJobState(parent.id)).toBe(state);
+
+    await active?.moveToWait(TOKEN);
+    memory.worker(processor);
+    await pass(0);
+    expect(startsMs).toEqual([]);
+    expect(await queue.getFailed()).toMatchObject([{ failedReason: 'child bull:children:1 failed' }]);
+  });
+});
+
+describe.each(['__proto__', 'constructor', '../x', '🐇 é', 'wait', 'meta', 'events', 'id', 'a\n"b"'])(
+  'the text %j',
+  (text) => {
+    it('works as the name of a queue, and as the id of a job, a deduplication and a scheduler', async () => {
+      const [queue, events] = [memory.queue(text), await memory.events({}, text)];
+      const children = [{ name: text, queueName: text, opts: { jobId: text } }];
+      const flow = await memory.flows().add({ name: 'parent', queueName: text, children });
+      await queue.upsertJobScheduler(text, { every: 1_000, startDate: START_MS + 1_000 });
+      const { id } = await queue.add(text, {}, { delay: 1_000, deduplication: { id: text } });
+      expect(await queue.getDeduplicationJobId(text)).toBe(id);
+
+      const result = flow.job.waitUntilFinished(events);
+      memory.worker(async (job) => (job.id === text ? job.log(text) : job.getChildrenValues()), {}, text);
+      await pass(0);
+      expect(await result).toEqual({ [`bull:${text}:${text}`]: 1 });
+      expect(await queue.getJobLogs(text)).toEqual({ logs: [text], count: 1 });
+      expect(await queue.remove(text)).toBe(1);
+      expect(await queue.getJobSchedulers()).toMatchObject([{ key: text }]);
+      expect(await queue.getJobCounts('completed', 'delayed')).toEqual({ completed: 1, delayed: 2 });
+      expect(await memory.queue().getJobCountByTypes()).toBe(0);
+    });
+  },
+);

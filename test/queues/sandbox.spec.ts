@@ -1,0 +1,25 @@
+import { fileURLToPath } from 'node:url';
+import { describe, expect, it } from '@jest/globals';
+import { MemoryQueues } from './support/memory-queues.js';
+
+const PROCESSOR = fileURLToPath(new URL('support/sandboxed.processor.cjs', import.meta.url));
+const memory = new MemoryQueues('real');
+
+describe.each([
+  ['a child process', false],
+  ['a worker thread', true],
+])('a processor in %s', (_place, useWorkerThreads) => {
+  it('fails only the job that ends it, and stores what the next one reports', async () => {
+    const [queue, events] = [memory.queue(), await memory.events()];
+    const fatal = await queue.add('job', { exits: true });
+    const next = await queue.add('job', {}, { jobId: 'next' });
+    memory.worker(PROCESSOR, { useWorkerThreads });
+
+    await expect(fatal.waitUntilFinished(events)).rejects.toThrow('Unexpected exit code: 1');
+    const { pid, isMainThread } = await next.waitUntilFinished(events);
+
+    expect([pid === process.pid, isMainThread]).toEqual([useWorkerThreads, !useWorkerThreads]);
+    expect(await queue.getJob('next')).toMatchObject({ progress: 50, data: { isUpdated: true } });
+    expect(await queue.getJobLogs('next')).toEqual({ logs: ['halfway'], count: 1 });
+  });
+});

@@ -1,0 +1,9 @@
+const { isMainThread } = require('node:worker_threads');
+
+module.exports = async (job) => {
+  if (job.data.exits) process.exit(1);
+  await job.updateProgress(50);
+  await job.log('halfway');
+  await job.updateData({ isUpdated: true });
+  return { pid: process.pid, isMainThread };
+};
