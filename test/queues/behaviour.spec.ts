@@ -1,18 +1,8 @@
 import { describe, expect, it } from '@jest/globals';
 import { type Job, Worker } from 'bullmq';
-import { elapsedMs, emptyJobs, MemoryQueues, pass, sleep, START_MS, TOKEN } from './support/memory-queues.js';
+import { elapsedMs, emptyJobs, MemoryQueues, pass, START_MS, timed, TOKEN } from './support/memory-queues.js';
 
 const memory = new MemoryQueues('fake');
-
-/** A processor that takes `durationMs`, and the times at which it was started. */
-function timed(durationMs: number = 0): [processor: () => Promise<void>, startsMs: number[]] {
-  const startsMs: number[] = [];
-  const processor = async (): Promise<void> => {
-    startsMs.push(elapsedMs());
-    if (durationMs > 0) await sleep(durationMs);
-  };
-  return [processor, startsMs];
-}
 
 describe('a worker', () => {
   it('runs as many jobs at once as its concurrency allows', async () => {
@@ -228,6 +218,14 @@ describe('a flow', () => {
     await pass(0);
     expect(startsMs).toEqual([]);
     expect(await queue.getFailed()).toMatchObject([{ failedReason: 'child bull:children:1 failed' }]);
+  });
+
+  it('keeps a failed child when its unprocessed children are removed', async () => {
+    const children = ['failed', 'waiting'].map((jobId) => ({ name: 'job', queueName: 'jobs', opts: { jobId } }));
+    const flow = await memory.flows().add({ name: 'job', queueName: 'parents', children });
+    await (await memory.take()).moveToFailed(new Error('no'), TOKEN);
+    await flow.job.removeUnprocessedChildren();
+    expect(await memory.queue().getJobs()).toMatchObject([{ id: 'failed' }]);
   });
 });
 

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, jest } from '@jest/globals';
+import { afterEach, beforeEach, jest } from '@jest/globals';
 import {
   FlowProducer,
   type Job,
@@ -29,7 +29,8 @@ export class MemoryQueues {
     afterEach(async () => {
       for (const opened of this.#open.splice(0).toReversed()) await opened.close(timers === 'fake');
       jest.useRealTimers();
-      expect(this.#errors.splice(0)).toEqual([]);
+      const [error] = this.#errors.splice(0);
+      if (error !== undefined) throw error;
     });
   }
 
@@ -69,8 +70,14 @@ export async function pass(ms: number): Promise<void> {
   await jest.advanceTimersByTimeAsync(0);
 }
 
-export function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+/** A processor that takes `durationMs`, and the times at which it was started. */
+export function timed(durationMs: number = 0): [processor: () => Promise<void>, startsMs: number[]] {
+  const startsMs: number[] = [];
+  const processor = async (): Promise<void> => {
+    startsMs.push(elapsedMs());
+    if (durationMs > 0) await new Promise((resolve) => setTimeout(resolve, durationMs));
+  };
+  return [processor, startsMs];
 }
 
 export function elapsedMs(): number {

@@ -105,7 +105,9 @@ export function remove(tx: Transaction, queue: QueueState, id: string, withChild
 export function removePendingChildren(tx: Transaction, queue: QueueState, id: string): void {
   const job = queue.jobs.get(id);
   if (job === undefined) return;
-  removeTree(tx, treeOf(tx, { queue, job }, ['pending'], (child) => !tx.isValid(child.job.lock)).slice(1));
+  // A child that has failed without a policy is still pending for its parent.
+  const isUnprocessed = ({ job: child }: Located): boolean => child.state !== 'failed' && !tx.isValid(child.lock);
+  removeTree(tx, treeOf(tx, { queue, job }, ['pending'], isUnprocessed).slice(1));
 }
 
 export function drain(tx: Transaction, queue: QueueState, withDelayed: boolean): void {

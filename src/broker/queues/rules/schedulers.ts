@@ -5,7 +5,7 @@ import { orUndefined } from './job-view.js';
 import { placeNew } from './placement.js';
 import { RefusedError } from './refused.error.js';
 import { erase } from './removal.js';
-import { scheduledIdOf, SCHEDULERS } from './scheduler-state.js';
+import { nextJobIdOf, scheduledIdOf, SCHEDULERS } from './scheduler-state.js';
 
 /** When a scheduler's jobs run. The client computes the times of a `pattern`, and the store those of `every`. */
 export type Schedule = {
@@ -23,9 +23,11 @@ type Scheduler = Schedule & {
   readonly iterations: number;
   /** The options of the template, for the client. */
   readonly options: Json;
+  /** See {@link nextJobIdOf}. */
+  readonly jobId?: string | undefined;
 };
 
-export type SchedulerView = Scheduler & { readonly nextAt: number; readonly data: string | undefined };
+export type SchedulerView = Omit<Scheduler, 'jobId'> & { readonly nextAt: number; readonly data: string | undefined };
 
 /** The next job, as the client has prepared it. Its id and delay follow from its time. */
 export type Iteration = Pick<NewJob, 'options' | 'priority' | 'isLifo'>;
@@ -55,11 +57,14 @@ function schedule(
   atMs: number,
   { options, priority, isLifo }: Iteration,
 ): [jobId: string, delayMs: number] {
-  const [jobId, delay] = [scheduledIdOf(id, atMs), Math.max(0, atMs - tx.now)];
+  let idMs = atMs;
+  // The job of this time may have been promoted and have run. It keeps its id.
+  while (queue.jobs.has(scheduledIdOf(id, idMs))) idMs += 1;
+  const [jobId, delay] = [scheduledIdOf(id, idMs), Math.max(0, atMs - tx.now)];
   const { name } = scheduler;
   tx.putNote(queue, SCHEDULERS, id, {
     score: atMs,
-    value: { ...scheduler, offset: offsetOf(scheduler, atMs) },
+    value: { ...scheduler, offset: offsetOf(scheduler, atMs), jobId: idMs === atMs ? undefined : jobId },
     text: data,
   });
   nextId(tx, queue);
@@ -74,8 +79,8 @@ function schedule(
 }
 
 /** Removes the next job of a scheduler, unless it has started. @returns whether it did */
-function withdraw(tx: Transaction, queue: QueueState, id: string, atMs: number): boolean {
-  const job = queue.jobs.get(scheduledIdOf(id, atMs));
+function withdraw(tx: Transaction, queue: QueueState, jobId: string): boolean {
+  const job = queue.jobs.get(jobId);
   if (job?.state !== 'delayed' && job?.state !== 'waiting' && job?.state !== 'prioritized') return false;
   erase(tx, queue, job);
   return true;
@@ -98,7 +103,7 @@ export function upsertScheduler(
 ): [jobId: string, delayMs: number] {
   const previous = queue.note<Scheduler>(SCHEDULERS, id);
   const { every } = template.schedule;
-  const wasWithdrawn = previous !== undefined && withdraw(tx, queue, id, previous.score);
+  const wasWithdrawn = previous !== undefined && withdraw(tx, queue, nextJobIdOf(previous));
   // An application upserts its schedulers at each start. That must not move their times.
   const keptAt = every !== undefined && previous?.value.every === every ? previous.score : undefined;
   const offset =
@@ -112,10 +117,11 @@ export function upsertScheduler(
   let atMs = patternAt;
   if (every !== undefined)
     atMs = wasWithdrawn && keptAt !== undefined ? keptAt : nextOfEvery(template.schedule, every, keptAt, tx.now);
-  if (queue.jobs.has(scheduledIdOf(id, atMs)) && !withdraw(tx, queue, id, atMs)) {
-    if (every === undefined) throw new RefusedError('scheduler-id-taken', id);
-    atMs += every;
-    if (queue.jobs.has(scheduledIdOf(id, atMs))) throw new RefusedError('scheduler-slots-taken', id);
+  if (queue.jobs.has(scheduledIdOf(id, atMs)) && !withdraw(tx, queue, scheduledIdOf(id, atMs))) {
+    if (every !== undefined) {
+      atMs += every;
+      if (queue.jobs.has(scheduledIdOf(id, atMs))) throw new RefusedError('scheduler-slots-taken', id);
+    } else if (!wasWithdrawn) throw new RefusedError('scheduler-id-taken', id);
   }
   if (!wasWithdrawn) assertWithin(tx.limits, 'maxJobs', tx.state.jobCount + 1, 'the number of jobs');
   return schedule(tx, queue, [id, scheduler, tx.text(template.data, "the job's data")], atMs, iteration);
@@ -134,11 +140,13 @@ export function advanceScheduler(
   iteration: Iteration,
 ): string | undefined {
   const note = queue.note<Scheduler>(SCHEDULERS, id);
-  if (note === undefined || scheduledIdOf(id, note.score) !== takenId) return undefined;
+  if (note === undefined || nextJobIdOf(note) !== takenId) return undefined;
   const { value, score, text = '{}' } = note;
   const atMs = value.every === undefined ? patternAt : nextOfEvery(value, value.every, score, tx.now);
   const next = { ...value, iterations: value.iterations + 1 };
-  if (!queue.jobs.has(scheduledIdOf(id, atMs))) return schedule(tx, queue, [id, next, text], atMs, iteration)[0];
+  // After one promoted job, the following times may have been promoted too.
+  if (value.jobId !== undefined || !queue.jobs.has(scheduledIdOf(id, atMs)))
+    return schedule(tx, queue, [id, next, text], atMs, iteration)[0];
   tx.emit(queue, 'event', 'duplicated', 'jobId', scheduledIdOf(id, atMs));
   return undefined;
 }
@@ -148,7 +156,7 @@ export function removeScheduler(tx: Transaction, queue: QueueState, id: string):
   const note = queue.note(SCHEDULERS, id);
   if (note === undefined) return false;
   tx.delete(queue, note);
-  const job = queue.jobs.get(scheduledIdOf(id, note.score));
+  const job = queue.jobs.get(nextJobIdOf(note));
   if (job?.state === 'delayed') {
     erase(tx, queue, job);
     tx.emit(queue, 'event', 'removed', 'jobId', job.key, 'prev', 'delayed');
@@ -163,7 +171,8 @@ export function getScheduler(
 ): SchedulerView | undefined | Promise<SchedulerView> {
   const note = queue.note<Scheduler>(SCHEDULERS, id);
   if (note === undefined) return undefined;
-  return tx.load([note.text ?? '{}'], ([data]) => ({ ...note.value, nextAt: note.score, data: orUndefined(data) }));
+  const { jobId: _, ...scheduler } = note.value;
+  return tx.load([note.text ?? '{}'], ([data]) => ({ ...scheduler, nextAt: note.score, data: orUndefined(data) }));
 }
 
 export function listSchedulers(

@@ -1,0 +1,64 @@
+import { describe, expect, it, jest } from '@jest/globals';
+import { MemoryQueues, pass, START_MS, timed } from './support/memory-queues.js';
+
+const EACH_MINUTE = { pattern: '* * * * *' };
+const memory = new MemoryQueues('fake');
+
+describe('a job scheduler', () => {
+  it.each([
+    [{ every: 1_000 }, [0, 1_000, 2_000, 3_000]],
+    [{ every: 1_000, limit: 2 }, [0, 1_000]],
+    [{ every: 1_000, offset: 300 }, [300, 1_300, 2_300, 3_300]],
+    [{ every: 1_000, startDate: START_MS + 2_500 }, [2_500, 3_500]],
+    [{ pattern: '* * * * * *' }, [1_000, 2_000, 3_000]],
+    [{ pattern: '*/2 * * * * *', immediately: true }, [0, 2_000]],
+    [{ pattern: '* * * * * *', endDate: START_MS + 2_500 }, [1_000, 2_000]],
+  ])('with %j runs at %j, once among all workers', async (repeat, expectedMs) => {
+    const [processor, startsMs] = timed();
+    await memory.queue().upsertJobScheduler('report', repeat);
+    memory.worker(processor);
+    memory.worker(processor);
+    await pass(3_500);
+    expect(startsMs).toEqual(expectedMs);
+  });
+
+  it.each([
+    [{ every: 60_000 }, [0, 60_000]],
+    [EACH_MINUTE, [60_000]],
+  ])('with %j keeps its times when it is upserted again, and ends when it is removed', async (repeat, expectedMs) => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed()];
+    memory.worker(processor);
+    for (let start = 0; start < 3; start += 1) {
+      await queue.upsertJobScheduler('report', repeat);
+      await pass(25_000);
+    }
+    await queue.removeJobScheduler('report');
+    await pass(60_000);
+    expect(startsMs).toEqual(expectedMs);
+  });
+
+  it('runs once for all the times that passed without a worker', async () => {
+    const [processor, startsMs] = timed();
+    await memory.queue().upsertJobScheduler('report', { every: 1_000 });
+    jest.setSystemTime(START_MS + 10_500);
+    memory.worker(processor);
+    await pass(1_000);
+    expect(startsMs).toEqual([10_500, 11_000]);
+  });
+
+  it.each([1, 2])('can be upserted after %i of its jobs were promoted, and keeps their history', async (count) => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed()];
+    await queue.upsertJobScheduler('report', EACH_MINUTE);
+    memory.worker(processor);
+    for (let promoted = 0; promoted < count; promoted += 1) {
+      await queue.promoteJobs();
+      await pass(0);
+    }
+    await queue.upsertJobScheduler('report', EACH_MINUTE);
+    const next = await queue.upsertJobScheduler('report', EACH_MINUTE);
+    await expect(next.remove()).rejects.toThrow('belongs to a job scheduler');
+    await pass(180_000);
+    expect(startsMs.slice(count)).toEqual([60_000, 120_000, 180_000]);
+    expect(await queue.getJobCounts('completed', 'delayed')).toEqual({ completed: count + 3, delayed: 1 });
+  });
+});
