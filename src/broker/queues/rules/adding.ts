@@ -183,12 +183,9 @@ function deduplicate(
     tx.putNote(queue, SUCCESSORS, key, { value, text: bodyText(tx, given) });
     setKey(tx, queue, key, note.value);
   } else if (replace === true) return note.value;
-  else {
-    if (extend === true && expiresAt !== undefined) setKey(tx, queue, key, note.value, expiresAt);
-    if (reschedule === true && keeper?.state === 'delayed')
-      delay(tx, queue, keeper.copy(), given.timestamp, given.delay);
-  }
+  else if (extend === true && expiresAt !== undefined) setKey(tx, queue, key, note.value, expiresAt);
   emit(note.value, id);
+  if (reschedule === true && keeper?.state === 'delayed') delay(tx, queue, keeper.copy(), given.timestamp, given.delay);
   return note.value;
 }
 

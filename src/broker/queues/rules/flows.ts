@@ -96,7 +96,7 @@ export function onChildFailed(tx: Transaction, child: Located, reason: Text): vo
     if (job.state === 'completed' || job.state === 'failed') return;
     const next = job.copy({ deferredFailure: `child ${keyOf(child.queue.name, child.job.key)} failed` });
     if (job.state !== 'waiting-children' && job.state !== 'delayed') return tx.put(queue, next);
-    next.delay = 0;
+    if (job.state === 'delayed') next.delay = 0;
     return release(tx, queue, next);
   }
   if (policy === 'remove') setChild(tx, parent, child);
