@@ -194,8 +194,8 @@ describe('a few due messages among many small ones', () => {
   });
 
   it('are released on a full disk if an older version wrote them into one segment', async () => {
-    const { clock, restart } = await disk(96, async (rootDir, time) => {
-      const { engine } = fileEngine(rootDir, { reserveBytes: 0, segmentMaxBytes: 64 * 1024 * 1024 });
+    const { rootDir, clock, restart } = await disk(128, async (dir, time) => {
+      const { engine } = fileEngine(dir, { reserveBytes: 0, segmentMaxBytes: 64 * 1024 * 1024 });
       await engine.open();
       await engine.create('t');
       const records = ids.map((id, n) => {
@@ -209,6 +209,7 @@ describe('a few due messages among many small ones', () => {
     await node.delays.settled();
     // The reserve shrinks to what the rewritten log needs.
     await restart();
+    expect((await stat(join(rootDir, RESERVE_FILE_NAME))).size).toBeLessThan(2 * RESERVE_BYTES);
     await expectRelease(clock);
   });
 });
