@@ -175,11 +175,12 @@ describe('delayed messages larger than the configured reserve', () => {
 });
 
 describe('a few due messages among many small ones', () => {
-  const ids = Array.from({ length: 16_000 }, (_, n) => `m${n}`);
-  const delayOf = (n: number): number => (n % 8 === 0 ? 1000 : DAY_MS);
-  const due = ids.filter((_, n) => delayOf(n) === 1000);
+  const idsOf = (length: number): string[] => Array.from({ length }, (_, n) => `m${n}`);
+  /** 2,000 messages are due first, which is more than fits in the reserve. */
+  const delayOf = (n: number, { length }: readonly string[]): number => (n % (length / 2000) === 0 ? 1000 : DAY_MS);
 
-  async function expectRelease(clock: ManualClock): Promise<void> {
+  async function expectRelease(clock: ManualClock, ids: readonly string[]): Promise<void> {
+    const due = ids.filter((_, n) => delayOf(n, ids) === 1000);
     await fillWithPublishes();
     await releaseUntil(clock, ids.length - due.length);
     expect(await node.released()).toEqual(due);
@@ -187,19 +188,21 @@ describe('a few due messages among many small ones', () => {
   }
 
   it('are released on a full disk', async () => {
+    const ids = idsOf(16_000);
     const { clock } = await disk(40);
     for (let first = 0; first < ids.length; first += 500)
-      await Promise.all(ids.slice(first, first + 500).map((id, n) => node.hold(id, delayOf(first + n))));
-    await expectRelease(clock);
+      await Promise.all(ids.slice(first, first + 500).map((id, n) => node.hold(id, delayOf(first + n, ids))));
+    await expectRelease(clock, ids);
   });
 
   it('are released on a full disk if an older version wrote them into one segment', async () => {
-    const { rootDir, clock, restart } = await disk(128, async (dir, time) => {
+    const ids = idsOf(4000);
+    const { rootDir, clock, restart } = await disk(40, async (dir, time) => {
       const { engine } = fileEngine(dir, { reserveBytes: 0, segmentMaxBytes: 64 * 1024 * 1024 });
       await engine.open();
       await engine.create('t');
       const records = ids.map((id, n) => {
-        const deliverAt = time.now() + delayOf(n);
+        const deliverAt = time.now() + delayOf(n, ids);
         const message = messageOf({ topic: 't', content: id, id, deliverAt }).held(id, deliverAt);
         return encodeRecord({ kind: 'hold', topic: 't', id, deliverAt }, message).payload;
       });
@@ -210,6 +213,6 @@ describe('a few due messages among many small ones', () => {
     // The reserve shrinks to what the rewritten log needs.
     await restart();
     expect((await stat(join(rootDir, RESERVE_FILE_NAME))).size).toBeLessThan(2 * RESERVE_BYTES);
-    await expectRelease(clock);
+    await expectRelease(clock, ids);
   });
 });

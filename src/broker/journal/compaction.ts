@@ -10,6 +10,8 @@ const MIN_BYTES_ON_FULL_DISK = 16 * 1024;
 const MIN_GAIN_ON_FULL_DISK = 1 / 8;
 /** One round of more copies than this could not be trimmed in parts on a full disk. */
 const ROUND_MAX_BYTES = 256 * 1024;
+/** A step's copies can only be trimmed together, so these are few enough for a small reserve. */
+const REWRITE_STEP_BYTES = 16 * 1024;
 /** More than due messages may take, so that copies still fit when those no longer do. */
 const COPY: AppendOptions = { reserveShare: 0.875 };
 
@@ -99,7 +101,7 @@ export class Compaction {
         } else await this.#step(stop, () => false);
       }
     }
-    if (await this.#mayRewrite()) await this.#step(stop, () => false);
+    if (await this.#mayRewrite()) await this.#step(stop, () => false, REWRITE_STEP_BYTES);
     this.#leftBytes = journal.state.garbageBytes;
     this.#hasTrimmed = true;
   }
@@ -159,14 +161,18 @@ export class Compaction {
    * Goes through the log once, from its oldest record.
    * @param isEnough asked before each copy, with the share of the step's bytes that is live
    */
-  async #step(stop: WaitSignal, isEnough: (liveShare: number) => boolean): Promise<void> {
+  async #step(
+    stop: WaitSignal,
+    isEnough: (liveShare: number) => boolean,
+    stepBytes: number = READ_LIMITS.maxBytes,
+  ): Promise<void> {
     const { journal } = this;
     const { log } = journal;
     const end = log.nextOffset;
     let next = this.#firstNeeded;
     while (next < end && !stop.aborted) {
       const freeBytes = (await this.options.engine.freeBytes()) ?? Infinity;
-      const maxBytes = Math.max(1, Math.min(READ_LIMITS.maxBytes, Math.floor(freeBytes / 8)));
+      const maxBytes = Math.max(1, Math.min(stepBytes, Math.floor(freeBytes / 8)));
       const entries = await log.read(next, { maxCount: Math.min(READ_LIMITS.maxCount, end - next), maxBytes });
       const bytes = bytesOf(entries);
       const liveBytes = bytesOf(this.#copiesOf(entries, end));

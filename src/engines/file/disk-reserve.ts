@@ -98,7 +98,7 @@ export class DiskReserve {
   get problem(): MmmqError | undefined {
     if (this.isIntact) return undefined;
     const growthBytes = this.neededBytes - this.bytes;
-    const growth = growthBytes === 0 ? '' : `, and ${growthBytes} for delayed messages and retries`;
+    const growth = growthBytes === 0 ? '' : `, and ${growthBytes} for delayed messages, retries and jobs`;
     const advice = this.hasOnlyQueues
       ? '; free disk space, or remove finished jobs'
       : ` (twice mmmq.broker.storage.reserve-bytes${growth})`;
