@@ -33,7 +33,7 @@ export class Session extends EventEmitter {
   constructor(
     private readonly settings: ConnectionSettings,
     name: string,
-    private readonly isWorker: boolean,
+    readonly isWorker: boolean,
   ) {
     super();
     [this.place, this.client] = Place.join(settings.location, name);

@@ -33,6 +33,8 @@ const FINISH_ERROR = asBullmqError({ command: 'moveToFinished', state: 'active' 
 
 /** The part of the backend that takes jobs and ends their attempts. */
 export abstract class WorkingBackend extends ReadingBackend {
+  #hasFetched = false;
+
   /** @internal */
   constructor(
     session: Session,
@@ -42,6 +44,12 @@ export abstract class WorkingBackend extends ReadingBackend {
     protected readonly options: OwnerOptions,
   ) {
     super(session, ownsSession, name, prefix);
+  }
+
+  /** As on Redis, a new worker has asked for its first job by the time it is ready. */
+  override waitUntilReady(): Promise<void> {
+    const ready = super.waitUntilReady();
+    return this.session.isWorker && !this.#hasFetched ? ready.then(afterPendingPromises) : ready;
   }
 
   async waitForJob(timeoutSeconds: number): Promise<null> {
@@ -59,6 +67,7 @@ export abstract class WorkingBackend extends ReadingBackend {
   }
 
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
+    this.#hasFetched = true;
     const taken = await this.session
       .fetch('take', this.qualifiedName, this.#taker(token, name))
       .catch(this.#unlessStopped);

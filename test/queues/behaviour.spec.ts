@@ -23,6 +23,15 @@ describe('a worker', () => {
     expect(order).toEqual(['added', 'active']);
   });
 
+  it('has found the queue empty when it is ready, so it starts the first job before it takes the second', async () => {
+    const [queue, order] = [memory.queue(), [] as string[]];
+    const worker = memory.worker(async ({ id }) => order.push(`started ${id}`), { concurrency: 2 });
+    await worker.on('active', ({ id }) => order.push(`taken ${id}`)).waitUntilReady();
+    await queue.addBulk(emptyJobs(2));
+    await pass(0);
+    expect(order).toEqual(['taken 1', 'started 1', 'taken 2', 'started 2']);
+  });
+
   it('wakes for a delayed job that is due before the one it waits for', async () => {
     const [queue, [processor, startsMs]] = [memory.queue(), timed()];
     memory.worker(processor);
