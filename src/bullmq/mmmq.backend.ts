@@ -184,8 +184,8 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
     return this.call('removeDeduplication', this.qualifiedName, String(deduplicationId));
   }
 
-  drain(delayed: boolean): Promise<void> {
-    return this.call('drain', this.qualifiedName, delayed);
+  async drain(delayed: boolean): Promise<void> {
+    await this.call('drain', this.qualifiedName, delayed);
   }
 
   cleanJobsByState(state: string, timestamp: number, limit: number = 0): Promise<string[]> {

@@ -221,7 +221,7 @@ export class GroupCommit {
       isFull ? writers === 1 || call.space === 'add' : !isConflict(failure);
     const backlog: Pending[] = [];
     for (const call of group.calls)
-      if (call.hasChanges && isToBlame(call)) this.#rejectOrHold(call, failure);
+      if (call.hasChanges && isToBlame(call)) this.#rejectOrHold(call, isFull ? diskFullError(failure) : failure);
       else backlog.push(call);
     if (isFull) this.#maxCalls = space === 'add' ? (this.#maxCalls ?? Infinity) : Math.ceil(writers / 2);
     this.#backlog = backlog.concat(later.calls, this.#backlog ?? []);
@@ -281,4 +281,12 @@ function spaceOf({ calls }: Group): Space {
 
 export function isDiskFull(error: unknown): boolean {
   return error instanceof MmmqError && error.code === ErrorCode.DISK_FULL;
+}
+
+function diskFullError(cause: Error): MmmqError {
+  return new MmmqError(
+    ErrorCode.DISK_FULL,
+    `the disk of the job queues is full, so nothing was stored; remove jobs or free disk space (${cause.message})`,
+    { cause },
+  );
 }

@@ -6,7 +6,15 @@ import { type QueueLog, type QueueLogger, TextCache } from './log/index.js';
 import { type ArgumentsOf, type OperationName, OPERATIONS, type ResultOf } from './operations.js';
 import { QueueCompaction } from './queue-compaction.js';
 import { setTimeout } from './real-timers.js';
-import { type EventId, hasEventsAfter, recoverFromCrash, skipLostIds, storeEvents, workInMs } from './rules/index.js';
+import {
+  drain,
+  type EventId,
+  hasEventsAfter,
+  recoverFromCrash,
+  skipLostIds,
+  storeEvents,
+  workInMs,
+} from './rules/index.js';
 import {
   type ChangeSet,
   DEFAULT_LIMITS,
@@ -20,6 +28,7 @@ import {
 } from './state/index.js';
 import { Waiters } from './waiters.js';
 
+const DRAIN_STEP_JOBS = 500;
 const READ_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** The store's own changes never exceed a limit. */
 const NO_LIMITS: QueueLimits = { ...DEFAULT_LIMITS, maxQueues: Infinity };
@@ -119,6 +128,7 @@ export class QueueStore {
       const space = patience !== undefined && given === 'add' ? 'work' : given;
       const run = (tx: Transaction): unknown => operation(tx, tx.queue(queue), ...args);
       const call = { run, space, surroundings, patience };
+      if (name === 'drain') return this.#drain(call, queue, args[0] as boolean) as Promise<never>;
       return (space === 'remove' ? this.#remove(call) : this.#submit(call)) as Promise<never>;
     };
   }
@@ -165,6 +175,18 @@ export class QueueStore {
       if (this.#isClosed) throw error;
       return this.#submit(call);
     });
+  }
+
+  /** A full disk may have no space for all deletions at once. */
+  async #drain(call: Call, queue: string, withDelayed: boolean): Promise<unknown> {
+    try {
+      return await this.#submit(call);
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+    }
+    const run = (tx: Transaction): boolean => drain(tx, tx.queue(queue), withDelayed, DRAIN_STEP_JOBS);
+    while ((await this.#remove({ ...call, run })) === true);
+    return false;
   }
 
   #run<Result>(run: (tx: Transaction) => Result, space: Space): Promise<Result> {

@@ -179,6 +179,9 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
       const appendRest = (): Promise<void> =>
         this.withAppendPermit(() => this.chain.append(payloads.slice(this.nextOffset - first)));
       if (options?.reserveShare !== undefined) {
+        // A large record, such as a job's result, must be moved later too. It is stored even if that cannot be secured.
+        if (this.isJournal && payloads.some(({ length }) => length > reserve.journalSegmentBytes))
+          await this.growReserve(payloads).catch(() => undefined);
         await assertOwned();
         await reserve.borrow(entryBytesOf(payloads), options.reserveShare, appendRest);
       } else if (options?.isPublish !== true && mayUseReserve(this.topic)) {

@@ -110,10 +110,16 @@ export function removePendingChildren(tx: Transaction, queue: QueueState, id: st
   removeTree(tx, treeOf(tx, { queue, job }, ['pending'], isUnprocessed).slice(1));
 }
 
-export function drain(tx: Transaction, queue: QueueState, withDelayed: boolean): void {
+/** @returns whether `maxCount` has left jobs behind */
+export function drain(tx: Transaction, queue: QueueState, withDelayed: boolean, maxCount: number = Infinity): boolean {
   const states: JobState[] = withDelayed ? ['waiting', 'delayed', 'prioritized'] : ['waiting', 'prioritized'];
+  let left = maxCount;
   for (const state of states)
-    for (const job of queue.lists[state].slice()) if (!isScheduled(queue, job)) purge(tx, queue, job);
+    for (const job of queue.lists[state].filter((each) => !isScheduled(queue, each), left)) {
+      purge(tx, queue, job);
+      left -= 1;
+    }
+  return left === 0;
 }
 
 /**

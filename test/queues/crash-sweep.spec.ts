@@ -1,0 +1,98 @@
+import { describe, expect, it } from '@jest/globals';
+import { crashImages } from '../crash/crash-images.js';
+import { type DiskState, powerCut } from '../crash/disk-state.js';
+import { below, seededRandom } from '../crash/seeded-random.js';
+import { ROOT_DIR } from '../crash/simulated-broker.js';
+import { SimulatedDisk } from '../crash/simulated-disk.js';
+import { ManualClock } from '../support/manual-clock.js';
+import { type Ledger, RandomClients } from './support/job-ledger.js';
+import { newJob, QUEUE, TestStore } from './support/store-fixture.js';
+
+/*
+ * Adds, runs, removes and compacts jobs on a simulated disk. At every call that changes the disk, the process is killed,
+ * the power fails, or the call fails. The next process must find all that was acknowledged.
+ */
+
+/** `MMMQ_CRASH_SEED` sets the seed. `MMMQ_CRASH_ALL=1` tests every image and every call instead of a sample. */
+const SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? '1');
+const IS_COMPLETE = process.env['MMMQ_CRASH_ALL'] === '1';
+const IMAGES = { combinationsUpTo: 4, randomCount: 2, isTornEverywhere: false };
+const LIMIT_MS = 3_600_000;
+
+function openOn(disk: SimulatedDisk, clock = new ManualClock()): Promise<TestStore> {
+  return TestStore.onFiles(ROOT_DIR, { fileSystem: disk, clock, segmentMaxBytes: 3_000 });
+}
+
+async function workload(store: TestStore, clients: RandomClients): Promise<void> {
+  // Little free space makes a compaction take several steps.
+  store.log.freeBytes = async () => 16_000;
+  for (let step = 1; step <= 6; step += 1) {
+    const compaction = step % 3 === 0 ? store.store.compact().catch(() => undefined) : undefined;
+    await clients.step(store, 7);
+    await compaction;
+  }
+}
+
+async function checkAfterRestart(state: DiskState, ledger: Ledger): Promise<void> {
+  const store = await openOn(SimulatedDisk.of(state, SEED));
+  try {
+    await ledger.check(store.log);
+    const [id] = await store.call('addJobs', QUEUE, [newJob('new', '{}')]);
+    expect([...ledger.keys.values()]).not.toContain(`${QUEUE}:${id}`);
+    expect(store.logged).toEqual([]);
+  } finally {
+    await store.close();
+  }
+}
+
+describe('job queues', () => {
+  it(
+    'survive a crash at any file operation',
+    async () => {
+      const [disk, random] = [SimulatedDisk.empty(SEED), seededRandom(SEED)];
+      const clients = new RandomClients(random, 0, false);
+      const moments: { state: DiskState; ledger: Ledger }[] = [];
+      const note = (): void => void moments.push({ state: disk.state, ledger: clients.ledger.copy() });
+      disk.onStep = clients.onAnswer = note;
+      const store = await openOn(disk);
+      await workload(store, clients);
+      expect([store.log.firstOffset, clients.ledger.finished.size]).not.toContain(0);
+      await store.close();
+
+      for (const moment of moments) {
+        const images = [...crashImages(moment.state, random, IMAGES)];
+        // The first image has lost all that was not synced.
+        const sample = new Set(IS_COMPLETE ? images : [images[0], images[below(random, images.length)]]);
+        for (const { state } of moment.state.pending.length === 0 ? [moment] : [moment, ...sample])
+          await checkAfterRestart(state, moment.ledger);
+      }
+    },
+    LIMIT_MS,
+  );
+
+  it(
+    'survive an error in any file operation',
+    async () => {
+      const stride = IS_COMPLETE ? 1 : 11;
+      let strikes = 0;
+      for (let call = SEED % stride, hasStruck = true; hasStruck; call += stride, strikes += 1) {
+        const [disk, clock] = [SimulatedDisk.empty(SEED), new ManualClock()];
+        const store = await openOn(disk, clock);
+        const clients = new RandomClients(seededRandom(SEED), 0, false);
+        disk.fail({ call: disk.calls.length + call, error: call % 2 === 0 ? 'EIO' : 'ENOSPC', times: 1 });
+        // After a failed sync, the engine pauses before it reopens the log.
+        const ticks = setInterval(() => clock.advance(2_000), 1);
+        await workload(store, clients).finally(() => clearInterval(ticks));
+        const { state } = disk;
+        ({ hasStruck } = disk);
+        await store.close();
+        await checkAfterRestart(
+          powerCut(state, () => 'lost'),
+          clients.ledger,
+        );
+      }
+      expect(strikes).toBeGreaterThan(10);
+    },
+    LIMIT_MS,
+  );
+});
