@@ -76,7 +76,7 @@ const ALLOWED_IN_ENGINES = {
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS =
-  '^src/(broker/migration|engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
+  '^src/(broker/migration|broker/queues/inspection|engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
 /** Going through the folder's index would make every application load code that few use. */
 const ON_DEMAND_ENTRY_POINTS = [

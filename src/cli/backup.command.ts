@@ -1,10 +1,11 @@
 import { join, sep } from 'node:path';
 import type { Command } from 'commander';
-import { backUp, hasFindings } from '../engines/file/offline/index.js';
+import { backUp, DataDirectory, hasFindings } from '../engines/file/offline/index.js';
 import { type FileSystem, realPathOf } from '../common/file-system/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson, formatLines } from './format-lines.js';
 import { inputError } from './input.error.js';
+import { withJobs } from './job-damage.js';
 import type { Terminal } from './terminal.js';
 import { formatVerification } from './verify.command.js';
 
@@ -40,7 +41,8 @@ async function backupCommand(
   if (join(targetDir, sep).startsWith(join(sourceDir, sep))) {
     throw inputError(`${targetDir} is inside the data directory ${sourceDir}: choose a target outside it`);
   }
-  const { report, hasKeptAccess } = await backUp(fileSystem, sourceDir, targetDir, terminal.progress);
+  const { report: verified, hasKeptAccess } = await backUp(fileSystem, sourceDir, targetDir, terminal.progress);
+  const report = await DataDirectory.read(fileSystem, targetDir, (copy) => withJobs(copy, verified));
   if (!hasKeptAccess) {
     terminal.note(
       'mmmq: the copies did not get the owner and permissions of the originals. Restrict access to the backup, and ' +

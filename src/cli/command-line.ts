@@ -94,7 +94,7 @@ function createProgram(
     .argument('<dir>', 'the data directory')
     .option('--write', 'apply the repairs, after backing up the affected files to <dir>.repair-<time>', false)
     .option('--topic <topic>', 'repair only this topic')
-    .option('--accept-loss', 'let a topic whose oldest segments are missing begin after them', false)
+    .option('--accept-loss', 'give up the missing oldest segments of a topic, and any of job queues', false)
     .action(async (dir: string, options: RepairOptions) =>
       setExitCode(await repairCommand(fileSystem, terminal, dir, options)),
     );

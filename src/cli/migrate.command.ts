@@ -49,7 +49,7 @@ export function addMigrateCommand(
         progress: terminal.progress === NO_PROGRESS ? progressInLines(terminal) : terminal.progress,
         warn,
       });
-      await terminal.print(json ? formatJson(report, 2) : formatLines(linesOf(report)));
+      await terminal.print(json ? formatJson(report, 2) : formatLines([...linesOf(report), ...jobLinesOf(report)]));
       setExitCode((report.moved?.corrupt ?? 0) > 0 ? ExitCode.FINDINGS : ExitCode.OK);
     });
 }
@@ -67,6 +67,15 @@ function progressInLines(terminal: Terminal): Progress {
     },
     end: () => undefined,
   };
+}
+
+function jobLinesOf({ source, moved, jobs }: MigrationReport): string[] {
+  if (jobs === undefined) return [];
+  const remain = `Keep ${source}: job queues with { dir } go on using the jobs in it.`;
+  if (moved === undefined) return [remain];
+  return jobs === 'copied'
+    ? ['The copy includes the jobs as they are now. Later changes to them are not copied.', remain]
+    : ['The jobs were not copied, because this engine cannot hold job queues.', remain];
 }
 
 function linesOf({ source, target, moved }: MigrationReport): string[] {

@@ -2,6 +2,7 @@ import { join, relative, resolve } from 'node:path';
 import {
   DataDirectory,
   planRepair,
+  pluralize,
   RepairExecutor,
   verify,
   type RepairStep,
@@ -9,9 +10,10 @@ import {
 } from '../engines/file/offline/index.js';
 import { systemClock } from '../common/async/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
-import { shellWord } from '../core/index.js';
+import { QUEUES_LOG, shellWord } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
 import { inputError } from './input.error.js';
+import { LOST_CHANGES, withJobs } from './job-damage.js';
 import type { Terminal } from './terminal.js';
 import { formatLines } from './format-lines.js';
 import { formatVerification } from './verify.command.js';
@@ -19,7 +21,7 @@ import { formatVerification } from './verify.command.js';
 export interface RepairOptions {
   readonly write: boolean;
   readonly topic?: string;
-  /** Lets a topic whose oldest segments are missing begin after them. */
+  /** Lets a topic whose oldest segments are missing begin after them, and fills the gaps of job queues. */
   readonly acceptLoss: boolean;
 }
 
@@ -56,8 +58,8 @@ export async function repairCommand(
     }
     const backupDir = await new RepairExecutor(fileSystem, rootDir, new Date(systemClock.now()), progress).apply(plans);
     await terminal.print(`Done. The original files are backed up in ${backupDir}\n`);
-    const report = await DataDirectory.read(fileSystem, rootDir, (directory) =>
-      verify(directory, { live: false, topics, progress }),
+    const report = await DataDirectory.read(fileSystem, rootDir, async (directory) =>
+      withJobs(directory, await verify(directory, { live: false, topics, progress })),
     );
     await terminal.print(formatVerification(report));
     if (report.topics.some(({ unreadable }) => unreadable !== undefined)) return ExitCode.FAILED;
@@ -83,7 +85,10 @@ function formatPlans(rootDir: string, plans: readonly TopicPlan[], isWriting: bo
       );
     for (const { isCertain, description } of losses)
       lines.push(`  ${isCertain ? 'lost' : 'may be lost'}: ${description}`);
-    if (hasDamaged) lines.push('  some messages remain damaged and will be skipped; run mmmq verify to list them');
+    const hasJobs = topic === QUEUES_LOG;
+    if (hasJobs && losses.length > 0) lines.push(`  these entries held changes to jobs: ${LOST_CHANGES}`);
+    if (hasDamaged && hasJobs) lines.push('  some entries remain damaged; run mmmq verify to list the affected jobs');
+    else if (hasDamaged) lines.push('  some messages remain damaged and will be skipped; run mmmq verify to list them');
     for (const { reason, remedy } of unresolved) lines.push(`  not repaired: ${reason}`, `    what to do: ${remedy}`);
     if (unresolved.length > 0 && steps.length === 0) lines.push(`  nothing in ${join(rootDir, topic)} is changed`);
   }
@@ -96,6 +101,8 @@ function describeStep(step: RepairStep, file: string): string {
       return `rebuild ${file}`;
     case 'fix-lengths':
       return `rewrite length fields in ${file}`;
+    case 'fill-gap':
+      return `write ${pluralize(step.count, 'placeholder')} to ${file}`;
     case 'truncate':
       return `truncate ${file} to ${step.size} bytes`;
     case 'create':

@@ -9,8 +9,9 @@ import {
   type VerificationReport,
 } from '../engines/file/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
-import { shellWord } from '../core/index.js';
+import { QUEUES_LOG, shellWord } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
+import { jobLines, type ReportWithJobs, withJobs } from './job-damage.js';
 import type { Terminal } from './terminal.js';
 import { formatJson, formatLines } from './format-lines.js';
 
@@ -27,7 +28,8 @@ export async function verifyCommand(
 ): Promise<ExitCode> {
   const { live } = options;
   const { progress } = terminal;
-  const work = (directory: DataDirectory): Promise<VerificationReport> => verify(directory, { live, progress });
+  const work = async (directory: DataDirectory): Promise<ReportWithJobs> =>
+    withJobs(directory, await verify(directory, { live, progress }));
   if (live) {
     terminal.note(
       'Reading without the lock. A broker may be writing, so data after the last indexed message of a topic, ' +
@@ -49,10 +51,13 @@ function exitCodeOf(report: VerificationReport): ExitCode {
 }
 
 /** The human-readable report: one line per topic, followed by one line per finding. */
-export function formatVerification(report: VerificationReport): string {
+export function formatVerification(report: ReportWithJobs): string {
   const { rootDir } = report;
   const lines = [`${rootDir}: ${pluralize(report.topics.length, 'topic')}`];
-  for (const topic of report.topics) lines.push(...topicLines(topic, rootDir));
+  for (const topic of report.topics) {
+    lines.push(...topicLines(topic, rootDir));
+    if (topic.topic === QUEUES_LOG && report.jobs !== undefined) lines.push(...jobLines(report.jobs));
+  }
   for (const obstacle of report.obstacles) lines.push(blockingEntryLine(obstacle, rootDir));
   for (const path of report.leftovers) lines.push(`  leftover: ${relative(rootDir, path)} is not a broker file`);
   lines.push(conclusion(report));

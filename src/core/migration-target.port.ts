@@ -11,6 +11,8 @@ import type { Checkpoint, LogEntry, ReadLimits } from './engine.port.js';
 export interface MigrationTarget {
   /** Names the store for an operator, without secrets: `PostgreSQL at db:5432/shop, schema mmmq_broker`. */
   readonly description: string;
+  /** Whether the engine has the conditional append that the log of job queues needs. */
+  readonly canHoldJobs: boolean;
   /**
    * Connects, checks that the logs fit the engine, and durably reserves the store for this source.
    * @returns `finished` if {@link finish} has completed for this source; only `close` is called then
@@ -38,7 +40,7 @@ export interface MigrationTarget {
 export interface MigrationSource {
   /** Identifies the data directory. It is the same in every run. */
   readonly id: string;
-  /** All topics and internal logs, except the file engine's control log. */
+  /** All topics and internal logs, except the file engine's control log and jobs that the store cannot hold. */
   readonly logs: readonly string[];
   /** The dispatchers that have a checkpoint. */
   readonly dispatchers: readonly string[];

@@ -1,8 +1,10 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { Queue } from 'bullmq';
 import { Client } from 'pg';
 import { migrate } from '../../src/broker/migration/index.js';
+import { mmmqConnection } from '../../src/bullmq/index.js';
 import { NO_PROGRESS } from '../../src/engines/file/offline/index.js';
 import { NodeFileSystem } from '../../src/common/file-system/index.js';
 import { PostgresMigrationTarget } from '../../src/engines/postgres/index.js';
@@ -57,6 +59,16 @@ describe('mmmq migrate', () => {
     } finally {
       await engine.close();
     }
+  });
+
+  it('tells the operator to keep a directory that has jobs', async () => {
+    const [cwd, schema] = [await temporaryDirectory(), newSchemaName()];
+    const queue = new Queue('mail', { connection: mmmqConnection({ dir: join(cwd, 'data') }) });
+    await queue.add('job', 1).finally(() => queue.close());
+    const env = { MMMQ_BROKER_ENGINE: 'postgres', MMMQ_BROKER_POSTGRES_URL: url, MMMQ_BROKER_POSTGRES_SCHEMA: schema };
+    const command = spawn(CLI, { cwd, env, arguments: ['migrate', 'data'] });
+    expect((await command.ended()).code).toBe(0);
+    expect(command.output).toMatch(/includes the jobs as they are now.*\nKeep .*data: job queues with \{ dir \} go on/);
   });
 
   it('resumes after a kill in the middle of a topic', async () => {

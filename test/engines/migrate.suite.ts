@@ -2,10 +2,12 @@ import { createHash } from 'node:crypto';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { Queue } from 'bullmq';
 import { DelayService } from '../../src/broker/delay/index.js';
 import { loadSharedEngine, type SharedEngine } from '../../src/broker/storage/index.js';
 import { migrate, type MigrationReport, undoMigration } from '../../src/broker/migration/index.js';
 import { type BrokerOptions, brokerSettings } from '../../src/broker/settings/index.js';
+import { mmmqConnection } from '../../src/bullmq/index.js';
 import { NO_PROGRESS, type Progress } from '../../src/engines/file/offline/index.js';
 import { NodeFileSystem } from '../../src/common/file-system/index.js';
 import type { Claim, Engine, MigrationTarget, TopicLog } from '../../src/core/index.js';
@@ -167,6 +169,41 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
       expect(await publish(1)).toEqual({ topic: 'empty', offset: 0 });
       await expect(publish(2)).rejects.toMatchObject({ status: 422 });
       expect((await app.get(DelayService).list()).items).toMatchObject([{ topic: 'empty', id: 'b' }]);
+    });
+
+    it('copies jobs to PostgreSQL but not to Kafka, and leaves them usable beside the new engine', async () => {
+      const openQueue = (): Queue => closedLater(new Queue('mail', { connection: mmmqConnection({ dir: rootDir }) }));
+      const before = openQueue();
+      await before.add('job', { text: 'x'.repeat(5_000_000) });
+      await expect(run()).rejects.toThrow('is in use by job queues');
+      await before.close();
+      const entriesOf = async (engine: Engine): Promise<unknown> => {
+        await engine.open();
+        const log = await engine.internalLog('@queues');
+        const entries = log && (await readAll(log, log.firstOffset, ALL));
+        await engine.close();
+        return entries?.map(({ offset, payload = '' }) => [offset, createHash('sha256').update(payload).digest('hex')]);
+      };
+      const stored = await entriesOf(onFiles());
+      const isCopied = options.engine === 'postgres';
+      expect((await run()).jobs).toBe(isCopied ? 'copied' : 'not-copied');
+      expect(await entriesOf(onTarget())).toEqual(isCopied ? stored : undefined);
+      const after = openQueue();
+      await after.add('job', 2);
+      const { app } = await brokerApplication({ broker: { ...options, storage: { rootDir } } });
+      stops.push(() => app.close());
+      expect([(await after.getJob('1'))?.data.text.length, await after.count()]).toEqual([5_000_000, 2]);
+      await after.close();
+      expect(await run()).toMatchObject({ moved: undefined, jobs: 'not-copied' });
+    });
+
+    it('is not required for a directory that has only jobs', async () => {
+      const dir = await temporaryDirectory();
+      const queue = closedLater(new Queue('mail', { connection: mmmqConnection({ dir }) }));
+      await queue.add('job', 1);
+      const { app } = await brokerApplication({ broker: { ...options, storage: { rootDir: dir } } });
+      await app.close();
+      expect((await queue.add('job', 2)).id).toBe('2');
     });
 
     it('resumes, also after a broker has changed the source, and no node starts before the end', async () => {

@@ -5,7 +5,9 @@ import { type DynamicModule, Injectable, Logger, Module, type Provider } from '@
 import { NestFactory } from '@nestjs/core';
 import { Worker } from 'bullmq';
 import { RetentionService } from '../../src/broker/management/retention/retention.service.js';
+import { DirectoryQueueLog } from '../../src/bullmq/directory.queue-log.js';
 import { mmmqConnection } from '../../src/bullmq/index.js';
+import { WaitEnd } from '../../src/common/async/index.js';
 import { DataDirectoryLock, NodeFileSystem } from '../../src/common/file-system/index.js';
 import { MessageListener } from '../../src/consumer/index.js';
 import { ENGINE, type Engine } from '../../src/core/index.js';
@@ -122,6 +124,22 @@ describe('job queues beside a broker', () => {
     await until(() => done.length >= added);
     expect(done.toSorted((a, b) => a - b)).toEqual(Array.from({ length: added }, (_, n) => n));
     expect(errors).toEqual([]);
+  });
+
+  it('complete the reads that are in flight when a broker starts or stops', async () => {
+    const dir = await newDirectory();
+    const options = { dir, lockWaitMs: 0, logger: console, signal: new WaitEnd(), onWait: () => undefined };
+    const log = keep(await DirectoryQueueLog.open(options));
+    await log.appendAt(0, [Buffer.from('T')], {});
+    const state = { isReading: true };
+    // More readers than an engine has permits, so some always wait for one.
+    const readers = Array.from({ length: 200 }, async () => {
+      while (state.isReading) await log.read(0, { maxCount: 1, maxBytes: 100 });
+    });
+    const ended = Promise.allSettled(readers);
+    await (await local(dir)).close();
+    state.isReading = false;
+    expect((await ended).filter(({ status }) => status === 'rejected')).toEqual([]);
   });
 
   it('refuse a second broker, and admit it once the first has stopped', async () => {

@@ -150,6 +150,13 @@ describe('a directory that another process holds', () => {
 });
 
 describe('a process with queues on a directory', () => {
+  it('loads neither Nest nor ioredis', async () => {
+    const program = run('packages', await newDirectory());
+    await program.ended();
+    expect(program.output).toContain('bullmq');
+    expect(program.output).not.toMatch(/@nestjs|ioredis/);
+  });
+
   it('lives while a worker is open, and exits when the last one has closed', async () => {
     const program = run('work', await newDirectory());
     await program.printed(/idle/);

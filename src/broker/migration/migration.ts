@@ -6,6 +6,7 @@ import {
   isInternalLog,
   type MigrationTarget,
   MmmqError,
+  QUEUES_LOG,
   shellWord,
   type TopicLog,
 } from '../../core/index.js';
@@ -34,6 +35,8 @@ export interface MigrationReport {
   readonly target: string;
   /** Undefined if an earlier run has already finished. */
   readonly moved: MovedCounts | undefined;
+  /** Present if the directory has job queues. They go on using it, whether or not this run has copied them. */
+  readonly jobs?: 'copied' | 'not-copied';
 }
 
 interface MovedCounts {
@@ -55,8 +58,10 @@ export async function migrate(options: MigrationOptions): Promise<MigrationRepor
   const { fileSystem, rootDir, newTarget, warn } = options;
   const notes = new DirectoryNotes(fileSystem, rootDir);
   const isDone = await DataDirectory.whileLocked(fileSystem, rootDir, () => wasFinished(notes, options));
+  const hasJobs = (await fileSystem.list(rootDir)).some(({ name }) => name === QUEUES_LOG);
   const target = newTarget();
-  const report = { source: rootDir, target: target.description };
+  const jobs = target.canHoldJobs && !isDone ? 'copied' : 'not-copied';
+  const report = { source: rootDir, target: target.description, ...(hasJobs && ({ jobs } as const)) };
   try {
     if (isDone) return { ...report, moved: undefined };
     const source = await openFileEngine(fileSystem, rootDir, { log: () => undefined, warn, error: warn });
@@ -128,7 +133,7 @@ async function copy(
   options: MigrationOptions,
 ): Promise<MovedCounts> {
   const { progress } = options;
-  const logs = await logsOf(source, options);
+  const logs = (await logsOf(source, options)).filter(({ topic }) => target.canHoldJobs || topic !== QUEUES_LOG);
   const names = new Set(logs.map(({ topic }) => topic));
   const dispatchers = new Set((await source.checkpoints()).map(({ dispatcher }) => dispatcher));
   if ((await target.begin({ id, logs: [...names], dispatchers: [...dispatchers] })) === 'finished') {

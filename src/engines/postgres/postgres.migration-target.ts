@@ -13,6 +13,7 @@ const BULK = { bytes: 600 * 1024 * 1024, isPatient: true };
 /** Fills an empty schema. `cluster.is_importing` keeps nodes from starting until the copy is complete. */
 export class PostgresMigrationTarget implements MigrationTarget {
   readonly description: string;
+  readonly canHoldJobs: boolean = true;
   private readonly database: Database;
   private closing: Promise<void> | undefined;
 

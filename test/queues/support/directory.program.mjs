@@ -1,5 +1,6 @@
 // An application on the built package. Arguments: a scenario and a data directory.
 import { once } from 'node:events';
+import { Session } from 'node:inspector';
 import { setTimeout } from 'node:timers/promises';
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { mmmqConnection } from '../../../dist/bullmq/index.js';
@@ -23,6 +24,18 @@ const SCENARIOS = {
     void setTimeout(300, undefined, { ref: false }).then(() => console.log('idle'));
     await closing;
     await worker.close();
+  },
+
+  /** The debugger reports every script that is loaded, whether it was imported or required. */
+  async packages() {
+    const queue = new Queue('mail', { connection: mmmqConnection({ dir }) });
+    await queue.add('job', 1);
+    await queue.close();
+    const [session, names] = [new Session(), new Set()];
+    session.connect();
+    session.on('Debugger.scriptParsed', ({ params }) => names.add(/node_modules\/([^/]+)/.exec(params.url)?.[1]));
+    session.post('Debugger.enable');
+    console.log([...names].join());
   },
 
   async hold() {

@@ -3,4 +3,4 @@ export { type OldPart, OldParts, oldPartsOf } from './old-parts.js';
 export type { QueueLog, QueueLogger } from './queue-log.port.js';
 export { type EncodedGroup, encodeGroup } from './record.codec.js';
 export { Replay } from './replay.js';
-export { TextCache } from './text-cache.js';
+export { offsetsOf, TextCache } from './text-cache.js';

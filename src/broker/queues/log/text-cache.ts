@@ -87,7 +87,7 @@ export class TextCache {
   }
 }
 
-function offsetsOf({ offset, bytes }: StoredText): number[] {
+export function offsetsOf({ offset, bytes }: StoredText): number[] {
   if (bytes <= TEXT_ENTRY_MAX_BYTES) return [offset];
   return Array.from({ length: Math.ceil(bytes / TEXT_ENTRY_MAX_BYTES) }, (_, index) => offset + index);
 }

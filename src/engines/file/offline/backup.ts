@@ -110,6 +110,7 @@ class DirectoryCopy {
     try {
       for (const name of STATE_LOGS) {
         const log = this.logs.get(name);
+        if (log !== undefined) await log.pinCompacted();
         if (log !== undefined) await this.copyLog(log, NO_CHECKPOINTS);
         this.logs.delete(name);
       }

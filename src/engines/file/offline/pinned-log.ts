@@ -54,6 +54,18 @@ export class PinnedLog {
   }
 
   /**
+   * Pins again a log whose live records are copied forward before a trim. A listing is not atomic: it can show the trim
+   * and miss the segment with the copies. A later listing that continues the pinned segments has that one too.
+   */
+  async pinCompacted(): Promise<void> {
+    for (let isJoined = false; !isJoined;) {
+      const first = this.pinned[0]?.baseOffset;
+      await this.pin();
+      isJoined = this.pinned[0]?.baseOffset === first;
+    }
+  }
+
+  /**
    * The sizes to copy. The last segment ends with its last indexed message. If a crash has left that message or the
    * index in doubt, the files are copied whole, and startup recovers the copy as it would the original.
    * @param furthestCheckpoint the highest checkpoint offset of the topic

@@ -4,6 +4,7 @@ import {
   OpenFiles,
   OpenMode,
   readFully,
+  withFile,
   writeFully,
   type File,
   type FileSystem,
@@ -12,6 +13,7 @@ import { MmmqError } from '../../../core/index.js';
 import { CheckpointStore } from '../checkpoint/index.js';
 import {
   encodeLength,
+  encodePlaceholders,
   OffsetIndexReader,
   OffsetIndexStore,
   SegmentReader,
@@ -38,6 +40,7 @@ const RECORDS_PER_WRITE = 8192;
  *   either the old or the new one, and both point only at data the segment file still has. A crash before the rename
  *   leaves the temporary file, which the next repair overwrites or removes.
  * - fix-lengths: writes four bytes per damaged entry. A crash may leave only some of them written.
+ * - fill-gap: writes the index, then the segment file. A crash leaves a shorter gap, which the next repair fills.
  * - truncate: an index is truncated before its segment file, so it never points at missing data.
  * - create, remove: durable once the directory is synced.
  * - set-checkpoint: writes eight bytes in place, so the file holds either the old or the new offset.
@@ -200,6 +203,9 @@ export class RepairExecutor {
       case 'fix-lengths':
         await this.fixLengths(step.pair);
         return;
+      case 'fill-gap':
+        await this.fillGap(step);
+        return;
       case 'truncate':
         await this.stores.segments.use(step.path, async (file) => {
           await file.truncate(step.size);
@@ -263,6 +269,20 @@ export class RepairExecutor {
     await this.fileSystem.rename(rebuilt, path);
     await this.fileSystem.syncDirectory(dirname(path));
     this.stores.offsetIndexes.reopen(path);
+  }
+
+  private async fillGap({ path, offsetIndex, count }: Extract<RepairStep, { kind: 'fill-gap' }>): Promise<void> {
+    const { bytes, positions } = encodePlaceholders(count);
+    const create = async (target: string, write: (file: File) => Promise<void>): Promise<void> => {
+      await withFile(this.fileSystem, target, OpenMode.EXISTING_OR_NEW, async (file) => {
+        await this.fileSystem.takeAccessOf(target, dirname(target));
+        await write(file);
+        await file.sync();
+      });
+      await this.fileSystem.syncDirectory(dirname(target));
+    };
+    await create(offsetIndex, (file) => writePositions(file, positions, 0));
+    await create(path, (file) => writeFully(file, bytes, 0));
   }
 
   private async fixLengths(pair: SegmentPair): Promise<void> {

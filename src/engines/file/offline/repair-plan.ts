@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { ENTRY_HEADER_BYTES, GROUP_COMMIT_MAX_BYTES, shellWord } from '../../../core/index.js';
+import { ENTRY_HEADER_BYTES, GROUP_COMMIT_MAX_BYTES, QUEUES_LOG, shellWord } from '../../../core/index.js';
 import { furthestOffset } from '../checkpoint/index.js';
 import { CONTROL_LOG } from '../../control/index.js';
 import { CorruptLogError, TopicInspection } from '../recovery/index.js';
@@ -21,6 +21,9 @@ import { analyzeSegment } from './segment-analysis.js';
 import { SegmentScanner } from './segment-scanner.js';
 import { findTopicFiles, newPair, REBUILT_SUFFIX, type SegmentPair, type TopicFiles } from './topic-files.js';
 
+/** The offsets of at least a hundred segments of job queues. Their placeholders take 17 MB. */
+const MAX_PLACEHOLDERS = 1_000_000;
+
 /** One change to one file. */
 export type RepairStep =
   /** Rebuilds the offset index from its segment file. */
@@ -33,6 +36,14 @@ export type RepairStep =
     }
   /** Rewrites the length fields of damaged entries to point at the next entry, so that startup can skip them. */
   | { readonly kind: 'fix-lengths'; readonly path: string; readonly pair: SegmentPair; readonly reason: string }
+  /** Writes a segment of entries that read as corrupt, in place of missing ones. Later entries keep their offsets. */
+  | {
+      readonly kind: 'fill-gap';
+      readonly path: string;
+      readonly offsetIndex: string;
+      readonly count: number;
+      readonly reason: string;
+    }
   | { readonly kind: 'truncate'; readonly path: string; readonly size: number; readonly reason: string }
   /** Creates an empty file. */
   | { readonly kind: 'create'; readonly path: string; readonly reason: string }
@@ -75,7 +86,8 @@ interface PairPlan {
 
 /**
  * Plans the repairs that let startup succeed on these topics. Changes nothing.
- * @param acceptsLoss whether a topic whose oldest segments are missing may begin after them
+ * @param acceptsLoss whether a topic whose oldest segments are missing may begin after them, and whether the missing
+ * entries of job queues may be replaced by placeholders
  */
 export async function planRepair(
   directory: DataDirectory,
@@ -128,7 +140,8 @@ class TopicPlanner {
     const steps: RepairStep[] = [];
     const losses: Loss[] = [];
     const pairs = this.remainingPairs(furthestCheckpoint);
-    const start = pairs[0]?.baseOffset ?? 0;
+    const firstBase = pairs[0]?.baseOffset ?? 0;
+    const start = !this.hasLostAllSegments && this.fills(firstOffset, firstBase) ? firstOffset : firstBase;
     const isPrefixLost = invalidFiles.length === 0 && (start > firstOffset || this.hasLostAllSegments);
     if (isPrefixLost && this.acceptsLoss) losses.push(this.prefixLoss(start));
     else if (isPrefixLost) unresolved.push(this.missingPrefix(start));
@@ -136,7 +149,11 @@ class TopicPlanner {
     // Invalid segment files must be resolved first: one may occupy the path of a file that appears to be missing.
     for (const [index, pair] of invalidFiles.length > 0 ? [] : pairs.entries()) {
       if (pair.baseOffset !== end) {
-        unresolved.push(this.gap(end, pair.baseOffset));
+        if (this.fills(end, pair.baseOffset)) {
+          steps.push(this.fillStep(end, pair.baseOffset));
+          const description = `${this.offsets({ baseOffset: 0 }, end, pair.baseOffset)}: their bytes are missing`;
+          losses.push({ isCertain: true, description });
+        } else unresolved.push(this.gap(end, pair.baseOffset));
         end = pair.baseOffset;
       }
       const next = pairs[index + 1];
@@ -173,6 +190,26 @@ class TopicPlanner {
     return { topic, steps: [...steps, ...this.planRemovals(steps)], losses, unresolved: tolerated };
   }
 
+  /** All jobs share one log, so a gap in it must not cost the jobs before or after it. */
+  private canFill(from: number, to: number): boolean {
+    return this.files.topic === QUEUES_LOG && to > from && to - from <= MAX_PLACEHOLDERS;
+  }
+
+  private fills(from: number, to: number): boolean {
+    return this.acceptsLoss && this.canFill(from, to);
+  }
+
+  private fillStep(from: number, to: number): RepairStep {
+    const { segment, offsetIndex } = newPair(this.files.dir, from);
+    const reason = 'the later entries must keep their offsets';
+    return { kind: 'fill-gap', path: segment, offsetIndex, count: to - from, reason };
+  }
+
+  private get acceptLossCommand(): string {
+    const { rootDir } = this.directory;
+    return `npx mmmq repair ${shellWord(rootDir)} --topic ${this.files.topic} --accept-loss --write`;
+  }
+
   /** A marker proves that the topic had a segment. */
   private get hasLostAllSegments(): boolean {
     return this.files.firstOffset > 0 && this.files.pairs.length === 0;
@@ -182,16 +219,17 @@ class TopicPlanner {
   private remainingPairs(furthestCheckpoint: number): readonly SegmentPair[] {
     const { dir, firstOffset, pairs } = this.files;
     if (this.hasLostAllSegments) return [newPair(dir, Math.max(firstOffset, furthestCheckpoint))];
-    return pairs.slice(pairs.findIndex((pair) => pair.hasSegment || pair === pairs.at(-1)));
+    const remaining = pairs.slice(pairs.findIndex((pair) => pair.hasSegment || pair === pairs.at(-1)));
+    return this.fills(firstOffset, remaining[0]?.baseOffset ?? 0) ? pairs : remaining;
   }
 
   private missingPrefix(start: number): UnresolvedProblem {
-    const { dir, firstOffset, topic } = this.files;
+    const { dir, firstOffset } = this.files;
     const { reason, remedy } = this.gap(firstOffset, start);
-    const command = `npx mmmq repair ${shellWord(this.directory.rootDir)} --topic ${topic} --accept-loss --write`;
+    if (!this.hasLostAllSegments && this.canFill(firstOffset, start)) return { reason, remedy };
     return {
       reason: this.hasLostAllSegments ? `every segment from offset ${firstOffset} on is missing from ${dir}` : reason,
-      remedy: `${remedy}; or give them up, so that the topic begins at offset ${start}: ${command}`,
+      remedy: `${remedy}; or give them up, so that the topic begins at offset ${start}: ${this.acceptLossCommand}`,
     };
   }
 
@@ -346,6 +384,7 @@ class TopicPlanner {
       };
     }
     if (expectedCount === undefined || scanner.count === expectedCount) return undefined;
+    if (this.fills(scanner.count, expectedCount)) return undefined;
     const isLastMissing = scanner.count + 1 === expectedCount;
     const lastEntryProblem = isLastMissing ? await this.lastEntryProblem(pair, scanner, reader) : undefined;
     if (lastEntryProblem !== undefined) return lastEntryProblem;
@@ -469,9 +508,12 @@ class TopicPlanner {
   private gap(from: number, to: number): UnresolvedProblem {
     const subject =
       from + 1 === to ? `the message at offset ${from} is` : `the messages at offsets ${from} to ${to - 1} are`;
+    const fallback = this.canFill(from, to)
+      ? `give them up and keep all other jobs: ${this.acceptLossCommand}`
+      : this.startWithout();
     return {
       reason: `${subject} missing from ${this.files.dir}`,
-      remedy: `restore their segment and index files from a backup and run repair again, or ${this.startWithout()}`,
+      remedy: `restore their segment and index files from a backup and run repair again, or ${fallback}`,
     };
   }
 
@@ -481,7 +523,8 @@ class TopicPlanner {
 
   private startWithout(): string {
     if (this.files.topic === CONTROL_LOG) return startWithoutControlLog(this.directory.rootDir);
-    return `start without the topic: ${this.moveAway(this.files.dir)}`;
+    const without = this.files.topic === QUEUES_LOG ? 'any job of any queue' : 'the topic';
+    return `start without ${without}: ${this.moveAway(this.files.dir)}`;
   }
 
   private moveAway(path: string): string {

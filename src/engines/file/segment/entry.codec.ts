@@ -57,17 +57,28 @@ export function encodeLength(bytes: number): Buffer {
   return length;
 }
 
-const OPEN_BRACE = 0x7b;
+/** Entries that hold the offsets of lost ones. Their checksum is wrong, so they read as corrupt. */
+export function encodePlaceholders(count: number): { bytes: Buffer; positions: number[] } {
+  const { bytes: entry } = encodeEntries([Buffer.from('-')], 0);
+  entry.writeUInt32BE(0, CRC_BYTES);
+  return {
+    bytes: Buffer.alloc(count * entry.length, entry),
+    positions: Array.from({ length: count }, (_, index) => index * entry.length),
+  };
+}
+
+/** A message is a JSON object. The records of job queues begin with a bracket, and their texts with a T. */
+const FIRST_BYTES: ReadonlySet<number | undefined> = new Set(Buffer.from('{[T'));
 
 /**
  * Yields each position in `bytes` where an entry may begin, with its total size. Every length field begins with a zero
- * byte, and every message is a JSON object.
+ * byte, and every payload with one of {@link FIRST_BYTES}.
  */
 export function* possibleEntries(
   bytes: Buffer,
 ): Generator<{ readonly at: number; readonly bytes: number }, void, undefined> {
   for (let at = bytes.indexOf(0); at >= 0 && at + ENTRY_HEADER_BYTES < bytes.length; at = bytes.indexOf(0, at + 1)) {
-    const length = bytes[at + ENTRY_HEADER_BYTES] === OPEN_BRACE ? entryBytesAt(bytes, at) : undefined;
+    const length = FIRST_BYTES.has(bytes[at + ENTRY_HEADER_BYTES]) ? entryBytesAt(bytes, at) : undefined;
     if (length !== undefined) yield { at, bytes: length };
   }
 }

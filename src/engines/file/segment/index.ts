@@ -1,4 +1,4 @@
-export { encodeEntries, entryBytesAt, encodeLength } from './entry.codec.js';
+export { encodeEntries, entryBytesAt, encodeLength, encodePlaceholders } from './entry.codec.js';
 export { firstOffsetIn, isTrimmedAway, removeTrimmed, writeMarker } from './marker.js';
 export { LogUntrustedError } from './log-untrusted.error.js';
 export { OffsetIndexReader, RECORDS_PER_READ } from './offset-index.reader.js';

@@ -1,0 +1,1 @@
+export { type AffectedJob, inspectJobs, type JobDamage } from './job-damage.js';

@@ -1,0 +1,63 @@
+import type { AffectedJob, JobDamage } from '../broker/queues/inspection/index.js';
+import { errorMessage, type LogEntry, MmmqError, ErrorCode, QUEUES_LOG } from '../core/index.js';
+import {
+  type DataDirectory,
+  NO_PROGRESS,
+  pluralize,
+  readTopic,
+  type VerificationReport,
+} from '../engines/file/offline/index.js';
+
+export const LOST_CHANGES = 'a job that was added there may be missing, and one that finished there may run again';
+
+export interface ReportWithJobs extends VerificationReport {
+  /** Present if entries of the job queues are corrupt. */
+  readonly jobs?: JobDamage | { readonly unknown: string };
+}
+
+/** Adds the jobs that corrupt entries affect. That takes a replay, so an intact log is not read again. */
+export async function withJobs(directory: DataDirectory, report: VerificationReport): Promise<ReportWithJobs> {
+  const log = report.topics.find(({ topic }) => topic === QUEUES_LOG);
+  if (log === undefined || log.corruptMessages === 0) return report;
+  if (log.refusals.length > 0 || log.unreadable !== undefined)
+    return { ...report, jobs: { unknown: 'the files must be repaired first' } };
+  const { inspectJobs } = await import('../broker/queues/inspection/index.js');
+  const { firstOffset = 0 } = log;
+  try {
+    return { ...report, jobs: await inspectJobs(firstOffset, entriesOf(directory, firstOffset, report.live)) };
+  } catch (error) {
+    if (!(error instanceof MmmqError)) throw error;
+    return { ...report, jobs: { unknown: errorMessage(error) } };
+  }
+}
+
+async function* entriesOf(directory: DataDirectory, from: number, live: boolean): AsyncGenerator<LogEntry> {
+  const options = { from, to: Number.MAX_SAFE_INTEGER, live, progress: NO_PROGRESS };
+  const messages = readTopic(directory, QUEUES_LOG, { ...options, onProblem: changed, onOutOfRange: changed });
+  for await (const { offset, payload, corruption = 'corrupt' } of messages)
+    yield payload === undefined ? { offset, payload, corruption } : { offset, payload: Buffer.from(payload) };
+}
+
+/** A replay that skips entries would blame intact jobs. */
+function changed(): never {
+  throw new MmmqError(ErrorCode.TRIMMED, 'the log was compacted during the check; run the command again');
+}
+
+export function jobLines(jobs: NonNullable<ReportWithJobs['jobs']>): string[] {
+  if ('unknown' in jobs) return [`  the affected jobs are unknown: ${jobs.unknown}`];
+  const { jobCount, affectedCount, affected, affectedQueues, lostChangesAt } = jobs;
+  const lines = [
+    ...lostChangesAt.map((offset) => `  changes to jobs are lost near offset ${offset}: ${LOST_CHANGES}`),
+    ...affected.map(jobLine),
+    ...(affectedCount > affected.length ? [`  ${affectedCount - affected.length} more jobs are affected`] : []),
+    ...affectedQueues.map((queue) => `  queue ${JSON.stringify(queue)} has lost events or a scheduler's template`),
+  ];
+  if (lines.length > 0) return [...lines, `  ${affectedCount} of ${pluralize(jobCount, 'job')} affected`];
+  return [`  nothing is lost: the corrupt entries have intact copies, or no job needs them`];
+}
+
+function jobLine({ queue, id, state, lost }: AffectedJob): string {
+  const willFail = lost.includes('data') && state !== 'completed' && state !== 'failed';
+  const job = `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)} (${state})`;
+  return `  ${job} has lost its ${lost.join(' and ')}${willFail ? ', and will fail without running' : ''}`;
+}
