@@ -46,10 +46,12 @@ export abstract class WorkingBackend extends ReadingBackend {
     super(session, ownsSession, name, prefix);
   }
 
-  /** As on Redis, a new worker has asked for its first job by the time it is ready. */
+  /** As on Redis, a new worker has asked for its first job by the time it is ready. That takes it two steps. */
   override waitUntilReady(): Promise<void> {
     const ready = super.waitUntilReady();
-    return this.session.isWorker && !this.#hasFetched ? ready.then(afterPendingPromises) : ready;
+    return this.session.isWorker && !this.#hasFetched
+      ? ready.then(afterPendingPromises).then(afterPendingPromises)
+      : ready;
   }
 
   async waitForJob(timeoutSeconds: number): Promise<null> {
@@ -67,6 +69,8 @@ export abstract class WorkingBackend extends ReadingBackend {
   }
 
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
+    // On Redis a new worker must connect first, so a worker that was there before gets a job that was just added.
+    if (!this.#hasFetched) await afterPendingPromises();
     this.#hasFetched = true;
     const taken = await this.session
       .fetch('take', this.qualifiedName, this.#taker(token, name))

@@ -32,6 +32,15 @@ describe('a worker', () => {
     expect(order).toEqual(['taken 1', 'started 1', 'taken 2', 'started 2']);
   });
 
+  it('gets a job before a worker that is created after the add', async () => {
+    const queue = memory.queue();
+    await memory.worker(timed()[0], { name: 'first' }).waitUntilReady();
+    await queue.add('job', {});
+    memory.worker(timed()[0], { name: 'second' });
+    await pass(0);
+    expect(await queue.getCompleted()).toMatchObject([{ processedBy: 'first' }]);
+  });
+
   it('wakes for a delayed job that is due before the one it waits for', async () => {
     const [queue, [processor, startsMs]] = [memory.queue(), timed()];
     memory.worker(processor);
