@@ -29,6 +29,22 @@ export interface Scale {
   /** Duration of the `soak` benchmark. */
   readonly soakMs: number;
   readonly outbox: OutboxSizes;
+  readonly jobs: JobSizes;
+}
+
+/** Job counts for the benchmarks of BullMQ's backends. */
+export interface JobSizes {
+  /** Unmeasured empty jobs at the start of each process. */
+  readonly warmUp: number;
+  readonly empty: number;
+  /** Jobs whose processor waits. */
+  readonly slow: number;
+  /** Jobs that are added to an idle worker. */
+  readonly idle: number;
+  /** Waiting jobs in the larger store. The smaller one has a tenth. */
+  readonly waiting: number;
+  /** Adds, takes and counts per measurement on those stores. */
+  readonly calls: number;
 }
 
 /** Event counts for the outbox benchmarks. */
@@ -66,6 +82,7 @@ export const FULL: Scale = {
   deliveryCount: 200_000,
   soakMs: 600_000,
   outbox: { events: 4_000, eventsForOneWorker: 300, scopes: 1_000, resolved: 1_000_000, hot: 100_000, blocked: 10_000 },
+  jobs: { warmUp: 5_000, empty: 20_000, slow: 4_800, idle: 400, waiting: 1_000_000, calls: 1_000 },
 };
 
 /** For a smoke test. The figures are meaningless. */
@@ -83,4 +100,5 @@ export const TINY: Scale = {
   deliveryCount: 20_000,
   soakMs: 1_500,
   outbox: { events: 300, eventsForOneWorker: 300, scopes: 100, resolved: 1_000, hot: 500, blocked: 100 },
+  jobs: { warmUp: 100, empty: 1_500, slow: 320, idle: 10, waiting: 2_000, calls: 10 },
 };

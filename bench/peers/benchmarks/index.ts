@@ -5,9 +5,11 @@ import { besideKafka } from './beside-kafka.benchmark.js';
 import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
+import { jobs } from './jobs.benchmark.js';
 import { kafkaConsumer } from './kafka-consumer.benchmark.js';
 import { kafkaEngine } from './kafka-engine.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
+import { manyJobs } from './many-jobs.benchmark.js';
 import { postgresDelivery, postgresPublish } from './postgres-engine.benchmark.js';
 import { relay } from './relay.benchmark.js';
 import { single } from './single.benchmark.js';
@@ -19,6 +21,8 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   batch,
   delivery,
   concurrent,
+  jobs,
+  'many-jobs': manyJobs,
   'postgres-publish': postgresPublish,
   'postgres-delivery': postgresDelivery,
   relay,
@@ -33,6 +37,8 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'postgres-publish': ['pg-boss'],
   'postgres-delivery': ['pg-boss'],
   concurrent: ['BullMQ'],
+  jobs: ['BullMQ', 'PostgreSQL'],
+  'many-jobs': ['BullMQ'],
   'kafka-consumer': ['Kafka'],
   'kafka-engine': ['Kafka'],
   cdc: ['Kafka'],

@@ -1,10 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Table } from '../../harness/benchmark.js';
+import { PACKAGE_DIST } from '../../harness/package-dist.js';
 import { MAX_CONNECTIONS } from './max-connections.js';
 
 /** bench/peers/package.json, relative to bench/peers/dist/peers/clients. */
 const MANIFEST = join(import.meta.dirname, '../../../package.json');
+/** BullMQ comes from here, because the benchmarks and `mmmq/bullmq` must share one copy. */
+const ROOT_MANIFEST = join(PACKAGE_DIST, '../package.json');
 
 interface Description {
   readonly libraries: readonly string[];
@@ -57,10 +60,8 @@ const DESCRIPTIONS: Readonly<Record<string, Description>> = {
 
 /** How each peer is used, with the versions of the client libraries. */
 export function clientTable(): Table {
-  const { dependencies } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as {
-    readonly dependencies: Readonly<Record<string, string>>;
-  };
-  const withVersion = (library: string): string => `${library} ${dependencies[library]}`;
+  const versions = { ...versionsIn(ROOT_MANIFEST, 'devDependencies'), ...versionsIn(MANIFEST, 'dependencies') };
+  const withVersion = (library: string): string => `${library} ${versions[library]}`;
   return {
     columns: ['client', 'library', 'usage'],
     rows: Object.entries(DESCRIPTIONS).map(([name, { libraries, settings }]) => [
@@ -69,4 +70,8 @@ export function clientTable(): Table {
       settings,
     ]),
   };
+}
+
+function versionsIn(manifest: string, field: string): Readonly<Record<string, string>> | undefined {
+  return (JSON.parse(readFileSync(manifest, 'utf8')) as Record<string, Record<string, string>>)[field];
 }

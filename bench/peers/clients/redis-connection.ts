@@ -21,6 +21,15 @@ export async function connectToRedis(port: number): Promise<Redis> {
   return redis;
 }
 
+export async function withRedis(port: number, use: (redis: Redis) => Promise<void>): Promise<void> {
+  const redis = await connectToRedis(port);
+  try {
+    await use(redis);
+  } finally {
+    redis.disconnect();
+  }
+}
+
 /** Deletes all data, and waits until no rewrite or save is running. */
 export async function flushAll(redis: Redis): Promise<void> {
   await waitUntilIdle(redis);
@@ -29,6 +38,7 @@ export async function flushAll(redis: Redis): Promise<void> {
   if ((await redis.config('GET', 'save')).toString() !== 'save,') await redis.save();
 }
 
-async function waitUntilIdle(redis: Redis): Promise<void> {
+/** Waits until no rewrite or save is running. */
+export async function waitUntilIdle(redis: Redis): Promise<void> {
   while (/_in_progress:1/.test(await redis.info('persistence'))) await setTimeout(POLL_EVERY_MS);
 }

@@ -14,20 +14,12 @@ const SETTINGS: Readonly<Record<Mode, { readonly args: readonly string[]; readon
 
 /** Starts two servers, shared by the Redis Streams and BullMQ subjects. */
 export async function startRedis(bench: Workbench): Promise<Started> {
-  const command = await installed('redis-server', 'redis-server 6.2 or newer (Debian: redis-server)');
-  const version = await versionOf(command, ['--version']);
+  const version = await versionOf(await redisCommand(), ['--version']);
   const subjects: Subject[] = [];
   for (const mode of ['synced', 'defaults'] as const) {
     const port = await freePort();
-    const cwd = await bench.directory();
-    const { args, text } = SETTINGS[mode];
-    const { pid } = await PeerProcess.start(bench, {
-      command,
-      args: ['--port', String(port), '--bind', '127.0.0.1', '--dir', cwd, ...args],
-      cwd,
-      ready: /Ready to accept connections/,
-    });
-    const common = { mode, version: `Redis ${version}`, settings: text };
+    const { pid } = await startRedisIn(bench, await bench.directory(), port, mode);
+    const common = { mode, version: `Redis ${version}`, settings: SETTINGS[mode].text };
     const endpoint = { port, pid, isSynced: mode === 'synced' };
     subjects.push(
       { ...common, peer: 'Redis Streams', endpoint: { ...endpoint, client: 'redis-streams' } },
@@ -35,4 +27,18 @@ export async function startRedis(bench: Workbench): Promise<Started> {
     );
   }
   return { subjects, missing: [] };
+}
+
+/** Starts one server, and waits until it has loaded the data in its directory. */
+export async function startRedisIn(bench: Workbench, cwd: string, port: number, mode: Mode): Promise<PeerProcess> {
+  return PeerProcess.start(bench, {
+    command: await redisCommand(),
+    args: ['--port', String(port), '--bind', '127.0.0.1', '--dir', cwd, ...SETTINGS[mode].args],
+    cwd,
+    ready: /Ready to accept connections/,
+  });
+}
+
+function redisCommand(): Promise<string> {
+  return installed('redis-server', 'redis-server 6.2 or newer (Debian: redis-server)');
 }
