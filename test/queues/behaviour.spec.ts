@@ -1,5 +1,6 @@
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { type Job, Worker } from 'bullmq';
+import { until } from '../support/until.js';
 import { elapsedMs, emptyJobs, MemoryQueues, pass, START_MS, timed, TOKEN } from './support/memory-queues.js';
 
 const memory = new MemoryQueues('fake');
@@ -33,11 +34,13 @@ describe('a worker', () => {
   });
 
   it('gets a job before a worker that is created after the add', async () => {
+    // Only with real timers do the first worker's take and the add share a group.
+    jest.useRealTimers();
     const queue = memory.queue();
     await memory.worker(timed()[0], { name: 'first' }).waitUntilReady();
     await queue.add('job', {});
     memory.worker(timed()[0], { name: 'second' });
-    await pass(0);
+    await until(async () => (await queue.getCompletedCount()) === 1);
     expect(await queue.getCompleted()).toMatchObject([{ processedBy: 'first' }]);
   });
 
