@@ -52,12 +52,16 @@ export function mmmqConnection(options: MmmqConnectionOptions): MmmqConnection {
  * ioredis constructs this in place of its socket. Without it, a connection that missed the factory would store its jobs
  * in whatever Redis listens on the default port.
  */
-function NoRedis(): never {
-  throw new MmmqError(
-    ErrorCode.INVALID_VALUE,
-    'the result of mmmqConnection() was given to Redis; pass it only to BullMQ, keep one copy of BullMQ ' +
-      '(see "npm ls bullmq"), and do not call setDefaultBackendFactory after mmmqConnection',
-  );
+class NoRedis {
+  async connect(): Promise<never> {
+    throw new MmmqError(
+      ErrorCode.INVALID_VALUE,
+      'the result of mmmqConnection() was given to Redis; pass it only to BullMQ, keep one copy of BullMQ ' +
+        '(see "npm ls bullmq"), and do not call setDefaultBackendFactory after mmmqConnection',
+    );
+  }
+
+  disconnect(): void {}
 }
 
 function isMarked(connection: unknown): boolean {

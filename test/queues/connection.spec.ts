@@ -1,0 +1,95 @@
+import { once } from 'node:events';
+import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
+import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
+import { Test } from '@nestjs/testing';
+import { createRedisBackend, getDefaultBackendFactory, type Job, Queue, withBackend } from 'bullmq';
+import { Redis } from 'ioredis';
+import { createMmmqBackend, ErrorCode, mmmqConnection } from '../../src/bullmq/index.js';
+import { type LocalRedis, startRedis } from './support/local-redis.js';
+
+const REMEDY = "pass { dir: './data' }, or { memory: 'test' } in tests";
+
+describe('a bad connection', () => {
+  it.each<[unknown, string]>([
+    [undefined, `must be an object; ${REMEDY}`],
+    ['./data', `must be an object; ${REMEDY}`],
+    [[], `must be an object; ${REMEDY}`],
+    [{}, `must have either dir or memory; ${REMEDY}`],
+    [{ dir: undefined }, `must have either dir or memory; ${REMEDY}`],
+    [{ dir: 'data', memory: 'test' }, `must have either dir or memory; ${REMEDY}`],
+    [{ dir: ' ' }, `must be a non-empty string; ${REMEDY}`],
+    [{ memory: true }, `must be a non-empty string; ${REMEDY}`],
+    [{ host: 'redis' }, `is an option of Redis, and mmmq needs no server; ${REMEDY}`],
+    [{ directory: 'data' }, 'directory'],
+    [{ dir: 'data', lockWaitMs: -1 }, 'lockWaitMs'],
+    [{ memory: 'test', limits: { maxJobs: 0 } }, 'limits.maxJobs'],
+    [{ memory: 'test', limits: { jobs: 1 } }, 'maxJobs'],
+    [{ memory: 'test', limits: null }, 'limits'],
+  ])('%j throws synchronously', (connection, text) => {
+    const error = expect.objectContaining({ code: ErrorCode.INVALID_VALUE, message: expect.stringContaining(text) });
+    expect(() => mmmqConnection(connection as never)).toThrow(error);
+    expect(() => new (withBackend(createMmmqBackend).Queue)('mail', { connection } as never)).toThrow(error);
+  });
+});
+
+it('installs one factory, however many connections there are', () => {
+  mmmqConnection({ memory: 'first' });
+  const factory = getDefaultBackendFactory();
+  mmmqConnection({ memory: 'second' });
+  expect(getDefaultBackendFactory()).toBe(factory);
+});
+
+describe('next to a Redis', () => {
+  let server: LocalRedis;
+  let redis: Redis;
+
+  beforeAll(async () => {
+    server = await startRedis();
+    redis = new Redis(server.connection);
+  });
+  afterAll(async () => {
+    redis.disconnect();
+    await server.stop();
+  });
+
+  it('one Nest application runs a queue on each', async () => {
+    class Echo extends WorkerHost {
+      async process(job: Job): Promise<string> {
+        return job.queueName;
+      }
+    }
+    @Processor('moved')
+    class Moved extends Echo {}
+    @Processor('staying')
+    class Staying extends Echo {}
+    const app = await Test.createTestingModule({
+      imports: [
+        BullModule.forRoot({ connection: server.connection }),
+        BullModule.registerQueue({ name: 'staying' }, { name: 'moved', connection: mmmqConnection({ memory: 'app' }) }),
+      ],
+      providers: [Moved, Staying],
+    }).compile();
+    await app.init();
+    try {
+      for (const [name, host] of Object.entries({ moved: Moved, staying: Staying })) {
+        const completed = once(app.get(host).worker, 'completed');
+        await app.get<Queue>(getQueueToken(name)).add('echo', {});
+        expect((await completed)[1]).toBe(name);
+      }
+      expect(await redis.keys('bull:*:completed')).toEqual(['bull:staying:completed']);
+      expect(await redis.keys('*moved*')).toEqual([]);
+    } finally {
+      await app.close();
+    }
+  });
+
+  it('a connection that misses the factory, as in a second copy of BullMQ, stores nothing in Redis', async () => {
+    const connection = { ...mmmqConnection({ memory: 'missed' }), ...server.connection };
+    const add = async () => {
+      const queue = new Queue('missed', { connection }, createRedisBackend).on('error', () => undefined);
+      await queue.add('lost', {}).finally(() => queue.close());
+    };
+    await expect(add()).rejects.toThrow(/was given to Redis.*npm ls bullmq/);
+    expect(await redis.keys('*missed*')).toEqual([]);
+  });
+});
