@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os';
 import * as bullmq from 'bullmq';
 import type { KeysMap, StreamReadRaw } from 'bullmq';
 import type { EventId, QueueCall } from '../broker/queues/index.js';
@@ -63,6 +64,27 @@ export abstract class BaseBackend {
       return `id=${id} addr=pid:${process.pid} name=${name.replaceAll(/\s/g, '_')} age=${age}`;
     });
     return [lines.join('\n')];
+  }
+
+  /**
+   * Bull Board reads `client.info()` for its details dialog, which breaks the page if there is none. This is no Redis
+   * client: it only describes this process, in the format of `INFO`.
+   */
+  get client(): Promise<{ info(): Promise<string> }> {
+    const info = async (): Promise<string> =>
+      Object.entries({
+        redis_version: 'mmmq (no Redis)',
+        redis_mode: 'in the application',
+        uptime_in_seconds: Math.floor(process.uptime()),
+        connected_clients: this.session.place.clients.size,
+        blocked_clients: 0,
+        used_memory: process.memoryUsage.rss(),
+        used_memory_peak: process.resourceUsage().maxRSS * 1024,
+        total_system_memory: totalmem(),
+      })
+        .map(([name, value]) => `${name}:${value}\r\n`)
+        .join('');
+    return Promise.resolve({ info });
   }
 
   waitUntilReady(): Promise<void> {

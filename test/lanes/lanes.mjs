@@ -173,6 +173,8 @@ export const LANES = {
     include: ['test/console/'],
     gate: specs('console/console', 'console/worker'),
     covers: [
+      'src/broker/queues/',
+      'src/bullmq/',
       'src/console/',
       'src/consumer/',
       'src/engines/memory/',
