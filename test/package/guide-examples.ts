@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll } from '@jest/globals';
-import { compile, install, pack, REPOSITORY } from './installed-package.js';
+import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
 
 /** The first code block of a language on a page. */
 export async function firstExample(page: string, language: 'ts' | 'sh'): Promise<string> {
@@ -26,6 +26,7 @@ export function compiledExamples(
     app = await mkdtemp(join(tmpdir(), 'mmmq-test-'));
     await writeFile(join(app, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
     await install(await pack(app), app);
+    await link(app, '@nestjs/bullmq');
     await mkdir(join(app, 'src'));
     for (const page of pages)
       await writeFile(join(app, 'src', `${basename(page, '.md')}.ts`), await adapt(await firstExample(page, 'ts')));

@@ -15,6 +15,7 @@ const guide = (name: string) => `docs/guides/${name}.md`;
 
 /** Programs that keep running, and what each prints when it has done its job. */
 const SERVERS: [string, RegExp][] = [
+  [guide('from-bullmq'), /^job 1: mailed user 7$/m],
   [guide('embedding'), /^stored order\.created at offset 0$/m],
   [guide('dispatchers'), /^order\.created attempt 1: NACK$.*^order\.created attempt 2: ACK$/ms],
   [guide('webhooks'), /^\/hooks received \{"id":7\}$/m],
@@ -27,7 +28,7 @@ const SERVERS: [string, RegExp][] = [
 const PROGRAMS: [string, string][] = [
   ['README.md', 'mailing order 7'],
   [guide('one-application'), 'billing order 7'],
-  [guide('from-bullmq'), 'welcome mail for user 7, attempt 1'],
+  [guide('queues-to-topics'), 'welcome mail for user 7, attempt 1'],
   [guide('per-key-concurrency'), 'slow account, step 2'],
   [guide('producer'), 'spooled order.created'],
   [guide('testing'), 'ack, reject'],

@@ -62,11 +62,15 @@ export async function install(tarball: string, app: string, { optionalPeers = tr
     await readFile(join(unpacked, 'package.json'), 'utf8'),
   ) as Manifest;
   const peers = Object.keys(peerDependencies).filter((name) => optionalPeers || !peerDependenciesMeta[name]?.optional);
-  for (const name of [...Object.keys(dependencies), ...peers, '@types/node', '@types/pg']) {
-    await mkdir(dirname(join(modules, name)), { recursive: true });
-    await symlink(join(REPOSITORY, 'node_modules', name), join(modules, name), 'junction');
-  }
+  for (const name of [...Object.keys(dependencies), ...peers, '@types/node', '@types/pg']) await link(app, name);
   return unpacked;
+}
+
+/** Gives an application one of this repository's packages. */
+export async function link(app: string, name: string): Promise<void> {
+  const path = join(app, 'node_modules', name);
+  await mkdir(dirname(path), { recursive: true });
+  await symlink(join(REPOSITORY, 'node_modules', name), path, 'junction');
 }
 
 /**

@@ -14,6 +14,9 @@ export const OLDER_PEERS = ['@nestjs/axios@4', '@nestjs/config@4', '@nestjs/even
 /** What the test application uses beyond that. */
 const OPTIONAL_PEERS = ['ajv@8', 'ajv-formats@3', 'class-validator', 'class-transformer', 'node-pg-migrate@9', 'pg@8'];
 
+/** Nest 10 keeps BullMQ 5, as an application that has not upgraded. BullMQ 6 does not install ioredis. */
+const queuePackages = (major: number) => (major === 10 ? ['bullmq@5'] : ['bullmq@6', `@nestjs/bullmq@${major}`]);
+
 /** What the application's main.ts prints. */
 export const MAIN_OUTPUT = {
   journal: ['Order 7 from order.created', 'closed'],
@@ -40,6 +43,7 @@ export class NestApplication {
     if (major === 10) await edit(join(dir, 'test/app.e2e-spec.ts'), 'import request', 'import * as request');
     const app = new NestApplication(dir, databaseUrl);
     const packages = [...(major < 12 ? OLDER_PEERS : []), ...OPTIONAL_PEERS, `@nestjs/platform-fastify@${major}`];
+    packages.push(...queuePackages(major));
     await app.run(['npm', 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', tarball, ...packages], {
       timeoutMs: INSTALL_TIMEOUT_MS,
     });
@@ -57,6 +61,18 @@ export class NestApplication {
     for (const file of await readdir(dir, { recursive: true }))
       if (file.endsWith('.ts')) await edit(join(dir, file), /(from '\.[^']+)'/g, "$1.js'");
     return new NestApplication(dir, this.databaseUrl);
+  }
+
+  /** Compiles the application with job queues, in a subfolder that shares the installed packages. */
+  async withQueues(type: 'commonjs' | 'module'): Promise<NestApplication> {
+    const app = new NestApplication(join(this.dir, `.queues-${type}`), this.databaseUrl);
+    await cp(join(FIXTURES, 'queues'), app.dir, { recursive: true });
+    // Two files, so that two workers of Jest use the same name at the same time.
+    await cp(join(app.dir, 'src/mail.test.ts'), join(app.dir, 'src/copy.test.ts'));
+    await cp(join(this.dir, 'tsconfig.json'), join(app.dir, 'tsconfig.json'));
+    await writeFile(join(app.dir, 'package.json'), JSON.stringify({ type }));
+    await app.run(['npx', 'tsc', '--rootDir', 'src']);
+    return app;
   }
 
   /** Compiles src/ to CommonJS in swc/, with the options of `nest build --builder swc`. */

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,11 +18,22 @@ const NODES = [process.execPath, process.env['MMMQ_TEST_SECOND_NODE'] ?? '']
   .map((node) => ({ node, version: execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim() }));
 const TESTS_IN_APPLICATION = 15;
 const TEST_E2E = ['npm', 'run', 'test:e2e', '--', '--testTimeout=60000'];
+/** The memory limit makes Jest use workers even for quick tests. */
+const JEST_IN_WORKERS = ['--rootDir=dist', '--maxWorkers=2', '--workerIdleMemoryLimit=1GB', '--testTimeout=60000'];
+const QUEUES_OUTPUT = {
+  failures: ['no answer from ann'],
+  completed: ['ann', 'bob', 'cy'],
+  stored: ['mailed bob, then mailed cy', 'mailed bob', 'mailed ann'],
+};
 
 /** Packages that Nest and Express load only if they are installed. Every bundle of a Nest application lists them. */
 const NOT_BUNDLED = ['@nestjs/microservices', '@nestjs/websockets'];
 const REQUIRE_IN_ESM = `import { createRequire as newRequire } from 'node:module';
   const require = newRequire(import.meta.url);`;
+
+/** Nest 12 is an ES module, which Jest can require only on Node 24.9 or later. */
+const canJestRequire = (major: number, nodeVersion: string): boolean =>
+  major < 12 || nodeVersion.localeCompare('24.9', 'en', { numeric: true }) >= 0;
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
@@ -65,8 +77,7 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
   }, INSTALL_TIMEOUT_MS);
 
   for (const { node, version } of NODES) {
-    // Nest 12 is an ES module, which Jest can require only on Node 24.9 or later.
-    if (major < 12 || version.localeCompare('24.9', 'en', { numeric: true }) >= 0)
+    if (canJestRequire(major, version))
       it(`passes a supertest test under Jest on Node ${version}`, async () => {
         const { stderr } = await app.run(TEST_E2E, { node });
         expect(stderr).toContain(`${TESTS_IN_APPLICATION} passed, ${TESTS_IN_APPLICATION} total`);
@@ -122,6 +133,47 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
     });
     expect(JSON.parse((await app.run(['node', file], { cwd })).stdout)).toEqual(MAIN_OUTPUT);
   });
+
+  if (major === 10)
+    it.each([
+      ['commonjs', "const { mmmqConnection } = require('mmmq/bullmq');"],
+      ['module', "import { mmmqConnection } from 'mmmq/bullmq';"],
+    ])('is told to upgrade BullMQ 5, as %s', async (type, loading) => {
+      const program = `${loading} mmmqConnection({ dir: 'data' });`;
+      await expect(app.run(['node', `--input-type=${type}`, '-e', program])).rejects.toThrow(
+        /mmmq\/bullmq needs BullMQ 6.*run "npm install bullmq@6"/,
+      );
+    });
+  else
+    describe.each(['commonjs', 'module'] as const)('with @nestjs/bullmq, as %s', (type) => {
+      let queues: NestApplication;
+
+      beforeAll(async () => {
+        queues = await app.withQueues(type);
+      });
+
+      for (const { node, version } of NODES) {
+        it(`runs jobs, events and a flow without ioredis on Node ${version}`, async () => {
+          expect(existsSync(join(app.dir, 'node_modules/ioredis'))).toBe(false);
+          const { stdout, stderr } = await queues.run([node, 'dist/main.js', await newDirectory()]);
+          expect([JSON.parse(stdout), stderr]).toEqual([QUEUES_OUTPUT, '']);
+        });
+
+        if (type === 'module' || canJestRequire(major, version))
+          it(`passes tests in parallel workers of Jest on Node ${version}`, async () => {
+            const flags = major === 11 && type === 'commonjs' ? [] : ['--experimental-vm-modules'];
+            const jest = join(app.dir, 'node_modules/jest/bin/jest.js');
+            const { stderr } = await queues.run([node, ...flags, jest, '--transform={}', ...JEST_IN_WORKERS]);
+            expect(stderr).toContain('6 passed, 6 total');
+            expect(stderr).not.toContain('failed to exit');
+          });
+      }
+
+      if (major === 12 && type === 'module')
+        it('passes the same tests under Vitest', async () => {
+          expect((await queues.run(['npx', 'vitest', 'run', '--testTimeout=60000'])).stdout).toContain('6 passed');
+        });
+    });
 
   if (major === 11)
     it('gets one copy of each class from require and import', async () => {

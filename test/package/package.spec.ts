@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
@@ -7,7 +7,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/glo
 import ts from 'typescript';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { compile, install, pack, REPOSITORY } from './installed-package.js';
+import { untilTrue } from '../support/until.js';
+import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
 
 const SPOOL = `
   import { DiskQueue, DiskQueueModule, FileError, type DiskQueueOptions, type InFlightMessage } from 'mmmq/disk-queue';
@@ -180,6 +181,17 @@ const METERED = `
   export const metrics: OutboxModuleOptions['metrics'] = { registry: new Registry() };
 `;
 
+const QUEUED = `
+  import { Queue, Worker } from 'bullmq';
+  import { mmmqConnection } from 'mmmq/bullmq';
+
+  const connection = mmmqConnection({ dir: 'data' });
+  const queue = new Queue('mail', { connection });
+  const worker = new Worker('mail', async ({ data }) => data * 2, { connection });
+  worker.on('completed', (job, result) => Promise.all([console.log(result), queue.close(), worker.close()]));
+  await queue.add('double', 21);
+`;
+
 const run = promisify(execFile);
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
@@ -215,6 +227,41 @@ describe('the package, installed from its tarball', () => {
     await demo.printed(/arrived {3}order\.created offset 1: .*\n/);
     expect(await demo.end('SIGINT')).toEqual({ code: 0, signal: null });
     expect(demo.errors).toBe('');
+  });
+
+  it('runs the example with @nestjs/bullmq, which finishes its job after a kill', async () => {
+    for (const name of ['@nestjs/bullmq', '@bull-board/api', '@bull-board/express']) await link(app, name);
+    await cp(join(REPOSITORY, 'examples/job-queue'), join(app, 'src'), { recursive: true });
+    expect(await compile(app)).toEqual([]);
+    const launch = async () => {
+      const program = start(join(app, 'dist/main.js'), { cwd: app, env: { PORT: '0' } });
+      return { program, url: (await program.printed(/Bull Board is at (\S+)\/queues/))[1] };
+    };
+
+    const first = await launch();
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"pages":10}' };
+    expect(await (await fetch(`${first.url}/reports`, request)).json()).toEqual({ id: '1' });
+    await first.program.end('SIGKILL');
+
+    const { program, url } = await launch();
+    const read = async (path: string) => (await fetch(`${url}${path}`)).json();
+    await untilTrue(async () => (await read('/reports/1')).state === 'completed');
+    expect(await read('/reports/1')).toEqual({ state: 'completed', progress: 100, file: 'report-1.pdf' });
+    expect(await read('/queues/api/queues')).toMatchObject({ queues: [{ name: 'reports', counts: { completed: 1 } }] });
+    await program.end();
+    // The kill may have interrupted an append.
+    expect(program.errors.replaceAll(/^\[mmmq\] recovery of .*\n/gm, '')).toBe('');
+  });
+
+  it("has job queues that need no Nest, and reach the application's BullMQ in pnpm's layout", async () => {
+    const store = join(app, 'node_modules/.pnpm/mmmq');
+    await rm(join(app, 'node_modules'), { recursive: true });
+    await symlink(await install(tarball, store), join(app, 'node_modules/mmmq'));
+    await rm(join(store, 'node_modules/@nestjs'), { recursive: true });
+    await link(app, 'bullmq');
+    await writeFile(join(app, 'queued.mjs'), QUEUED);
+    const queued = start(join(app, 'queued.mjs'), { cwd: app });
+    expect([await queued.ended(), queued.output, queued.errors]).toEqual([{ code: 0, signal: null }, '42\n', '']);
   });
 
   it('has a disk queue that works by itself', async () => {

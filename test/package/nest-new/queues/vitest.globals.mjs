@@ -1,0 +1,1 @@
+export { afterEach, beforeEach, expect, it, vi as jest } from 'vitest';
