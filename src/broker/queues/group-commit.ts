@@ -21,7 +21,7 @@ const RETRY_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** A group that takes longer shows a stuck disk. */
 const STUCK_MS = 100;
 /** Under fake timers, groups follow each other without the event loop. After this many, it gets a turn. */
-const MAX_GROUPS_PER_TURN = 500;
+const MAX_GROUPS_PER_TURN = 10_000;
 
 /** The side of a call that a worker has. A storage error does not reject its calls: they wait and run again. */
 export interface Patience {
@@ -182,7 +182,10 @@ export class GroupCommit {
   /** Lets the callers that were just released, and the workers that were just woken, join the group. */
   #nextTurn(): Promise<void> {
     // A test that advances fake timers expects the jobs that became due to run meanwhile.
-    if (areTimersFake() && (this.#groupsThisTurn += 1) % MAX_GROUPS_PER_TURN !== 0) return Promise.resolve();
+    if (areTimersFake() && this.#groupsThisTurn < MAX_GROUPS_PER_TURN) {
+      if ((this.#groupsThisTurn += 1) === 1) setImmediate(() => (this.#groupsThisTurn = 0));
+      return Promise.resolve();
+    }
     return new Promise((resolve) => setImmediate(resolve));
   }
 
