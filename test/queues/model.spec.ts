@@ -3,8 +3,8 @@ import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { type Position, SortedRows } from '../../src/broker/queues/state/sorted-rows.js';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { below, type Random, seededRandom } from '../crash/seeded-random.js';
-import { RandomClients } from './support/job-ledger.js';
-import { dump, newJob, QUEUE, replayOf, ScriptedLog, TestStore } from './support/store-fixture.js';
+import { RandomClients, textFor } from './support/job-ledger.js';
+import { dump, finishOf, newJob, QUEUE, replayOf, ScriptedLog, TAKER, TestStore } from './support/store-fixture.js';
 
 /** `MMMQ_CRASH_SEED` sets the first seed, and `MMMQ_QUEUE_RUNS` the number of seeds. */
 const FIRST_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
@@ -81,6 +81,39 @@ describe('the store of job queues', () => {
       isFaulty = false;
       await store.close();
     }
+  });
+
+  it('keeps a text that a job has taken over during a compaction', async () => {
+    const log = Object.assign(new ScriptedLog(), { free: 8 });
+    const store = await TestStore.open(log);
+    const deduplication = { id: 'key', keepLastIfActive: true };
+    const add = (name: string) => store.call('addJobs', QUEUE, [newJob(name, textFor(name, 'data'), { deduplication })]);
+    const [id] = await add('active');
+    await store.work('take', QUEUE, TAKER);
+    await add('successor');
+    // The finish moves the successor's text from a note, which the compaction has listed, to a new job.
+    await Promise.all([store.store.compact(), store.work('complete', QUEUE, finishOf(id, false), 'null')]);
+    await store.close();
+    const next = await TestStore.open(log);
+    expect(await next.call('getJobs', QUEUE, ['2'])).toMatchObject([{ data: textFor('successor', 'data') }]);
+    await next.close();
+  });
+
+  it('keeps the rest of a large bulk whose start has been trimmed', async () => {
+    const log = Object.assign(new ScriptedLog(), { free: 8 });
+    const store = await TestStore.open(log);
+    const names = ['a-270000', 'b-270000', 'c-270000', 'd-270000'];
+    const ids = await store.call(
+      'addJobs',
+      QUEUE,
+      names.map((name) => newJob(name, textFor(name, 'data'))),
+    );
+    const moments: ScriptedLog[] = [];
+    log.before = () => void moments.push(log.copy());
+    await store.store.compact();
+    await store.close();
+    expect(new Set(moments.map(({ firstOffset }) => firstOffset)).size).toBeGreaterThan(names.length);
+    for (const moment of moments) expect([...((await replayOf(moment)).queues.get(QUEUE)?.jobs.keys() ?? [])].toSorted()).toEqual(ids);
   });
 
   it('keeps the order of event ids when all queues are gone and the clock is set back', async () => {

@@ -2,6 +2,7 @@ import type { Mutant } from '../mutant.js';
 import { APPEND_MUTANTS } from './append.mutants.js';
 import { CHECKPOINT_MUTANTS } from './checkpoint.mutants.js';
 import { DELIVERY_MUTANTS } from './delivery.mutants.js';
+import { JOB_QUEUES_MUTANTS } from './job-queues.mutants.js';
 import { PUBLISH_MUTANTS } from './publish.mutants.js';
 import { RECOVERY_MUTANTS } from './recovery.mutants.js';
 import { RESERVE_MUTANTS } from './reserve.mutants.js';
@@ -39,4 +40,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...CHECKPOINT_MUTANTS,
   ...PUBLISH_MUTANTS,
   ...DELIVERY_MUTANTS,
+  ...JOB_QUEUES_MUTANTS,
 ];

@@ -1,0 +1,70 @@
+import type { Mutant } from '../mutant.js';
+
+function mutant(name: string, spec: string, file: string, find: string, replace: string): Mutant {
+  return {
+    name,
+    insteadOfSweep: { spec: `test/queues/${spec}.spec.ts`, because: "the broker's sweep has no job queues" },
+    edits: [{ file: `src/broker/queues/${file}.ts`, find, replace }],
+  };
+}
+
+/** The store of job queues. */
+export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
+  mutant(
+    'a group of jobs is acknowledged although its last record was not stored',
+    'model',
+    'group-commit',
+    'offsets.length < encoded.requiredCount',
+    'offsets.length < encoded.requiredCount - 1',
+  ),
+  mutant('the calls after a failed group of jobs are not undone', 'model', 'group-commit', 'later.undo(this.state);', ''),
+  mutant(
+    'compaction trims a text that a job has taken over meanwhile',
+    'model',
+    'queue-compaction',
+    'if (previous === undefined || !needs(previous, part)) pass.late.push(part);',
+    'void [previous, part];',
+  ),
+  mutant(
+    'a group of jobs whose start was trimmed is dropped',
+    'model',
+    'log/replay',
+    'header.previousOffset < this.#firstOffset',
+    'header.previousOffset < 0',
+  ),
+  mutant(
+    'the log of jobs is trimmed before the copies are stored',
+    'crash-sweep',
+    'queue-compaction',
+    'await this.#copy(pass, ',
+    'void this.#copy(pass, ',
+  ),
+  mutant(
+    'job ids of a lost record are given out again',
+    'damage',
+    'queue-store',
+    'if (lostAt !== undefined) skipLostIds(tx, lostAt);',
+    'void [lostAt, skipLostIds];',
+  ),
+  mutant(
+    "a blocked event loop counts against a job's lock",
+    'outages',
+    'lock-clock',
+    'Math.min(nowMs - this.#beatAtMs, MAX_STEP_MS)',
+    'Math.min(nowMs - this.#beatAtMs, MAX_STEP_MS * 1000)',
+  ),
+  mutant(
+    "a stuck disk counts against a job's lock",
+    'outages',
+    'group-commit',
+    'const STUCK_MS = 100;',
+    'const STUCK_MS = Infinity;',
+  ),
+  mutant(
+    'a large group of jobs is stored in one part',
+    'full-disk',
+    'log/record.codec',
+    'length < RECORD_MAX_LENGTH && textBytes < PART_MAX_TEXT_BYTES',
+    'length + textBytes < 1000 * (RECORD_MAX_LENGTH + PART_MAX_TEXT_BYTES)',
+  ),
+];
