@@ -87,7 +87,8 @@ describe('the store of job queues', () => {
     const log = Object.assign(new ScriptedLog(), { free: 8 });
     const store = await TestStore.open(log);
     const deduplication = { id: 'key', keepLastIfActive: true };
-    const add = (name: string) => store.call('addJobs', QUEUE, [newJob(name, textFor(name, 'data'), { deduplication })]);
+    const add = (name: string) =>
+      store.call('addJobs', QUEUE, [newJob(name, textFor(name, 'data'), { deduplication })]);
     const [id] = await add('active');
     await store.work('take', QUEUE, TAKER);
     await add('successor');
@@ -113,7 +114,8 @@ describe('the store of job queues', () => {
     await store.store.compact();
     await store.close();
     expect(new Set(moments.map(({ firstOffset }) => firstOffset)).size).toBeGreaterThan(names.length);
-    for (const moment of moments) expect([...((await replayOf(moment)).queues.get(QUEUE)?.jobs.keys() ?? [])].toSorted()).toEqual(ids);
+    for (const moment of moments)
+      expect([...((await replayOf(moment)).queues.get(QUEUE)?.jobs.keys() ?? [])].toSorted()).toEqual(ids);
   });
 
   it('keeps the order of event ids when all queues are gone and the clock is set back', async () => {

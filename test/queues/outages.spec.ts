@@ -5,12 +5,14 @@ import { mmmqConnection, type QueueLimits } from '../../src/bullmq/index.js';
 import { FileError, NodeFileSystem } from '../../src/common/file-system/index.js';
 import { ErrorCode } from '../../src/core/index.js';
 import { Gate } from '../support/gate.js';
+import { LimitedFileSystem } from '../support/limited-file-system.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 
 /* Unmodified BullMQ on a directory, while the disk, the event loop or the clock misbehaves. */
 
 const SHORT_LOCKS = { lockDuration: 400, stalledInterval: 20 };
+const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
 const newDirectory = temporaryDirectories();
 const opened: { close(force: boolean): Promise<void> }[] = [];
@@ -40,10 +42,23 @@ function watchSegments(): void {
   });
 }
 
-async function application(limits?: Partial<QueueLimits>) {
+/** A connection makes its own file system, so its calls are passed to a limited one, which in turn calls the real one. */
+function limitDisk(dir: string, capacityBytes: number): void {
+  const limited = new LimitedFileSystem(dir, capacityBytes);
+  const { prototype } = NodeFileSystem;
+  const real = limited['real'];
+  Object.assign(real, { open: prototype.open.bind(real), room: prototype.room.bind(real) });
+  jest.spyOn(prototype, 'open').mockImplementation((path, mode) => limited.open(path, mode));
+  jest.spyOn(prototype, 'room').mockImplementation((path) => limited.room(path));
+}
+
+async function application(limits?: Partial<QueueLimits>, capacityBytes?: number) {
   jest.spyOn(console, 'error').mockImplementation(() => undefined);
-  watchSegments();
-  const connection = mmmqConnection({ dir: await newDirectory(), limits });
+  jest.spyOn(console, 'warn').mockImplementation(() => undefined);
+  const dir = await newDirectory();
+  if (capacityBytes === undefined) watchSegments();
+  else limitDisk(dir, capacityBytes);
+  const connection = mmmqConnection({ dir, limits });
   const keep = <Each extends (typeof opened)[number]>(each: Each): Each => (opened.push(each), each);
   const newQueue = (name = 'q') => keep(new Queue(name, { connection }));
   const queue = newQueue();
@@ -160,6 +175,22 @@ describe('a slow or failing disk', () => {
     before = {};
     newWorker();
     await until(() => seen.completed.length === 1);
+  });
+});
+
+describe('a full disk', () => {
+  it('rejects adds, lets a worker finish the backlog, and then accepts adds again', async () => {
+    const { queue, newWorker, seen } = await application(undefined, 24 * MIB);
+    const add = (): Promise<unknown> => queue.add('job', 'x'.repeat(MIB / 4), { removeOnComplete: true });
+    const tryAdd = (): Promise<boolean> => add().then(Boolean, () => false);
+    let count = 0;
+    while (await tryAdd()) count += 1;
+    await expect(add()).rejects.toMatchObject({ code: ErrorCode.DISK_FULL, message: expect.stringContaining('disk') });
+    expect([await queue.count(), count > 50]).toEqual([count, true]);
+    newWorker(undefined, { concurrency: 4, lockDuration: 30_000 });
+    await until(() => seen.completed.length === count);
+    await until(tryAdd);
+    expect(seen.trouble).toEqual([]);
   });
 });
 

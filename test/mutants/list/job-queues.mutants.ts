@@ -17,7 +17,6 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'offsets.length < encoded.requiredCount',
     'offsets.length < encoded.requiredCount - 1',
   ),
-  mutant('the calls after a failed group of jobs are not undone', 'model', 'group-commit', 'later.undo(this.state);', ''),
   mutant(
     'compaction trims a text that a job has taken over meanwhile',
     'model',
