@@ -1,0 +1,72 @@
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { below, seededRandom } from '../crash/seeded-random.js';
+import { finishOf, newJob, ScriptedLog, TestStore } from './support/store-fixture.js';
+
+/* Workers of two queues in simulated time. Some jobs are slow, and some end the process. */
+
+const SEEDS = Array.from({ length: Number(process.env['MMMQ_QUEUE_RUNS'] ?? 15) }, (_, index) => index + 1);
+const QUEUES = ['bull:a', 'bull:b'];
+const CONCURRENCY = 3;
+const DURATIONS_MS = [10, 500, 4_000, 30_000, 300_000];
+const TAKER = { token: 'worker', lockMs: 1e12 };
+const MAX_LIVES = 40;
+
+interface Running {
+  readonly queue: string;
+  readonly id: string;
+  readonly isFatal: boolean;
+  readonly endsAt: number;
+}
+
+let nowMs = 0;
+
+/** Runs jobs until none is left, or one kills the process. @returns whether none is left */
+async function live({ work }: TestStore, failed: string[]): Promise<boolean> {
+  const running: Running[] = [];
+  for (const queue of QUEUES) await work('recoverStalled', queue, 1);
+  for (;;) {
+    for (const queue of QUEUES)
+      while (running.filter((each) => each.queue === queue).length < CONCURRENCY) {
+        const { job } = await work('take', queue, TAKER);
+        if (job === undefined) break;
+        if (job.deferredFailure === undefined) {
+          running.push({ queue, id: job.id, isFatal: job.name === 'fatal', endsAt: nowMs + Number(job.data) });
+          continue;
+        }
+        failed.push(job.name);
+        await work('fail', queue, finishOf(job.id, true), { failedReason: job.deferredFailure }, 1);
+      }
+    const [next] = running.sort((a, b) => a.endsAt - b.endsAt);
+    if (next === undefined) return true;
+    // A worker with a free slot looks again at least this often.
+    nowMs = Math.min(next.endsAt, nowMs + 10_000);
+    if (nowMs < next.endsAt) continue;
+    if (next.isFatal) return false;
+    running.shift();
+    await work('complete', next.queue, finishOf(next.id, true), 'null');
+  }
+}
+
+afterEach(() => void jest.restoreAllMocks());
+
+describe('jobs that kill the process', () => {
+  it.each(SEEDS)('fail, and their neighbours complete however slow they are (seed %i)', async (seed) => {
+    const [random, log, failed] = [seededRandom(seed), new ScriptedLog(), [] as string[]];
+    nowMs = 1_800_000_000_000;
+    jest.spyOn(Date, 'now').mockImplementation(() => nowMs);
+    const names = Array.from({ length: 24 }, (_, n) => (n === 3 || random() < 0.1 ? 'fatal' : 'neighbour'));
+    let store = await TestStore.open(log);
+    for (const name of names) {
+      const job = newJob(name, String(DURATIONS_MS[below(random, DURATIONS_MS.length)]));
+      await store.call('addJobs', QUEUES[below(random, 2)], [{ ...job, priority: below(random, 4) === 0 ? 1 : 0 }]);
+    }
+    for (let lives = 1; !(await live(store, failed)) && lives < MAX_LIVES; lives += 1) {
+      await store.close();
+      store = await TestStore.open(log);
+    }
+    const counts = await Promise.all(QUEUES.map((queue) => store.call('count', queue, ['completed'])));
+    await store.close();
+    expect(failed).toEqual(names.filter((name) => name === 'fatal'));
+    expect(counts[0][0] + counts[1][0]).toBe(names.length - failed.length);
+  });
+});
