@@ -50,7 +50,8 @@ describe('the store of job queues', () => {
     let store = await TestStore.open(log, true);
     try {
       for (let step = 0; step < STEPS; step += 1) {
-        nowMs += below(random, 50) - 10;
+        // The long steps end the time in which interrupted jobs run apart.
+        nowMs += random() < 0.2 ? 200_000 : below(random, 50) - 10;
         const dice = random();
         if (dice < 0.06) {
           await store.close();

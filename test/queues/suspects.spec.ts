@@ -4,7 +4,12 @@ import { finishOf, newJob, ScriptedLog, TestStore } from './support/store-fixtur
 
 /* Workers of two queues in simulated time. Some jobs are slow, and some end the process. */
 
-const SEEDS = Array.from({ length: Number(process.env['MMMQ_QUEUE_RUNS'] ?? 15) }, (_, index) => index + 1);
+/** With the seeds 47 and 73, a neighbour meets several fatal jobs unless it gets to run alone. */
+const SEEDS = [
+  47,
+  73,
+  ...Array.from({ length: Number(process.env['MMMQ_QUEUE_RUNS'] ?? 10) }, (_, index) => index + 1),
+];
 const QUEUES = ['bull:a', 'bull:b'];
 const CONCURRENCY = 3;
 const DURATIONS_MS = [10, 500, 4_000, 30_000, 300_000];
@@ -25,7 +30,8 @@ async function live({ work }: TestStore, failed: string[]): Promise<boolean> {
   const running: Running[] = [];
   for (const queue of QUEUES) await work('recoverStalled', queue, 1);
   for (;;) {
-    for (const queue of QUEUES)
+    // A failure or a take in one queue can let a job of the other start.
+    for (const queue of [...QUEUES, ...QUEUES])
       while (running.filter((each) => each.queue === queue).length < CONCURRENCY) {
         const { job } = await work('take', queue, TAKER);
         if (job === undefined) break;
@@ -68,5 +74,23 @@ describe('jobs that kill the process', () => {
     await store.close();
     expect(failed).toEqual(names.filter((name) => name === 'fatal'));
     expect(counts[0][0] + counts[1][0]).toBe(names.length - failed.length);
+  });
+
+  it('hold up other queues only briefly if their own queue has no worker', async () => {
+    const log = new ScriptedLog();
+    nowMs = 1_800_000_000_000;
+    jest.spyOn(Date, 'now').mockImplementation(() => nowMs);
+    let store = await TestStore.open(log);
+    for (const queue of QUEUES) await store.call('addJobs', queue, [newJob('job', '0')]);
+    for (let crashes = 0; crashes < 2; crashes += 1) {
+      await store.work('recoverStalled', QUEUES[0], 5);
+      await store.work('take', QUEUES[0], TAKER);
+      await store.close();
+      store = await TestStore.open(log);
+    }
+    expect(await store.work('take', QUEUES[1], TAKER)).toEqual({});
+    nowMs += 10_000;
+    expect(await store.work('take', QUEUES[1], TAKER)).toMatchObject({ job: { name: 'job' } });
+    await store.close();
   });
 });

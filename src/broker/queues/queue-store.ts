@@ -64,7 +64,7 @@ export class QueueStore {
   readonly #workers = new Waiters();
   readonly #eventReaders = new Waiters();
   readonly #own: Surroundings;
-  /** Whether a job that a crash has interrupted was active after the last change. It holds up other queues too. */
+  /** Whether a job that a crash has interrupted was left after the last change. It holds up other queues too. */
   #hadSuspects = false;
   /** What the store must write after it has opened, until that is durable. */
   #recovery: ((tx: Transaction) => void) | undefined;
@@ -230,7 +230,7 @@ export class QueueStore {
   #onChange({ state, queues }: Transaction): void {
     if (this.#hadSuspects) this.#workers.onChangeOfAll();
     else for (const { name } of queues) this.#workers.onChange(name);
-    this.#hadSuspects = state.activeSuspects.size > 0;
+    this.#hadSuspects = state.hasSuspects;
   }
 
   #onSettled(outcome: Settled): void {

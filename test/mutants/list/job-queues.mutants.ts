@@ -66,4 +66,11 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'length < RECORD_MAX_LENGTH && textBytes < PART_MAX_TEXT_BYTES',
     'length + textBytes < 1000 * (RECORD_MAX_LENGTH + PART_MAX_TEXT_BYTES)',
   ),
+  mutant(
+    'every job that was active in a crash is blamed',
+    'suspects',
+    'rules/stalls',
+    'isAlone ||',
+    'isAlone || crashes > 0 ||',
+  ),
 ];

@@ -6,6 +6,7 @@ import { delay, emitWaiting, enqueue, place, wait } from './placement.js';
 import { windowRestMs } from './queue-settings.js';
 import { RefusedError, requireJob } from './refused.error.js';
 import { applyKeepRule, discard, type KeepRule } from './removal.js';
+import { endSuspicion } from './stalls.js';
 import { claimNext, promoteDue, take, type Taken, takenOf, type Taker } from './taking.js';
 
 /** With this token, a caller moves an active job without holding its lock. */
@@ -36,6 +37,7 @@ function unlock(tx: Transaction, job: Job, token: string, details?: JobDetails):
     if (job.lock.token !== token) throw new RefusedError('wrong-lock', job.key);
   }
   if (job.state !== 'active') throw new RefusedError('wrong-state', job.key);
+  endSuspicion(tx, job);
   return job.copy(job.details?.crashes === undefined ? details : { ...details, crashes: undefined });
 }
 

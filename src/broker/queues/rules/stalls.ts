@@ -10,8 +10,9 @@ const MAX_SHARED_CRASHES = 5;
 
 /*
  * A job that was active when its process ended is a suspect. Suspects run one at a time. After its second crash, a
- * suspect runs with no other job beside it. A crash counts as a stall only for a job that ran alone, so the neighbours
- * of a job that kills the process do not fail. The time apart is limited, since a job may be slow or wait for another.
+ * suspect goes before all other jobs, and runs with none beside it. A crash counts as a stall only for a job that ran
+ * alone, so the neighbours of a job that kills the process do not fail. The time apart is limited, since a job may be
+ * slow or wait for another. So is the wait for a suspect to start, since its queue may have no worker.
  */
 
 function crashesOf(job: Job): number {
@@ -20,6 +21,7 @@ function crashesOf(job: Job): number {
 
 /** Ends the locks of the process that had the store before. Their jobs stall at the next check. */
 export function recoverFromCrash(tx: Transaction): void {
+  tx.state.suspectsTurnAt = tx.now;
   const isAlone = tx.state.lockCount === 1;
   for (const queue of tx.state.queues.values())
     for (const job of queue.lists.active.slice()) {
@@ -31,6 +33,19 @@ export function recoverFromCrash(tx: Transaction): void {
       next.lock = undefined;
       tx.put(queue, next);
     }
+}
+
+/** Gives the next waiting suspect its turn. Call when an attempt has ended without a crash. */
+export function endSuspicion({ state, now }: Transaction, job: Job): void {
+  if (crashesOf(job) > 1) state.suspectsTurnAt = now;
+}
+
+/** The suspect for which all other jobs wait, and until when they do. */
+export function firstSuspect(state: StoreState, now: number): { job: Job; untilMs: number } | undefined {
+  const { waitingSuspects, suspectsTurnAt } = state;
+  const untilMs = suspectsTurnAt + APART_MS;
+  if (waitingSuspects.size === 0 || now < suspectsTurnAt || now >= untilMs) return undefined;
+  return { job: [...waitingSuspects].reduce((a, b) => (crashesOf(b) > crashesOf(a) ? b : a)), untilMs };
 }
 
 /** The times from which a suspect, and any other job, may start. */

@@ -2,7 +2,7 @@ import type { Job, QueueState, StoreState, Transaction } from '../state/index.js
 import { type JobView, withView } from './job-view.js';
 import { endDelay, place } from './placement.js';
 import { countStart, hasNoFreeSlot, isPaused, type RateLimit, rateLimitedMs, rateLimitOf } from './queue-settings.js';
-import { apartUntil } from './stalls.js';
+import { apartUntil, firstSuspect } from './stalls.js';
 
 const MAX_PROMOTIONS = 1_000;
 
@@ -28,11 +28,13 @@ export function promoteDue(tx: Transaction, queue: QueueState): void {
 }
 
 /** The job that is next and may start now. */
-function pick(state: StoreState, { lists }: QueueState, now: number): Job | undefined {
+function pick(state: StoreState, { lists, jobs }: QueueState, now: number): Job | undefined {
   const { waiting, prioritized } = lists;
-  if (state.activeSuspects.size === 0) return waiting.first ?? prioritized.first;
+  if (!state.hasSuspects) return waiting.first ?? prioritized.first;
   const until = apartUntil(state, now);
   if (now < until.other) return undefined;
+  const first = firstSuspect(state, now)?.job;
+  if (first !== undefined) return first.state === 'waiting' && jobs.get(first.key) === first ? first : undefined;
   const mayStart = (job: Job): boolean => now >= until.suspect || job.details?.crashes === undefined;
   return waiting.filter(mayStart, 1)[0] ?? prioritized.first;
 }
@@ -45,7 +47,8 @@ export function workInMs(state: StoreState, name: string, now: number): number {
   if (isPaused(queue) || hasNoFreeSlot(queue)) return dueInMs;
   if (pick(state, queue, now) !== undefined) return 0;
   const apart = Object.values(apartUntil(state, now)).filter((untilMs) => untilMs > now);
-  return Math.min(dueInMs, ...apart.map((untilMs) => untilMs - now));
+  const turnEndsInMs = (firstSuspect(state, now)?.untilMs ?? Infinity) - now;
+  return Math.min(dueInMs, turnEndsInMs, ...apart.map((untilMs) => untilMs - now));
 }
 
 /** Makes the next job active, or finds out why there is none. */

@@ -68,6 +68,10 @@ export class StoreState {
   readonly queues = new Map<string, QueueState>();
   /** The active jobs that a crash has interrupted before. */
   readonly activeSuspects = new Set<Job>();
+  /** The jobs that several crashes have interrupted, and that are about to run again. */
+  readonly waitingSuspects = new Set<Job>();
+  /** When the store opened, or such a job last ended. It is not stored. */
+  suspectsTurnAt = 0;
   jobCount = 0;
   lockCount = 0;
   /** The approximate size of the log after a complete compaction. */
@@ -76,6 +80,10 @@ export class StoreState {
   seq = 0;
   /** The time in the id of the last event. It never decreases. */
   eventMs = 0;
+
+  get hasSuspects(): boolean {
+    return this.activeSuspects.size > 0 || this.waitingSuspects.size > 0;
+  }
 
   /** Creates the queue if needed. Call {@link prune} afterwards. */
   queue(name: string): QueueState {
@@ -100,7 +108,7 @@ export class StoreState {
   #replaceJob(queue: QueueState, previous: Job | undefined, next: Job | undefined): void {
     if (previous !== undefined) {
       queue.lists[previous.state].remove(previous);
-      if (previous.details !== undefined) this.activeSuspects.delete(previous);
+      if (previous.details?.crashes !== undefined) this.#suspectsLike(previous)?.delete(previous);
       if (next === undefined) queue.jobs.delete(previous.key);
       if (previous.lock !== undefined) this.lockCount -= 1;
       this.jobCount -= 1;
@@ -108,9 +116,16 @@ export class StoreState {
     if (next === undefined) return;
     queue.lists[next.state].add(next);
     queue.jobs.set(next.key, next);
-    if (next.lock !== undefined && next.details?.crashes !== undefined) this.activeSuspects.add(next);
+    if (next.details?.crashes !== undefined) this.#suspectsLike(next)?.add(next);
     if (next.lock !== undefined) this.lockCount += 1;
     this.jobCount += 1;
+  }
+
+  #suspectsLike({ lock, state, details }: Job): Set<Job> | undefined {
+    if (lock !== undefined) return this.activeSuspects;
+    return (details?.crashes ?? 0) > 1 && (state === 'active' || state === 'waiting')
+      ? this.waitingSuspects
+      : undefined;
   }
 }
 
