@@ -10,10 +10,16 @@ import type { OwnerOptions } from './working.backend.js';
 const DEFAULT_PREFIX = 'bull';
 
 /** The result of {@link mmmqConnection}. It fits wherever BullMQ expects the options of Redis. */
-export type MmmqConnection = MmmqConnectionOptions & { readonly mmmq: true; readonly [option: string]: unknown };
+export type MmmqConnection = MmmqConnectionOptions & {
+  readonly mmmq: true;
+  /** The types of BullMQ 6.0.0 accept only an object that shares a property with the options of ioredis. */
+  readonly host?: never;
+  readonly [option: string]: unknown;
+};
 
 /**
- * BullMQ's `BackendFactory` for mmmq. Pass it to `withBackend`, or as the last argument of a constructor.
+ * BullMQ's `BackendFactory` for mmmq. Pass it to `withBackend`, or as the last argument of a constructor. Its type
+ * needs BullMQ 6.3.9 or later.
  * @throws {MmmqError} if the connection is invalid
  */
 export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOptions> = (name, options, kind = {}) => {
@@ -68,6 +74,7 @@ function isMarked(connection: unknown): boolean {
   return typeof connection === 'object' && connection !== null && (connection as MmmqConnection)[MARK] === true;
 }
 
+/** The backend runs on every version from 6.0.0. */
 function assertBullmq6(): void {
   if (typeof bullmq.setDefaultBackendFactory === 'function') return;
   throw new MmmqError(
