@@ -9,8 +9,8 @@ import { type Ledger, RandomClients } from './support/job-ledger.js';
 import { newJob, QUEUE, TestStore } from './support/store-fixture.js';
 
 /*
- * Adds, runs, removes and compacts jobs on a simulated disk. At every call that changes the disk, the process is killed,
- * the power fails, or the call fails. The next process must find all that was acknowledged.
+ * Adds, runs, removes and compacts jobs on a simulated disk. At every call that changes the disk, the process is
+ * killed, the power fails, or the call fails. The next process must find all that was acknowledged.
  */
 
 /** `MMMQ_CRASH_SEED` sets the seed. `MMMQ_CRASH_ALL=1` tests every image and every call instead of a sample. */

@@ -178,6 +178,16 @@ describe('job queues on a full disk', () => {
     await until(() => tryAdd(jobs(10, 10 * KIB)));
   });
 
+  it('free space behind a waiting bulk whose records are larger than the reserve', async () => {
+    const { fill } = await openOnDisk(32 * MIB, 1 * MIB);
+    const named = Array.from({ length: 4_000 }, (_, n) => newJob('job', textOf(500), { id: `${n}`.padEnd(400, '.') }));
+    await store.call('addJobs', 'bull:waiting', named);
+    await store.call('addJobs', QUEUE, jobs(100, 50 * KIB));
+    await fill();
+    await store.call('drain', QUEUE, true);
+    await until(() => tryAdd(jobs(10, 10 * KIB)));
+  });
+
   it('finish small jobs while a large result waits for space', async () => {
     const { fill, empty } = await openOnDisk(8 * MIB, 128 * KIB);
     const ids = await store.call('addJobs', QUEUE, jobs(5, 30));

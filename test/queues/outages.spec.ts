@@ -42,7 +42,7 @@ function watchSegments(): void {
   });
 }
 
-/** A connection makes its own file system, so its calls are passed to a limited one, which in turn calls the real one. */
+/** A connection makes its own file system, so its calls are passed through a limited one. */
 function limitDisk(dir: string, capacityBytes: number): void {
   const limited = new LimitedFileSystem(dir, capacityBytes);
   const { prototype } = NodeFileSystem;
