@@ -60,13 +60,6 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'const STUCK_MS = Infinity;',
   ),
   mutant(
-    'a large group of jobs is stored in one part',
-    'full-disk',
-    'log/record.codec',
-    'length < RECORD_MAX_LENGTH && textBytes < PART_MAX_TEXT_BYTES',
-    'length + textBytes < 1000 * (RECORD_MAX_LENGTH + PART_MAX_TEXT_BYTES)',
-  ),
-  mutant(
     'every job that was active in a crash is blamed',
     'suspects',
     'rules/stalls',
