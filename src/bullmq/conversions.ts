@@ -89,7 +89,7 @@ export function jobJsonOf(job: JobView): JobJson {
 
 /** The tuple from which a worker reads its next job. It is empty if there is no job and no time to wait for. */
 export function nextJobOf({ job, rateLimitedMs = 0, nextDueAt = 0 }: Taken): unknown[] {
-  if (job !== undefined) return [jobJsonOf(job), job.id, 0, 0];
+  if (job !== undefined) return [jobJsonOf(job), job.id, 0, nextDueAt];
   return rateLimitedMs === 0 && nextDueAt === 0 ? [] : [null, 0, rateLimitedMs, nextDueAt];
 }
 

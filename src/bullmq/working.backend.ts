@@ -76,8 +76,10 @@ export abstract class WorkingBackend extends ReadingBackend {
       .fetch('take', this.qualifiedName, this.#taker(token, name))
       .catch(this.#unlessStopped);
     // One sync can release an `add` and the take of its job. As on Redis, the producer continues first.
-    if (taken.job !== undefined) await afterPendingPromises();
-    return nextJobOf(taken);
+    if (taken.job === undefined) return nextJobOf(taken);
+    await afterPendingPromises();
+    // A worker fills all its slots, one sync each, before it starts any job, unless it is told of a due time.
+    return nextJobOf({ job: taken.job, nextDueAt: Date.now() });
   }
 
   async moveToCompleted(

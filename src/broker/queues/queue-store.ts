@@ -196,7 +196,8 @@ export class QueueStore {
   #surroundingsOf({ limits, patience }: ClientOptions): Surroundings {
     return {
       limits,
-      runningMs: () => this.#lockClock?.now(),
+      // The global clock, so that an application's fake timers can expire a lock.
+      runningMs: () => this.#lockClock?.now() ?? performance.now(),
       load: (texts) => {
         const loaded = this.#texts.load(texts);
         if (patience === undefined || Array.isArray(loaded)) return loaded;

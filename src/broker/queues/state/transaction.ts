@@ -41,8 +41,8 @@ export type Loaded = string | { readonly damage: string };
 /** What an operation needs besides the state. */
 export interface Surroundings {
   readonly limits: QueueLimits;
-  /** See `LockClock`. Undefined if locks follow only the wall clock. */
-  runningMs(): number | undefined;
+  /** The monotonic time against which locks run. See `LockClock`. */
+  runningMs(): number;
   /** @returns synchronously if all texts are cached */
   load(texts: readonly Text[]): Loaded[] | Promise<Loaded[]>;
 }
@@ -135,14 +135,14 @@ export class Transaction {
   }
 
   newLock(token: string, durationMs: number): Lock {
-    const expiresAtRunningMs = (this.surroundings.runningMs() ?? 0) + durationMs;
+    const expiresAtRunningMs = this.surroundings.runningMs() + durationMs;
     return { token, durationMs, expiresAt: this.now + durationMs, expiresAtRunningMs };
   }
 
   /** A lock lasts until both clocks have passed it. A worker does not renew while the wall clock is set back. */
   isValid(lock: Lock | undefined): lock is Lock {
     if (lock === undefined) return false;
-    return this.now < lock.expiresAt || (this.surroundings.runningMs() ?? Infinity) < lock.expiresAtRunningMs;
+    return this.now < lock.expiresAt || this.surroundings.runningMs() < lock.expiresAtRunningMs;
   }
 
   #admit(queue: QueueState): void {
