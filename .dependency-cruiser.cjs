@@ -27,7 +27,7 @@ const ALLOWED = {
   outbox: [...PUBLISHER, 'producer'],
   kafka: PUBLISHER,
   'kafka-consumer': [...PUBLISHER, 'consumer', 'kafka'],
-  bullmq: [...COMMON, 'broker', 'engines'],
+  bullmq: [...COMMON, 'broker'],
   'in-process': [...CLIENT, 'broker', 'consumer', 'producer'],
   local: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
   testing: [...CLIENT, 'engines', 'broker', 'consumer', 'producer', 'in-process'],
@@ -56,6 +56,7 @@ const ALLOWED_IN_BROKER = {
   dispatcher: ['settings', 'topic-queue', 'journal'],
   journal: [],
   queues: ['journal'],
+  'queue-places': ['queues'],
   delay: ['settings', 'topic-queue', 'journal'],
   auth: ['settings'],
   publish: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher'],
@@ -155,7 +156,7 @@ module.exports = {
     ),
     rule(
       'only-the-engine-selection-imports-engines',
-      { path: '^src/broker/', pathNot: ['^src/broker/(storage|migration)/'] },
+      { path: '^src/broker/', pathNot: ['^src/broker/(storage|migration|queue-places)/'] },
       { path: '^src/engines/' },
     ),
     rule(

@@ -1,3 +1,4 @@
+import type { Location } from '../broker/queue-places/index.js';
 import { DEFAULT_LIMITS, type QueueLimits } from '../broker/queues/index.js';
 import { directoryProblem, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
@@ -25,9 +26,6 @@ export interface MemoryConnection extends CommonConnectionOptions {
 
 /** Where the jobs are. */
 export type MmmqConnectionOptions = DirectoryConnection | MemoryConnection;
-
-/** `dir` is a real path, so all spellings of a directory are one location. */
-export type Location = { readonly dir: string; readonly lockWaitMs: number } | { readonly memory: string };
 
 export interface ConnectionSettings {
   readonly location: Location;

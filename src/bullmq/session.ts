@@ -1,8 +1,8 @@
 import { EventEmitter } from 'node:events';
+import { type Client, Place } from '../broker/queue-places/index.js';
 import type { EventId, QueueCall, QueueStore } from '../broker/queues/index.js';
 import { backoffMs, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
 import type { ConnectionSettings } from './connection.options.js';
-import { type Client, Place } from './place.js';
 
 const OPEN_BACKOFF = { initialMs: 100, maxMs: 5_000 };
 

@@ -173,6 +173,7 @@ export const LANES = {
     include: ['test/console/'],
     gate: specs('console/console', 'console/worker'),
     covers: [
+      'src/broker/queue-places/',
       'src/broker/queues/',
       'src/bullmq/',
       'src/console/',
@@ -209,7 +210,15 @@ export const LANES = {
   queues: {
     include: ['test/queues/'],
     gate: specs('queues/differential'),
-    covers: ['src/broker/queues/', 'src/bullmq/', 'src/cli/', 'src/local/', 'test/crash/', 'test/queues/'],
+    covers: [
+      'src/broker/queue-places/',
+      'src/broker/queues/',
+      'src/bullmq/',
+      'src/cli/',
+      'src/local/',
+      'test/crash/',
+      'test/queues/',
+    ],
     builds: ['package'],
   },
   postgres: {
@@ -258,6 +267,7 @@ export const LANES = {
       'bench/',
       'deploy/',
       'examples/',
+      'src/broker/queue-places/',
       'src/broker/queues/',
       'src/bullmq/',
       'src/cli/',

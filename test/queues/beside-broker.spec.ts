@@ -5,7 +5,7 @@ import { type DynamicModule, Injectable, Logger, Module, type Provider } from '@
 import { NestFactory } from '@nestjs/core';
 import { Worker } from 'bullmq';
 import { RetentionService } from '../../src/broker/management/retention/retention.service.js';
-import { DirectoryQueueLog } from '../../src/bullmq/directory.queue-log.js';
+import { DirectoryQueueLog } from '../../src/broker/queue-places/directory.queue-log.js';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import { DataDirectoryLock, NodeFileSystem } from '../../src/common/file-system/index.js';

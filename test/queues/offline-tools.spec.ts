@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Worker } from 'bullmq';
 import { mmmqConnection } from '../../src/bullmq/index.js';
-import { Place } from '../../src/bullmq/place.js';
+import { Place } from '../../src/broker/queue-places/place.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import { NodeFileSystem, realPathOf } from '../../src/common/file-system/index.js';
 import { mmmq } from '../support/recording-terminal.js';

@@ -1,7 +1,7 @@
-import { MemoryQueueLog, type QueueLogger, QueueStore } from '../broker/queues/index.js';
-import { type WaitSignal, WaitEnd } from '../common/async/index.js';
-import type { Location } from './connection.options.js';
+import { MemoryQueueLog, type QueueLogger, QueueStore } from '../queues/index.js';
+import { type WaitSignal, WaitEnd } from '../../common/async/index.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
+import type { Location } from './location.js';
 
 /** There may be no Nest application, and so no Nest logger. */
 const logger: QueueLogger = {

@@ -1,6 +1,11 @@
-import type { QueueLog, QueueLogger } from '../broker/queues/index.js';
-import { systemClock, type WaitSignal } from '../common/async/index.js';
-import { DataDirectoryLockedError, ensureDirectory, FileError, NodeFileSystem } from '../common/file-system/index.js';
+import type { QueueLog, QueueLogger } from '../queues/index.js';
+import { systemClock, type WaitSignal } from '../../common/async/index.js';
+import {
+  DataDirectoryLockedError,
+  ensureDirectory,
+  FileError,
+  NodeFileSystem,
+} from '../../common/file-system/index.js';
 import {
   type AppendOptions,
   type AppendOutcome,
@@ -14,8 +19,8 @@ import {
   QUEUES_LOG,
   type ReadLimits,
   type TopicLog,
-} from '../core/index.js';
-import { openQueuesEngine, SharedDirectory, waitForLock } from '../engines/file/index.js';
+} from '../../core/index.js';
+import { openQueuesEngine, SharedDirectory, waitForLock } from '../../engines/file/index.js';
 
 export interface DirectoryLogOptions {
   /** Absolute. */

@@ -1,0 +1,2 @@
+export type { Location } from './location.js';
+export { type Client, Place } from './place.js';
