@@ -8,6 +8,7 @@ export type * from './nodes.js';
 export type * from './overview.js';
 export * from './page.js';
 export type * from './problem.js';
+export * from './queues.js';
 export type * from './schedules.js';
 export type * from './topics.js';
 export { endpointFacts } from './endpoint-facts.js';
