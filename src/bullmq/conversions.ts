@@ -26,6 +26,31 @@ export function priorityOf(priority: unknown): number {
   return finite(priority || 0, 'the priority of a job');
 }
 
+export function delayOf(delay: unknown): number {
+  // As a number, a date would be a delay of decades.
+  if (typeof delay === 'object' && delay !== null)
+    throw new InvalidValueError(
+      'the delay of a job',
+      delay,
+      'must be milliseconds, such as date.getTime() - Date.now()',
+    );
+  return Math.trunc(finite(delay, 'the delay of a job'));
+}
+
+export function groupOf(options: object): string | undefined {
+  const { group } = options as { group?: { id?: unknown } | null };
+  if (group === undefined || group === null) return undefined;
+  const { id } = group;
+  const isValid = typeof id === 'string' ? id !== '' : Number.isFinite(id);
+  // The further fields of BullMQ Pro would be ignored without a word.
+  if (isValid && Object.keys(group).length === 1) return String(id);
+  throw new InvalidValueError(
+    'the option group of a job',
+    undefined,
+    'must be { id }, with a number or a string that is not empty; set limits with setGroupLimits',
+  );
+}
+
 export function newJobOf(json: JobJson, id: string | undefined, waitsForChildren: boolean = false): NewJob {
   const { opts, parent } = json;
   const { deduplication } = opts;
@@ -35,7 +60,7 @@ export function newJobOf(json: JobJson, id: string | undefined, waitsForChildren
     data: json.data ?? '{}',
     options: opts,
     timestamp: Math.floor(finite(json.timestamp, 'the timestamp of a job')),
-    delay: Math.trunc(finite(opts.delay || 0, 'the delay of a job')),
+    delay: delayOf(opts.delay ?? 0),
     priority: priorityOf(opts.priority),
     isLifo: Boolean(opts.lifo),
     parent: parent && {
@@ -50,6 +75,7 @@ export function newJobOf(json: JobJson, id: string | undefined, waitsForChildren
       ttl: finite(deduplication.ttl || 0, 'the ttl of a deduplication'),
     },
     schedulerId: json.repeatJobKey,
+    group: groupOf(opts),
   };
 }
 

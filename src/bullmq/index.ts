@@ -1,4 +1,4 @@
-export type { QueueLimits } from '../broker/queues/index.js';
+export type { Attempt, AttemptOutcome, CancelResult, GroupLimits, QueueLimits } from '../broker/queues/index.js';
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 export { createMmmqBackend, type MmmqConnection, mmmqConnection } from './connection.js';
 export type {
@@ -7,3 +7,19 @@ export type {
   MemoryConnection,
   MmmqConnectionOptions,
 } from './connection.options.js';
+export {
+  allowRemoteCancel,
+  cancelJob,
+  type CancellableWorker,
+  getGroupLimits,
+  getJobAttempts,
+  type MmmqQueue,
+  setGroupLimits,
+} from './extensions.js';
+
+declare module 'bullmq' {
+  interface DefaultJobOptions {
+    /** On mmmq, the groups of a queue take turns, and `setGroupLimits` limits each. Redis ignores this option. */
+    group?: { id: string | number } | undefined;
+  }
+}

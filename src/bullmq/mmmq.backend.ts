@@ -9,8 +9,8 @@ import type {
   RepeatableOptions,
   RetryOptions,
 } from 'bullmq';
-import type { Iteration, Json } from '../broker/queues/index.js';
-import { finite, listNameOf, newJobOf, priorityOf } from './conversions.js';
+import type { Attempt, CancelResult, GroupLimits, Iteration, Json } from '../broker/queues/index.js';
+import { delayOf, finite, groupOf, keepRuleOf, listNameOf, newJobOf, priorityOf } from './conversions.js';
 import { asBullmqError, codeOf } from './errors.js';
 import { WorkingBackend } from './working.backend.js';
 
@@ -120,7 +120,7 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
   }
 
   async changeDelay(jobId: string, delay: number): Promise<void> {
-    return this.call('changeDelay', this.qualifiedName, jobId, Math.trunc(finite(delay, 'the delay of a job'))).catch(
+    return this.call('changeDelay', this.qualifiedName, jobId, delayOf(delay)).catch(
       asBullmqError({ command: 'changeDelay', state: 'delayed' }),
     );
   }
@@ -158,6 +158,27 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
   ): Promise<number> {
     if (state !== 'failed' && state !== 'completed') return 0;
     return Number(await this.call('moveToWaiting', this.qualifiedName, state, timestamp, count));
+  }
+
+  async cancel(jobId: string, reason: string | undefined): Promise<CancelResult> {
+    // The store does not read a job's options.
+    const [job] = await this.call('getJobs', this.qualifiedName, [jobId]);
+    const keep = keepRuleOf((job?.options as JobsOptions | undefined)?.removeOnFail, undefined);
+    return this.call('cancel', this.qualifiedName, jobId, { reason, keep }).catch(
+      asBullmqError({ command: 'cancelJob' }),
+    );
+  }
+
+  getAttempts(jobId: string): Promise<Attempt[]> {
+    return this.call('getAttempts', this.qualifiedName, jobId);
+  }
+
+  setGroupLimits(limits: GroupLimits): Promise<void> {
+    return this.call('setGroupLimits', this.qualifiedName, limits);
+  }
+
+  getGroupLimits(): Promise<GroupLimits> {
+    return this.call('getGroupLimits', this.qualifiedName);
   }
 
   /** @returns 0 if a worker holds the job or one of its descendants, otherwise 1 */
@@ -240,5 +261,5 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
 /** BullMQ keeps the scheduler's id in the job, and not in its options. */
 function iterationOf(given: JobsOptions): Iteration {
   const options = { ...given, repeatJobKey: undefined };
-  return { options, priority: priorityOf(options.priority), isLifo: Boolean(options.lifo) };
+  return { options, priority: priorityOf(options.priority), isLifo: Boolean(options.lifo), group: groupOf(options) };
 }

@@ -1,3 +1,4 @@
+import * as bullmq from 'bullmq';
 import type {
   KeepJobs,
   MinimalJob,
@@ -14,6 +15,8 @@ import {
   type Taken,
   type Taker,
 } from '../broker/queues/index.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
+import { type Abort, watchCancellations } from './cancel-watch.js';
 import { finite, keepRuleOf, nextJobOf } from './conversions.js';
 import { asBullmqError } from './errors.js';
 import { ReadingBackend } from './reading.backend.js';
@@ -30,10 +33,20 @@ type Finished = Promise<{ result: unknown[]; finishedOn: number }>;
 
 const DEFAULT_LOCK_MS = 30_000;
 const FINISH_ERROR = asBullmqError({ command: 'moveToFinished', state: 'active' });
+/** BullMQ passes on only the `message` of what was thrown. */
+const NO_MESSAGE = 'the processor threw a value without a message; throw an Error to store the reason';
+
+/** Another attempt would repeat the work, only to return a result that is too large again. */
+function completionError(error: unknown): never {
+  if (error instanceof MmmqError && error.code === ErrorCode.QUEUE_LIMIT)
+    throw Object.assign(new bullmq.UnrecoverableError(error.message), { code: error.code });
+  return FINISH_ERROR(error);
+}
 
 /** The part of the backend that takes jobs and ends their attempts. */
 export abstract class WorkingBackend extends ReadingBackend {
   #hasFetched = false;
+  #isWatching = false;
 
   /** @internal */
   constructor(
@@ -58,6 +71,11 @@ export abstract class WorkingBackend extends ReadingBackend {
     await this.session.waitForWork(this.qualifiedName, timeoutSeconds * 1000);
     // The take that follows tells the worker about delayed jobs.
     return null;
+  }
+
+  watchCancellations(abort: Abort): void {
+    if (!this.#isWatching) void watchCancellations(this.session, this.qualifiedName, abort);
+    this.#isWatching = true;
   }
 
   async disconnectBlocking(): Promise<void> {
@@ -91,7 +109,7 @@ export abstract class WorkingBackend extends ReadingBackend {
   ): Finished {
     const finish = this.#finish(job, keepRuleOf(removal, this.options.removeOnComplete), token, fetchNext);
     const taken = await this.call('complete', this.qualifiedName, finish, JSON.stringify(value) ?? 'null').catch(
-      FINISH_ERROR,
+      completionError,
     );
     return { result: nextJobOf(taken), finishedOn: finish.finishedOn };
   }
@@ -106,6 +124,8 @@ export abstract class WorkingBackend extends ReadingBackend {
   ): Finished {
     const finish = this.#finish(job, keepRuleOf(removal, this.options.removeOnFail), token, fetchNext);
     const failure = failureOf({ ...fields, failedReason });
+    // The worker's `failed` listeners get this object.
+    job.failedReason = failure.failedReason as string;
     const taken = await this.call('fail', this.qualifiedName, finish, failure, job.opts.attempts ?? 0).catch(
       FINISH_ERROR,
     );
@@ -195,9 +215,9 @@ export abstract class WorkingBackend extends ReadingBackend {
 }
 
 /** A processor can throw anything, so the reason may not be a string. */
-function failureOf({ failedReason, stacktrace }: Record<string, unknown> = {}): FailureFields {
+function failureOf(fields: Record<string, unknown> = {}): FailureFields {
   return {
-    failedReason: failedReason === undefined || failedReason === null ? undefined : String(failedReason),
-    stacktrace: stacktrace as string | undefined,
+    failedReason: 'failedReason' in fields ? String(fields['failedReason'] ?? '') || NO_MESSAGE : undefined,
+    stacktrace: fields['stacktrace'] as string | undefined,
   };
 }

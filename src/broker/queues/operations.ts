@@ -29,6 +29,8 @@ export const OPERATIONS = {
   promote: [rules.promote, 'work'],
   retryFinished: [rules.retryFinished, 'work'],
   moveToWaiting: [rules.moveToWaiting, 'work'],
+  cancel: [rules.cancel, 'work'],
+  listCancelling: [rules.listCancelling, READ],
 
   remove: [rules.remove, 'remove'],
   removePendingChildren: [rules.removePendingChildren, 'remove'],
@@ -52,6 +54,8 @@ export const OPERATIONS = {
   setRateLimit: [rules.setRateLimit, 'work'],
   removeRateLimit: [rules.removeRateLimit, 'remove'],
   getRateLimitMs: [rules.getRateLimitMs, READ],
+  setGroupLimits: [rules.setGroupLimits, 'work'],
+  getGroupLimits: [rules.getGroupLimits, READ],
 
   publishEvent: [rules.publishEvent, 'add'],
   trimEvents: [rules.trimEvents, 'remove'],
@@ -62,6 +66,7 @@ export const OPERATIONS = {
   getState: [rules.getState, READ],
   getOutcome: [rules.getOutcome, READ],
   getLogs: [rules.getLogs, READ],
+  getAttempts: [rules.getAttempts, READ],
   getDeduplicated: [rules.getDeduplicated, READ],
   count: [rules.count, READ],
   countByPriority: [rules.countByPriority, READ],

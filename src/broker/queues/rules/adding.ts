@@ -1,3 +1,4 @@
+import { InvalidValueError } from '../../../core/index.js';
 import {
   assertWithin,
   type Job,
@@ -43,10 +44,19 @@ export interface NewJob {
   readonly waitsForChildren?: boolean | undefined;
   readonly deduplication?: Deduplication | undefined;
   readonly schedulerId?: string | undefined;
+  /** The id of its group. */
+  readonly group?: string | undefined;
 }
 
 /** A job that waits for the active job of its deduplication key. The note's text is its body. */
-type Successor = readonly [id: string, name: string, delay: number, priority: number, isLifo: boolean];
+type Successor = readonly [
+  id: string,
+  name: string,
+  delay: number,
+  priority: number,
+  isLifo: boolean,
+  group: string | null,
+];
 
 /** Adds all jobs or none. @returns their ids. A duplicate has the id of the job that exists. */
 export function addJobs(tx: Transaction, queue: QueueState, jobs: readonly NewJob[]): string[] {
@@ -116,12 +126,19 @@ function add(tx: Transaction, queue: QueueState, id: string, given: NewJob): str
 
 export function newRow(tx: Transaction, id: string, given: NewJob, depth?: number): JobRow {
   const { parent, schedulerId, deduplication } = given;
+  const group = groupOf(given);
   const job = new JobRow(id, given.timestamp, bodyText(tx, given));
   job.priority = given.priority;
   job.delay = given.delay;
-  const details: JobDetails = { parent, depth, schedulerId, deduplicationId: deduplication?.id };
+  const details: JobDetails = { parent, depth, schedulerId, deduplicationId: deduplication?.id, group };
   if ((parent ?? schedulerId ?? deduplication) !== undefined) job.details = details;
+  else if (group !== undefined) job.details = { group };
   return job;
+}
+
+function groupOf({ group }: NewJob): string | undefined {
+  if (group === undefined || (typeof group === 'string' && group !== '')) return group;
+  throw new InvalidValueError('the id of a group', group, 'must be a string that is not empty');
 }
 
 function bodyText(tx: Transaction, { name, options, data }: NewJob): Text {
@@ -179,7 +196,7 @@ function deduplicate(
     return void setKey(tx, queue, key, id, extend === true && expiresAt !== undefined ? expiresAt : note.score);
   }
   if (keepLastIfActive === true && keeper?.state === 'active') {
-    const value: Successor = [id, given.name, given.delay, given.priority, given.isLifo];
+    const value: Successor = [id, given.name, given.delay, given.priority, given.isLifo, groupOf(given) ?? null];
     tx.putNote(queue, SUCCESSORS, key, { value, text: bodyText(tx, given) });
     setKey(tx, queue, key, note.value);
   } else if (replace === true) return note.value;
@@ -197,12 +214,12 @@ export function endDeduplication(tx: Transaction, queue: QueueState, finished: J
   const note = queue.note<Successor>(SUCCESSORS, key);
   if (note?.text === undefined || keyNote(tx, queue, key) !== undefined) return;
   tx.delete(queue, note);
-  const [given, name, delayMs, priority, isLifo] = note.value;
+  const [given, name, delayMs, priority, isLifo, group] = note.value;
   const id = queue.jobs.has(given) ? nextId(tx, queue) : given;
   const job = new JobRow(id, tx.now, note.text);
   job.priority = priority;
   job.delay = delayMs;
-  job.details = { deduplicationId: key };
+  job.details = { deduplicationId: key, group: group ?? undefined };
   setKey(tx, queue, key, id);
   tx.emit(queue, 'event', 'added', 'jobId', id, 'name', name);
   placeNew(tx, queue, job, isLifo);

@@ -1,4 +1,5 @@
 import type { Job, JobRow, QueueState, Transaction } from '../state/index.js';
+import { keepLastAttempt } from './attempts.js';
 import { onChildRetried } from './flows.js';
 import type { Finished } from './metrics.js';
 import { delay, emitWaiting, endDelay, enqueue, place, wait } from './placement.js';
@@ -62,7 +63,10 @@ export interface RetryOptions {
 
 /** A copy of a finished job that is to run again. */
 function reopen(tx: Transaction, queue: QueueState, finished: Job): JobRow {
-  const job = finished.copy(finished.state === 'failed' ? { failedReason: undefined } : undefined);
+  keepLastAttempt(tx, queue, finished);
+  const job = finished.copy(
+    finished.state === 'failed' ? { failedReason: undefined, cancellation: undefined } : undefined,
+  );
   job.processedOn = undefined;
   if (finished.state === 'completed') job.result = undefined;
   onChildRetried(tx, { queue, job });

@@ -1,11 +1,22 @@
-import { type Job, type JobDetails, type JobRow, type QueueState, textOf, type Transaction } from '../state/index.js';
+import {
+  type Cancellation,
+  type Job,
+  type JobDetails,
+  type JobRow,
+  type KeepRule,
+  type QueueState,
+  type Text,
+  textOf,
+  type Transaction,
+} from '../state/index.js';
 import { endDeduplication } from './adding.js';
+import { recordAttempt } from './attempts.js';
 import { childCount, onChildCompleted, onChildFailed } from './flows.js';
 import { countFinished, type Finished } from './metrics.js';
-import { delay, emitWaiting, enqueue, place, wait } from './placement.js';
+import { delay, emitWaiting, enqueue, eventNameOf, place, wait } from './placement.js';
 import { windowRestMs } from './queue-settings.js';
 import { RefusedError, requireJob } from './refused.error.js';
-import { applyKeepRule, discard, type KeepRule } from './removal.js';
+import { applyKeepRule, discard } from './removal.js';
 import { endSuspicion } from './stalls.js';
 import { claimNext, promoteDue, take, type Taken, takenOf, type Taker } from './taking.js';
 
@@ -62,9 +73,11 @@ export function complete(tx: Transaction, queue: QueueState, finish: Finish, res
   const active = requireJob(queue, id);
   if (childCount(queue, id, 'pending') > 0) throw new RefusedError('pending-children', id);
   if (childCount(queue, id, 'failed') > 0) throw new RefusedError('failed-children', id);
-  const job = unlock(tx, active, token);
+  // The work is done, so a cancellation has come too late.
+  const job = unlock(tx, active, token, active.details?.cancellation && { cancellation: undefined });
   job.result = tx.text(result, "the job's result");
   onChildCompleted(tx, { queue, job }, job.result);
+  job.attemptsMade += 1;
   retire(tx, queue, job, 'completed', finish);
   tx.emit(queue, 'event', 'completed', 'jobId', id, 'returnvalue', result, 'prev', 'active');
   return afterFinish(tx, queue, 'completed', finish);
@@ -82,7 +95,10 @@ export function fail(
   const failedReason = cut(tx, fields.failedReason ?? '');
   const details = failureDetails(tx, { ...fields, failedReason });
   const job = unlock(tx, requireJob(queue, id), token, { ...details, deferredFailure: undefined });
+  if (endIfCancelled(tx, queue, job, details.failedReason, finish.keep))
+    return afterFinish(tx, queue, 'failed', finish);
   onChildFailed(tx, { queue, job }, details.failedReason ?? '');
+  job.attemptsMade += 1;
   retire(tx, queue, job, 'failed', finish);
   tx.emit(queue, 'event', 'failed', 'jobId', id, 'failedReason', failedReason, 'prev', 'active');
   if (job.attemptsMade >= maxAttempts)
@@ -90,8 +106,37 @@ export function fail(
   return afterFinish(tx, queue, 'failed', finish);
 }
 
-function retire(tx: Transaction, queue: QueueState, job: JobRow, state: Finished, { keep, finishedOn }: Finish): void {
+/** Fails a job that is not to run again. */
+export function failCancelled(
+  tx: Transaction,
+  queue: QueueState,
+  given: Job,
+  { reason, keep = {} }: Cancellation,
+): void {
+  const failedReason = textOf(reason);
+  const job = given.copy({ failedReason, deferredFailure: undefined, crashes: undefined });
+  onChildFailed(tx, { queue, job }, failedReason);
+  retire(tx, queue, job, 'failed', { keep, finishedOn: tx.now });
+  tx.emit(queue, 'event', 'failed', 'jobId', job.key, 'failedReason', reason, 'prev', eventNameOf(given.state));
+}
+
+/** A cancelled job fails after any attempt that does not complete it. @returns whether it has failed */
+function endIfCancelled(tx: Transaction, queue: QueueState, job: JobRow, error?: Text, keep?: KeepRule): boolean {
+  const cancellation = job.details?.cancellation;
+  if (cancellation === undefined) return false;
+  recordAttempt(tx, queue, job, 'cancelled', error);
   job.attemptsMade += 1;
+  failCancelled(tx, queue, job, { reason: cancellation.reason, keep: keep ?? cancellation.keep });
+  return true;
+}
+
+function retire(
+  tx: Transaction,
+  queue: QueueState,
+  job: JobRow,
+  state: Finished,
+  { keep, finishedOn }: Pick<Finish, 'keep' | 'finishedOn'>,
+): void {
   if (keep.count === 0) discard(tx, queue, job);
   else {
     place(tx, queue, job, state, finishedOn);
@@ -128,9 +173,15 @@ export function delayActive(
   token: string,
   options: DelayOptions,
 ): Taken | Promise<Taken> {
-  const job = unlock(tx, requireJob(queue, id), token, failureDetails(tx, options));
-  if (options.countsAsAttempt) job.attemptsMade += 1;
-  delay(tx, queue, job, options.fromMs, options.delayMs);
+  const details = failureDetails(tx, options);
+  const job = unlock(tx, requireJob(queue, id), token, details);
+  if (!endIfCancelled(tx, queue, job, details.failedReason)) {
+    if (options.countsAsAttempt) {
+      recordAttempt(tx, queue, job, 'failed', details.failedReason);
+      job.attemptsMade += 1;
+    }
+    delay(tx, queue, job, options.fromMs, options.delayMs);
+  }
   return options.next === undefined ? {} : take(tx, queue, options.next);
 }
 
@@ -143,7 +194,10 @@ export function retryActive(
   isLifo: boolean,
   fields: FailureFields,
 ): void {
-  const job = unlock(tx, requireJob(queue, id), token, failureDetails(tx, fields));
+  const details = failureDetails(tx, fields);
+  const job = unlock(tx, requireJob(queue, id), token, details);
+  if (endIfCancelled(tx, queue, job, details.failedReason)) return;
+  recordAttempt(tx, queue, job, 'failed', details.failedReason);
   promoteDue(tx, queue);
   job.attemptsMade += 1;
   wait(tx, queue, job, isLifo, 'active');
@@ -152,8 +206,10 @@ export function retryActive(
 /** Puts an active job back at the front, without counting an attempt. @returns the rest of the rate limit's window */
 export function returnActive(tx: Transaction, queue: QueueState, id: string, token: string): number {
   const job = unlock(tx, requireJob(queue, id), token);
-  enqueue(tx, queue, job, true);
-  emitWaiting(tx, queue, job, 'active');
+  if (!endIfCancelled(tx, queue, job)) {
+    enqueue(tx, queue, job, true);
+    emitWaiting(tx, queue, job, 'active');
+  }
   return Math.max(0, windowRestMs(tx, queue));
 }
 
@@ -172,7 +228,9 @@ export function waitForChildren(
   if (childCount(queue, id, 'failed') > 0) throw new RefusedError('failed-children', id);
   const { byKey } = queue.table('pending', id);
   if (childKey === undefined ? byKey.size === 0 : !byKey.has(childKey)) return false;
-  place(tx, queue, unlock(tx, active, token), 'waiting-children', tx.now);
+  const job = unlock(tx, active, token);
+  if (endIfCancelled(tx, queue, job)) return true;
+  place(tx, queue, job, 'waiting-children', tx.now);
   tx.emit(queue, 'event', 'waiting-children', 'jobId', id, 'prev', 'active');
   return true;
 }

@@ -1,4 +1,6 @@
 export { addFlow, addJobs, type NewJob } from './adding.js';
+export { type Attempt, type AttemptOutcome, getAttempts } from './attempts.js';
+export { cancel, type CancelOptions, type CancelResult, listCancelling } from './cancelling.js';
 export { getDeduplicated, removeDeduplication } from './deduplication-keys.js';
 export {
   addLog,
@@ -31,6 +33,7 @@ export {
   waitForChildren,
 } from './finishing.js';
 export { type ChildState, listChildren, removeChildDependency } from './flows.js';
+export { getGroupLimits, setGroupLimits } from './groups.js';
 export { skipLostIds } from './job-ids.js';
 export type { JobView } from './job-view.js';
 export { getMetrics } from './metrics.js';
@@ -46,7 +49,7 @@ export {
 } from './queue-settings.js';
 export { count, countByPriority, getJobs, getLogs, getOutcome, getState, listIds, type ListName } from './reading.js';
 export { type Refusal, RefusedError } from './refused.error.js';
-export { clean, drain, type KeepRule, obliterate, remove, removePendingChildren } from './removal.js';
+export { clean, drain, obliterate, remove, removePendingChildren } from './removal.js';
 export {
   advanceScheduler,
   getScheduler,

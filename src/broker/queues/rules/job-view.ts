@@ -24,6 +24,9 @@ export interface JobView {
   readonly schedulerId: string | undefined;
   readonly deduplicationId: string | undefined;
   readonly processedBy: string | undefined;
+  readonly group: string | undefined;
+  /** Set for an active job that is being cancelled, and for a job that has failed for that reason. */
+  readonly cancelReason: string | undefined;
 }
 
 /** The body of a job: see `JobRow`. */
@@ -62,6 +65,9 @@ export function withView<Result>(
 function viewOf(job: Job, [body, data, progress, result, failedReason, stacktrace]: (Loaded | undefined)[]): JobView {
   const { details, state } = job;
   const damage = typeof body === 'object' ? body.damage : typeof data === 'object' ? data.damage : undefined;
+  const cancelReason = details?.cancellation?.reason;
+  // A cancelled job that has stalled is failed by the next worker.
+  const deferredFailure = (state === 'failed' ? undefined : cancelReason) ?? details?.deferredFailure;
   const text = orUndefined(body) ?? bodyOf('unreadable', {}, '{}');
   const lineEnd = text.indexOf('\n');
   const [name, options] = JSON.parse(text.slice(0, lineEnd)) as [string, Record<string, unknown>];
@@ -75,7 +81,7 @@ function viewOf(job: Job, [body, data, progress, result, failedReason, stacktrac
     result: orUndefined(result),
     failedReason: typeof failedReason === 'object' ? failedReason.damage : failedReason,
     stacktrace: orUndefined(stacktrace),
-    deferredFailure: damage === undefined ? details?.deferredFailure : `the job's data is corrupt: ${damage}`,
+    deferredFailure: damage === undefined ? deferredFailure : `the job's data is corrupt: ${damage}`,
     timestamp: job.timestamp,
     processedOn: job.processedOn,
     finishedOn: state === 'completed' || state === 'failed' ? job.score : undefined,
@@ -89,5 +95,7 @@ function viewOf(job: Job, [body, data, progress, result, failedReason, stacktrac
     schedulerId: typeof body === 'object' ? undefined : details?.schedulerId,
     deduplicationId: details?.deduplicationId,
     processedBy: details?.processedBy,
+    group: details?.group,
+    cancelReason,
   };
 }

@@ -1,4 +1,5 @@
 import type { Job, JobRow, JobState, QueueState, Transaction } from '../state/index.js';
+import { updateTurn } from './groups.js';
 
 /** The name of a state in the `prev` field of an event. */
 export function eventNameOf(state: JobState): string {
@@ -19,6 +20,7 @@ export function place(
   job.seq = isFirst ? -tx.nextSeq() : tx.nextSeq();
   if (state !== 'active') job.lock = undefined;
   tx.put(queue, job);
+  updateTurn(tx, queue, job);
 }
 
 /** Makes a job ready for a worker. Jobs without a priority go before all jobs with one. */

@@ -1,4 +1,12 @@
-import { type Job, JOB_STATES, type JobState, QUEUE_OWNER, type QueueState, type Transaction } from '../state/index.js';
+import {
+  type Job,
+  JOB_STATES,
+  type JobState,
+  type KeepRule,
+  QUEUE_OWNER,
+  type QueueState,
+  type Transaction,
+} from '../state/index.js';
 import { releaseKeyOfRemoved } from './deduplication-keys.js';
 import {
   CHILD_STATES,
@@ -9,6 +17,7 @@ import {
   dropChild,
   waitingParentOf,
 } from './flows.js';
+import { updateTurn } from './groups.js';
 import type { Finished } from './metrics.js';
 import { eventNameOf } from './placement.js';
 import { isPaused } from './queue-settings.js';
@@ -17,18 +26,10 @@ import { isScheduled } from './scheduler-state.js';
 
 const DEFAULT_MAX_AGED = 1_000;
 
-/** Which finished jobs to keep. */
-export interface KeepRule {
-  readonly count?: number | undefined;
-  /** In seconds. */
-  readonly age?: number | undefined;
-  /** The most jobs that one finish removes for their age. */
-  readonly limit?: number | undefined;
-}
-
 /** Deletes a job and its notes, and nothing else. */
 export function erase(tx: Transaction, queue: QueueState, job: Job): void {
   tx.delete(queue, job);
+  updateTurn(tx, queue, job);
   for (const note of queue.notesOf(job.key)) tx.delete(queue, note);
 }
 

@@ -30,7 +30,7 @@ type Scheduler = Schedule & {
 export type SchedulerView = Omit<Scheduler, 'jobId'> & { readonly nextAt: number; readonly data: string | undefined };
 
 /** The next job, as the client has prepared it. Its id and delay follow from its time. */
-export type Iteration = Pick<NewJob, 'options' | 'priority' | 'isLifo'>;
+export type Iteration = Pick<NewJob, 'options' | 'priority' | 'isLifo' | 'group'>;
 
 /** The time of the next job of an `every` schedule. Times that have passed are skipped. */
 function nextOfEvery(
@@ -55,7 +55,7 @@ function schedule(
   queue: QueueState,
   [id, scheduler, data]: readonly [string, Scheduler, Text],
   atMs: number,
-  { options, priority, isLifo }: Iteration,
+  { options, priority, isLifo, group }: Iteration,
 ): [jobId: string, delayMs: number] {
   let idMs = atMs;
   // The job of this time may have been promoted and have run. It keeps its id.
@@ -68,7 +68,7 @@ function schedule(
     text: data,
   });
   nextId(tx, queue);
-  const given = { id: jobId, name, data: '', timestamp: tx.now, delay, priority, isLifo, schedulerId: id };
+  const given = { id: jobId, name, data: '', timestamp: tx.now, delay, priority, isLifo, group, schedulerId: id };
   const { repeat } = options as { repeat?: { offset?: number | null } };
   const stored = { ...options, jobId, delay, repeat: { ...repeat, offset: repeat?.offset ?? undefined } };
   // The job shares the text of the template.

@@ -1,4 +1,5 @@
 import type { Job, QueueState, StoreState, Transaction } from '../state/index.js';
+import { recordAttempt } from './attempts.js';
 import { emitWaiting, place } from './placement.js';
 import { SCHEDULERS } from './scheduler-state.js';
 
@@ -74,6 +75,7 @@ export function recoverStalled(tx: Transaction, queue: QueueState, maxStalls: nu
     // As on Redis, a scheduler's job may stall any number of times. It may not kill the process for ever, though.
     const hasFailed = stalls > maxStalls && (!isScheduled || (job.lock === undefined && crashesOf(job) > maxStalls));
     const next = job.copy({ stalls, deferredFailure: hasFailed ? STALLED_TOO_OFTEN : deferredFailure });
+    recordAttempt(tx, queue, job, 'stalled');
     place(tx, queue, next, 'waiting', 0, true);
     emitWaiting(tx, queue, next, 'active');
     tx.emit(queue, 'event', 'stalled', 'jobId', job.key);

@@ -1,4 +1,5 @@
-import type { Job, QueueState, StoreState, Transaction } from '../state/index.js';
+import type { Job, JobDetails, QueueState, StoreState, Transaction } from '../state/index.js';
+import { endTurn, endWindows, firstInTurn, isGroupOpen, nextWindowEnd } from './groups.js';
 import { type JobView, withView } from './job-view.js';
 import { endDelay, place } from './placement.js';
 import { countStart, hasNoFreeSlot, isPaused, type RateLimit, rateLimitedMs, rateLimitOf } from './queue-settings.js';
@@ -28,14 +29,17 @@ export function promoteDue(tx: Transaction, queue: QueueState): void {
 }
 
 /** The job that is next and may start now. */
-function pick(state: StoreState, { lists, jobs }: QueueState, now: number): Job | undefined {
+function pick(state: StoreState, queue: QueueState, now: number): Job | undefined {
+  const { lists, jobs, groups } = queue;
   const { waiting, prioritized } = lists;
-  if (!state.hasSuspects) return waiting.first ?? prioritized.first;
+  if (!state.hasSuspects) return groups === undefined ? (waiting.first ?? prioritized.first) : groups.open.first?.next;
   const until = apartUntil(state, now);
   if (now < until.other) return undefined;
   const first = firstSuspect(state, now)?.job;
-  if (first !== undefined) return first.state === 'waiting' && jobs.get(first.key) === first ? first : undefined;
+  if (first !== undefined)
+    return first.state === 'waiting' && jobs.get(first.key) === first && isGroupOpen(queue, first) ? first : undefined;
   const mayStart = (job: Job): boolean => now >= until.suspect || job.details?.crashes === undefined;
+  if (groups !== undefined) return firstInTurn(groups, (job) => job.state === 'prioritized' || mayStart(job));
   return waiting.filter(mayStart, 1)[0] ?? prioritized.first;
 }
 
@@ -48,12 +52,19 @@ export function workInMs(state: StoreState, name: string, now: number): number {
   if (pick(state, queue, now) !== undefined) return 0;
   const apart = Object.values(apartUntil(state, now)).filter((untilMs) => untilMs > now);
   const turnEndsInMs = (firstSuspect(state, now)?.untilMs ?? Infinity) - now;
-  return Math.min(dueInMs, turnEndsInMs, ...apart.map((untilMs) => untilMs - now));
+  return Math.min(dueInMs, turnEndsInMs, nextWindowEnd(queue) - now, ...apart.map((untilMs) => untilMs - now));
+}
+
+/** As on Redis, a worker without a name leaves the name of the one before. */
+function workerDetails({ details }: Job, { name }: Taker): JobDetails | undefined {
+  if (name !== undefined) return { processedBy: name, isWorkerUnnamed: undefined };
+  return details?.processedBy === undefined ? undefined : { isWorkerUnnamed: true };
 }
 
 /** Makes the next job active, or finds out why there is none. */
 export function claimNext(tx: Transaction, queue: QueueState, taker: Taker): Job | Omit<Taken, 'job'> | 'stopped' {
   promoteDue(tx, queue);
+  endWindows(tx, queue);
   const rateLimit = rateLimitOf(queue, taker.rateLimit);
   const limitedMs = rateLimit === undefined ? 0 : rateLimitedMs(tx, queue, rateLimit.max);
   if (limitedMs > 0) return { rateLimitedMs: limitedMs };
@@ -64,11 +75,12 @@ export function claimNext(tx: Transaction, queue: QueueState, taker: Taker): Job
     return nextDueAt === undefined ? {} : { nextDueAt };
   }
   if (rateLimit !== undefined) countStart(tx, queue, rateLimit);
-  const job = waiting.copy(taker.name === undefined ? undefined : { processedBy: taker.name });
+  const job = waiting.copy(workerDetails(waiting, taker));
   job.lock = tx.newLock(taker.token, taker.lockMs);
   job.processedOn = tx.now;
   job.attemptsStarted += 1;
   place(tx, queue, job, 'active');
+  if (queue.groups !== undefined) endTurn(tx, queue, queue.groups, job);
   tx.emit(queue, 'event', 'active', 'jobId', job.key, 'prev', 'waiting');
   return job;
 }

@@ -1,5 +1,15 @@
+export {
+  GROUP_LIMITS,
+  GROUP_WINDOWS,
+  type GroupIndex,
+  type GroupLimits,
+  type JobGroup,
+  TURNS,
+  UNGROUPED,
+} from './group-index.js';
 export { assertWithin, DEFAULT_LIMITS, type QueueLimits } from './limits.js';
 export {
+  type Cancellation,
   DETAIL_TEXTS,
   type FailurePolicy,
   type Job,
@@ -8,6 +18,7 @@ export {
   JobRow,
   type JobState,
   type Json,
+  type KeepRule,
   type Lock,
   logBytesOf,
   Note,

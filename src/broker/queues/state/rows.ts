@@ -56,6 +56,21 @@ export interface Lock {
   readonly expiresAtRunningMs: number;
 }
 
+/** Which finished jobs to keep. */
+export interface KeepRule {
+  readonly count?: number | undefined;
+  /** In seconds. */
+  readonly age?: number | undefined;
+  /** The most jobs that one finish removes for their age. */
+  readonly limit?: number | undefined;
+}
+
+export interface Cancellation {
+  /** The job's `failedReason`. */
+  readonly reason: string;
+  readonly keep?: KeepRule | undefined;
+}
+
 /** The fields that most jobs lack. */
 export interface JobDetails {
   readonly parent?: ParentLink | undefined;
@@ -63,7 +78,12 @@ export interface JobDetails {
   readonly depth?: number | undefined;
   readonly schedulerId?: string | undefined;
   readonly deduplicationId?: string | undefined;
+  readonly group?: string | undefined;
   readonly processedBy?: string | undefined;
+  /** Set if `processedBy` is left from an earlier attempt. */
+  readonly isWorkerUnnamed?: true | undefined;
+  /** Set from a cancellation until the job completes or is retried by hand. */
+  readonly cancellation?: Cancellation | undefined;
   readonly stalls?: number | undefined;
   /** The number of consecutive attempts during which the process ended. */
   readonly crashes?: number | undefined;
@@ -148,10 +168,15 @@ export class JobRow {
     const { details, lock } = this;
     const bytes = ROW_BYTES + this.key.length + (lock?.token.length ?? 0);
     if (details === undefined) return bytes;
-    const { parent, schedulerId, deduplicationId, processedBy, deferredFailure } = details;
-    const names = [parent?.queue, parent?.id, schedulerId, deduplicationId, processedBy, deferredFailure];
-    return names.reduce((sum, name) => (name === undefined ? sum : sum + name.length + 16), bytes + ROW_BYTES);
+    const { parent, schedulerId, deduplicationId, group, processedBy, deferredFailure, cancellation } = details;
+    const ids = bytesOf(parent?.queue) + bytesOf(parent?.id) + bytesOf(schedulerId) + bytesOf(deduplicationId);
+    const reasons = bytesOf(deferredFailure) + bytesOf(cancellation?.reason);
+    return bytes + ROW_BYTES + ids + bytesOf(group) + bytesOf(processedBy) + reasons;
   }
+}
+
+function bytesOf(field: string | undefined): number {
+  return field === undefined ? 0 : field.length + 16;
 }
 
 export type Job = Readonly<JobRow>;

@@ -1,3 +1,4 @@
+import { GroupIndex } from './group-index.js';
 import {
   type Job,
   JOB_STATES,
@@ -29,6 +30,8 @@ export class QueueState {
   >;
   /** By owner, then by name. No table is empty. */
   readonly tables = new Map<string, Map<string, Table>>();
+  /** Created for the first job with a group. */
+  groups: GroupIndex | undefined = undefined;
 
   /** @param name includes the prefix, as in `bull:mail` */
   constructor(readonly name: string) {}
@@ -106,6 +109,8 @@ export class StoreState {
   }
 
   #replaceJob(queue: QueueState, previous: Job | undefined, next: Job | undefined): void {
+    if (next?.details?.group !== undefined) queue.groups ??= groupIndexOf(queue);
+    queue.groups?.replaceJob(previous, next);
     if (previous !== undefined) {
       queue.lists[previous.state].remove(previous);
       if (previous.details?.crashes !== undefined) this.#suspectsLike(previous)?.delete(previous);
@@ -129,6 +134,11 @@ export class StoreState {
   }
 }
 
+function groupIndexOf(queue: QueueState): GroupIndex {
+  const { waiting, prioritized } = queue.lists;
+  return new GroupIndex((table, key) => queue.note(table, key), waiting.slice().concat(prioritized.slice()));
+}
+
 function replaceNote(queue: QueueState, previous: Note | undefined, next: Note | undefined, bytes: number): void {
   const { owner, table: name, key } = (previous ?? next) as Note;
   let tables = queue.tables.get(owner);
@@ -141,11 +151,12 @@ function replaceNote(queue: QueueState, previous: Note | undefined, next: Note |
   if (next !== undefined) {
     table.rows.add(next);
     table.byKey.set(key, next);
-    return;
+  } else {
+    table.byKey.delete(key);
+    if (table.byKey.size === 0) tables.delete(name);
+    if (tables.size === 0) queue.tables.delete(owner);
   }
-  table.byKey.delete(key);
-  if (table.byKey.size === 0) tables.delete(name);
-  if (tables.size === 0) queue.tables.delete(owner);
+  queue.groups?.replaceNote(name, key, next);
 }
 
 function numberOf(note: Note | undefined): number {

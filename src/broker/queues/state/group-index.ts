@@ -1,0 +1,138 @@
+import type { Job, Note } from './rows.js';
+import { SortedRows } from './sorted-rows.js';
+
+/** One note, whose key is empty and whose value is the {@link GroupLimits}. */
+export const GROUP_LIMITS = 'group-limits';
+/** A note per group with waiting jobs. The group whose note has the lowest `seq` is next. */
+export const TURNS = 'turns';
+/** A note per group with an open window of its rate. The score is the window's end, and the value counts its starts. */
+export const GROUP_WINDOWS = 'group-windows';
+/** The jobs without a group take turns as one group with no limits. The id of a real group is never empty. */
+export const UNGROUPED = '';
+
+/** They apply to each group of a queue separately. */
+export type GroupLimits = {
+  /** The most jobs of a group that are active at a time, in all workers. With 1, a group keeps its order. */
+  readonly concurrency?: number | undefined;
+  /** At most `max` jobs of a group start in a window of `duration` milliseconds. */
+  readonly rate?: { readonly max: number; readonly duration: number } | undefined;
+};
+
+type NoteOf = (table: string, key: string) => Note | undefined;
+
+/** The unfinished jobs of one group. */
+export class JobGroup {
+  readonly score = 0;
+  /** Its position among the open groups. */
+  seq = 0;
+  /** Whether it has a waiting job that its limits allow to start. */
+  isOpen = false;
+  /** The waiting jobs that have not run yet. */
+  readonly fresh = new SortedRows<Job>();
+  /** The waiting jobs that have run before. They go first. */
+  resumed: SortedRows<Job> | undefined = undefined;
+  activeCount = 0;
+  /** The delayed jobs that have run before. */
+  backingOffCount = 0;
+
+  constructor(
+    readonly id: string,
+    public turn: number | undefined,
+    public startCount: number,
+  ) {}
+
+  get next(): Job | undefined {
+    return this.resumed?.first ?? this.fresh.first;
+  }
+}
+
+/**
+ * Finds the group whose turn it is, without a scan. It follows from the queue's rows alone, in whichever order they
+ * arrive, so an undo and a replay restore it. Only a queue that has had a job with a group has one.
+ */
+export class GroupIndex {
+  readonly byId = new Map<string, JobGroup>();
+  /** In the order of their turns. */
+  readonly open = new SortedRows<JobGroup>();
+  limits: GroupLimits;
+  /** The waiting jobs that have a group. */
+  waitingCount = 0;
+
+  /** @param ungrouped the jobs that are waiting already */
+  constructor(
+    private readonly noteOf: NoteOf,
+    ungrouped: readonly Job[],
+  ) {
+    this.limits = this.#storedLimits();
+    for (const job of ungrouped) this.replaceJob(undefined, job);
+  }
+
+  replaceJob(previous: Job | undefined, next: Job | undefined): void {
+    const left = previous && this.#count(previous, -1);
+    const joined = next && this.#count(next, 1);
+    if (left !== undefined && left !== joined) this.#refresh(left);
+    if (joined !== undefined) this.#refresh(joined);
+  }
+
+  /** @param note undefined if it was deleted */
+  replaceNote(table: string, key: string, note: Note | undefined): void {
+    if (table === GROUP_LIMITS) {
+      this.limits = this.#storedLimits();
+      for (const group of this.byId.values()) this.#refresh(group);
+    }
+    const group = table === TURNS || table === GROUP_WINDOWS ? this.byId.get(key) : undefined;
+    if (group === undefined) return;
+    if (table === TURNS) group.turn = note?.seq;
+    else group.startCount = Number(note?.value ?? 0);
+    this.#refresh(group);
+  }
+
+  #storedLimits(): GroupLimits {
+    return (this.noteOf(GROUP_LIMITS, '')?.value ?? {}) as GroupLimits;
+  }
+
+  /** @returns undefined if the job does not matter to its group */
+  #count(job: Job, change: 1 | -1): JobGroup | undefined {
+    const { state } = job;
+    const id = job.details?.group ?? UNGROUPED;
+    const isWaiting = state === 'waiting' || state === 'prioritized';
+    const hasRun = id !== UNGROUPED && job.processedOn !== undefined;
+    // A job that waits for its children holds nothing, because they may be in the same group.
+    if (!isWaiting && !(hasRun && (state === 'active' || state === 'delayed'))) return undefined;
+    const group = this.byId.get(id) ?? this.#add(id);
+    if (state === 'active') group.activeCount += change;
+    else if (state === 'delayed') group.backingOffCount += change;
+    else {
+      const rows = hasRun ? (group.resumed ??= new SortedRows()) : group.fresh;
+      if (change === 1) rows.add(job);
+      else rows.remove(job);
+      if (id !== UNGROUPED) this.waitingCount += change;
+    }
+    return group;
+  }
+
+  #add(id: string): JobGroup {
+    const group = new JobGroup(id, this.noteOf(TURNS, id)?.seq, Number(this.noteOf(GROUP_WINDOWS, id)?.value ?? 0));
+    this.byId.set(id, group);
+    return group;
+  }
+
+  #refresh(group: JobGroup): void {
+    const { next } = group;
+    const isOpen = next !== undefined && (group.id === UNGROUPED || this.#isWithinLimits(group));
+    const seq = group.turn ?? (group.id === UNGROUPED ? 0 : Math.abs(next?.seq ?? 0));
+    if (isOpen !== group.isOpen || seq !== group.seq) {
+      if (group.isOpen) this.open.remove(group);
+      group.isOpen = isOpen;
+      group.seq = seq;
+      if (isOpen) this.open.add(group);
+    }
+    if (next === undefined && group.activeCount + group.backingOffCount === 0) this.byId.delete(group.id);
+  }
+
+  #isWithinLimits({ activeCount, backingOffCount, resumed, startCount }: JobGroup): boolean {
+    const { concurrency = Infinity, rate } = this.limits;
+    if (concurrency === 1 && backingOffCount > 0 && resumed?.first === undefined) return false;
+    return activeCount < concurrency && startCount < (rate?.max ?? Infinity);
+  }
+}

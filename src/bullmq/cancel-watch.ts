@@ -1,0 +1,38 @@
+import type { Session } from './session.js';
+
+/** Every event of a queue ends the wait, so this limits the reads of a busy one. */
+const PAUSE_MS = 50;
+/** A worker that has just taken a job has no signal for it yet, so a job that is being cancelled is tried again. */
+const REPEAT_MS = 200;
+const IDLE_MS = 30_000;
+const PAUSE_AFTER_ERROR_MS = 1_000;
+
+export type Abort = (id: string, reason: string) => unknown;
+
+/** Calls `abort` for each cancelled active job, until the session closes. It reads rows, so misses none. */
+export async function watchCancellations(session: Session, queue: string, abort: Abort): Promise<void> {
+  while (session.closing === undefined) {
+    let pauseMs = PAUSE_MS;
+    try {
+      const { jobs, position } = await session.call('listCancelling', queue);
+      for (const [id, reason] of jobs) abort(id, reason);
+      await session.waitForEvents(queue, position, jobs.length > 0 ? REPEAT_MS : IDLE_MS);
+    } catch {
+      // The worker's own calls report a broken connection.
+      pauseMs = PAUSE_AFTER_ERROR_MS;
+    }
+    if (session.closing === undefined) await pause(session, pauseMs);
+  }
+}
+
+function pause(session: Session, ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer);
+      session.off('close', end);
+      resolve();
+    };
+    const timer = setTimeout(end, ms);
+    session.on('close', end);
+  });
+}

@@ -1,0 +1,59 @@
+import type { Attempt, CancelResult, GroupLimits } from '../broker/queues/index.js';
+import { InvalidValueError } from '../core/index.js';
+import type { MmmqBackend } from './mmmq.backend.js';
+
+/** A `Queue` or `Worker` of BullMQ with a connection of mmmq. */
+export interface MmmqQueue {
+  getBackend(): unknown;
+}
+
+export interface CancellableWorker extends MmmqQueue {
+  cancelJob(jobId: string, reason?: string): boolean;
+}
+
+/**
+ * Ends a job without another attempt. An active job's signal is aborted if its worker has called
+ * {@link allowRemoteCancel}. It resolves when the cancellation is durable, and does not wait for the processor.
+ * @param reason becomes a part of the job's `failedReason`
+ */
+export async function cancelJob(queue: MmmqQueue, jobId: string, reason?: string): Promise<CancelResult> {
+  return backendOf(queue, 'cancelJob').cancel(idOf(jobId), reason);
+}
+
+/** Lets {@link cancelJob} abort the signals of this worker's processor, until the worker has closed. */
+export function allowRemoteCancel(worker: CancellableWorker): void {
+  const backend = backendOf(worker, 'allowRemoteCancel');
+  if (typeof worker.cancelJob !== 'function')
+    throw new InvalidValueError('the argument of allowRemoteCancel', undefined, 'must be a Worker');
+  backend.watchCancellations((id, reason) => worker.cancelJob(id, reason));
+}
+
+/** The last 20 attempts of a job, oldest first. A missing job has none. */
+export async function getJobAttempts(queue: MmmqQueue, jobId: string): Promise<Attempt[]> {
+  return backendOf(queue, 'getJobAttempts').getAttempts(idOf(jobId));
+}
+
+/** Stores the limits that each group of the queue has, in place of the former ones. `{}` removes them. */
+export async function setGroupLimits(queue: MmmqQueue, limits: GroupLimits): Promise<void> {
+  return backendOf(queue, 'setGroupLimits').setGroupLimits(limits);
+}
+
+export async function getGroupLimits(queue: MmmqQueue): Promise<GroupLimits> {
+  return backendOf(queue, 'getGroupLimits').getGroupLimits();
+}
+
+/** The backend may come from the other module format of this package, so `instanceof` would not do. */
+function backendOf(owner: MmmqQueue | undefined, name: string): MmmqBackend {
+  const backend = owner?.getBackend?.() as Partial<MmmqBackend> | undefined;
+  if (typeof backend?.watchCancellations === 'function') return backend as MmmqBackend;
+  throw new InvalidValueError(
+    `the first argument of ${name}`,
+    undefined,
+    'must be a Queue or Worker whose connection comes from mmmqConnection(); Redis does not have this feature',
+  );
+}
+
+function idOf(id: unknown): string {
+  if (typeof id === 'number' || (typeof id === 'string' && id !== '')) return String(id);
+  throw new InvalidValueError('the id of a job', undefined, 'must be a string that is not empty, such as job.id');
+}
