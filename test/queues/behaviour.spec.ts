@@ -15,6 +15,42 @@ describe('a worker', () => {
     expect(await queue.getCompletedCount()).toBe(7);
   });
 
+  it('starts the first job of a backlog before it has filled its slots', async () => {
+    const [queue, takenAtStart] = [memory.queue(), [] as number[]];
+    await queue.addBulk(emptyJobs(50));
+    let taken = 0;
+    memory.worker(async () => void takenAtStart.push(taken), { concurrency: 50 }).on('active', () => (taken += 1));
+    await pass(0);
+    expect(takenAtStart).toHaveLength(50);
+    expect(takenAtStart[0]).toBe(1);
+  });
+
+  it.each(['plain', new Error('')])('stores a reason when its processor throws %p', async (thrown) => {
+    const [queue, events] = [memory.queue(), await memory.events()];
+    const finished = (await queue.add('job', {})).waitUntilFinished(events).catch((error: Error) => error.message);
+    memory.worker(() => Promise.reject(thrown));
+    await pass(0);
+    expect(await finished).toContain('threw a value without a message');
+    expect((await queue.getJob('1'))?.failedReason).toBe(await finished);
+  });
+
+  it('fails a job once whose result is too large', async () => {
+    const queue = memory.queue();
+    await queue.add('job', {}, { attempts: 3 });
+    memory.worker(async () => 'x'.repeat(8 * 1024 * 1024));
+    await pass(0);
+    const failedReason = expect.stringContaining('limits.maxDataBytes');
+    expect(await queue.getFailed()).toMatchObject([{ attemptsStarted: 1, failedReason }]);
+  });
+
+  it.each([new Date(START_MS), Number.NaN])('never gets a job with the delay %p', async (delay) => {
+    const queue = memory.queue();
+    await expect(queue.add('job', {}, { delay: delay as number })).rejects.toThrow('the delay of a job');
+    const job = await queue.add('job', {}, { delay: 1 });
+    await expect(job.changeDelay(delay as number)).rejects.toThrow('the delay of a job');
+    expect(await queue.count()).toBe(1);
+  });
+
   it('starts a job only after its add has resolved', async () => {
     const [queue, order] = [memory.queue(), [] as string[]];
     memory.worker(timed()[0]).on('active', () => order.push('active'));

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { type Position, SortedRows } from '../../src/broker/queues/state/sorted-rows.js';
+import type { GroupLimits, Job, StoreState } from '../../src/broker/queues/state/index.js';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { below, type Random, seededRandom } from '../crash/seeded-random.js';
 import { RandomClients, textFor } from './support/job-ledger.js';
@@ -38,6 +39,39 @@ async function atRest({ store, call }: TestStore, log: ScriptedLog): Promise<[st
   }
 }
 
+const GROUP_LIMITS: Record<string, GroupLimits> = {
+  'bull:a': { concurrency: 1 },
+  'bull:b': { concurrency: 2, rate: { max: 2, duration: 100 } },
+};
+
+/** Finds each group's next job by a scan of the rows, and compares that with the index. */
+function checkGroups(state: StoreState): void {
+  for (const queue of state.queues.values()) {
+    const { concurrency = Infinity, rate } = GROUP_LIMITS[queue.name] ?? {};
+    const { waiting, prioritized, active, delayed } = queue.lists;
+    const offers: [turn: number, id: string][] = [];
+    for (const id of ['', 'x', 'y', 'z']) {
+      const of = (...jobs: Job[][]): Job[] => jobs.flat().filter(({ details }) => (details?.group ?? '') === id);
+      const [ready, running] = [of(waiting.slice(), prioritized.slice()), of(active.slice())];
+      const begun = of(ready, running, delayed.slice()).filter(({ processedOn }) => processedOn !== undefined);
+      const turn = queue.note('turns', id)?.seq;
+      let next: Job | undefined = ready[0];
+      if (id !== '') {
+        expect(turn !== undefined).toBe(ready.length > 0);
+        expect((concurrency === 1 ? begun : running).length).toBeLessThanOrEqual(concurrency);
+        const starts = queue.note<number>('group-windows', id)?.value ?? 0;
+        expect(starts).toBeLessThanOrEqual(rate?.max ?? 0);
+        next = ready.find((job) => begun.includes(job)) ?? (concurrency === 1 && begun.length > 0 ? undefined : next);
+        if (running.length >= concurrency || starts === rate?.max) next = undefined;
+      }
+      if (next !== undefined) offers.push([turn ?? 0, next.key]);
+    }
+    const first = waiting.first ?? prioritized.first;
+    const indexed = queue.groups?.open.slice().map(({ next }) => next?.key) ?? (first ? [first.key] : []);
+    expect(indexed).toEqual(offers.toSorted(([a], [b]) => a - b).map(([, id]) => id));
+  }
+}
+
 afterEach(() => void jest.restoreAllMocks());
 
 describe('the store of job queues', () => {
@@ -46,9 +80,12 @@ describe('the store of job queues', () => {
     let [nowMs, isFaulty] = [1_800_000_000_000, false];
     jest.spyOn(Date, 'now').mockImplementation(() => nowMs);
     const log = unreliableLog(random, () => isFaulty);
-    const clients = new RandomClients(random, 0.03, true);
+    const hasGroups = seed % 2 === 0;
+    const clients = new RandomClients(random, 0.03, true, hasGroups);
     let store = await TestStore.open(log, true);
     try {
+      for (const [queue, limits] of hasGroups ? Object.entries(GROUP_LIMITS) : [])
+        await store.call('setGroupLimits', queue, limits);
       for (let step = 0; step < STEPS; step += 1) {
         // The long steps end the time in which interrupted jobs run apart.
         nowMs += random() < 0.2 ? 200_000 : below(random, 50) - 10;
@@ -74,7 +111,9 @@ describe('the store of job queues', () => {
         expect((await compaction)?.message ?? 'injected').toContain('injected');
         isFaulty = false;
         const [rows, copy] = await atRest(store, log);
-        expect(dump(await replayOf(copy))).toEqual(rows);
+        const replayed = await replayOf(copy);
+        expect(dump(replayed)).toEqual(rows);
+        for (const state of [store.store.state, replayed]) checkGroups(state);
         await clients.ledger.check(copy);
       }
       expect([log.firstOffset, clients.ledger.finished.size]).not.toContain(0);
@@ -82,6 +121,17 @@ describe('the store of job queues', () => {
       isFaulty = false;
       await store.close();
     }
+  });
+
+  it('holds nothing but the row for a job without a group that succeeds at once', async () => {
+    const store = await TestStore.open(new ScriptedLog());
+    const [id] = await store.call('addJobs', QUEUE, [newJob('a', '{}')]);
+    await store.work('take', QUEUE, TAKER);
+    await store.work('complete', QUEUE, finishOf(id, true), 'null');
+    const queue = store.store.state.queue(QUEUE);
+    expect([queue.groups, queue.jobs.get(id)?.details, queue.notesOf(id)]).toEqual([undefined, undefined, []]);
+    expect(await store.call('getAttempts', QUEUE, id)).toMatchObject([{ outcome: 'completed' }]);
+    await store.close();
   });
 
   it('keeps a text that a job has taken over during a compaction', async () => {

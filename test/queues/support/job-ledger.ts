@@ -34,6 +34,7 @@ export class Ledger {
   mayBeGone = new Set<string>();
   removed = new Set<string>();
   finished = new Set<string>();
+  cancelled = new Set<string>();
   /** By name, the number of acknowledged log lines. */
   lines = new Map<string, number>();
   /** The id of the newest event that has been read. */
@@ -58,7 +59,8 @@ export class Ledger {
         const key = `${queue.name}:${job.key}`;
         demand(((await read(job.details?.data)) ?? data) === textFor(name, 'data'), `the data of ${key}`);
         if (job.state === 'completed') demand((await read(job.result)) === textFor(key, 'result'), `${key}'s result`);
-        if (job.state === 'failed') demand((await read(job.details?.failedReason)) === textFor(key, 'reason'), key);
+        const reason = job.details?.cancellation?.reason ?? textFor(key, 'reason');
+        if (job.state === 'failed') demand((await read(job.details?.failedReason)) === reason, key);
         for (const { text, key: child } of queue.table('processed', job.key).rows.slice())
           demand((await read(text)) === textFor(child, 'result'), `the result of the child ${child}`);
         const lines = queue.table('log', job.key).rows.slice();
@@ -69,6 +71,8 @@ export class Ledger {
         demand((this.keys.get(name) ?? key) === key, `${name} has another id`);
         demand(!this.removed.has(name) && !this.rejected.has(name), `${name} should not exist`);
         demand(!this.finished.has(name) || ['completed', 'failed'].includes(job.state), `${name} would run again`);
+        const isEnding = job.state === 'completed' || job.details?.cancellation !== undefined;
+        demand(!this.cancelled.has(name) || isEnding, `${name} has lost its cancellation`);
         if (job.state === 'waiting-children') demand(queue.table('pending', job.key).rows.size > 0, `${name} is stuck`);
         found.set(name, key);
       }),
@@ -101,16 +105,19 @@ export class RandomClients {
   /** Called whenever the ledger has gained an answer. */
   onAnswer: () => void = () => undefined;
   readonly #active: { readonly queue: string; readonly job: JobView }[] = [];
+  readonly #cancelling: string[] = [];
   #count = 0;
 
   /**
    * @param largeShare the share of bulks that are large enough for several records
    * @param isRejectionFinal false if the storage may keep an append that it has reported as failed
+   * @param hasGroups whether jobs have groups, back off and are cancelled
    */
   constructor(
     private readonly random: Random,
     private readonly largeShare: number,
     private readonly isRejectionFinal: boolean,
+    private readonly hasGroups: boolean = false,
   ) {}
 
   /** Makes a few calls that overlap. */
@@ -123,6 +130,7 @@ export class RandomClients {
       this.onAnswer();
     });
     await Promise.all(calls);
+    for (const name of this.#cancelling.splice(0)) this.ledger.cancelled.add(name);
   }
 
   #pick<Item>(items: readonly Item[]): Item {
@@ -132,12 +140,14 @@ export class RandomClients {
   #job(more: Partial<NewJob> = {}, length = this.#pick([0, 40, 300])): NewJob {
     const name = `j${(this.#count += 1)}-${length}`;
     const [priority, isLifo] = [this.#pick([0, 0, 0, 2]), this.random() < 0.1];
-    return newJob(name, textFor(name, 'data'), { priority, isLifo, ...more });
+    const group = this.hasGroups ? this.#pick([undefined, 'x', 'y', 'z']) : undefined;
+    return newJob(name, textFor(name, 'data'), { priority, isLifo, group, ...more });
   }
 
   async #act(store: TestStore): Promise<unknown> {
     const { call, work } = store;
     const [dice, queue] = [below(this.random, 100), this.#pick(QUEUES)];
+    if (this.hasGroups && this.random() < 0.1) return this.#cancel(store);
     if (dice < 18) return this.#addBulk(store, queue);
     if (dice < 25) return this.#addFlow(store, queue);
     if (dice < 31) {
@@ -194,7 +204,8 @@ export class RandomClients {
 
   async #onTaken({ work }: TestStore, queue: string, { job }: Taken): Promise<void> {
     if (job === undefined) return;
-    assert.equal(job.deferredFailure ?? job.data, textFor(job.name, 'data'));
+    assert.deepEqual([job.deferredFailure, job.data], [job.cancelReason, textFor(job.name, 'data')]);
+    assert.ok(!this.ledger.cancelled.has(job.name) || job.deferredFailure, `${job.name} runs though cancelled`);
     assert.ok(!this.ledger.finished.has(job.name), `${job.name} runs again`);
     this.#active.push({ queue, job });
     if (job.schedulerId !== undefined)
@@ -209,6 +220,10 @@ export class RandomClients {
     const [key, dice, isKept] = [`${queue}:${job.id}`, this.random(), this.random() < 0.5];
     const failure = { failedReason: textFor(key, 'reason') };
     if (dice < 0.1) return store.work('retryActive', queue, job.id, TAKER.token, false, failure);
+    if (this.hasGroups && dice > 0.85) {
+      const options = { ...failure, fromMs: Date.now(), delayMs: 60, countsAsAttempt: true, next: TAKER };
+      return this.#onTaken(store, queue, await store.work('delayActive', queue, job.id, TAKER.token, options));
+    }
     const finish = finishOf(job.id, isKept, this.random() < 0.5 ? TAKER : undefined);
     ledger.mayBeGone.add(job.name);
     this.onAnswer();
@@ -221,6 +236,17 @@ export class RandomClients {
       if (!isKept) ledger.removed.add(job.name);
     }
     await this.#onTaken(store, queue, next);
+  }
+
+  async #cancel({ call }: TestStore): Promise<void> {
+    const { ledger } = this;
+    const active = this.#active.flatMap(({ queue, job }) => (queue === UNTRACKED ? [] : [[job.name, `${queue}:${job.id}`]]));
+    const [name, key] = this.#pick(this.random() < 0.5 ? active : [...ledger.keys]) ?? [];
+    if (name === undefined) return;
+    const result = await call('cancel', key.slice(0, QUEUES[0].length), key.slice(QUEUES[0].length + 1));
+    // The answer to a take that came first may still be on its way.
+    if (result === 'cancelling') this.#cancelling.push(name);
+    if (result === 'cancelled') ledger.cancelled.add(name);
   }
 
   async #editOrRemove({ call }: TestStore, isEdit: boolean): Promise<void> {
