@@ -12,20 +12,20 @@ export type Abort = (id: string, reason: string) => unknown;
 /** Calls `abort` for each cancelled active job, until the session closes. It reads rows, so misses none. */
 export async function watchCancellations(session: Session, queue: string, abort: Abort): Promise<void> {
   while (session.closing === undefined) {
-    let pauseMs = PAUSE_MS;
     try {
       const { jobs, position } = await session.call('listCancelling', queue);
       for (const [id, reason] of jobs) abort(id, reason);
+      await pause(session, PAUSE_MS);
       await session.waitForEvents(queue, position, jobs.length > 0 ? REPEAT_MS : IDLE_MS);
     } catch {
       // The worker's own calls report a broken connection.
-      pauseMs = PAUSE_AFTER_ERROR_MS;
+      await pause(session, PAUSE_AFTER_ERROR_MS);
     }
-    if (session.closing === undefined) await pause(session, pauseMs);
   }
 }
 
 function pause(session: Session, ms: number): Promise<void> {
+  if (session.closing !== undefined) return Promise.resolve();
   return new Promise((resolve) => {
     const end = (): void => {
       clearTimeout(timer);

@@ -27,6 +27,7 @@ const SERVERS: [string, RegExp][] = [
 /** Programs that end by themselves. The producer finds no broker, so it spools. */
 const PROGRAMS: [string, string][] = [
   ['README.md', 'mailing order 7'],
+  [guide('job-groups'), 'big/jan small/jan big/feb big/mar'],
   [guide('job-workers'), 'resized cat.png'],
   [guide('one-application'), 'billing order 7'],
   [guide('queues-to-topics'), 'welcome mail for user 7, attempt 1'],

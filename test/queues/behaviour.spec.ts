@@ -37,10 +37,13 @@ describe('a worker', () => {
   it('fails a job once whose result is too large', async () => {
     const queue = memory.queue();
     await queue.add('job', {}, { attempts: 3 });
-    memory.worker(async () => 'x'.repeat(8 * 1024 * 1024));
+    const errors: Error[] = [];
+    const worker = memory.worker(async () => 'x'.repeat(8 * 1024 * 1024));
+    worker.removeAllListeners('error').on('error', (error) => errors.push(error));
     await pass(0);
     const failedReason = expect.stringContaining('limits.maxDataBytes');
     expect(await queue.getFailed()).toMatchObject([{ attemptsStarted: 1, failedReason }]);
+    expect(errors).toMatchObject([{ code: 'MMMQ_QUEUE_LIMIT' }]);
   });
 
   it.each([new Date(START_MS), Number.NaN])('never gets a job with the delay %p', async (delay) => {

@@ -136,9 +136,12 @@ describe('groups', () => {
     expect(starts).toEqual(['first@0', 'scheduled@100', 'successor@200']);
   });
 
-  it.each(['a', {}, { id: '' }, { id: Number.NaN }, { id: 'a', priority: 1 }])('reject the option %j', async (group) => {
-    await expect(memory.queue().add('job', {}, { group } as JobsOptions)).rejects.toThrow('must be { id }');
-  });
+  it.each(['a', {}, { id: '' }, { id: Number.NaN }, { id: 'a', priority: 1 }])(
+    'reject the option %j',
+    async (group) => {
+      await expect(memory.queue().add('job', {}, { group } as JobsOptions)).rejects.toThrow('must be { id }');
+    },
+  );
 
   it.each([null, { concurrency: 0 }, { concurrency: 1.5 }, { limit: 1 }, { rate: 5 }, { rate: { max: 1 } }])(
     'keep their limits after the invalid %j',

@@ -240,7 +240,9 @@ export class RandomClients {
 
   async #cancel({ call }: TestStore): Promise<void> {
     const { ledger } = this;
-    const active = this.#active.flatMap(({ queue, job }) => (queue === UNTRACKED ? [] : [[job.name, `${queue}:${job.id}`]]));
+    const active = this.#active.flatMap(({ queue, job }) =>
+      queue === UNTRACKED ? [] : [[job.name, `${queue}:${job.id}`]],
+    );
     const [name, key] = this.#pick(this.random() < 0.5 ? active : [...ledger.keys]) ?? [];
     if (name === undefined) return;
     const result = await call('cancel', key.slice(0, QUEUES[0].length), key.slice(QUEUES[0].length + 1));
