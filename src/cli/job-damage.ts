@@ -1,4 +1,4 @@
-import type { AffectedJob, JobDamage } from '../broker/queues/inspection/index.js';
+import type { AffectedJob, JobCensus, JobDamage } from '../broker/queues/inspection/index.js';
 import { errorMessage, type LogEntry, MmmqError, ErrorCode, QUEUES_LOG } from '../core/index.js';
 import {
   type DataDirectory,
@@ -11,24 +11,41 @@ import {
 export const LOST_CHANGES = 'a job that was added there may be missing, and one that finished there may run again';
 
 export interface ReportWithJobs extends VerificationReport {
+  /** Present if the directory has job queues. */
+  readonly queues?: JobCensus | Unknown;
   /** Present if entries of the job queues are corrupt. */
-  readonly jobs?: JobDamage | { readonly unknown: string };
+  readonly jobs?: JobDamage | Unknown;
 }
 
-/** Adds the jobs that corrupt entries affect. That takes a replay, so an intact log is not read again. */
+interface Unknown {
+  readonly unknown: string;
+}
+
+/** Adds the number of jobs, and those that corrupt entries affect. That takes a replay of their log. */
 export async function withJobs(directory: DataDirectory, report: VerificationReport): Promise<ReportWithJobs> {
   const log = report.topics.find(({ topic }) => topic === QUEUES_LOG);
-  if (log === undefined || log.corruptMessages === 0) return report;
-  if (log.refusals.length > 0 || log.unreadable !== undefined)
-    return { ...report, jobs: { unknown: 'the files must be repaired first' } };
+  if (log === undefined) return report;
+  const reportOf = (queues: JobCensus | Unknown, jobs: JobDamage | Unknown): ReportWithJobs =>
+    log.corruptMessages === 0 ? { ...report, queues } : { ...report, queues, jobs };
+  const withUnknown = (unknown: string): ReportWithJobs => reportOf({ unknown }, { unknown });
+  if (log.refusals.length > 0 || log.unreadable !== undefined) return withUnknown('the files must be repaired first');
   const { inspectJobs } = await import('../broker/queues/inspection/index.js');
   const { firstOffset = 0 } = log;
   try {
-    return { ...report, jobs: await inspectJobs(firstOffset, entriesOf(directory, firstOffset, report.live)) };
+    const { census, damage } = await inspectJobs(firstOffset, entriesOf(directory, firstOffset, report.live));
+    return reportOf(census, damage);
   } catch (error) {
     if (!(error instanceof MmmqError)) throw error;
-    return { ...report, jobs: { unknown: errorMessage(error) } };
+    return withUnknown(errorMessage(error));
   }
+}
+
+export function censusLine(census: JobCensus | Unknown): string {
+  if ('unknown' in census) return `  the number of jobs is unknown: ${census.unknown}`;
+  const counts = Object.entries(census.counts).filter(([, count]) => count > 0);
+  const total = counts.reduce((sum, [, count]) => sum + count, 0);
+  const states = counts.map(([state, count]) => `${count} ${state}`).join(', ');
+  return `  ${pluralize(total, 'job')} in ${pluralize(census.queueCount, 'queue')}${states && `: ${states}`}`;
 }
 
 async function* entriesOf(directory: DataDirectory, from: number, live: boolean): AsyncGenerator<LogEntry> {

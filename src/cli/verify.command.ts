@@ -11,7 +11,7 @@ import {
 import type { FileSystem } from '../common/file-system/index.js';
 import { QUEUES_LOG, shellWord } from '../core/index.js';
 import { ExitCode } from './exit-code.js';
-import { jobLines, type ReportWithJobs, withJobs } from './job-damage.js';
+import { censusLine, jobLines, type ReportWithJobs, withJobs } from './job-damage.js';
 import type { Terminal } from './terminal.js';
 import { formatJson, formatLines } from './format-lines.js';
 
@@ -41,7 +41,10 @@ export async function verifyCommand(
     : await DataDirectory.whileLocked(fileSystem, dir, () => DataDirectory.read(fileSystem, dir, work));
   await terminal.print(options.json ? formatJson(report, 2) : formatVerification(report));
   for (const { topic, unreadable } of report.topics)
-    if (unreadable !== undefined) terminal.note(`mmmq: could not read all of topic ${topic}: ${unreadable}`);
+    if (unreadable !== undefined)
+      terminal.note(
+        `mmmq: could not read all of ${topic === QUEUES_LOG ? 'the job queues' : `topic ${topic}`}: ${unreadable}`,
+      );
   return exitCodeOf(report);
 }
 
@@ -53,10 +56,13 @@ function exitCodeOf(report: VerificationReport): ExitCode {
 /** The human-readable report: one line per topic, followed by one line per finding. */
 export function formatVerification(report: ReportWithJobs): string {
   const { rootDir } = report;
-  const lines = [`${rootDir}: ${pluralize(report.topics.length, 'topic')}`];
+  const topics = report.topics.filter(({ topic }) => topic !== QUEUES_LOG).length;
+  const lines = [`${rootDir}: ${pluralize(topics, 'topic')}${topics < report.topics.length ? ' and job queues' : ''}`];
   for (const topic of report.topics) {
     lines.push(...topicLines(topic, rootDir));
-    if (topic.topic === QUEUES_LOG && report.jobs !== undefined) lines.push(...jobLines(report.jobs));
+    if (topic.topic !== QUEUES_LOG) continue;
+    if (report.jobs !== undefined) lines.push(...jobLines(report.jobs));
+    if (report.queues !== undefined) lines.push(censusLine(report.queues));
   }
   for (const obstacle of report.obstacles) lines.push(blockingEntryLine(obstacle, rootDir));
   for (const path of report.leftovers) lines.push(`  leftover: ${relative(rootDir, path)} is not a broker file`);
@@ -66,8 +72,10 @@ export function formatVerification(report: ReportWithJobs): string {
 
 function topicLines(topic: TopicReport, rootDir: string): string[] {
   const name = (path: string): string => relative(rootDir, path);
+  const [title, unit] =
+    topic.topic === QUEUES_LOG ? [`job queues (${QUEUES_LOG})`, 'record'] : [topic.topic, 'message'];
   const lines = [
-    `${topic.topic}: ${pluralize(topic.segments, 'segment')}, ${pluralize(topic.messages, 'message')}, ` +
+    `${title}: ${pluralize(topic.segments, 'segment')}, ${pluralize(topic.messages, unit)}, ` +
       `${pluralize(topic.bytes, 'byte')}` +
       (topic.firstOffset === undefined ? '' : `, trimmed to offset ${topic.firstOffset}`),
   ];

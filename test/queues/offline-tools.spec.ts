@@ -64,7 +64,9 @@ describe('mmmq verify', () => {
   it('finds intact jobs clean', async () => {
     expect(await mmmq(['verify', await directoryWith(3)])).toMatchObject({
       code: 0,
-      output: expect.stringMatching(/@queues: 1 segment.*\nClean/),
+      output: expect.stringMatching(
+        /0 topics and job queues\njob queues \(@queues\): 1 segment.*\n {2}3 jobs in 1 queue: 3 waiting\nClean/,
+      ),
     });
   });
 

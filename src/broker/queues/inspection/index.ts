@@ -1,1 +1,1 @@
-export { type AffectedJob, inspectJobs, type JobDamage } from './job-damage.js';
+export { type AffectedJob, inspectJobs, type JobCensus, type JobDamage } from './job-damage.js';

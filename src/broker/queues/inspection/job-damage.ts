@@ -1,6 +1,6 @@
 import type { LogEntry } from '../../../core/index.js';
 import { offsetsOf, Replay } from '../log/index.js';
-import { JobRow, type JobState, type Row, type StoredText } from '../state/index.js';
+import { JOB_STATES, JobRow, type JobState, type Row, STORE_QUEUE, type StoredText } from '../state/index.js';
 
 const MAX_LISTED_JOBS = 1000;
 
@@ -26,12 +26,22 @@ export interface JobDamage {
   readonly lostChangesAt: readonly number[];
 }
 
+/** What the log holds. */
+export interface JobCensus {
+  readonly queueCount: number;
+  /** The jobs of all queues, by state. */
+  readonly counts: Readonly<Record<JobState, number>>;
+}
+
 /**
  * Replays the log as a store would, and changes nothing.
  * @param entries all of them, in order; the payloads must stay valid
  * @throws {MmmqError} CORRUPT if a newer version has written the log
  */
-export async function inspectJobs(firstOffset: number, entries: AsyncIterator<LogEntry>): Promise<JobDamage> {
+export async function inspectJobs(
+  firstOffset: number,
+  entries: AsyncIterator<LogEntry>,
+): Promise<{ readonly census: JobCensus; readonly damage: JobDamage }> {
   const corrupt = new Set<number>();
   const lostChangesAt: number[] = [];
   let next = await entries.next();
@@ -69,7 +79,12 @@ export async function inspectJobs(firstOffset: number, entries: AsyncIterator<Lo
     for (const [{ key, state }, lost] of lostOfJobs)
       if (affected.length < MAX_LISTED_JOBS) affected.push({ queue: queue.name, id: key, state, lost: [...lost] });
   }
-  return { jobCount, affectedCount, affected, affectedQueues: [...affectedQueues], lostChangesAt };
+  const queues = [...replay.state.queues.values()].filter(({ name }) => name !== STORE_QUEUE);
+  const counts = JOB_STATES.map((state) => [state, queues.reduce((sum, { lists }) => sum + lists[state].size, 0)]);
+  return {
+    census: { queueCount: queues.length, counts: Object.fromEntries(counts) as JobCensus['counts'] },
+    damage: { jobCount, affectedCount, affected, affectedQueues: [...affectedQueues], lostChangesAt },
+  };
 }
 
 function partOf(row: Row, text: StoredText): AffectedJob['lost'][number] {
