@@ -73,6 +73,15 @@ export const OPERATIONS = {
   listIds: [rules.listIds, READ],
   listChildren: [rules.listChildren, READ],
   getMetrics: [rules.getMetrics, READ],
+
+  summarize: [rules.summarize, READ],
+  searchJobs: [rules.searchJobs, READ],
+  selectJobs: [rules.selectJobs, READ],
+  inspectJob: [rules.inspectJob, READ],
+  inspectLogs: [rules.inspectLogs, READ],
+  inspectChildren: [rules.inspectChildren, READ],
+  actOnJobs: [rules.actOnJobs, 'work'],
+  removeJobs: [rules.removeJobs, 'remove'],
 } as const satisfies Record<string, readonly [(tx: Transaction, queue: QueueState, ...args: never) => unknown, Space]>;
 
 export type OperationName = keyof typeof OPERATIONS;

@@ -7,6 +7,7 @@ import { type ArgumentsOf, type OperationName, OPERATIONS, type ResultOf } from 
 import { QueueCompaction } from './queue-compaction.js';
 import { setTimeout } from './real-timers.js';
 import {
+  countActivity,
   drain,
   type EventId,
   hasEventsAfter,
@@ -224,6 +225,7 @@ export class QueueStore {
   #seal(changeSet: ChangeSet): void {
     const tx = new Transaction(this.state, changeSet, this.#own);
     storeEvents(tx, changeSet.events);
+    countActivity(tx, changeSet.events);
     this.#compaction.observe(changeSet.changes);
     for (const { name } of tx.queues) this.#eventReaders.onChange(name);
   }

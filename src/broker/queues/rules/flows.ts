@@ -30,7 +30,7 @@ export function childCount(queue: QueueState, id: string, state: ChildState): nu
   return queue.table(state, id).rows.size;
 }
 
-function linkOf({ key, value }: Note<string>): Pick<ParentLink, 'queue' | 'id'> {
+export function linkOf({ key, value }: Note<string>): Pick<ParentLink, 'queue' | 'id'> {
   return { queue: value, id: key.slice(value.length + 1) };
 }
 

@@ -34,9 +34,11 @@ export {
 } from './finishing.js';
 export { type ChildState, listChildren, removeChildDependency } from './flows.js';
 export { getGroupLimits, setGroupLimits } from './groups.js';
+export { inspectChildren, inspectJob, inspectLogs } from './inspecting.js';
 export { skipLostIds } from './job-ids.js';
 export type { JobView } from './job-view.js';
 export { getMetrics } from './metrics.js';
+export { countActivity, type QueueSummary, summarize } from './overview.js';
 export {
   getMeta,
   getRateLimitMs,
@@ -59,5 +61,15 @@ export {
   type SchedulerView,
   upsertScheduler,
 } from './schedulers.js';
+export {
+  actOnJobs,
+  type FoundJob,
+  type JobVersion,
+  removeJobs,
+  type SearchCursor,
+  searchJobs,
+  selectJobs,
+  type Skipped,
+} from './search.js';
 export { recoverFromCrash, recoverStalled } from './stalls.js';
 export { extendLocks, take, type Taken, type Taker, workInMs } from './taking.js';

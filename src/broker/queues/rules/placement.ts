@@ -6,6 +6,10 @@ export function eventNameOf(state: JobState): string {
   return state === 'waiting' ? 'wait' : state;
 }
 
+function isReady(state: JobState): boolean {
+  return state === 'waiting' || state === 'prioritized';
+}
+
 /** Stores a new version of a job, last among those with its state and score, or first. */
 export function place(
   tx: Transaction,
@@ -15,6 +19,9 @@ export function place(
   score: number = 0,
   isFirst: boolean = false,
 ): void {
+  // A new job has no position yet.
+  if (job.seq !== 0 && isReady(state) && !isReady(job.state))
+    job.details = { ...job.details, readyAt: job.state === 'delayed' ? Math.min(job.score, tx.now) : tx.now };
   job.state = state;
   job.score = score;
   job.seq = isFirst ? -tx.nextSeq() : tx.nextSeq();

@@ -84,6 +84,8 @@ export interface JobDetails {
   readonly isWorkerUnnamed?: true | undefined;
   /** Set from a cancellation until the job completes or is retried by hand. */
   readonly cancellation?: Cancellation | undefined;
+  /** When the job last became ready to run, unless that was when it was added. */
+  readonly readyAt?: number | undefined;
   readonly stalls?: number | undefined;
   /** The number of consecutive attempts during which the process ended. */
   readonly crashes?: number | undefined;

@@ -1,0 +1,108 @@
+import {
+  type ChangeSet,
+  type Job,
+  JOB_STATES,
+  type JobState,
+  type QueueState,
+  STORE_QUEUE,
+  type Transaction,
+} from '../state/index.js';
+import { isPaused } from './queue-settings.js';
+import { SCHEDULERS } from './scheduler-state.js';
+
+const ACTIVITY = 'activity';
+const MINUTE_MS = 60_000;
+const COUNTED_EVENTS = ['added', 'completed', 'failed'];
+/** Each costs a search of the list, and a queue can have two million. */
+const MAX_PRIORITIES = 8;
+
+type Counts = readonly [added: number, completed: number, failed: number];
+/** It is in the log, so every process and node reports the same rates. */
+type Activity = readonly [totals: Counts, minute: number, inMinute: Counts, inMinuteBefore: Counts];
+
+const NONE: Counts = [0, 0, 0];
+
+export interface QueueSummary {
+  readonly name: string;
+  /** Orders the queues by their first job. */
+  readonly rank: number;
+  readonly isPaused: boolean;
+  readonly schedulers: number;
+  readonly counts: Readonly<Record<JobState, number>>;
+  readonly totals: Counts;
+  readonly perMinute: Counts;
+  readonly oldestWaitingMs: number;
+}
+
+function plus(a: Counts, b: Counts, weight: number = 1): Counts {
+  return [a[0] + b[0] * weight, a[1] + b[1] * weight, a[2] + b[2] * weight];
+}
+
+function activityAt(queue: QueueState, nowMs: number): Activity {
+  const minute = Math.floor(nowMs / MINUTE_MS);
+  const stored = queue.note<Activity>(ACTIVITY, ACTIVITY)?.value ?? [NONE, minute, NONE, NONE];
+  const passed = minute - stored[1];
+  // Another node's clock may be slightly ahead.
+  if (passed === 0 || passed === -1) return stored;
+  return [stored[0], minute, NONE, passed === 1 ? stored[2] : NONE];
+}
+
+/** Counts the events of one group, which costs one row for each of its queues and none for each job. */
+export function countActivity(tx: Transaction, events: ChangeSet['events']): void {
+  const byQueue = new Map<string, [number, number, number]>();
+  for (const { queue, record } of events) {
+    const index = COUNTED_EVENTS.indexOf(record[3] as string);
+    if (index === -1) continue;
+    let counts = byQueue.get(queue);
+    if (counts === undefined) byQueue.set(queue, (counts = [0, 0, 0]));
+    counts[index as 0] += 1;
+  }
+  for (const [name, counts] of byQueue) {
+    const queue = tx.queue(name);
+    const [totals, minute, inMinute, before] = activityAt(queue, tx.now);
+    const value: Activity = [plus(totals, counts), minute, plus(inMinute, counts), before];
+    tx.putNote(queue, ACTIVITY, ACTIVITY, { seq: queue.note(ACTIVITY, ACTIVITY)?.seq ?? tx.state.seq, value });
+  }
+}
+
+/** Within one score, jobs that were put at the front have a negative `seq`. The oldest is next to that boundary. */
+function oldestOf(list: QueueState['lists'][JobState], score: number): Job[] {
+  const boundary = list.countBefore(score, 0);
+  return list.slice(boundary - 1, boundary + 1);
+}
+
+/** Looks at a few jobs, whatever the size of the queue. */
+function readySince({ lists: { waiting, prioritized, delayed } }: QueueState): number {
+  const candidates = waiting.size === 0 ? [] : oldestOf(waiting, 0);
+  for (let next = prioritized.first, seen = 0; next !== undefined; seen += 1) {
+    candidates.push(...oldestOf(prioritized, next.score));
+    const end = prioritized.countBefore(next.score, Infinity);
+    // The lowest priority is the most likely to starve.
+    next = seen < MAX_PRIORITIES || end === prioritized.size ? prioritized.slice(end, end + 1)[0] : prioritized.last;
+  }
+  // Only a worker moves a due job, so without one it stays among the delayed jobs.
+  const dueAt = delayed.first?.score ?? Infinity;
+  return Math.min(dueAt, ...candidates.map((job) => job.details?.readyAt ?? job.timestamp));
+}
+
+function summaryOf(queue: QueueState, nowMs: number): QueueSummary {
+  const [totals, minute, inMinute, before] = activityAt(queue, nowMs);
+  const counts = {} as Record<JobState, number>;
+  for (const state of JOB_STATES) counts[state] = queue.lists[state].size;
+  return {
+    name: queue.name,
+    rank: queue.note(ACTIVITY, ACTIVITY)?.seq ?? Number.MAX_SAFE_INTEGER,
+    isPaused: isPaused(queue),
+    schedulers: queue.table(SCHEDULERS).rows.size,
+    counts,
+    totals,
+    perMinute: plus(inMinute, before, Math.min(1, minute + 1 - nowMs / MINUTE_MS)),
+    oldestWaitingMs: Math.max(0, nowMs - readySince(queue)),
+  };
+}
+
+/** The summary of the queue if it exists. On {@link STORE_QUEUE}, those of all queues. */
+export function summarize({ state, now }: Transaction, queue: QueueState): QueueSummary[] {
+  const queues = queue.name === STORE_QUEUE ? [...state.queues.values()] : [queue];
+  return queues.filter(({ name, isEmpty }) => name !== STORE_QUEUE && !isEmpty).map((each) => summaryOf(each, now));
+}

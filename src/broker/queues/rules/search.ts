@@ -1,0 +1,189 @@
+import { type Job, JOB_STATES, type JobState, type QueueState, type Transaction } from '../state/index.js';
+import { cancel } from './cancelling.js';
+import { promote, retryFinished } from './editing.js';
+import { type JobView, withView } from './job-view.js';
+import { type Refusal, RefusedError, requireJob } from './refused.error.js';
+import { remove } from './removal.js';
+
+/* What operators do. One call does a bounded step, so that the calls of workers run between two steps. */
+
+const STEP_ROWS = 2_000;
+const STEP_JOBS = 250;
+const STEP_BYTES = 1024 * 1024;
+const PREVIEW_LENGTH = 200;
+
+export interface JobFilter {
+  readonly state?: JobState | undefined;
+  readonly name?: string | undefined;
+  readonly text?: string | undefined;
+  readonly since?: number | undefined;
+  readonly until?: number | undefined;
+}
+
+/**
+ * The position of the last job that was looked at, and the store's counter when the search began. A job that is placed
+ * later is not found. So a search ends on a busy queue, and a job that fails again is not retried twice.
+ */
+export type SearchCursor = readonly [state: number, score: number, seq: number, maxSeq: number];
+
+/** A job as it was found. Its `seq` changes whenever it moves. */
+export type JobVersion = readonly [id: string, seq?: number];
+
+export interface FoundJob {
+  readonly view: JobView;
+  readonly dueAt: number | undefined;
+}
+
+export interface SearchStep<Item> {
+  readonly items: readonly Item[];
+  readonly next: SearchCursor | undefined;
+}
+
+/** Finished jobs come newest first. */
+function rowsAfter(queue: QueueState, state: JobState, cursor: SearchCursor | undefined, count: number): Job[] {
+  const list = queue.lists[state];
+  if (state === 'completed' || state === 'failed') {
+    const end = cursor === undefined ? list.size : list.countBefore(cursor[1], cursor[2]);
+    return list.slice(end - count, end).toReversed();
+  }
+  const start = cursor === undefined ? 0 : list.countBefore(cursor[1], cursor[2] + 1);
+  return list.slice(start, start + count);
+}
+
+/** The next jobs that match as far as their rows can tell. */
+function candidatesOf(
+  tx: Transaction,
+  queue: QueueState,
+  { state: wanted, since = -Infinity, until = Infinity }: JobFilter,
+  cursor: SearchCursor | undefined,
+  [maxJobs, maxBytes]: readonly [number, number],
+): SearchStep<Job> {
+  const maxSeq = cursor?.[3] ?? tx.state.seq;
+  const items: Job[] = [];
+  let [rows, bytes] = [0, 0];
+  for (const [index, state] of JOB_STATES.entries()) {
+    if ((wanted ?? state) !== state || index < (cursor?.[0] ?? 0)) continue;
+    for (const job of rowsAfter(queue, state, index === cursor?.[0] ? cursor : undefined, STEP_ROWS - rows)) {
+      if (Math.abs(job.seq) <= maxSeq && job.timestamp >= since && job.timestamp < until) {
+        items.push(job);
+        for (const text of job.storedTexts()) bytes += text.bytes;
+      }
+      if ((rows += 1) === STEP_ROWS || items.length >= maxJobs || bytes >= maxBytes)
+        return { items, next: [index, job.score, job.seq, maxSeq] };
+    }
+  }
+  return { items, next: undefined };
+}
+
+function matches({ name, data }: JobView, filter: JobFilter): boolean {
+  if (filter.name !== undefined && name !== filter.name) return false;
+  // The data is JSON, in which a quote or a line break of the text is escaped.
+  return filter.text === undefined || data.includes(filter.text) || data.includes(escaped(filter.text));
+}
+
+function escaped(text: string): string {
+  return JSON.stringify(text).slice(1, -1);
+}
+
+export function dueAtOf(job: Job): number | undefined {
+  return job.state === 'delayed' ? job.score : undefined;
+}
+
+function previewOf(job: Job, view: JobView): FoundJob {
+  // A slice would keep the whole text alive.
+  const cut = (text: string): string => Buffer.from(text.slice(0, PREVIEW_LENGTH)).toString();
+  const texts = { data: cut(view.data), failedReason: view.failedReason && cut(view.failedReason) };
+  const omitted = { progress: undefined, result: undefined, stacktrace: undefined };
+  return { view: { ...view, ...texts, ...omitted }, dueAt: dueAtOf(job) };
+}
+
+async function matching<Item>(
+  tx: Transaction,
+  jobs: readonly Job[],
+  filter: JobFilter,
+  itemOf: (job: Job, view: JobView) => Item,
+): Promise<Item[]> {
+  const read = (job: Job): Promise<Item[]> =>
+    Promise.resolve(withView(tx, job, (view) => (matches(view, filter) ? [itemOf(job, view)] : [])));
+  return (await Promise.all(jobs.map(read))).flat();
+}
+
+/** One step of a search. It may find nothing and still have a `next`. */
+export async function searchJobs(
+  tx: Transaction,
+  queue: QueueState,
+  filter: JobFilter & { readonly id?: string | undefined },
+  maxCount: number,
+  cursor?: SearchCursor,
+): Promise<SearchStep<FoundJob>> {
+  if (filter.id !== undefined) {
+    const { id, state, since = -Infinity, until = Infinity } = filter;
+    const job = queue.jobs.get(id);
+    const isCandidate = job !== undefined && (state ?? job.state) === job.state;
+    const jobs = isCandidate && job.timestamp >= since && job.timestamp < until ? [job] : [];
+    return { items: await matching(tx, jobs, filter, previewOf), next: undefined };
+  }
+  const maxJobs = filter.name === undefined && filter.text === undefined ? Math.min(maxCount, STEP_JOBS) : STEP_JOBS;
+  const maxSeq = cursor?.[3] ?? tx.state.seq;
+  const { items: jobs, next } = candidatesOf(tx, queue, filter, cursor, [maxJobs, STEP_BYTES]);
+  const found = await matching(tx, jobs, filter, (job, view) => ({ job, preview: previewOf(job, view) }));
+  const last = found.length > maxCount ? found[maxCount - 1]?.job : undefined;
+  return {
+    items: found.slice(0, maxCount).map(({ preview }) => preview),
+    next: last === undefined ? next : [JOB_STATES.indexOf(last.state), last.score, last.seq, maxSeq],
+  };
+}
+
+/** Like {@link searchJobs}, for an action. It reads no text unless the filter needs it. */
+export async function selectJobs(
+  tx: Transaction,
+  queue: QueueState,
+  filter: JobFilter,
+  cursor?: SearchCursor,
+): Promise<SearchStep<JobVersion>> {
+  const needsTexts = filter.name !== undefined || filter.text !== undefined;
+  const { items, next } = candidatesOf(tx, queue, filter, cursor, [STEP_JOBS, needsTexts ? STEP_BYTES : Infinity]);
+  const versionOf = ({ key, seq }: Job): JobVersion => [key, seq];
+  return { items: needsTexts ? await matching(tx, items, filter, versionOf) : items.map(versionOf), next };
+}
+
+export type JobAction = 'retry' | 'promote' | 'cancel' | 'remove';
+export type Skipped = readonly [id: string, reason: Refusal | 'moved' | 'locked'];
+
+const AS_IN_BULLMQ = { isLifo: false, resetsAttemptsMade: false, resetsAttemptsStarted: false };
+
+/** Each throws a {@link RefusedError} before it changes anything. */
+const ACTIONS: Record<JobAction, (tx: Transaction, queue: QueueState, job: Job) => unknown> = {
+  retry: (tx, queue, { key, state }) =>
+    retryFinished(tx, queue, key, state === 'completed' ? state : 'failed', AS_IN_BULLMQ),
+  promote: (tx, queue, { key }) => promote(tx, queue, key),
+  cancel: (tx, queue, { key }) => cancel(tx, queue, requireJob(queue, key, 'active').key),
+  // Without its children, because the operator has confirmed a number of jobs.
+  remove: (tx, queue, { key }) => remove(tx, queue, key, false),
+};
+
+/** @returns the jobs that were left as they are */
+export function actOnJobs(
+  tx: Transaction,
+  queue: QueueState,
+  action: JobAction,
+  jobs: readonly JobVersion[],
+): Skipped[] {
+  return jobs.flatMap(([id, seq]): Skipped[] => {
+    try {
+      const job = requireJob(queue, id);
+      if (seq !== undefined && seq !== job.seq) return [[id, 'moved']];
+      if (action === 'remove' && tx.isValid(job.lock)) return [[id, 'locked']];
+      ACTIONS[action](tx, queue, job);
+      return [];
+    } catch (error) {
+      if (error instanceof RefusedError) return [[id, error.refusal]];
+      throw error;
+    }
+  });
+}
+
+/** As its own operation, because it may take more of a full disk. */
+export function removeJobs(tx: Transaction, queue: QueueState, jobs: readonly JobVersion[]): Skipped[] {
+  return actOnJobs(tx, queue, 'remove', jobs);
+}
