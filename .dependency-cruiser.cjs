@@ -83,6 +83,7 @@ const TOOL_ENTRY_POINTS =
 const ON_DEMAND_ENTRY_POINTS = [
   '^src/broker/settings/standalone/index\\.ts$',
   '^src/broker/dispatcher/consumer-client/http-service\\.consumer-client\\.ts$',
+  '^src/common/postgres/schema-name\\.ts$',
   '^src/disk-queue/disk-queue\\.errors\\.ts$',
 ];
 

@@ -2,19 +2,24 @@ import type { Location } from '../broker/queue-places/index.js';
 import { DEFAULT_LIMITS, type QueueLimits } from '../broker/queues/index.js';
 import { directoryProblem, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
+import { checkedSchemaName } from '../common/postgres/schema-name.js';
 
 export interface CommonConnectionOptions {
   /** Raises or lowers the limits for the calls of this connection. */
   readonly limits?: Partial<QueueLimits> | undefined;
 }
 
-/** Jobs in a data directory. */
+/** Jobs in a data directory. Several processes of one machine may name the same one. */
 export interface DirectoryConnection extends CommonConnectionOptions {
-  /** Created if missing. A `LocalModule` or `BrokerModule` of the same process may use it too. */
+  /** Created if missing. A `LocalModule` or `BrokerModule` may use it too. */
   readonly dir: string;
-  /** How long to wait for another process to release the directory, as after a restart. Default 15,000. */
+  /** With false, this process never owns the directory, so its processors cannot delay the others. Default true. */
+  readonly serve?: boolean | undefined;
+  /** How long to wait for a directory that no process serves, as after a restart. Default 15,000. */
   readonly lockWaitMs?: number | undefined;
   readonly memory?: undefined;
+  readonly url?: undefined;
+  readonly postgres?: undefined;
 }
 
 /** Jobs in memory, for tests. They are gone when the last queue or worker with this name closes. */
@@ -22,10 +27,33 @@ export interface MemoryConnection extends CommonConnectionOptions {
   /** Connections with the same name share their jobs. */
   readonly memory: string;
   readonly dir?: undefined;
+  readonly url?: undefined;
+  readonly postgres?: undefined;
+}
+
+/** Jobs in a broker. */
+export interface BrokerConnection extends CommonConnectionOptions {
+  /** The broker's URL, or the URLs of several brokers on one PostgreSQL schema. */
+  readonly url: string | readonly string[];
+  /** A token with the scope `queue:<pattern>`. */
+  readonly token?: string | undefined;
+  /** How long a producer's call is repeated while no broker responds. Default 30,000. */
+  readonly retryForMs?: number | undefined;
+  readonly dir?: undefined;
+  readonly memory?: undefined;
+  readonly postgres?: undefined;
+}
+
+/** Jobs in PostgreSQL. Each process connects to the database itself. */
+export interface PostgresConnection extends CommonConnectionOptions {
+  readonly postgres: { readonly url: string; readonly schema?: string | undefined };
+  readonly dir?: undefined;
+  readonly memory?: undefined;
+  readonly url?: undefined;
 }
 
 /** Where the jobs are. */
-export type MmmqConnectionOptions = DirectoryConnection | MemoryConnection;
+export type MmmqConnectionOptions = DirectoryConnection | MemoryConnection | BrokerConnection | PostgresConnection;
 
 export interface ConnectionSettings {
   readonly location: Location;
@@ -38,8 +66,10 @@ export const MARK = 'mmmq';
 export const REDIS_CONNECTOR = 'Connector';
 
 const EXAMPLE = "pass { dir: './data' }, or { memory: 'test' } in tests";
-const REDIS_OPTIONS = ['host', 'port', 'url', 'path', 'sentinels'];
+const REDIS_OPTIONS = ['host', 'port', 'path', 'sentinels'];
 const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
+/** A broker keeps the receipt of a call for ten minutes. */
+const RETRY_FOR: IntegerRule = { min: 0, max: 300_000, byDefault: 30_000 };
 /** The longest string in Node.js is twice as long, and a text is copied into others. */
 const MAX_DATA_BYTES = 128 * 1024 * 1024;
 /** The capacity of a `Map`. */
@@ -52,6 +82,11 @@ const LIMIT_RULES = Object.fromEntries(
   }),
 ) as Record<keyof QueueLimits, IntegerRule>;
 
+/** The options that go with each kind of connection. */
+const KINDS = { dir: ['serve', 'lockWaitMs'], memory: [], url: ['token', 'retryForMs'], postgres: [] } as const;
+type Kind = keyof typeof KINDS;
+const KIND_NAMES = Object.keys(KINDS) as Kind[];
+
 /** @throws {InvalidValueError} with the invalid option and the remedy */
 export function connectionSettings(given: unknown, origin: string): ConnectionSettings {
   const rules = new OptionRules(origin);
@@ -60,25 +95,66 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
   const redisOption = REDIS_OPTIONS.find((name) => name in given);
   if (redisOption !== undefined)
     throw rules.invalid(redisOption, undefined, `is an option of Redis, and mmmq needs no server; ${EXAMPLE}`);
-  rules.object('', given, ['dir', 'memory', 'lockWaitMs', 'limits'], [MARK, REDIS_CONNECTOR]);
-  const {
-    dir,
-    memory,
-    lockWaitMs,
-    limits = {},
-  } = given as Partial<Omit<DirectoryConnection, 'memory'>> & { memory?: string };
-  if ((dir === undefined) === (memory === undefined))
-    throw rules.invalid('', undefined, `must have either dir or memory; ${EXAMPLE}`);
-  const [option, name] = dir === undefined ? ['memory', memory] : ['dir', dir];
-  if (typeof name !== 'string' || name.trim() === '' || name.includes('\0'))
-    throw rules.invalid(option, name, `must be a non-empty string; ${EXAMPLE}`);
+  rules.object('', given, [...KIND_NAMES, ...Object.values(KINDS).flat(), 'limits'], [MARK, REDIS_CONNECTOR]);
+  const isSet = (option: string): boolean => (given as Record<string, unknown>)[option] !== undefined;
+  const [kind, second] = KIND_NAMES.filter(isSet);
+  if (kind === undefined || second !== undefined)
+    throw rules.invalid('', undefined, `must have exactly one of dir, memory, url and postgres; ${EXAMPLE}`);
+  for (const other of KIND_NAMES) {
+    const stray = other === kind ? undefined : KINDS[other].find(isSet);
+    if (stray !== undefined) throw rules.invalid(stray, undefined, `applies only with ${other}; remove it`);
+  }
+  const options = given as MmmqConnectionOptions;
+  const { limits = {} } = options;
   rules.object('limits', limits, Object.keys(LIMIT_RULES));
-  const waitMs = rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT);
-  const problem = dir === undefined ? undefined : directoryProblem(name);
+  return { location: locationOf(options, rules), limits: rules.integers('limits', limits, LIMIT_RULES) };
+}
+
+function locationOf(options: MmmqConnectionOptions, rules: OptionRules): Location {
+  if (options.dir !== undefined) return directoryOf(options, rules);
+  if (options.url !== undefined) return brokerOf(options, rules);
+  if (options.postgres !== undefined) return postgresOf(options, rules);
+  return { memory: nameOf('memory', options.memory, rules) };
+}
+
+function nameOf(option: string, name: unknown, rules: OptionRules): string {
+  if (typeof name === 'string' && name.trim() !== '' && !name.includes('\0')) return name;
+  throw rules.invalid(option, name, `must be a non-empty string; ${EXAMPLE}`);
+}
+
+function directoryOf({ dir, serve = true, lockWaitMs }: DirectoryConnection, rules: OptionRules): Location {
+  const problem = directoryProblem(nameOf('dir', dir, rules));
   if (problem !== undefined)
-    throw rules.invalid('dir', name, `${problem}; set dir to a directory that this process can write to or create`);
-  return {
-    location: dir === undefined ? { memory: name } : { dir: realPathOf(name), lockWaitMs: waitMs },
-    limits: rules.integers('limits', limits, LIMIT_RULES),
-  };
+    throw rules.invalid('dir', dir, `${problem}; set dir to a directory that this process can write to or create`);
+  if (typeof serve !== 'boolean') throw rules.invalid('serve', serve, 'must be true or false');
+  return { dir: realPathOf(dir), serve, lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT) };
+}
+
+function brokerOf({ url, token, retryForMs }: BrokerConnection, rules: OptionRules): Location {
+  const urls = (Array.isArray(url) ? url : [url]).map((text: unknown) => {
+    const parsed = typeof text === 'string' && URL.canParse(text) ? new URL(text) : undefined;
+    // The errors omit the value, which may hold a password.
+    if (parsed?.protocol.startsWith('redis') === true)
+      throw rules.invalid('url', undefined, `is a URL of Redis; pass that of an mmmq broker, or ${EXAMPLE}`);
+    if (parsed?.protocol.startsWith('postgres') === true)
+      throw rules.invalid('url', undefined, 'is a URL of PostgreSQL; pass it as { postgres: { url } }');
+    if (parsed?.protocol !== 'http:' && parsed?.protocol !== 'https:')
+      throw rules.invalid('url', undefined, "must be a broker's URL such as http://localhost:3000, or a list of them");
+    if (parsed.username + parsed.password + parsed.search + parsed.hash !== '')
+      throw rules.invalid('url', undefined, 'must have no credentials, query or fragment; use the option token');
+    return parsed.origin + parsed.pathname.replace(/\/+$/, '');
+  });
+  if (urls.length === 0) throw rules.invalid('url', undefined, 'must not be an empty list');
+  if (token !== undefined && (typeof token !== 'string' || !/^[!-~]+$/.test(token)))
+    throw rules.invalid('token', undefined, 'must be a non-empty string of visible ASCII characters');
+  return { url: urls, token, retryForMs: rules.integer('retryForMs', retryForMs, RETRY_FOR) };
+}
+
+function postgresOf({ postgres }: PostgresConnection, rules: OptionRules): Location {
+  rules.object('postgres', postgres, ['url', 'schema']);
+  const { url, schema } = postgres;
+  if (typeof url !== 'string' || !/^postgres(?:ql)?:\/\//.test(url))
+    throw rules.invalid('postgres.url', undefined, 'must be a URL such as postgres://user@localhost/app');
+  if (schema !== undefined) checkedSchemaName(rules.invalid('postgres.schema', undefined, '').what, schema);
+  return { postgres: { url, schema } };
 }

@@ -2,10 +2,12 @@ export type { Attempt, AttemptOutcome, CancelResult, GroupLimits, QueueLimits } 
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 export { createMmmqBackend, type MmmqConnection, mmmqConnection } from './connection.js';
 export type {
+  BrokerConnection,
   CommonConnectionOptions,
   DirectoryConnection,
   MemoryConnection,
   MmmqConnectionOptions,
+  PostgresConnection,
 } from './connection.options.js';
 export {
   allowRemoteCancel,

@@ -1,2 +1,2 @@
-export type { Location } from './location.js';
+export type { BrokerLocation, DirectoryLocation, Location, PostgresLocation } from './location.js';
 export { type Client, Place } from './place.js';

@@ -1,2 +1,22 @@
 /** `dir` is a real path, so all spellings of a directory are one location. */
-export type Location = { readonly dir: string; readonly lockWaitMs: number } | { readonly memory: string };
+export interface DirectoryLocation {
+  readonly dir: string;
+  readonly lockWaitMs: number;
+  /** Whether this process may own the directory. Default true. */
+  readonly serve?: boolean | undefined;
+}
+
+export interface BrokerLocation {
+  /** The brokers of one log. Each is a base URL, or the URL under which the queues' routes are. */
+  readonly url: readonly string[];
+  readonly token?: string | undefined;
+  /** How long a producer's call is repeated while no broker responds. */
+  readonly retryForMs?: number | undefined;
+}
+
+export interface PostgresLocation {
+  /** Without a schema, the engine's default applies. */
+  readonly postgres: { readonly url: string; readonly schema?: string | undefined };
+}
+
+export type Location = DirectoryLocation | { readonly memory: string } | BrokerLocation | PostgresLocation;

@@ -37,7 +37,7 @@ export class Place {
   private constructor(private readonly key: string) {}
 
   static join(location: Location, name: string): [Place, Client] {
-    const key = 'dir' in location ? `dir:${location.dir}` : `memory:${location.memory}`;
+    const key = 'dir' in location ? `dir:${location.dir}` : JSON.stringify(location);
     const place = Place.#open.get(key) ?? new Place(key);
     const client = { id: (Place.#lastClientId += 1), connectedAtMs: Date.now(), name };
     Place.#open.set(key, place);
@@ -84,5 +84,6 @@ export class Place {
 
 async function openStore(location: Location, signal: WaitSignal, onWait: () => void): Promise<QueueStore> {
   if ('memory' in location) return QueueStore.open(new MemoryQueueLog(), { logger, hasStrictLocks: true });
+  if (!('dir' in location)) throw new Error('this kind of connection is not available yet');
   return QueueStore.open(await DirectoryQueueLog.open({ ...location, logger, signal, onWait }), { logger });
 }

@@ -1,7 +1,14 @@
 export type { Patience } from './group-commit.js';
 export { MemoryQueueLog, type QueueLog, type QueueLogger } from './log/index.js';
-export { type ClientOptions, type QueueCall, QueueStore } from './queue-store.js';
+export type { ClientOptions, ConnectedClient, QueueAccess, QueueCall, Stamp } from './queue-access.js';
+export { QueueStore } from './queue-store.js';
 export { afterPendingPromises } from './real-timers.js';
+export {
+  type QueueResponse,
+  type QueueTransport,
+  type RequestContext,
+  TransportError,
+} from './remote/queue-transport.port.js';
 export {
   type Attempt,
   type AttemptOutcome,

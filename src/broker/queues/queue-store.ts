@@ -3,13 +3,15 @@ import { ErrorCode, MmmqError } from '../../core/index.js';
 import { type Call, GroupCommit, isDiskFull, type Patience, type Settled, type Space } from './group-commit.js';
 import { LockClock } from './lock-clock.js';
 import { type QueueLog, type QueueLogger, TextCache } from './log/index.js';
-import { type ArgumentsOf, type OperationName, OPERATIONS, type ResultOf } from './operations.js';
+import { OPERATIONS } from './operations.js';
+import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from './queue-access.js';
 import { QueueCompaction } from './queue-compaction.js';
 import { setTimeout } from './real-timers.js';
 import {
   countActivity,
   drain,
   type EventId,
+  handOverLocks,
   hasEventsAfter,
   recoverFromCrash,
   skipLostIds,
@@ -38,26 +40,14 @@ export interface QueueStoreOptions {
   readonly logger: QueueLogger;
   /** Whether time during which this process could not run counts against a lock. */
   readonly hasStrictLocks?: boolean;
+  /** Whether other stores write to the log too. Opening then ends no lock. */
+  readonly isShared?: boolean;
 }
-
-/** The settings of one connection. Connections with different settings share a store. */
-export interface ClientOptions {
-  readonly limits: QueueLimits;
-  /** Set for a worker. */
-  readonly patience?: Patience | undefined;
-}
-
-/** Runs the named operation on a queue. It resolves when its changes, and all that it has seen, are durable. */
-export type QueueCall = <Name extends OperationName>(
-  name: Name,
-  queue: string,
-  ...args: ArgumentsOf<Name>
-) => Promise<ResultOf<Name>>;
 
 type Operation = (tx: Transaction, queue: QueueState, ...args: unknown[]) => unknown;
 
 /** All job queues of one log. See docs/internals/job-queues.md. */
-export class QueueStore {
+export class QueueStore implements QueueAccess {
   readonly #texts: TextCache;
   readonly #commit: GroupCommit;
   readonly #compaction: QueueCompaction;
@@ -65,6 +55,8 @@ export class QueueStore {
   readonly #workers = new Waiters();
   readonly #eventReaders = new Waiters();
   readonly #own: Surroundings;
+  readonly #clients = new Set<ConnectedClient>();
+  readonly #isShared: boolean;
   /** Whether a job that a crash has interrupted was left after the last change. It holds up other queues too. */
   #hadSuspects = false;
   /** What the store must write after it has opened, until that is durable. */
@@ -75,8 +67,9 @@ export class QueueStore {
 
   private constructor(
     private readonly log: QueueLog,
-    { logger, hasStrictLocks = false }: QueueStoreOptions,
+    { logger, hasStrictLocks = false, isShared = false }: QueueStoreOptions,
   ) {
+    this.#isShared = isShared;
     const texts = (this.#texts = new TextCache(log));
     const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
     this.#lockClock = hasStrictLocks ? undefined : new LockClock(() => this.state.lockCount > 0, isPaused);
@@ -101,7 +94,7 @@ export class QueueStore {
       const lostAt = await store.#commit.open();
       store.#recovery = (tx) => {
         if (lostAt !== undefined) skipLostIds(tx, lostAt);
-        recoverFromCrash(tx);
+        if (!store.#isShared) recoverFromCrash(tx);
       };
     } catch (error) {
       await store.close();
@@ -134,15 +127,32 @@ export class QueueStore {
     };
   }
 
-  /** Resolves when a take is worth trying, or after the timeout. */
   waitForWork(queue: string, timeoutMs: number, signal: WaitSignal): Promise<void> {
     return this.#workers.wait(queue, () => workInMs(this.state, queue, Date.now()), timeoutMs, signal);
   }
 
-  /** Resolves when a read is worth trying, or after the timeout. */
   waitForEvents(queue: string, after: EventId, timeoutMs: number, signal: WaitSignal): Promise<void> {
     const readyInMs = (): number => (hasEventsAfter(this.state.queues.get(queue), after) ? 0 : Infinity);
     return this.#eventReaders.wait(queue, readyInMs, timeoutMs, signal);
+  }
+
+  async connect(client: ConnectedClient): Promise<void> {
+    this.#clients.add(client);
+  }
+
+  async disconnect(client: ConnectedClient): Promise<void> {
+    this.#clients.delete(client);
+  }
+
+  async clients(): Promise<ConnectedClient[]> {
+    return [...this.#clients];
+  }
+
+  /** Closes a store whose own workers go on as clients of the next one. Their locks stay valid. */
+  async handOver(): Promise<void> {
+    this.#isClosed = true;
+    await this.#submit({ run: handOverLocks, space: 'remove', surroundings: this.#own }).catch(() => undefined);
+    await this.close();
   }
 
   /** Gives all the space of removed jobs back now. Otherwise that happens when it is worthwhile. */
@@ -150,7 +160,6 @@ export class QueueStore {
     return this.#compaction.compactAll();
   }
 
-  /** Waits for the calls in flight. End the patience of all workers first. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#compaction.stop();
@@ -194,9 +203,10 @@ export class QueueStore {
     return this.#commit.submit({ run, space, surroundings: this.#own });
   }
 
-  #surroundingsOf({ limits, patience }: ClientOptions): Surroundings {
+  #surroundingsOf({ limits, patience, isRemote = false }: ClientOptions): Surroundings {
     return {
       limits,
+      isRemote: isRemote || this.#isShared,
       // The global clock, so that an application's fake timers can expire a lock.
       runningMs: () => this.#lockClock?.now() ?? performance.now(),
       load: (texts) => {

@@ -49,7 +49,7 @@ type JobFields = [
   attemptsStarted: number,
   processedOn?: number | null,
   result?: TextField | null,
-  lock?: [token: string, durationMs: number, expiresAt: number] | null,
+  lock?: [token: string, durationMs: number, expiresAt: number, isRemote?: 0 | 1] | null,
   details?: Record<string, unknown> | null,
 ];
 type NoteKey = [owner: string, table: string, key: string];
@@ -189,7 +189,7 @@ function fieldsOf(row: Row): ChangeFields {
     row.attemptsStarted,
     row.processedOn ?? null,
     row.result === undefined ? null : textField(row.result),
-    lock === undefined ? null : [lock.token, lock.durationMs, lock.expiresAt],
+    lock === undefined ? null : [lock.token, lock.durationMs, lock.expiresAt, lock.isRemote ? 1 : 0],
     details === undefined ? null : withTexts({ ...details }, textField),
   ];
   while (fields.at(-1) === null) fields.pop();
@@ -270,7 +270,10 @@ function rowFrom(fields: Extract<ChangeFields, { 0: typeof PUT_JOB | typeof PUT_
   job.processedOn = fields[11] ?? undefined;
   const [result = null, lock = null, details = null] = [fields[12], fields[13], fields[14]];
   if (result !== null) job.result = textFrom(result);
-  if (lock !== null) job.lock = { token: lock[0], durationMs: lock[1], expiresAt: lock[2], expiresAtRunningMs: 0 };
+  if (lock !== null) {
+    const [token, durationMs, expiresAt, isRemote] = lock;
+    job.lock = { token, durationMs, expiresAt, expiresAtRunningMs: 0, isRemote: isRemote === 1 };
+  }
   if (details !== null) job.details = withTexts(details, textFrom) as JobDetails;
   return job;
 }

@@ -71,5 +71,5 @@ export {
   selectJobs,
   type Skipped,
 } from './search.js';
-export { recoverFromCrash, recoverStalled } from './stalls.js';
+export { handOverLocks, recoverFromCrash, recoverStalled } from './stalls.js';
 export { extendLocks, take, type Taken, type Taker, workInMs } from './taking.js';

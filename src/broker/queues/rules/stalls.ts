@@ -1,4 +1,4 @@
-import type { Job, QueueState, StoreState, Transaction } from '../state/index.js';
+import type { Job, Lock, QueueState, StoreState, Transaction } from '../state/index.js';
 import { recordAttempt } from './attempts.js';
 import { emitWaiting, place } from './placement.js';
 import { SCHEDULERS } from './scheduler-state.js';
@@ -8,6 +8,10 @@ const STALLED_TOO_OFTEN = 'job stalled more than allowable limit';
 const APART_MS = 10_000;
 /** A job that was active in this many crashes in a row is blamed, even if it never ran alone. */
 const MAX_SHARED_CRASHES = 5;
+/** How long the locks of other processes last at least, after a store has opened. */
+const RECONNECT_MS = 5_000;
+/** An older lock gets no such time. Otherwise a series of short-lived stores would keep it for ever. */
+const MAX_OUTAGE_MS = 300_000;
 
 /*
  * A job that was active when its process ended is a suspect. Suspects run one at a time. After its second crash, a
@@ -20,20 +24,41 @@ function crashesOf(job: Job): number {
   return job.details?.crashes ?? 0;
 }
 
-/** Ends the locks of the process that had the store before. Their jobs stall at the next check. */
+/** The active jobs that have a lock. */
+function lockedJobs({ queues }: StoreState): { queue: QueueState; job: Job; lock: Lock }[] {
+  return [...queues.values()].flatMap((queue) =>
+    queue.lists.active.slice().flatMap((job) => (job.lock === undefined ? [] : [{ queue, job, lock: job.lock }])),
+  );
+}
+
+/**
+ * Ends the locks of the process that had the store before. Their jobs stall at the next check. Workers of other
+ * processes could not renew their locks meanwhile, so they get the time to reconnect.
+ */
 export function recoverFromCrash(tx: Transaction): void {
   tx.state.suspectsTurnAt = tx.now;
-  const isAlone = tx.state.lockCount === 1;
-  for (const queue of tx.state.queues.values())
-    for (const job of queue.lists.active.slice()) {
-      // Only a lock that was read from the log has no running time.
-      if (job.lock?.expiresAtRunningMs !== 0) continue;
-      const [crashes, stalls = 0] = [crashesOf(job) + 1, job.details?.stalls];
-      const isBlamed = isAlone || crashes >= MAX_SHARED_CRASHES;
-      const next = job.copy({ crashes, stalls: isBlamed ? Math.max(stalls + 1, crashes) : job.details?.stalls });
-      next.lock = undefined;
-      tx.put(queue, next);
+  // Only a lock that was read from the log has no running time.
+  const found = lockedJobs(tx.state).filter(({ lock }) => lock.expiresAtRunningMs === 0);
+  const isAlone = found.filter(({ lock }) => !lock.isRemote).length === 1;
+  for (const { queue, job, lock } of found) {
+    if (lock.isRemote) {
+      if (tx.now > lock.expiresAt + MAX_OUTAGE_MS) continue;
+      const { expiresAtRunningMs } = tx.newLock(lock.token, Math.min(lock.durationMs, RECONNECT_MS));
+      tx.put(queue, Object.assign(job.copy(), { lock: { ...lock, expiresAtRunningMs } }));
+      continue;
     }
+    const [crashes, stalls = 0] = [crashesOf(job) + 1, job.details?.stalls];
+    const isBlamed = isAlone || crashes >= MAX_SHARED_CRASHES;
+    const next = job.copy({ crashes, stalls: isBlamed ? Math.max(stalls + 1, crashes) : job.details?.stalls });
+    next.lock = undefined;
+    tx.put(queue, next);
+  }
+}
+
+/** Keeps the next store from ending the locks of this process, whose workers go on as its clients. */
+export function handOverLocks(tx: Transaction): void {
+  for (const { queue, job, lock } of lockedJobs(tx.state))
+    if (!lock.isRemote) tx.put(queue, Object.assign(job.copy(), { lock: { ...lock, isRemote: true } }));
 }
 
 /** Gives the next waiting suspect its turn. Call when an attempt has ended without a crash. */
@@ -73,7 +98,9 @@ export function recoverStalled(tx: Transaction, queue: QueueState, maxStalls: nu
     const stalls = (job.details?.stalls ?? 0) + (job.lock === undefined ? 0 : 1);
     const isScheduled = schedulerId !== undefined && queue.note(SCHEDULERS, schedulerId) !== undefined;
     // As on Redis, a scheduler's job may stall any number of times. It may not kill the process for ever, though.
-    const hasFailed = stalls > maxStalls && (!isScheduled || (job.lock === undefined && crashesOf(job) > maxStalls));
+    const isKiller =
+      job.lock === undefined ? crashesOf(job) > maxStalls : job.lock.isRemote && stalls > MAX_SHARED_CRASHES;
+    const hasFailed = stalls > maxStalls && (!isScheduled || isKiller);
     const next = job.copy({ stalls, deferredFailure: hasFailed ? STALLED_TOO_OFTEN : deferredFailure });
     recordAttempt(tx, queue, job, 'stalled');
     place(tx, queue, next, 'waiting', 0, true);

@@ -54,6 +54,8 @@ export interface Lock {
   readonly expiresAt: number;
   /** By this process's `LockClock`. It is not stored. */
   readonly expiresAtRunningMs: number;
+  /** Whether the holder is in another process than the store, and so may outlive it. */
+  readonly isRemote: boolean;
 }
 
 /** Which finished jobs to keep. */

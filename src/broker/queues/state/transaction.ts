@@ -41,6 +41,8 @@ export type Loaded = string | { readonly damage: string };
 /** What an operation needs besides the state. */
 export interface Surroundings {
   readonly limits: QueueLimits;
+  /** See {@link Lock.isRemote}. */
+  readonly isRemote?: boolean | undefined;
   /** The monotonic time against which locks run. See `LockClock`. */
   runningMs(): number;
   /** @returns synchronously if all texts are cached */
@@ -63,7 +65,7 @@ export class Transaction {
 
   constructor(
     readonly state: StoreState,
-    private readonly changeSet: ChangeSet,
+    readonly changeSet: ChangeSet,
     private readonly surroundings: Surroundings,
   ) {}
 
@@ -136,7 +138,8 @@ export class Transaction {
 
   newLock(token: string, durationMs: number): Lock {
     const expiresAtRunningMs = this.surroundings.runningMs() + durationMs;
-    return { token, durationMs, expiresAt: this.now + durationMs, expiresAtRunningMs };
+    const isRemote = this.surroundings.isRemote === true;
+    return { token, durationMs, expiresAt: this.now + durationMs, expiresAtRunningMs, isRemote };
   }
 
   /** A lock lasts until both clocks have passed it. A worker does not renew while the wall clock is set back. */
