@@ -57,6 +57,7 @@ const ALLOWED_IN_BROKER = {
   journal: [],
   queues: ['journal'],
   'queue-places': ['queues'],
+  'queue-host': ['settings', 'storage', 'auth', 'publish', 'queues', 'queue-places'],
   delay: ['settings', 'topic-queue', 'journal'],
   auth: ['settings'],
   publish: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher'],

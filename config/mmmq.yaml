@@ -94,6 +94,34 @@ mmmq:
       # Bytes of finished messages from which the delay log is compacted, once they are half of it.
       # Must be an integer from 1024 to 1099511627776. Set by MMMQ_BROKER_DELAY_COMPACT_BYTES.
       compact-bytes: 16777216
+    queues:
+      # Whether job queues are served under /queues; unless it is set, only the standalone broker serves them.
+      # Must be true or false. Set by MMMQ_BROKER_QUEUES_SERVE.
+      serve: false
+      # Maximum size of a job's data, result or progress in bytes.
+      # Must be an integer from 1 to 268435456. Set by MMMQ_BROKER_QUEUES_MAX_DATA_BYTES.
+      max-data-bytes: 8388608
+      # Maximum jobs in all queues and states; the default is lowered to what fits in the heap.
+      # Must be an integer from 1 to 1000000000. Set by MMMQ_BROKER_QUEUES_MAX_JOBS.
+      max-jobs: 10000000
+      # Maximum number of job queues.
+      # Must be an integer from 1 to 10000000. Set by MMMQ_BROKER_QUEUES_MAX_QUEUES.
+      max-queues: 10000
+      # Maximum jobs in one bulk or flow.
+      # Must be an integer from 1 to 10000000. Set by MMMQ_BROKER_QUEUES_MAX_BULK_JOBS.
+      max-bulk-jobs: 100000
+      # Maximum size of the data in one bulk or flow in bytes.
+      # Must be an integer from 1 to 1099511627776. Set by MMMQ_BROKER_QUEUES_MAX_BULK_BYTES.
+      max-bulk-bytes: 268435456
+      # Maximum levels of a flow.
+      # Must be an integer from 1 to 100000. Set by MMMQ_BROKER_QUEUES_MAX_FLOW_DEPTH.
+      max-flow-depth: 1000
+      # Maximum request body of a queue route in bytes; a larger one is rejected with 413.
+      # Must be an integer from 1024 to 268435456. Set by MMMQ_BROKER_QUEUES_MAX_REQUEST_BYTES.
+      max-request-bytes: 67108864
+      # Maximum requests that wait for jobs or events; further ones are rejected with 429.
+      # Must be an integer from 1 to 1000000. Set by MMMQ_BROKER_QUEUES_MAX_LONG_POLLS.
+      max-long-polls: 5000
     retention:
       # Time between two retention sweeps in milliseconds.
       # Must be an integer from 1 to 2147483647. Set by MMMQ_BROKER_RETENTION_CHECK_INTERVAL_MS.

@@ -26,6 +26,7 @@ import {
   PublishService,
   RouteCollisionCheck,
 } from './publish/index.js';
+import { QueueHostModule } from './queue-host/index.js';
 import { SchedulesModule } from './schedules/index.js';
 import { BROKER_SETTINGS, type BrokerOptions, type BrokerSettings, brokerSettings } from './settings/index.js';
 import { MAX_FILES_IN_USE, StorageModule } from './storage/index.js';
@@ -151,6 +152,7 @@ function brokerOf(
 export function brokerOn(settings: DynamicModule, path: string | undefined): DynamicModule {
   const storage = StorageModule.register(settings);
   const topicQueues = TopicQueueModule.register(storage, settings);
+  const queues = QueueHostModule.register([settings, storage]);
   const dispatchers = DispatcherCoreModule.register(topicQueues);
   const delays = DelayModule.register([settings, storage, topicQueues]);
   const management = ManagementModule.register([settings, storage, topicQueues, delays, dispatchers]);
@@ -158,7 +160,7 @@ export function brokerOn(settings: DynamicModule, path: string | undefined): Dyn
   return {
     module: BrokerModule,
     global: true,
-    imports: [settings, storage, topicQueues, delays, dispatchers, management, schedules],
+    imports: [settings, storage, topicQueues, queues, delays, dispatchers, management, schedules],
     controllers: path === undefined ? [] : [messagesControllerAt(path)],
     providers: [
       PublishBodyReader,
@@ -171,6 +173,7 @@ export function brokerOn(settings: DynamicModule, path: string | undefined): Dyn
       settings,
       storage,
       topicQueues,
+      queues,
       delays,
       dispatchers,
       management,

@@ -124,6 +124,11 @@ With many topics, also [enlarge the thread pool](../guides/standalone.md#tune-fo
     notes: 'Lowering a limit does not affect the messages that are already pending.',
   },
   {
+    heading: 'Job queues',
+    keys: /^mmmq\.broker\.queues\./,
+    notes: 'The limits apply to every client of the broker. See [Job workers](../guides/job-workers.md).',
+  },
+  {
     heading: 'Retention',
     keys: /^mmmq\.broker\.retention\./,
     notes: `\`policies\` is a list, empty by default, so every message is kept. A policy needs \`patterns\` and at

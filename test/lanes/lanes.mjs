@@ -173,8 +173,6 @@ export const LANES = {
     include: ['test/console/'],
     gate: specs('console/console', 'console/worker'),
     covers: [
-      'src/broker/queue-places/',
-      'src/broker/queues/',
       'src/bullmq/',
       'src/console/',
       'src/consumer/',
@@ -211,8 +209,6 @@ export const LANES = {
     include: ['test/queues/'],
     gate: specs('queues/differential'),
     covers: [
-      'src/broker/queue-places/',
-      'src/broker/queues/',
       'src/bullmq/',
       'src/cli/',
       'src/local/',
@@ -267,8 +263,6 @@ export const LANES = {
       'bench/',
       'deploy/',
       'examples/',
-      'src/broker/queue-places/',
-      'src/broker/queues/',
       'src/bullmq/',
       'src/cli/',
       'src/console/',

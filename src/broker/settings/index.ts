@@ -27,6 +27,7 @@ export {
   type RateSettings,
   type TokenSettings,
 } from './operations.settings.js';
+export { NO_QUEUES_ON_KAFKA, type QueueSettings } from './queue.settings.js';
 export type { ScheduleSettings } from './schedule.settings.js';
 export { HIDDEN } from './secret-values.js';
 export { Secrets } from './secrets.js';

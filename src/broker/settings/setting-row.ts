@@ -10,7 +10,7 @@ export interface Setting<Default> {
   /** Environment variables that override the file. The first one that is set wins. */
   readonly variables: readonly string[];
   /** Shown if there is no default. */
-  readonly example?: string | number | object;
+  readonly example?: string | number | boolean | object;
   /** Commented out in the example, because the presence of the setting changes behaviour. */
   readonly isOptIn?: boolean;
 }

@@ -1,5 +1,6 @@
 import { DispatcherSettings } from './dispatcher.settings.js';
 import { OperationsSettings } from './operations.settings.js';
+import { QueueSettings } from './queue.settings.js';
 import { ScheduleSettings } from './schedule.settings.js';
 import { Checked, Group, Groups, Optional, OptionalGroup } from './setting.decorators.js';
 import { SETTINGS } from './settings.table.js';
@@ -202,6 +203,9 @@ export class BrokerSettings {
 
   @Group(DelaySettings)
   readonly delay: DelaySettings = new DelaySettings();
+
+  @Group(QueueSettings)
+  readonly queues: QueueSettings = new QueueSettings();
 
   @Group(RetentionSettings)
   readonly retention: RetentionSettings = new RetentionSettings();

@@ -1,6 +1,7 @@
 import { suggestionFor } from '../../common/options/index.js';
 import { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 import { HIDDEN, holdsCredentials, isTrivial, suggestsSecret } from './secret-values.js';
+import { NO_QUEUES_ON_KAFKA } from './queue.settings.js';
 import { fieldsOf, groupProblem, instanceOf, NOT_A_GROUP } from './setting.decorators.js';
 import { unitsHint } from './setting-text.js';
 import {
@@ -23,6 +24,7 @@ const TOKENS = propertyPath('mmmq.auth.tokens');
 const JWT = propertyPath('mmmq.auth.jwt');
 const ENGINE = propertyPath('mmmq.broker.engine');
 const POSTGRES_URL = propertyPath('mmmq.broker.postgres.url');
+const SERVE_QUEUES = propertyPath('mmmq.broker.queues.serve');
 const ADMIN_HOST = propertyPath('mmmq.admin.host');
 
 /**
@@ -185,6 +187,8 @@ export class SettingsValidation {
       if (owner === engine || value === undefined || value === SETTING_ROWS.get(setting)?.default) return [];
       return [this.given(path, `must not be set while ${choice}; remove it, or use the engine "${owner}"`)];
     });
+    if (engine === 'kafka' && valueAt(this.document, SERVE_QUEUES) === true)
+      problems.push(this.given(SERVE_QUEUES, `must not be true, because ${NO_QUEUES_ON_KAFKA}`));
     if (engine === 'postgres' && valueAt(this.document, POSTGRES_URL.slice(0, -1)) === undefined)
       problems.push({
         ...this.given(POSTGRES_URL, `must be a postgres:// URL, because ${choice}`),

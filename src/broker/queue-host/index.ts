@@ -1,0 +1,1 @@
+export { QueueHost, QueueHostModule } from './queue-host.js';

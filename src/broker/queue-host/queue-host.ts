@@ -1,0 +1,94 @@
+import { randomUUID } from 'node:crypto';
+import { type BeforeApplicationShutdown, type DynamicModule, Inject, Injectable, Module } from '@nestjs/common';
+import { WaitEnd } from '../../common/async/index.js';
+import { realPathOf } from '../../common/file-system/index.js';
+import { ENGINE, type Engine, ErrorCode, MmmqError, QUEUES_LOG, settingsError } from '../../core/index.js';
+import type { Client, Location, Place } from '../queue-places/index.js';
+import type { QueueAccess, QueueLimits } from '../queues/index.js';
+import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA, SETTINGS } from '../settings/index.js';
+import { SharingFileEngine } from '../storage/index.js';
+
+interface Joined {
+  readonly place: Place;
+  readonly client: Client;
+  readonly location: Location;
+}
+
+/** The broker's own job queues. Their code is loaded, and their log is created, on first use. */
+@Injectable()
+export class QueueHost implements BeforeApplicationShutdown {
+  readonly #end = new WaitEnd(new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later'));
+  #joined: Promise<Joined> | undefined;
+  #isOpen = false;
+
+  constructor(
+    @Inject(BROKER_SETTINGS) private readonly settings: BrokerSettings,
+    @Inject(ENGINE) private readonly engine: Engine,
+  ) {}
+
+  /**
+   * Opens the queues unless they are open. After a failure, the next call tries again.
+   * @throws {MmmqError} INVALID_SETTINGS on the kafka engine, CLOSED after shutdown
+   */
+  async queues(): Promise<QueueAccess> {
+    if (this.#end.aborted) throw this.#end.reason;
+    if (this.#isOnKafka) throw settingsError(NO_QUEUES_ON_KAFKA);
+    const { place, location } = await (this.#joined ??= this.#join());
+    if (this.#end.aborted) throw this.#end.reason;
+    const queues = await place.store(location, this.#end);
+    this.#isOpen = true;
+    return queues;
+  }
+
+  /** The limits of the broker's settings, for `client()`. */
+  async limits(): Promise<QueueLimits> {
+    const { DEFAULT_LIMITS } = await import('../queues/index.js');
+    const { maxDataBytes, maxJobs, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth } = this.settings.queues;
+    const isDefault = maxJobs === SETTINGS['mmmq.broker.queues.max-jobs'].default;
+    const limits = { maxDataBytes, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth };
+    return { ...DEFAULT_LIMITS, ...limits, maxJobs: isDefault ? DEFAULT_LIMITS.maxJobs : maxJobs };
+  }
+
+  /** Whether the engine stores job queues. It loads and creates nothing. */
+  async hasQueues(): Promise<boolean> {
+    if (this.#isOnKafka) return false;
+    return this.#isOpen || (await this.engine.internalLog(QUEUES_LOG)) !== undefined;
+  }
+
+  /** Dispatchers and long polls have ended by now, and the engine is still open. Waits for the calls in flight. */
+  async beforeApplicationShutdown(): Promise<void> {
+    if (this.#end.aborted) return;
+    this.#end.end();
+    const joined = await this.#joined?.catch(() => undefined);
+    await joined?.place.leave(joined.client);
+  }
+
+  /** Tests replace the engine that the settings name with one in memory. */
+  get #isOnKafka(): boolean {
+    return this.settings.engine === 'kafka' && this.engine.isShared === true;
+  }
+
+  async #join(): Promise<Joined> {
+    const { Place } = await import('../queue-places/index.js');
+    const location = this.#location();
+    const [place, client] = Place.join(location, 'broker');
+    return { place, client, location };
+  }
+
+  #location(): Location {
+    // The broker holds the directory's lock, so there is nothing to wait for.
+    if (this.engine instanceof SharingFileEngine)
+      return { dir: realPathOf(this.settings.storage.rootDir), lockWaitMs: 0 };
+    if (this.settings.engine === 'postgres' && this.engine.isShared === true)
+      throw settingsError('job queues are not available on the postgres engine');
+    return { memory: `broker-${randomUUID()}` };
+  }
+}
+
+@Module({})
+export class QueueHostModule {
+  /** @param imports the modules that export the settings and the engine */
+  static register(imports: DynamicModule[]): DynamicModule {
+    return { module: QueueHostModule, imports, providers: [QueueHost], exports: [QueueHost] };
+  }
+}
