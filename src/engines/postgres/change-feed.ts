@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { Loop } from '../../common/async/index.js';
 import { HAS_SYNCHRONOUS_STANDBY } from '../../common/postgres/index.js';
 import { ErrorCode, isInternalLog, MmmqError } from '../../core/index.js';
-import type { Database, EngineLogger } from './database.js';
+import { type Database, type EngineLogger, standbyBarrier } from './database.js';
 import { ALL_TOPICS_BYTES, compareHistory } from './history.js';
 import type { Row, Statement } from './pipeline.js';
 import { changeOf, PostgresControlStore } from './postgres.control-store.js';
@@ -29,17 +29,6 @@ const UNCHECKED = 'unchecked';
 
 /** Takes the table locks of an append, so the poll fails while publishes are blocked. */
 const LOCK_LIKE_APPEND: Statement = { text: 'LOCK TABLE heads, messages IN ROW EXCLUSIVE MODE' };
-
-/**
- * A commit that waits for the standbys, and thus for all earlier commits. Only a transaction that has written waits.
- * The server goes on waiting after a timeout, so the lock keeps the attempts from using up its connections.
- */
-const standbyBarrier = (lockName: string): Statement[] => [
-  { text: 'SELECT pg_advisory_xact_lock(hashtextextended($1, 0))', values: [lockName] },
-  { text: 'SAVEPOINT barrier' },
-  { text: "INSERT INTO claims (topic_id, name) VALUES (-1, '')" },
-  { text: 'ROLLBACK TO barrier' },
-];
 
 /**
  * Follows what all nodes store, with one query per poll however many topics there are. It does not use NOTIFY, which

@@ -1,4 +1,4 @@
-import type { Client } from 'pg';
+import type { Client, ClientConfig } from 'pg';
 import { RunningTimer, Semaphore, WaitEnd } from '../../common/async/index.js';
 import { isolatedClientClass, loadPg } from '../../common/postgres/index.js';
 import { type Row, type Statement, transact } from './pipeline.js';
@@ -108,19 +108,17 @@ export class ConnectionPool {
   }
 
   private newClient(): Client {
-    const { url: connectionString, password } = this.options;
-    const client = new this.clientClass({
-      connectionString,
-      password,
-      application_name: APPLICATION_NAME,
-      ...KEEP_ALIVE,
-    });
+    const client = new this.clientClass(clientConfigOf(this.options));
     client.on('error', () => {
       this.idle = this.idle.filter((each) => each !== client);
       destroy(client);
     });
     return client;
   }
+}
+
+export function clientConfigOf({ url, password }: Pick<PostgresOptions, 'url' | 'password'>): ClientConfig {
+  return { connectionString: url, password, application_name: APPLICATION_NAME, ...KEEP_ALIVE };
 }
 
 const NO_CONNECTION = new Error('the database became unavailable before a connection was free');

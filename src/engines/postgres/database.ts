@@ -23,6 +23,9 @@ export interface CallOptions {
   readonly isPatient?: boolean;
 }
 
+/** Starts another transaction in the same round trip. The locks so far are released before its response is sent. */
+export const COMMIT_AND_CHAIN: Statement = { text: 'COMMIT AND CHAIN' };
+
 const WATCHERS = 2;
 const BYTES_PER_EXTRA_SECOND = 1024 * 1024;
 const DISK_FULL = '53100';
@@ -106,7 +109,8 @@ export class Database {
     const timeoutMs = this.timeoutOf(bytes);
     const prelude = this.prelude(timeoutMs, isPatient, this.incarnation);
     const assertCurrent = this.pin();
-    const rows = await this.work.run([prelude, ...statements], timeoutMs, isUrgent).catch((error: unknown) => {
+    const all = statements.flatMap((statement) => (statement === COMMIT_AND_CHAIN ? [statement, prelude] : statement));
+    const rows = await this.work.run([prelude, ...all], timeoutMs, isUrgent).catch((error: unknown) => {
       throw this.failure(error);
     });
     // A late response of the previous server must not change what the node has compared with the new one.
@@ -230,3 +234,14 @@ export function writeFailure(error: unknown): MmmqError {
   const code = serverErrorOf(error).sqlState === DISK_FULL ? ErrorCode.DISK_FULL : ErrorCode.APPEND_FAILED;
   return new MmmqError(code, errorMessage(error), { cause: error });
 }
+
+/**
+ * A commit that waits for the standbys, and thus for all earlier commits. Only a transaction that has written waits.
+ * The server goes on waiting after a timeout, so the lock keeps the attempts from using up its connections.
+ */
+export const standbyBarrier = (lockName: string): Statement[] => [
+  { text: 'SELECT pg_advisory_xact_lock(hashtextextended($1, 0))', values: [lockName] },
+  { text: 'SAVEPOINT barrier' },
+  { text: "INSERT INTO claims (topic_id, name) VALUES (-1, '')" },
+  { text: 'ROLLBACK TO barrier' },
+];

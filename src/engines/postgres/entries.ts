@@ -2,7 +2,7 @@ import { crc32c } from '@node-rs/crc32';
 import type { LogEntry, Payload, ReadLimits } from '../../core/index.js';
 import { byteaArray, textArray } from './array-values.js';
 import type { Database } from './database.js';
-import type { Statement } from './pipeline.js';
+import type { Row, Statement } from './pipeline.js';
 
 /** Limits of one read, whatever the caller allows. */
 const MAX_READ = { maxCount: 10_000, maxBytes: 16 * 1024 * 1024 };
@@ -48,6 +48,11 @@ export async function readEntries(
   const rows = await database.query('SELECT * FROM read_entries($1, $2, $3, $4)', [topicId, from, end, maxBytes], {
     bytes: maxBytes,
   });
+  return entriesOf(rows, from);
+}
+
+/** @returns the consecutive entries from `from` among the rows of `read_entries` */
+export function entriesOf(rows: readonly Row[], from: number): LogEntry[] {
   const entries: LogEntry[] = [];
   for (const [offsetText, checksum, hex] of rows) {
     const offset = Number(offsetText);
@@ -61,6 +66,6 @@ export async function readEntries(
 }
 
 /** Signed, to fit an `integer`. */
-function checksumOf(bytes: Buffer): number {
+export function checksumOf(bytes: Buffer): number {
   return crc32c(bytes) | 0;
 }

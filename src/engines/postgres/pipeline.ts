@@ -8,6 +8,8 @@ export type Value = string | number | Buffer | null;
 export interface Statement {
   readonly text: string;
   readonly values?: readonly Value[];
+  /** Whether its rows precede those of the last statement in the result. */
+  readonly isReturned?: boolean;
 }
 
 /** Columns as the server's text, so that the application's type parsers have no effect. */
@@ -66,7 +68,8 @@ class Pipeline extends EventEmitter implements Submittable {
   }
 
   handleDataRow({ fields }: { readonly fields: Row }): void {
-    if (this.completed === this.statements.length) this.rows.push(fields);
+    const isLast = this.completed === this.statements.length;
+    if (isLast || this.statements[this.completed - 1]?.isReturned === true) this.rows.push(fields);
   }
 
   handleCommandComplete(): void {

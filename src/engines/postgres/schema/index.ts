@@ -1,1 +1,1 @@
-export { prepareSchema, unusable } from './prepare-schema.js';
+export { prepareQueues, prepareSchema, unusable } from './prepare-schema.js';

@@ -1,11 +1,12 @@
 import { serverErrorOf, whenAvailable } from '../../../common/postgres/index.js';
-import { ErrorCode, errorMessage, MmmqError, settingsError } from '../../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError, QUEUES_LOG, settingsError } from '../../../core/index.js';
 import type { Database, EngineLogger } from '../database.js';
 import type { Row } from '../pipeline.js';
 import { settingName } from '../postgres.options.js';
 import { CLAIMS } from './0001-claims.sql.js';
 import { LOGS } from './0001-logs.sql.js';
 import { NEWEST_HEAD } from './0002-newest-head.sql.js';
+import { QUEUES } from './0003-queues.sql.js';
 
 /** `version` is its row in `broker_version`. A node does not start on a version above {@link VERSION}. */
 interface Migration {
@@ -17,6 +18,8 @@ const VERSION = 1;
 const REQUIRED: readonly Migration[] = [{ version: 1, sql: LOGS + CLAIMS }];
 /** Every node works with and without these. They are recorded as negative versions, so older nodes still start. */
 const OPTIONAL: readonly Migration[] = [{ version: -2, sql: NEWEST_HEAD }];
+/** Only job queues need this one, and apply it. */
+const FOR_QUEUES: Migration = { version: -3, sql: QUEUES };
 /** Running nodes queue behind a migration that waits for a table. */
 const TABLE_LOCK_TIMEOUT_MS = 500;
 const MIN_SERVER_VERSION = 130_000;
@@ -84,6 +87,35 @@ export async function prepareSchema(database: Database, logger: EngineLogger): P
     throw unusable(database, `has other objects in schema ${schema}; set ${settingName('schema')} to an unused name`);
   }
   await migrateOptional(database, logger);
+}
+
+/**
+ * Like {@link prepareSchema}, and adds the log and the functions of job queues.
+ * @throws {MmmqError} with the remedy
+ */
+export async function prepareQueues(database: Database, logger: EngineLogger): Promise<void> {
+  const { schema } = database.options;
+  await prepareSchema(database, logger);
+  try {
+    const applied = await database.query('SELECT 1 FROM broker_version WHERE version = $1', [FOR_QUEUES.version]);
+    if (applied.length === 0) await migrate(database, [FOR_QUEUES]);
+    await database.query('SELECT FROM queue_turn, queue_nodes LIMIT 0');
+  } catch (error) {
+    if (serverErrorOf(error).sqlState !== INSUFFICIENT_PRIVILEGE) throw error;
+    throw unusable(
+      database,
+      `denies this user a permission for the job queues in schema ${schema}; open a queue once as the schema's ` +
+        'owner, then GRANT ALL on all its tables and sequences, and EXECUTE on its functions, to this user',
+    );
+  }
+  // A migration cannot start once the log exists.
+  const [row] = await database.query(
+    `SELECT is_importing, CASE WHEN NOT is_importing THEN create_topic($1) END
+    FROM (SELECT is_importing FROM cluster FOR UPDATE) locked`,
+    [QUEUES_LOG],
+  );
+  if (row?.[0] === 't')
+    throw unusable(database, `has an unfinished migration in schema ${schema}; run "mmmq migrate" again`);
 }
 
 async function migrateOptional(database: Database, logger: EngineLogger): Promise<void> {

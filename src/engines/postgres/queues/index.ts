@@ -1,0 +1,1 @@
+export { PostgresQueueLog } from './postgres.queue-log.js';
