@@ -1,8 +1,8 @@
 import { backoffMs, type WaitSignal } from '../../common/async/index.js';
-import { type AppendOptions, ErrorCode, isConflict, isTrimmed, MmmqError } from '../../core/index.js';
-import { encodeGroup, type QueueLog, type QueueLogger, Replay, type TextCache } from './log/index.js';
+import { type AppendOptions, ErrorCode, isConflict, MmmqError } from '../../core/index.js';
+import { type Doubt, encodeGroup, type Followed, LogFollower, type QueueLog, type QueueLogger, type TextCache } from './log/index.js';
 import { areTimersFake, clearTimeout, monotonicMs, setImmediate, setTimeout } from './real-timers.js';
-import { ChangeSet, type StoreState, type Surroundings, Transaction } from './state/index.js';
+import { type Change, ChangeSet, type StoreState, type Surroundings, Transaction } from './state/index.js';
 
 /**
  * What a write may take of a full disk, from least to most. Adds are refused first, so that workers can still finish
@@ -22,6 +22,8 @@ const RETRY_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 const STUCK_MS = 100;
 /** Under fake timers, groups follow each other without the event loop. After this many, it gets a turn. */
 const MAX_GROUPS_PER_TURN = 10_000;
+/** A call that has to run again more often than this, because of other nodes, is rejected or held. */
+const MAX_LOSSES = 10;
 
 /** The side of a call that a worker has. A storage error does not reject its calls: they wait and run again. */
 export interface Patience {
@@ -44,15 +46,23 @@ interface Pending extends Call {
   hasChanges: boolean;
   hasThrown: boolean;
   hasReported: boolean;
+  /** Whether the end of a shared log was asked for after the call was made. */
+  isFresh: boolean;
+  losses: number;
+  doubt: Doubt | undefined;
   outcome: unknown;
 }
 
+type Counters = Pick<StoreState, 'seq' | 'eventMs'>;
+
 class Group extends ChangeSet {
   readonly calls: Pending[] = [];
+  /** The state's counters before the first call. */
+  counters: Counters | undefined;
 }
 
-/** `added` is a stored group that needed none of the disk's reserve. `followed` is a group of another writer. */
-export type Settled = 'added' | 'stored' | 'undone' | 'disk-full' | 'followed';
+/** `added` is a stored group that needed none of the disk's reserve. */
+export type Settled = 'added' | 'stored' | 'undone' | 'disk-full' | Followed;
 
 export interface GroupCommitOptions {
   readonly log: QueueLog;
@@ -62,6 +72,8 @@ export interface GroupCommitOptions {
   seal(changeSet: ChangeSet): void;
   /** Called with each run of a call that has changed something. The change is not durable yet. */
   onChange(tx: Transaction): void;
+  /** Called before a row that was read from the log is put. `isNew` is false while a state is built. */
+  onRead(change: Change, isNew: boolean): void;
   /** Called after changes were stored, undone or read from the log. */
   onSettled(outcome: Settled): void;
 }
@@ -72,9 +84,11 @@ export interface GroupCommitOptions {
  *
  * If an append fails, its group and the open one are undone. The state then follows the log again, and the calls are
  * rejected, held or run again. On a full disk, they run in smaller groups, so that none waits for the space of another.
+ *
+ * On a shared log, a group without changes checks that the log still ends where the state does.
  */
 export class GroupCommit {
-  #replay: Replay;
+  readonly #follower: LogFollower;
   #open = new Group();
   #isFlushing = false;
   /** The calls that wait while the state catches up with the log. Undefined when calls run. */
@@ -88,27 +102,27 @@ export class GroupCommit {
   #maxCalls: number | undefined;
 
   constructor(private readonly options: GroupCommitOptions) {
-    this.#replay = new Replay(options.log, options.logger);
+    this.#follower = new LogFollower({ ...options, onFollowed: options.onSettled });
   }
 
   get state(): StoreState {
-    return this.#replay.state;
+    return this.#follower.replay.state;
   }
 
   get appliedOffset(): number {
-    return this.#replay.nextOffset;
+    return this.#follower.replay.nextOffset;
   }
 
   /** Whether calls of workers wait for the storage. */
   get isHolding(): boolean {
-    if (this.#held.length > 0) return true;
+    if (this.#held.length > 0 || (this.#follower.hasFailed && this.options.log.shared !== undefined)) return true;
     return this.#isFlushing && (this.#failures > 0 || monotonicMs() - this.#groupBeganAtMs > STUCK_MS);
   }
 
   /** Reads the log. @returns the offset of the last damage that may have cost changes */
   async open(): Promise<number | undefined> {
-    await this.#replay.readOn();
-    return this.#replay.lostAt;
+    await this.#follower.rebuild();
+    return this.#follower.replay.lostAt;
   }
 
   submit<Result>({ run, space, surroundings, patience }: Call<Result>): Promise<Result> {
@@ -123,6 +137,9 @@ export class GroupCommit {
         hasChanges: false,
         hasThrown: false,
         hasReported: false,
+        isFresh: false,
+        losses: 0,
+        doubt: undefined,
         outcome: undefined,
       });
     });
@@ -146,8 +163,16 @@ export class GroupCommit {
   }
 
   #runInOpenGroup(call: Pending): void {
+    const { doubt } = call;
+    call.doubt = undefined;
+    if (doubt?.isStored === true) return release(call);
+    // Another run might add a job twice. A worker's call is safe to repeat, since its lock decides.
+    if (doubt !== undefined && doubt.isStored === undefined && call.hasChanges && call.patience === undefined)
+      return call.reject(doubt.failure);
     const { state } = this;
     const group = this.#open;
+    const counters = this.options.log.shared && { seq: state.seq, eventMs: state.eventMs };
+    group.counters ??= counters;
     const [changeCount, eventCount] = [group.changes.length, group.events.length];
     const tx = new Transaction(state, group, call.surroundings);
     try {
@@ -163,6 +188,7 @@ export class GroupCommit {
     call.hasChanges = group.size > changeCount + eventCount;
     group.calls.push(call);
     if (call.hasChanges) this.options.onChange(tx);
+    else if (counters !== undefined) Object.assign(state, counters);
   }
 
   async #flush(): Promise<void> {
@@ -172,9 +198,11 @@ export class GroupCommit {
       if (this.#backlog !== undefined && (await this.#catchUp())) this.#runBacklog();
       const group = this.#open;
       this.#open = new Group();
-      const failure = group.size === 0 ? undefined : await this.#store(group);
+      let failure: Error | undefined;
+      if (group.size > 0) failure = await this.#store(group);
+      else if (this.options.log.shared !== undefined) failure = await this.#confirm(group);
       if (failure !== undefined) this.#fail(group, failure);
-      else for (const { hasThrown, outcome, resolve, reject } of group.calls) (hasThrown ? reject : resolve)(outcome);
+      else for (const call of group.calls) release(call);
     } while (this.#open.calls.length > 0 || (this.#backlog?.length ?? 0) > 0);
     this.#isFlushing = false;
   }
@@ -192,12 +220,15 @@ export class GroupCommit {
   /** Never throws. */
   async #store(group: Group): Promise<Error | undefined> {
     const { log, texts } = this.options;
-    const replay = this.#replay;
+    const { replay } = this.#follower;
     const space = spaceOf(group);
+    // The next group would only be undone, so its calls wait for the next turn.
+    if (log.shared?.isContended === true) this.#backlog ??= [];
     try {
       this.options.seal(group);
       const at = replay.nextOffset;
       const encoded = encodeGroup(replay.state, group.changes, replay.group + 1, at);
+      if (log.shared !== undefined) await textsOf(group);
       const { offsets, failure } = await log.appendAt(at, encoded.payloads, SPACES[space]);
       if (failure !== undefined && offsets.length < encoded.requiredCount) return failure;
       replay.pass(encoded, at + offsets.length);
@@ -211,21 +242,44 @@ export class GroupCommit {
     return undefined;
   }
 
+  /** Never throws. */
+  async #confirm(group: Group): Promise<Error | undefined> {
+    this.options.log.shared?.endTurn();
+    if (group.calls.length === 0) return undefined;
+    try {
+      await textsOf(group);
+      const mustAsk = group.calls.some((call) => !call.isFresh);
+      for (const call of group.calls) call.isFresh = true;
+      await this.#follower.confirm(mustAsk);
+      return undefined;
+    } catch (error) {
+      return error as Error;
+    }
+  }
+
   #fail(group: Group, failure: Error): void {
     const later = this.#open;
     this.#open = new Group();
     later.undo(this.state);
     group.undo(this.state);
+    // Other nodes continue from the stored counters. An event id above them would hide their next events.
+    Object.assign(this.state, group.counters);
+    const doubt = this.#follower.doubt(failure);
+    const isShared = this.options.log.shared !== undefined;
     const isFull = isDiskFull(failure);
     const space = spaceOf(group);
     const writers = group.calls.filter((call) => call.hasChanges).length;
     // A smaller write, or one that may take more of the disk, gets its own chance. Adds fail together.
     const isToBlame = (call: Pending): boolean =>
-      isFull ? writers === 1 || call.space === 'add' : !isConflict(failure);
+      isFull ? writers === 1 || call.space === 'add' : !isConflict(failure) && doubt === undefined;
     const backlog: Pending[] = [];
-    for (const call of group.calls)
+    for (const call of group.calls) {
+      call.doubt = doubt;
       if (call.hasChanges && isToBlame(call)) this.#rejectOrHold(call, isFull ? diskFullError(failure) : failure);
+      else if (isShared && (call.losses += 1) > MAX_LOSSES)
+        this.#rejectOrHold(call, isConflict(failure) ? starvedError() : failure);
       else backlog.push(call);
+    }
     if (isFull) this.#maxCalls = space === 'add' ? (this.#maxCalls ?? Infinity) : Math.ceil(writers / 2);
     this.#backlog = backlog.concat(later.calls, this.#backlog ?? []);
     this.options.onSettled(isFull ? 'disk-full' : 'undone');
@@ -233,21 +287,17 @@ export class GroupCommit {
 
   /** Applies what the failed append, or another writer, has left in the log. @returns whether that worked */
   async #catchUp(): Promise<boolean> {
-    const { log, logger } = this.options;
-    const { group } = this.#replay;
+    const backlog = this.#backlog ?? [];
+    const willAppend = backlog.some((call) => call.hasChanges || call.space !== 'copy');
+    const asking = this.#follower.willAsk(willAppend) ? backlog.slice() : [];
     try {
-      await this.#replay.readOn().catch(async (error: unknown) => {
-        if (!isTrimmed(error)) throw error;
-        const replay = new Replay(log, logger);
-        await replay.readOn();
-        this.#replay = replay;
-      });
+      await this.#follower.catchUp(willAppend);
     } catch (error) {
-      for (const call of this.#backlog?.splice(0) ?? []) this.#rejectOrHold(call, error as Error);
+      for (const call of backlog.splice(0))
+        this.#rejectOrHold(call, (call.hasChanges ? call.doubt?.failure : undefined) ?? (error as Error));
       return false;
-    } finally {
-      if (this.#replay.group !== group) this.options.onSettled('followed');
     }
+    for (const call of asking) call.isFresh = true;
     return true;
   }
 
@@ -263,11 +313,37 @@ export class GroupCommit {
     const { patience } = call;
     if (patience === undefined) return call.reject(failure);
     if (patience.signal.aborted) return call.reject(patience.signal.reason);
+    call.losses = 0;
+    call.isFresh = false;
     this.#held.push(call);
     this.#retryTimer ??= setTimeout(() => this.retryHeld(), backoffMs((this.#failures += 1), RETRY_BACKOFF));
     if (!call.hasReported) patience.onError(failure);
     call.hasReported = true;
   }
+}
+
+function release({ hasThrown, outcome, resolve, reject }: Pending): void {
+  (hasThrown ? reject : resolve)(outcome);
+}
+
+/**
+ * Another node may trim a text as soon as it has copied it. The texts are therefore read before the group's end is
+ * checked: if that holds, no copy has come between.
+ * @throws {MmmqError} if a read has failed
+ */
+async function textsOf({ calls }: Group): Promise<void> {
+  const loading = calls.flatMap(({ outcome }) => (outcome instanceof Promise ? outcome : []));
+  for (const result of await Promise.allSettled(loading))
+    if (result.status === 'rejected' && (isConflict(result.reason) || result.reason?.code === ErrorCode.IO))
+      throw result.reason;
+}
+
+function starvedError(): MmmqError {
+  return new MmmqError(
+    ErrorCode.CONFLICT,
+    `other processes changed the job queues ${MAX_LOSSES} times while this call ran, so nothing was stored; ` +
+      'use smaller bulks, and do not block the event loop for seconds',
+  );
 }
 
 /** The number of leading calls that may take the same space. Adds need no limit. */

@@ -38,6 +38,8 @@ export interface QueueCompactionOptions {
 interface Pass {
   /** Everything below this offset is copied or dropped. */
   readonly end: number;
+  /** Of a shared log. In another history, the offsets name other entries. */
+  readonly history: number | undefined;
   /** The old texts that rows have taken over from others during the pass. */
   readonly late: OldPart[];
   /** The copies of the last step, by their old offsets. Rows that share a text keep sharing it. */
@@ -71,8 +73,8 @@ export class QueueCompaction {
     this.#sealed = undefined;
     if (this.#pass !== undefined && sealed !== undefined && sealed.at < this.options.log.nextOffset)
       this.#pass.otherChanges += sealed.changes;
-    // Those changes were not observed, so the pass may not know all that is needed.
-    if (outcome === 'followed') this.#pass = undefined;
+    // The pass has not observed how that state came about.
+    if (outcome === 'rebuilt' || outcome === 'restored') this.#pass = this.#clean = undefined;
     if (outcome === 'disk-full' && !this.#isDiskFull) this.#cancel();
     if (outcome === 'disk-full' || outcome === 'added') this.#isDiskFull = outcome === 'disk-full';
     this.consider();
@@ -81,7 +83,9 @@ export class QueueCompaction {
   /** Schedules a pass if one is worthwhile. */
   consider(): void {
     if (this.#isStopped || this.#timer !== undefined || this.#running !== undefined) return;
-    const pauseMs = this.#isDiskFull && !this.#hasFailed ? PAUSE_ON_FULL_DISK_MS : PAUSE_MS;
+    // Nodes that start a pass together are safe, but do the same work.
+    const spread = this.options.log.shared === undefined ? 1 : 1 + 2 * Math.random();
+    const pauseMs = this.#isDiskFull && !this.#hasFailed ? PAUSE_ON_FULL_DISK_MS : spread * PAUSE_MS;
     const bytesBefore = this.options.log.usage.bytes;
     this.#timer = setTimeout(() => {
       const { bytes } = this.options.log.usage;
@@ -95,10 +99,14 @@ export class QueueCompaction {
   observe(changes: readonly Change[]): void {
     const pass = this.#pass;
     this.#sealed = { at: this.options.log.nextOffset, changes: changes.length };
-    if (pass === undefined) return;
-    for (const { queue, previous, next } of changes)
-      for (const part of next === undefined ? [] : oldPartsOf(queue, next, pass.end))
-        if (previous === undefined || !needs(previous, part)) pass.late.push(part);
+    if (pass !== undefined) for (const change of changes) addLateParts(pass, change);
+  }
+
+  /** Must see each row that another writer has put. */
+  observeRead(change: Change): void {
+    if (this.#pass === undefined) return;
+    this.#pass.otherChanges += 1;
+    addLateParts(this.#pass, change);
   }
 
   /** Copies everything that is live, and trims the rest. */
@@ -165,14 +173,15 @@ export class QueueCompaction {
     const [pass, parts] = await run((tx) => {
       // The last record holds the position of the last event, so one must remain.
       if (tx.state.queues.size === 0) tx.putNote(tx.queue(STORE_QUEUE), 'log', 'end', { value: 0 });
-      this.#pass = { end: this.options.appliedOffset(), late: [], copies: new Map(), otherChanges: 0 };
+      const [end, history] = [this.options.appliedOffset(), log.shared?.history];
+      this.#pass = { end, history, late: [], copies: new Map(), otherChanges: 0 };
       return [this.#pass, new OldParts(tx.state, this.#pass.end)] as const;
     });
-    const { end } = pass;
+    const { end, history } = pass;
     const oldest = (): number => pass.late.reduce((min, { offset }) => Math.min(min, offset), parts.oldest);
     for (;;) {
       await texts.settled();
-      if (this.#pass !== pass) return;
+      if (this.#pass !== pass || log.shared?.history !== history) return;
       if (oldest() > log.firstOffset) await log.trim(oldest());
       const freeBytes = (await log.freeBytes()) ?? Infinity;
       if (oldest() >= end && freeBytes >= AMPLE_FREE_BYTES) this.#isDiskFull = false;
@@ -195,7 +204,7 @@ export class QueueCompaction {
     const step = await run((tx) => {
       const [copies, unread] = [new Map<number, StoredText>(), [] as OldPart[]];
       let changes = 0;
-      for (const part of parts) {
+      for (const part of this.#pass === pass ? parts : []) {
         const { offset, text } = part;
         const [row, value] = [rowOf(tx.state, part), loaded.get(offset)];
         if (row === undefined) continue;
@@ -217,6 +226,11 @@ export class QueueCompaction {
     pass.otherChanges -= step.changes;
     for (const part of step.unread) pass.late.push(part);
   }
+}
+
+function addLateParts({ end, late }: Pass, { queue, previous, next }: Change): void {
+  for (const part of next === undefined ? [] : oldPartsOf(queue, next, end))
+    if (previous === undefined || !needs(previous, part)) late.push(part);
 }
 
 function needs(row: Row, { offset, text }: OldPart): boolean {

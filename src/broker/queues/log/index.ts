@@ -1,3 +1,4 @@
+export { type Doubt, type Followed, LogFollower } from './log-follower.js';
 export { MemoryQueueLog } from './memory.queue-log.js';
 export { type OldPart, OldParts, oldPartsOf } from './old-parts.js';
 export type { QueueLog, QueueLogger } from './queue-log.port.js';

@@ -29,6 +29,9 @@ export const TEXT_ENTRY_MAX_BYTES = 4 * 1024 * 1024;
 const RECORD_MAX_LENGTH = 64 * 1024;
 const PART_MAX_TEXT_BYTES = 256 * 1024;
 
+/** A text that no row refers to. */
+export const FILLER: Buffer = Buffer.of(TEXT_MARK);
+
 const PUT_JOB = 0;
 const DELETE_JOB = 1;
 const PUT_NOTE = 2;
@@ -232,7 +235,12 @@ export function decodeHeader(payload: Buffer, at: number): RecordHeader | undefi
 }
 
 /** Sets and deletes rows. It applies no rule about jobs, so a later change of a rule cannot alter an old log. */
-export function applyRecord(state: StoreState, payload: Buffer, { offset, seq, eventMs }: RecordHeader): void {
+export function applyRecord(
+  state: StoreState,
+  payload: Buffer,
+  { offset, seq, eventMs }: RecordHeader,
+  observe?: (change: Change) => void,
+): void {
   state.seq = Math.max(state.seq, seq);
   state.eventMs = Math.max(state.eventMs, eventMs);
   const [first, ...changes] = JSON.parse(payload.toString('utf8', payload.indexOf('\n'))) as ChangeFields[];
@@ -245,7 +253,9 @@ export function applyRecord(state: StoreState, payload: Buffer, { offset, seq, e
     } else if (fields[0] === PUT_JOB || fields[0] === PUT_NOTE) {
       const row = rowFrom(fields);
       row.offset = offset;
-      state.replace(queue, queue.current(row), row);
+      const previous = queue.current(row);
+      observe?.({ queue: queue.name, previous, next: row });
+      state.replace(queue, previous, row);
     } else {
       const row = fields[0] === DELETE_JOB ? queue.jobs.get(fields[1]) : queue.note(fields[2], fields[3], fields[1]);
       if (row !== undefined) state.replace(queue, row, undefined);

@@ -1,5 +1,5 @@
 import { type LogEntry, QUEUES_LOG, type TopicLog } from '../../../core/index.js';
-import { StoreState } from '../state/index.js';
+import { type Change, StoreState } from '../state/index.js';
 import type { QueueLogger } from './queue-log.port.js';
 import { applyRecord, decodeHeader, type EncodedGroup, type RecordHeader } from './record.codec.js';
 
@@ -41,13 +41,14 @@ export class Replay {
 
   /**
    * Applies the log up to its end. The state must hold no change that is not in the log.
+   * @param onPut sees each new version of a row before it is applied
    * @throws {MmmqError} IO, which can be retried; TRIMMED, which needs a new replay; CORRUPT for an unknown format
    */
-  async readOn(): Promise<void> {
+  async readOn(onPut?: (change: Change) => void): Promise<void> {
     const { log } = this;
     while (this.nextOffset < log.nextOffset)
       for (const entry of await log.read(this.nextOffset, READ_LIMITS)) {
-        this.#read(entry);
+        this.#read(entry, onPut);
         this.nextOffset += 1;
       }
     if (this.#corruptAt !== undefined) this.#reportLoss();
@@ -61,7 +62,7 @@ export class Replay {
     this.nextOffset = nextOffset;
   }
 
-  #read({ offset, payload }: LogEntry): void {
+  #read({ offset, payload }: LogEntry, onPut: ((change: Change) => void) | undefined): void {
     if (payload === undefined) {
       if (offset < this.#appliedEnd) return;
       if (this.#corruptAt !== undefined) this.#secondCorruptAt = Math.min(this.#secondCorruptAt, offset);
@@ -81,7 +82,7 @@ export class Replay {
     );
     if (!records.every((record) => record !== undefined)) return;
     if (this.#followsLoss(header)) this.#reportLoss();
-    for (const record of records) applyRecord(this.state, ...record);
+    for (const record of records) applyRecord(this.state, ...record, onPut);
     this.group = header.group;
     this.#appliedStart = header.start;
     this.#appliedEnd = (records.at(-1)?.[1].offset ?? 0) + (header.count === 1 ? 2 : 3);
