@@ -82,6 +82,7 @@ const TOOL_ENTRY_POINTS =
 
 /** Going through the folder's index would make every application load code that few use. */
 const ON_DEMAND_ENTRY_POINTS = [
+  '^src/engines/postgres/queues/index\\.ts$',
   '^src/broker/settings/standalone/index\\.ts$',
   '^src/broker/dispatcher/consumer-client/http-service\\.consumer-client\\.ts$',
   '^src/common/postgres/schema-name\\.ts$',

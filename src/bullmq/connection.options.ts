@@ -2,7 +2,7 @@ import type { Location } from '../broker/queue-places/index.js';
 import { DEFAULT_LIMITS, type QueueLimits } from '../broker/queues/index.js';
 import { directoryProblem, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
-import { checkedSchemaName } from '../common/postgres/schema-name.js';
+import { BROKER_SCHEMA, brokerSchemaProblem, postgresUrlProblem } from '../core/index.js';
 
 export interface CommonConnectionOptions {
   /** Raises or lowers the limits for the calls of this connection. */
@@ -46,7 +46,18 @@ export interface BrokerConnection extends CommonConnectionOptions {
 
 /** Jobs in PostgreSQL. Each process connects to the database itself. */
 export interface PostgresConnection extends CommonConnectionOptions {
-  readonly postgres: { readonly url: string; readonly schema?: string | undefined };
+  readonly postgres: {
+    /** `postgres://user:password@host:5432/database` */
+    readonly url: string;
+    /** Created if missing. Default `mmmq_broker`, which is also that of a broker on the PostgreSQL engine. */
+    readonly schema?: string | undefined;
+    /** Returns the current password. It is called for each new connection, and replaces that of the URL. */
+    readonly password?: (() => string | Promise<string>) | undefined;
+    /** The timeout of a database call, plus one second per MiB that it transfers. Default 5,000. */
+    readonly timeoutMs?: number | undefined;
+    /** How often to look for other processes' changes if `LISTEN` does not work, as behind a pooler. Default 50. */
+    readonly pollIntervalMs?: number | undefined;
+  };
   readonly dir?: undefined;
   readonly memory?: undefined;
   readonly url?: undefined;
@@ -70,6 +81,8 @@ const REDIS_OPTIONS = ['host', 'port', 'path', 'sentinels'];
 const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
 /** A broker keeps the receipt of a call for ten minutes. */
 const RETRY_FOR: IntegerRule = { min: 0, max: 300_000, byDefault: 30_000 };
+const POSTGRES_TIMEOUT: IntegerRule = { min: 100, max: 600_000, byDefault: 5_000 };
+const POLL_INTERVAL: IntegerRule = { min: 1, max: 10_000, byDefault: 50 };
 /** The longest string in Node.js is twice as long, and a text is copied into others. */
 const MAX_DATA_BYTES = 128 * 1024 * 1024;
 /** The capacity of a `Map`. */
@@ -151,10 +164,15 @@ function brokerOf({ url, token, retryForMs }: BrokerConnection, rules: OptionRul
 }
 
 function postgresOf({ postgres }: PostgresConnection, rules: OptionRules): Location {
-  rules.object('postgres', postgres, ['url', 'schema']);
-  const { url, schema } = postgres;
-  if (typeof url !== 'string' || !/^postgres(?:ql)?:\/\//.test(url))
-    throw rules.invalid('postgres.url', undefined, 'must be a URL such as postgres://user@localhost/app');
-  if (schema !== undefined) checkedSchemaName(rules.invalid('postgres.schema', undefined, '').what, schema);
-  return { postgres: { url, schema } };
+  rules.object('postgres', postgres, ['url', 'schema', 'password', 'timeoutMs', 'pollIntervalMs']);
+  const { url, schema = BROKER_SCHEMA, password } = postgres;
+  const urlProblem = postgresUrlProblem(typeof url === 'string' ? url : '');
+  if (urlProblem !== undefined) throw rules.invalid('postgres.url', undefined, urlProblem);
+  const schemaProblem = brokerSchemaProblem(typeof schema === 'string' ? schema : '');
+  if (schemaProblem !== undefined) throw rules.invalid('postgres.schema', schema, schemaProblem);
+  if (password !== undefined && typeof password !== 'function')
+    throw rules.invalid('postgres.password', undefined, 'must be a function; put a fixed password in the URL');
+  const timeoutMs = rules.integer('postgres.timeoutMs', postgres.timeoutMs, POSTGRES_TIMEOUT);
+  const pollIntervalMs = rules.integer('postgres.pollIntervalMs', postgres.pollIntervalMs, POLL_INTERVAL);
+  return { postgres: { url, schema, password, timeoutMs, pollIntervalMs } };
 }

@@ -207,6 +207,7 @@ export const LANES = {
   },
   queues: {
     include: ['test/queues/'],
+    exclude: [POSTGRES_SPECS],
     gate: specs('queues/differential'),
     covers: [
       'src/bullmq/',
@@ -232,6 +233,9 @@ export const LANES = {
     covers: [
       ...MANUAL,
       ...OUTBOX,
+      'src/broker/queue-places/',
+      'src/broker/queues/',
+      'src/bullmq/',
       'src/cli/',
       'src/consumer/',
       'src/disk-queue/',
@@ -248,6 +252,7 @@ export const LANES = {
       'test/inbox/',
       'test/kafka/support/',
       'test/outbox/',
+      'test/queues/',
     ],
     builds: ['package'],
     needs: ['pgbouncer', 'postgres'],

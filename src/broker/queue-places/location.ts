@@ -16,7 +16,13 @@ export interface BrokerLocation {
 
 export interface PostgresLocation {
   /** Without a schema, the engine's default applies. */
-  readonly postgres: { readonly url: string; readonly schema?: string | undefined };
+  readonly postgres: {
+    readonly url: string;
+    readonly schema?: string | undefined;
+    readonly password?: (() => string | Promise<string>) | undefined;
+    readonly timeoutMs?: number | undefined;
+    readonly pollIntervalMs?: number | undefined;
+  };
 }
 
 export type Location = DirectoryLocation | { readonly memory: string } | BrokerLocation | PostgresLocation;

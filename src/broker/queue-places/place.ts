@@ -2,6 +2,7 @@ import { MemoryQueueLog, type QueueLogger, QueueStore } from '../queues/index.js
 import { type WaitSignal, WaitEnd } from '../../common/async/index.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
 import type { Location } from './location.js';
+import { openPostgresQueues, postgresKeyOf } from './postgres-queues.js';
 
 /** There may be no Nest application, and so no Nest logger. */
 const logger: QueueLogger = {
@@ -37,7 +38,7 @@ export class Place {
   private constructor(private readonly key: string) {}
 
   static join(location: Location, name: string): [Place, Client] {
-    const key = 'dir' in location ? `dir:${location.dir}` : JSON.stringify(location);
+    const key = 'dir' in location ? `dir:${location.dir}` : 'postgres' in location ? postgresKeyOf(location) : JSON.stringify(location);
     const place = Place.#open.get(key) ?? new Place(key);
     const client = { id: (Place.#lastClientId += 1), connectedAtMs: Date.now(), name };
     Place.#open.set(key, place);
@@ -83,6 +84,7 @@ export class Place {
 }
 
 async function openStore(location: Location, signal: WaitSignal, onWait: () => void): Promise<QueueStore> {
+  if ('postgres' in location) return openPostgresQueues(location, logger);
   if ('memory' in location) return QueueStore.open(new MemoryQueueLog(), { logger, hasStrictLocks: true });
   if (!('dir' in location)) throw new Error('this kind of connection is not available yet');
   return QueueStore.open(await DirectoryQueueLog.open({ ...location, logger, signal, onWait }), { logger });

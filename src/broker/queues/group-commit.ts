@@ -38,6 +38,8 @@ export interface Call<Result = unknown> {
   readonly space: Space;
   readonly surroundings: Surroundings;
   readonly patience?: Patience | undefined;
+  /** Runs before the calls that wait for the state to catch up. */
+  readonly isFirst?: boolean | undefined;
 }
 
 interface Pending extends Call {
@@ -125,13 +127,14 @@ export class GroupCommit {
     return this.#follower.replay.lostAt;
   }
 
-  submit<Result>({ run, space, surroundings, patience }: Call<Result>): Promise<Result> {
+  submit<Result>({ run, space, surroundings, patience, isFirst }: Call<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#run({
         run,
         space,
         surroundings,
         patience,
+        isFirst,
         resolve: resolve as (result: unknown) => void,
         reject,
         hasChanges: false,
@@ -155,8 +158,9 @@ export class GroupCommit {
   }
 
   #run(call: Pending): void {
-    if (this.#backlog !== undefined) this.#backlog.push(call);
-    else this.#runInOpenGroup(call);
+    if (this.#backlog === undefined) this.#runInOpenGroup(call);
+    else if (call.isFirst === true) this.#backlog.unshift(call);
+    else this.#backlog.push(call);
     if (this.#isFlushing) return;
     this.#isFlushing = true;
     void this.#flush();

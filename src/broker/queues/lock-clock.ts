@@ -1,4 +1,5 @@
 import { clearInterval, monotonicMs, setInterval } from './real-timers.js';
+import { type Change, JobRow } from './state/index.js';
 
 const BEAT_MS = 25;
 /** A longer gap between two beats shows that the process could not run. */
@@ -25,6 +26,20 @@ export class LockClock {
   now(): number {
     this.#timer ??= setInterval(() => this.#beat(), BEAT_MS).unref();
     return this.#advance();
+  }
+
+  /**
+   * Lets another node's lock run against this clock too, so that neither an outage nor a jump of the shared clock ends
+   * it. Call it before the row is put.
+   * @param sharedNowMs set if the lock may be old, as when a state is built. A new one gets its whole duration.
+   */
+  adopt({ previous, next }: Change, sharedNowMs: number | undefined): void {
+    if (!(next instanceof JobRow) || next.lock === undefined) return;
+    const { token, durationMs, expiresAt } = next.lock;
+    const known = previous instanceof JobRow ? previous.lock : undefined;
+    const restMs = sharedNowMs === undefined ? durationMs : Math.min(durationMs, expiresAt - sharedNowMs);
+    const isKnown = known?.token === token && known.expiresAt === expiresAt;
+    next.lock = isKnown ? known : { ...next.lock, expiresAtRunningMs: this.now() + restMs };
   }
 
   stop(): void {

@@ -19,6 +19,7 @@ import {
   workInMs,
 } from './rules/index.js';
 import {
+  type Change,
   type ChangeSet,
   DEFAULT_LIMITS,
   type Loaded,
@@ -40,8 +41,6 @@ export interface QueueStoreOptions {
   readonly logger: QueueLogger;
   /** Whether time during which this process could not run counts against a lock. */
   readonly hasStrictLocks?: boolean;
-  /** Whether other stores write to the log too. Opening then ends no lock. */
-  readonly isShared?: boolean;
 }
 
 type Operation = (tx: Transaction, queue: QueueState, ...args: unknown[]) => unknown;
@@ -56,7 +55,6 @@ export class QueueStore implements QueueAccess {
   readonly #eventReaders = new Waiters();
   readonly #own: Surroundings;
   readonly #clients = new Set<ConnectedClient>();
-  readonly #isShared: boolean;
   /** Whether a job that a crash has interrupted was left after the last change. It holds up other queues too. */
   #hadSuspects = false;
   /** What the store must write after it has opened, until that is durable. */
@@ -67,9 +65,8 @@ export class QueueStore implements QueueAccess {
 
   private constructor(
     private readonly log: QueueLog,
-    { logger, hasStrictLocks = false, isShared = false }: QueueStoreOptions,
+    { logger, hasStrictLocks = false }: QueueStoreOptions,
   ) {
-    this.#isShared = isShared;
     const texts = (this.#texts = new TextCache(log));
     const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
     this.#lockClock = hasStrictLocks ? undefined : new LockClock(() => this.state.lockCount > 0, isPaused);
@@ -80,6 +77,7 @@ export class QueueStore implements QueueAccess {
       logger,
       seal: (changeSet) => this.#seal(changeSet),
       onChange: (tx) => this.#onChange(tx),
+      onRead: (change, isNew) => this.#onRead(change, isNew),
       onSettled: (outcome) => this.#onSettled(outcome),
     });
     const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> => this.#run(operation, 'copy');
@@ -94,7 +92,8 @@ export class QueueStore implements QueueAccess {
       const lostAt = await store.#commit.open();
       store.#recovery = (tx) => {
         if (lostAt !== undefined) skipLostIds(tx, lostAt);
-        if (!store.#isShared) recoverFromCrash(tx);
+        // The locks of a shared log belong to nodes that may be running.
+        if (log.shared === undefined) recoverFromCrash(tx);
       };
     } catch (error) {
       await store.close();
@@ -103,6 +102,7 @@ export class QueueStore implements QueueAccess {
     // On a full disk, the store still opens and can be read.
     await store.#submit({ run: () => undefined, space: 'remove', surroundings: store.#own }).catch(() => undefined);
     store.#compaction.consider();
+    log.shared?.follow(() => store.#run(() => undefined, 'copy').catch(() => undefined));
     return store;
   }
 
@@ -138,14 +138,16 @@ export class QueueStore implements QueueAccess {
 
   async connect(client: ConnectedClient): Promise<void> {
     this.#clients.add(client);
+    await this.log.shared?.nodes.announce([...this.#clients]);
   }
 
   async disconnect(client: ConnectedClient): Promise<void> {
-    this.#clients.delete(client);
+    if (this.#clients.delete(client)) await this.log.shared?.nodes.announce([...this.#clients]);
   }
 
   async clients(): Promise<ConnectedClient[]> {
-    return [...this.#clients];
+    const others = (await this.log.shared?.nodes.others()) ?? [];
+    return [...this.#clients, ...(others as ConnectedClient[])];
   }
 
   /** Closes a store whose own workers go on as clients of the next one. Their locks stay valid. */
@@ -204,14 +206,17 @@ export class QueueStore implements QueueAccess {
   }
 
   #surroundingsOf({ limits, patience, isRemote = false }: ClientOptions): Surroundings {
+    const { shared } = this.log;
     return {
       limits,
-      isRemote: isRemote || this.#isShared,
+      isRemote: isRemote || shared !== undefined,
+      sharedNowMs: shared && (() => shared.nowMs()),
       // The global clock, so that an application's fake timers can expire a lock.
       runningMs: () => this.#lockClock?.now() ?? performance.now(),
       load: (texts) => {
         const loaded = this.#texts.load(texts);
-        if (patience === undefined || Array.isArray(loaded)) return loaded;
+        // On a shared log, a failed read fails its group before the append.
+        if (patience === undefined || shared !== undefined || Array.isArray(loaded)) return loaded;
         return this.#texts.protect(this.#keepLoading(loaded, texts, patience));
       },
     };
@@ -246,8 +251,19 @@ export class QueueStore implements QueueAccess {
     this.#hadSuspects = state.hasSuspects;
   }
 
+  #onRead(change: Change, isNew: boolean): void {
+    if (isNew) this.#compaction.observeRead(change);
+    const { shared } = this.log;
+    if (shared !== undefined) this.#lockClock?.adopt(change, isNew ? undefined : shared.nowMs());
+  }
+
   #onSettled(outcome: Settled): void {
     this.#compaction.onSettled(outcome);
+    if (outcome === 'restored') {
+      // The lost jobs' ids may still be in use outside.
+      const run = (tx: Transaction): void => skipLostIds(tx, this.log.nextOffset);
+      this.#commit.submit({ run, space: 'work', surroundings: this.#own, isFirst: true }).catch(() => undefined);
+    }
     if (outcome !== 'undone') return;
     this.#workers.onChangeOfAll();
     this.#eventReaders.onChangeOfAll();

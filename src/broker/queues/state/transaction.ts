@@ -45,6 +45,8 @@ export interface Surroundings {
   readonly isRemote?: boolean | undefined;
   /** The monotonic time against which locks run. See `LockClock`. */
   runningMs(): number;
+  /** The wall clock of locks, if several machines share the log. Their own clocks may disagree. */
+  readonly sharedNowMs?: (() => number) | undefined;
   /** @returns synchronously if all texts are cached */
   load(texts: readonly Text[]): Loaded[] | Promise<Loaded[]>;
 }
@@ -139,13 +141,17 @@ export class Transaction {
   newLock(token: string, durationMs: number): Lock {
     const expiresAtRunningMs = this.surroundings.runningMs() + durationMs;
     const isRemote = this.surroundings.isRemote === true;
-    return { token, durationMs, expiresAt: this.now + durationMs, expiresAtRunningMs, isRemote };
+    return { token, durationMs, expiresAt: this.#lockNow + durationMs, expiresAtRunningMs, isRemote };
   }
 
   /** A lock lasts until both clocks have passed it. A worker does not renew while the wall clock is set back. */
   isValid(lock: Lock | undefined): lock is Lock {
     if (lock === undefined) return false;
-    return this.now < lock.expiresAt || this.surroundings.runningMs() < lock.expiresAtRunningMs;
+    return this.#lockNow < lock.expiresAt || this.surroundings.runningMs() < lock.expiresAtRunningMs;
+  }
+
+  get #lockNow(): number {
+    return this.surroundings.sharedNowMs?.() ?? this.now;
   }
 
   #admit(queue: QueueState): void {

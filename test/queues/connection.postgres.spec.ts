@@ -1,0 +1,113 @@
+import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
+import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
+import { mmmqConnection, type MmmqConnectionOptions } from '../../src/bullmq/index.js';
+import { LocalPgBouncer } from '../postgres/local-pgbouncer.js';
+import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
+import { PostgresServer } from '../support/postgres-server.js';
+
+let server: PostgresServer;
+let url: string;
+const opened: { close(): Promise<void> }[] = [];
+
+beforeAll(async () => {
+  server = await PostgresServer.start();
+  url = await server.createDatabase();
+});
+afterEach(async () => {
+  for (const each of opened.splice(0).toReversed()) await each.close();
+});
+afterAll(() => server.stop());
+
+function keep<Opened extends { close(): Promise<void> }>(each: Opened): Opened {
+  opened.push(each);
+  return each;
+}
+
+/** Connections with different URLs share no store, like those of two processes. */
+function machine(base: string, schema: string, name: string, more: object = {}) {
+  return { connection: mmmqConnection({ postgres: { url: `${base}?application_name=${name}`, schema, ...more } }) };
+}
+
+async function runsAFlowAcrossMachines(base: string): Promise<void> {
+  const schema = newSchemaName();
+  const events = keep(new QueueEvents('sum', machine(base, schema, 'web')));
+  await events.waitUntilReady();
+  const sum = async (job: { getChildrenValues(): Promise<Record<string, number>> }): Promise<number> =>
+    Object.values(await job.getChildrenValues()).reduce((a, b) => a + b);
+  keep(new Worker('sum', sum, machine(base, schema, 'a')));
+  keep(new Worker('square', async ({ data }) => data.n ** 2, machine(base, schema, 'b')));
+  const children = [1, 2, 3].map((n) => ({ name: 'n', queueName: 'square', data: { n } }));
+  const flows = keep(new FlowProducer(machine(base, schema, 'web')));
+  const { job } = await flows.add({ name: 'total', queueName: 'sum', children });
+  expect(await job.waitUntilFinished(events)).toBe(14);
+}
+
+describe('the connection { postgres }', () => {
+  it('creates its schema from several machines at once, and runs a flow across them', () =>
+    runsAFlowAcrossMachines(url));
+
+  it('works through PgBouncer in transaction mode, and leaves no session listening', async () => {
+    const pooler = await LocalPgBouncer.start(url, 'transaction', 4);
+    opened.push({ close: () => pooler.stop() });
+    await runsAFlowAcrossMachines(pooler.url);
+    for (let n = 0; n < 8; n += 1) expect(await sql(pooler.url, 'SELECT pg_listening_channels()')).toEqual([]);
+  });
+
+  it('lists the workers of all machines, until they close', async () => {
+    const schema = newSchemaName();
+    const queue = keep(new Queue('mail', machine(url, schema, 'web')));
+    const workers = ['a', 'b'].map((name) =>
+      keep(new Worker('mail', async () => undefined, { ...machine(url, schema, name), name })),
+    );
+    await untilTrue(async () => (await queue.getWorkersCount()) === 2);
+    await workers[0]?.close();
+    expect((await queue.getWorkers()).map(({ rawname }) => rawname)).toEqual([expect.stringMatching(/:w:b$/)]);
+  });
+
+  it('shares a schema with the engine, which does not see the log as a topic', async () => {
+    const schema = newSchemaName();
+    const engine = keep(postgresEngine(postgresOptions(url, schema)));
+    await engine.open();
+    expect(await sql(url, `SELECT to_regclass('${schema}.queue_nodes')`)).toEqual([[null]]);
+    await keep(new Queue('mail', machine(url, schema, 'web'))).add('job', {});
+    expect(await keep(postgresEngine(postgresOptions(url, schema))).open()).toEqual([]);
+    expect((await engine.internalLog('@queues'))?.topic).toBe('@queues');
+  });
+
+  it('asks the password function', async () => {
+    const { password } = new URL(url);
+    const without = Object.assign(new URL(url), { password: '' }).href;
+    const queue = keep(new Queue('mail', machine(without, newSchemaName(), 'web', { password: async () => password })));
+    expect((await queue.add('job', {})).id).toBe('1');
+  });
+
+  it('says what to grant, and works once that is done', async () => {
+    const [schema, role] = [newSchemaName(), await server.createRole(url)];
+    const grant = (): Promise<unknown> =>
+      sql(
+        url,
+        `GRANT USAGE ON SCHEMA ${schema} TO ${role.name}; GRANT ALL ON ALL TABLES IN SCHEMA ${schema} TO ${role.name};
+        GRANT ALL ON ALL SEQUENCES IN SCHEMA ${schema} TO ${role.name}`,
+      );
+    const queue = keep(new Queue('mail', machine(role.url, schema, 'web'))).on('error', () => undefined);
+    await expect(queue.add('job', {})).rejects.toThrow('GRANT CREATE ON DATABASE');
+    await keep(postgresEngine(postgresOptions(url, schema))).open();
+    await grant();
+    await expect(queue.add('job', {})).rejects.toThrow("open a queue once as the schema's owner");
+    await keep(new Queue('mail', machine(url, schema, 'owner'))).count();
+    await grant();
+    expect((await queue.add('job', {})).id).toBe('1');
+  });
+
+  it.each([
+    [{ url: 'localhost' }, 'postgres.url'],
+    [{ url: 'postgres://me:se@cret@db/app' }, 'percent-encode'],
+    [{ url: 'postgres://db/app', schema: 'My"Schema' }, 'postgres.schema'],
+    [{ url: 'postgres://db/app', password: 'secret' }, 'must be a function'],
+    [{ url: 'postgres://db/app', timeoutMs: 0 }, 'postgres.timeoutMs'],
+  ])('rejects %j', (postgres, text) => {
+    const connect = (): unknown => mmmqConnection({ postgres } as MmmqConnectionOptions);
+    expect(connect).toThrow(text);
+    expect(connect).not.toThrow('cret');
+  });
+});
