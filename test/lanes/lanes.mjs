@@ -209,13 +209,7 @@ export const LANES = {
     include: ['test/queues/'],
     exclude: [POSTGRES_SPECS],
     gate: specs('queues/differential'),
-    covers: [
-      'src/bullmq/',
-      'src/cli/',
-      'src/local/',
-      'test/crash/',
-      'test/queues/',
-    ],
+    covers: ['src/bullmq/', 'src/cli/', 'src/local/', 'test/crash/', 'test/queues/'],
     builds: ['package'],
   },
   postgres: {

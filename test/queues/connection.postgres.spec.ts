@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/glob
 import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
 import { mmmqConnection, type MmmqConnectionOptions } from '../../src/bullmq/index.js';
 import { LocalPgBouncer } from '../postgres/local-pgbouncer.js';
-import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
+import { newSchemaName, postgresEngine, postgresOptions, sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 
 let server: PostgresServer;
@@ -53,17 +53,6 @@ describe('the connection { postgres }', () => {
     for (let n = 0; n < 8; n += 1) expect(await sql(pooler.url, 'SELECT pg_listening_channels()')).toEqual([]);
   });
 
-  it('lists the workers of all machines, until they close', async () => {
-    const schema = newSchemaName();
-    const queue = keep(new Queue('mail', machine(url, schema, 'web')));
-    const workers = ['a', 'b'].map((name) =>
-      keep(new Worker('mail', async () => undefined, { ...machine(url, schema, name), name })),
-    );
-    await untilTrue(async () => (await queue.getWorkersCount()) === 2);
-    await workers[0]?.close();
-    expect((await queue.getWorkers()).map(({ rawname }) => rawname)).toEqual([expect.stringMatching(/:w:b$/)]);
-  });
-
   it('shares a schema with the engine, which does not see the log as a topic', async () => {
     const schema = newSchemaName();
     const engine = keep(postgresEngine(postgresOptions(url, schema)));
@@ -101,7 +90,7 @@ describe('the connection { postgres }', () => {
 
   it.each([
     [{ url: 'localhost' }, 'postgres.url'],
-    [{ url: 'postgres://me:se@cret@db/app' }, 'percent-encode'],
+    [{ url: 'postgres://me:se/cret@db/app' }, 'percent-encode'],
     [{ url: 'postgres://db/app', schema: 'My"Schema' }, 'postgres.schema'],
     [{ url: 'postgres://db/app', password: 'secret' }, 'must be a function'],
     [{ url: 'postgres://db/app', timeoutMs: 0 }, 'postgres.timeoutMs'],

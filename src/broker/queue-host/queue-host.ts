@@ -79,8 +79,8 @@ export class QueueHost implements BeforeApplicationShutdown {
     // The broker holds the directory's lock, so there is nothing to wait for.
     if (this.engine instanceof SharingFileEngine)
       return { dir: realPathOf(this.settings.storage.rootDir), lockWaitMs: 0 };
-    if (this.settings.engine === 'postgres' && this.engine.isShared === true)
-      throw settingsError('job queues are not available on the postgres engine');
+    const { engine, postgres } = this.settings;
+    if (engine === 'postgres' && postgres !== undefined && this.engine.isShared === true) return { postgres };
     return { memory: `broker-${randomUUID()}` };
   }
 }

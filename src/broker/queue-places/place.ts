@@ -38,7 +38,12 @@ export class Place {
   private constructor(private readonly key: string) {}
 
   static join(location: Location, name: string): [Place, Client] {
-    const key = 'dir' in location ? `dir:${location.dir}` : 'postgres' in location ? postgresKeyOf(location) : JSON.stringify(location);
+    const key =
+      'dir' in location
+        ? `dir:${location.dir}`
+        : 'postgres' in location
+          ? postgresKeyOf(location)
+          : JSON.stringify(location);
     const place = Place.#open.get(key) ?? new Place(key);
     const client = { id: (Place.#lastClientId += 1), connectedAtMs: Date.now(), name };
     Place.#open.set(key, place);
