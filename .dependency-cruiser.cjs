@@ -63,7 +63,18 @@ const ALLOWED_IN_BROKER = {
   publish: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher'],
   management: ['settings', 'topic-queue', 'delay', 'dispatcher'],
   schedules: ['settings', 'topic-queue', 'management'],
-  operations: ['settings', 'auth', 'schedules', 'topic-queue', 'delay', 'dispatcher', 'publish', 'management'],
+  operations: [
+    'settings',
+    'auth',
+    'schedules',
+    'topic-queue',
+    'delay',
+    'dispatcher',
+    'publish',
+    'management',
+    'queue-host',
+    'queues',
+  ],
 };
 
 /** The engines know nothing of each other. Those of one node share a control log, and the others the balancing. */

@@ -79,6 +79,32 @@ groups:
         annotations:
           summary: '{{ $labels.dispatcher }} skipped messages ({{ $labels.outcome }}).'
           runbook: docs/operations/retention.md#what-holds-messages-back
+  # These series exist only if the broker has job queues.
+  - name: mmmq-queues
+    rules:
+      - alert: MmmqJobsWaiting
+        expr: max by (job, queue) (mmmq_queue_waiting_seconds) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A job of queue {{ or $labels.queue "(other)" }} has been ready for over ten minutes.
+          runbook: docs/operations/job-queues.md#jobs-wait
+      - alert: MmmqJobsFailing
+        expr: >-
+          max by (job, queue) (rate(mmmq_queue_events_total{event="failed"}[15m]))
+          > 0.1 * max by (job, queue) (rate(mmmq_queue_events_total{event="completed"}[15m]))
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: In queue {{ or $labels.queue "(other)" }}, more than one job fails for ten that complete.
+          runbook: docs/operations/job-queues.md#jobs-fail
+      - alert: MmmqQueuePaused
+        expr: max by (job, queue) (mmmq_queue_paused) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: Queue {{ or $labels.queue "(other)" }} has been paused for an hour.
+          runbook: docs/operations/job-queues.md#a-queue-stays-paused
   # These metrics come from applications with KafkaConsumerModule.
   - name: mmmq-kafka-consumer
     rules:

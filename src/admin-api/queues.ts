@@ -11,8 +11,8 @@ import type { Page, PageQuery } from './page.js';
  * GET  queues/job         QueueJobQuery       QueueJobDetail
  * GET  queues/logs        QueueLogsQuery      Page<string>
  * GET  queues/children    QueueChildrenQuery  Page<QueueJobChild>
- * POST queues/pause       QueueQuery          QueueView
- * POST queues/resume      QueueQuery          QueueView
+ * POST queues/pause       QueuePauseRequest   QueueView
+ * POST queues/resume      QueuePauseRequest   QueueView
  * POST queues/retry, queues/promote, queues/cancel, queues/remove   QueueActionRequest   QueueActionResult
  */
 
@@ -38,6 +38,10 @@ export const QUEUE_ACTION_STATES: Readonly<Record<QueueAction, readonly QueueJob
 };
 
 export interface QueueQuery {
+  readonly queue: string;
+}
+
+export interface QueuePauseRequest {
   readonly queue: string;
 }
 
@@ -184,7 +188,7 @@ export interface QueueJobDetail extends QueueJobSummary {
   readonly attempts: readonly QueueJobAttempt[];
   /** The number of log lines. */
   readonly logs: number;
-  readonly parent?: QueueJobQuery | undefined;
+  readonly parent?: { readonly queue: string; readonly id: string } | undefined;
   readonly children: Readonly<Record<QueueChildRelation, number>>;
 }
 
@@ -203,7 +207,7 @@ export interface QueueJobChild extends QueueJobQuery {
 export interface QueueActionRequest extends QueueQuery {
   /** At most 1000. */
   readonly ids?: readonly string[] | undefined;
-  /** `{}` selects all jobs. A job that reaches its state after the first request is not selected. */
+  /** `{}` selects all jobs in the action's state. A job that reaches that state after the first request is omitted. */
   readonly filter?: QueueJobFilter | undefined;
   /** Only counts the selected jobs. */
   readonly dryRun?: boolean | undefined;

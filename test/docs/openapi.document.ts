@@ -3,6 +3,7 @@ import { schemasOf } from './type-schemas.js';
 
 const D = '/dispatchers/{name}';
 const DETAIL = 'DispatcherDetail';
+const QUEUE_ACTION = { body: 'QueueActionRequest', response: 'QueueActionResult' };
 
 /** Route, scope, summary, and the names of the types in src/admin-api. `X[]` is a page of X. */
 const ROUTES = [
@@ -89,6 +90,34 @@ const ROUTES = [
     "Publish a schedule's message now",
     { body: 'Empty', response: 'ScheduleRun' },
   ],
+  ['GET /queues', 'read', 'List job queues by name', { query: 'QueueListQuery', response: 'QueueList' }],
+  ['GET /queues/detail', 'read', 'Describe a queue and its workers', { query: 'QueueQuery', response: 'QueueDetail' }],
+  [
+    'GET /queues/schedulers',
+    'read',
+    "List a queue's job schedulers",
+    { query: 'QueuePageQuery', response: 'QueueSchedulerView[]' },
+  ],
+  [
+    'GET /queues/jobs',
+    'read',
+    "List or search a queue's jobs",
+    { query: 'QueueJobsQuery', response: 'QueueJobSummary[]' },
+  ],
+  ['GET /queues/job', 'read', 'Describe a job of a queue', { query: 'QueueJobQuery', response: 'QueueJobDetail' }],
+  ['GET /queues/logs', 'read', "List a job's log lines", { query: 'QueueLogsQuery', response: 'string[]' }],
+  [
+    'GET /queues/children',
+    'read',
+    "List a job's children",
+    { query: 'QueueChildrenQuery', response: 'QueueJobChild[]' },
+  ],
+  ['POST /queues/pause', 'operate', 'Pause a queue', { body: 'QueuePauseRequest', response: 'QueueView' }],
+  ['POST /queues/resume', 'operate', 'Resume a queue', { body: 'QueuePauseRequest', response: 'QueueView' }],
+  ['POST /queues/retry', 'operate', 'Run finished jobs again', QUEUE_ACTION],
+  ['POST /queues/promote', 'operate', 'Make delayed jobs ready', QUEUE_ACTION],
+  ['POST /queues/cancel', 'operate', 'Abort active jobs', QUEUE_ACTION],
+  ['POST /queues/remove', 'operate', 'Delete jobs', QUEUE_ACTION],
   ['GET /jobs', 'read', 'List jobs, newest first', { query: 'PageQuery', response: 'JobView[]' }],
   ['GET /jobs/{id}', 'read', 'Describe a job', { response: 'JobView' }],
   ['DELETE /jobs/{id}', 'operate', 'Cancel a job', { response: 'JobView' }],
@@ -107,6 +136,7 @@ const IDEMPOTENCY_KEY = {
 
 function schemaOf(name: string) {
   if (name === 'Empty') return { type: 'object', maxProperties: 0 };
+  if (name === 'string') return { type: name };
   if (!name.endsWith('[]')) return { $ref: `#/components/schemas/${name}` };
   const next = { type: ['string', 'null'], description: 'The cursor of the next page, or null on the last one.' };
   const items = { type: 'array', items: schemaOf(name.slice(0, -2)) };
@@ -149,7 +179,10 @@ function operationOf([route, scope, summary, { query, body, response, statuses =
 /** The OpenAPI document of the admin API. test/e2e/admin-api.spec.ts checks it against a running broker. */
 export function openApiDocument() {
   const names = ROUTES.flatMap(([, , , { query, body, response }]) => [query, body, response?.replace('[]', '')]);
-  const types = [...names.filter((name) => name !== undefined && name !== 'Empty'), 'ProblemDetails'];
+  const types = [
+    ...names.filter((name) => name !== undefined && name !== 'Empty' && name !== 'string'),
+    'ProblemDetails',
+  ];
   const schemas = schemasOf(join(import.meta.dirname, '../../src/admin-api/index.ts'), types);
   const paths = {};
   for (const row of ROUTES) {

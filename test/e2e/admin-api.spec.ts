@@ -2,12 +2,14 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { Ajv2020 } from 'ajv/dist/2020.js';
+import { FlowProducer, Queue } from 'bullmq';
 import request from 'supertest';
+import { mmmqConnection } from '../../src/bullmq/index.js';
 import { DispatcherModule, OperationsModule } from '../../src/index.js';
 import { brokerApplication, SILENT } from '../support/broker-application.js';
 import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
 import { ack, choose, nack, status, TestConsumer } from '../support/test-consumer.js';
-import { engineSnapshot } from '../support/test-engine.js';
+import { engineSnapshot, testEngine } from '../support/test-engine.js';
 import { until } from '../support/until.js';
 
 const TEXT = readFileSync(new URL('../../docs/reference/openapi.json', import.meta.url), 'utf8');
@@ -15,6 +17,10 @@ const DOCUMENT = JSON.parse(TEXT);
 const OPERATIONS = Object.entries(DOCUMENT.paths).flatMap(([path, methods]) =>
   Object.entries(methods).map(([method, operation]) => ({ ...operation, method, path, route: `${method} ${path}` })),
 );
+const routesWhere = (isAboutQueues: boolean) =>
+  OPERATIONS.filter(({ path }) => path.startsWith('/queues/') === isAboutQueues)
+    .map(({ route }) => route)
+    .sort();
 const SCOPES = ['publish:**', 'read', 'operate', 'admin'];
 const tokenOf = (scope: string) => `secret-for-${scope}`;
 
@@ -186,9 +192,34 @@ describe('the admin API', () => {
     const audit = await ok('GET /audit');
     expect(audit.items[0]).toMatchObject({ actor: 'admin', act: 'topic.purge', target: 'a', result: 'ok' });
     expect(audit.items).toHaveLength(26);
-    expect([...called].sort()).toEqual(OPERATIONS.map(({ route }) => route).sort());
+    expect(await ok('GET /queues')).toMatchObject({ total: 0, items: [] });
+    expect([...called].sort()).toEqual(routesWhere(false));
     expect(JSON.stringify([audit, logged])).not.toContain('secret-for');
   });
+
+  // The connection names the directory of the file engine.
+  if (testEngine() === undefined)
+    it('responds as documented on every route of job queues', async () => {
+      const connection = mmmqConnection({ dir: rootDir });
+      const [queue, flows] = [new Queue('q', { connection }), new FlowProducer({ connection })];
+      try {
+        const children = [{ name: 'child', queueName: 'q', opts: { jobId: 'c', delay: 3_600_000 } }];
+        await flows.add({ name: 'parent', queueName: 'q', opts: { jobId: 'p' }, children });
+        await queue.upsertJobScheduler('s', { pattern: '0 9 29 2 *' });
+        await queue.addJobLog('c', 'line');
+        for (const route of ['schedulers?queue=q', 'jobs?queue=q', 'logs?queue=q&id=c', 'children?queue=q&id=p'])
+          expect((await ok(`GET /queues/${route}`)).items).not.toEqual([]);
+        expect(await ok('GET /queues/detail?queue=q')).toMatchObject({ name: 'q', schedulers: 1 });
+        expect(await ok('GET /queues/job?queue=q&id=c')).toMatchObject({ parent: { queue: 'q', id: 'p' } });
+        for (const verb of ['pause', 'resume']) await ok(`POST /queues/${verb}`, { queue: 'q' });
+        for (const [verb, changed] of Object.entries({ retry: 0, cancel: 0, promote: 1, remove: 1 }))
+          expect(await ok(`POST /queues/${verb}`, { queue: 'q', ids: ['c'] })).toMatchObject({ changed });
+        expect([...called].sort()).toEqual(routesWhere(true));
+        expect((await ok('GET /queues')).items).toHaveLength(1);
+      } finally {
+        await Promise.all([queue.close(), flows.close()]);
+      }
+    });
 
   it('demands the documented scope on every route, and changes nothing without it', async () => {
     const before = await stored();

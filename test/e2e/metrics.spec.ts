@@ -100,7 +100,7 @@ describe('GET /metrics on the admin port', () => {
   it('is queried so that a gauge of the whole broker counts once, however many nodes report it', async () => {
     const gauges = [...read('docs/reference/metrics.md').matchAll(/^\| `(mmmq_\w+)` \| gauge/gm)]
       .map(([, name]) => name)
-      .filter((name) => !/^mmmq_(node_|storage_problems)/.test(name));
+      .filter((name) => !/^mmmq_(node_|storage_problems|queue_workers)/.test(name));
     const unguarded = new RegExp(`(?<!(?:max(?: by \\([^)]+\\) )?|predict_linear)\\()\\b(?:${gauges.join('|')})\\b`);
     const queries = [...ALERTS, ...PANELS.flatMap(({ targets }) => targets)].map(({ expr }) => expr);
     expect(['sum(mmmq_topics)', ...queries].filter((query) => unguarded.test(query))).toEqual(['sum(mmmq_topics)']);

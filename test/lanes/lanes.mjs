@@ -156,6 +156,7 @@ export const LANES = {
     covers: [
       ...MANUAL,
       'deploy/',
+      'src/bullmq/index.ts',
       'src/cli/',
       'src/consumer/',
       'src/contracts/',
@@ -209,7 +210,16 @@ export const LANES = {
     include: ['test/queues/'],
     exclude: [POSTGRES_SPECS],
     gate: specs('queues/differential'),
-    covers: ['src/bullmq/', 'src/cli/', 'src/local/', 'test/crash/', 'test/queues/'],
+    covers: [
+      'src/bullmq/',
+      'src/cli/',
+      'src/consumer/',
+      'src/local/',
+      'src/producer/',
+      'src/testing/',
+      'test/crash/',
+      'test/queues/',
+    ],
     builds: ['package'],
   },
   postgres: {
@@ -299,6 +309,7 @@ export const LANES = {
       ...MANUAL,
       ...OUTBOX,
       'deploy/',
+      'src/bullmq/index.ts',
       'src/cli/',
       'src/consumer/',
       'src/disk-queue/',

@@ -11,6 +11,7 @@ import {
   DelayedController,
   DispatchersController,
   JobsController,
+  QueuesController,
   SchedulesController,
   TopicsController,
 } from './admin/index.js';
@@ -18,6 +19,7 @@ import { ConsoleController } from './console/index.js';
 import { DocsController } from './docs/index.js';
 import { HistoryService } from './history/index.js';
 import { MetricsExporter, ScrapeController } from './metrics/index.js';
+import { QueueJobsService, QueuesService } from './queues/index.js';
 
 /** Controllers that serve the broker's data. */
 export const PROTECTED_CONTROLLERS: readonly Type[] = [
@@ -26,6 +28,7 @@ export const PROTECTED_CONTROLLERS: readonly Type[] = [
   DelayedController,
   DispatchersController,
   JobsController,
+  QueuesController,
   SchedulesController,
   ScrapeController,
 ];
@@ -65,7 +68,16 @@ export class OperationsCoreModule {
       module: OperationsCoreModule,
       global: true,
       imports: [...(imports ?? [])],
-      providers: [settings, ...authProviders, AdminServices, HistoryService, MetricsExporter, endpoint],
+      providers: [
+        settings,
+        ...authProviders,
+        AdminServices,
+        HistoryService,
+        QueuesService,
+        QueueJobsService,
+        MetricsExporter,
+        endpoint,
+      ],
       exports: [OPERATIONS_SETTINGS, Authenticator, ...CONTROLLER_DEPENDENCIES],
     };
   }

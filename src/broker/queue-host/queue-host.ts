@@ -49,6 +49,11 @@ export class QueueHost implements BeforeApplicationShutdown {
     return { ...DEFAULT_LIMITS, ...limits, maxJobs: isDefault ? DEFAULT_LIMITS.maxJobs : maxJobs };
   }
 
+  /** Why this engine cannot have job queues. */
+  get unavailable(): string | undefined {
+    return this.#isOnKafka ? NO_QUEUES_ON_KAFKA : undefined;
+  }
+
   /** Whether the engine stores job queues. It loads and creates nothing. */
   async hasQueues(): Promise<boolean> {
     if (this.#isOnKafka) return false;

@@ -544,6 +544,17 @@ describe('mmmq schedules', () => {
   });
 });
 
+// test/queues/operating.spec.ts runs these commands on jobs.
+describe('mmmq queues', () => {
+  it('finds none, and names the queue that is missing', async () => {
+    expect(await json('queues list')).toEqual({ items: [], next: null });
+    const onQueue = ['show', 'schedulers', 'jobs', 'pause', 'resume'].map((verb) => `${verb} mail`);
+    const onJob = ['job', 'logs', 'children', 'retry', 'promote', 'cancel', 'remove'].map((verb) => `${verb} mail 1`);
+    for (const args of [...onQueue, ...onJob])
+      expect(await run(`queues ${args}`)).toEqual(failure(5, 'there is no queue "mail"'));
+  });
+});
+
 it('has a command for every route of the OpenAPI document', async () => {
   const document = await readFile(join(import.meta.dirname, '../../../docs/reference/openapi.json'), 'utf8');
   const routes = Object.entries<object>(JSON.parse(document).paths).flatMap(([path, methods]) =>

@@ -9,6 +9,7 @@ import { addDispatcherCommands } from './dispatchers.commands.js';
 import { addJobCommands } from './jobs.commands.js';
 import { addMessagesCommand } from './messages.command.js';
 import { addPublishCommand } from './publish.command.js';
+import { addQueueCommands } from './queues.commands.js';
 import { addScheduleCommands } from './schedules.commands.js';
 import type { Shell } from './shell.js';
 import { addTailCommand } from './tail.command.js';
@@ -31,6 +32,7 @@ export function addAdminCommands(
   addDispatcherCommands(program, commands);
   addDeadLetterCommands(program, commands);
   addJobCommands(program, commands);
+  addQueueCommands(program, commands);
   addDelayedCommands(program, commands);
   addScheduleCommands(program, commands);
 }

@@ -6,18 +6,22 @@ import type {
   HistorySample,
   NodeView,
   Overview,
+  QueueList,
   Session,
 } from '../../admin-api/index.js';
 import { ExitCode } from '../exit-code.js';
 import type { Commands, Context } from './command-context.js';
+import { CommandError } from './command.error.js';
 import { DISPATCHER_COLUMNS } from './dispatcher.views.js';
 import { amount, counted, instant, size } from './human.js';
 import { type Field, fieldLines } from './output.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
+import { QUEUE_COLUMNS, readyOf } from './queue.views.js';
 import type { Column } from './table.js';
 
 /** `mmmq dispatchers list` has the others. */
 const MAX_DISPATCHERS = 50;
+const MAX_QUEUES = 50;
 
 const STATUS_COLUMNS: readonly Column<Overview['dispatchers'][number]>[] = [
   ...DISPATCHER_COLUMNS,
@@ -83,7 +87,8 @@ async function status({ client, output }: Context): Promise<ExitCode> {
   const overview = await client.get<Overview>('overview');
   const { problems, disk, dispatchers, journals = [] } = overview;
   const daysLeft = disk?.daysLeft === undefined ? '' : `, full in about ${counted(disk.daysLeft, 'day')}`;
-  await output.result(overview, async () => [
+  const { queues, problem } = await queuesOf(client);
+  await output.result({ ...overview, queues }, async () => [
     ...(problems.length === 0
       ? ['No problems.']
       : fieldLines(
@@ -101,12 +106,32 @@ async function status({ client, output }: Context): Promise<ExitCode> {
       ['Delivered', `${amount(overview.delivered)} since the broker started`],
       ['Lag', counted(overview.lag, 'message')],
       ['Dead letters', `${amount(overview.deadLettersOpen)} open`],
+      ['Job queues', queues === undefined ? problem : queuesText(queues)],
       ['Disk', disk === null ? undefined : `${size(disk.freeBytes)} free${daysLeft}`],
     ]),
     ...(await output.section(STATUS_COLUMNS, dispatchers.slice(0, MAX_DISPATCHERS))),
     ...(dispatchers.length > MAX_DISPATCHERS ? ['"mmmq dispatchers list --all" shows the other dispatchers.'] : []),
+    ...(await output.section(QUEUE_COLUMNS, queues?.items ?? [])),
+    ...((queues?.total ?? 0) > MAX_QUEUES ? ['"mmmq queues list --all" shows the other queues.'] : []),
   ]);
   return problems.some(({ severity }) => severity === 'error') ? ExitCode.FINDINGS : ExitCode.OK;
+}
+
+/** Queues that cannot be read must not hide the rest of the status. An older broker has no such route. */
+async function queuesOf(client: Context['client']): Promise<{ queues?: QueueList; problem?: string }> {
+  try {
+    const queues = await client.get<QueueList>('queues', { limit: MAX_QUEUES });
+    return queues.total > 0 ? { queues } : {};
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return error.exitCode === ExitCode.UNAVAILABLE ? { problem: `unknown: ${error.message}` } : {};
+  }
+}
+
+function queuesText({ total, sum }: QueueList): string {
+  const { active, failed } = sum.counts;
+  const jobs = `${amount(readyOf(sum))} waiting, ${amount(active)} active and ${amount(failed)} failed jobs`;
+  return `${amount(total)}, with ${jobs}`;
 }
 
 async function history({ client, output, options: { dispatcher } }: Context<HistoryQuery>): Promise<void> {

@@ -19,6 +19,7 @@ import {
 } from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { HistoryService } from '../history/index.js';
+import { QueueJobsService, QueuesService } from '../queues/index.js';
 
 /** The path of the admin API. */
 export const ADMIN_PATH = 'admin/v1';
@@ -40,6 +41,8 @@ export class AdminServices {
     @Inject(TasksService) readonly tasks: TasksService,
     @Inject(SchedulesService) readonly schedules: SchedulesService,
     @Inject(DelayService) readonly delays: DelayService,
+    @Inject(QueuesService) readonly queues: QueuesService,
+    @Inject(QueueJobsService) readonly queueJobs: QueueJobsService,
     @Inject(AuditService) readonly audit: AuditService,
     @Inject(TopicQueueService) readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) readonly settings: BrokerSettings,

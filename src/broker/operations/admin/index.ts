@@ -6,5 +6,6 @@ export { DelayedController } from './delayed.controller.js';
 export { DispatchersController } from './dispatchers.controller.js';
 export { JobsController } from './jobs.controller.js';
 export { problemResponse } from './problem.js';
+export { QueuesController } from './queues.controller.js';
 export { SchedulesController } from './schedules.controller.js';
 export { TopicsController } from './topics.controller.js';

@@ -65,6 +65,12 @@ export class Instruments {
     'dispatcher',
   );
   readonly deadLettersOpen = this.gauge('dead_letters_open', 'Unresolved dead letters.', 'dispatcher');
+  readonly queues = this.gauge('queues', 'Job queues.');
+  readonly queueJobs = this.gauge('queue_jobs', 'Stored jobs.', 'queue', 'state');
+  readonly queueEvents = this.counter('queue_events_total', 'Jobs added or finished on all nodes.', 'queue', 'event');
+  readonly queueWaiting = this.gauge('queue_waiting_seconds', 'Longest wait of a ready job, unless paused.', 'queue');
+  readonly queuePaused = this.gauge('queue_paused', '1 if the queue is paused.', 'queue');
+  readonly queueWorkers = this.gauge('queue_workers', 'Workers connected to this node.', 'queue');
   readonly nodes = this.gauge('nodes', 'Live nodes of the broker.');
   readonly nodeTopics = this.gauge('node_topics', 'Topics that this node delivers.', 'dispatcher');
   readonly nodeRole = this.gauge('node_role', '1 for each role that this node has.', 'role');

@@ -10,7 +10,9 @@ import { PublishBodyReader } from '../../publish/index.js';
 import { SchedulesService } from '../../schedules/index.js';
 import { OPERATIONS_SETTINGS, type OperationsSettings } from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
+import { QueuesService } from '../queues/index.js';
 import { Instruments, type PromClient } from './instruments.js';
+import { copyQueues } from './queue-metrics.js';
 import { TopicLabels } from './topic-labels.js';
 
 /** An engine that hangs must not hold a scrape until Prometheus gives up, which it does after 10 s by default. */
@@ -55,6 +57,7 @@ export class MetricsExporter {
     @Inject(DelayService) private readonly delays: DelayService,
     @Inject(NodesService) private readonly nodes: NodesService,
     @Inject(SchedulesService) private readonly schedules: SchedulesService,
+    @Inject(QueuesService) private readonly queues: QueuesService,
   ) {
     this.labels = new TopicLabels(metrics.topics);
   }
@@ -112,8 +115,10 @@ export class MetricsExporter {
       instruments.abandonedCalls,
     ];
     for (const each of shared) each.reset();
+    // Queues that cannot be read must not hide the other metrics. mmmq_queues is then NaN.
+    const queues = inTime(this.queues.all()).catch(() => undefined);
     try {
-      if (await this.refreshInTime()) {
+      if (await inTime(this.engine.refresh().then(() => true))) {
         await this.copyDispatchers(instruments);
         await this.copyNodes(instruments);
       }
@@ -125,6 +130,7 @@ export class MetricsExporter {
     this.copyDeliveries(instruments);
     this.copyDelays(instruments);
     this.copySchedules(instruments);
+    copyQueues(await queues, instruments);
     return instruments.registry.metrics();
   }
 
@@ -138,13 +144,6 @@ export class MetricsExporter {
       if (failure !== undefined) scheduleFailing.set({ schedule, cause: failure.cause }, secondsSince(failure.since));
       if (conflict !== undefined) scheduleConflict.set({ schedule }, 1);
     }
-  }
-
-  private async refreshInTime(): Promise<boolean> {
-    const waitEnd = new WaitEnd();
-    const refreshed = this.engine.refresh().then(() => true);
-    const timedOut = systemClock.sleep(REFRESH_WAIT_MS, waitEnd).then(() => false);
-    return Promise.race([refreshed, timedOut]).finally(() => waitEnd.end());
   }
 
   /** Counters are those of this node, so that a sum over the nodes is the total. */
@@ -254,6 +253,13 @@ export class MetricsExporter {
     for (const each of topics) add(lags, this.labels.of(each.topic), each.lag);
     return lags;
   }
+}
+
+/** @returns undefined if the work takes too long */
+function inTime<Result>(work: Promise<Result>): Promise<Result | undefined> {
+  const waitEnd = new WaitEnd();
+  const timedOut = systemClock.sleep(REFRESH_WAIT_MS, waitEnd).then(() => undefined);
+  return Promise.race([work, timedOut]).finally(() => waitEnd.end());
 }
 
 function add(totals: Map<string, number>, label: string, amount: number): void {

@@ -1,0 +1,3 @@
+export { QueueJobsService } from './queue-jobs.service.js';
+export { sumOf } from './queue-views.js';
+export { QueuesService } from './queues.service.js';

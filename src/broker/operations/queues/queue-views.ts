@@ -1,0 +1,53 @@
+import {
+  QUEUE_JOB_STATES,
+  type QueueActivity,
+  type QueueJobState,
+  type QueueJobSummary,
+  type QueueNumbers,
+  type QueueView,
+} from '../../../admin-api/index.js';
+import type { FoundJob, QueueSummary } from '../../queues/index.js';
+
+const DEFAULT_PREFIX = 'bull:';
+
+/** The name in the store. BullMQ allows no colon in a queue's name, so a name with one has its prefix. */
+export function storedNameOf(name: string): string {
+  return name.includes(':') ? name : DEFAULT_PREFIX + name;
+}
+
+export function shownNameOf(stored: string): string {
+  const rest = stored.slice(DEFAULT_PREFIX.length);
+  return storedNameOf(rest) === stored ? rest : stored;
+}
+
+function activityOf([added, completed, failed]: QueueSummary['totals']): QueueActivity {
+  return { added: Math.round(added), completed: Math.round(completed), failed: Math.round(failed) };
+}
+
+export function queueViewOf(summary: QueueSummary, workers: number): QueueView {
+  const { name, isPaused, schedulers, counts, totals, perMinute, oldestWaitingMs } = summary;
+  const rates = { totals: activityOf(totals), perMinute: activityOf(perMinute) };
+  return { name: shownNameOf(name), isPaused, workers, schedulers, counts, ...rates, oldestWaitingMs };
+}
+
+export function sumOf(queues: readonly QueueNumbers[]): QueueNumbers {
+  const sum = (of: (queue: QueueNumbers) => number): number => queues.reduce((total, each) => total + of(each), 0);
+  const activity = (field: 'totals' | 'perMinute'): QueueActivity => ({
+    added: sum((each) => each[field].added),
+    completed: sum((each) => each[field].completed),
+    failed: sum((each) => each[field].failed),
+  });
+  const counts = QUEUE_JOB_STATES.map((state) => [state, sum((each) => each.counts[state])]);
+  return {
+    counts: Object.fromEntries(counts) as Record<QueueJobState, number>,
+    totals: activity('totals'),
+    perMinute: activity('perMinute'),
+    oldestWaitingMs: queues.reduce((max, each) => Math.max(max, each.oldestWaitingMs), 0),
+  };
+}
+
+export function jobSummaryOf({ view, dueAt }: FoundJob): QueueJobSummary {
+  const { id, name, state, attemptsMade, priority, group, data, failedReason } = view;
+  const times = { addedAt: view.timestamp, dueAt, startedAt: view.processedOn, finishedAt: view.finishedOn };
+  return { id, name, state, ...times, attemptsMade, priority, group, data, failedReason };
+}

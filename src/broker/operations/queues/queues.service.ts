@@ -1,0 +1,127 @@
+import { Inject, Injectable } from '@nestjs/common';
+import {
+  byName,
+  DEFAULT_PAGE_LIMIT,
+  MAX_PAGE_LIMIT,
+  type Page,
+  pageByName,
+  type PageQuery,
+  type QueueDetail,
+  type QueueList,
+  type QueueListQuery,
+  type QueuePageQuery,
+  type QueueSchedulerView,
+  type QueueView,
+  type QueueWorkerView,
+} from '../../../admin-api/index.js';
+import { OperationError } from '../../../core/index.js';
+import { invalid } from '../../management/index.js';
+import { QueueHost } from '../../queue-host/index.js';
+import type { QueueAccess, QueueCall, QueueSummary } from '../../queues/index.js';
+import { queueViewOf, storedNameOf, sumOf } from './queue-views.js';
+
+/** Asks for the summaries of all queues. */
+const ALL_QUEUES = '';
+
+export interface OpenQueue {
+  readonly call: QueueCall;
+  readonly summary: QueueSummary;
+  /** With its prefix. */
+  readonly name: string;
+}
+
+/** The job queues as operators see them. It imports only their types, so a broker without queues loads none of them. */
+@Injectable()
+export class QueuesService {
+  private client: { readonly access: QueueAccess; readonly call: QueueCall } | undefined;
+
+  constructor(@Inject(QueueHost) private readonly host: QueueHost) {}
+
+  /** In the order of their first jobs, which is the same on every node. */
+  async all(): Promise<QueueView[]> {
+    const call = await this.connect();
+    const summaries = (await call?.('summarize', ALL_QUEUES)) ?? [];
+    const workers = await this.workers();
+    return summaries
+      .toSorted((a, b) => a.rank - b.rank || (a.name < b.name ? -1 : 1))
+      .map((summary) => queueViewOf(summary, workers.get(summary.name)?.length ?? 0));
+  }
+
+  async list({ search = '', ...page }: QueueListQuery): Promise<QueueList> {
+    const all = await this.all();
+    const nameOf = ({ name }: QueueView): string => name;
+    const found = all.filter(({ name }) => name.includes(search)).sort(byName(nameOf));
+    const { unavailable } = this.host;
+    return { at: Date.now(), total: all.length, sum: sumOf(all), unavailable, ...pageByName(found, nameOf, page) };
+  }
+
+  async get(queue: string): Promise<QueueDetail> {
+    const { call, name, summary } = await this.open(queue);
+    const { concurrency, max, duration } = await call('getMeta', name);
+    const workers = (await this.workers()).get(name) ?? [];
+    return {
+      ...queueViewOf(summary, workers.length),
+      at: Date.now(),
+      connectedWorkers: workers.slice(0, MAX_PAGE_LIMIT),
+      ...(concurrency !== undefined && { concurrency: Number(concurrency) }),
+      ...(max !== undefined && { rateLimit: { max: Number(max), durationMs: Number(duration) } }),
+    };
+  }
+
+  /** Active jobs go on. */
+  async pause(queue: string, isPausing: boolean): Promise<QueueView> {
+    const { call, name } = await this.open(queue);
+    await call('pause', name, isPausing);
+    return queueViewOf((await this.open(queue)).summary, (await this.workers()).get(name)?.length ?? 0);
+  }
+
+  /** The next one first. */
+  async schedulers({ queue, ...page }: QueuePageQuery): Promise<Page<QueueSchedulerView>> {
+    const [from, to] = rangeOf(page);
+    const { call, name, summary } = await this.open(queue);
+    const ids = await call('listSchedulers', name, from, to - 1, true);
+    const read = async ([id]: (typeof ids)[number]): Promise<QueueSchedulerView[]> => {
+      const found = await call('getScheduler', name, id);
+      if (found === undefined) return [];
+      const { pattern, tz: timezone, every: everyMs, nextAt, iterations } = found;
+      return [{ id, name: found.name, pattern, timezone, everyMs, nextAt, iterations }];
+    };
+    return { items: (await Promise.all(ids.map(read))).flat(), next: to < summary.schedulers ? String(to) : null };
+  }
+
+  /** @throws {OperationError} 404, so that a mistyped name creates no queue, or 501 */
+  async open(queue: string): Promise<OpenQueue> {
+    if (this.host.unavailable !== undefined) throw new OperationError(501, this.host.unavailable);
+    const [call, name] = [await this.connect(), storedNameOf(queue)];
+    const [summary] = (await call?.('summarize', name)) ?? [];
+    if (call !== undefined && summary !== undefined) return { call, name, summary };
+    throw new OperationError(404, `there is no queue ${JSON.stringify(queue)}`, 'queue');
+  }
+
+  /** @returns undefined if the engine stores no queues */
+  private async connect(): Promise<QueueCall | undefined> {
+    if (!(await this.host.hasQueues())) return undefined;
+    const access = await this.host.queues();
+    if (this.client?.access === access) return this.client.call;
+    this.client = { access, call: access.client({ limits: await this.host.limits() }) };
+    return this.client.call;
+  }
+
+  /** By queue. */
+  private async workers(): Promise<ReadonlyMap<string, readonly QueueWorkerView[]>> {
+    const byQueue = new Map<string, QueueWorkerView[]>();
+    for (const { isWorker, queue, name, address, connectedAtMs } of (await this.client?.access.clients()) ?? []) {
+      if (!isWorker) continue;
+      // BullMQ names a client by its queue, and appends the worker's name.
+      const worker = { name: /:w:(.*)/s.exec(name)?.[1], address, connectedAt: connectedAtMs };
+      if (byQueue.get(queue)?.push(worker) === undefined) byQueue.set(queue, [worker]);
+    }
+    return byQueue;
+  }
+}
+
+/** For lists whose cursor is an index. `to` is the index after the last item. */
+export function rangeOf({ limit = DEFAULT_PAGE_LIMIT, cursor = '0' }: PageQuery): [from: number, to: number] {
+  if (!/^\d{1,15}$/.test(cursor)) throw invalid('cursor', 'must be the "next" of the previous page');
+  return [Number(cursor), Number(cursor) + limit];
+}
