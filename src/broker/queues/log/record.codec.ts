@@ -2,6 +2,7 @@ import { ErrorCode, MmmqError, type Payload, QUEUES_LOG } from '../../../core/in
 import {
   type Change,
   DETAIL_TEXTS,
+  hasTexts,
   JOB_STATES,
   type JobDetails,
   JobRow,
@@ -193,7 +194,7 @@ function fieldsOf(row: Row): ChangeFields {
     row.processedOn ?? null,
     row.result === undefined ? null : textField(row.result),
     lock === undefined ? null : [lock.token, lock.durationMs, lock.expiresAt, lock.isRemote ? 1 : 0],
-    details === undefined ? null : withTexts({ ...details }, textField),
+    hasTexts(details) ? withTexts({ ...details }, textField) : (details ?? null),
   ];
   while (fields.at(-1) === null) fields.pop();
   return fields;

@@ -1,4 +1,12 @@
-import type { Job, JobState, Loaded, ParentLink, Text, Transaction } from '../state/index.js';
+import {
+  hasTexts,
+  type Job,
+  type JobState,
+  type Loaded,
+  type ParentLink,
+  type Text,
+  type Transaction,
+} from '../state/index.js';
 
 /** A job with its texts. The texts are JSON, except for the reasons. */
 export interface JobView {
@@ -45,7 +53,7 @@ export function withView<Result>(
   finish: (view: JobView) => Result,
 ): Result | Promise<Result> {
   const { details, result } = job;
-  if (details === undefined && result === undefined)
+  if (!hasTexts(job.details) && result === undefined)
     return tx.load([job.body], (loaded) => finish(viewOf(job, loaded)));
   const texts = [job.body, details?.data, details?.progress, result, details?.failedReason, details?.stacktrace];
   return tx.load(

@@ -12,6 +12,7 @@ export {
   type Cancellation,
   DETAIL_TEXTS,
   type FailurePolicy,
+  hasTexts,
   type Job,
   JOB_STATES,
   type JobDetails,

@@ -102,6 +102,11 @@ export interface JobDetails {
 
 export const DETAIL_TEXTS = ['data', 'progress', 'failedReason', 'stacktrace'] as const;
 
+/** Whether any of {@link DETAIL_TEXTS} is set. It is much faster than a loop, and a job with a group has none. */
+export function hasTexts(details: JobDetails | undefined): details is JobDetails {
+  return (details?.data ?? details?.progress ?? details?.failedReason ?? details?.stacktrace) !== undefined;
+}
+
 /** A job. Once it is in the state it never changes: a change replaces it with a copy, which makes an undo trivial. */
 export class JobRow {
   state: JobState = 'waiting';
@@ -159,7 +164,7 @@ export class JobRow {
     const found: StoredText[] = [];
     if (typeof this.body === 'object') found.push(this.body);
     if (typeof this.result === 'object') found.push(this.result);
-    if (this.details !== undefined)
+    if (hasTexts(this.details))
       for (const name of DETAIL_TEXTS) {
         const text = this.details[name];
         if (typeof text === 'object') found.push(text);
