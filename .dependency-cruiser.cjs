@@ -33,7 +33,7 @@ const ALLOWED = {
   testing: [...CLIENT, 'engines', 'broker', 'consumer', 'producer', 'in-process'],
   microservices: [...CLIENT, 'consumer', 'producer'],
   server: [...CLIENT, 'broker', 'express', 'kafka'],
-  cli: [...CLIENT, 'admin-api', 'broker', 'engines', 'contracts', 'outbox', 'inbox'],
+  cli: [...CLIENT, 'admin-api', 'broker', 'bullmq', 'engines', 'contracts', 'outbox', 'inbox'],
 };
 
 /**
@@ -53,7 +53,7 @@ const ALLOWED_IN_BROKER = {
   migration: ['settings', 'storage'],
   transactions: ['settings', 'topic-queue', 'delay'],
   'topic-queue': ['settings'],
-  dispatcher: ['settings', 'topic-queue', 'journal'],
+  dispatcher: ['settings', 'topic-queue', 'journal', 'queues', 'queue-host'],
   journal: [],
   queues: ['journal'],
   'queue-places': ['queues'],
@@ -89,7 +89,8 @@ const ALLOWED_IN_ENGINES = {
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS =
-  '^src/(broker/migration|broker/queues/inspection|engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
+  '^src/(broker/migration|broker/queues/inspection|bullmq/import|' +
+  'engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
 /** Going through the folder's index would make every application load code that few use. */
 const ON_DEMAND_ENTRY_POINTS = [

@@ -284,8 +284,8 @@ mmmq:
   #     # # Exact URL that receives every request, instead of a host.
   #     # # Must be an http:// or https:// URL, with or without a query.
   #     # url: https://crm.example.com/hooks/orders
-  #     # # Kafka destination to deliver to, instead of a host.
-  #     # # Must be kafka:<destination>, a destination of mmmq.kafka.
+  #     # # Kafka destination or job queue to deliver to, instead of a host.
+  #     # # Must be kafka:<destination>, a destination of mmmq.kafka, or queue:<name>.
   #     # target: kafka:orders
   #     # Topics to deliver: * is one word, ** any number of words, ? one character; quote a pattern that starts
   #     # with *.
@@ -370,3 +370,34 @@ mmmq:
   #     #   # Maximum request body of a batch in bytes; a larger message is sent as a batch of one.
   #     #   # Must be an integer from 1 to 16777216.
   #     #   max-bytes: 1048576
+  #     # job:
+  #     #   # Name of the jobs of a queue target; by default the topic.
+  #     #   # Must be a non-empty string of at most 200 characters.
+  #     #   name: send-receipt
+  #     #   # BullMQ's prefix of the queue.
+  #     #   # Must be a non-empty string of at most 200 characters.
+  #     #   prefix: bull
+  #     #   # A job's data: the message's content, or the stored message with its id, key and headers.
+  #     #   # Must be content or message.
+  #     #   data: content
+  #     #   # Attempts before a job fails.
+  #     #   # Must be an integer from 1 to 1000000.
+  #     #   attempts: 5
+  #     #   # Delay before a job's second attempt in milliseconds.
+  #     #   # Must be an integer from 0 to 86400000.
+  #     #   backoff-ms: 1000
+  #     #   # Whether each further delay doubles.
+  #     #   # Must be exponential or fixed.
+  #     #   backoff-type: exponential
+  #     #   # Completed jobs that the queue keeps.
+  #     #   # Must be an integer from 0 to 10000000.
+  #     #   keep-completed: 1000
+  #     #   # Failed jobs that the queue keeps; by default all.
+  #     #   # Must be an integer from 0 to 10000000.
+  #     #   keep-failed: 10000
+  #     #   # Priority of the jobs; 0 goes first, then 1 and so on.
+  #     #   # Must be an integer from 0 to 2097151.
+  #     #   priority: 0
+  #     #   # What becomes a job's group; a message without a key gets none.
+  #     #   # Must be none or key or topic.
+  #     #   group: none

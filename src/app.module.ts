@@ -7,6 +7,7 @@ import { MetricsModule } from './broker/operations/metrics/index.js';
 import { OperationsCoreModule } from './broker/operations/operations-core.module.js';
 import { OPERATIONS_SETTINGS, type Settings } from './broker/settings/index.js';
 import { settingsConfiguration } from './broker/settings/standalone/index.js';
+import { isKafkaTarget } from './core/index.js';
 import { KafkaBridge } from './server/kafka-bridge.js';
 import { KafkaBridgeModule } from './server/kafka-bridge.module.js';
 
@@ -20,13 +21,13 @@ const settings = { imports: [ConfigModule.forFeature(settingsConfiguration)], in
     DispatcherModule.forRootAsync({
       ...settings,
       source: 'settings',
-      useFactory: ({ dispatchers }: Settings) => dispatchers.filter(({ target }) => target === undefined),
+      useFactory: ({ dispatchers }: Settings) => dispatchers.filter(({ target }) => !isKafkaTarget(target)),
     }),
     DispatcherModule.forRootAsync({
       ...settings,
       imports: [...settings.imports, KafkaBridgeModule],
       source: 'settings',
-      useFactory: ({ dispatchers }: Settings) => dispatchers.filter(({ target }) => target !== undefined),
+      useFactory: ({ dispatchers }: Settings) => dispatchers.filter(({ target }) => isKafkaTarget(target)),
       consumerClient: { inject: [KafkaBridge], useFactory: (bridge?: KafkaBridge) => bridge?.client },
     }),
     OperationsCoreModule.register(

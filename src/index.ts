@@ -7,6 +7,7 @@ export {
   InvalidValueError,
   KafkaTarget,
   MmmqError,
+  QueueTarget,
   TopicPattern,
   WebProtocol,
   type DeliveryTarget,

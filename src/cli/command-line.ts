@@ -13,6 +13,7 @@ import { addInboxCommands } from './inbox/index.js';
 import { DEFAULT_SETTINGS_FILE, initCommand } from './init.command.js';
 import { addMigrateCommand } from './migrate.command.js';
 import { addOutboxCommands } from './outbox.commands.js';
+import { addQueueImportCommand } from './queue-import.command.js';
 import { repairCommand, type RepairOptions } from './repair.command.js';
 import { startCommand } from './start.command.js';
 import type { Terminal } from './terminal.js';
@@ -128,6 +129,7 @@ function createProgram(
   addInboxCommands(program, terminal, shell, setExitCode);
   addCompletionCommand(program, terminal);
   addAdminCommands(program, terminal, shell, setExitCode);
+  addQueueImportCommand(program, terminal, shell, setExitCode);
   return program;
 }
 

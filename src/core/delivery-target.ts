@@ -1,6 +1,6 @@
 import { InvalidValueError } from './mmmq.error.js';
 
-/** What a dispatcher delivers to: a {@link Host}, an {@link ExactUrl}, a {@link KafkaTarget}, or local listeners. */
+/** What a dispatcher delivers to: a {@link Host}, an {@link ExactUrl}, Kafka, a job queue, or local listeners. */
 export interface DeliveryTarget {
   readonly origin: string;
   readonly path: string;
@@ -43,4 +43,49 @@ export class KafkaTarget implements DeliveryTarget {
   toString(): string {
     return this.origin;
   }
+}
+
+const QUEUE_TARGET = /^queue:([^:\s\p{Cc}](?:[^:\p{Cc}]{0,198}[^:\s\p{Cc}])?)$/u;
+
+/** A job queue of the broker, which gets one job for each message: `queue:mail`. */
+export class QueueTarget implements DeliveryTarget {
+  readonly path = '';
+
+  private constructor(
+    readonly origin: string,
+    readonly queue: string,
+  ) {}
+
+  /** @throws {InvalidValueError} unless the target has the form `queue:<name>` */
+  static of(target: string): QueueTarget {
+    const queue = QUEUE_TARGET.exec(target)?.[1];
+    if (queue === undefined)
+      throw new InvalidValueError(
+        'target',
+        target,
+        'a job queue must have the form queue:<name>, as in queue:mail, with at most 200 characters and no colon',
+      );
+    return new QueueTarget(target, queue);
+  }
+
+  url(): string {
+    return this.origin;
+  }
+
+  toString(): string {
+    return this.origin;
+  }
+}
+
+export function isQueueTarget(target: unknown): boolean {
+  return typeof target === 'string' && /^queue(:|$)/.test(target);
+}
+
+export function isKafkaTarget(target: string | undefined): boolean {
+  return target !== undefined && !isQueueTarget(target);
+}
+
+/** @throws {InvalidValueError} unless the text is a valid `target` of a dispatcher */
+export function namedTarget(target: string): KafkaTarget | QueueTarget {
+  return isQueueTarget(target) ? QueueTarget.of(target) : KafkaTarget.of(target);
 }

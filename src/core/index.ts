@@ -8,7 +8,15 @@ export {
 } from './access-scope.js';
 export { Acknowledgement, acknowledgementOf, acknowledgementsOf } from './acknowledgement.js';
 export type { ConsumerClient, ConsumerReply, ConsumerRequest } from './consumer-client.port.js';
-export { KafkaTarget, LOCAL_TARGET, type DeliveryTarget } from './delivery-target.js';
+export {
+  isKafkaTarget,
+  isQueueTarget,
+  KafkaTarget,
+  LOCAL_TARGET,
+  namedTarget,
+  QueueTarget,
+  type DeliveryTarget,
+} from './delivery-target.js';
 export { dispatcherNameProblem } from './dispatcher-name.js';
 export { CallHeader, type CallReport } from './call-report.js';
 export { assertCheckpoint, fencedError } from './checkpoint.js';

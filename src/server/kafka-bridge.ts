@@ -1,6 +1,6 @@
 import type { BrokerMetrics } from '../broker/operations/metrics/index.js';
 import type { Settings } from '../broker/settings/index.js';
-import { InvalidValueError, settingsError, type ConsumerClient } from '../core/index.js';
+import { InvalidValueError, isKafkaTarget, settingsError, type ConsumerClient } from '../core/index.js';
 import type { KafkaOptions, KafkaPublisher } from '../kafka/index.js';
 
 /** Publishes the messages of dispatchers with a Kafka target. */
@@ -12,7 +12,7 @@ export class KafkaBridge {
 
   /** Loads the Kafka client and connects, but only if a dispatcher has a Kafka target. */
   static async open({ dispatchers, kafka }: Settings, brokerMetrics: BrokerMetrics): Promise<KafkaBridge | undefined> {
-    if (dispatchers.every(({ target }) => target === undefined)) return undefined;
+    if (dispatchers.every(({ target }) => !isKafkaTarget(target))) return undefined;
     const { KafkaConsumerClient, KafkaMetrics, KafkaPublisher } = await import('../kafka/index.js');
     const registry = await brokerMetrics.registry();
     const metrics = registry && (await KafkaMetrics.open(registry));

@@ -17,7 +17,7 @@ type Row = typeof SETTING_ROWS extends ReadonlyMap<string, infer R> ? R : never;
 const COMMENT_WIDTH = 102;
 
 /** Lists, and groups whose presence changes behaviour. */
-const OPTIONAL_GROUP = /(\[\]|\.postgres|\.tls|\.jwt|\.rate|\[\]\.batch|\[\]\.filter)$/;
+const OPTIONAL_GROUP = /(\[\]|\.postgres|\.tls|\.jwt|\.rate|\[\]\.batch|\[\]\.job|\[\]\.filter)$/;
 
 const SETTINGS_FILE_HEAD = `# Settings of the standalone mmmq broker, with their defaults. Every line is optional.
 # Environment variables and a .env file in the working directory override this file.

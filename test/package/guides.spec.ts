@@ -49,7 +49,10 @@ const COMPILED = [
   guide('postgres-engine'),
   guide('web-and-workers'),
   guide('outbox'),
+  guide('events-to-jobs'),
 ];
+/** Its command is run by test/queues/import.spec.ts. */
+const NEEDS_REDIS = guide('import-from-redis');
 /** Run by the specs in test/kafka. */
 const NEED_KAFKA = [
   guide('kafka-engine'),
@@ -70,7 +73,7 @@ const programOf = compiledExamples(COMPILED, withFreePorts);
 describe('the first example of a page', () => {
   it('is run for every guide', async () => {
     const guides = (await readdir(join(REPOSITORY, 'docs/guides'))).map((name) => `docs/guides/${name}`);
-    const covered = [...COMPILED, ...SCRIPTS.map(([page]) => page), ...NEED_KAFKA];
+    const covered = [...COMPILED, ...SCRIPTS.map(([page]) => page), NEEDS_REDIS, ...NEED_KAFKA];
     expect(guides.filter((page) => !covered.includes(page))).toEqual([]);
   });
 
@@ -146,6 +149,19 @@ describe('the first example of a page', () => {
       await untilTrue(async () => (await shown()).counters?.delivered === 1);
       expect(await shown()).toMatchObject({ lag: 0, settings: { timeoutMs: 120_000 } });
       await Promise.all([web.end(), worker.end()]);
+    } finally {
+      await server.stop();
+    }
+  });
+
+  it('adds a job for the commit and none for the rollback in the guide from events to jobs', async () => {
+    const server = await PostgresServer.start();
+    try {
+      const env = { DATABASE_URL: await server.createDatabase() };
+      const program = start(programOf(guide('events-to-jobs')), { cwd: await newDirectory(), env });
+      await program.printed(/^receipt for order 7$/m);
+      await program.end('SIGKILL');
+      expect(program.output.match(/^receipt for .*/gm)).toEqual(['receipt for order 7']);
     } finally {
       await server.stop();
     }

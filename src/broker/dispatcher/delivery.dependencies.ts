@@ -27,6 +27,8 @@ export interface WorkerOptions extends Pick<
 > {
   readonly host: DeliveryTarget;
   readonly headerFilter?: HeaderFilter | undefined;
+  /** Runs before a seek moves the checkpoint of a topic. It may be repeated. */
+  beforeMove?(topic: string): Promise<void> | undefined;
 }
 
 /** A topic and the right to deliver it. */

@@ -1,6 +1,16 @@
 import { Inject, Injectable, Optional, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
-import { DEAD_LETTER_PREFIX, deadLetterTopic, ExactUrl, isDeadLetterTopic, settingsError } from '../../core/index.js';
+import {
+  DEAD_LETTER_PREFIX,
+  deadLetterTopic,
+  ExactUrl,
+  errorMessage,
+  isDeadLetterTopic,
+  QueueTarget,
+  settingsError,
+} from '../../core/index.js';
+import { QueueHost } from '../queue-host/index.js';
+import type { QueueCall } from '../queues/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { DispatcherSupervisor } from './control/index.js';
@@ -26,6 +36,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(DispatcherSupervisor) private readonly supervisor: DispatcherSupervisor,
     @Optional() @Inject(BROKER_SETTINGS) private readonly settings?: BrokerSettings,
+    @Optional() @Inject(QueueHost) private readonly queueHost?: QueueHost,
   ) {}
 
   /** Empty until the modules are initialized. Keeps its content after shutdown. */
@@ -65,6 +76,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
       .flatMap(({ topic }) => (isDeadLetterTopic(topic) ? [topic] : []));
     for (const { name } of found) assertNoDeadLetterCaseClash(name, deadLetterTopics);
     await this.supervisor.start(found, {
+      queues: await this.queuesFor(found),
       topicQueues: this.topicQueues,
       clock: this.topicQueues.clock,
       random: Math.random,
@@ -79,6 +91,18 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
 
   onModuleDestroy(): Promise<void> {
     return (this.stopped ??= this.supervisor.stop());
+  }
+
+  /** Opens the job queues if a dispatcher needs them, so that an engine without any fails startup. */
+  private async queuesFor(dispatchers: readonly Dispatcher[]): Promise<QueueCall | undefined> {
+    const first = dispatchers.find(({ host }) => host instanceof QueueTarget);
+    if (first === undefined || this.queueHost === undefined) return undefined;
+    const queues = await this.queueHost.queues().catch((cause: unknown) => {
+      throw settingsError(`dispatcher "${first.name}" cannot deliver to ${first.host}: ${errorMessage(cause)}`, {
+        cause,
+      });
+    });
+    return queues.client({ limits: await this.queueHost.limits() });
   }
 
   /** Returns each dispatcher once, even if it is provided under several tokens. */

@@ -1,6 +1,7 @@
 import { Logger } from '@nestjs/common';
 import type { Clock, Isolation } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
+import type { QueueCall } from '../queues/index.js';
 import { SETTINGS } from '../settings/index.js';
 import type { TopicQueueService } from '../topic-queue/index.js';
 import type { RetryJournal } from './retries/retry-journal.js';
@@ -27,6 +28,8 @@ export interface DispatcherRuntime extends WorkerRuntime {
   readonly isolation?: Isolation | undefined;
   /** @internal without it, no message counts as sent before its dispatcher used digests */
   readonly positions?: PositionStore | undefined;
+  /** @internal the broker's job queues, if a dispatcher needs them */
+  readonly queues?: QueueCall | undefined;
   /** Called after each request, with its duration. It must not throw. */
   readonly onAttempt?: ((dispatcher: string, seconds: number) => void) | undefined;
 }

@@ -6,6 +6,8 @@ import {
   Host,
   KafkaTarget,
   LOCAL_TARGET,
+  namedTarget,
+  QueueTarget,
   settingsError,
   TopicPattern,
   type ConsumerClient,
@@ -27,7 +29,7 @@ import {
   type ExpiryOptions,
 } from '../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized } from '../topic-queue/index.js';
-import { JoiningConsumerClient, RoutedConsumerClient } from './consumer-client/index.js';
+import { JoiningConsumerClient, QueueConsumerClient, RoutedConsumerClient } from './consumer-client/index.js';
 import { DispatcherRun, type SideRequest, type SideSuspect } from './dispatcher-run.js';
 import { logger, type DispatcherRuntime } from './dispatcher.runtime.js';
 import { EndpointClient } from './endpoint-client.js';
@@ -41,6 +43,9 @@ import { concurrencyOf } from './worker-group.js';
  * @internal
  */
 export type DispatcherSource = 'settings' | 'code' | 'api';
+
+/** One append and one commit serve many jobs. */
+const QUEUE_BATCH: DispatcherBatch = { maxMessages: 100, maxBytes: 1024 * 1024 };
 
 /** Optional settings of a `Dispatcher`. */
 export interface DispatcherOptions extends EndpointOptions, ConcurrencyOptions, ExpiryOptions {
@@ -60,6 +65,8 @@ export interface DispatcherOptions extends EndpointOptions, ConcurrencyOptions, 
    * with an offset. It applies only when the broker first sees the dispatcher's name.
    */
   readonly start?: string | undefined;
+  /** The name and options of the jobs, for a `QueueTarget`. */
+  readonly job?: DispatcherDefinition['job'];
   /** The consumer client, which the caller must close. Default: the dispatcher's own connection pool. */
   readonly client?: ConsumerClient | undefined;
   /** @internal */
@@ -113,20 +120,21 @@ export class Dispatcher implements OnApplicationBootstrap {
 
   private readonly givenClient: ConsumerClient | undefined;
   private ownClient: ConsumerClient | undefined;
+  private queueClient: QueueConsumerClient | undefined;
 
   /**
    * @param name in topic syntax, at most 100 characters, unique in the application ignoring case
    * @param host the consumer, which receives `POST {host}/messages` or `POST {host}/messages/batch`; an
-   *   `ExactUrl`; or a `KafkaTarget`, which needs a client that reaches it
+   *   `ExactUrl`; a `QueueTarget`; or a `KafkaTarget`, which needs a client that reaches it
    * @param patterns at least one; a topic that matches several is delivered once
    * @throws {MmmqError} if a value is invalid
    */
   constructor(name: string, host: DeliveryTarget, patterns: readonly TopicPattern[], options: DispatcherOptions = {}) {
     const { timeoutMs, maxResends, backoff, batch, start, client, source = 'code' } = options;
     const { maxAttempts, maxCrashes, answer, body, headers, signingSecrets, caSecret, proxy, filter } = options;
-    const { order, concurrency, window, rate, ttlMs, expired, webhookId } = options;
+    const { order, concurrency, window, rate, ttlMs, expired, webhookId, job } = options;
     const flow = { order, concurrency, window, rate, ttlMs, expired };
-    const delivery = { timeoutMs, maxResends, maxAttempts, maxCrashes, backoff, batch, start, filter, ...flow };
+    const delivery = { timeoutMs, maxResends, maxAttempts, maxCrashes, backoff, batch, start, filter, job, ...flow };
     const endpoint = { ...placeOf(host), answer, body, headers, signingSecrets, webhookId, caSecret, proxy };
     const definition = { name, patterns: patterns.map(String), ...delivery, ...endpoint };
     const [settings] = dispatcherSettings([definition], `new Dispatcher(${JSON.stringify(name)})`);
@@ -137,7 +145,7 @@ export class Dispatcher implements OnApplicationBootstrap {
     this.timeoutMs = settings.timeoutMs;
     this.maxResends = settings.maxResends;
     this.backoff = settings.backoff;
-    this.batch = settings.batch;
+    this.batch = settings.batch ?? (this.host instanceof QueueTarget ? queueBatchOf(settings) : undefined);
     this.maxAttempts = settings.maxAttempts;
     this.maxCrashes = settings.maxCrashes;
     this.order = settings.order ?? 'topic';
@@ -150,6 +158,7 @@ export class Dispatcher implements OnApplicationBootstrap {
     this.definedAs = host === LOCAL_TARGET ? { ...settings, host: undefined, target: String(host) } : settings;
     this.definedIn = source;
     this.givenClient = client;
+    if (this.host instanceof QueueTarget) return;
     // The client of a run-time dispatcher is the broker's own, and follows both settings.
     if (client !== undefined && source !== 'api' && (settings.caSecret !== undefined || settings.proxy === true)) {
       const rule = 'must not be set together with client or consumerClient; configure that client instead';
@@ -222,7 +231,8 @@ export class Dispatcher implements OnApplicationBootstrap {
     if (access.problem !== undefined && this.definedIn !== 'api')
       throw this.invalid(access.problem.property, access.problem.rule);
     // Each dispatcher has its own client, so a hanging consumer holds only its own connections.
-    const client = this.givenClient ?? (this.ownClient = new RoutedConsumerClient(access));
+    this.queueClient = this.queueClientOn(runtime);
+    const client = this.queueClient ?? this.givenClient ?? (this.ownClient = new RoutedConsumerClient(access));
     const digests = WebhookDigests.of(this.definedAs, runtime.positions);
     const endpoint = EndpointClient.around(client, this.definedAs, access, runtime.clock, digests);
     this.currentRun = new DispatcherRun(
@@ -232,6 +242,14 @@ export class Dispatcher implements OnApplicationBootstrap {
       digests && (() => digests.load()),
     );
     return this.currentRun;
+  }
+
+  /**
+   * Called before a seek moves the checkpoint of a topic.
+   * @internal
+   */
+  beforeMove(topic: string): Promise<void> | undefined {
+    return this.queueClient?.forget(topic);
   }
 
   /** Fails startup if there is no broker, because the dispatcher would silently deliver nothing. */
@@ -266,21 +284,31 @@ export class Dispatcher implements OnApplicationBootstrap {
     this.currentRun = undefined;
   }
 
+  private queueClientOn({ queues, clock }: DispatcherRuntime): QueueConsumerClient | undefined {
+    if (!(this.host instanceof QueueTarget)) return undefined;
+    if (queues === undefined) throw this.invalid('target', 'needs a broker with job queues');
+    return new QueueConsumerClient(this.definedAs, this.host, queues, clock);
+  }
+
   private invalid(key: string, rule: string): InvalidSettingsError {
     return new InvalidSettingsError([{ key, rule, origin: `dispatcher "${this.name}"` }]);
   }
+}
+
+function queueBatchOf({ rate }: DispatcherSettings): DispatcherBatch {
+  return { ...QUEUE_BATCH, maxMessages: Math.min(QUEUE_BATCH.maxMessages, rate?.burst ?? Infinity) };
 }
 
 function placeOf(host: DeliveryTarget): Pick<DispatcherSettings, 'host' | 'url' | 'target'> {
   // Settings cannot name the local target, so a placeholder stands in for it during validation.
   if (host === LOCAL_TARGET) return { host: 'http://local.invalid' };
   if (host instanceof ExactUrl) return { url: host.href };
-  return host instanceof KafkaTarget ? { target: String(host) } : { host: String(host) };
+  return host instanceof KafkaTarget || host instanceof QueueTarget ? { target: String(host) } : { host: String(host) };
 }
 
 export function targetOf({ host, url, target }: Pick<DispatcherSettings, 'host' | 'url' | 'target'>): DeliveryTarget {
   if (url !== undefined) return ExactUrl.of(url);
-  return target === undefined ? Host.of(host ?? '') : KafkaTarget.of(target);
+  return target === undefined ? Host.of(host ?? '') : namedTarget(target);
 }
 
 /** @internal */

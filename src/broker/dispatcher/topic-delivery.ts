@@ -142,8 +142,9 @@ export class TopicDelivery {
    * process may have written it without a sync.
    */
   async moveTo(offset: number): Promise<void> {
-    const { claim, topicQueue } = this.deps;
+    const { claim, dispatcher, topicQueue } = this.deps;
     await this.retrier.forever('reading failed', () => claim.log.refresh());
+    await this.retrier.forever('cannot prepare the seek', async () => dispatcher.beforeMove?.(topicQueue.topic));
     const target = Math.min(Math.max(offset, topicQueue.firstOffset), topicQueue.nextOffset);
     await this.deps.retries.reset();
     await this.commit(target, undefined);

@@ -10,6 +10,18 @@ export const OPERATIONS = {
   addJobs: [rules.addJobs, 'add'],
   addFlow: [rules.addFlow, 'add'],
 
+  feedInOrder: [rules.feedInOrder, 'add'],
+  feedUnordered: [rules.feedUnordered, 'add'],
+  forgetFeed: [rules.forgetFeed, 'remove'],
+
+  beginImport: [rules.beginImport, 'add'],
+  importJobs: [rules.importJobs, 'add'],
+  importScheduler: [rules.importScheduler, 'add'],
+  importKeys: [rules.importKeys, 'add'],
+  listImported: [rules.listImported, READ],
+  failVanished: [rules.failVanished, 'work'],
+  endImport: [rules.endImport, 'remove'],
+
   take: [rules.take, 'work'],
   complete: [rules.complete, 'work'],
   fail: [rules.fail, 'work'],

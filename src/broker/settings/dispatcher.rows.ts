@@ -1,8 +1,12 @@
-import { dispatcherNameProblem, ExactUrl, Host, KafkaTarget } from '../../core/index.js';
+import { dispatcherNameProblem, ExactUrl, Host, namedTarget } from '../../core/index.js';
 import { filterHeaderProblem, requestHeaderProblem, secretNameProblem } from './endpoint-problems.js';
 import { MAX_TIMER_MS, MAX_BACKOFF_MS, PATTERNS, type SettingRows } from './setting-row.js';
 import { boolean, decimal, integer, map, oneOf, text, textList } from './setting.rule.js';
 import { ruleBroken, startProblem } from './value-problems.js';
+
+function nameProblem(name: string): string | undefined {
+  return name.length > 0 && name.length <= 200 ? undefined : 'must be a non-empty string of at most 200 characters';
+}
 
 /** The rows of the settings table for a dispatcher. */
 export const DISPATCHER_ROWS = {
@@ -30,10 +34,10 @@ export const DISPATCHER_ROWS = {
   },
   'mmmq.dispatchers[].target': {
     default: undefined,
-    rule: text('kafka:<destination>, a destination of mmmq.kafka', (target) =>
-      ruleBroken(() => KafkaTarget.of(target)),
+    rule: text('kafka:<destination>, a destination of mmmq.kafka, or queue:<name>', (target) =>
+      ruleBroken(() => namedTarget(target)),
     ),
-    meaning: 'Kafka destination to deliver to, instead of a host',
+    meaning: 'Kafka destination or job queue to deliver to, instead of a host',
     variables: [],
     example: 'kafka:orders',
     isOptIn: true,
@@ -213,6 +217,68 @@ export const DISPATCHER_ROWS = {
     default: 1_048_576,
     rule: integer(1, 16_777_216),
     meaning: 'Maximum request body of a batch in bytes; a larger message is sent as a batch of one',
+    variables: [],
+  },
+  'mmmq.dispatchers[].job.name': {
+    default: undefined,
+    rule: text('a non-empty string of at most 200 characters', nameProblem),
+    meaning: 'Name of the jobs of a queue target; by default the topic',
+    variables: [],
+    example: 'send-receipt',
+  },
+  'mmmq.dispatchers[].job.prefix': {
+    default: 'bull',
+    rule: text('a non-empty string of at most 200 characters', nameProblem),
+    meaning: "BullMQ's prefix of the queue",
+    variables: [],
+  },
+  'mmmq.dispatchers[].job.data': {
+    default: 'content',
+    rule: oneOf('content', 'message'),
+    meaning: "A job's data: the message's content, or the stored message with its id, key and headers",
+    variables: [],
+  },
+  'mmmq.dispatchers[].job.attempts': {
+    default: 5,
+    rule: integer(1, 1_000_000),
+    meaning: 'Attempts before a job fails',
+    variables: [],
+  },
+  'mmmq.dispatchers[].job.backoff-ms': {
+    default: 1000,
+    rule: integer(0, MAX_BACKOFF_MS),
+    meaning: "Delay before a job's second attempt in milliseconds",
+    variables: [],
+  },
+  'mmmq.dispatchers[].job.backoff-type': {
+    default: 'exponential',
+    rule: oneOf('exponential', 'fixed'),
+    meaning: 'Whether each further delay doubles',
+    variables: [],
+  },
+  'mmmq.dispatchers[].job.keep-completed': {
+    default: 1000,
+    rule: integer(0, 10_000_000),
+    meaning: 'Completed jobs that the queue keeps',
+    variables: [],
+  },
+  'mmmq.dispatchers[].job.keep-failed': {
+    default: undefined,
+    rule: integer(0, 10_000_000),
+    meaning: 'Failed jobs that the queue keeps; by default all',
+    variables: [],
+    example: 10_000,
+  },
+  'mmmq.dispatchers[].job.priority': {
+    default: 0,
+    rule: integer(0, 2_097_151),
+    meaning: 'Priority of the jobs; 0 goes first, then 1 and so on',
+    variables: [],
+  },
+  'mmmq.dispatchers[].job.group': {
+    default: 'none',
+    rule: oneOf('none', 'key', 'topic'),
+    meaning: "What becomes a job's group; a message without a key gets none",
     variables: [],
   },
 } as const satisfies SettingRows;

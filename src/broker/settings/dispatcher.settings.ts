@@ -47,6 +47,51 @@ export class FilterSettings {
   readonly headers!: Readonly<Record<string, readonly string[]>>;
 }
 
+/** The jobs that a dispatcher with the target `queue:<name>` adds. */
+export class JobSettings {
+  /** Name of the jobs of a queue target; by default the topic. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].job.name')
+  readonly name?: string | undefined;
+
+  /** BullMQ's prefix of the queue. Default `bull`. */
+  @Checked('mmmq.dispatchers[].job.prefix')
+  readonly prefix: string = SETTINGS['mmmq.dispatchers[].job.prefix'].default;
+
+  /** A job's data: the message's content, or the stored message with its id, key and headers. Default `content`. */
+  @Checked('mmmq.dispatchers[].job.data')
+  readonly data: 'content' | 'message' = SETTINGS['mmmq.dispatchers[].job.data'].default;
+
+  /** Attempts before a job fails. Default 5. */
+  @Checked('mmmq.dispatchers[].job.attempts')
+  readonly attempts: number = SETTINGS['mmmq.dispatchers[].job.attempts'].default;
+
+  /** Delay before a job's second attempt in milliseconds. Default 1000. */
+  @Checked('mmmq.dispatchers[].job.backoff-ms')
+  readonly backoffMs: number = SETTINGS['mmmq.dispatchers[].job.backoff-ms'].default;
+
+  /** Whether each further delay doubles. Default `exponential`. */
+  @Checked('mmmq.dispatchers[].job.backoff-type')
+  readonly backoffType: 'exponential' | 'fixed' = SETTINGS['mmmq.dispatchers[].job.backoff-type'].default;
+
+  /** Completed jobs that the queue keeps. Default 1000. */
+  @Checked('mmmq.dispatchers[].job.keep-completed')
+  readonly keepCompleted: number = SETTINGS['mmmq.dispatchers[].job.keep-completed'].default;
+
+  /** Failed jobs that the queue keeps; by default all. */
+  @Optional()
+  @Checked('mmmq.dispatchers[].job.keep-failed')
+  readonly keepFailed?: number | undefined;
+
+  /** Priority of the jobs; 0 goes first, then 1 and so on. Default 0. */
+  @Checked('mmmq.dispatchers[].job.priority')
+  readonly priority: number = SETTINGS['mmmq.dispatchers[].job.priority'].default;
+
+  /** What becomes a job's group; a message without a key gets none. Default `none`. */
+  @Checked('mmmq.dispatchers[].job.group')
+  readonly group: 'none' | 'key' | 'topic' = SETTINGS['mmmq.dispatchers[].job.group'].default;
+}
+
 export class DispatcherSettings {
   /** In topic syntax, at most 100 characters, not starting with `dlq.`, and unique ignoring case. */
   @Checked('mmmq.dispatchers[].name')
@@ -62,7 +107,7 @@ export class DispatcherSettings {
   @Checked('mmmq.dispatchers[].url')
   readonly url?: string | undefined;
 
-  /** `kafka:<destination>`. Undefined if `host` is set. */
+  /** `kafka:<destination>` or `queue:<name>`. Undefined if `host` is set. */
   @Optional()
   @Checked('mmmq.dispatchers[].target')
   readonly target?: string | undefined;
@@ -170,4 +215,8 @@ export class DispatcherSettings {
   /** If omitted, messages are delivered one at a time. */
   @OptionalGroup(DispatcherBatchSettings)
   readonly batch?: DispatcherBatch | undefined;
+
+  /** Only with the target `queue:<name>`. */
+  @OptionalGroup(JobSettings)
+  readonly job?: JobSettings | undefined;
 }

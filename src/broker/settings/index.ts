@@ -33,7 +33,7 @@ export { HIDDEN } from './secret-values.js';
 export { Secrets } from './secrets.js';
 export { SETTINGS } from './settings.table.js';
 export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
-export { DispatcherSettings, type DispatcherBatch, type DispatcherRate } from './dispatcher.settings.js';
+export { DispatcherSettings, JobSettings, type DispatcherBatch, type DispatcherRate } from './dispatcher.settings.js';
 export {
   BrokerSettings,
   type LogSettings,

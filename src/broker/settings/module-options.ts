@@ -4,7 +4,13 @@ import { FixedSchedules, type ScheduleSettings } from './schedule.settings.js';
 import { Secrets } from './secrets.js';
 import { dataDirectory, operationsIn } from './setting-paths.js';
 import { camelCase, treeOf } from './settings-tree.js';
-import type { BackoffSettings, DispatcherBatch, DispatcherRate, DispatcherSettings } from './dispatcher.settings.js';
+import type {
+  BackoffSettings,
+  DispatcherBatch,
+  DispatcherRate,
+  DispatcherSettings,
+  JobSettings,
+} from './dispatcher.settings.js';
 import type { BrokerSettings, MmmqSettings, PostgresSettings, RetentionPolicy, RetentionSettings } from './settings.js';
 import { assertValid, SettingsValidation } from './settings.validation.js';
 
@@ -87,6 +93,7 @@ export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'u
   DeepPartial<Pick<DispatcherSettings, 'start' | 'timeoutMs' | 'maxResends'>> & {
     readonly backoff?: DeepPartial<BackoffSettings> | undefined;
     readonly batch?: (Pick<DispatcherBatch, 'maxMessages'> & DeepPartial<DispatcherBatch>) | undefined;
+    readonly job?: DeepPartial<JobSettings> | undefined;
   };
 
 /**

@@ -1,4 +1,5 @@
 import { suggestionFor } from '../../common/options/index.js';
+import { isQueueTarget } from '../../core/index.js';
 import { InvalidSettingsError, type SettingProblem } from './invalid-settings.error.js';
 import { HIDDEN, holdsCredentials, isTrivial, suggestsSecret } from './secret-values.js';
 import { NO_QUEUES_ON_KAFKA } from './queue.settings.js';
@@ -166,6 +167,7 @@ export class SettingsValidation {
       ...this.pendingProblems(document.mmmq?.broker),
       ...list.flatMap((dispatcher, index) => [
         ...this.targetProblems(dispatcher, index),
+        ...this.queueProblems(dispatcher, index),
         ...this.eventHeaderProblems(dispatcher, index),
         ...this.backoffProblems(dispatcher, index),
         ...this.flowProblems(dispatcher, index),
@@ -222,6 +224,19 @@ export class SettingsValidation {
     if (!/^http:/i.test(String(valueAt(dispatcher, [address])))) return conflicts;
     const needsTls = `needs an https:// URL in ${this.nameOf([...path, address])}`;
     return [...conflicts, ...TLS_ONLY.filter(isOn).map((property) => this.given([...path, property], needsTls))];
+  }
+
+  private queueProblems(dispatcher: Loose<DispatcherSettings> | null, index: number): SettingProblem[] {
+    const { target, job, order = 'topic' } = dispatcher ?? {};
+    const at = (property: string): TreePath => ['mmmq', 'dispatchers', index, property];
+    if (!isQueueTarget(target))
+      return job === undefined ? [] : [this.given(at('job'), `needs ${this.nameOf(at('target'))} to be queue:<name>`)];
+    if (valueAt(this.document, ENGINE) === 'kafka')
+      return [
+        this.given(at('target'), 'must not be a job queue, because the engine "kafka" has no conditional append'),
+      ];
+    const rule = 'must be topic, because jobs are added in order; for an order per key, set job.group to key';
+    return order === 'topic' ? [] : [this.given(at('order'), rule)];
   }
 
   /** A fixed `ce-*` header would compete with the attributes of each event. */

@@ -61,7 +61,7 @@ function urlOf(text: string, { variable, defaultUrl }: Port): string {
   return url.origin + url.pathname.replace(/(?:\/admin\/v1|\/console)?\/*$/, '');
 }
 
-async function tokenOf({ tokenFile }: AddressOptions, shell: Shell): Promise<string | undefined> {
+export async function tokenOf({ tokenFile }: AddressOptions, shell: Shell): Promise<string | undefined> {
   const { MMMQ_TOKEN: variable, MMMQ_TOKEN_FILE: fileVariable } = shell.env;
   const file = tokenFile ?? (variable ? undefined : fileVariable || undefined);
   const token = (file === undefined ? variable || undefined : String(await readInput(shell, file)))?.trim();

@@ -1,3 +1,4 @@
+export { tokenOf } from './address.js';
 export { addAdminCommands } from './admin.commands.js';
 export { count, duration, listOf, offset, positive, repeated, time } from './arguments.js';
 export { CommandError } from './command.error.js';

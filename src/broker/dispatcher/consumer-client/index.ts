@@ -2,3 +2,4 @@ export { FailureReason, HOST_NOT_ALLOWED, isAbandoned, isBrokersOwn, isUnreachab
 export { JoiningConsumerClient, withCallFailure } from './joining.consumer-client.js';
 export { UndiciConsumerClient } from './undici.consumer-client.js';
 export { RoutedConsumerClient } from './routed.consumer-client.js';
+export { QueueConsumerClient } from './queue.consumer-client.js';

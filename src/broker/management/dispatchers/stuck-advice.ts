@@ -1,4 +1,5 @@
 import type { DispatcherRequest, StuckCause } from '../../../admin-api/index.js';
+import { isQueueTarget } from '../../../core/index.js';
 import { isAbandoned, isBrokersOwn, isUnreachable } from '../../dispatcher/index.js';
 
 export interface Symptoms {
@@ -26,6 +27,8 @@ export function causeOf({ reason = '', isOverdue, crashes }: Symptoms): StuckCau
 /** What to change. It names only the settings that the dispatcher does not have yet. */
 export function adviceFor(cause: StuckCause, settings: Settings): string {
   const { order = 'topic', maxAttempts, timeoutMs, batch, target } = settings;
+  if (isQueueTarget(target) && cause !== 'other')
+    return 'The job queue cannot take the job. Remove finished jobs, or check the disk or engine. The message waits.';
   const raise = `raise timeoutMs${timeoutMs === undefined ? '' : ` (now ${timeoutMs})`}`;
   const giveUp = `To give up on the message, skip it${maxAttempts === undefined ? ' or set maxAttempts' : ''}.`;
   const mayUseKeys = order === 'topic' && batch === undefined && (target ?? 'local') === 'local';

@@ -22,6 +22,7 @@ export {
   storeEvents,
   trimEvents,
 } from './events.js';
+export { type Fed, type FedMessage, feedInOrder, feedUnordered, forgetFeed } from './feeding.js';
 export {
   complete,
   delayActive,
@@ -35,6 +36,19 @@ export {
 export { type ChildState, listChildren, removeChildDependency } from './flows.js';
 export { getGroupLimits, setGroupLimits } from './groups.js';
 export { inspectChildren, inspectJob, inspectLogs } from './inspecting.js';
+export {
+  beginImport,
+  endImport,
+  failVanished,
+  type ImportedChild,
+  type ImportedJob,
+  type ImportedScheduler,
+  importJobs,
+  importKeys,
+  type ImportOutcome,
+  importScheduler,
+  listImported,
+} from './importing.js';
 export { skipLostIds } from './job-ids.js';
 export type { JobView } from './job-view.js';
 export { getMetrics } from './metrics.js';

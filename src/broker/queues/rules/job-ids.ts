@@ -20,6 +20,12 @@ export function nextId(tx: Transaction, queue: QueueState): string {
   return String(nextIds(tx, queue, 1));
 }
 
+/** Makes the queue's numeric ids continue above a number. */
+export function raiseIds(tx: Transaction, queue: QueueState, above: number): void {
+  const next = nextIds(tx, queue, 0);
+  if (next <= above) nextIds(tx, queue, above - next + 1);
+}
+
 /** Makes all queues continue above any id that a lost record may have given out. */
 export function skipLostIds(tx: Transaction, lostAt: number): void {
   const queue = tx.queue(STORE_QUEUE);

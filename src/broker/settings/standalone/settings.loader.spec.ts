@@ -647,6 +647,14 @@ describe('an invalid value', () => {
     expect(errorLines(() => load(content))).toEqual([`mmmq.dispatchers[0].${rule} (config/mmmq.yaml:4)`]);
   });
 
+  it('is reported for a queue target only on the kafka engine', () => {
+    const content = dispatchers("name: mail, patterns: ['**'], target: 'queue:mail', job: { backoff-ms: 5 }");
+    expect(load(content).dispatchers).toMatchObject([{ target: 'queue:mail', job: { backoffMs: 5, attempts: 5 } }]);
+    expect(errorLines(() => load(`${content}  broker: { engine: kafka }\n  kafka: {}\n`))).toEqual([
+      expect.stringContaining('must not be a job queue, because the engine "kafka" has no conditional append'),
+    ]);
+  });
+
   it('is reported if there is a target but no cluster', () => {
     const content = `mmmq:\n  dispatchers:\n    - { name: orders, patterns: ['**'], target: 'kafka:orders' }\n`;
     expect(errorLines(() => load(content))).toEqual([

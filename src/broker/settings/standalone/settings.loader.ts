@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { parse as parseEnv } from 'dotenv';
 import { suggestionFor } from '../../../common/options/index.js';
+import { isKafkaTarget } from '../../../core/index.js';
 import { accessOf } from '../endpoint-access.js';
 import { addTokens, isServiceVariable, Placeholders } from './environment.js';
 import type { SettingProblem } from '../invalid-settings.error.js';
@@ -150,7 +151,7 @@ function clusterProblems(
     const rule = `must not be set while mmmq.broker.engine is "${broker.engine}"; remove it, or use the engine "kafka"`;
     return [{ key: 'mmmq.kafka.engine', rule, origin: origin(['mmmq', 'kafka', 'engine']) }];
   }
-  const index = kafka === undefined ? dispatchers.findIndex(({ target }) => target !== undefined) : -1;
+  const index = kafka === undefined ? dispatchers.findIndex(({ target }) => isKafkaTarget(target)) : -1;
   if (index < 0) return [];
   const rule =
     `is missing; mmmq.dispatchers[${index}].target = "${dispatchers[index]?.target}" needs the cluster ` +

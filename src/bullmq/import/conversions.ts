@@ -1,0 +1,67 @@
+import { createHash } from 'node:crypto';
+import type { ImportedChild, ImportedJob, ImportedScheduler, Json } from '../../broker/queues/index.js';
+import { newJobOf } from '../conversions.js';
+import type { RedisJob, RedisList } from './redis.source.js';
+
+/** The score of a delayed job is its due time, followed by twelve bits of a counter. */
+const DELAY_SCALE = 0x1000;
+
+export function importedJobOf(found: RedisJob, list: RedisList, score: number, prefix: string): ImportedJob {
+  const { id, json, logs, children } = found;
+  const state = list === 'wait' || list === 'paused' || list === 'active' ? 'waiting' : list;
+  const added = newJobOf(json, id);
+  // The options have the values with which the job was added.
+  const job = { ...added, id, delay: json.delay || 0, priority: json.priority ?? added.priority };
+  if (Number.isNaN(job.priority)) job.priority = added.priority;
+  const childOf = (childState: ImportedChild['state'], key: string, text?: string): ImportedChild => {
+    // An id and a prefix may contain colons, and a queue's name may not.
+    const end = key.startsWith(`${prefix}:`) ? key.indexOf(':', prefix.length + 1) : key.lastIndexOf(':');
+    return { queue: key.slice(0, end), id: key.slice(end + 1), state: childState, text };
+  };
+  const fields = {
+    job,
+    state,
+    score: state === 'prioritized' ? job.priority : state === 'delayed' ? Math.floor(score / DELAY_SCALE) : score,
+    attemptsMade: json.attemptsMade,
+    attemptsStarted: json.attemptsStarted,
+    stalls: json.stalledCounter,
+    processedOn: json.processedOn,
+    processedBy: json.processedBy,
+    deferredFailure: json.deferredFailure,
+    progress: json.progress === 0 ? undefined : JSON.stringify(json.progress),
+    result: json.returnvalue,
+    failedReason: json.failedReason,
+    stacktrace: json.stacktrace,
+    logs,
+    children: [
+      ...children.pending.map((key) => childOf('pending', key)),
+      ...children.failed.map((key) => childOf('failed', key)),
+      ...Object.entries(children.processed).map(([key, text]) => childOf('processed', key, text)),
+      ...Object.entries(children.ignored).map(([key, text]) => childOf('ignored', key, text)),
+    ],
+  } as const;
+  return { ...fields, digest: createHash('sha256').update(JSON.stringify(fields)).digest('base64url').slice(0, 11) };
+}
+
+/** @param nextData of its next job. A repeatable job of BullMQ 5 has its data only there. */
+export function importedSchedulerOf(
+  id: string,
+  nextAt: number,
+  fields: Readonly<Record<string, string>>,
+  nextData: string | undefined,
+  options: object,
+): ImportedScheduler {
+  const numberOf = (name: string): number | undefined => Number(fields[name]) || undefined;
+  const schedule = {
+    name: fields['name'] ?? id,
+    pattern: fields['pattern'],
+    tz: fields['tz'],
+    every: numberOf('every'),
+    offset: fields['offset'] === undefined ? undefined : Number(fields['offset']),
+    startDate: numberOf('startDate'),
+    endDate: numberOf('endDate'),
+    limit: numberOf('limit'),
+  };
+  const data = fields['data'] ?? nextData ?? '{}';
+  return { id, nextAt, iterations: numberOf('ic') ?? 1, schedule, data, options: options as Json };
+}
