@@ -252,6 +252,9 @@ describe('the metrics', () => {
     expect(text).toContain('mmmq_queue_jobs{queue="oldest",state="waiting"} 1\n');
     expect(text).toContain('mmmq_queue_events_total{event="added"} 50\n');
 
+    const reference = readFileSync(join(import.meta.dirname, '../../docs/reference/metrics.md'), 'utf8');
+    expect(text.match(/(?<=^# TYPE )mmmq_queue\w+/gm)).toEqual(reference.match(/(?<=^\| `)mmmq_queue\w+/gm));
+
     const { groups } = parse(readFileSync(join(import.meta.dirname, '../../deploy/prometheus/alerts.yaml'), 'utf8'));
     const { rules } = groups.find(({ name }) => name === 'mmmq-queues');
     const page = readFileSync(join(import.meta.dirname, '../../docs/operations/job-queues.md'), 'utf8');
