@@ -52,16 +52,15 @@ export abstract class BaseBackend {
     return clientNameOf(this.prefix, this.name, suffix);
   }
 
-  async setName(name: string): Promise<void> {
-    this.session.client.name = name;
+  setName(name: string): Promise<void> {
+    return this.session.rename(name);
   }
 
   /** One line per connection to the same place, in the format of Redis's `CLIENT LIST`. */
   async getClientList(): Promise<string[]> {
-    await this.waitUntilReady();
-    const lines = [...this.session.place.clients].map(({ id, name, connectedAtMs }) => {
+    const lines = (await this.session.clients()).map(({ id, address, name, connectedAtMs }) => {
       const age = Math.max(0, Math.floor((Date.now() - connectedAtMs) / 1000));
-      return `id=${id} addr=pid:${process.pid} name=${name.replaceAll(/\s/g, '_')} age=${age}`;
+      return `id=${id} addr=${address} name=${name.replaceAll(/\s/g, '_')} age=${age}`;
     });
     return [lines.join('\n')];
   }
@@ -76,7 +75,7 @@ export abstract class BaseBackend {
         redis_version: 'mmmq (no Redis)',
         redis_mode: 'in the application',
         uptime_in_seconds: Math.floor(process.uptime()),
-        connected_clients: this.session.place.clients.size,
+        connected_clients: (await this.session.clients()).length,
         blocked_clients: 0,
         used_memory: process.memoryUsage.rss(),
         used_memory_peak: process.resourceUsage().maxRSS * 1024,

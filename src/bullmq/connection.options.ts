@@ -1,5 +1,5 @@
 import type { Location } from '../broker/queue-places/index.js';
-import { DEFAULT_LIMITS, type QueueLimits } from '../broker/queues/index.js';
+import { DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from '../broker/queues/index.js';
 import { directoryProblem, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { BROKER_SCHEMA, brokerSchemaProblem, postgresUrlProblem } from '../core/index.js';
@@ -83,14 +83,10 @@ const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
 const RETRY_FOR: IntegerRule = { min: 0, max: 300_000, byDefault: 30_000 };
 const POSTGRES_TIMEOUT: IntegerRule = { min: 100, max: 600_000, byDefault: 5_000 };
 const POLL_INTERVAL: IntegerRule = { min: 1, max: 10_000, byDefault: 50 };
-/** The longest string in Node.js is twice as long, and a text is copied into others. */
-const MAX_DATA_BYTES = 128 * 1024 * 1024;
-/** The capacity of a `Map`. */
-const MAX_JOBS = 16_000_000;
 
 const LIMIT_RULES = Object.fromEntries(
   Object.entries(DEFAULT_LIMITS).map(([name, byDefault]) => {
-    const max = { maxDataBytes: MAX_DATA_BYTES, maxJobs: MAX_JOBS }[name] ?? Number.MAX_SAFE_INTEGER;
+    const max = HIGHEST_LIMITS[name as keyof QueueLimits];
     return [name, { min: 1, max, byDefault }];
   }),
 ) as Record<keyof QueueLimits, IntegerRule>;

@@ -29,7 +29,8 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   const prefix = owner.prefix ?? DEFAULT_PREFIX;
   const isWorker = kind.withBlockingConnection === true;
   const clientName = isWorker ? clientNameOf(prefix, name, owner.name ? `:w:${owner.name}` : '') : '';
-  return new MmmqBackend(new Session(settings, clientName, isWorker), true, name, prefix, owner);
+  const session = new Session(settings, { queue: `${prefix}:${name}`, name: clientName, isWorker });
+  return new MmmqBackend(session, true, name, prefix, owner);
 };
 
 /** The default factory that {@link mmmqConnection} installed last. */

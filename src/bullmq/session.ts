@@ -1,10 +1,23 @@
 import { EventEmitter } from 'node:events';
+import { hostname } from 'node:os';
 import { type Client, Place } from '../broker/queue-places/index.js';
-import type { EventId, QueueCall, QueueStore } from '../broker/queues/index.js';
+import {
+  clearTimeout,
+  type ConnectedClient,
+  type EventId,
+  type QueueAccess,
+  type QueueCall,
+  setTimeout,
+} from '../broker/queues/index.js';
 import { backoffMs, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
 import type { ConnectionSettings } from './connection.options.js';
 
+const ADDRESS = `${hostname()}:${process.pid}`;
 const OPEN_BACKOFF = { initialMs: 100, maxMs: 5_000 };
+/** How long the calls of a worker that is closing wait for a storage that fails. */
+const GIVE_UP_MS = 10_000;
+/** BullMQ tries to fail a job whose completion was rejected. Calls are rejected for this long, so that it cannot. */
+const REFUSE_MS = 1_000;
 
 /** BullMQ recognizes a closed connection by this message. */
 export function closedError(): Error {
@@ -17,26 +30,41 @@ interface Line {
   call?: QueueCall;
 }
 
+function newLine(): Line {
+  return { end: new WaitEnd(closedError()) };
+}
+
 /** One BullMQ object's use of a store. It emits `ready`, `error` and `close`. */
 export class Session extends EventEmitter {
+  static #lastId = 0;
+
   closing: Promise<void> | undefined;
-  readonly place: Place;
-  readonly client: Client;
-  #store: QueueStore | undefined;
+  readonly isWorker: boolean;
+  readonly #place: Place;
+  readonly #member: Client;
+  #client: ConnectedClient;
+  #store: QueueAccess | undefined;
+  #opening: Promise<QueueAccess> | undefined;
   #connecting: Promise<void> | undefined;
   #lastError: unknown;
-  readonly #main: Line = { end: new WaitEnd(closedError()) };
+  readonly #end = new WaitEnd(closedError());
+  #main: Line = newLine();
   /** A worker's search for jobs, which also ends when it pauses or begins to close. */
-  #fetching: Line = { end: new WaitEnd(closedError()) };
+  #fetching: Line = newLine();
+  /** A worker's calls on the main line that have not ended, and whether one has met an error since there were none. */
+  #openCalls = 0;
+  #isHeld = false;
+  #giveUpTimer: NodeJS.Timeout | undefined;
 
-  /** @param isWorker a storage error does not reject a worker's calls: they wait until the storage works again */
+  /** @param owner a storage error does not reject a worker's calls: they wait until the storage works again */
   constructor(
     private readonly settings: ConnectionSettings,
-    name: string,
-    readonly isWorker: boolean,
+    owner: Pick<ConnectedClient, 'queue' | 'name' | 'isWorker'>,
   ) {
     super();
-    [this.place, this.client] = Place.join(settings.location, name);
+    this.isWorker = owner.isWorker;
+    this.#client = { ...owner, id: (Session.#lastId += 1), address: ADDRESS, connectedAtMs: Date.now() };
+    [this.#place, this.#member] = Place.join(settings.location, owner.name);
     this.ready().catch(() => undefined);
   }
 
@@ -47,7 +75,15 @@ export class Session extends EventEmitter {
     return (this.#connecting = this.#connect());
   }
 
-  readonly call: QueueCall = (name, queue, ...args) => this.#callOn(this.#main, (call) => call(name, queue, ...args));
+  readonly call: QueueCall = (name, queue, ...args) => {
+    if (this.#main.end.aborted) return Promise.reject(closedError());
+    const result = this.#callOn(this.#main, (call) => call(name, queue, ...args));
+    if (this.isWorker) {
+      this.#openCalls += 1;
+      result.then(this.#onCallEnded, this.#onCallEnded);
+    }
+    return result;
+  };
 
   /** Like {@link call}, but {@link stopFetching} ends a wait for the storage. */
   readonly fetch: QueueCall = (name, queue, ...args) =>
@@ -59,10 +95,11 @@ export class Session extends EventEmitter {
 
   stopFetching(): void {
     this.#fetching.end.end();
+    this.#considerGivingUp();
   }
 
   resumeFetching(): void {
-    if (!this.isFetching && this.closing === undefined) this.#fetching = { end: new WaitEnd(closedError()) };
+    if (!this.isFetching && this.closing === undefined) this.#fetching = newLine();
   }
 
   async waitForWork(queue: string, timeoutMs: number): Promise<void> {
@@ -71,22 +108,45 @@ export class Session extends EventEmitter {
   }
 
   async waitForEvents(queue: string, after: EventId, timeoutMs: number): Promise<void> {
-    await this.#store?.waitForEvents(queue, after, timeoutMs, this.#main.end);
+    await this.#store?.waitForEvents(queue, after, timeoutMs, this.#end);
+  }
+
+  /** The clients of all processes. */
+  async clients(): Promise<ConnectedClient[]> {
+    await this.ready();
+    return (this.#store as QueueAccess).clients();
+  }
+
+  async rename(name: string): Promise<void> {
+    const former = this.#client;
+    this.#client = { ...former, name };
+    if (this.#store === undefined || this.closing !== undefined) return;
+    // A store that cannot be reached gets the name later.
+    await Promise.allSettled([this.#store.disconnect(former), this.#store.connect(this.#client, this.#end)]);
   }
 
   close(): Promise<void> {
     if (this.closing !== undefined) return this.closing;
     // Calls that wait for the store to open run first.
     const opened = this.#connecting?.catch(() => undefined) ?? Promise.resolve();
-    this.closing = opened.then(() => this.place.leave(this.client)).finally(() => this.emit('close'));
+    this.closing = opened
+      .then(() => this.#store?.disconnect(this.#client))
+      .then(() => this.#place.leave(this.#member))
+      .finally(() => this.emit('close'));
     this.stopFetching();
+    clearTimeout(this.#giveUpTimer);
     this.#main.end.end();
+    this.#end.end();
     return this.closing;
   }
 
   async #connect(): Promise<void> {
     try {
-      this.#store = await this.place.store(this.settings.location, this.#main.end);
+      this.#store ??= await (this.#opening = this.#place.store(this.settings.location, this.#end));
+      await this.#store.connect(this.#client, this.#end).catch((error: unknown) => {
+        // The calls that wait for this still get their chance.
+        if (this.closing === undefined) throw error;
+      });
     } catch (error) {
       const { message } = error as Error;
       this.#connecting = undefined;
@@ -100,29 +160,65 @@ export class Session extends EventEmitter {
   #callOn<Result>(line: Line, use: (call: QueueCall) => Promise<Result>): Promise<Result> {
     if (this.closing !== undefined) return Promise.reject(closedError());
     if (this.#store !== undefined) return use(this.#callOf(line, this.#store));
-    const ready = this.isWorker ? this.#keepConnecting(line.end) : this.ready();
-    return ready.then(() => use(this.#callOf(line, this.#store as QueueStore)));
+    const opened = this.isWorker ? this.#keepConnecting(line.end) : this.#open();
+    return opened.then(() => use(this.#callOf(line, this.#store as QueueAccess)));
   }
 
-  #callOf(line: Line, store: QueueStore): QueueCall {
+  /** A call needs only the store. It reports a server that cannot be reached by itself. */
+  #open(): Promise<unknown> {
+    this.ready().catch(() => undefined);
+    return this.#opening as Promise<QueueAccess>;
+  }
+
+  #callOf(line: Line, store: QueueAccess): QueueCall {
+    const onError = (error: Error): void => {
+      this.#isHeld ||= line === this.#main;
+      this.#considerGivingUp();
+      this.#report(error);
+    };
     return (line.call ??= store.client({
       limits: this.settings.limits,
-      patience: this.isWorker ? { signal: line.end, onError: (error) => this.#report(error) } : undefined,
+      patience: this.isWorker ? { signal: line.end, onError } : undefined,
     }));
   }
 
   /** BullMQ would repeat a rejected take without a pause. */
   async #keepConnecting(end: WaitEnd): Promise<void> {
-    for (let failures = 1; ; failures += 1) {
+    for (let failures = 1; this.#store === undefined; failures += 1) {
       try {
         // A closing worker waits for its take before it closes the session, so the take must end by itself.
-        await (end === this.#main.end ? this.ready() : untilAborted(this.ready(), end));
+        await (end === this.#main.end ? this.#open() : untilAborted(this.#open(), end));
         if (this.#store !== undefined) return;
       } catch {
         await systemClock.sleep(backoffMs(failures, OPEN_BACKOFF), end);
       }
       if (end.aborted) throw end.reason;
     }
+  }
+
+  readonly #onCallEnded = (): void => {
+    this.#openCalls -= 1;
+    if (this.#openCalls > 0 || !this.#isHeld) return;
+    this.#isHeld = false;
+    if (this.#main.end.aborted) return;
+    clearTimeout(this.#giveUpTimer);
+    this.#giveUpTimer = undefined;
+  };
+
+  /**
+   * A worker closes its session only after its jobs have finished, which they cannot while the storage fails. Its jobs
+   * then stall instead. A pause looks the same from here, but a paused worker repeats a rejected call.
+   */
+  #considerGivingUp(): void {
+    if (this.isFetching || !this.#isHeld || this.closing !== undefined) return;
+    this.#giveUpTimer ??= setTimeout(() => {
+      this.#giveUpTimer = undefined;
+      if (this.isFetching) return;
+      this.#giveUpTimer = setTimeout(() => {
+        [this.#main, this.#giveUpTimer] = [newLine(), undefined];
+      }, REFUSE_MS).unref();
+      this.#main.end.end();
+    }, GIVE_UP_MS);
   }
 
   #report(error: Error): void {

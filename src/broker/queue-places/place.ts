@@ -1,4 +1,11 @@
-import { MemoryQueueLog, type QueueLogger, QueueStore } from '../queues/index.js';
+import {
+  HttpQueueTransport,
+  MemoryQueueLog,
+  type QueueAccess,
+  type QueueLogger,
+  QueueStore,
+  RemoteQueues,
+} from '../queues/index.js';
 import { type WaitSignal, WaitEnd } from '../../common/async/index.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
 import type { Location } from './location.js';
@@ -19,7 +26,7 @@ export interface Client {
 
 /** One attempt to open a store, and the store if it succeeds. */
 interface Opening {
-  readonly store: Promise<QueueStore>;
+  readonly store: Promise<QueueAccess>;
   /** Aborts when the attempt begins to wait for another process. */
   readonly blocked: WaitEnd;
   readonly end: WaitEnd;
@@ -55,7 +62,7 @@ export class Place {
    * Opens the store unless it is open. After a failure, the next call tries again.
    * @param signal ends this caller's wait for another process. An attempt that need not wait is completed.
    */
-  store(location: Location, signal: WaitSignal): Promise<QueueStore> {
+  store(location: Location, signal: WaitSignal): Promise<QueueAccess> {
     const { store, blocked } = (this.#opening ??= this.#startOpening(location));
     return new Promise((resolve, reject) => {
       const check = (): void => void (signal.aborted && blocked.aborted && reject(signal.reason));
@@ -88,9 +95,10 @@ export class Place {
   }
 }
 
-async function openStore(location: Location, signal: WaitSignal, onWait: () => void): Promise<QueueStore> {
+async function openStore(location: Location, signal: WaitSignal, onWait: () => void): Promise<QueueAccess> {
   if ('postgres' in location) return openPostgresQueues(location, logger);
   if ('memory' in location) return QueueStore.open(new MemoryQueueLog(), { logger, hasStrictLocks: true });
-  if (!('dir' in location)) throw new Error('this kind of connection is not available yet');
+  if ('url' in location)
+    return new RemoteQueues(new HttpQueueTransport(location.url, location.token), { retryForMs: location.retryForMs });
   return QueueStore.open(await DirectoryQueueLog.open({ ...location, logger, signal, onWait }), { logger });
 }

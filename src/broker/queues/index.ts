@@ -2,13 +2,16 @@ export type { Patience } from './group-commit.js';
 export { MemoryQueueLog, type QueueLog, type QueueLogger } from './log/index.js';
 export type { ClientOptions, ConnectedClient, QueueAccess, QueueCall, Stamp } from './queue-access.js';
 export { QueueStore } from './queue-store.js';
-export { afterPendingPromises } from './real-timers.js';
+export { afterPendingPromises, clearTimeout, setTimeout } from './real-timers.js';
 export {
   type QueueResponse,
   type QueueTransport,
   type RequestContext,
   TransportError,
 } from './remote/queue-transport.port.js';
+export { HttpQueueTransport } from './remote/http.transport.js';
+export { QueueServer, type QueueServerOptions } from './remote/queue-server.js';
+export { RemoteQueues, type RemoteQueuesOptions } from './remote/remote-queues.js';
 export {
   type Attempt,
   type AttemptOutcome,
@@ -41,6 +44,7 @@ export {
 } from './rules/index.js';
 export {
   DEFAULT_LIMITS,
+  HIGHEST_LIMITS,
   type FailurePolicy,
   type GroupLimits,
   JOB_STATES,

@@ -102,3 +102,7 @@ type RuleOf<Name extends OperationName> = (typeof OPERATIONS)[Name][0];
 export type ArgumentsOf<Name extends OperationName> =
   Parameters<RuleOf<Name>> extends [unknown, unknown, ...infer Rest] ? Rest : [];
 export type ResultOf<Name extends OperationName> = Awaited<ReturnType<RuleOf<Name>>>;
+
+export function isRead(name: OperationName): boolean {
+  return OPERATIONS[name][1] === READ;
+}

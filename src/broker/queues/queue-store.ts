@@ -3,10 +3,12 @@ import { ErrorCode, MmmqError } from '../../core/index.js';
 import { type Call, GroupCommit, isDiskFull, type Patience, type Settled, type Space } from './group-commit.js';
 import { LockClock } from './lock-clock.js';
 import { type QueueLog, type QueueLogger, TextCache } from './log/index.js';
-import { OPERATIONS } from './operations.js';
+import { isRead, type OperationName, OPERATIONS } from './operations.js';
 import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from './queue-access.js';
 import { QueueCompaction } from './queue-compaction.js';
 import { setTimeout } from './real-timers.js';
+import { forbidden } from './remote/protocol.js';
+import { Receipts } from './remote/receipts.js';
 import {
   countActivity,
   drain,
@@ -25,6 +27,7 @@ import {
   type Loaded,
   type QueueLimits,
   type QueueState,
+  STORE_QUEUE,
   type StoreState,
   type Surroundings,
   type Text,
@@ -36,6 +39,16 @@ const DRAIN_STEP_JOBS = 500;
 const READ_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** The store's own changes never exceed a limit. */
 const NO_LIMITS: QueueLimits = { ...DEFAULT_LIMITS, maxQueues: Infinity };
+
+/** The end of an attempt always reaches the job's parent. Whoever added the job was allowed to link them. */
+const ATTEMPT_ENDS: ReadonlySet<OperationName> = new Set([
+  'complete',
+  'fail',
+  'delayActive',
+  'retryActive',
+  'returnActive',
+  'waitForChildren',
+] as const);
 
 export interface QueueStoreOptions {
   readonly logger: QueueLogger;
@@ -53,6 +66,7 @@ export class QueueStore implements QueueAccess {
   readonly #lockClock: LockClock | undefined;
   readonly #workers = new Waiters();
   readonly #eventReaders = new Waiters();
+  readonly #receipts = new Receipts();
   readonly #own: Surroundings;
   readonly #clients = new Set<ConnectedClient>();
   /** Whether a job that a crash has interrupted was left after the last change. It holds up other queues too. */
@@ -112,7 +126,7 @@ export class QueueStore implements QueueAccess {
   }
 
   client(options: ClientOptions): QueueCall {
-    const { patience } = options;
+    const { patience, mayUse } = options;
     const surroundings = this.#surroundingsOf(options);
     patience?.signal.addEventListener('abort', () => this.#commit.retryHeld());
     return (name, queue, ...args) => {
@@ -120,7 +134,14 @@ export class QueueStore implements QueueAccess {
       const [operation, given] = OPERATIONS[name] as readonly [Operation, Space];
       // What a processor writes, such as its progress, must not wait for more space than its result.
       const space = patience !== undefined && given === 'add' ? 'work' : given;
-      const run = (tx: Transaction): unknown => operation(tx, tx.queue(queue), ...args);
+      const apply = (tx: Transaction): unknown => {
+        const result = operation(tx, tx.queue(queue), ...args);
+        if (mayUse !== undefined) assertMayUse(tx, name, queue, mayUse);
+        return result;
+      };
+      const stamp = options.stamp?.();
+      const run =
+        stamp === undefined || isRead(name) ? apply : (tx: Transaction) => this.#receipts.once(tx, queue, stamp, apply);
       const call = { run, space, surroundings, patience };
       if (name === 'drain') return this.#drain(call, queue, args[0] as boolean) as Promise<never>;
       return (space === 'remove' ? this.#remove(call) : this.#submit(call)) as Promise<never>;
@@ -241,6 +262,7 @@ export class QueueStore implements QueueAccess {
     const tx = new Transaction(this.state, changeSet, this.#own);
     storeEvents(tx, changeSet.events);
     countActivity(tx, changeSet.events);
+    this.#receipts.seal(tx);
     this.#compaction.observe(changeSet.changes);
     for (const { name } of tx.queues) this.#eventReaders.onChange(name);
   }
@@ -268,4 +290,11 @@ export class QueueStore implements QueueAccess {
     this.#workers.onChangeOfAll();
     this.#eventReaders.onChangeOfAll();
   }
+}
+
+/** Checks the other queues that an operation has reached. The error undoes it. */
+function assertMayUse(tx: Transaction, name: OperationName, queue: string, mayUse: (queue: string) => boolean): void {
+  if (ATTEMPT_ENDS.has(name) || isRead(name)) return;
+  for (const other of tx.queues)
+    if (other.name !== queue && other.name !== STORE_QUEUE && !mayUse(other.name)) throw forbidden(other.name);
 }

@@ -7,7 +7,8 @@ export interface QueueTransport {
   readonly description: string;
   /**
    * Connects if needed. The client repeats a rejected request, so a transport may change its server at any time.
-   * @param signal aborts when nobody waits for the response any more
+   * @param signal aborts when nobody waits for the response any more. After a timeout, its reason is a
+   * `TransportError`.
    * @returns the body of the server's response, whatever its status
    * @throws {TransportError} or any other error, which counts as temporary
    */

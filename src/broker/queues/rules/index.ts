@@ -86,4 +86,4 @@ export {
   type Skipped,
 } from './search.js';
 export { handOverLocks, recoverFromCrash, recoverStalled } from './stalls.js';
-export { extendLocks, take, type Taken, type Taker, workInMs } from './taking.js';
+export { extendLocks, take, type Taken, takenOf, type Taker, workInMs } from './taking.js';

@@ -59,7 +59,7 @@ function schedule(
 ): [jobId: string, delayMs: number] {
   let idMs = atMs;
   // The job of this time may have been promoted and have run. It keeps its id.
-  while (queue.jobs.has(scheduledIdOf(id, idMs))) idMs += 1;
+  while (queue.jobs.has(scheduledIdOf(id, idMs))) idMs += Math.max(1, Math.abs(idMs) * Number.EPSILON);
   const [jobId, delay] = [scheduledIdOf(id, idMs), Math.max(0, atMs - tx.now)];
   const { name } = scheduler;
   tx.putNote(queue, SCHEDULERS, id, {

@@ -7,7 +7,7 @@ export {
   TURNS,
   UNGROUPED,
 } from './group-index.js';
-export { assertWithin, DEFAULT_LIMITS, type QueueLimits } from './limits.js';
+export { assertWithin, DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from './limits.js';
 export {
   type Cancellation,
   DETAIL_TEXTS,

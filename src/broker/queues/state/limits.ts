@@ -29,6 +29,18 @@ export const DEFAULT_LIMITS: QueueLimits = {
   maxFlowDepth: 1_000,
 };
 
+/** What a connection can raise its limits to. */
+export const HIGHEST_LIMITS: QueueLimits = {
+  // The longest string in Node.js is twice as long, and a text is copied into others.
+  maxDataBytes: 128 * 1024 * 1024,
+  // The capacity of a `Map`.
+  maxJobs: 16_000_000,
+  maxQueues: Number.MAX_SAFE_INTEGER,
+  maxBulkJobs: Number.MAX_SAFE_INTEGER,
+  maxBulkBytes: Number.MAX_SAFE_INTEGER,
+  maxFlowDepth: Number.MAX_SAFE_INTEGER,
+};
+
 const REMEDIES: Partial<Record<keyof QueueLimits, string>> = {
   maxJobs: 'remove finished jobs with queue.clean() and the option removeOnComplete',
   maxQueues: 'remove unused queues with queue.obliterate()',

@@ -1,0 +1,135 @@
+import * as http from 'node:http';
+import * as https from 'node:https';
+import type { WaitSignal } from '../../../common/async/index.js';
+import { retryAfterMs, USER_AGENT } from '../../../common/http-client/index.js';
+import { ErrorCode } from '../../../core/index.js';
+import { RESPONSE_START } from './protocol.js';
+import { type FailureKind, type QueueTransport, TransportError } from './queue-transport.port.js';
+
+/** Below the five seconds after which a Node.js server closes an idle connection. */
+const IDLE_MS = 4_000;
+/** A longer response does not fit in a string. */
+const MAX_RESPONSE_BYTES = 500 * 1024 * 1024;
+
+const PROBLEMS: Readonly<Record<number, readonly [FailureKind, string]>> = {
+  401: ['permanent', 'needs a valid token; set the option token of the connection'],
+  403: ['permanent', 'does not allow this token to use queues; give it a scope queue:<pattern>'],
+  404: ['permanent', 'serves no job queues there; check the URL, enable queues on the broker, or upgrade mmmq on it'],
+  408: ['temporary', 'did not get the request in time'],
+  413: ['too-large', 'does not accept a request of this size; use smaller bulks, or raise its limit'],
+  429: ['temporary', 'limits the rate of requests'],
+};
+
+interface Answer {
+  readonly status: number;
+  readonly retryAfter: string | undefined;
+  readonly body: string;
+}
+
+/** The job protocol over HTTP. It stays with one broker, and moves to the next when that one fails. */
+export class HttpQueueTransport implements QueueTransport {
+  readonly #endpoints: readonly URL[];
+  readonly #headers: http.OutgoingHttpHeaders;
+  readonly #agents = {
+    'http:': new http.Agent({ keepAlive: true, timeout: IDLE_MS }),
+    'https:': new https.Agent({ keepAlive: true, timeout: IDLE_MS }),
+  };
+  #current = 0;
+
+  /** @param urls without credentials. A URL with a path names the queues' routes, in place of `/queues`. */
+  constructor(urls: readonly string[], token?: string) {
+    this.#endpoints = urls.map((text) => {
+      const url = new URL(text);
+      url.pathname = `${url.pathname.replace(/\/+$/, '') || '/queues'}/calls`;
+      return url;
+    });
+    this.#headers = {
+      'content-type': 'application/json',
+      'user-agent': USER_AGENT,
+      ...(token !== undefined && { authorization: `Bearer ${token}` }),
+    };
+  }
+
+  get description(): string {
+    return `the broker at ${this.#endpoints.map(({ origin }) => origin).join(' or ')}`;
+  }
+
+  async send(request: string, signal: WaitSignal): Promise<string> {
+    const index = this.#current;
+    const url = this.#endpoints[index] as URL;
+    // Concurrent requests that fail together move on by one broker.
+    const moveOn = (): void => void (this.#current = this.#current === index ? this.#after(index) : this.#current);
+    const onAbort = (): void => void (signal.reason instanceof TransportError && moveOn());
+    signal.addEventListener('abort', onAbort);
+    let answer: Answer;
+    try {
+      answer = await this.#post(url, request, signal);
+    } catch (error) {
+      if (!signal.aborted) moveOn();
+      throw error;
+    } finally {
+      signal.removeEventListener('abort', onAbort);
+    }
+    const { status, retryAfter, body } = answer;
+    if (status >= 500) moveOn();
+    const pauseMs = retryAfterMs(retryAfter, Date.now()) ?? 0;
+    if (body.startsWith(RESPONSE_START) && status !== 429) return body;
+    const [kind, problem] = PROBLEMS[status] ?? [
+      status >= 500 ? 'temporary' : 'permanent',
+      status >= 500 ? 'is unavailable' : 'gave a response that is not of the job protocol; check the URL',
+    ];
+    const code = kind === 'temporary' ? ErrorCode.IO : ErrorCode.OPERATION_REJECTED;
+    const message = `the broker at ${url.href} ${problem} (status ${status}${this.#reasonOf(body)})`;
+    // Another broker need not wait for this one.
+    throw new TransportError(code, message, kind, this.#current === index ? pauseMs : 0);
+  }
+
+  close(): void {
+    for (const agent of Object.values(this.#agents)) agent.destroy();
+  }
+
+  #after(index: number): number {
+    return (index + 1) % this.#endpoints.length;
+  }
+
+  /** The broker's own words, if it has any. A proxy may echo the request's headers. */
+  #reasonOf(body: string): string {
+    try {
+      const { reason, message, error } = JSON.parse(body) as Record<string, { message?: unknown } | undefined>;
+      const text: unknown = reason ?? message ?? error?.message;
+      if (typeof text !== 'string') return '';
+      const token = this.#headers.authorization?.slice('Bearer '.length);
+      return `: ${(token === undefined ? text : text.replaceAll(token, '***')).slice(0, 300)}`;
+    } catch {
+      return '';
+    }
+  }
+
+  #post(url: URL, text: string, signal: WaitSignal): Promise<Answer> {
+    const body = Buffer.from(text);
+    const request = (url.protocol === 'https:' ? https : http).request(url, {
+      method: 'POST',
+      agent: this.#agents[url.protocol as 'http:' | 'https:'],
+      headers: { ...this.#headers, 'content-length': body.length },
+    });
+    const abort = (): void => void request.destroy(new Error('the request was cancelled'));
+    signal.addEventListener('abort', abort);
+    return new Promise<Answer>((resolve, reject) => {
+      // A refused connection to a name with several addresses has a code, and no message.
+      const fail = (error: NodeJS.ErrnoException): void => reject(new Error(error.message || error.code));
+      request.on('error', fail).on('response', (response) => {
+        const chunks: Buffer[] = [];
+        let bytes = 0;
+        response.on('error', fail).on('data', (chunk: Buffer) => {
+          chunks.push(chunk);
+          if ((bytes += chunk.length) > MAX_RESPONSE_BYTES) request.destroy(new Error('the response is too large'));
+        });
+        response.on('end', () => {
+          const { statusCode: status = 0, headers } = response;
+          resolve({ status, retryAfter: headers['retry-after'], body: Buffer.concat(chunks).toString() });
+        });
+      });
+      request.end(body);
+    }).finally(() => signal.removeEventListener('abort', abort));
+  }
+}

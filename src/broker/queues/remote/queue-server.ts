@@ -1,0 +1,207 @@
+import { randomUUID } from 'node:crypto';
+import { WaitEnd } from '../../../common/async/index.js';
+import { ErrorCode, MmmqError } from '../../../core/index.js';
+import { isRead, type OperationName } from '../operations.js';
+import type { QueueAccess } from '../queue-access.js';
+import { clearTimeout, setTimeout } from '../real-timers.js';
+import { DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from '../state/index.js';
+import { Presence } from './presence.js';
+import {
+  AGAIN,
+  type CallsRequest,
+  DONE,
+  FAILED,
+  MAX_WAIT_MS,
+  type Outcome,
+  PROTOCOL_VERSION,
+  RequestError,
+  RESPONSE_START,
+  stringify,
+  type WaitRequest,
+  wireErrorOf,
+} from './protocol.js';
+import type { QueueResponse, RequestContext } from './queue-transport.port.js';
+import { readRequest } from './request.reader.js';
+
+/** How long a worker's call waits here for the storage. Its client then sends it again, with its newer calls. */
+const HOLD_MS = 1_000;
+const HELD = new Error('the call has waited for the storage');
+/** The reads that exceed this in one response are sent again. */
+const RESPONSE_LENGTH = 16 * 1024 * 1024;
+/** The requests whose calls are running. A larger request runs alone. */
+const MAX_RUNNING_LENGTH = 256 * 1024 * 1024;
+/** What a running request costs besides its text. */
+const REQUEST_OVERHEAD = 4_096;
+
+export interface QueueServerOptions {
+  /** Caps the limits of all clients. By default, each client has its own. */
+  readonly limits?: QueueLimits | undefined;
+  /** Default 384 MiB. A transport should stop reading at this size. */
+  readonly maxRequestBytes?: number | undefined;
+  /** Default 10,000. */
+  readonly maxLongPolls?: number | undefined;
+}
+
+/** Serves the job protocol for one store, over any transport. See docs/internals/job-protocol.md. */
+export class QueueServer {
+  readonly maxRequestBytes: number;
+  readonly #start = `${RESPONSE_START}${PROTOCOL_VERSION},"server":"${randomUUID()}"`;
+  readonly #presence: Presence;
+  /** Each with its connection. */
+  readonly #polls = new Map<WaitEnd, object | undefined>();
+  readonly #holds = new Set<WaitEnd>();
+  #runningLength = 0;
+  #isClosed = false;
+
+  /** @param queues a `QueueStore`, or what passes the options of each client on to one */
+  constructor(
+    private readonly queues: QueueAccess,
+    private readonly options: QueueServerOptions = {},
+  ) {
+    this.maxRequestBytes = options.maxRequestBytes ?? 384 * 1024 * 1024;
+    this.#presence = new Presence(queues);
+  }
+
+  /** Never rejects. After a status of 4xx, nothing has changed. */
+  async handle(body: string, context: RequestContext): Promise<QueueResponse> {
+    try {
+      if (this.#isClosed) throw closedError();
+      if (body.length > this.maxRequestBytes / 3 && Buffer.byteLength(body) > this.maxRequestBytes)
+        return this.tooLarge();
+      const request = readRequest(body, context);
+      const mayUse = context.mayUse ?? ((): boolean => true);
+      if (request.kind === 'calls') return await this.#call(request, body.length + REQUEST_OVERHEAD, context);
+      if (request.kind === 'wait') await this.#wait(request, context);
+      else if (request.kind === 'presence') {
+        const clients = request.clients.filter(({ queue }) => mayUse(queue));
+        await this.#presence.update({ ...request, clients }, context.connection);
+      } else {
+        const clients = (await this.queues.clients()).filter(({ queue }) => mayUse(queue));
+        return this.#response(200, `,"clients":${JSON.stringify(clients)}`);
+      }
+      return this.#response(200, '');
+    } catch (error) {
+      return this.#failure(error);
+    }
+  }
+
+  /** The response for a request that the transport has not read because of its size. */
+  tooLarge(): QueueResponse {
+    const message = `the request is larger than the server's limit of ${this.maxRequestBytes} bytes; use smaller bulks`;
+    return this.#failure(new RequestError(413, message));
+  }
+
+  /** Ends the connection's long polls and unlists its clients. Their locks stay, because they may connect again. */
+  onGone(connection: object): void {
+    for (const [poll, owner] of this.#polls) if (owner === connection) poll.end();
+    this.#presence.onGone(connection);
+  }
+
+  /** Ends all waits. Later requests get 503, which clients repeat. Call it before the store closes. */
+  close(): void {
+    this.#isClosed = true;
+    for (const wait of [...this.#polls.keys(), ...this.#holds]) wait.end();
+    this.#presence.clear();
+  }
+
+  async #call(request: CallsRequest, length: number, context: RequestContext): Promise<QueueResponse> {
+    if (this.#runningLength > 0 && this.#runningLength + length > MAX_RUNNING_LENGTH)
+      throw new RequestError(429, 'the server has too many calls that wait for the storage; retry later');
+    const hold = new WaitEnd(HELD);
+    let timer: NodeJS.Timeout | undefined;
+    let storageError: Error | undefined;
+    const onError = (error: Error): void => {
+      storageError = error;
+      timer ??= setTimeout(() => hold.end(), HOLD_MS);
+    };
+    const { client, calls, isWorker } = request;
+    const floor = calls[0]?.[0] ?? 0;
+    let seq = floor;
+    const call = this.queues.client({
+      limits: this.#limitsOf(request),
+      patience: isWorker ? { signal: hold, onError } : undefined,
+      isRemote: context.isLocal !== true,
+      stamp: () => ({ client, seq, floor }),
+      mayUse: context.mayUse,
+    }) as (name: string, queue: string, ...args: unknown[]) => Promise<unknown>;
+
+    this.#runningLength += length;
+    this.#holds.add(hold);
+    const settled = await Promise.allSettled(
+      calls.map(async ([number, name, queue, args]) => ((seq = number), call(name, queue, ...args))),
+    );
+    this.#runningLength -= length;
+    this.#holds.delete(hold);
+    clearTimeout(timer);
+
+    let [status, responseLength] = [200, 0];
+    const outcomes = settled.map((result, index) => {
+      if (responseLength > RESPONSE_LENGTH && isRead(calls[index]?.[1] as OperationName)) return `[${AGAIN}]`;
+      let outcome: Outcome;
+      if (result.status === 'fulfilled') outcome = result.value === undefined ? [DONE] : [DONE, result.value];
+      else if (result.reason !== HELD) outcome = this.#outcomeOf(result.reason);
+      else [status, outcome] = [503, [AGAIN, wireErrorOf(storageError ?? closedError())]];
+      const text = textOf(outcome);
+      responseLength += text.length;
+      return text;
+    });
+    return this.#response(status, `,"outcomes":[${outcomes.join()}]`);
+  }
+
+  /** @throws if the store has closed. The client repeats the whole request, for the next store. */
+  #outcomeOf(error: unknown): Outcome {
+    const wire = wireErrorOf(error);
+    if (wire.code === ErrorCode.CLOSED) throw error;
+    const isCapped = wire.code === ErrorCode.QUEUE_LIMIT && this.options.limits !== undefined;
+    return [FAILED, isCapped ? { ...wire, message: `${wire.message} (the broker's own limits apply too)` } : wire];
+  }
+
+  #limitsOf({ limits }: CallsRequest): QueueLimits {
+    const caps = this.options.limits ?? HIGHEST_LIMITS;
+    const capped = { ...(this.options.limits ?? DEFAULT_LIMITS) };
+    for (const name of Object.keys(capped) as (keyof QueueLimits)[])
+      capped[name] = Math.min(limits[name] ?? capped[name], caps[name]);
+    return capped;
+  }
+
+  async #wait({ queue, after, timeoutMs }: WaitRequest, { signal, connection }: RequestContext): Promise<void> {
+    const { maxLongPolls = 10_000 } = this.options;
+    if (this.#polls.size >= maxLongPolls)
+      throw new RequestError(429, `the server has its maximum of ${maxLongPolls} waiting requests; retry later`);
+    if (signal.aborted) return;
+    const poll = new WaitEnd();
+    const end = (): void => poll.end();
+    const ms = Math.min(timeoutMs, MAX_WAIT_MS);
+    signal.addEventListener('abort', end);
+    this.#polls.set(poll, connection);
+    try {
+      await (after === undefined
+        ? this.queues.waitForWork(queue, ms, poll)
+        : this.queues.waitForEvents(queue, after, ms, poll));
+    } finally {
+      signal.removeEventListener('abort', end);
+      this.#polls.delete(poll);
+    }
+  }
+
+  #failure(error: unknown): QueueResponse {
+    const { status, rejected } = error instanceof RequestError ? error : { status: 503, rejected: undefined };
+    return this.#response(status, `,${JSON.stringify({ status, error: wireErrorOf(error), rejected }).slice(1, -1)}`);
+  }
+
+  #response(status: number, fields: string): QueueResponse {
+    return { status, body: `${this.#start}${fields}}` };
+  }
+}
+
+function textOf(outcome: Outcome): string {
+  try {
+    return stringify(outcome);
+  } catch (error) {
+    return stringify([FAILED, wireErrorOf(error)]);
+  }
+}
+
+function closedError(): MmmqError {
+  return new MmmqError(ErrorCode.CLOSED, 'the server of the job queues is stopping');
+}
