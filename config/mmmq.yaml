@@ -95,9 +95,9 @@ mmmq:
       # Must be an integer from 1024 to 1099511627776. Set by MMMQ_BROKER_DELAY_COMPACT_BYTES.
       compact-bytes: 16777216
     queues:
-      # Whether job queues are served under /queues; unless it is set, only the standalone broker serves them.
-      # Must be true or false. Set by MMMQ_BROKER_QUEUES_SERVE.
-      serve: false
+      # # Whether job queues are served under /queues; unless it is set, only the standalone broker serves them.
+      # # Must be true or false. Set by MMMQ_BROKER_QUEUES_SERVE.
+      # serve: false
       # Maximum size of a job's data, result or progress in bytes.
       # Must be an integer from 1 to 268435456. Set by MMMQ_BROKER_QUEUES_MAX_DATA_BYTES.
       max-data-bytes: 8388608
@@ -119,7 +119,7 @@ mmmq:
       # Maximum request body of a queue route in bytes; a larger one is rejected with 413.
       # Must be an integer from 1024 to 268435456. Set by MMMQ_BROKER_QUEUES_MAX_REQUEST_BYTES.
       max-request-bytes: 67108864
-      # Maximum requests that wait for jobs or events; further ones are rejected with 429.
+      # Maximum long polls of BullMQ clients, and again of plain takes; further ones get 429.
       # Must be an integer from 1 to 1000000. Set by MMMQ_BROKER_QUEUES_MAX_LONG_POLLS.
       max-long-polls: 5000
     retention:
@@ -180,7 +180,7 @@ mmmq:
     #     # Must be 64 hexadecimal digits.
     #     sha256: "${ORDERS_TOKEN_SHA256}"
     #     # What the token may do.
-    #     # Must be a non-empty list of publish:<pattern>, read, operate and admin.
+    #     # Must be a non-empty list of publish:<pattern>, queue:<pattern>, read, operate and admin.
     #     scopes: [publish:order.**]
     #     # rate:
     #     #   # Messages per second that the token may publish; further ones are rejected with 429.

@@ -17,7 +17,7 @@ const settings = { imports: [ConfigModule.forFeature(settingsConfiguration)], in
 @Module({
   imports: [
     ConfigModule.forRoot({ load: [settingsConfiguration], ignoreEnvFile: true }),
-    BrokerModule.forRootAsync({ ...settings, useFactory: ({ broker }: Settings) => broker }),
+    BrokerModule.forRootAsync({ ...settings, queuesPath: '/queues', useFactory: ({ broker }: Settings) => broker }),
     DispatcherModule.forRootAsync({
       ...settings,
       source: 'settings',

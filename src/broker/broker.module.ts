@@ -26,14 +26,14 @@ import {
   PublishService,
   RouteCollisionCheck,
 } from './publish/index.js';
-import { QueueHostModule } from './queue-host/index.js';
+import { QueueHostModule, type QueueRoutes, queueRoutesAt, queuesPathOf } from './queue-host/index.js';
 import { SchedulesModule } from './schedules/index.js';
 import { BROKER_SETTINGS, type BrokerOptions, type BrokerSettings, brokerSettings } from './settings/index.js';
 import { MAX_FILES_IN_USE, StorageModule } from './storage/index.js';
 import { TopicQueueModule } from './topic-queue/index.js';
 import { TransactionalPublisher } from './transactions/index.js';
 
-/** Options of the publish routes. */
+/** Options of the broker's routes. */
 export interface BrokerRouteOptions {
   /**
    * `POST <path>` takes one message and `POST <path>/batch` several, under the application's global prefix. Default
@@ -41,6 +41,11 @@ export interface BrokerRouteOptions {
    * `http://localhost:3000/broker`.
    */
   readonly path?: string | undefined;
+  /**
+   * Serves the job queues under this path, which must end with `/queues`. By default they are not served. A client's
+   * URL is the part before that: for `/broker/queues`, it is `http://localhost:3000/broker`.
+   */
+  readonly queuesPath?: string | undefined;
 }
 
 /** Options of `BrokerModule.forRootAsync`: a factory for {@link BrokerOptions} and its dependencies. */
@@ -78,19 +83,30 @@ export class BrokerModule implements OnModuleInit {
   static forRoot(options: BrokerOptions & BrokerRouteOptions = {}): DynamicModule {
     const origin = 'BrokerModule.forRoot';
     // Anything but an object with a path goes to validation as it is. Validation skips undefined values.
-    const path = options?.path;
-    const settings = path === undefined ? options : { ...options, path: undefined };
-    const provider = { provide: BROKER_SETTINGS, useValue: brokerSettings(withoutLocalOptions(settings), origin) };
-    return brokerOf(publishPathOf(path, origin), provider);
+    const [path, queuesPath] = [options?.path, options?.queuesPath];
+    const hasPath = path !== undefined || queuesPath !== undefined;
+    const given = hasPath ? { ...options, path: undefined, queuesPath: undefined } : options;
+    const settings = brokerSettings(withoutLocalOptions(given), origin);
+    const queues = queuesPathOf(queuesPath ?? (settings.queues.serve === true ? '/queues' : undefined), origin);
+    return brokerOf(publishPathOf(path, origin), queueRoutesAt(queues), {
+      provide: BROKER_SETTINGS,
+      useValue: settings,
+    });
   }
 
-  /** Like {@link forRoot}, with options from a factory. Pass `path` here, not from the factory. */
-  static forRootAsync({ path, imports = [], inject = [], useFactory }: BrokerModuleAsyncOptions): DynamicModule {
+  /** Like {@link forRoot}, with options from a factory. Pass `path` and `queuesPath` here, not from the factory. */
+  static forRootAsync({
+    path,
+    queuesPath,
+    imports = [],
+    inject = [],
+    useFactory,
+  }: BrokerModuleAsyncOptions): DynamicModule {
     const origin = 'BrokerModule.forRootAsync';
     const settings = providerFromFactory(BROKER_SETTINGS, { inject, useFactory }, (given) =>
       brokerSettings(withoutLocalOptions(given), origin),
     );
-    return brokerOf(publishPathOf(path, origin), settings, imports);
+    return brokerOf(publishPathOf(path, origin), queueRoutesAt(queuesPathOf(queuesPath, origin)), settings, imports);
   }
 }
 
@@ -132,6 +148,7 @@ function routeProviders(path: string): Provider[] {
 
 function brokerOf(
   path: string,
+  queueRoutes: QueueRoutes,
   settingsProvider: Provider,
   imports: NonNullable<ModuleMetadata['imports']> = [],
 ): DynamicModule {
@@ -141,7 +158,7 @@ function brokerOf(
     providers: [settingsProvider],
     exports: [BROKER_SETTINGS],
   });
-  return brokerOn(settings, path);
+  return brokerOn(settings, path, queueRoutes);
 }
 
 /**
@@ -149,7 +166,11 @@ function brokerOf(
  * @param path of the publish routes; undefined for a broker without routes
  * @internal
  */
-export function brokerOn(settings: DynamicModule, path: string | undefined): DynamicModule {
+export function brokerOn(
+  settings: DynamicModule,
+  path: string | undefined,
+  queueRoutes: QueueRoutes = queueRoutesAt(undefined),
+): DynamicModule {
   const storage = StorageModule.register(settings);
   const topicQueues = TopicQueueModule.register(storage, settings);
   const queues = QueueHostModule.register([settings, storage]);
@@ -161,11 +182,12 @@ export function brokerOn(settings: DynamicModule, path: string | undefined): Dyn
     module: BrokerModule,
     global: true,
     imports: [settings, storage, topicQueues, queues, delays, dispatchers, management, schedules],
-    controllers: path === undefined ? [] : [messagesControllerAt(path)],
+    controllers: [...(path === undefined ? [] : [messagesControllerAt(path)]), ...queueRoutes.controllers],
     providers: [
       PublishBodyReader,
       PublishService,
       ...(path === undefined ? [] : routeProviders(path)),
+      ...queueRoutes.providers,
       openFilesCheck,
       TransactionalPublisher,
     ],

@@ -20,7 +20,11 @@ export function addTokenCommands(program: Command, terminal: Terminal): void {
     .command('create')
     .description('print a new token once, with the settings that make a broker accept it')
     .requiredOption('--name <name>', 'the name of the client, for logs and the audit log', nameOf)
-    .requiredOption('--scope <scope...>', "read, operate, admin or 'publish:<pattern>'; may be repeated", addScopes)
+    .requiredOption(
+      '--scope <scope...>',
+      "read, operate, admin, 'publish:<pattern>' or 'queue:<pattern>'; may be repeated",
+      addScopes,
+    )
     .option('--json', 'print one JSON object with token, name, sha256 and scopes', false)
     .action(async (options: CreateOptions) => void (await terminal.print(newToken(options))));
 }

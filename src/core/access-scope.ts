@@ -8,17 +8,34 @@ export type AdminScope = (typeof ADMIN_SCOPES)[number];
 /** Followed by a topic pattern. */
 export const PUBLISH_SCOPE_PREFIX = 'publish:';
 
+/** Followed by a pattern of queue names, with BullMQ's prefix before it unless that is the default. */
+export const QUEUE_SCOPE_PREFIX = 'queue:';
+export const DEFAULT_QUEUE_PREFIX = 'bull';
+
+/** Splits `bull:mail` or the rest of a queue scope. A prefix may contain colons, and a name may not. */
+export function splitQueueName(text: string): [prefix: string | undefined, name: string] {
+  const colon = text.lastIndexOf(':');
+  return [colon < 0 ? undefined : text.slice(0, colon), text.slice(colon + 1)];
+}
+
 /** Starts every token of `mmmq token create`, so that people and secret scanners recognize one. */
 export const TOKEN_PREFIX = 'mmmq_';
 
 /** @returns the rule that the scope breaks, if any */
 export function scopeProblem(scope: string): string | undefined {
-  if (!scope.startsWith(PUBLISH_SCOPE_PREFIX)) {
-    if (ADMIN_SCOPES.some((known) => known === scope)) return undefined;
-    return 'must be read, operate, admin or publish:<pattern>, such as publish:order.**';
-  }
+  if (ADMIN_SCOPES.some((known) => known === scope)) return undefined;
+  if (scope.startsWith(PUBLISH_SCOPE_PREFIX)) return patternProblem(scope.slice(PUBLISH_SCOPE_PREFIX.length));
+  if (!scope.startsWith(QUEUE_SCOPE_PREFIX))
+    return 'must be read, operate, admin, publish:<pattern> or queue:<pattern>, such as publish:order.**';
+  const [prefix, name] = splitQueueName(scope.slice(QUEUE_SCOPE_PREFIX.length));
+  if (prefix === '' || (prefix !== '*' && prefix?.includes('*')))
+    return 'the prefix in queue:<prefix>:<pattern> must be a whole prefix, or * for all';
+  return patternProblem(name);
+}
+
+function patternProblem(pattern: string): string | undefined {
   try {
-    TopicPattern.of(scope.slice(PUBLISH_SCOPE_PREFIX.length));
+    TopicPattern.of(pattern);
     return undefined;
   } catch (error) {
     if (error instanceof InvalidValueError) return error.rule;

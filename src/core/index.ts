@@ -1,7 +1,10 @@
 export {
   ADMIN_SCOPES,
+  DEFAULT_QUEUE_PREFIX,
   PUBLISH_SCOPE_PREFIX,
+  QUEUE_SCOPE_PREFIX,
   scopeProblem,
+  splitQueueName,
   TOKEN_PREFIX,
   tokenNameProblem,
   type AdminScope,

@@ -30,7 +30,7 @@ interface Accepted {
 export class Authenticator implements OnModuleInit {
   /** False if no token and no JWT issuer is configured. */
   readonly isEnabled: boolean;
-  private readonly anonymous = new Principal('anonymous', ['admin', 'publish:**']);
+  private readonly anonymous = new Principal('anonymous', ['admin', 'publish:**', 'queue:*:**']);
   private readonly byHash: ReadonlyMap<string, Principal>;
   private readonly jwt: JwtSettings | undefined;
   private verifier: Promise<JwtVerifier> | undefined;

@@ -1,4 +1,12 @@
-import { ADMIN_SCOPES, PUBLISH_SCOPE_PREFIX, TopicPattern, type AdminScope } from '../../core/index.js';
+import {
+  ADMIN_SCOPES,
+  DEFAULT_QUEUE_PREFIX,
+  PUBLISH_SCOPE_PREFIX,
+  QUEUE_SCOPE_PREFIX,
+  splitQueueName,
+  TopicPattern,
+  type AdminScope,
+} from '../../core/index.js';
 import { AuthError } from './auth.error.js';
 import type { TokenBucket } from './token-bucket.js';
 
@@ -6,6 +14,7 @@ import type { TokenBucket } from './token-bucket.js';
 export class Principal {
   private readonly level: number;
   private readonly patterns: readonly TopicPattern[];
+  private readonly queuePatterns: readonly (readonly [prefix: string, names: TopicPattern])[];
   /** Most publishes go to the same topic as the previous one. */
   private lastAllowedTopic: string | undefined;
 
@@ -19,6 +28,29 @@ export class Principal {
     this.patterns = scopes
       .filter((scope) => scope.startsWith(PUBLISH_SCOPE_PREFIX))
       .map((scope) => TopicPattern.of(scope.slice(PUBLISH_SCOPE_PREFIX.length)));
+    this.queuePatterns = scopes
+      .filter((scope) => scope.startsWith(QUEUE_SCOPE_PREFIX))
+      .map((scope) => splitQueueName(scope.slice(QUEUE_SCOPE_PREFIX.length)))
+      .map(([prefix = DEFAULT_QUEUE_PREFIX, names]) => [prefix, TopicPattern.of(names)]);
+  }
+
+  /** @param queue with its prefix, as in `bull:mail` */
+  mayUseQueue(queue: string): boolean {
+    const [prefix, name] = splitQueueName(queue);
+    // As a topic pattern, `**` would leave out the names that start with `dlq.`.
+    return this.queuePatterns.some(
+      ([allowed, names]) => (allowed === '*' || allowed === prefix) && (names.pattern === '**' || names.matches(name)),
+    );
+  }
+
+  /**
+   * @param queue with its prefix. Without it, any queue scope is enough.
+   * @throws {AuthError} 403
+   */
+  assertMayUseQueue(queue?: string): void {
+    if (queue === undefined ? this.queuePatterns.length > 0 : this.mayUseQueue(queue)) return;
+    const which = queue === undefined ? '' : ` that matches ${queue}`;
+    throw AuthError.forbidden(`the token "${this.name}" has no queue:<pattern> scope${which}`);
   }
 
   /** `admin` includes `operate`, which includes `read`. */
@@ -45,7 +77,7 @@ export class Principal {
   }
 
   /**
-   * Counts messages against the rate limit, all or none.
+   * Counts messages or new jobs against the rate limit, all or none.
    * @throws {AuthError} 429
    */
   countMessages(count: number): void {

@@ -10,6 +10,11 @@ import { authResponse } from './responses.js';
 
 const IS_MEASURED = Symbol('mmmq.measured');
 
+/** Undefined if the request was denied. */
+type Found = Principal | undefined;
+
+const admitAll = (principal: Principal): Principal => principal;
+
 /** Reads the request bodies of `POST /messages` and `POST /messages/batch`, for clients with a valid token only. */
 @Injectable()
 export class PublishBodyReader extends BodyReader<BatchParser> {
@@ -36,26 +41,39 @@ export class PublishBodyReader extends BodyReader<BatchParser> {
     next: () => void,
     source: Readable = request,
   ): void {
-    const claimFor = (principal: Principal | undefined): void => {
-      if (principal !== undefined) super.claim(request, response, rule, next, source);
+    this.claimFor(this.principalOf(request, response, source), request, response, rule, next, source);
+  }
+
+  /** Like {@link claim}, for a request whose token is being checked. */
+  claimFor(principal: Found | Promise<Found>, ...request: Parameters<BodyReader['claim']>): void {
+    const claimFor = (found: Found): void => {
+      if (found !== undefined) super.claim(...request);
     };
-    const principal = this.principalOf(request, response, source);
     if (principal instanceof Promise) void principal.then(claimFor);
     else claimFor(principal);
   }
 
   /** Authenticates the request. If that fails, it responds without buffering the body and returns undefined. */
-  principalOf(
+  principalOf(request: IncomingMessage, response: ServerResponse, source: Readable = request): Found | Promise<Found> {
+    if (this.onResponse !== undefined) measure(response, this.onResponse);
+    return this.authenticate(request, response, source);
+  }
+
+  /**
+   * Like {@link principalOf}, for other routes that share the budget of the publishes but not their metrics.
+   * @param admit returns the principal, or denies it with an `AuthError`
+   */
+  authenticate(
     request: IncomingMessage,
     response: ServerResponse,
-    source: Readable = request,
-  ): Principal | undefined | Promise<Principal | undefined> {
-    if (this.onResponse !== undefined) measure(response, this.onResponse);
+    source: Readable,
+    admit: (principal: Principal) => Principal = admitAll,
+  ): Found | Promise<Found> {
     try {
       const principal = this.authenticator.authenticate(request.headers.authorization);
       return principal instanceof Promise
-        ? principal.catch((error: unknown) => deny(source, response, error))
-        : principal;
+        ? principal.then(admit).catch((error: unknown) => deny(source, response, error))
+        : admit(principal);
     } catch (error) {
       return deny(source, response, error);
     }

@@ -3,7 +3,7 @@ import { OptionRules } from '../../common/options/index.js';
 /** The default, relative to the application's global prefix. */
 export const PUBLISH_PATH = 'messages';
 
-const PATH = /^(?:\/(?!\.\.?(?:\/|$))[A-Za-z0-9._~-]+)+$/;
+export const ROUTE_PATH = /^(?:\/(?!\.\.?(?:\/|$))[A-Za-z0-9._~-]+)+$/;
 
 /**
  * Validates the `path` option and removes its leading slash.
@@ -12,7 +12,7 @@ const PATH = /^(?:\/(?!\.\.?(?:\/|$))[A-Za-z0-9._~-]+)+$/;
  */
 export function publishPathOf(path: unknown, origin: string): string {
   if (path === undefined) return PUBLISH_PATH;
-  if (typeof path === 'string' && PATH.test(path)) return path.slice(1);
+  if (typeof path === 'string' && ROUTE_PATH.test(path)) return path.slice(1);
   throw new OptionRules(origin).invalid(
     'path',
     path,

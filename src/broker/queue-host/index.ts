@@ -1,1 +1,2 @@
 export { QueueHost, QueueHostModule } from './queue-host.js';
+export { type QueueRoutes, queueRoutesAt, queuesPathOf } from './queue-routes.js';

@@ -144,6 +144,7 @@ export const BROKER_ROWS = {
     meaning: 'Whether job queues are served under /queues; unless it is set, only the standalone broker serves them',
     variables: ['MMMQ_BROKER_QUEUES_SERVE'],
     example: false,
+    isOptIn: true,
   },
   'mmmq.broker.queues.max-data-bytes': {
     default: 8_388_608,
@@ -190,7 +191,7 @@ export const BROKER_ROWS = {
   'mmmq.broker.queues.max-long-polls': {
     default: 5000,
     rule: integer(1, 1_000_000),
-    meaning: 'Maximum requests that wait for jobs or events; further ones are rejected with 429',
+    meaning: 'Maximum long polls of BullMQ clients, and again of plain takes; further ones get 429',
     variables: ['MMMQ_BROKER_QUEUES_MAX_LONG_POLLS'],
   },
   'mmmq.broker.retention.check-interval-ms': {

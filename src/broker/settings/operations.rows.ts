@@ -82,7 +82,7 @@ export const OPERATIONS_ROWS = {
   },
   'mmmq.auth.tokens[].scopes': {
     default: undefined,
-    rule: textList('a non-empty list of publish:<pattern>, read, operate and admin', scopeProblem),
+    rule: textList('a non-empty list of publish:<pattern>, queue:<pattern>, read, operate and admin', scopeProblem),
     meaning: 'What the token may do',
     variables: [],
     example: ['publish:order.**'],

@@ -57,7 +57,7 @@ export class TokenSettings {
   @Checked('mmmq.auth.tokens[].sha256')
   readonly sha256!: string;
 
-  /** `publish:<pattern>`, `read`, `operate` or `admin`. */
+  /** `publish:<pattern>`, `queue:<pattern>`, `read`, `operate` or `admin`. */
   @Checked('mmmq.auth.tokens[].scopes')
   readonly scopes!: readonly string[];
 

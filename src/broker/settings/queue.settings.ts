@@ -38,7 +38,7 @@ export class QueueSettings {
   @Checked('mmmq.broker.queues.max-request-bytes')
   readonly maxRequestBytes: number = SETTINGS['mmmq.broker.queues.max-request-bytes'].default;
 
-  /** Maximum requests that wait for jobs or events; further ones are rejected with 429. Default 5,000. */
+  /** Maximum long polls of BullMQ clients, and again of plain takes; further ones get 429. Default 5,000. */
   @Checked('mmmq.broker.queues.max-long-polls')
   readonly maxLongPolls: number = SETTINGS['mmmq.broker.queues.max-long-polls'].default;
 }

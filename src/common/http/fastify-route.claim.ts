@@ -35,15 +35,19 @@ export function claimFastifyRoutes(fastify: FastifyInstance, paths: RoutePaths, 
   fastify.addHook('onRoute', (route) => {
     if (![route.method].flat().includes('POST')) return;
     if (route.url !== paths.single && route.url !== paths.batch) return;
-    const rule = route.url === paths.single ? bodies.single : bodies.batch;
-    // Plugins that also read the body, such as fastify-raw-body, stop at this limit.
-    route.bodyLimit = rule.maxBytes;
-    // Deferred until later plugins have added their hooks. Fastify reads hooks from the options when it gets ready.
-    queueMicrotask(() => claim(route, bodies, rule));
+    claimFastifyRoute(route, bodies, route.url === paths.single ? bodies.single : bodies.batch);
   });
 }
 
-function claim(route: RouteOptions, bodies: BodyReader, rule: BodyRule): void {
+/** Claims the body of one route. Call it from an `onRoute` hook. */
+export function claimFastifyRoute(route: RouteOptions, bodies: Pick<BodyReader, 'claim'>, rule: BodyRule): void {
+  // Plugins that also read the body, such as fastify-raw-body, stop at this limit.
+  route.bodyLimit = rule.maxBytes;
+  // Deferred until later plugins have added their hooks. Fastify reads hooks from the options when it gets ready.
+  queueMicrotask(() => claim(route, bodies, rule));
+}
+
+function claim(route: RouteOptions, bodies: Pick<BodyReader, 'claim'>, rule: BodyRule): void {
   const originalHeaders = new WeakMap<FastifyRequest, FastifyRequest['headers']>();
   const read: PreParsingHook = (request, reply, payload, done) => {
     const response = withHeadersOf(reply);

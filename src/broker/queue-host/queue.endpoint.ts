@@ -1,0 +1,225 @@
+import { isUtf8 } from 'node:buffer';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Readable } from 'node:stream';
+import { Inject, Injectable, Logger, type OnModuleDestroy } from '@nestjs/common';
+import { systemClock, WaitEnd } from '../../common/async/index.js';
+import {
+  type BodyBuffer,
+  type BodyRule,
+  type HttpAnswer,
+  intoBuffer,
+  JSON_TYPE,
+  onClose,
+  type PlatformRequest,
+  type PlatformResponse,
+  rejectionResponse,
+  requestOf,
+  respond,
+  responseOf,
+} from '../../common/http/index.js';
+import { SafeLogger } from '../../common/telemetry/index.js';
+import { DEFAULT_QUEUE_PREFIX, ErrorCode, errorStack, InvalidValueError, MmmqError } from '../../core/index.js';
+import { AuthError, type Principal } from '../auth/index.js';
+import { authResponse, PublishBodyReader } from '../publish/index.js';
+import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA } from '../settings/index.js';
+import type { PlainAction, PlainJobs } from './plain-jobs.js';
+import { QueueHost } from './queue-host.js';
+
+const MAX_TAKE_LENGTH = 8_192;
+
+/** Paths appear only in the log. */
+const FAILURES: Partial<Record<ErrorCode, readonly [status: number, reason: string]>> = {
+  [ErrorCode.DISK_FULL]: [507, "the broker's disk is full; retry later"],
+  [ErrorCode.CLOSED]: [503, 'the broker is stopping; retry later'],
+};
+
+/** An authenticated request whose body has arrived. */
+interface Exchange {
+  readonly principal: Principal;
+  readonly text: string;
+  /** Aborts when the client leaves or the broker stops. */
+  readonly signal: WaitEnd;
+  /** Returns the body's share of the budget. A request that waits must not keep others out. */
+  release(): void;
+}
+
+/** Admits the requests of the queue routes, and turns their failures into responses. */
+@Injectable()
+export class QueueEndpoint implements OnModuleDestroy {
+  readonly rule: BodyRule<BodyBuffer>;
+  readonly #logger = new SafeLogger(new Logger('Queues'));
+  readonly #inFlight = new Set<WaitEnd>();
+  #plain: Promise<PlainJobs> | undefined;
+  #longPolls = 0;
+  #isStopping = false;
+
+  constructor(
+    @Inject(BROKER_SETTINGS) private readonly settings: BrokerSettings,
+    @Inject(QueueHost) private readonly host: QueueHost,
+    @Inject(PublishBodyReader) private readonly bodies: PublishBodyReader,
+  ) {
+    this.rule = {
+      mediaTypes: [JSON_TYPE],
+      maxBytes: settings.queues.maxRequestBytes,
+      setting: 'mmmq.broker.queues.max-request-bytes',
+      receive: intoBuffer,
+    };
+  }
+
+  /** Reads the body before the application's parsers do, but only for a token with a queue scope. */
+  claim(
+    request: IncomingMessage,
+    response: ServerResponse,
+    rule: BodyRule,
+    next: () => void,
+    source: Readable = request,
+  ): void {
+    const principal = this.bodies.authenticate(request, response, source, withQueueScope);
+    this.bodies.claimFor(principal, request, response, rule, next, source);
+  }
+
+  /** The protocol of `mmmq/bullmq`. */
+  calls(request: PlatformRequest, response: PlatformResponse): Promise<void> {
+    return this.#serve(request, response, async () =>
+      rejectionResponse({ status: 404, reason: 'only the plain routes are served' }),
+    );
+  }
+
+  plain(
+    action: PlainAction,
+    request: PlatformRequest,
+    response: PlatformResponse,
+    names: { readonly queue: string; readonly id?: string },
+  ): Promise<void> {
+    return this.#serve(request, response, async ({ principal, text, signal, release }) => {
+      const queue = qualifiedName(names.queue, requestOf(request).url ?? '');
+      principal.assertMayUseQueue(queue);
+      const jobs = await (this.#plain ??= import('./plain-jobs.js').then(
+        ({ PlainJobs }) => new PlainJobs(this.#logger),
+      ));
+      // Only a take waits, and padding must not let it hold memory outside the budget.
+      if (action === 'take' && text.length > MAX_TAKE_LENGTH)
+        return rejectionResponse({
+          status: 413,
+          reason: `the body of a take is longer than ${MAX_TAKE_LENGTH} characters`,
+        });
+      const queues = await this.host.queues();
+      // A plain worker outlives the broker, so its locks must survive a restart.
+      const call = queues.client({ limits: await this.host.limits(), isRemote: true });
+      const wait = (timeoutMs: number, endsWithWork: boolean): Promise<void> => {
+        release();
+        return this.#longPoll(() =>
+          endsWithWork ? queues.waitForWork(queue, timeoutMs, signal) : systemClock.sleep(timeoutMs, signal),
+        );
+      };
+      return jobs[action]({ call, queue, id: names.id ?? '', text, principal, signal, wait });
+    });
+  }
+
+  /** Ends the long polls, for which the HTTP server would otherwise wait. */
+  onModuleDestroy(): void {
+    this.#isStopping = true;
+    for (const end of this.#inFlight) end.end();
+  }
+
+  async #longPoll(wait: () => Promise<void>): Promise<void> {
+    const { maxLongPolls } = this.settings.queues;
+    if (this.#longPolls >= maxLongPolls)
+      throw AuthError.later(
+        429,
+        `${maxLongPolls} requests are waiting (mmmq.broker.queues.max-long-polls); retry later`,
+        0,
+      );
+    this.#longPolls += 1;
+    try {
+      await wait();
+    } finally {
+      this.#longPolls -= 1;
+    }
+  }
+
+  async #serve(
+    platformRequest: PlatformRequest,
+    platformResponse: PlatformResponse,
+    handle: (exchange: Exchange) => Promise<HttpAnswer>,
+  ): Promise<void> {
+    const [request, response] = [requestOf(platformRequest), responseOf(platformResponse)];
+    const principal = await this.bodies.authenticate(request, response, request, withQueueScope);
+    if (principal === undefined) return;
+    const hasBody = request.method === 'POST';
+    let body = hasBody ? await this.bodies.bodyOf(request, response, this.rule) : undefined;
+    if (hasBody && body === undefined) return;
+    const release = (): void => {
+      body?.release();
+      body = undefined;
+    };
+    const signal = new WaitEnd();
+    const unwatch = onClose(request.socket, () => signal.end());
+    if (request.socket.destroyed) signal.end();
+    this.#inFlight.add(signal);
+    try {
+      const bytes = body?.received.bytes ?? Buffer.alloc(0);
+      const answer =
+        this.#rejectionOf(bytes) ??
+        (await handle({ principal, text: bytes.toString(), signal, release }).catch((error: unknown) =>
+          this.#failureOf(error),
+        ));
+      // An idle connection would delay the shutdown.
+      if (this.#isStopping && !response.headersSent) response.setHeader('connection', 'close');
+      respond(response, answer);
+    } finally {
+      this.#inFlight.delete(signal);
+      unwatch();
+      release();
+    }
+  }
+
+  #rejectionOf(body: Buffer): HttpAnswer | undefined {
+    if (this.host.isOnKafka) return rejectionResponse({ status: 404, reason: NO_QUEUES_ON_KAFKA });
+    if (this.settings.queues.serve === false)
+      return rejectionResponse({
+        status: 404,
+        reason: 'this broker does not serve job queues: mmmq.broker.queues.serve is false',
+      });
+    if (this.#isStopping) return this.#failureOf(new MmmqError(ErrorCode.CLOSED, 'stopping'));
+    return isUtf8(body) ? undefined : rejectionResponse({ status: 400, reason: 'the body must be valid UTF-8' });
+  }
+
+  #failureOf(error: unknown): HttpAnswer {
+    if (error instanceof AuthError) return authResponse(error);
+    if (error instanceof InvalidValueError) return rejectionResponse({ status: 400, reason: error.message });
+    if (error instanceof MmmqError && error.code === ErrorCode.QUEUE_LIMIT)
+      return rejectionResponse({ status: 422, reason: withBrokerSetting(error.message) });
+    const known = error instanceof MmmqError ? FAILURES[error.code] : undefined;
+    if (known === undefined) this.#logger.error('a queue request failed', errorStack(error));
+    const [status, reason] = known ?? [
+      503,
+      "the request failed and may or may not have taken effect; see the broker's log",
+    ];
+    return rejectionResponse({ status, reason });
+  }
+}
+
+function withQueueScope(principal: Principal): Principal {
+  principal.assertMayUseQueue();
+  return principal;
+}
+
+/** The store names the option of a connection, but the broker's settings decide here. */
+function withBrokerSetting(message: string): string {
+  return message.replace(
+    /limits\.(\w+) of the connection/,
+    (_, name: string) => `mmmq.broker.queues.${name.replaceAll(/[A-Z]/g, '-$&').toLowerCase()}`,
+  );
+}
+
+function qualifiedName(queue: string, url: string): string {
+  const queryAt = url.indexOf('?');
+  const query = new URLSearchParams(queryAt < 0 ? '' : url.slice(queryAt));
+  const unknown = [...query.keys()].find((key) => key !== 'prefix');
+  if (unknown !== undefined)
+    throw new InvalidValueError('query parameter', unknown, 'only prefix is known; other fields go in the body');
+  if (queue === '' || queue.includes(':'))
+    throw new InvalidValueError('queue name', queue, 'must not be empty or contain ":"');
+  return `${query.get('prefix') || DEFAULT_QUEUE_PREFIX}:${queue}`;
+}
