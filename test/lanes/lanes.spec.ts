@@ -11,13 +11,14 @@ import { changedPaths, lanesFor, runsSpec, select } from './selection.mjs';
 
 const ROOT = join(import.meta.dirname, '../..');
 const NAMES = Object.keys(LANES);
-const GENERATED = /^(\..*|node_modules|dist|reports)$/;
+/** Generated folders, and the sample applications, whose tests the package lane runs after it has installed them. */
+const WITHOUT_SPECS = /^(\..*|node_modules|dist|reports|nest-new)$/;
 
 async function specsBelow(directory: string): Promise<string[]> {
   const specs: string[] = [];
   for (const entry of await readdir(directory, { withFileTypes: true })) {
     const path = join(directory, entry.name);
-    if (entry.isDirectory() && !GENERATED.test(entry.name)) specs.push(...(await specsBelow(path)));
+    if (entry.isDirectory() && !WITHOUT_SPECS.test(entry.name)) specs.push(...(await specsBelow(path)));
     else if (/\.(spec|test)\.[cm]?[jt]s$/.test(entry.name)) specs.push(path);
   }
   return specs;
