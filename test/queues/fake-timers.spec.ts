@@ -113,6 +113,15 @@ describe('a new application for each test, under fake timers', () => {
     await jest.advanceTimersByTimeAsync(10 * SECOND);
     expect(runs).toHaveLength(1);
   });
+
+  it('keeps the lock of a running job when the date is set forward', async () => {
+    const job = await queue.add('report', { takesMs: 2 * MINUTE });
+    await jest.advanceTimersByTimeAsync(29 * SECOND);
+    jest.setSystemTime(START + 24 * HOUR);
+    await jest.advanceTimersByTimeAsync(2 * MINUTE);
+    expect(runs).toEqual([0]);
+    expect(await job.getState()).toBe('completed');
+  });
 });
 
 it('runs a delayed job if the timers are faked after the application has started', async () => {
