@@ -294,3 +294,13 @@ describe('a limit', () => {
     expect(seen.trouble).toEqual([expect.stringContaining('limits.maxDataBytes')]);
   });
 });
+
+it('a closing worker gives up a completion that the disk never stores', async () => {
+  const { queue, seen, newWorker } = await application();
+  const worker = newWorker(async () => void (before = { write: failWithEio }));
+  await queue.add('job', {});
+  await until(() => seen.errors.length > 0);
+  await worker.close();
+  before = {};
+  expect([seen.completed, await queue.getJobCounts('active', 'failed')]).toEqual([[], { active: 1, failed: 0 }]);
+}, 120_000);

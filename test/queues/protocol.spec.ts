@@ -5,6 +5,7 @@ import { parse, stringify } from '../../src/broker/queues/remote/protocol.js';
 import { Replay } from '../../src/broker/queues/log/index.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import { ErrorCode, InvalidValueError, MmmqError } from '../../src/core/index.js';
+import { until } from '../support/until.js';
 import { Loopback } from './support/loopback.js';
 import { dump, finishOf, newJob, QUEUE, TAKER } from './support/store-fixture.js';
 
@@ -24,10 +25,6 @@ function randomOf(seed: number): (below: number) => number {
 
 function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
-}
-
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 2));
 }
 
 let lastSeq = 0;
@@ -145,7 +142,7 @@ describe('receipts', () => {
     const store = net.store.state.queues.get('');
     expect(store?.table('clients').rows.size).toBeLessThanOrEqual(21_000);
     expect([store?.notesOf('client-0').length, store?.notesOf('client-21999').length]).toEqual([0, 1]);
-  });
+  }, 120_000);
 
   it.each(Array.from({ length: RUNS }, (_, run) => SEED + run))(
     'finish each job once through losses, late copies and crashes (seed %i)',

@@ -1,0 +1,91 @@
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, expect, it } from '@jest/globals';
+import { Queue, QueueEvents, Worker } from 'bullmq';
+import { mmmqConnection } from '../../src/bullmq/index.js';
+import { WaitEnd } from '../../src/common/async/index.js';
+import { until } from '../support/until.js';
+import { Loopback } from './support/loopback.js';
+
+/* Unmodified BullMQ with `{ url }`, behind a proxy that can respond by itself. */
+
+const TOKEN = 'secret-token';
+const opened: { close(): Promise<void> }[] = [];
+let net: Loopback;
+let server: Server;
+let url: string;
+let intercept: (request: IncomingMessage) => number | undefined;
+
+beforeEach(async () => {
+  net = await Loopback.open();
+  intercept = () => undefined;
+  server = createServer((request, response) => {
+    const gone = new WaitEnd();
+    response.on('close', () => gone.end());
+    const respond = async (): Promise<unknown> => {
+      const [body, own] = [await text(request), intercept(request)];
+      const echo = JSON.stringify({ message: request.headers.authorization });
+      if (own !== undefined) return response.writeHead(own, { 'retry-after': '0' }).end(echo);
+      const answer = await net.handle(body, gone);
+      return response.writeHead(answer.status).end(answer.body);
+    };
+    respond().catch(() => response.destroy());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+});
+
+afterEach(async () => {
+  await Promise.all(opened.splice(0).map((each) => each.close()));
+  server.closeAllConnections();
+  await Promise.all([once(server.close(), 'close'), net.stop()]);
+});
+
+function keep<Each extends NodeJS.EventEmitter & (typeof opened)[number]>(each: Each): Each {
+  opened.push(each.on('error', () => undefined));
+  return each;
+}
+
+it('runs a job on the next broker of a list, through rate limits', async () => {
+  let requests = 0;
+  intercept = ({ url: path, headers }) => {
+    if (path !== '/queues/calls') return path === '/down/calls' ? 502 : 404;
+    if (headers.authorization !== `Bearer ${TOKEN}`) return 401;
+    return (requests += 1) % 3 === 0 ? 429 : undefined;
+  };
+  const connection = mmmqConnection({ url: [`${url}/down`, url], token: TOKEN });
+  const queue = keep(new Queue('q', { connection }));
+  const events = keep(new QueueEvents('q', { connection, lastEventId: '0' }));
+  await keep(new Worker('q', async ({ data }) => data * 2, { connection, name: 'one' })).waitUntilReady();
+  expect(await (await queue.add('double', 21)).waitUntilFinished(events)).toBe(42);
+  expect([await queue.getWorkersCount(), await queue.getCompletedCount()]).toEqual([1, 1]);
+});
+
+it.each([
+  [401, 'set the option token'],
+  [403, 'scope queue:<pattern>'],
+  [404, 'serves no job queues there'],
+])('explains the status %i without the token', async (status, remedy) => {
+  intercept = () => status;
+  const queue = keep(new Queue('q', { connection: mmmqConnection({ url, token: TOKEN }) }));
+  const { message } = (await queue.add('job', {}).catch((error: unknown) => error)) as Error;
+  expect(message).toContain(remedy);
+  expect(message).not.toContain(TOKEN);
+});
+
+it('lets a worker report a broker that is down, close meanwhile, or start once it is back', async () => {
+  intercept = () => 503;
+  const connection = mmmqConnection({ url, retryForMs: 0 });
+  const errors: Error[] = [];
+  const done: unknown[] = [];
+  const closing = keep(new Worker('q', async () => undefined, { connection }));
+  keep(new Worker('q', async ({ data }) => done.push(data), { connection })).on('error', (error) => errors.push(error));
+  await until(() => errors.length > 0);
+  expect(errors[0]?.message).toContain('is unavailable');
+  await closing.close();
+  intercept = () => undefined;
+  await keep(new Queue('q', { connection })).add('job', 1);
+  await until(() => done.length === 1);
+});
