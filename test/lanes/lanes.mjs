@@ -211,6 +211,9 @@ export const LANES = {
     exclude: [POSTGRES_SPECS],
     gate: specs('queues/differential'),
     covers: [
+      'src/broker/queue-places/',
+      'src/broker/queues/',
+      'src/engines/memory/',
       'src/bullmq/',
       'src/cli/',
       'src/consumer/',
