@@ -49,7 +49,7 @@ const ALLOWED_FILES = {
 /** What each folder of the broker may import. Only `storage` chooses the engine. */
 const ALLOWED_IN_BROKER = {
   settings: [],
-  storage: ['settings'],
+  storage: ['settings', 'queue-places'],
   migration: ['settings', 'storage'],
   transactions: ['settings', 'topic-queue', 'delay'],
   'topic-queue': ['settings'],

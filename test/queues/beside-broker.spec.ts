@@ -7,10 +7,10 @@ import { Worker } from 'bullmq';
 import { RetentionService } from '../../src/broker/management/retention/retention.service.js';
 import { DirectoryQueueLog } from '../../src/broker/queue-places/directory.queue-log.js';
 import { mmmqConnection } from '../../src/bullmq/index.js';
-import { WaitEnd } from '../../src/common/async/index.js';
 import { DataDirectoryLock, NodeFileSystem } from '../../src/common/file-system/index.js';
 import { MessageListener } from '../../src/consumer/index.js';
 import { ENGINE, type Engine } from '../../src/core/index.js';
+import { SharedDirectory } from '../../src/engines/file/index.js';
 import { BrokerModule, TopicQueueService } from '../../src/index.js';
 import { LocalModule, type LocalOptions } from '../../src/local/index.js';
 import { Producer } from '../../src/producer/index.js';
@@ -128,8 +128,8 @@ describe('job queues beside a broker', () => {
 
   it('complete the reads that are in flight when a broker starts or stops', async () => {
     const dir = await newDirectory();
-    const options = { dir, lockWaitMs: 0, logger: console, signal: new WaitEnd(), onWait: () => undefined };
-    const log = keep(await DirectoryQueueLog.open(options));
+    const directory = await SharedDirectory.join(new NodeFileSystem(), dir, 'queues');
+    const log = keep(await DirectoryQueueLog.open(directory, console));
     await log.appendAt(0, [Buffer.from('T')], {});
     const state = { isReading: true };
     // More readers than an engine has permits, so some always wait for one.

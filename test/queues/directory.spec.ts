@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { chmod, mkdir, readdir, rmdir, symlink, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, rm, rmdir, symlink, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { Queue } from 'bullmq';
 import { createMmmqBackend, mmmqConnection } from '../../src/bullmq/index.js';
+import { DataDirectoryLock, NodeFileSystem } from '../../src/common/file-system/index.js';
 import { nodeProcesses } from '../support/node-process.js';
-import { mmmq } from '../support/recording-terminal.js';
 import { smallDisks } from '../support/small-disk.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
@@ -14,7 +14,7 @@ import { directoryQueues } from './support/directory-queues.js';
 const BROKER_WORDS = /broker|rootDir|root-dir|dead letter|publish/i;
 const newDirectory = temporaryDirectories();
 const newProcess = nodeProcesses();
-const { queueOn, waitingIn } = directoryQueues();
+const { keep, queueOn, waitingIn } = directoryQueues();
 const disks = smallDisks();
 const describeMounted = 'isMounted' in disks && disks.isMounted ? describe : describe.skip;
 afterEach(() => void jest.restoreAllMocks());
@@ -101,22 +101,24 @@ describeMounted('a mounted directory', () => {
     }));
 });
 
-describe('a directory that another process holds', () => {
-  it('gives an error after lockWaitMs that names the process and the options, and opens once it is free', async () => {
+describe('a directory that an offline tool holds', () => {
+  const hold = async (dir: string) => {
+    const lock = await DataDirectoryLock.acquire(new NodeFileSystem(), dir);
+    let released: Promise<void> | undefined;
+    return keep({ close: () => (released ??= lock.release()) });
+  };
+
+  it('gives an error after lockWaitMs that names the option, and opens once it is free', async () => {
     const dir = await newDirectory();
-    const holder = run('hold', dir);
-    await holder.printed(/holding/);
-    const warn = jest.spyOn(console, 'warn').mockReturnValue();
+    const holder = await hold(dir);
     const queue = queueOn(dir, 'mail', 100);
     const error = await queue.add('job', 1).catch((reason: Error) => reason);
     expect(error).toMatchObject({
       code: 'MMMQ_LOCKED',
-      message: expect.stringMatching(`100 ms \\(lockWaitMs\\).*another process \\(${holder.pid}\\).*set dir`),
+      message: expect.stringMatching('after 100 ms: .*offline tool holds the directory.*raise lockWaitMs'),
     });
     expect((error as Error).message).not.toMatch(BROKER_WORDS);
-    expect((await mmmq(['verify', dir])).notes).toContain(`job queues (process ${holder.pid})`);
-    expect(warn).toHaveBeenCalledWith(expect.stringContaining('is in use; waiting up to 100 ms'));
-    await holder.end('SIGKILL');
+    await holder.close();
     await queue.add('job', 2);
     await queue.close();
     expect(await waitingIn(dir)).toEqual([2]);
@@ -124,28 +126,47 @@ describe('a directory that another process holds', () => {
 
   it('does not keep a queue, a worker or the process from closing during the wait', async () => {
     const dir = await newDirectory();
-    await queueOn(dir).waitUntilReady();
+    await hold(dir);
     const program = run('giveUp', dir);
     await program.printed(/waiting/);
-    await until(() => program.errors.includes('is in use; waiting up to 3600000 ms'));
+    await until(() => program.errors.includes('waiting for the job queues in'));
     program.kill('SIGUSR2');
     expect(await program.ended()).toEqual({ code: 0, signal: null });
     expect(program.output).toBe('waiting\nrejected Connection is closed.\nclosed\n');
   });
+});
 
-  it('passes to a restarted application only when the old one has finished its active job', async () => {
+describe('a directory that is removed', () => {
+  it('rejects each add in the words of job queues', async () => {
+    jest.spyOn(console, 'error').mockReturnValue();
+    const dir = await newDirectory();
+    const queue = queueOn(dir);
+    await queue.add('job', 1);
+    await rm(dir, { recursive: true });
+    const errors: Error[] = [];
+    await until(async () => {
+      await queue.add('job', 2).catch((error) => errors.push(error));
+      return errors.length >= 3;
+    });
+    expect(errors.join()).not.toMatch(/topic|messages/);
+    expect(errors.at(-1)?.message).toMatch(/was removed/);
+  });
+});
+
+describe('a restarted application', () => {
+  it('works while the old one finishes its active job, and does not run that job', async () => {
     const dir = await newDirectory();
     const old = run('nest', dir);
     await Promise.all([old.printed(/started/), old.printed(/running own job/)]);
-    const next = run('nest', dir);
-    await until(() => next.errors.includes('is in use; waiting'));
     old.kill('SIGTERM');
     await old.printed(/stopping/);
+    const next = run('nest', dir);
+    await next.printed(/running own job/);
     old.kill('SIGUSR2');
-    await Promise.all([old.ended(), next.printed(/started/), next.printed(/running/)]);
-    expect(next.output).toContain('completed 1');
+    await Promise.all([old.ended(), next.printed(/started/)]);
+    expect(await queueOn(dir, 'mail', 20_000).getCompletedCount()).toBe(1);
     expect(next.output).not.toContain('old job');
-    expect(old.errors).toBe('');
+    expect(old.errors).not.toMatch(/error/i);
   });
 });
 

@@ -3,7 +3,9 @@ import { basename, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Worker } from 'bullmq';
 import { mmmqConnection } from '../../src/bullmq/index.js';
+import type { DirectoryQueues } from '../../src/broker/queue-places/directory-queues.js';
 import { Place } from '../../src/broker/queue-places/place.js';
+import type { QueueStore } from '../../src/broker/queues/index.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import { NodeFileSystem, realPathOf } from '../../src/common/file-system/index.js';
 import { mmmq } from '../support/recording-terminal.js';
@@ -192,7 +194,8 @@ describe('mmmq backup', () => {
   async function compact(dir: string): Promise<void> {
     const location = { dir: realPathOf(dir), lockWaitMs: 0 };
     const [place, client] = Place.join(location, '');
-    await (await place.store(location, new WaitEnd())).compact();
+    const { store } = (await place.store(location, new WaitEnd())) as DirectoryQueues;
+    await (store as QueueStore).compact();
     await place.leave(client);
   }
 

@@ -1,17 +1,11 @@
 import type { QueueLog, QueueLogger } from '../queues/index.js';
-import { systemClock, type WaitSignal } from '../../common/async/index.js';
-import {
-  DataDirectoryLockedError,
-  ensureDirectory,
-  FileError,
-  NodeFileSystem,
-} from '../../common/file-system/index.js';
 import {
   type AppendOptions,
   type AppendOutcome,
   conflictError,
   type Engine,
   ErrorCode,
+  errorMessage,
   type LogEntry,
   type LogUsage,
   MmmqError,
@@ -20,18 +14,7 @@ import {
   type ReadLimits,
   type TopicLog,
 } from '../../core/index.js';
-import { openQueuesEngine, SharedDirectory, waitForLock } from '../../engines/file/index.js';
-
-export interface DirectoryLogOptions {
-  /** Absolute. */
-  readonly dir: string;
-  readonly lockWaitMs: number;
-  readonly logger: QueueLogger;
-  /** Ends the wait for the lock. */
-  readonly signal: WaitSignal;
-  /** Called once if another process holds the directory. */
-  onWait(): void;
-}
+import { openQueuesEngine, type SharedDirectory } from '../../engines/file/index.js';
 
 interface Attachment {
   readonly engine: Engine;
@@ -54,14 +37,14 @@ export class DirectoryQueueLog implements QueueLog {
 
   private constructor(
     private readonly directory: SharedDirectory,
-    private readonly options: DirectoryLogOptions,
+    private readonly logger: QueueLogger,
   ) {
     directory.recallQueues = () => this.#detach();
   }
 
-  /** Locks the directory, unless this process's broker has done so, and recovers the log. */
-  static async open(options: DirectoryLogOptions): Promise<DirectoryQueueLog> {
-    const log = new DirectoryQueueLog(await join(options), options);
+  /** Recovers the log. It leaves the directory when it closes, or if this fails. */
+  static async open(directory: SharedDirectory, logger: QueueLogger): Promise<DirectoryQueueLog> {
+    const log = new DirectoryQueueLog(directory, logger);
     try {
       await log.#use(async () => undefined);
     } catch (error) {
@@ -88,7 +71,10 @@ export class DirectoryQueueLog implements QueueLog {
       offset === log.nextOffset
         ? log.append(payloads, undefined, options)
         : { offsets: [], failure: conflictError(QUEUES_LOG) },
-    ).catch((failure: MmmqError) => ({ offsets: [], failure }));
+    ).then(
+      (outcome) => (outcome.failure === undefined ? outcome : { ...outcome, failure: this.#worded(outcome.failure) }),
+      (failure: MmmqError) => ({ offsets: [], failure: this.#worded(failure) }),
+    );
   }
 
   read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
@@ -105,6 +91,18 @@ export class DirectoryQueueLog implements QueueLog {
 
   close(): Promise<void> {
     return this.#close(false);
+  }
+
+  /** The engine's message speaks of a topic. */
+  #worded(failure: MmmqError): MmmqError {
+    if (failure.code !== ErrorCode.TOPIC_REFUSING) return failure;
+    return new MmmqError(
+      failure.code,
+      `the job queues in ${this.directory.path} cannot be written, so nothing was stored ` +
+        `(${errorMessage(failure.cause)}): if the directory was removed or moved, restart the processes that use ` +
+        'it; otherwise check its disk',
+      { cause: failure.cause },
+    );
   }
 
   async #close(hasFailed: boolean): Promise<void> {
@@ -132,9 +130,8 @@ export class DirectoryQueueLog implements QueueLog {
   async #attach(): Promise<void> {
     if (this.#isClosed) throw new MmmqError(ErrorCode.CLOSED, 'the job queues are closed');
     if (this.#attachment !== undefined) return;
-    const { dir, logger } = this.options;
-    const engine =
-      this.directory.brokerEngine ?? (this.#ownEngine ??= await openQueuesEngine(dir, this.directory.lock, logger));
+    const { path, lock, brokerEngine } = this.directory;
+    const engine = brokerEngine ?? (this.#ownEngine ??= await openQueuesEngine(path, lock, this.logger));
     this.#lastLog = await engine.create(QUEUES_LOG);
     this.#attachment = { engine, log: this.#lastLog };
   }
@@ -145,41 +142,4 @@ export class DirectoryQueueLog implements QueueLog {
     if (this.#inFlight > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     await engine?.close();
   }
-}
-
-async function join({ dir, lockWaitMs, logger, signal, onWait }: DirectoryLogOptions): Promise<SharedDirectory> {
-  const fileSystem = new NodeFileSystem();
-  try {
-    await ensureDirectory(fileSystem, dir);
-    return await waitForLock(() => SharedDirectory.join(fileSystem, dir, 'queues'), {
-      clock: systemClock,
-      waitMs: lockWaitMs,
-      signal,
-      onWait: () => {
-        onWait();
-        if (!signal.aborted) logger.warn(`the directory ${dir} is in use; waiting up to ${lockWaitMs} ms`);
-      },
-    });
-  } catch (error) {
-    if (error instanceof DataDirectoryLockedError) throw lockedError(error, lockWaitMs);
-    if (!(error instanceof FileError)) throw error;
-    const remedy = error.isDiskFull
-      ? 'free disk space, or set dir to a directory on another disk'
-      : `make ${error.path} writable for this process, or set dir to another directory`;
-    throw new MmmqError(error.code, `cannot open the job queues in ${dir} (${error.message}): ${remedy}`, {
-      cause: error,
-    });
-  }
-}
-
-function lockedError({ rootDir, owner }: DataDirectoryLockedError, lockWaitMs: number): MmmqError {
-  const holder =
-    owner === String(process.pid)
-      ? 'another thread, test file or copy of mmmq in this process; close its queues and workers'
-      : `another process${owner === '' ? '' : ` (${owner})`}; stop that process`;
-  return new MmmqError(
-    ErrorCode.LOCKED,
-    `cannot open the job queues in ${rootDir}: after ${lockWaitMs} ms (lockWaitMs), the directory is still in use by ` +
-      `${holder}, or set dir to another directory`,
-  );
 }

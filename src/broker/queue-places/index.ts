@@ -1,2 +1,2 @@
 export type { BrokerLocation, DirectoryLocation, Location, PostgresLocation } from './location.js';
-export { type Client, Place } from './place.js';
+export { type Client, Place, serveDirectory } from './place.js';

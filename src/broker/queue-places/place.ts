@@ -7,7 +7,7 @@ import {
   RemoteQueues,
 } from '../queues/index.js';
 import { type WaitSignal, WaitEnd } from '../../common/async/index.js';
-import { DirectoryQueueLog } from './directory.queue-log.js';
+import { DirectoryQueues, type DirectoryOptions } from './directory-queues.js';
 import type { Location } from './location.js';
 import { openPostgresQueues, postgresKeyOf } from './postgres-queues.js';
 
@@ -21,6 +21,8 @@ const logger: QueueLogger = {
 export interface Client {
   readonly id: number;
   readonly connectedAtMs: number;
+  /** False if its connection has `serve: false`. */
+  readonly mayServe: boolean;
   name: string;
 }
 
@@ -52,7 +54,8 @@ export class Place {
           ? postgresKeyOf(location)
           : JSON.stringify(location);
     const place = Place.#open.get(key) ?? new Place(key);
-    const client = { id: (Place.#lastClientId += 1), connectedAtMs: Date.now(), name };
+    const mayServe = !('dir' in location) || location.serve !== false;
+    const client = { id: (Place.#lastClientId += 1), connectedAtMs: Date.now(), mayServe, name };
     Place.#open.set(key, place);
     place.clients.add(client);
     return [place, client];
@@ -76,7 +79,11 @@ export class Place {
 
   #startOpening(location: Location): Opening {
     const [blocked, end] = [new WaitEnd(), new WaitEnd()];
-    const store = this.#closed.then(() => openStore(location, end, () => blocked.end()));
+    // The last client may leave before its calls have ended, and must not make this process an owner meanwhile.
+    let isAllowed = !('dir' in location) || location.serve !== false;
+    const mayServe = (): boolean =>
+      (isAllowed = this.clients.size === 0 ? isAllowed : [...this.clients].every((client) => client.mayServe));
+    const store = this.#closed.then(() => openStore(location, { signal: end, onWait: () => blocked.end(), mayServe }));
     store.catch(() => (this.#opening = this.#opening?.store === store ? undefined : this.#opening));
     return { store, blocked, end };
   }
@@ -95,10 +102,29 @@ export class Place {
   }
 }
 
-async function openStore(location: Location, signal: WaitSignal, onWait: () => void): Promise<QueueAccess> {
+/**
+ * Keeps the job queues of a broker's directory open, so that they serve other processes.
+ * @returns a function that ends that
+ */
+export async function serveDirectory(dir: string): Promise<() => Promise<void>> {
+  const location = { dir, lockWaitMs: 0 };
+  const [place, client] = Place.join(location, 'broker');
+  try {
+    await place.store(location, new WaitEnd());
+  } catch (error) {
+    await place.leave(client);
+    throw error;
+  }
+  return () => place.leave(client);
+}
+
+async function openStore(
+  location: Location,
+  sharing: Pick<DirectoryOptions, 'signal' | 'onWait' | 'mayServe'>,
+): Promise<QueueAccess> {
   if ('postgres' in location) return openPostgresQueues(location, logger);
   if ('memory' in location) return QueueStore.open(new MemoryQueueLog(), { logger, hasStrictLocks: true });
   if ('url' in location)
     return new RemoteQueues(new HttpQueueTransport(location.url, location.token), { retryForMs: location.retryForMs });
-  return QueueStore.open(await DirectoryQueueLog.open({ ...location, logger, signal, onWait }), { logger });
+  return DirectoryQueues.open({ ...location, ...sharing, logger });
 }

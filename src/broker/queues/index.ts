@@ -2,7 +2,14 @@ export type { Patience } from './group-commit.js';
 export { MemoryQueueLog, type QueueLog, type QueueLogger } from './log/index.js';
 export type { ClientOptions, ConnectedClient, QueueAccess, QueueCall, Stamp } from './queue-access.js';
 export { QueueStore } from './queue-store.js';
-export { afterPendingPromises, clearTimeout, setTimeout } from './real-timers.js';
+export {
+  afterPendingPromises,
+  clearInterval,
+  clearTimeout,
+  monotonicMs,
+  setInterval,
+  setTimeout,
+} from './real-timers.js';
 export {
   type QueueResponse,
   type QueueTransport,

@@ -67,6 +67,7 @@ export class StorageModule {
                 offsetIndexes,
                 checkpoints,
                 logger: new SafeLogger(new Logger('Storage')),
+                serveQueues: async (dir) => (await import('../queue-places/index.js')).serveDirectory(dir),
               },
               {
                 rootDir: broker.storage.rootDir,

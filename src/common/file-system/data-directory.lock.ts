@@ -3,6 +3,7 @@ import { ErrorCode, MmmqError } from '../../core/index.js';
 import { OpenMode, type File, type FileSystem } from './file-system.port.js';
 import { FileError } from './file.error.js';
 import { readFully, writeFully } from './positional-io.js';
+import { withFile } from './with-file.js';
 
 /** The leading dot prevents a collision with a topic name. */
 export const LOCK_FILE_NAME = '.mmmq.lock';
@@ -22,19 +23,38 @@ export class DataDirectoryLockedError extends MmmqError {
     readonly owner: string,
     /** Whether that process had only job queues in the directory. */
     readonly isQueues: boolean = false,
+    /** The `lockWaitMs` of a `LocalModule`, which has passed. */
+    waitedMs?: number,
   ) {
-    super(
-      ErrorCode.LOCKED,
-      owner === String(process.pid) && !isQueues
-        ? `the data directory ${rootDir} is in use by another broker in this process (${owner}): ` +
-            'import BrokerModule once, or give each its own directory; an earlier application that was not ' +
-            'closed also keeps the lock until the process exits'
-        : `the data directory ${rootDir} is in use by ${isQueues ? 'job queues' : 'another broker'}` +
-            `${owner === '' ? '' : ` (process ${owner})`} or an offline tool: ` +
-            'stop it, or give this broker its own directory (--data-dir or ' +
-            'mmmq.broker.storage.root-dir; embedded: storage.rootDir of BrokerModule)',
-    );
+    super(ErrorCode.LOCKED, `the data directory ${rootDir} is in use by ${holderAndRemedy(owner, isQueues, waitedMs)}`);
   }
+}
+
+function holderAndRemedy(owner: string, isQueues: boolean, waitedMs: number | undefined): string {
+  const named = owner === '' ? '' : ` (process ${owner})`;
+  const [after, orWait] =
+    waitedMs === undefined
+      ? ['', '']
+      : [` after ${waitedMs} ms`, ', or raise lockWaitMs of LocalModule if it needs longer to finish'];
+  if (isQueues)
+    return (
+      `job queues${named}, which did not hand it over, or an offline tool${after}: ` +
+      `resume or stop that process${orWait}; job queues hand over only to a broker of the same user, and not on Windows`
+    );
+  if (owner === String(process.pid))
+    return (
+      `another broker in this process (${owner})${after}: ` +
+      (waitedMs === undefined
+        ? 'import BrokerModule once, or give each its own directory'
+        : 'import LocalModule once, and no BrokerModule next to it') +
+      '; an earlier application that was not closed also keeps the lock until the process exits'
+    );
+  return (
+    `another broker${named} or an offline tool${after}: stop it` +
+    (orWait ||
+      ', or give this broker its own directory (--data-dir or mmmq.broker.storage.root-dir; embedded: ' +
+        'storage.rootDir of BrokerModule)')
+  );
 }
 
 /**
@@ -63,6 +83,12 @@ export class DataDirectoryLock {
       }
       await file.close();
     }
+  }
+
+  /** The process ID that the holder has signed with, or an empty string. It does not touch the lock. */
+  static signerOf(fileSystem: FileSystem, rootDir: string): Promise<string> {
+    const read = async (file: File): Promise<string> => (await ownerOf(file))[0];
+    return withFile(fileSystem, join(rootDir, LOCK_FILE_NAME), OpenMode.READING, read).catch(() => '');
   }
 
   /**

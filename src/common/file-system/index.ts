@@ -16,6 +16,7 @@ export { openFileLimit } from './open-file-limit.js';
 export { MAX_IDLE_OPEN_FILES, OpenFiles } from './open-files.js';
 export { pathIn } from './path-in.js';
 export { readFully, writeFully } from './positional-io.js';
+export { ForeignSocketsError, type PrivateListener, PrivateSockets } from './private-sockets.js';
 export { ReadOnlyFileSystem } from './read-only.file-system.js';
 export { directoryProblem, realPathOf } from './real-path.js';
 export { withFile } from './with-file.js';

@@ -34,10 +34,7 @@ interface LockWait {
  * Repeats an attempt while the directory is in use.
  * @throws {DataDirectoryLockedError} after `waitMs`; the signal's reason if it ends the wait
  */
-export async function waitForLock<T>(
-  attempt: () => Promise<T>,
-  { clock, waitMs, signal, onWait }: LockWait,
-): Promise<T> {
+async function waitForLock<T>(attempt: () => Promise<T>, { clock, waitMs, signal, onWait }: LockWait): Promise<T> {
   const endMs = clock.monotonicMs() + waitMs;
   for (let isFirst = true; ; isFirst = false) {
     try {

@@ -1,5 +1,5 @@
+export { BrokerPriority } from './broker-priority.js';
 export { CheckpointStore } from './checkpoint/index.js';
-export { waitForLock } from './directory-ownership.js';
 export { FileEngine, MAX_FILES_IN_USE } from './file-engine.js';
 export { openFileEngine, openQueuesEngine } from './open-file-engine.js';
 export { assertNothingLeftBehind, checkMovedTo, DirectoryNotes, MOVED_FILE_NAME } from './recovery/index.js';

@@ -1,7 +1,23 @@
+import * as timers from 'node:timers';
 import { Semaphore } from '../../common/async/index.js';
-import { DataDirectoryLock, type FileSystem, realPathOf } from '../../common/file-system/index.js';
+import {
+  DataDirectoryLock,
+  DataDirectoryLockedError,
+  type FileSystem,
+  PrivateSockets,
+  realPathOf,
+} from '../../common/file-system/index.js';
+import { errorMessage } from '../../core/index.js';
+import { BrokerPriority } from './broker-priority.js';
 import type { HeldLock } from './directory-ownership.js';
 import { FileEngine, type FileEngineDependencies, type FileEngineOptions } from './file-engine.js';
+
+/** Captured now, because an application's tests may fake the timers later. */
+const { setTimeout, clearTimeout } = timers;
+
+/** How often a broker checks whether another process wants its job queues. */
+const REQUEST_POLL_MS = 250;
+const SERVE_RETRY_MS = 5_000;
 
 type User = 'broker' | 'queues';
 
@@ -26,7 +42,7 @@ export class SharedDirectory {
   readonly #users = new Set<User>();
 
   private constructor(
-    private readonly path: string,
+    readonly path: string,
     readonly lock: DataDirectoryLock,
   ) {}
 
@@ -46,6 +62,12 @@ export class SharedDirectory {
     });
   }
 
+  /** Whether a broker of this process holds the directory, or is recovering it. */
+  static hasBroker(realPath: string): boolean {
+    const directory = held.get(realPath);
+    return directory !== undefined && directory.#users.has('broker');
+  }
+
   /** @param hasFailed whether the user failed to start, and so must leave no lock file that it has created */
   leave(user: User, hasFailed: boolean): Promise<void> {
     return inOrder(this.path, async () => {
@@ -60,21 +82,39 @@ export class SharedDirectory {
   }
 }
 
-/** A broker's file engine. The job queues of its process may use the same directory. */
+export interface SharingDependencies extends FileEngineDependencies {
+  /** Opens the job queues of the directory, which then serve other processes. Resolves to a function that ends that. */
+  readonly serveQueues?: (realPath: string) => Promise<() => Promise<void>>;
+}
+
+/**
+ * A broker's file engine. The job queues of its process may use the same directory. Those of other processes hand the
+ * directory over to it, and are served once one of them asks.
+ */
 export class SharingFileEngine extends FileEngine {
   readonly #joined: { directory?: SharedDirectory | undefined };
+  readonly #priority: BrokerPriority;
+  readonly #deps: SharingDependencies;
+  readonly #options: FileEngineOptions;
+  #requestTimer: NodeJS.Timeout | undefined;
+  /** The last check for a request. Never rejects. */
+  #checked: Promise<void> | undefined;
+  #stopServing: (() => Promise<void>) | undefined;
+  #lastProblem: string | undefined;
 
-  constructor(deps: FileEngineDependencies, options: FileEngineOptions) {
+  constructor(deps: SharingDependencies, options: FileEngineOptions) {
     const joined: { directory?: SharedDirectory | undefined } = {};
+    const priority = new BrokerPriority(realPathOf(options.rootDir));
     const acquireLock = async (rootDir: string): Promise<HeldLock> => {
-      const directory = await SharedDirectory.join(deps.fileSystem, rootDir, 'broker');
+      const directory = await priority.acquire(() => SharedDirectory.join(deps.fileSystem, rootDir, 'broker'));
+      await priority.end();
       await directory.handover.acquire();
       joined.directory = directory;
       await directory.recallQueues?.();
       return brokerLockOf(directory);
     };
     super({ ...deps, acquireLock }, options);
-    this.#joined = joined;
+    [this.#joined, this.#priority, this.#deps, this.#options] = [joined, priority, deps, options];
   }
 
   override async open(): ReturnType<FileEngine['open']> {
@@ -83,7 +123,14 @@ export class SharingFileEngine extends FileEngine {
     try {
       const topics = await super.open();
       (joined.directory as SharedDirectory).brokerEngine = this;
+      if (this.#deps.serveQueues !== undefined) this.#checkForRequest(0);
       return topics;
+    } catch (error) {
+      await this.#priority.end();
+      // Only LocalModule has this option.
+      const { lockWaitMs } = this.#options;
+      if (!(error instanceof DataDirectoryLockedError) || lockWaitMs === undefined) throw error;
+      throw new DataDirectoryLockedError(error.rootDir, error.owner, error.isQueues, lockWaitMs);
     } finally {
       if (joined.directory !== earlier) joined.directory?.handover.release();
     }
@@ -92,11 +139,48 @@ export class SharingFileEngine extends FileEngine {
   override async close(): Promise<void> {
     const { directory } = this.#joined;
     if (directory?.brokerEngine !== this) return super.close();
+    await this.#endServing();
     await directory.handover.run(async () => {
       if (directory.brokerEngine !== this) return;
       directory.brokerEngine = undefined;
       await directory.recallQueues?.();
       await super.close();
+    });
+  }
+
+  /** Polls instead of listening, so that the directory of an application without job queues gets no socket. */
+  #checkForRequest(delayMs: number): void {
+    const check = async (): Promise<void> => {
+      const nextMs = await this.#serveIfRequested();
+      if (nextMs !== undefined && this.#requestTimer === timer) this.#checkForRequest(nextMs);
+    };
+    const timer = setTimeout(() => (this.#checked = check()), delayMs).unref();
+    this.#requestTimer = timer;
+  }
+
+  /** @returns when to check again; undefined once the queues are served */
+  async #serveIfRequested(): Promise<number | undefined> {
+    const { path, lock } = this.#joined.directory as SharedDirectory;
+    if (!(await new PrivateSockets(path).isRequested()) || !(await lock.isHeld())) return REQUEST_POLL_MS;
+    try {
+      this.#stopServing = await this.#deps.serveQueues?.(path);
+      return undefined;
+    } catch (error) {
+      const problem = `cannot serve the job queues in ${path} to other processes: ${errorMessage(error)}`;
+      if (problem !== this.#lastProblem) this.#deps.logger.error(problem);
+      this.#lastProblem = problem;
+      return SERVE_RETRY_MS;
+    }
+  }
+
+  async #endServing(): Promise<void> {
+    clearTimeout(this.#requestTimer);
+    this.#requestTimer = undefined;
+    await this.#checked;
+    const stop = this.#stopServing;
+    this.#stopServing = undefined;
+    await stop?.().catch((error: unknown) => {
+      this.#deps.logger.error(`cannot close the job queues: ${errorMessage(error)}`);
     });
   }
 }

@@ -38,12 +38,6 @@ const SCENARIOS = {
     console.log([...names].join());
   },
 
-  async hold() {
-    const connection = mmmqConnection({ dir });
-    await new Worker('other', async () => undefined, { connection }).waitUntilReady();
-    console.log('holding');
-  },
-
   async giveUp() {
     const connection = mmmqConnection({ dir, lockWaitMs: 3_600_000 });
     const [queue, events] = [new Queue('mail', { connection }), new QueueEvents('mail', { connection })];
@@ -67,11 +61,16 @@ const SCENARIOS = {
     }
   },
 
-  /** A Nest application whose active job outlasts its broker, until SIGUSR2. */
+  /** A Nest application whose active job holds up its shutdown, until SIGUSR2. */
   async nest() {
     const { Module } = await import('@nestjs/common');
     const { NestFactory } = await import('@nestjs/core');
-    const { BrokerModule } = await import('../../../dist/index.js');
+    const { MessageListener } = await import('../../../dist/consumer/index.js');
+    const { LocalModule } = await import('../../../dist/local/index.js');
+    class Listener {
+      on() {}
+    }
+    MessageListener('a')(Listener.prototype, 'on', Object.getOwnPropertyDescriptor(Listener.prototype, 'on'));
     const connection = mmmqConnection({ dir, lockWaitMs: 60_000 });
     const queue = new Queue('mail', { connection });
     const processor = async ({ data }) => {
@@ -82,7 +81,6 @@ const SCENARIOS = {
     const worker = new Worker('mail', processor, { connection });
     const useFactory = async () => {
       await queue.add('job', process.pid);
-      console.log('completed', await queue.getCompletedCount());
       return {};
     };
     class AppModule {
@@ -92,8 +90,8 @@ const SCENARIOS = {
         await queue.close();
       }
     }
-    const imports = [BrokerModule.forRoot({ storage: { rootDir: dir } })];
-    Module({ imports, providers: [{ provide: 'seed', useFactory }] })(AppModule);
+    const imports = [LocalModule.forRoot({ storage: { rootDir: dir }, lockWaitMs: 60_000 })];
+    Module({ imports, providers: [Listener, { provide: 'seed', useFactory }] })(AppModule);
     (await NestFactory.createApplicationContext(AppModule, { logger: ['error'] })).enableShutdownHooks(['SIGTERM']);
     console.log('started');
   },

@@ -1,0 +1,257 @@
+import { backoffMs, untilAborted, WaitEnd, type WaitSignal } from '../../common/async/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import {
+  clearInterval,
+  type ClientOptions,
+  type ConnectedClient,
+  type EventId,
+  type QueueAccess,
+  type QueueCall,
+  type QueueLogger,
+  type QueueStore,
+  type QueueTransport,
+  RemoteQueues,
+  setInterval,
+} from '../queues/index.js';
+import { DirectoryOwner, either } from './directory-owner.js';
+import { elect, pause } from './election.js';
+import type { DirectoryLocation } from './location.js';
+import { OwnerLink } from './owner-link.js';
+
+/** How long a producer's call waits for the next owner, however short `lockWaitMs` is. */
+const TAKEOVER_MS = 30_000;
+/** A repeat must still find the receipt of its call. */
+const MAX_RETRY_MS = 300_000;
+const ELECTION_BACKOFF = { initialMs: 100, maxMs: 2_000 };
+/** Ends a worker's call that the store had held. It has changed nothing, so it goes to the next owner. */
+const HANDED_OVER = new MmmqError(ErrorCode.CLOSED, 'the job queues were handed over');
+
+export interface DirectoryOptions extends DirectoryLocation {
+  readonly logger: QueueLogger;
+  /** Ends the first wait for an owner. */
+  readonly signal: WaitSignal;
+  /** Called if there is such a wait. */
+  onWait(): void;
+  /** False while a connection of this process has `serve: false`. */
+  mayServe(): boolean;
+}
+
+type Route = DirectoryOwner | OwnerLink;
+
+/**
+ * The job queues of a directory that several processes share. Calls go straight to the store while this process owns
+ * the directory, and otherwise to the owner's socket. When the owner ends, the processes elect the next one.
+ */
+export class DirectoryQueues implements QueueAccess {
+  readonly #end = new WaitEnd(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
+  readonly #clients = new Set<ConnectedClient>();
+  /** Undefined between two owners. */
+  #route: Route | undefined;
+  /** The same as the route while this process is the owner. */
+  #owner: DirectoryOwner | undefined;
+  /** The current step towards the next route. It rejects if an election fails. */
+  #change: Promise<void> = Promise.resolve();
+  /** Never rejects. */
+  #changes: Promise<void> = Promise.resolve();
+  /** Why the current election has found no owner yet. */
+  #obstacle: string | undefined;
+  #lazyRemote: RemoteQueues | undefined;
+
+  private constructor(private readonly options: DirectoryOptions) {}
+
+  static async open(options: DirectoryOptions): Promise<DirectoryQueues> {
+    const queues = new DirectoryQueues(options);
+    const { lockWaitMs: waitMs } = options;
+    queues.#use(await keptAlive(elect({ ...options, waitMs, isFirst: true, onUnwanted: () => queues.#replace() })));
+    return queues;
+  }
+
+  /** Defined while this process owns the directory. */
+  get store(): QueueStore | undefined {
+    return this.#owner?.store;
+  }
+
+  client(options: ClientOptions): QueueCall {
+    if (options.isRemote === true || options.stamp !== undefined || options.mayUse !== undefined)
+      return this.#servedClient(options);
+    let direct: { readonly owner: DirectoryOwner; readonly call: QueueCall } | undefined;
+    let remote: QueueCall | undefined;
+    /** The calls that went to another process, and those that wait for them to keep the order. */
+    let [sentCount, waiting] = [0, [] as (() => void)[]];
+    const onSettled = (): void => {
+      if ((sentCount -= 1) === 0) for (const resume of waiting.splice(0)) resume();
+    };
+    const call: QueueCall = (name, queue, ...args) => {
+      const owner = this.#owner;
+      if (owner !== undefined && sentCount === 0) {
+        if (direct?.owner !== owner) direct = { owner, call: directCall(owner, options, call) };
+        return direct.call(name, queue, ...args);
+      }
+      if (owner !== undefined || waiting.length > 0)
+        return new Promise((resolve) => waiting.push(() => resolve(call(name, queue, ...args))));
+      const result = (remote ??= this.#remote.client(options))(name, queue, ...args);
+      sentCount += 1;
+      result.then(onSettled, onSettled);
+      return result;
+    };
+    return call;
+  }
+
+  waitForWork(queue: string, timeoutMs: number, signal: WaitSignal): Promise<void> {
+    return this.#wait(signal, (access, end) => access.waitForWork(queue, timeoutMs, end));
+  }
+
+  waitForEvents(queue: string, after: EventId, timeoutMs: number, signal: WaitSignal): Promise<void> {
+    return this.#wait(signal, (access, end) => access.waitForEvents(queue, after, timeoutMs, end));
+  }
+
+  connect(client: ConnectedClient, signal?: WaitSignal): Promise<void> {
+    this.#clients.add(client);
+    return this.#access.connect(client, signal);
+  }
+
+  disconnect(client: ConnectedClient): Promise<void> {
+    this.#clients.delete(client);
+    return this.#access.disconnect(client);
+  }
+
+  clients(): Promise<ConnectedClient[]> {
+    return this.#access.clients();
+  }
+
+  async close(): Promise<void> {
+    // Calls in flight may still need a takeover.
+    await this.#lazyRemote?.close();
+    this.#end.end();
+    await keptAlive(this.#changes);
+    const route = this.#route;
+    this.#route = undefined;
+    await route?.close(false);
+  }
+
+  /**
+   * A broker's call for another machine needs the store itself, which checks its receipt and its access. The broker
+   * holds the lock, so the store is missing only while it opens.
+   */
+  #servedClient(options: ClientOptions): QueueCall {
+    let direct: { readonly store: QueueStore; readonly call: QueueCall } | undefined;
+    return (name, queue, ...args) => {
+      const { store } = this;
+      if (store === undefined)
+        return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are being opened; retry later'));
+      if (direct?.store !== store) direct = { store, call: store.client(options) };
+      return direct.call(name, queue, ...args);
+    };
+  }
+
+  get #access(): QueueAccess {
+    return this.store ?? this.#remote;
+  }
+
+  get #remote(): RemoteQueues {
+    if (this.#lazyRemote !== undefined) return this.#lazyRemote;
+    const describe = (): string => this.#describe();
+    const transport: QueueTransport = {
+      get description() {
+        return describe();
+      },
+      send: (request, signal) => this.#send(request, signal),
+      close: () => undefined,
+    };
+    const retryForMs = Math.min(Math.max(this.options.lockWaitMs, TAKEOVER_MS), MAX_RETRY_MS);
+    return (this.#lazyRemote = new RemoteQueues(transport, { retryForMs }));
+  }
+
+  /** For errors, which must say what a call has waited for. */
+  #describe(): string {
+    const route = this.#route;
+    const detail = route instanceof OwnerLink ? `owned by process ${route.pid}` : this.#obstacle;
+    return `the job queues in ${this.options.dir}${detail === undefined ? '' : ` (${detail})`}`;
+  }
+
+  /** A wait at a store that is handed over ends, and its caller looks again. */
+  #wait(signal: WaitSignal, wait: (access: QueueAccess, end: WaitSignal) => Promise<void>): Promise<void> {
+    const owner = this.#owner;
+    if (owner === undefined) return wait(this.#remote, signal);
+    const { end, unlink } = either(signal, owner.end);
+    return wait(owner.store, end).finally(unlink);
+  }
+
+  /** Repeats the request at each new owner, so that a takeover is no failure. */
+  async #send(request: string, signal: WaitSignal): Promise<string> {
+    while (!signal.aborted && !this.#end.aborted) {
+      const route = this.#route;
+      if (route === undefined) await untilAborted(this.#change, signal);
+      else {
+        const response = await route.send(request, signal);
+        if (response !== undefined) return response;
+        if (!signal.aborted && this.#route === route) this.#replace();
+      }
+    }
+    throw signal.aborted ? signal.reason : this.#end.reason;
+  }
+
+  #use(route: Route): void {
+    [this.#route, this.#obstacle] = [route, undefined];
+    if (route instanceof OwnerLink) {
+      void route.ended.then(() => this.#route === route && this.#replace());
+      // The new owner does not know them yet.
+      for (const client of this.#clients) this.#remote.connect(client, this.#end).catch(() => undefined);
+      return;
+    }
+    this.#owner = route;
+    for (const client of this.#clients) {
+      void route.store.connect(client);
+      void this.#lazyRemote?.disconnect(client);
+    }
+  }
+
+  /** Gives the current route up, and elects until there is another. Idle processes take part too. */
+  #replace(): void {
+    if (this.#end.aborted) return;
+    const owner = this.#owner;
+    this.#route = this.#owner = undefined;
+    this.#changes = this.#findRoute(owner);
+  }
+
+  async #findRoute(formerOwner: DirectoryOwner | undefined): Promise<void> {
+    const { options } = this;
+    const closed = formerOwner?.close(true).catch((error: unknown) => {
+      options.logger.error(`cannot close the job queues in ${options.dir}: ${errorMessage(error)}`);
+    });
+    const step = async (before: Promise<void> | undefined): Promise<void> => {
+      await before;
+      if (this.#end.aborted) return;
+      const events = { onWait: (reason: string) => (this.#obstacle = reason), onUnwanted: () => this.#replace() };
+      this.#use(await elect({ ...options, ...events, waitMs: Infinity, isFirst: false, signal: this.#end }));
+    };
+    for (let failures = 0; ; failures += 1) {
+      const before = failures === 0 ? closed : untilAborted(pause(backoffMs(failures, ELECTION_BACKOFF)), this.#end);
+      try {
+        return await (this.#change = step(before));
+      } catch (error) {
+        // The requests that wait are rejected with it.
+        this.#obstacle = errorMessage(error);
+      }
+    }
+  }
+}
+
+function directCall(owner: DirectoryOwner, options: ClientOptions, again: QueueCall): QueueCall {
+  const { patience } = options;
+  if (patience === undefined) return owner.store.client(options);
+  const { end: signal } = either(patience.signal, owner.end, HANDED_OVER);
+  const call = owner.store.client({ ...options, patience: { signal, onError: (error) => patience.onError(error) } });
+  return (name, queue, ...args) =>
+    call(name, queue, ...args).catch((error: unknown) => {
+      if (error !== HANDED_OVER) throw error;
+      if (patience.signal.aborted) throw patience.signal.reason;
+      return again(name, queue, ...args);
+    });
+}
+
+/** An election does not keep the process alive, but a caller who waits for one does. */
+function keptAlive<Result>(work: Promise<Result>): Promise<Result> {
+  const timer = setInterval(() => undefined, 60_000);
+  return work.finally(() => clearInterval(timer));
+}

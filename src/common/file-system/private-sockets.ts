@@ -1,0 +1,183 @@
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { constants, existsSync } from 'node:fs';
+import { chmod, lstat, mkdir, mkdtemp, open, readdir, rename, rm, rmdir, symlink, unlink } from 'node:fs/promises';
+import { connect, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+
+/** The leading dot prevents a collision with a topic name. */
+export const SOCKETS_DIRECTORY_NAME = '.mmmq.sockets';
+
+const OWNER_ONLY = 0o700;
+/** A socket address holds 103 bytes on macOS and 107 on Linux, and Node silently cuts a longer one. */
+const MAX_DIRECTORY_BYTES = 80;
+
+/** Who listens: the process that serves the job queues, or a broker that waits to start. */
+export type SocketKind = 'queues' | 'broker';
+
+export interface PrivateListener {
+  /** Whether others can still find the socket. */
+  exists(): Promise<boolean>;
+  /** Stops accepting and removes the socket. Accepted connections stay open. */
+  close(): Promise<void>;
+}
+
+/** The directory of the sockets belongs to another user. */
+export class ForeignSocketsError extends Error {
+  constructor(path: string, uid: number) {
+    super(`${path} belongs to user ${uid}, and this process runs as user ${process.geteuid?.()}`);
+  }
+}
+
+/**
+ * The Unix sockets of a data directory. They are in a directory that only its user can enter, so no other user can
+ * open or plant one at any moment. A name is never reused, so removing one's own socket cannot hit a successor's.
+ * Nothing here keeps the process alive.
+ */
+export class PrivateSockets {
+  /** A named pipe has no directory that protects it, and Node cannot set or check its owner. */
+  static readonly areSupported: boolean = process.platform !== 'win32';
+
+  readonly path: string;
+
+  constructor(rootDir: string) {
+    this.path = join(rootDir, SOCKETS_DIRECTORY_NAME);
+  }
+
+  /** Creates the directory, which tells a broker that job queues want to be served. Never rejects. */
+  async request(): Promise<void> {
+    if (PrivateSockets.areSupported) await mkdir(this.path, OWNER_ONLY).catch(ignore);
+  }
+
+  isRequested(): Promise<boolean> {
+    return exists(this.path);
+  }
+
+  /** Removes the directory if it is empty. Never rejects. */
+  async withdraw(): Promise<void> {
+    await rmdir(this.path).catch(ignore);
+  }
+
+  /** Removes the sockets of earlier owners. Call it only with the data directory's lock. */
+  async clear(): Promise<void> {
+    const stats = await lstat(this.path).catch(ignore);
+    if (stats === undefined) return;
+    if (stats.isDirectory() && stats.uid === process.geteuid?.()) {
+      for (const name of await namesIn(this.path, 'queues')) await unlink(join(this.path, name)).catch(ignore);
+      return;
+    }
+    // Another user's directory cannot be emptied, but it can be moved.
+    await rm(this.path, { recursive: true }).catch(() => rmdir(this.path).catch(() => this.#moveAside()));
+  }
+
+  async listen(kind: SocketKind, onConnection: (socket: Socket) => void): Promise<PrivateListener> {
+    if (!PrivateSockets.areSupported) throw new Error('Windows has no Unix sockets');
+    await mkdir(this.path, { mode: OWNER_ONLY }).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EEXIST') throw error;
+    });
+    const name = `${kind}-${randomBytes(6).toString('hex')}`;
+    const path = join(this.path, name);
+    const server = createServer((socket) => onConnection(socket.on('error', ignore).unref())).unref();
+    await this.#inside(async (directory) => {
+      // Without `exclusive`, the primary of a cluster would own the socket.
+      await once(server.listen({ path: join(directory, name), exclusive: true }), 'listening');
+    });
+    // After a failed accept, the client tries again.
+    server.on('error', ignore);
+    await chmod(path, 0o600).catch(ignore);
+    return {
+      exists: () => exists(path),
+      close: async () => {
+        server.close();
+        await unlink(path).catch(ignore);
+      },
+    };
+  }
+
+  /**
+   * @returns a connection to a live socket of this kind, or undefined if there is none
+   * @throws {ForeignSocketsError} or an error of the operating system
+   */
+  async connect(kind: SocketKind): Promise<Socket | undefined> {
+    try {
+      return await this.#inside(async (directory) => {
+        for (const name of await namesIn(directory, kind)) {
+          const socket = await connectTo(join(directory, name), kind);
+          if (socket !== undefined) return socket;
+        }
+        return undefined;
+      });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+      throw error;
+    }
+  }
+
+  /** Checks that the directory is private, and runs `work` with a path to it that is short enough for a socket. */
+  async #inside<Result>(work: (directory: string) => Promise<Result>): Promise<Result> {
+    const assertOwn = ({ uid }: { uid: number }): void => {
+      if (uid !== process.geteuid?.()) throw new ForeignSocketsError(this.path, uid);
+    };
+    assertOwn(await lstat(this.path));
+    const handle = await open(this.path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    try {
+      const stats = await handle.stat();
+      assertOwn(stats);
+      // Kubernetes opens all of a volume to the pod's group when it mounts it.
+      if ((stats.mode & 0o077) !== 0) {
+        await handle.chmod(OWNER_ONLY);
+        if (((await handle.stat()).mode & 0o077) !== 0) throw new Error('its file system has no permissions');
+      }
+      // This names the directory that was checked, even if its path is swapped meanwhile.
+      const pinned = `/proc/self/fd/${handle.fd}`;
+      if (process.platform === 'linux' && existsSync(pinned)) return await work(pinned);
+      return await (Buffer.byteLength(this.path) > MAX_DIRECTORY_BYTES ? this.#throughLink(work) : work(this.path));
+    } finally {
+      await handle.close();
+    }
+  }
+
+  async #throughLink<Result>(work: (directory: string) => Promise<Result>): Promise<Result> {
+    // The user's own temporary directory may have a long path too.
+    const parent = await mkdtemp('/tmp/mmmq-');
+    try {
+      await symlink(this.path, join(parent, 'link'));
+      return await work(join(parent, 'link'));
+    } finally {
+      await rm(parent, { recursive: true, force: true });
+    }
+  }
+
+  #moveAside(): Promise<void> {
+    return rename(this.path, `${this.path}.${randomBytes(4).toString('hex')}`);
+  }
+}
+
+async function connectTo(path: string, kind: SocketKind): Promise<Socket | undefined> {
+  const stats = await lstat(path).catch(ignore);
+  if (stats?.isSocket() !== true || stats.uid !== process.geteuid?.()) return undefined;
+  const socket = connect(path).on('error', ignore);
+  try {
+    await once(socket, 'connect');
+    return socket.unref();
+  } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException;
+    // A waiting broker listens again if its socket is removed by mistake.
+    if (code === 'ECONNREFUSED' && kind === 'broker') await unlink(path).catch(ignore);
+    // EAGAIN: the backlog of a paused process is full.
+    if (['ECONNREFUSED', 'ECONNRESET', 'ENOENT', 'EAGAIN'].includes(code)) return undefined;
+    throw error;
+  }
+}
+
+async function namesIn(directory: string, kind: SocketKind): Promise<string[]> {
+  return (await readdir(directory)).filter((name) => name.startsWith(`${kind}-`));
+}
+
+async function exists(path: string): Promise<boolean> {
+  return (await lstat(path).catch(ignore)) !== undefined;
+}
+
+function ignore(): undefined {
+  return undefined;
+}
