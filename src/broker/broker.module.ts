@@ -42,8 +42,8 @@ export interface BrokerRouteOptions {
    */
   readonly path?: string | undefined;
   /**
-   * Serves the job queues under this path, which must end with `/queues`. By default they are not served. A client's
-   * URL is the part before that: for `/broker/queues`, it is `http://localhost:3000/broker`.
+   * Serves the job queues under this path, and under the global prefix. By default they are not served. A client's
+   * URL includes the path, as in `http://localhost:3000/broker/queues`.
    */
   readonly queuesPath?: string | undefined;
 }

@@ -45,7 +45,7 @@ describe('mmmq token create', () => {
 
   it.each([
     ['--name a', '--scope'],
-    ['--name a --scope write', 'read, operate, admin or publish:<pattern>'],
+    ['--name a --scope write', 'read, operate, admin, publish:<pattern> or queue:<pattern>'],
     ["--name a'b --scope read", 'letters, digits'],
   ])('rejects %s', async (args, note) => {
     expect(await mmmq(['token', 'create', ...args.split(' ')])).toEqual({

@@ -262,6 +262,6 @@ describe('a broker', () => {
     const onKafka = await start({ broker: kafka, engine });
     expect(await onKafka.add()).toMatchObject({ status: 404, reason: expect.stringContaining('kafka engine') });
     expect(() => BrokerModule.forRoot({ ...kafka, queues: { serve: true } })).toThrow('conditional append');
-    expect(() => BrokerModule.forRoot({ queuesPath: '/jobs' })).toThrow('ends with /queues');
+    expect(() => BrokerModule.forRoot({ queuesPath: 'jobs' })).toThrow('must start with');
   });
 });

@@ -32,7 +32,7 @@ export class QueueHost implements BeforeApplicationShutdown {
    */
   async queues(): Promise<QueueAccess> {
     if (this.#end.aborted) throw this.#end.reason;
-    if (this.isOnKafka) throw settingsError(NO_QUEUES_ON_KAFKA);
+    if (this.#isOnKafka) throw settingsError(NO_QUEUES_ON_KAFKA);
     const { place, location } = await (this.#joined ??= this.#join());
     if (this.#end.aborted) throw this.#end.reason;
     const queues = await place.store(location, this.#end);
@@ -51,12 +51,12 @@ export class QueueHost implements BeforeApplicationShutdown {
 
   /** Why this engine cannot have job queues. */
   get unavailable(): string | undefined {
-    return this.isOnKafka ? NO_QUEUES_ON_KAFKA : undefined;
+    return this.#isOnKafka ? NO_QUEUES_ON_KAFKA : undefined;
   }
 
   /** Whether the engine stores job queues. It loads and creates nothing. */
   async hasQueues(): Promise<boolean> {
-    if (this.isOnKafka) return false;
+    if (this.#isOnKafka) return false;
     return this.#isOpen || (await this.engine.internalLog(QUEUES_LOG)) !== undefined;
   }
 
@@ -69,7 +69,7 @@ export class QueueHost implements BeforeApplicationShutdown {
   }
 
   /** Tests replace the engine that the settings name with one in memory. */
-  get isOnKafka(): boolean {
+  get #isOnKafka(): boolean {
     return this.settings.engine === 'kafka' && this.engine.isShared === true;
   }
 

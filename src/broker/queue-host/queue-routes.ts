@@ -42,15 +42,15 @@ interface Names {
 
 /**
  * Validates the option `queuesPath` and removes its leading slash.
- * @throws {InvalidValueError} if a client could not reach the path
+ * @throws {InvalidValueError} if the path is invalid
  */
 export function queuesPathOf(path: unknown, origin: string): string | undefined {
   if (path === undefined) return undefined;
-  if (typeof path === 'string' && ROUTE_PATH.test(path) && path.endsWith('/queues')) return path.slice(1);
+  if (typeof path === 'string' && ROUTE_PATH.test(path)) return path.slice(1);
   throw new OptionRules(origin).invalid(
     'queuesPath',
     path,
-    'must be a path that ends with /queues, as in /broker/queues, because clients add /queues to their URL',
+    'must start with "/" and have segments of A-Z, a-z, 0-9, ".", "_", "~" and "-", as in /broker/queues',
   );
 }
 

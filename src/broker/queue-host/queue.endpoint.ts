@@ -21,7 +21,8 @@ import { SafeLogger } from '../../common/telemetry/index.js';
 import { DEFAULT_QUEUE_PREFIX, ErrorCode, errorStack, InvalidValueError, MmmqError } from '../../core/index.js';
 import { AuthError, type Principal } from '../auth/index.js';
 import { authResponse, PublishBodyReader } from '../publish/index.js';
-import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA } from '../settings/index.js';
+import type { QueueAccess, QueueServer } from '../queues/index.js';
+import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import type { PlainAction, PlainJobs } from './plain-jobs.js';
 import { QueueHost } from './queue-host.js';
 
@@ -50,6 +51,7 @@ export class QueueEndpoint implements OnModuleDestroy {
   readonly #logger = new SafeLogger(new Logger('Queues'));
   readonly #inFlight = new Set<WaitEnd>();
   #plain: Promise<PlainJobs> | undefined;
+  #server: Promise<QueueServer> | undefined;
   #longPolls = 0;
   #isStopping = false;
 
@@ -80,9 +82,20 @@ export class QueueEndpoint implements OnModuleDestroy {
 
   /** The protocol of `mmmq/bullmq`. */
   calls(request: PlatformRequest, response: PlatformResponse): Promise<void> {
-    return this.#serve(request, response, async () =>
-      rejectionResponse({ status: 404, reason: 'only the plain routes are served' }),
-    );
+    return this.#serve(request, response, async ({ principal, text, signal }) => {
+      const server = await this.#serverOf(await this.host.queues());
+      let denied: AuthError | undefined;
+      const admit = (newJobs: number): void => {
+        try {
+          principal.countMessages(newJobs);
+        } catch (error) {
+          throw (denied = error as AuthError);
+        }
+      };
+      const answer = await server.handle(text, { signal, admit, mayUse: (queue) => principal.mayUseQueue(queue) });
+      if (denied !== undefined) return authResponse(denied);
+      return answer.status === 429 ? { ...answer, headers: { 'retry-after': '1' } } : answer;
+    });
   }
 
   plain(
@@ -117,9 +130,18 @@ export class QueueEndpoint implements OnModuleDestroy {
   }
 
   /** Ends the long polls, for which the HTTP server would otherwise wait. */
-  onModuleDestroy(): void {
+  async onModuleDestroy(): Promise<void> {
     this.#isStopping = true;
     for (const end of this.#inFlight) end.end();
+    (await this.#server)?.close();
+  }
+
+  #serverOf(queues: QueueAccess): Promise<QueueServer> {
+    const { maxRequestBytes, maxLongPolls } = this.settings.queues;
+    if (this.#isStopping) throw new MmmqError(ErrorCode.CLOSED, 'stopping');
+    return (this.#server ??= Promise.all([import('../queues/index.js'), this.host.limits()]).then(
+      ([{ QueueServer }, limits]) => new QueueServer(queues, { limits, maxRequestBytes, maxLongPolls }),
+    ));
   }
 
   async #longPoll(wait: () => Promise<void>): Promise<void> {
@@ -175,7 +197,8 @@ export class QueueEndpoint implements OnModuleDestroy {
   }
 
   #rejectionOf(body: Buffer): HttpAnswer | undefined {
-    if (this.host.isOnKafka) return rejectionResponse({ status: 404, reason: NO_QUEUES_ON_KAFKA });
+    const { unavailable } = this.host;
+    if (unavailable !== undefined) return rejectionResponse({ status: 404, reason: unavailable });
     if (this.settings.queues.serve === false)
       return rejectionResponse({
         status: 404,

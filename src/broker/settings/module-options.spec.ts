@@ -41,6 +41,7 @@ describe('broker options', () => {
       pending: { maxBytes: 64 * MiB },
       topics: { maxCount: 100_000, maxIds: 12_000_000 },
       delay: { maxMs: 31_622_400_000, maxPending: 5_000_000, compactBytes: 16_777_216 },
+queues: { maxDataBytes: 8_388_608, maxJobs: 10_000_000, maxQueues: 10_000, maxBulkJobs: 100_000, maxBulkBytes: 268_435_456, maxFlowDepth: 1000, maxRequestBytes: 67_108_864, maxLongPolls: 5000 },
       retention: { checkIntervalMs: 60_000, idGraceMs: 3_600_000, policies: [] },
     };
     expect(broker({})).toEqual(expected);
@@ -70,7 +71,7 @@ describe('broker options', () => {
     expect(problems(() => broker(options))).toEqual([
       '- group = 5: is unknown; expected one of engine, shutdownGraceMs, postgres, ' +
         'storage, segment, message, batch, pending, ' +
-        'topics, delay, retention (BrokerModule.forRoot)',
+        'topics, delay, queues, retention (BrokerModule.forRoot)',
       '- storage.rootDir = "": must be a non-blank path without control characters (BrokerModule.forRoot)',
       '- segment."max-bytes" = 1: is unknown; expected one of maxBytes; did you mean maxBytes? (BrokerModule.forRoot)',
       '- segment.maxBytes = 0: must be an integer from 1 to 1099511627776 (BrokerModule.forRoot)',
@@ -92,13 +93,13 @@ describe('broker options', () => {
       { toString: () => 'x' },
       '- "toString" = a function: is unknown; expected one of engine, shutdownGraceMs, postgres, storage, ' +
         'segment, message, batch, pending, ' +
-        'topics, delay, retention (BrokerModule.forRoot)',
+        'topics, delay, queues, retention (BrokerModule.forRoot)',
     ],
     [
       JSON.parse('{"__proto__":{"segment":5}}'),
       '- "__proto__" = {"segment":5}: is unknown; expected one of engine, shutdownGraceMs, postgres, storage, ' +
         'segment, message, batch, pending, ' +
-        'topics, delay, retention (BrokerModule.forRoot)',
+        'topics, delay, queues, retention (BrokerModule.forRoot)',
     ],
   ])('are rejected with their actual value: %p', (options, problem) => {
     expect(problems(() => broker(options))).toEqual([problem]);

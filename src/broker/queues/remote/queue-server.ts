@@ -107,6 +107,7 @@ export class QueueServer {
   async #call(request: CallsRequest, length: number, context: RequestContext): Promise<QueueResponse> {
     if (this.#runningLength > 0 && this.#runningLength + length > MAX_RUNNING_LENGTH)
       throw new RequestError(429, 'the server has too many calls that wait for the storage; retry later');
+    context.admit?.(newJobsOf(request));
     const hold = new WaitEnd(HELD);
     let timer: NodeJS.Timeout | undefined;
     let storageError: Error | undefined;
@@ -192,6 +193,13 @@ export class QueueServer {
   #response(status: number, fields: string): QueueResponse {
     return { status, body: `${this.#start}${fields}}` };
   }
+}
+
+function newJobsOf({ calls }: CallsRequest): number {
+  let count = 0;
+  for (const [, name, , [jobs]] of calls)
+    if (name === 'addJobs' || name === 'addFlow') count += (jobs as unknown[]).length;
+  return count;
 }
 
 function textOf(outcome: Outcome): string {

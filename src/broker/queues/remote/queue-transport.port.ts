@@ -39,6 +39,8 @@ export interface RequestContext {
   readonly signal: WaitSignal;
   /** The access check. The name includes the prefix, as in `bull:mail`. By default all queues are allowed. */
   readonly mayUse?: ((queue: string) => boolean) | undefined;
+  /** Gets the number of jobs that a request adds, before any of its calls runs. If it throws, none does. */
+  readonly admit?: ((newJobs: number) => void) | undefined;
   /** Any object that stands for the connection in `QueueServer.onGone`. Leave it out if connections come and go. */
   readonly connection?: object | undefined;
   /** Whether the client is in the store's own process, so that its locks end with that process. */

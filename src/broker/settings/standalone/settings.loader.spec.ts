@@ -70,6 +70,7 @@ const defaults = {
     pending: { maxBytes: 67108864 },
     topics: { maxCount: 100_000, maxIds: 12_000_000 },
     delay: { maxMs: 31_622_400_000, maxPending: 5_000_000, compactBytes: 16_777_216 },
+queues: { maxDataBytes: 8_388_608, maxJobs: 10_000_000, maxQueues: 10_000, maxBulkJobs: 100_000, maxBulkBytes: 268_435_456, maxFlowDepth: 1000, maxRequestBytes: 67_108_864, maxLongPolls: 5000 },
     retention: { checkIntervalMs: 60_000, idGraceMs: 3_600_000, policies: [] },
   },
   dispatchers: [],
@@ -141,6 +142,7 @@ mmmq:
         pending: { maxBytes: 8388608 },
         topics: { maxCount: 3, maxIds: 4_000_000 },
         delay: { maxMs: 31_622_400_000, maxPending: 5_000_000, compactBytes: 16_777_216 },
+queues: { maxDataBytes: 8_388_608, maxJobs: 10_000_000, maxQueues: 10_000, maxBulkJobs: 100_000, maxBulkBytes: 268_435_456, maxFlowDepth: 1000, maxRequestBytes: 67_108_864, maxLongPolls: 5000 },
         retention: defaults.broker.retention,
       },
       operations: defaults.operations,
@@ -466,7 +468,7 @@ describe('an unknown key', () => {
       'mmmq.broker.cache = {"max-bytes":5}: is unknown; expected one of engine, shutdown-grace-ms, ' +
         'postgres, storage, ' +
         'segment, message, batch, ' +
-        'pending, topics, delay, retention',
+        'pending, topics, delay, queues, retention',
     ],
     [
       'in a dispatcher',
