@@ -69,13 +69,11 @@ function progressInLines(terminal: Terminal): Progress {
   };
 }
 
-function jobLinesOf({ source, moved, jobs }: MigrationReport): string[] {
+function jobLinesOf({ source, jobs }: MigrationReport): string[] {
   if (jobs === undefined) return [];
-  const remain = `Keep ${source}: job queues with { dir } go on using the jobs in it.`;
-  if (moved === undefined) return [remain];
   return jobs === 'copied'
-    ? ['The copy includes the jobs as they are now. Later changes to them are not copied.', remain]
-    : ['The jobs were not copied, because this engine cannot hold job queues.', remain];
+    ? ['The jobs were moved too. Replace { dir } in their connections with { postgres: { url, schema } }.']
+    : [`This engine cannot hold job queues. Keep ${source}: connections with { dir } go on using the jobs in it.`];
 }
 
 function linesOf({ source, target, moved }: MigrationReport): string[] {

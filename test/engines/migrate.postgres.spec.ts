@@ -1,7 +1,7 @@
-import { writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
-import { Queue } from 'bullmq';
+import { Queue, Worker } from 'bullmq';
 import { Client } from 'pg';
 import { migrate } from '../../src/broker/migration/index.js';
 import { mmmqConnection } from '../../src/bullmq/index.js';
@@ -9,6 +9,7 @@ import { NO_PROGRESS } from '../../src/engines/file/offline/index.js';
 import { NodeFileSystem } from '../../src/common/file-system/index.js';
 import { PostgresMigrationTarget } from '../../src/engines/postgres/index.js';
 import { copyFixture, readFixture, type Topics } from '../compatibility/fixture.js';
+import { finishOf, newJob, QUEUE, TAKER, TestStore } from '../queues/support/store-fixture.js';
 import { fileEngine, readTexts } from '../support/file-engine.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
@@ -61,14 +62,39 @@ describe('mmmq migrate', () => {
     }
   });
 
-  it('tells the operator to keep a directory that has jobs', async () => {
+  it('moves a compacted log of jobs, and keeps queues off the directory until it is undone', async () => {
     const [cwd, schema] = [await temporaryDirectory(), newSchemaName()];
-    const queue = new Queue('mail', { connection: mmmqConnection({ dir: join(cwd, 'data') }) });
-    await queue.add('job', 1).finally(() => queue.close());
+    const dir = join(cwd, 'data');
+    await mkdir(dir);
+    const source = await TestStore.onFiles(dir, { segmentMaxBytes: 4096 });
+    const dataOf = (n: number): string => JSON.stringify(`${n}`.repeat(1000));
+    for (let n = 1; n <= 9; n += 1) await source.call('addJobs', QUEUE, [newJob('job', dataOf(n))]);
+    await source.work('take', QUEUE, TAKER);
+    await source.work('complete', QUEUE, finishOf('1', true), dataOf(0));
+    await source.store.compact();
+    expect(source.log.firstOffset).toBeGreaterThan(0);
+    await source.close();
+
     const env = { MMMQ_BROKER_ENGINE: 'postgres', MMMQ_BROKER_POSTGRES_URL: url, MMMQ_BROKER_POSTGRES_SCHEMA: schema };
     const command = spawn(CLI, { cwd, env, arguments: ['migrate', 'data'] });
     expect((await command.ended()).code).toBe(0);
-    expect(command.output).toMatch(/includes the jobs as they are now.*\nKeep .*data: job queues with \{ dir \} go on/);
+    expect(command.output).toContain('The jobs were moved too. Replace { dir }');
+    const connection = mmmqConnection({ postgres: { url, schema } });
+    const queue = new Queue('a', { connection });
+    const seen: string[] = [];
+    const worker = new Worker('a', async ({ data }) => void seen.push(JSON.stringify(data)), { connection });
+    const old = new Queue('a', { connection: mmmqConnection({ dir }) }).on('error', () => undefined);
+    try {
+      await untilTrue(async () => (await queue.getCompletedCount()) === 9);
+      expect(seen).toEqual([2, 3, 4, 5, 6, 7, 8, 9].map(dataOf));
+      expect((await queue.getJob('1'))?.returnvalue).toBe('0'.repeat(1000));
+      expect((await queue.add('job', {})).id).toBe('10');
+      await expect(old.add('job', {})).rejects.toThrow(/were moved to PostgreSQL .* Replace \{ dir \}/);
+      expect((await spawn(CLI, { cwd, env, arguments: ['migrate', 'data', '--undo'] }).ended()).code).toBe(0);
+      expect(await old.getWaitingCount()).toBe(8);
+    } finally {
+      await Promise.all([queue.close(), worker.close(), old.close()]);
+    }
   });
 
   it('resumes after a kill in the middle of a topic', async () => {

@@ -171,7 +171,7 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
       expect((await app.get(DelayService).list()).items).toMatchObject([{ topic: 'empty', id: 'b' }]);
     });
 
-    it('copies jobs to PostgreSQL but not to Kafka, and leaves them usable beside the new engine', async () => {
+    it('moves jobs to PostgreSQL but not to Kafka, and leaves them usable beside the new engine', async () => {
       const openQueue = (): Queue => closedLater(new Queue('mail', { connection: mmmqConnection({ dir: rootDir }) }));
       const before = openQueue();
       await before.add('job', { text: 'x'.repeat(5_000_000) });
@@ -188,13 +188,15 @@ export function describeMigration(name: string, newStore: () => BrokerOptions | 
       const isCopied = options.engine === 'postgres';
       expect((await run()).jobs).toBe(isCopied ? 'copied' : 'not-copied');
       expect(await entriesOf(onTarget())).toEqual(isCopied ? stored : undefined);
-      const after = openQueue();
+      const { url = '', schema } = options.postgres ?? {};
+      const moved = (): Queue => new Queue('mail', { connection: mmmqConnection({ postgres: { url, schema } }) });
+      const after = isCopied ? closedLater(moved()) : openQueue();
       await after.add('job', 2);
       const { app } = await brokerApplication({ broker: { ...options, storage: { rootDir } } });
       stops.push(() => app.close());
       expect([(await after.getJob('1'))?.data.text.length, await after.count()]).toEqual([5_000_000, 2]);
       await after.close();
-      expect(await run()).toMatchObject({ moved: undefined, jobs: 'not-copied' });
+      expect(await run()).toMatchObject({ moved: undefined, jobs: isCopied ? 'copied' : 'not-copied' });
     });
 
     it('is not required for a directory that has only jobs', async () => {

@@ -154,10 +154,10 @@ describe('machines on PostgreSQL', () => {
     try {
       // The server applies the setting a little later.
       await untilTrue(() => isRejected(a.call('addJobs', QUEUE, [newJob('job', '0')])));
-      expect(await isRejected(b.call('listIds', QUEUE, 'waiting', 0, -1, true))).toBe(true);
+      expect(await isRejected(b.call('listIds', QUEUE, ['waiting'], 0, -1, true))).toBe(true);
     } finally {
       await requireStandby('');
     }
-    expect(await b.call('listIds', QUEUE, 'waiting', 0, -1, true)).not.toEqual([]);
+    expect(await b.call('listIds', QUEUE, ['waiting'], 0, -1, true)).not.toEqual([[]]);
   });
 });

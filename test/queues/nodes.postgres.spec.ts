@@ -33,7 +33,7 @@ const dataOf = (name: string, bytes = 100): string => JSON.stringify(name.padEnd
 const add = async ({ call }: Node, name: string, bytes?: number): Promise<unknown> =>
   (await call('addJobs', QUEUE, [newJob(name, dataOf(name, bytes))]))[0];
 const waiting = async ({ call }: Node): Promise<string[]> => {
-  const ids = await call('listIds', QUEUE, 'waiting', 0, -1, true);
+  const [ids = []] = await call('listIds', QUEUE, ['waiting'], 0, -1, true);
   return (await call('getJobs', QUEUE, ids)).map((job) => (JSON.parse(job?.data ?? '') as string).replaceAll('.', ''));
 };
 

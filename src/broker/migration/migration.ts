@@ -35,7 +35,7 @@ export interface MigrationReport {
   readonly target: string;
   /** Undefined if an earlier run has already finished. */
   readonly moved: MovedCounts | undefined;
-  /** Present if the directory has job queues. They go on using it, whether or not this run has copied them. */
+  /** Present if the directory has job queues. If they were not copied, they go on using it. */
   readonly jobs?: 'copied' | 'not-copied';
 }
 
@@ -60,7 +60,7 @@ export async function migrate(options: MigrationOptions): Promise<MigrationRepor
   const isDone = await DataDirectory.whileLocked(fileSystem, rootDir, () => wasFinished(notes, options));
   const hasJobs = (await fileSystem.list(rootDir)).some(({ name }) => name === QUEUES_LOG);
   const target = newTarget();
-  const jobs = target.canHoldJobs && !isDone ? 'copied' : 'not-copied';
+  const jobs = target.canHoldJobs ? 'copied' : 'not-copied';
   const report = { source: rootDir, target: target.description, ...(hasJobs && ({ jobs } as const)) };
   try {
     if (isDone) return { ...report, moved: undefined };

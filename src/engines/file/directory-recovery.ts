@@ -8,7 +8,7 @@ import { forEachTopic } from './for-each-topic.js';
 import { problemInPlaceOfTopic } from './in-place-of-topic.js';
 import {
   assertNoIncompleteBackup,
-  assertNotMoved,
+  assertNotMoved, assertQueuesNotMoved,
   NOTHING_SYNCED,
   StartRefusedError,
   TopicInspection,
@@ -53,8 +53,7 @@ export class DirectoryRecovery {
     const dirs: string[] = [];
     const entries = await fileSystem.list(this.rootDir);
     assertNoIncompleteBackup(this.rootDir, entries);
-    // A migration moves the broker. The queues stay in the directory.
-    if (!hasOnlyQueues) await assertNotMoved(fileSystem, this.rootDir, entries);
+    await (hasOnlyQueues ? assertQueuesNotMoved : assertNotMoved)(fileSystem, this.rootDir, entries);
     for (const entry of entries) {
       if (hasOnlyQueues && entry.name !== QUEUES_LOG) continue;
       if (entry.kind === 'directory' && (topicProblem(entry.name) === undefined || isInternalLog(entry.name)))

@@ -27,12 +27,33 @@ export async function assertNotMoved(
 ): Promise<void> {
   if (!isMoved(entries)) return;
   const target = await movedTo(fileSystem, rootDir);
-  const engine = ENGINES.find(({ prefix }) => target?.startsWith(prefix))?.engine ?? 'that engine';
+  const engine = engineOf(target) ?? 'that engine';
   throw new MmmqError(
     ErrorCode.INVALID_VALUE,
     `the data directory ${rootDir} was moved to ${target ?? 'another engine'}. Set ` +
       `mmmq.broker.engine (embedded: engine) to ${engine}. To go back to this directory, without what the ` +
       `engine has stored since, stop all nodes and run "npx mmmq migrate ${shellWord(rootDir)} --undo"`,
+  );
+}
+
+/**
+ * Queues on a directory that was moved to PostgreSQL would run its jobs a second time. Kafka cannot hold them, so they
+ * go on using a directory that was moved there.
+ * @throws {MmmqError} INVALID_VALUE
+ */
+export async function assertQueuesNotMoved(
+  fileSystem: FileSystem,
+  rootDir: string,
+  entries: readonly DirectoryEntry[],
+): Promise<void> {
+  if (!isMoved(entries)) return;
+  const target = await movedTo(fileSystem, rootDir);
+  if (engineOf(target) === 'kafka') return;
+  throw new MmmqError(
+    ErrorCode.INVALID_VALUE,
+    `the job queues in ${rootDir} were moved to ${target ?? 'another engine'}. Replace { dir } in the connection ` +
+      'with { postgres: { url, schema } }. To go back to this directory, without what PostgreSQL has stored since, ' +
+      `stop all processes and run "npx mmmq migrate ${shellWord(rootDir)} --undo"`,
   );
 }
 
@@ -51,7 +72,7 @@ export async function assertNothingLeftBehind(fileSystem: FileSystem, rootDir: s
   // Users know their topics, but not the internal logs.
   const topicsFirst = entries.toSorted((a, b) => Number(isInternalLog(a.name)) - Number(isInternalLog(b.name)));
   for (const { name, kind } of topicsFirst) {
-    // Job queues use the directory whatever the broker's engine is.
+    // A `{ dir }` connection may use the directory whatever the broker's engine is.
     const inside = kind === 'directory' && name !== QUEUES_LOG ? await list(join(rootDir, name)) : [];
     if (!inside.some((entry) => entry.name === CHECKPOINTS_DIRECTORY)) continue;
     const found = isInternalLog(name) ? `delayed messages or other records in ${name}` : `topics such as ${name}`;
@@ -95,6 +116,10 @@ async function movedTo(fileSystem: FileSystem, rootDir: string): Promise<string 
     if (error instanceof FileError) return undefined;
     throw error;
   }
+}
+
+function engineOf(target: string | undefined): string | undefined {
+  return ENGINES.find(({ prefix }) => target?.startsWith(prefix))?.engine;
 }
 
 function isMoved(entries: readonly DirectoryEntry[]): boolean {
