@@ -1,10 +1,19 @@
+import { resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { FlowProducer, Queue, QueueEvents, Worker } from 'bullmq';
+import { QueueHost } from '../../src/broker/queue-host/index.js';
+import type { QueueCall } from '../../src/broker/queues/index.js';
 import { mmmqConnection, type MmmqConnectionOptions } from '../../src/bullmq/index.js';
 import { LocalPgBouncer } from '../postgres/local-pgbouncer.js';
+import { brokerApplication } from '../support/broker-application.js';
+import { freePort } from '../support/free-port.js';
+import { nodeProcesses } from '../support/node-process.js';
 import { newSchemaName, postgresEngine, postgresOptions, sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
+import { withPort } from './support/postgres-nodes.js';
+import { finishOf, QUEUE, TAKER } from './support/store-fixture.js';
 
+const run = nodeProcesses();
 let server: PostgresServer;
 let url: string;
 const opened: { close(): Promise<void> }[] = [];
@@ -61,6 +70,32 @@ describe('the connection { postgres }', () => {
     await keep(new Queue('mail', machine(url, schema, 'web'))).add('job', {});
     expect(await keep(postgresEngine(postgresOptions(url, schema))).open()).toEqual([]);
     expect((await engine.internalLog('@queues'))?.topic).toBe('@queues');
+  });
+
+  it('shares its jobs with the brokers of the schema', async () => {
+    const schema = newSchemaName();
+    const brokerCall = async (name: string): Promise<QueueCall> => {
+      const postgres = postgresOptions(`${url}?application_name=${name}`, schema);
+      const host = keep((await brokerApplication({ broker: { engine: 'postgres', postgres } })).app).get(QueueHost);
+      return (await host.queues()).client({ limits: await host.limits() });
+    };
+    const [a, b] = [await brokerCall('a'), await brokerCall('b')];
+    await keep(new Queue('a', machine(url, schema, 'web'))).add('job', {});
+    expect((await a('take', QUEUE, TAKER)).job?.id).toBe('1');
+    await b('complete', QUEUE, finishOf('1', true), '1');
+    expect(await a('getState', QUEUE, '1')).toBe('completed');
+  });
+
+  it('loads the driver only when it is used, and never Nest', async () => {
+    const env = { URL: url, SCHEMA: newSchemaName() };
+    const program = run(resolve('test/queues/support/loaded-packages.program.mjs'), { cwd: process.cwd(), env });
+    expect([(await program.ended()).code, program.errors]).toEqual([0, '']);
+    expect(program.output).toBe('memory:\npostgres: pg\n');
+  });
+
+  it('names the option if the server is not running', async () => {
+    const queue = keep(new Queue('mail', machine(withPort(url, await freePort()), 'jobs', 'web')));
+    await expect(queue.on('error', () => undefined).add('job', {})).rejects.toThrow(/ECONNREFUSED.*; check postgres.url,/);
   });
 
   it('asks the password function', async () => {

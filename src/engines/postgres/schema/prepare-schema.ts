@@ -39,8 +39,10 @@ const hasVersionTable = (schema: string): string => `EXISTS (
  * Checks the server, and creates or migrates the schema. A current schema needs no right to create anything.
  * @throws {MmmqError} with the remedy
  */
-export async function prepareSchema(database: Database, logger: EngineLogger): Promise<void> {
+export async function prepareSchema(database: Database, logger: EngineLogger, isForQueues = false): Promise<void> {
   const { schema, startupWaitMs = 0 } = database.options;
+  // A connection of job queues has options, and no settings.
+  const nameOf = (key: 'url' | 'schema'): string => (isForQueues ? `postgres.${key}` : settingName(key));
   const describe = (): Promise<Row[]> =>
     database.query(
       `SELECT current_setting('server_version_num'), current_setting('transaction_read_only'),
@@ -54,10 +56,10 @@ export async function prepareSchema(database: Database, logger: EngineLogger): P
     wait,
   ).catch((error: unknown) => {
     const reason = errorMessage(error);
-    throw new MmmqError(ErrorCode.IO, `${reason}; ${connectionRemedy(reason)}`, { cause: error });
+    throw new MmmqError(ErrorCode.IO, `${reason}; ${connectionRemedy(reason, nameOf('url'), !isForQueues)}`, { cause: error });
   })) as [Row];
   if (Number(version) < MIN_SERVER_VERSION) throw unusable(database, 'is too old; use PostgreSQL 13 or later');
-  if (isReadOnly === 'on') throw unusable(database, `is read-only; set ${settingName('url')} to the primary server`);
+  if (isReadOnly === 'on') throw unusable(database, `is read-only; set ${nameOf('url')} to the primary server`);
   if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
     throw unusable(database, `has the encoding ${encoding}; use a database with the encoding UTF8`);
   if (fsync === 'off') logger.warn(`${database.name} has fsync off, so a power loss can lose acknowledged messages`);
@@ -84,7 +86,7 @@ export async function prepareSchema(database: Database, logger: EngineLogger): P
     const { sqlState = '' } = serverErrorOf(error);
     if (sqlState === INSUFFICIENT_PRIVILEGE) throw denied(exists === 't' ? use : create);
     if (!NAME_TAKEN.includes(sqlState)) throw error;
-    throw unusable(database, `has other objects in schema ${schema}; set ${settingName('schema')} to an unused name`);
+    throw unusable(database, `has other objects in schema ${schema}; set ${nameOf('schema')} to an unused name`);
   }
   await migrateOptional(database, logger);
 }
@@ -95,7 +97,7 @@ export async function prepareSchema(database: Database, logger: EngineLogger): P
  */
 export async function prepareQueues(database: Database, logger: EngineLogger): Promise<void> {
   const { schema } = database.options;
-  await prepareSchema(database, logger);
+  await prepareSchema(database, logger, true);
   try {
     const applied = await database.query('SELECT 1 FROM broker_version WHERE version = $1', [FOR_QUEUES.version]);
     if (applied.length === 0) await migrate(database, [FOR_QUEUES]);
@@ -134,10 +136,9 @@ export function unusable(database: Database, problem: string): MmmqError {
   return settingsError(`${database.name} ${problem}`);
 }
 
-function connectionRemedy(reason: string): string {
-  const url = settingName('url');
+function connectionRemedy(reason: string, url: string, canWait: boolean): string {
   if (reason.includes('no encryption')) return `if the server requires TLS, add sslmode=verify-full to ${url}`;
-  if (reason.includes('ECONNREFUSED'))
+  if (canWait && reason.includes('ECONNREFUSED'))
     return `check ${url}, and that the server is running; to wait for it, set ${settingName('startup-wait-ms')}`;
   if (!UNTRUSTED_CERTIFICATE.test(reason)) return `check ${url}, and that the server is running and accepts this user`;
   return (
