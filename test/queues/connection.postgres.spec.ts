@@ -8,7 +8,7 @@ import { LocalPgBouncer } from '../postgres/local-pgbouncer.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { freePort } from '../support/free-port.js';
 import { nodeProcesses } from '../support/node-process.js';
-import { newSchemaName, postgresEngine, postgresOptions, sql } from '../support/postgres-engine.js';
+import { newSchemaName, postgresEngine, postgresOptions, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { withPort } from './support/postgres-nodes.js';
 import { finishOf, QUEUE, TAKER } from './support/store-fixture.js';
@@ -62,6 +62,17 @@ describe('the connection { postgres }', () => {
     for (let n = 0; n < 8; n += 1) expect(await sql(pooler.url, 'SELECT pg_listening_channels()')).toEqual([]);
   });
 
+  it('lists the workers of all machines, until they close', async () => {
+    const schema = newSchemaName();
+    const queue = keep(new Queue('mail', machine(url, schema, 'web')));
+    const workers = ['a', 'b'].map((name) =>
+      keep(new Worker('mail', async () => undefined, { ...machine(url, schema, name), name })),
+    );
+    await untilTrue(async () => (await queue.getWorkersCount()) === 2);
+    await workers[0]?.close();
+    expect((await queue.getWorkers()).map(({ rawname }) => rawname)).toEqual([expect.stringMatching(/:w:b$/)]);
+  });
+
   it('shares a schema with the engine, which does not see the log as a topic', async () => {
     const schema = newSchemaName();
     const engine = keep(postgresEngine(postgresOptions(url, schema)));
@@ -95,7 +106,9 @@ describe('the connection { postgres }', () => {
 
   it('names the option if the server is not running', async () => {
     const queue = keep(new Queue('mail', machine(withPort(url, await freePort()), 'jobs', 'web')));
-    await expect(queue.on('error', () => undefined).add('job', {})).rejects.toThrow(/ECONNREFUSED.*; check postgres.url,/);
+    await expect(queue.on('error', () => undefined).add('job', {})).rejects.toThrow(
+      /ECONNREFUSED.*; check postgres.url,/,
+    );
   });
 
   it('asks the password function', async () => {

@@ -8,7 +8,8 @@ import { forEachTopic } from './for-each-topic.js';
 import { problemInPlaceOfTopic } from './in-place-of-topic.js';
 import {
   assertNoIncompleteBackup,
-  assertNotMoved, assertQueuesNotMoved,
+  assertNotMoved,
+  assertQueuesNotMoved,
   NOTHING_SYNCED,
   StartRefusedError,
   TopicInspection,

@@ -7,4 +7,10 @@ export { TopicInspection } from './topic.inspection.js';
 export { TopicRepair } from './topic.repair.js';
 export { TopicSync } from './topic.sync.js';
 export { DirectoryNotes } from './directory-notes.js';
-export { assertNothingLeftBehind, assertNotMoved, assertQueuesNotMoved, checkMovedTo, MOVED_FILE_NAME } from './moved-directory.js';
+export {
+  assertNothingLeftBehind,
+  assertNotMoved,
+  assertQueuesNotMoved,
+  checkMovedTo,
+  MOVED_FILE_NAME,
+} from './moved-directory.js';

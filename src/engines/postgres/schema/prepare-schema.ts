@@ -56,7 +56,9 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
     wait,
   ).catch((error: unknown) => {
     const reason = errorMessage(error);
-    throw new MmmqError(ErrorCode.IO, `${reason}; ${connectionRemedy(reason, nameOf('url'), !isForQueues)}`, { cause: error });
+    throw new MmmqError(ErrorCode.IO, `${reason}; ${connectionRemedy(reason, nameOf('url'), !isForQueues)}`, {
+      cause: error,
+    });
   })) as [Row];
   if (Number(version) < MIN_SERVER_VERSION) throw unusable(database, 'is too old; use PostgreSQL 13 or later');
   if (isReadOnly === 'on') throw unusable(database, `is read-only; set ${nameOf('url')} to the primary server`);
