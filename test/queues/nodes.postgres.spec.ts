@@ -87,13 +87,13 @@ describe('nodes on one log', () => {
         await node.work('complete', QUEUE, finishOf(job.id, n % 2 === 0), dataOf('result'));
       }
     };
-    let isOver = false;
+    const over = new WaitEnd();
     const compacting = nodes.map(async ({ store }) => {
       do await store.compact().then(() => setTimeout(20));
-      while (!isOver);
+      while (!over.aborted);
     });
     await Promise.all(nodes.flatMap((node, index) => [0, 1, 2].map((lane) => work(node, `${index}-${lane}`))));
-    isOver = true;
+    over.end();
     await Promise.all(compacting);
 
     const fresh = await open();
@@ -137,12 +137,12 @@ describe('nodes on one log', () => {
     const [fast, slow] = [await open(), await open()];
     const append = slow.log.appendAt.bind(slow.log);
     jest.spyOn(slow.log, 'appendAt').mockImplementation((...args) => setTimeout(150).then(() => append(...args)));
-    let isOver = false;
+    const over = new WaitEnd();
     const load = [0, 1].map(async () => {
       do await add(fast, 'fast');
-      while (!isOver);
+      while (!over.aborted);
     });
-    await Promise.all([add(slow, 'slow').finally(() => (isOver = true)), ...load]);
+    await Promise.all([add(slow, 'slow').finally(() => over.end()), ...load]);
     expect((await waiting(fast)).filter((name) => name === 'slow')).toEqual(['slow']);
   });
 
