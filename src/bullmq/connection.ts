@@ -14,6 +14,8 @@ export type MmmqConnection = MmmqConnectionOptions & {
   readonly mmmq: true;
   /** The types of BullMQ 6.0.0 accept only an object that shares a property with the options of ioredis. */
   readonly host?: never;
+  /** BullMQ's types have an option of this name, which may be neither a list nor undefined. */
+  readonly url?: string;
   readonly [option: string]: unknown;
 };
 
@@ -52,7 +54,7 @@ export function mmmqConnection(options: MmmqConnectionOptions): MmmqConnection {
         : others(name, given, kind);
     bullmq.setDefaultBackendFactory(installed);
   }
-  return { ...options, [MARK]: true, [REDIS_CONNECTOR]: NoRedis };
+  return { ...options, [MARK]: true, [REDIS_CONNECTOR]: NoRedis } as MmmqConnection;
 }
 
 /**
