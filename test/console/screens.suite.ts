@@ -12,6 +12,7 @@ const EMPTY = [
   ['dead letters', '#/dead-letters', 'No open dead letters'],
   ['delayed messages', '#/scheduled', 'No delayed messages'],
   ['schedules', '#/scheduled/schedules', 'No schedules yet'],
+  ['queues', '#/queues', 'No queues yet'],
   ['jobs', '#/activity', 'No jobs yet'],
   ['audit log', '#/activity/audit', 'Nothing recorded yet'],
 ];

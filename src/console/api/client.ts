@@ -46,8 +46,17 @@ export async function send<T>(
     const text = typeof body === 'string' ? body : JSON.stringify(body);
     return await request(resource, { method, body: text }, { ...headers, 'content-type': 'application/json' });
   } finally {
-    revision.set(revision.value + 1);
+    reloadAll();
   }
+}
+
+/** Reloads nothing, so it suits a dry run, or one step of a longer action. */
+export function post<T>(resource: string, body: object): Promise<T> {
+  return request(resource, { method: 'POST', body: JSON.stringify(body) }, { 'content-type': 'application/json' });
+}
+
+export function reloadAll(): void {
+  revision.set(revision.value + 1);
 }
 
 async function request<T>(url: string, init: RequestInit, headers: Readonly<Record<string, string>>): Promise<T> {

@@ -6,6 +6,9 @@ import { DispatcherScreen } from '../screens/dispatchers/dispatcher-screen.js';
 import { DispatchersScreen } from '../screens/dispatchers/dispatchers-screen.js';
 import { MessagesScreen } from '../screens/messages/messages-screen.js';
 import { OverviewScreen } from '../screens/overview/overview-screen.js';
+import { JobScreen } from '../screens/queues/job-screen.js';
+import { QueueScreen } from '../screens/queues/queue-screen.js';
+import { QueuesScreen } from '../screens/queues/queues-screen.js';
 import { ScheduledScreen } from '../screens/scheduled/scheduled-screen.js';
 import { TopicScreen } from '../screens/topics/topic-screen.js';
 import { TopicsScreen } from '../screens/topics/topics-screen.js';
@@ -16,7 +19,7 @@ import { Empty } from '../ui/empty.js';
 import { Screen } from '../ui/screen.js';
 
 export function CurrentScreen(): VNode {
-  const { screen, name } = useRoute();
+  const { screen, name, query } = useRoute();
   switch (screen) {
     case '':
       return <OverviewScreen />;
@@ -30,6 +33,11 @@ export function CurrentScreen(): VNode {
       return name === undefined ? <DeadLetterGroupsScreen /> : <DeadLettersScreen dispatcher={name} />;
     case 'scheduled':
       return <ScheduledScreen showsSchedules={name === 'schedules'} />;
+    case 'queues': {
+      const { queue, job } = query;
+      if (!queue) return <QueuesScreen />;
+      return job ? <JobScreen queue={queue} id={job} /> : <QueueScreen name={queue} tab={name} />;
+    }
     case 'activity':
       return <ActivityScreen showsAudit={name === 'audit'} />;
     default:

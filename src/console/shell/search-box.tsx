@@ -54,7 +54,7 @@ export function SearchBox({ dispatchers }: { readonly dispatchers: readonly stri
         aria-controls="search-results"
         aria-expanded={isOpen}
         aria-activedescendant={isOpen ? `search-result-${active}` : undefined}
-        placeholder="Search topics and dispatchers"
+        placeholder="Search topics, dispatchers and queues"
         autocomplete="off"
         autocapitalize="off"
         spellcheck={false}

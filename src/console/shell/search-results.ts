@@ -1,5 +1,6 @@
-import type { Page, TopicView } from '../../admin-api/index.js';
+import type { Page, QueueView, TopicView } from '../../admin-api/index.js';
 import { get } from '../api/client.js';
+import { visible } from '../format/visible.js';
 import { links, route } from '../state/route.js';
 import type { IconName } from '../ui/icon.js';
 import { SECTIONS } from './sections.js';
@@ -13,7 +14,7 @@ export interface SearchResult {
   readonly href: string;
 }
 
-/** Finds dispatchers, topics and pages by name, and a message by `topic@offset`. */
+/** Finds dispatchers, topics, queues and pages by name, and a message by `topic@offset`. */
 export async function search(
   text: string,
   dispatchers: readonly string[],
@@ -21,8 +22,12 @@ export async function search(
 ): Promise<SearchResult[]> {
   if (text === '') return [];
   const [, name = text, offset] = /^(.+)@(\d*)$/.exec(text) ?? [];
-  const { items } = await get<Page<TopicView>>('topics', { search: name, limit: PER_KIND }, signal);
-  if (offset) {
+  const [{ items }, queues] = await Promise.all([
+    get<Page<TopicView>>('topics', { search: name, limit: PER_KIND }, signal),
+    // An older node has no such route.
+    get<Page<QueueView>>('queues', { search: text, limit: PER_KIND }, signal).catch(() => ({ items: [] })),
+  ]);
+  if (offset && items.length > 0) {
     return items.map(({ topic }) =>
       result(`${topic}@${offset}`, 'Message', 'messages', links.message(topic, Number(offset))),
     );
@@ -34,6 +39,7 @@ export async function search(
       .slice(0, PER_KIND)
       .map((found) => result(found, 'Dispatcher', 'dispatchers', links.dispatcher(found))),
     ...items.map(({ topic }) => result(topic, 'Topic', 'topics', links.topic(topic))),
+    ...queues.items.map((queue) => result(visible(queue.name), 'Queue', 'queues', links.queue(queue.name))),
     ...SECTIONS.filter(({ title }) => matches(title)).map(({ title, icon, screen }) =>
       result(title, 'Page', icon, `#/${screen}`),
     ),
@@ -43,6 +49,12 @@ export async function search(
 
 function onCurrentScreen(value: string): SearchResult[] {
   const { screen, name, query } = route.value;
+  const { queue } = query;
+  if (screen === 'queues' && queue) {
+    return ['id', 'name', 'content'].map((by) =>
+      result(value, `Find ${by} in ${visible(queue)}`, 'search', links.queue(queue, { by, value })),
+    );
+  }
   const ways = ['id', 'key', 'content'];
   if (screen === 'dead-letters' && name !== undefined) {
     return ways.map((by) =>

@@ -7,5 +7,6 @@ export const SECTIONS: readonly { readonly screen: string; readonly title: strin
   { screen: 'dispatchers', title: 'Dispatchers', icon: 'dispatchers' },
   { screen: 'dead-letters', title: 'Dead letters', icon: 'deadLetters' },
   { screen: 'scheduled', title: 'Scheduled', icon: 'scheduled' },
+  { screen: 'queues', title: 'Queues', icon: 'queues' },
   { screen: 'activity', title: 'Activity', icon: 'activity' },
 ];

@@ -16,8 +16,8 @@ import { TopBar } from './top-bar.js';
 
 export function Shell({ session }: { readonly session: Session }): VNode {
   const live = useLivePolling();
-  const { screen, name } = useRoute();
-  const place = `${screen}/${name}`;
+  const { screen, name, query } = useRoute();
+  const place = JSON.stringify([screen, name, query['queue'], query['job']]);
   const main = useRef<HTMLElement>(null);
   const shownPlace = useRef(place);
 

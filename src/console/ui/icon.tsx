@@ -10,6 +10,7 @@ const PATHS = {
   dispatchers: 'M20.5 3.5 3.5 10l7 3.5 3.5 7zM10.5 13.5l10-10',
   deadLetters: 'M3 4.5h18v4H3zM5 8.5v11h14v-11M10 12l4 4M14 12l-4 4',
   scheduled: `${CIRCLE}M12 7v5l3.5 2`,
+  queues: 'M3.5 6.5 5 8l3-3M3.5 12.5 5 14l3-3M5.5 18v.1M11.5 6.5h9M11.5 12.5h9M11.5 18h9',
   activity: 'M3 12h4l3-7.5 4 15 3-7.5h4',
   search: 'M4 11a7 7 0 1 0 14 0 7 7 0 1 0-14 0M16 16l4.5 4.5',
   error: `${CIRCLE}M12 7.5V13M12 16.4v.1`,

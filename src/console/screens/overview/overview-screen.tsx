@@ -10,6 +10,7 @@ import { Card } from '../../ui/card.js';
 import { Screen } from '../../ui/screen.js';
 import { Stats } from '../../ui/stats.js';
 import { DispatchersTable } from '../dispatchers/dispatchers-table.js';
+import { QueuesByAge } from '../queues/queues-table.js';
 import { Nodes } from './nodes.js';
 import { Problems } from './problems.js';
 
@@ -65,6 +66,7 @@ export function OverviewScreen(): VNode {
       >
         <DispatchersTable dispatchers={dispatchers.slice(0, SHOWN_DISPATCHERS)} />
       </Card>
+      <QueuesByAge />
       {/* An engine with a disk of its own has one node. */}
       {overview.disk === null && <Nodes />}
     </Screen>

@@ -1,0 +1,131 @@
+import type { VNode } from 'preact';
+import type { Page, QueueDetail, QueueSchedulerView, QueueWorkerView } from '../../../admin-api/index.js';
+import { send } from '../../api/client.js';
+import { useGet } from '../../api/use-load.js';
+import { count, plural } from '../../format/numbers.js';
+import { duration } from '../../format/time.js';
+import { visible } from '../../format/visible.js';
+import { links, useRoute } from '../../state/route.js';
+import { Button } from '../../ui/button.js';
+import { Card } from '../../ui/card.js';
+import { Empty } from '../../ui/empty.js';
+import { Notice } from '../../ui/notice.js';
+import { PAGE_SIZE, Pager } from '../../ui/pager.js';
+import { Screen } from '../../ui/screen.js';
+import { type Column, Table } from '../../ui/table.js';
+import { Tabs } from '../../ui/tabs.js';
+import { Time } from '../../ui/time.js';
+import { toast } from '../../ui/toasts.js';
+import { WhenLoaded } from '../../ui/when-loaded.js';
+import { JobList } from './job-list.js';
+import { QueueBadge, QueueStats } from './queue-numbers.js';
+
+const WORKER_COLUMNS: readonly Column<QueueWorkerView>[] = [
+  { title: 'Worker', cell: ({ name }) => (name ? visible(name) : <span class="muted">Unnamed</span>) },
+  { title: 'Runs in', cell: ({ address }) => visible(address ?? '–') },
+  { title: 'Connected', kind: 'number', cell: ({ connectedAt }) => <Time at={connectedAt} isRelative /> },
+];
+
+const SCHEDULER_COLUMNS: readonly Column<QueueSchedulerView>[] = [
+  { title: 'Scheduler', cell: ({ id }) => <strong>{visible(id)}</strong> },
+  { title: 'Job name', isOptional: true, cell: ({ name }) => visible(name) },
+  {
+    title: 'Repeats',
+    cell: ({ pattern, timezone, everyMs = 0 }) =>
+      pattern === undefined ? (
+        `every ${duration(everyMs)}`
+      ) : (
+        <>
+          <code>{visible(pattern)}</code> <span class="muted">{visible(timezone ?? '')}</span>
+        </>
+      ),
+  },
+  { title: 'Jobs added', kind: 'number', isOptional: true, cell: ({ iterations }) => count(iterations) },
+  { title: 'Next', kind: 'number', cell: ({ nextAt }) => <Time at={nextAt} isRelative /> },
+];
+
+export function QueueScreen({ name, tab }: { readonly name: string; readonly tab: string | undefined }): VNode {
+  const loaded = useGet<QueueDetail>('queues/detail', { queue: name });
+  const queue = loaded.data;
+  const shown = tab === 'workers' || tab === 'schedulers' ? tab : 'jobs';
+  const tabsOf = ({ workers, schedulers }: QueueDetail) => [
+    { title: 'Jobs', href: links.queue(name), isCurrent: shown === 'jobs' },
+    { title: `Workers (${count(workers)})`, href: links.workers(name), isCurrent: shown === 'workers' },
+    { title: `Schedulers (${count(schedulers)})`, href: links.schedulers(name), isCurrent: shown === 'schedulers' },
+  ];
+  return (
+    <Screen
+      title={visible(name)}
+      parent={{ href: links.queues, title: 'Queues' }}
+      summary={queue && limitsOf(queue)}
+      badge={queue && <QueueBadge queue={queue} />}
+      actions={queue && <PauseButton queue={queue} />}
+    >
+      <WhenLoaded loaded={loaded}>
+        {(detail) => (
+          <>
+            {detail.isPaused && (
+              <Notice kind="warning">No worker takes a job until you resume the queue. Active jobs continue.</Notice>
+            )}
+            <QueueStats numbers={detail} />
+            <Tabs label="Queue" tabs={tabsOf(detail)} />
+            <Card>
+              {shown === 'jobs' && <JobList queue={detail} />}
+              {shown === 'workers' && <Workers workers={detail.connectedWorkers} />}
+              {shown === 'schedulers' && <Schedulers queue={name} />}
+            </Card>
+          </>
+        )}
+      </WhenLoaded>
+    </Screen>
+  );
+}
+
+function limitsOf({ concurrency, rateLimit }: QueueDetail): string | undefined {
+  const limits = [
+    concurrency && `${plural(concurrency, 'job')} at a time`,
+    rateLimit && `${plural(rateLimit.max, 'job')} in ${duration(rateLimit.durationMs)}`,
+  ].filter(Boolean);
+  return limits.length === 0 ? undefined : `Runs at most ${limits.join(', and ')}.`;
+}
+
+function PauseButton({ queue: { name, isPaused } }: { readonly queue: QueueDetail }): VNode {
+  const toggle = async (): Promise<void> => {
+    await send('POST', isPaused ? 'queues/resume' : 'queues/pause', { queue: name });
+    toast(`${isPaused ? 'Resumed' : 'Paused'} ${name}.`);
+  };
+  return (
+    <Button icon={isPaused ? 'play' : 'pause'} tone={isPaused ? 'primary' : undefined} scope="operate" onClick={toggle}>
+      {isPaused ? 'Resume' : 'Pause'}
+    </Button>
+  );
+}
+
+function Workers({ workers }: { readonly workers: readonly QueueWorkerView[] }): VNode {
+  const empty = (
+    <Empty icon="queues" title="No worker is connected">
+      Start a Worker or a @Processor for this queue. On PostgreSQL, this list has only the workers of the node that
+      responds.
+    </Empty>
+  );
+  return <Table label="Workers" columns={WORKER_COLUMNS} rows={workers} keyOf={(_row, index) => index} empty={empty} />;
+}
+
+function Schedulers({ queue }: { readonly queue: string }): VNode {
+  const query = { queue, cursor: useRoute().query['cursor'], limit: PAGE_SIZE };
+  const empty = (
+    <Empty icon="scheduled" title="No schedulers">
+      Call queue.upsertJobScheduler() to add a job at an interval or on a cron pattern.
+    </Empty>
+  );
+  return (
+    <WhenLoaded loaded={useGet<Page<QueueSchedulerView>>('queues/schedulers', query)}>
+      {({ items, next }) => (
+        <>
+          <Table label="Schedulers" columns={SCHEDULER_COLUMNS} rows={items} keyOf={({ id }) => id} empty={empty} />
+          <Pager next={next} />
+        </>
+      )}
+    </WhenLoaded>
+  );
+}
