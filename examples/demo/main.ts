@@ -5,11 +5,12 @@ import { join } from 'node:path';
 import { BrokerAppModule, DISPATCHER, PATTERN } from './broker-app.module.js';
 import { type Arrival, ARRIVAL, ConsumerAppModule } from './consumer-app.module.js';
 import { listen } from './listen.js';
+import { runJobs } from './shop-jobs.js';
 import { generateTraffic } from './shop-traffic.js';
 
 /*
  * Starts a broker, and its consumers as a second application. Publishes three messages over HTTP and prints their
- * arrival. Then publishes a shop's traffic until it is stopped, so that you can explore the console and publish more.
+ * arrival. Then runs a shop's traffic and jobs until it is stopped, so that you can explore the console and publish.
  */
 
 const BROKER_PORT = 8080;
@@ -58,13 +59,17 @@ ACK means that the message is on disk. The dispatcher then sends it to the consu
 
   curl -H 'content-type: application/json' -d '${JSON.stringify(YOUR_MESSAGE)}' ${broker.url}/messages
 
-A shop's traffic is now running, with a slow consumer, a stuck one and some dead letters. Explore it in the console:
+A shop's traffic is now running, with a slow consumer, a stuck one and some dead letters. So are its BullMQ jobs:
+mails that retry or fail, a flow of reports that you can cancel, and a scheduler. Explore them in the console:
 
   ${broker.url}/console/
 
 Ctrl-C stops the demo and removes its data.
 `);
-  await Promise.all([generateTraffic(broker.url, stop), showAll(arrivals)]);
+  const jobs = runJobs(dataDir, stop);
+  // The workers must close before the broker does.
+  cleanups.push(() => Promise.allSettled([jobs]));
+  await Promise.all([jobs, generateTraffic(broker.url, stop), showAll(arrivals)]);
 }
 
 async function publish(brokerUrl: string, body: string, signal: AbortSignal): Promise<string> {

@@ -2,10 +2,17 @@ import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from '@jest/globals';
-import type { JobView, Overview } from '../../src/admin-api/index.js';
+import type {
+  JobView,
+  Overview,
+  Page,
+  QueueDetail,
+  QueueJobDetail,
+  QueueJobSummary,
+} from '../../src/admin-api/index.js';
 import { type NodeProcess, nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { until } from '../support/until.js';
+import { until, untilTrue } from '../support/until.js';
 
 const DEMO = join(import.meta.dirname, '../../examples/dist/demo/main.js');
 const TIMEOUT_MS = 60_000;
@@ -82,6 +89,32 @@ describe('the demo', () => {
       const redrive = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"offsets":[0]}' };
       const { id } = (await (await fetch(`${api}dispatchers/billing/redrives`, redrive)).json()) as JobView;
       await until(async () => (await get<JobView>(`jobs/${id}`)).delivered === 1);
+      expect(await demo.end('SIGINT')).toEqual({ code: 0, signal: null });
+      expect(demo.errors).toBe('');
+    },
+    TIMEOUT_MS,
+  );
+
+  it(
+    'runs jobs that succeed, retry, fail and report progress, with a scheduler and a flow',
+    async () => {
+      const demo = start(DEMO, { cwd: await newDirectory(), env: { TMPDIR: await newDirectory() } });
+      const [url = ''] = await demo.printed(/http:\S+\/console\//);
+      const get = async <T>(path: string): Promise<T> =>
+        (await (await fetch(new URL(`../admin/v1/queues/${path}`, url))).json()) as T;
+      // A queue that does not exist yet has no items.
+      const jobs = async (query: string): Promise<readonly QueueJobSummary[]> =>
+        (await get<Partial<Page<QueueJobSummary>>>(`jobs?${query}`)).items ?? [];
+      const report = async (state: string): Promise<Partial<QueueJobDetail>> =>
+        get(`job?queue=reports&id=${(await jobs(`queue=reports&state=${state}`))[0]?.id}`);
+
+      await untilTrue(async () => Number((await report('active')).progress) > 0);
+      expect(await report('waiting-children')).toMatchObject({ name: 'sales-report' });
+      expect(await get<QueueDetail>('detail?queue=stock')).toMatchObject({ schedulers: 1, workers: 1 });
+      await untilTrue(async () => {
+        const outcomes = (await jobs('queue=emails')).map(({ state, attemptsMade }) => `${state} ${attemptsMade}`);
+        return ['completed 1', 'completed 2', 'failed 3'].every((outcome) => outcomes.includes(outcome));
+      });
       expect(await demo.end('SIGINT')).toEqual({ code: 0, signal: null });
       expect(demo.errors).toBe('');
     },
