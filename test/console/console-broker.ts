@@ -24,6 +24,11 @@ export class ConsoleBroker {
     return new ConsoleBroker(directory, `http://127.0.0.1:${port}`, token);
   }
 
+  /** The main port, which changes with a restart. */
+  get url(): string {
+    return this.process?.url ?? '';
+  }
+
   async start(): Promise<void> {
     this.process = new BrokerProcess({ cwd: this.directory });
     await this.process.ready();
