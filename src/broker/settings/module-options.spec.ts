@@ -41,7 +41,16 @@ describe('broker options', () => {
       pending: { maxBytes: 64 * MiB },
       topics: { maxCount: 100_000, maxIds: 12_000_000 },
       delay: { maxMs: 31_622_400_000, maxPending: 5_000_000, compactBytes: 16_777_216 },
-queues: { maxDataBytes: 8_388_608, maxJobs: 10_000_000, maxQueues: 10_000, maxBulkJobs: 100_000, maxBulkBytes: 268_435_456, maxFlowDepth: 1000, maxRequestBytes: 67_108_864, maxLongPolls: 5000 },
+      queues: {
+        maxDataBytes: 8_388_608,
+        maxJobs: 10_000_000,
+        maxQueues: 10_000,
+        maxBulkJobs: 100_000,
+        maxBulkBytes: 268_435_456,
+        maxFlowDepth: 1000,
+        maxRequestBytes: 67_108_864,
+        maxLongPolls: 5000,
+      },
       retention: { checkIntervalMs: 60_000, idGraceMs: 3_600_000, policies: [] },
     };
     expect(broker({})).toEqual(expected);
