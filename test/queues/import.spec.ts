@@ -6,6 +6,7 @@ import { mmmqConnection } from '../../src/bullmq/index.js';
 import { runCommandLine } from '../../src/cli/command-line.js';
 import { NodeFileSystem } from '../../src/common/file-system/index.js';
 import { NO_PROGRESS } from '../../src/engines/file/offline/index.js';
+import { brokerProcesses } from '../support/broker-process.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
@@ -16,6 +17,7 @@ const STATES: JobState[] = ['waiting', 'prioritized', 'delayed', 'waiting-childr
 const HOUR_MS = 3_600_000;
 const PASSWORD = 'reader-password';
 const newDirectory = temporaryDirectories();
+const brokers = brokerProcesses();
 const { keep } = directoryQueues();
 const run = nodeProcesses();
 let redis: LocalRedis;
@@ -103,7 +105,9 @@ async function contentOf(queue: Queue) {
 }
 
 describe('mmmq queues import', () => {
-  it('copies jobs in every state, flows, schedulers, keys and settings', async () => {
+  it.each(['--dir', '--url'])('copies jobs in every state, flows, schedulers, keys and settings: %s', async (flag) => {
+    const target = flag === '--url' ? (await brokers.start({ cwd: dir })).url : dir;
+    if (flag === '--url') dir = resolve(dir, 'data');
     const mail = keep(new Queue('mail', onRedis()));
     await mail.addBulk([
       { name: 'good', data: { text: 'ä'.repeat(100) } },
@@ -142,7 +146,10 @@ describe('mmmq queues import', () => {
     const names = ['mail', 'parts', 'wholes'];
     const originals = await Promise.all(names.map((name) => using(name, onRedis(), contentOf)));
 
-    expect(await imported()).toMatch(/mail: 239 copied; schedulers: 1[^]*it is paused in Redis[^]*243 of 243 jobs/);
+    expect(await command(flag, target)).toEqual({
+      code: 0,
+      text: expect.stringMatching(/mail: 239 copied; schedulers: 1[^]*it is paused in Redis[^]*243 of 243 jobs/),
+    });
     expect(await admin.call('ACL', 'LOG')).toEqual([]);
     for (const [index, name] of names.entries())
       expect(await using(name, onMmmq(), contentOf)).toEqual(originals[index]);

@@ -21,7 +21,7 @@ export async function importFromRedis(options: ImportOptions): Promise<QueueRepo
   let session: Session | undefined;
   try {
     const names = chosen(options, await source.queueNames());
-    session = new Session(settings, '', false);
+    session = new Session(settings, { queue: `${options.prefix}:${names[0]}`, name: '', isWorker: false });
     const copy = new QueueImport(source, session.call, options);
     const reports = await copy.run(names);
     if (options.isLast && reports.every(({ problems }) => problems.length === 0)) await copy.end(names);

@@ -1,5 +1,14 @@
 import type { ArgumentsOf, OperationName } from '../operations.js';
-import type { FailureFields, Finish, Iteration, NewJob, Taker } from '../rules/index.js';
+import type {
+  FailureFields,
+  Finish,
+  ImportedChild,
+  ImportedJob,
+  ImportedScheduler,
+  Iteration,
+  NewJob,
+  Taker,
+} from '../rules/index.js';
 import { type GroupLimits, JOB_STATES, type Json, type KeepRule, type ParentLink } from '../state/index.js';
 import {
   anything,
@@ -8,6 +17,7 @@ import {
   flag,
   json,
   listOf,
+  natural,
   number,
   numberIn,
   oneOf,
@@ -41,6 +51,7 @@ const token: Check<string> = (value) => optional(text)(value) ?? '';
 const lockMs: Check<number> = (value) => Math.max(-MAX_TIME_MS, Math.min(number(value), MAX_TIME_MS));
 const finished = oneOf(['completed', 'failed']);
 const listName = oneOf([...JOB_STATES, 'schedulers', 'none']);
+const childState = oneOf(['pending', 'processed', 'ignored', 'failed']);
 const range = [index, index, flag] as const;
 
 const newJob = shape<NewJob>({
@@ -95,8 +106,8 @@ const failureFields = {
 const failure = shape<FailureFields>(failureFields);
 
 const iteration = shape<Iteration>({ options, priority: finite, isLifo: flag, group: optional(newId) });
-const template = shape<ArgumentsOf<'upsertScheduler'>[1]>({
-  schedule: shape({
+const templateFields = {
+  schedule: shape<ImportedScheduler['schedule']>({
     name: text,
     pattern: optional(text),
     tz: optional(text),
@@ -108,9 +119,34 @@ const template = shape<ArgumentsOf<'upsertScheduler'>[1]>({
   }),
   data: json,
   options: options as Check<Json>,
-});
+};
+const template = shape<ArgumentsOf<'upsertScheduler'>[1]>(templateFields);
 /** Only a pattern has a time. Without one, the rule rejects the call. */
 const patternAt: Check<number> = (value) => (Number.isNaN(value) ? NaN : (optional(time)(value) ?? NaN));
+
+const importedChild = shape<ImportedChild>({
+  queue: queueName,
+  id: text,
+  state: childState,
+  text: optional(text),
+});
+const importedJob = shape<ImportedJob>({
+  job: (value) => ({ ...newJob(value), ...pick({ id: newId })(value) }),
+  digest: text,
+  state: oneOf(JOB_STATES.filter((state) => state !== 'active')),
+  score: finite,
+  attemptsMade: natural,
+  attemptsStarted: natural,
+  stalls: natural,
+  processedOn: optional(finite),
+  processedBy: optional(text),
+  deferredFailure: optional(text),
+  progress: optional(json),
+  result: optional(json),
+  ...failureFields,
+  logs: listOf(text),
+  children: listOf(importedChild),
+});
 
 type ChecksOf<Arguments extends readonly unknown[]> = {
   readonly [Index in keyof Required<Arguments>]: Check<Arguments[Index]>;
@@ -123,6 +159,14 @@ type ChecksOf<Arguments extends readonly unknown[]> = {
 export const ARGUMENT_CHECKS: { readonly [Name in OperationName]?: ChecksOf<ArgumentsOf<Name>> } = {
   addJobs: [listOf(newJob)],
   addFlow: [listOf(shape({ queue: queueName, job: newJob }))],
+
+  beginImport: [recordOf(text), natural],
+  importJobs: [listOf(importedJob)],
+  importScheduler: [shape<ImportedScheduler>({ ...templateFields, id: text, nextAt: time, iterations: natural })],
+  importKeys: [listOf(tupleOf<[string, string, number]>(text, text, finite))],
+  listImported: [natural, natural],
+  failVanished: [listOf(text)],
+  endImport: [natural],
 
   take: [taker],
   complete: [finish, json],
@@ -190,7 +234,7 @@ export const ARGUMENT_CHECKS: { readonly [Name in OperationName]?: ChecksOf<Argu
   count: [listOf(listName, 100), optional(number)],
   countByPriority: [listOf(number, 100_000)],
   listIds: [listOf(listName, 100), ...range],
-  listChildren: [text, oneOf(['pending', 'processed', 'ignored', 'failed']), optional(index), optional(index)],
+  listChildren: [text, childState, optional(index), optional(index)],
   getMetrics: [finished, index, index],
 };
 
