@@ -26,7 +26,8 @@ import {
   PublishService,
   RouteCollisionCheck,
 } from './publish/index.js';
-import { QueueHostModule, type QueueRoutes, queueRoutesAt, queuesPathOf } from './queue-host/index.js';
+import { QueueHostModule } from './queue-host/index.js';
+import { type QueueRoutes, queueRoutesAt, queuesPathOf } from './queue-routes/index.js';
 import { SchedulesModule } from './schedules/index.js';
 import { BROKER_SETTINGS, type BrokerOptions, type BrokerSettings, brokerSettings } from './settings/index.js';
 import { MAX_FILES_IN_USE, StorageModule } from './storage/index.js';

@@ -24,7 +24,7 @@ import { authResponse, PublishBodyReader } from '../publish/index.js';
 import type { QueueAccess, QueueServer } from '../queues/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import type { PlainAction, PlainJobs } from './plain-jobs.js';
-import { QueueHost } from './queue-host.js';
+import { QueueHost } from '../queue-host/index.js';
 
 const MAX_TAKE_LENGTH = 8_192;
 

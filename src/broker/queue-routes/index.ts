@@ -1,0 +1,1 @@
+export { type QueueRoutes, queueRoutesAt, queuesPathOf } from './queue-routes.js';
