@@ -9,6 +9,8 @@ const TAG = /(?<=\[)[A-Z]\d+(?=\])/g;
 /** In source code, tags end a string. That tells them from an array and from a mention in a comment. */
 const TAG_IN_SOURCE = /(?<=[ '"`]\[)[A-Z]\d+(?=\](?: \[[A-Z]\d+\])*['"`])/g;
 const COMMENT_LINE = /^\s*(?:\/\/|\/?\*)/;
+/** A last column that gives a reason in place of a test. */
+const OUT_OF_SCOPE = /\| Out of scope: [^|]{10,}\|$/;
 
 /** The rows of the tables, without their headers. */
 export function requirements(root = ROOT) {
@@ -58,8 +60,8 @@ export function tagProblems(root = ROOT) {
   const placeOf = ({ file, line }) => `${file}:${line}`;
   return [
     ...requirements(root)
-      .filter(({ tags }) => tags.length === 0)
-      .map(({ page, row }) => `a row in test/evidence/${page} has no tag in its last column: ${row}`),
+      .filter(({ tags, row }) => tags.length === 0 && !OUT_OF_SCOPE.test(row))
+      .map(({ page, row }) => `a row in test/evidence/${page} has no tag and no "Out of scope: <reason>": ${row}`),
     ...referenced.flatMap((tag) => {
       const places = uses.filter((use) => use.tag === tag).map(placeOf);
       if (places.length === 0) return [`[${tag}] ends no test title: restore it, or update test/evidence`];

@@ -35,6 +35,12 @@ describe('tagProblems', () => {
     ],
     ['a tag in no table', { 'test/evidence/a.md': TABLE.replace(TEN, '') }, [`${TEN} at test/suite.ts:1 is in no`]],
     ['a row without a tag', { 'test/evidence/a.md': `${TABLE}| Speed | K2 |\n` }, ['test/evidence/a.md has no tag']],
+    [
+      'nothing for a row with a reason',
+      { 'test/evidence/a.md': `${TABLE}| Java | Out of scope: no JVM runs. |\n` },
+      [],
+    ],
+    ['a row without its reason', { 'test/evidence/a.md': `${TABLE}| Java | Out of scope: |\n` }, ['has no tag']],
   ])('reports %s', async (_what, change, problems) => {
     const root = await writeTree(await newDirectory(), { ...FILES, ...change });
     expect(tagProblems(root)).toEqual(problems.map((problem) => expect.stringContaining(problem)));

@@ -1,7 +1,8 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { contractProblems } from '../../src/contracts/contract.rules.js';
+import type { Card } from '../../src/kafka/cards/card.registry.js';
 import { CARDS } from '../../src/kafka/cards/index.js';
 import { SecurityProfile } from '../../src/kafka/security/index.js';
 import { PublicationKind, PublisherReadiness } from '../../src/publication/index.js';
@@ -12,13 +13,32 @@ import { referencedTags } from '../evidence/tags.mjs';
 import { orderPlaced } from '../support/order-contract.js';
 
 const ROOT = join(import.meta.dirname, '../..');
+const OPTIONAL_FOLDER = join(ROOT, 'src/kafka/cards/optional');
+/** One file for each capability, with an array of cards. They are in no tuple. */
+const OPTIONAL = readdirSync(OPTIONAL_FOLDER).flatMap(
+  (name) => JSON.parse(readFileSync(join(OPTIONAL_FOLDER, name), 'utf8')) as Card[],
+);
+const ALL = [...CARDS.cards, ...OPTIONAL];
 
 describe('the capability cards', () => {
-  it('are unique, and each has a tuple, an owner, scenarios and existing runbooks', () => {
-    const cardIds = CARDS.cards.map(({ cardId }) => cardId);
+  it('are in a tuple, or else in src/kafka/cards/optional', () => {
+    const inTuples = new Set(CARDS.tuples.flatMap((tuple) => tuple.cardIds));
+    expect(inTuples).toEqual(new Set(CARDS.cards.map(({ cardId }) => cardId)));
+  });
+
+  it('are candidates if they are optional, because no fingerprint covers them, and state their limits', () => {
+    for (const card of OPTIONAL)
+      expect(card).toMatchObject({
+        maturity: 'implemented-candidate',
+        guarantees: expect.arrayContaining([expect.any(String)]),
+        explicitNonGuarantees: expect.arrayContaining([expect.any(String)]),
+      });
+  });
+
+  it('are unique, and each has an owner, scenarios and existing runbooks', () => {
+    const cardIds = ALL.map(({ cardId }) => cardId);
     expect(new Set(cardIds).size).toBe(cardIds.length);
-    expect(new Set(CARDS.tuples.flatMap((tuple) => tuple.cardIds))).toEqual(new Set(cardIds));
-    for (const card of CARDS.cards) {
+    for (const card of ALL) {
       expect(Object.keys(packageJson.exports)).toContain(card.owner.replace('mmmq/', './'));
       expect(['not-implemented', 'implemented-candidate', 'release-eligible']).toContain(card.maturity);
       expect(card.requiredScenarios).not.toEqual([]);
@@ -35,7 +55,7 @@ describe('the capability cards', () => {
 
   it('require only tags that the evidence tables list, which test/evidence finds in the specs', () => {
     const listed = referencedTags();
-    expect(CARDS.cards.flatMap((card) => card.requiredScenarios).filter((tag) => !listed.includes(tag))).toEqual([]);
+    expect(ALL.flatMap((card) => card.requiredScenarios).filter((tag) => !listed.includes(tag))).toEqual([]);
   });
 
   it("match the producer's code", () => {

@@ -41,7 +41,7 @@ export interface Card {
   readonly explicitNonGuarantees: readonly string[];
   /** Tags of the tests that must pass before the card is release-eligible, such as `K12`. See test/evidence. */
   readonly requiredScenarios: readonly string[];
-  /** Page names in docs/runbooks. */
+  /** Pages without their extension, relative to docs/runbooks. */
   readonly runbookIds: readonly string[];
 }
 
