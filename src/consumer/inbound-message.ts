@@ -11,6 +11,8 @@ export interface InboundMessage {
   readonly content: Buffer;
   /** Values from the transport that an envelope must agree with. */
   readonly accompanying?: AccompanyingIdentity | undefined;
+  /** A Kafka record without a value. `content` is then the envelope from its header, or empty. */
+  readonly isTombstone?: boolean | undefined;
   /** The source of `context.signal`. It shows that signal's state without creating it. */
   readonly deadline?: Pick<CallDeadline, 'aborted' | 'abandoned'> | undefined;
   /** Set if `context.id` is a position, which another message gets after a truncation. This id tells them apart. */

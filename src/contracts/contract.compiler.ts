@@ -1,3 +1,4 @@
+import { compactionConflicts } from './compaction.js';
 import type { AnyContract, ContractDescriptor } from './contract.js';
 import { contractProblems } from './contract.rules.js';
 import { domainDigest } from './digest.js';
@@ -60,6 +61,7 @@ export function compileContracts(
     })
     .sort((one, other) => (one.contractId < other.contractId ? -1 : 1))
     .map((contract) => compiled(contract, produces.includes(contract), validator, problems));
+  problems.push(...compactionConflicts(contracts.map(({ descriptor }) => descriptor)));
   return {
     contracts,
     byId: new Map(contracts.map((contract) => [contract.descriptor.contractId, contract])),
@@ -112,6 +114,7 @@ function compiled(
 function frozen(descriptor: ContractDescriptor): ContractDescriptor {
   return Object.freeze({
     ...descriptor,
+    ...(descriptor.compaction && { compaction: Object.freeze({ ...descriptor.compaction }) }),
     producerVersions: Object.freeze([...descriptor.producerVersions]),
     readerVersions: Object.freeze([...descriptor.readerVersions]),
     retiredVersions: Object.freeze(descriptor.retiredVersions.map((retired) => Object.freeze({ ...retired }))),

@@ -1,5 +1,6 @@
 import { integerProblem, isObject, objectProblem, unknownKeyProblem } from '../common/options/index.js';
 import { sha256 } from '../core/index.js';
+import { compactionProblems } from './compaction.js';
 import { PartitionKeyPolicy, Sensitivity, type AnyContract } from './contract.js';
 import { DocumentLimit } from './document/document.limits.js';
 import { nameProblem } from './identity.rules.js';
@@ -21,6 +22,7 @@ const FIELDS = [
   'readerVersions',
   'retiredVersions',
   'sameEventRequeueHorizonMs',
+  'compaction',
   'versions',
 ];
 
@@ -53,6 +55,7 @@ export function contractProblems(contract: AnyContract): readonly ContractProble
     ),
   );
   report('sameEventRequeueHorizonMs', integerProblem(contract.sameEventRequeueHorizonMs, 0, TEN_YEARS_MS));
+  for (const [path, rule] of compactionProblems(contract.compaction)) report(path.join('/'), rule);
   for (const [field, rule] of versionProblems(contract)) report(field, rule);
   return problems;
 }

@@ -1,3 +1,4 @@
+import type { Compaction } from './compaction.js';
 import type { OrderingRequirement } from './validated-event.js';
 
 /** The data classification of an event. It is a label for people and tools and does not affect storage. */
@@ -62,6 +63,11 @@ export interface ContractDescriptor {
   readonly retiredVersions: readonly RetiredVersion[];
   /** How long after its creation an event may be published again, from 0 to ten years. */
   readonly sameEventRequeueHorizonMs: number;
+  /**
+   * Makes each event the whole state of its aggregate in a compacted Kafka topic, and allows tombstones. It needs
+   * `AGGREGATE` ordering and a logical destination of its own.
+   */
+  readonly compaction?: Compaction | undefined;
 }
 
 /**

@@ -2,7 +2,7 @@ import { integerProblem, isObject, objectProblem, unknownKeyProblem } from '../c
 import type { ContractContent } from './contract.compiler.js';
 import type { ContractDescriptor } from './contract.js';
 import type { DestinationBinding } from './destination-binding.js';
-import { boundDestinations } from './destination.bindings.js';
+import { boundDestinations, type BoundDestination } from './destination.bindings.js';
 import type { ContractLimits, DeploymentOptions } from './destination.options.js';
 import { domainDigest } from './digest.js';
 import { writeDocument } from './document/document.writer.js';
@@ -61,7 +61,7 @@ export function compileDeployment(
     Array.isArray(bindings) ? bindings : [],
     new Set(produced.map(({ logicalDestination }) => logicalDestination)),
     problems,
-  );
+  ).map((destination) => withCompaction(destination, produced));
   const compiledBindings = produced.flatMap((contract): CompiledBinding[] => {
     const own = effectiveLimits(contract, isObject(limits) ? limits[contract.contractId] : undefined, report);
     const destination = destinations.find(
@@ -85,6 +85,12 @@ export function compileDeployment(
     byContract: new Map(compiledBindings.map((binding) => [binding.contract.contractId, binding])),
     settingsRevision: settingsRevisionOf(tenancy, destinations, compiledBindings),
   };
+}
+
+/** A binding that only serves pending events may date from before the contract was compacted. */
+function withCompaction(destination: BoundDestination, produced: readonly ContractDescriptor[]): BoundDestination {
+  const { compaction } = produced.find((each) => each.logicalDestination === destination.logicalDestinationId) ?? {};
+  return compaction === undefined || !destination.takesNewEvents ? destination : { ...destination, compaction };
 }
 
 /** Records a problem unless `rule` is undefined. */

@@ -1,3 +1,5 @@
+import type { Compaction } from './compaction.js';
+
 /**
  * Maps a logical destination to a topic in this deployment. A destination may have several revisions: one takes new
  * events, and the others serve events that are still pending.
@@ -9,4 +11,6 @@ export interface DestinationBinding {
   readonly topic: string;
   /** The largest envelope that the destination accepts. */
   readonly maximumEnvelopeBytes: number;
+  /** Set if the topic must be compacted. The catalogue takes it from the contract that is emitted there. */
+  readonly compaction?: Compaction | undefined;
 }

@@ -19,6 +19,13 @@ export interface EventDetails {
   readonly tracestate?: string | undefined;
 }
 
+/** Deletes the aggregate's state. Only a contract with `compaction` allows it. It needs the next `sequence`. */
+export interface TombstoneDraft {
+  readonly tombstone: true;
+  readonly payloadVersion?: undefined;
+  readonly payload?: undefined;
+}
+
 /** An event to encode: its contract and a payload of one of the contract's versions. */
 export type EventDraft<Payloads = PayloadByVersion, Latest extends keyof Payloads = keyof Payloads> = EventDetails & {
   readonly contract: Contract<Payloads, Latest>;
@@ -27,6 +34,7 @@ export type EventDraft<Payloads = PayloadByVersion, Latest extends keyof Payload
     | {
         [Version in keyof Payloads]: { readonly payloadVersion: Version; readonly payload: Payloads[Version] };
       }[keyof Payloads]
+    | TombstoneDraft
   );
 
 /** An event that names its contract by id. Its payload is checked only by the schema, not by the compiler. */
@@ -34,5 +42,8 @@ export interface UntypedEventDraft extends EventDetails {
   readonly contractId: string;
   /** Defaults to the contract's last producer version. */
   readonly payloadVersion?: number | undefined;
+  /** Undefined for a tombstone. */
   readonly payload: unknown;
+  /** See {@link TombstoneDraft}. */
+  readonly tombstone?: boolean | undefined;
 }

@@ -1,6 +1,7 @@
 import { uuidv7 } from 'uuidv7';
 import { traceContextOf } from '../message/index.js';
 import { aggregateProblem } from './aggregate.rules.js';
+import { TOMBSTONE_CONTENT_TYPE } from './compaction.js';
 import type { ContractCatalogue } from './contract.catalogue.js';
 import type { AnyContract, PayloadByVersion } from './contract.js';
 import type { CompiledBinding } from './deployment.compiler.js';
@@ -23,6 +24,7 @@ const KNOWN: ReadonlySet<string> = new Set([
   'contractId',
   'payloadVersion',
   'payload',
+  'tombstone',
   'eventId',
   'aggregate',
   'occurredAt',
@@ -47,7 +49,7 @@ export class EventEncoder {
   ): ValidatedEvent;
   encode(draft: UntypedEventDraft): ValidatedEvent;
   encode(
-    draft: EventDetails & { contract?: AnyContract; contractId?: string; payloadVersion?: unknown; payload: unknown },
+    draft: EventDetails & Content & { contract?: AnyContract; contractId?: string; payloadVersion?: unknown },
   ): ValidatedEvent {
     if (typeof draft !== 'object' || draft === null)
       throw new EventRefusedError('', '', 'must be an object: { contract, aggregate, correlationId, payload }');
@@ -90,7 +92,9 @@ export class EventEncoder {
     const tenantScope = this.tenantScopeOf(draft.tenantId, enforce);
 
     const logicalDestination = binding.contract.logicalDestination;
-    const payload = this.payloadOf(draft.payload, binding, reject);
+    const isTombstone = isTombstoneOf(draft, binding, enforce);
+    const contentType = isTombstone ? TOMBSTONE_CONTENT_TYPE : CONTENT_TYPE;
+    const payload = isTombstone ? '{}' : this.payloadOf(draft.payload, binding, reject);
     const text = envelopeText(
       {
         eventId,
@@ -104,15 +108,16 @@ export class EventEncoder {
         tenantId: draft.tenantId,
       },
       payload,
+      contentType,
     );
     const envelope = Buffer.from(text);
     if (envelope.length > binding.maximumEnvelopeBytes)
       throw reject('', `must be at most ${binding.maximumEnvelopeBytes} bytes of UTF-8, but has ${envelope.length}`);
     // Validate the serialized document rather than the objects it was built from.
     const document = JSON.parse(text) as { payload: unknown };
-    const finding = this.catalogue.envelopeCheck(document);
+    const finding = this.catalogue.envelopeCheck(isTombstone ? { ...document, contentType: CONTENT_TYPE } : document);
     if (finding !== undefined) throw reject(finding.pointer, finding.rule);
-    const payloadFinding = version.check(document.payload);
+    const payloadFinding = isTombstone ? undefined : version.check(document.payload);
     if (payloadFinding !== undefined) throw reject(`/payload${payloadFinding.pointer}`, payloadFinding.rule);
 
     return {
@@ -135,7 +140,7 @@ export class EventEncoder {
       correlationId,
       ...(causationId === undefined ? {} : { causationId }),
       ...traceOf(draft),
-      contentType: CONTENT_TYPE,
+      contentType,
       envelope,
       envelopeSha256: envelopeHashOf(envelope),
       envelopeSchemaHash: ENVELOPE_SCHEMA_SHA256,
@@ -180,6 +185,19 @@ export class EventEncoder {
 }
 
 type Enforce = (pointer: string, rule: string | undefined) => void;
+
+interface Content {
+  readonly payload?: unknown;
+  readonly tombstone?: unknown;
+}
+
+function isTombstoneOf({ tombstone, payload }: Content, { contract }: CompiledBinding, enforce: Enforce): boolean {
+  if (tombstone === undefined || tombstone === false) return false;
+  if (tombstone !== true) enforce('/tombstone', 'must be true or false');
+  if (contract.compaction === undefined) enforce('/tombstone', 'needs a contract with compaction');
+  if (payload !== undefined) enforce('/payload', 'must be omitted, because tombstone is true');
+  return true;
+}
 
 function timeOf(given: Date | string | undefined): string {
   if (given === undefined) return new Date().toISOString();

@@ -1,10 +1,11 @@
 import { aggregateProblem } from './aggregate.rules.js';
+import { TOMBSTONE_CONTENT_TYPE } from './compaction.js';
 import type { ContractCatalogue } from './contract.catalogue.js';
 import type { CompiledContract } from './contract.compiler.js';
 import type { AnyContract, Contract } from './contract.js';
 import { DocumentError, DocumentLimit } from './document/document.limits.js';
 import { readDocument } from './document/document.reader.js';
-import { ENVELOPE_VERSION, type EnvelopeHead } from './envelope/envelope.js';
+import { CONTENT_TYPE, ENVELOPE_VERSION, type EnvelopeHead } from './envelope/envelope.js';
 import { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy } from './identity.js';
 import { eventIdProblem, nameProblem, timeProblem } from './identity.rules.js';
 import type { AggregateReference } from './validated-event.js';
@@ -40,6 +41,8 @@ export interface AccompanyingIdentity {
   /** A number, or a decimal string as in a header. */
   readonly payloadVersion?: number | string | undefined;
   readonly partitionKey?: string | undefined;
+  /** The record has no value, and the envelope is its header `mmmq-tombstone`. Otherwise a tombstone is refused. */
+  readonly tombstone?: boolean | undefined;
 }
 
 /** A parsed event that is valid against its contract. */
@@ -57,6 +60,8 @@ export interface ReadEvent {
   readonly correlationId: string;
   readonly causationId?: string | undefined;
   readonly payload: unknown;
+  /** Set if the event deletes its aggregate's state. The payload is then null. */
+  readonly tombstone?: true | undefined;
   /** The same event id with a different hash is not a duplicate and must not be acknowledged as one. */
   readonly envelopeSha256: string;
 }
@@ -71,6 +76,11 @@ export type EventOf<C> =
         };
       }[keyof Payloads]
     : never;
+
+/** What the listener of a compacted contract receives if its subscription delivers tombstones. */
+export type StateEventOf<C> =
+  | (EventOf<C> & { readonly tombstone?: undefined })
+  | (ReadEvent & { readonly tombstone: true; readonly payload: null });
 
 export interface RefusedEnvelope {
   readonly kind: 'REFUSED';
@@ -117,8 +127,19 @@ export class EventReader {
         error.rule,
       );
     }
+    if (accompanying.tombstone === true) return this.readTombstone(document, bytes, accompanying);
     return (
       this.refusalOf(document, bytes, accompanying) ?? { kind: 'EVENT', event: eventOf(document as Envelope, bytes) }
+    );
+  }
+
+  /** Apart from its content type and its empty payload, a tombstone is an ordinary envelope. */
+  private readTombstone(document: unknown, bytes: Buffer, accompanying: AccompanyingIdentity): ReadOutcome {
+    if ((document as { contentType?: unknown } | null)?.contentType !== TOMBSTONE_CONTENT_TYPE)
+      return refusedEnvelope(document, 'ENVELOPE', '/contentType', `must be ${TOMBSTONE_CONTENT_TYPE} in a tombstone`);
+    const refusal = this.refusalOf({ ...(document as object), contentType: CONTENT_TYPE }, bytes, accompanying);
+    return (
+      refusal ?? { kind: 'EVENT', event: { ...eventOf(document as Envelope, bytes), payload: null, tombstone: true } }
     );
   }
 
@@ -142,7 +163,7 @@ export class EventReader {
       versionRefusal(envelope, contract, reject) ??
       sizeRefusal(bytes, contract, reject) ??
       this.contractRefusal(envelope, contract, reject) ??
-      payloadRefusal(envelope, contract, reject) ??
+      (accompanying.tombstone === true ? tombstoneRefusal : payloadRefusal)(envelope, contract, reject) ??
       identityRefusal(envelope, accompanying, reject)
     );
   }
@@ -211,6 +232,18 @@ function payloadRefusal(
 ): RefusedEnvelope | undefined {
   const finding = versions.get(payloadVersion)?.check(payload);
   return finding === undefined ? undefined : reject('PAYLOAD', `/payload${finding.pointer}`, finding.rule);
+}
+
+function tombstoneRefusal(
+  { payload }: Envelope,
+  { descriptor }: CompiledContract,
+  reject: Reject,
+): RefusedEnvelope | undefined {
+  if (descriptor.compaction === undefined)
+    return reject('CONTRACT_MISMATCH', '/contentType', 'must not be a tombstone: the contract has no compaction');
+  return Object.keys(payload as object).length === 0
+    ? undefined
+    : reject('PAYLOAD', '/payload', 'must be empty in a tombstone');
 }
 
 function identityRefusal(

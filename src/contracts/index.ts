@@ -1,4 +1,5 @@
 export { ErrorCode, MmmqError } from '../core/index.js';
+export { compactionProblems, TOMBSTONE_CONTENT_TYPE, TOMBSTONE_HEADER, type Compaction } from './compaction.js';
 export type { DestinationBinding } from './destination-binding.js';
 export { ContractCatalogue, type CatalogueOptions } from './contract.catalogue.js';
 export type { CompiledContract, CompiledVersion } from './contract.compiler.js';
@@ -20,7 +21,7 @@ export type { ContractLimits, DeploymentOptions, DestinationBindingOptions } fro
 export { DocumentLimit } from './document/document.limits.js';
 export { CONTENT_TYPE, ENVELOPE_SCHEMA_SHA256, ENVELOPE_VERSION } from './envelope/envelope.js';
 export { ENVELOPE_V1_SCHEMA } from './envelope/envelope-v1.schema.js';
-export type { EventDetails, EventDraft, UntypedEventDraft } from './event.draft.js';
+export type { EventDetails, EventDraft, TombstoneDraft, UntypedEventDraft } from './event.draft.js';
 export { EventEncoder } from './event.encoder.js';
 export { EventRefusedError } from './event-refused.error.js';
 export {
@@ -32,6 +33,7 @@ export {
   type ReadEvent,
   type ReadOutcome,
   type RefusedEnvelope,
+  type StateEventOf,
 } from './event.reader.js';
 export { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy, type OrderingScope } from './identity.js';
 export { InvalidContractError, problemLine, type ContractProblem } from './invalid-contract.error.js';

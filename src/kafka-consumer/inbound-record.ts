@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { FailureCode, FailureHeader } from '../common/inbound/index.js';
 import type { InboundMessage } from '../consumer/index.js';
+import { TOMBSTONE_HEADER } from '../contracts/index.js';
 import { sha256 } from '../core/index.js';
 import type { FetchedRecord, UnreadableBatch } from '../kafka/fetch/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
@@ -39,7 +40,7 @@ export interface InboundRecord {
   readonly isBatch?: boolean;
 }
 
-type ReadingSettings = Pick<SubscriptionSettings, 'id' | 'idHeader' | 'defaultId' | 'maxRecordBytes'>;
+type ReadingSettings = Pick<SubscriptionSettings, 'id' | 'idHeader' | 'defaultId' | 'maxRecordBytes' | 'tombstones'>;
 
 /** The headers that the Kafka bridge adds to a broker's message. */
 export const BridgeHeader = {
@@ -72,7 +73,7 @@ export function readRecord(record: FetchedRecord, source: SourcePartition, setti
   const headers = new Map<string, string>();
   for (const [name, value] of record.headers) if (value !== null && isUtf8(value)) headers.set(name, value.toString());
   const origin = { topic, topicId, partition, offset, timestampMs };
-  const defect = sizeDefectOf(record, settings) ?? contentDefectOf(record, headers);
+  const defect = sizeDefectOf(record, settings) ?? contentDefectOf(record, headers, settings);
   return { record, nextOffset: offset + 1, origin, headers, earlierAttempts: 0, earlierHistory: [], defect };
 }
 
@@ -151,6 +152,7 @@ export function messageOf(
     extend,
   } as const;
   const contractId = bridgedTopic === undefined ? headers.get(RecordHeader.CONTRACT_ID) : undefined;
+  const isTombstone = record.value === null;
   const accompanying =
     contractId === undefined
       ? undefined
@@ -159,10 +161,12 @@ export function messageOf(
           eventId: headers.get(RecordHeader.ID),
           payloadVersion: headers.get(RecordHeader.PAYLOAD_VERSION),
           partitionKey: key,
+          tombstone: isTombstone || undefined,
         };
   const timedId = idOf(inbound, { ...settings, defaultId: 'POSITION_AND_TIME' });
   const alternativeId = timedId === context.id ? undefined : timedId;
-  return { context, content: record.value as Buffer, accompanying, alternativeId };
+  const content = record.value ?? Buffer.from(headers.get(TOMBSTONE_HEADER) ?? '');
+  return { context, content, accompanying, alternativeId, isTombstone };
 }
 
 /** The producer's id. A record without one is identified by its position, which no redelivery or retry changes. */
@@ -203,8 +207,13 @@ function sizeDefectOf({ key, value, headers }: FetchedRecord, { maxRecordBytes }
   return undefined;
 }
 
-function contentDefectOf({ value }: FetchedRecord, headers: InboundRecord['headers']): Defect | undefined {
-  if (value === null) return { code: FailureCode.INVALID, reason: 'the record has no value' };
+function contentDefectOf(
+  { value }: FetchedRecord,
+  headers: InboundRecord['headers'],
+  { tombstones }: ReadingSettings,
+): Defect | undefined {
+  if (value === null && tombstones !== 'DELIVER')
+    return { code: FailureCode.INVALID, reason: "the record has no value; set tombstones to 'DELIVER' to accept it" };
   const bridgedTopic = headers.get(BridgeHeader.TOPIC);
   if (bridgedTopic === undefined || BRIDGED_TOPIC.test(bridgedTopic)) return undefined;
   return { code: FailureCode.INVALID, reason: `the header ${BridgeHeader.TOPIC} is not a topic name` };

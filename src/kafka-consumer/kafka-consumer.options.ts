@@ -61,6 +61,11 @@ export interface KafkaSubscription {
   readonly onListenerFailure?: 'HOLD' | 'DEAD_LETTER' | undefined;
   /** What happens to a record that no listener matches. `DEAD_LETTER` by default. */
   readonly noListener?: 'DEAD_LETTER' | 'SKIP' | undefined;
+  /**
+   * What happens to a record without a value. With `DELIVER`, a contract's listener receives an event whose `tombstone`
+   * is true, and any other listener receives `null`. `DEAD_LETTER` by default.
+   */
+  readonly tombstones?: 'DEAD_LETTER' | 'DELIVER' | undefined;
   /** The header with the id of a plain record. `id` by default. */
   readonly idHeader?: string | undefined;
   /**

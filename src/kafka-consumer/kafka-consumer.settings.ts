@@ -64,6 +64,7 @@ const CHOICES = {
   deadLetterContent: ['RAW', 'SANITIZED'],
   onListenerFailure: ['HOLD', 'DEAD_LETTER'],
   noListener: ['DEAD_LETTER', 'SKIP'],
+  tombstones: ['DEAD_LETTER', 'DELIVER'],
   defaultId: ['POSITION', 'POSITION_AND_TIME'],
   required: [true, false],
 } as const;
@@ -155,6 +156,7 @@ function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSet
     deadLetterContent,
     onListenerFailure,
     noListener,
+    tombstones: options.tombstones ?? 'DEAD_LETTER',
     required,
     retry: retryOf(options.retry ?? {}, `${at}.retry`),
     retryTopics,

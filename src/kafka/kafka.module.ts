@@ -13,7 +13,7 @@ import {
 import { FailedStartModule } from '../common/lifecycle/index.js';
 import { importedWithoutOptions, OptionRules } from '../common/options/index.js';
 import { SafeLogger, type MetricsRegistry } from '../common/telemetry/index.js';
-import { EventEncoder } from '../contracts/index.js';
+import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { EventTracing } from '../publication/index.js';
 import { KafkaBestEffortPublisher } from './kafka-best-effort.publisher.js';
@@ -105,14 +105,31 @@ const publisher: FactoryProvider<KafkaPublisher | undefined> = {
 
 const bestEffort: FactoryProvider<KafkaBestEffortPublisher> = {
   provide: KafkaBestEffortPublisher,
-  inject: [OPTIONS, { token: KafkaPublisher, optional: true }, { token: EventEncoder, optional: true }],
-  useFactory: async (options: KafkaModuleOptions, opened?: KafkaPublisher, encoder?: EventEncoder) => {
+  inject: [
+    OPTIONS,
+    { token: KafkaPublisher, optional: true },
+    { token: EventEncoder, optional: true },
+    { token: ContractCatalogue, optional: true },
+  ],
+  useFactory: async (
+    options: KafkaModuleOptions,
+    opened?: KafkaPublisher,
+    encoder?: EventEncoder,
+    catalogue?: ContractCatalogue,
+  ) => {
     if (opened === undefined || options.activation === 'DISABLED')
       return new KafkaBestEffortPublisher(disabled("Kafka is disabled (activation: 'DISABLED')"));
     if (encoder === undefined)
       return new KafkaBestEffortPublisher(
         disabled('no contracts are registered; import ContractsModule.forRoot({ … })'),
       );
+    try {
+      opened.checkCompaction(catalogue?.destinationBindings ?? []);
+    } catch (error) {
+      // Nest closes nothing if a factory throws.
+      await opened.close();
+      throw error;
+    }
     const logger = new SafeLogger(options.logger ?? new Logger('Kafka'));
     return new KafkaBestEffortPublisher({
       encoder,

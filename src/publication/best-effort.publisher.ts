@@ -82,10 +82,7 @@ export class BestEffortPublisher {
     options?: BestEffortOptions,
   ): Promise<BestEffortOutcome>;
   publish(draft: UntypedEventDraft, options?: BestEffortOptions): Promise<BestEffortOutcome>;
-  async publish(
-    draft: EventDetails & { readonly payload: unknown },
-    { throwOnFailure = false }: BestEffortOptions = {},
-  ): Promise<BestEffortOutcome> {
+  async publish(draft: EventDetails, { throwOnFailure = false }: BestEffortOptions = {}): Promise<BestEffortOutcome> {
     if (this.deps instanceof MmmqError) throw this.deps;
     const {
       encoder,

@@ -26,7 +26,7 @@ export interface EnvelopeHead {
  * Serializes an envelope with a fixed field order, omitting undefined fields. `payload` is embedded unchanged. The
  * result is stored and hashed, so its format must never change.
  */
-export function envelopeText(head: EnvelopeHead, payload: string): string {
+export function envelopeText(head: EnvelopeHead, payload: string, contentType: string = CONTENT_TYPE): string {
   const { type, id, sequence, eventIndex } = head.aggregate;
   const fields: readonly (readonly [string, unknown])[] = [
     ['envelopeVersion', ENVELOPE_VERSION],
@@ -40,7 +40,7 @@ export function envelopeText(head: EnvelopeHead, payload: string): string {
     ['correlationId', head.correlationId],
     ['causationId', head.causationId],
     ['tenantId', head.tenantId],
-    ['contentType', CONTENT_TYPE],
+    ['contentType', contentType],
   ];
   const written = fields.flatMap(([name, value]) =>
     value === undefined ? [] : [`"${name}":${JSON.stringify(value)}`],

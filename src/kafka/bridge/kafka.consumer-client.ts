@@ -3,6 +3,7 @@ import { jsonElements } from '../../common/json/index.js';
 import {
   Acknowledgement,
   KafkaTarget,
+  settingsError,
   type DeliveryTarget,
   type ConsumerClient,
   type ConsumerReply,
@@ -37,8 +38,14 @@ export class KafkaConsumerClient implements ConsumerClient {
   /** @param publisher not closed by this client; its owner (such as `KafkaModule`) closes it */
   constructor(private readonly publisher: Pick<KafkaPublisher, 'destinationNamed' | 'sendInOrder'>) {}
 
+  /** @throws {MmmqError} if the destination is compacted */
   reaches(target: DeliveryTarget): boolean {
-    return target instanceof KafkaTarget && this.publisher.destinationNamed(target.destination) !== undefined;
+    const destination = target instanceof KafkaTarget ? this.publisher.destinationNamed(target.destination) : undefined;
+    if (destination?.compaction === undefined) return destination !== undefined;
+    throw settingsError(
+      `a dispatcher cannot deliver to ${target}, because that destination has compaction and Kafka would remove ` +
+        'messages; use a destination without compaction',
+    );
   }
 
   async post(request: ConsumerRequest): Promise<ConsumerReply> {

@@ -1,4 +1,4 @@
-import type { DestinationBinding } from '../../contracts/index.js';
+import type { Compaction, DestinationBinding } from '../../contracts/index.js';
 import { InvalidValueError } from '../../core/index.js';
 import type { Publication } from '../../publication/index.js';
 import type { DestinationSettings } from '../settings/index.js';
@@ -44,5 +44,29 @@ export class DestinationTable {
           `must not exceed ${destination.maximumEnvelopeBytes}, the limit in the destinations option of KafkaModule`,
         );
     }
+    this.checkCompaction(bindings);
   }
+
+  /** @throws {InvalidValueError} if a contract and its destination disagree on compaction */
+  checkCompaction(bindings: readonly (DestinationBinding & { readonly takesNewEvents?: boolean })[]): void {
+    for (const { logicalDestinationId, bindingRevision, compaction, takesNewEvents } of bindings) {
+      const destination = this.bindings.get(logicalDestinationId)?.get(bindingRevision);
+      // The contract of a binding that only serves pending events may have changed or gone.
+      if (destination === undefined || takesNewEvents === false) continue;
+      const rule = compactionRule(compaction, destination.compaction);
+      if (rule === undefined) continue;
+      const name = `KafkaModule: compaction of destination ${logicalDestinationId}, revision ${bindingRevision}`;
+      throw new InvalidValueError(name, undefined, rule);
+    }
+  }
+}
+
+function compactionRule(contract: Compaction | undefined, destination: Compaction | undefined): string | undefined {
+  if (contract === undefined)
+    return destination && 'must be omitted, because its contracts have no compaction and Kafka would remove events';
+  if (destination === undefined) return 'is required, because its contract has compaction';
+  const lower = (['minimumLagMs', 'minimumDeleteRetentionMs'] as const).find(
+    (name) => destination[name] < contract[name],
+  );
+  return lower && `has ${lower} ${destination[lower]}, but the compaction of its contract needs ${contract[lower]}`;
 }

@@ -1,10 +1,11 @@
+import { TOMBSTONE_CONTENT_TYPE, TOMBSTONE_HEADER } from '../../contracts/index.js';
 import { MmmqError, ErrorCode } from '../../core/index.js';
 import { traceContextOf } from '../../message/index.js';
 import { FailureClass, FailureStage, RetryDisposition, type Publication } from '../../publication/index.js';
 import type { SendFailure } from '../producer/index.js';
 import { encodeRecord, type EncodedRecord } from '../protocol/index.js';
 
-/** All header names of an event record. No others are sent. */
+/** All header names of an event record. No others are sent, except that a tombstone has its envelope in one. */
 export const RecordHeader = {
   /** The event id, which consumers use to deduplicate. */
   ID: 'id',
@@ -25,7 +26,7 @@ export type BuiltRecord =
 /**
  * Builds the record for a publication. The value is the stored envelope, unparsed and unchanged. The key is the
  * 64-character partition key, so all events of an ordering scope share a partition, and any other publisher reading the
- * same table produces the same key.
+ * same table produces the same key. A tombstone has no value.
  */
 export function recordOf(publication: Publication, timestampMs: number): BuiltRecord {
   const { eventId, contractId, payloadVersion, partitionKey, envelope, traceparent, tracestate } = publication;
@@ -42,7 +43,10 @@ export function recordOf(publication: Publication, timestampMs: number): BuiltRe
   const trace = traceContextOf(traceparent, tracestate);
   if (trace !== undefined) headers.push([RecordHeader.TRACEPARENT, trace.traceparent]);
   if (trace?.tracestate !== undefined) headers.push([RecordHeader.TRACESTATE, trace.tracestate]);
-  return { kind: 'RECORD', record: encodeRecord({ key: partitionKey, value: envelope, headers, timestampMs }) };
+  const isTombstone = publication.contentType === TOMBSTONE_CONTENT_TYPE;
+  if (isTombstone) headers.push([TOMBSTONE_HEADER, envelope.toString()]);
+  const value = isTombstone ? null : envelope;
+  return { kind: 'RECORD', record: encodeRecord({ key: partitionKey, value, headers, timestampMs }) };
 }
 
 function invalid(rule: string): BuiltRecord {

@@ -1,4 +1,4 @@
-import { DocumentLimit, type DestinationBinding } from '../../contracts/index.js';
+import { compactionProblems, DocumentLimit, type DestinationBinding } from '../../contracts/index.js';
 import { rules, type KafkaDestination } from './kafka.options.js';
 
 /** A destination and its topic requirements. */
@@ -31,7 +31,7 @@ const DESTINATION_RULES = {
   minimumRetentionMs: { min: 1000, max: 3653 * DAY_MS, byDefault: 7 * DAY_MS },
 } as const;
 const REQUIRED_NAMES = ['logicalDestinationId', 'bindingRevision', 'topic', 'maximumEnvelopeBytes', 'partitions'];
-const OPTIONAL_NAMES = ['minimumRetentionBytes', 'maximumRecordBytes', 'required'];
+const OPTIONAL_NAMES = ['minimumRetentionBytes', 'maximumRecordBytes', 'required', 'compaction'];
 
 /** Kafka's naming rule. Names that start with two underscores are internal topics. */
 const TOPIC = /^(?!\.{1,2}$)(?!__)[A-Za-z0-9._-]{1,249}$/;
@@ -107,8 +107,29 @@ function destinationOf(option: string, destination: KafkaDestination): DeclaredD
       maximumRecordBytes,
       `must be at least maximumEnvelopeBytes + ${RECORD_HEADROOM_BYTES} for key and headers (${leastRecordBytes})`,
     );
-  const binding = { logicalDestinationId, bindingRevision, topic, maximumEnvelopeBytes };
+  const binding = {
+    logicalDestinationId,
+    bindingRevision,
+    topic,
+    maximumEnvelopeBytes,
+    ...compactionOf(option, destination),
+  };
   return { ...binding, partitions, ...numbers, minimumRetentionBytes, maximumRecordBytes, required };
+}
+
+function compactionOf(option: string, destination: KafkaDestination): Pick<DestinationBinding, 'compaction'> {
+  const { compaction } = destination;
+  if (compaction === undefined) return {};
+  const [problem] = compactionProblems(compaction);
+  if (problem !== undefined) throw rules.invalid([option, ...problem[0]].join('.'), undefined, problem[1]);
+  for (const name of ['minimumRetentionMs', 'minimumRetentionBytes'] as const)
+    if (destination[name] !== undefined)
+      throw rules.invalid(
+        `${option}.${name}`,
+        destination[name],
+        'cannot be used with compaction, because a compacted topic keeps each last state without a limit',
+      );
+  return { compaction: { ...compaction } };
 }
 
 /** Revisions of one destination may share a topic, for example after a limit change, but must agree on partitions. */
@@ -126,6 +147,12 @@ function checkPair(option: string, destination: DeclaredDestination, other: Decl
       `${option}.topic`,
       destination.topic,
       `must not be shared: ${other.logicalDestinationId} already uses it`,
+    );
+  if ((destination.compaction === undefined) !== (other.compaction === undefined))
+    throw rules.invalid(
+      `${option}.compaction`,
+      undefined,
+      `must be in both ${other.bindingRevision} and ${destination.bindingRevision} or neither: they share a topic`,
     );
   if (destination.partitions !== other.partitions)
     throw rules.invalid(

@@ -111,6 +111,11 @@ export interface KafkaDestination extends DestinationBinding {
    * which would delete records early.
    */
   readonly minimumRetentionBytes?: number | undefined;
+  /**
+   * Requires `cleanup.policy=compact` and these minimums, instead of the two retention limits. The destination's
+   * contract must have `compaction` too, with minimums that are no higher.
+   */
+  readonly compaction?: DestinationBinding['compaction'];
   /** Encoded size of key, value and headers: up to 64 MiB. Default and minimum: maximumEnvelopeBytes + 4096. */
   readonly maximumRecordBytes?: number | undefined;
   /** If false, a missing or mismatched topic rejects only this destination's events. True by default. */

@@ -1,5 +1,12 @@
-import { KafkaRequestError, KafkaRequestFailure, type ClusterMetadata, type KafkaProtocol } from '../protocol/index.js';
+import {
+  KafkaRequestError,
+  KafkaRequestFailure,
+  type ClusterMetadata,
+  type KafkaProtocol,
+  type KafkaTransport,
+} from '../protocol/index.js';
 import type { DestinationSettings, KafkaSettings } from '../settings/index.js';
+import { compactionConfig } from './compaction.config.js';
 import { compareTopic, drift } from './topic.comparison.js';
 import { DriftRule, type DestinationVerdict, type TopicVerdict } from './topic.verdict.js';
 
@@ -44,7 +51,10 @@ async function attest(
   if (metadata.partitions.length === 0)
     return { kind: 'TRANSIENT', drifts: [drift(DriftRule.PARTITIONS, destination.partitions, 0)] };
   try {
-    return compareTopic(destination, metadata, await protocol.topicConfig(destination.topic));
+    const config = await protocol.topicConfig(destination.topic);
+    // Only the stand-ins of tests are not a transport.
+    const compacted = destination.compaction && (await compactionConfig(protocol as KafkaTransport, destination.topic));
+    return compareTopic(destination, metadata, config, compacted);
   } catch (error) {
     return classifyError(error, 'a topic config response', 'DescribeConfigs');
   }

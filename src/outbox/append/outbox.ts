@@ -75,10 +75,7 @@ export class Outbox {
     draft: EventDraft<Payloads, Latest>,
   ): Promise<AppendedEvent>;
   append(transaction: OutboxTransaction, draft: UntypedEventDraft): Promise<AppendedEvent>;
-  async append(
-    transaction: OutboxTransaction,
-    draft: EventDetails & { readonly payload: unknown },
-  ): Promise<AppendedEvent> {
+  async append(transaction: OutboxTransaction, draft: EventDetails): Promise<AppendedEvent> {
     if (this.deps === undefined) throw new OutboxDisabledError('append');
     const { encoder, settings, committedHash, rejectionReason, tracing } = this.deps;
     try {

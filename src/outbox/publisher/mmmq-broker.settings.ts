@@ -65,6 +65,12 @@ export function checkBrokerBindings(bindings: readonly DestinationBinding[]): vo
         maximumEnvelopeBytes,
         `must be an integer from 1 to ${MAX_ENVELOPE_BYTES}, because no broker accepts a larger message`,
       );
+    if (binding.compaction !== undefined)
+      throw new InvalidValueError(
+        `${name}: the compaction of its contract`,
+        undefined,
+        'needs Kafka, but the publisher is an mmmq broker; use KafkaPublisher, or remove compaction',
+      );
     const key = bindingKey(logicalDestinationId, bindingRevision);
     if (seen.has(key)) throw new InvalidValueError(name, topic, 'must be listed only once');
     seen.add(key);
