@@ -1,18 +1,7 @@
 import { integerProblem, objectProblem, unknownKeyProblem } from '../common/options/index.js';
-import type { ContractDescriptor } from './contract.js';
+import type { Compaction, ContractDescriptor } from './contract.js';
 import type { ContractProblem } from './invalid-contract.error.js';
 import { OrderingRequirement } from './validated-event.js';
-
-/**
- * Declares a compacted Kafka topic. Each event is the whole state of its aggregate, and Kafka may remove all but the
- * last one. The topic needs `cleanup.policy=compact`.
- */
-export interface Compaction {
-  /** The least `min.compaction.lag.ms`: a reader that lags less sees every state. 0 to ten years. */
-  readonly minimumLagMs: number;
-  /** The least `delete.retention.ms`: a new reader must reach the end within this time. 1 ms to ten years. */
-  readonly minimumDeleteRetentionMs: number;
-}
 
 /** The content type of an envelope that deletes its aggregate's state. Its payload is `{}`. */
 export const TOMBSTONE_CONTENT_TYPE = 'application/vnd.mmmq.tombstone+json';

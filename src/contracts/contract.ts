@@ -1,4 +1,3 @@
-import type { Compaction } from './compaction.js';
 import type { OrderingRequirement } from './validated-event.js';
 
 /** The data classification of an event. It is a label for people and tools and does not affect storage. */
@@ -38,6 +37,17 @@ export interface RetiredVersion {
    * on 2026-05-01`.
    */
   readonly evidence: string;
+}
+
+/**
+ * Declares a compacted Kafka topic. Each event is the whole state of its aggregate, and Kafka may remove all but the
+ * last one. The topic needs `cleanup.policy=compact`.
+ */
+export interface Compaction {
+  /** The least `min.compaction.lag.ms`: a reader that lags less sees every state. 0 to ten years. */
+  readonly minimumLagMs: number;
+  /** The least `delete.retention.ms`: a new reader must reach the end within this time. 1 ms to ten years. */
+  readonly minimumDeleteRetentionMs: number;
 }
 
 /** A contract's settings, without its schemas. */

@@ -1,4 +1,4 @@
-import type { Compaction } from './compaction.js';
+import type { Compaction } from './contract.js';
 
 /**
  * Maps a logical destination to a topic in this deployment. A destination may have several revisions: one takes new

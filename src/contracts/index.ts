@@ -1,5 +1,5 @@
 export { ErrorCode, MmmqError } from '../core/index.js';
-export { compactionProblems, TOMBSTONE_CONTENT_TYPE, TOMBSTONE_HEADER, type Compaction } from './compaction.js';
+export { compactionProblems, TOMBSTONE_CONTENT_TYPE, TOMBSTONE_HEADER } from './compaction.js';
 export type { DestinationBinding } from './destination-binding.js';
 export { ContractCatalogue, type CatalogueOptions } from './contract.catalogue.js';
 export type { CompiledContract, CompiledVersion } from './contract.compiler.js';
@@ -9,6 +9,7 @@ export {
   PartitionKeyPolicy,
   Sensitivity,
   type AnyContract,
+  type Compaction,
   type Contract,
   type ContractDescriptor,
   type PayloadByVersion,
