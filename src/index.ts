@@ -60,6 +60,7 @@ export {
   type DispatcherRate,
   type EndpointOptions,
   type ExpiryOptions,
+  type JobSettings,
   type OperationsOptions,
   type RetentionPolicyDefinition,
   type ScheduleDefinition,

@@ -454,7 +454,7 @@ describe('the package, installed from its tarball', () => {
       /^dist\/console\/[\w-]+\.(html|css|svg|txt)$/,
       /^docs\/images\/[\w-]+\.png$/,
       /^dist\/cjs\/package\.json$/,
-      /^docs\/reference\/openapi\.json$/,
+      /^docs\/reference\/(queues\.)?openapi\.json$/,
       /^(docs\/.+|README|ARCHITECTURE|CHANGELOG)\.md$/,
       /^(config\/mmmq\.yaml|scripts\/prepare\.mjs|package\.json|LICENSE)$/,
     ];

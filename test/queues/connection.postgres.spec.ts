@@ -100,7 +100,8 @@ describe('the connection { postgres }', () => {
   it('loads the driver only when it is used, and never Nest', async () => {
     const env = { URL: url, SCHEMA: newSchemaName() };
     const program = run(resolve('test/queues/support/loaded-packages.program.mjs'), { cwd: process.cwd(), env });
-    expect([(await program.ended()).code, program.errors]).toEqual([0, '']);
+    // The shared server has fsync off, which the store reports.
+    expect([(await program.ended()).code, program.errors.replace(/.* has fsync off.*\n/, '')]).toEqual([0, '']);
     expect(program.output).toBe('memory:\npostgres: pg\n');
   });
 

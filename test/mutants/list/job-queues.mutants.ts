@@ -21,7 +21,7 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'compaction trims a text that a job has taken over meanwhile',
     'model',
     'queue-compaction',
-    'if (previous === undefined || !needs(previous, part)) pass.late.push(part);',
+    'if (previous === undefined || !needs(previous, part)) late.push(part);',
     'void [previous, part];',
   ),
   mutant(
