@@ -1,68 +1,41 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it, jest } from '@jest/globals';
-import { mmmqConnection } from '../../src/bullmq/index.js';
+import { realpath } from 'node:fs/promises';
+import { describe } from '@jest/globals';
+import { DirectoryQueues } from '../../src/broker/queue-places/directory-queues.js';
+import { WaitEnd } from '../../src/common/async/index.js';
+import { brokerApplication } from '../support/broker-application.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { COMMANDS, Dice, Side } from './support/commands.js';
-import { type LocalRedis, startRedis } from './support/local-redis.js';
+import { connectionTests } from './support/differential.js';
 
-/** Another first seed explores new sequences, and more runs make the long form. */
-const FIRST_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
-const RUNS = Number(process.env['MMMQ_QUEUE_RUNS'] ?? 12);
-const STEPS = 120;
-/** Reading every job takes most of the time. Set the variable to 1 to find the step at which the states differ. */
-const SNAPSHOT_STEPS = Number(process.env['MMMQ_QUEUE_SNAPSHOT_STEPS'] ?? 10);
-const WEIGHTED = Object.entries(COMMANDS).flatMap(([name, [weight]]) => Array<string>(weight).fill(name));
-/** These remove several jobs, in the order of a set on Redis. */
-const UNORDERED = new Set(['remove', 'removeUnprocessedChildren']);
+const newDirectory = temporaryDirectories();
 
-/** Runs a command, and returns all that an application could observe afterwards. */
-async function observe(side: Side, command: string, step: number) {
-  side.said = [];
-  const outcome = await COMMANDS[command][1](side).then(
-    (result) => ({ result }),
-    ({ name, message, code }) => ({ name, message, code }),
-  );
-  const events = await side.events();
-  const snapshot = (step + 1) % SNAPSHOT_STEPS === 0 ? await side.snapshot() : {};
-  const seen = { outcome, events: UNORDERED.has(command) ? events.toSorted() : events, ...snapshot };
-  return JSON.parse(JSON.stringify(seen));
-}
+describe('BullMQ on { memory }', () => {
+  connectionTests(4, async () => ({ connection: { memory: 'differential' } }));
+});
 
-describe('BullMQ on mmmq', () => {
-  const newDirectory = temporaryDirectories();
-  let redis: LocalRedis;
-  let sides: Side[] = [];
+describe('BullMQ on { dir }, as its owner', () => {
+  connectionTests(2, async () => ({ connection: { dir: await newDirectory() } }));
+});
 
-  beforeAll(async () => {
-    redis = await startRedis();
+describe("BullMQ on { dir }, through the owner's socket", () => {
+  connectionTests(2, async () => {
+    const dir = await realpath(await newDirectory());
+    // Connections do not share this owner's store, so they reach it as another process would.
+    const server = await DirectoryQueues.open({
+      dir,
+      lockWaitMs: 0,
+      logger: console,
+      signal: new WaitEnd(),
+      onWait: () => undefined,
+      mayServe: () => true,
+    });
+    return { connection: { dir, serve: false }, server };
   });
-  afterEach(async () => {
-    jest.restoreAllMocks();
-    await Promise.all(sides.map((side) => side.close()));
-  });
-  afterAll(() => redis.stop());
+});
 
-  it.each(Array.from({ length: RUNS }, (_, run) => FIRST_SEED + run))(
-    'has the results, errors, states, order and events of BullMQ on Redis, for seed %i',
-    async (seed) => {
-      const dice = new Dice(-seed);
-      let now = 1_800_000_000_000;
-      jest.spyOn(Date, 'now').mockImplementation(() => now);
-      const connection = mmmqConnection(seed % 4 === 0 ? { dir: await newDirectory() } : { memory: 'differential' });
-      sides = [redis.connection, connection].map((each) => new Side(each, `seed${seed}`, seed));
-      const [onRedis] = sides;
-      await Promise.all(sides.map((side) => side.ready()));
-      const history: string[] = [];
-      for (let step = 0; step < STEPS; step += 1) {
-        now += dice.oneIn(25) ? 45_000 : 1 + dice.below(9);
-        const command = dice.pick(WEIGHTED);
-        const [expected, actual] = await Promise.all(sides.map((side) => observe(side, command, step)));
-        history.push(`${now} ${command} ${JSON.stringify(onRedis.said)} -> ${JSON.stringify(expected.outcome)}`);
-        try {
-          expect(actual).toEqual(expected);
-        } catch (error) {
-          throw new Error(`${history.join('\n')}\n${(error as Error).message}`, { cause: error });
-        }
-      }
-    },
-  );
+describe('BullMQ on { url }', () => {
+  connectionTests(1, async () => {
+    const broker = { storage: { rootDir: await newDirectory() }, queuesPath: '/queues' };
+    const { app, url } = await brokerApplication({ broker });
+    return { connection: { url }, server: app };
+  });
 });
