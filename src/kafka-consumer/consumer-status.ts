@@ -20,6 +20,8 @@ export const ProblemCode = {
   NO_COMMITTED_OFFSET: 'NO_COMMITTED_OFFSET',
   OFFSET_OUT_OF_RANGE: 'OFFSET_OUT_OF_RANGE',
   CORRUPT_BATCH: 'CORRUPT_BATCH',
+  /** A quota keeps a fetch from returning. */
+  THROTTLED: 'THROTTLED',
   COMMIT_FAILED: 'COMMIT_FAILED',
   /** A dead letter or a retry record was not acknowledged. */
   WRITE_FAILED: 'WRITE_FAILED',

@@ -2,7 +2,14 @@ import { FailureCode, FailureHeader } from '../common/inbound/index.js';
 import type { RawKafkaRecord } from '../kafka/protocol/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
 import type { FailedAttempt } from '../message/index.js';
-import { BridgeHeader, FAILURE_HEADERS, sha256Of, type Defect, type InboundRecord } from './inbound-record.js';
+import {
+  BridgeHeader,
+  FAILURE_HEADERS,
+  isListed,
+  sha256Of,
+  type Defect,
+  type InboundRecord,
+} from './inbound-record.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
 
 /** The final result of a record in one topic. */
@@ -17,7 +24,7 @@ export interface Failure extends Defect {
 }
 
 export interface FailureRecordOptions {
-  readonly subscription: Pick<SubscriptionSettings, 'id' | 'idHeader' | 'keepHeaders' | 'omitHeaders'>;
+  readonly subscription: Pick<SubscriptionSettings, 'id' | 'idHeader' | 'headers' | 'keepHeaders' | 'omitHeaders'>;
   readonly id: string;
   readonly isSanitized: boolean;
   readonly retryAtMs?: number | undefined;
@@ -32,6 +39,8 @@ const IDENTITY_HEADERS = [
   BridgeHeader.TOPIC,
   BridgeHeader.ID,
 ];
+/** A retry or a replay needs them, and those named `mmmq-…`, whatever the option `headers` lists. */
+const OWN_HEADERS: ReadonlySet<string> = new Set(Object.values(RecordHeader));
 
 /** Matches the end of a name in lower case, so `proxy-authorization`, `set-cookie` and `accessToken` too. */
 const CREDENTIAL = new RegExp(
@@ -109,13 +118,11 @@ export function failureRecordOf(
  * A dead-letter topic has other readers than the original topic, and often keeps its records longer. A retry record
  * keeps its credentials, because the listener may need them for its next attempt.
  */
-function isCopied(
-  name: string,
-  { idHeader, keepHeaders, omitHeaders }: FailureRecordOptions['subscription'],
-  isRetry: boolean,
-): boolean {
+function isCopied(name: string, subscription: FailureRecordOptions['subscription'], isRetry: boolean): boolean {
+  const { idHeader, keepHeaders, omitHeaders } = subscription;
   const lowerCase = name.toLowerCase();
   if (name === idHeader || keepHeaders.includes(lowerCase)) return true;
+  if (!isListed(name, subscription) && !OWN_HEADERS.has(name) && !name.startsWith('mmmq-')) return false;
   return !omitHeaders.includes(lowerCase) && (isRetry || !CREDENTIAL.test(lowerCase));
 }
 

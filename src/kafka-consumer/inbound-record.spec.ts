@@ -8,8 +8,8 @@ import { messageOf, readRecord } from './inbound-record.js';
 const SOURCE = { clusterId: 'cluster', topic: 'orders', topicId: 'T', partition: 3 };
 const TRACEPARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
 
-function read(record: FetchedRecord, idHeader?: string): InboundMessage {
-  const subscription = subscriptionOf({ idHeader });
+function read(record: FetchedRecord, idHeader?: string, isBridged?: boolean): InboundMessage {
+  const subscription = subscriptionOf({ idHeader, bridged: isBridged });
   return messageOf(readRecord(record, SOURCE, subscription), subscription, 1, new AbortController().signal);
 }
 
@@ -33,6 +33,28 @@ it('gives both copies of a bridged message without an id the same id, and no key
     (offset) => read(bridged({ topic: 'order.created', content: 1, timestamp: 5 }, offset)).context,
   );
   expect(contexts).toMatchObject([0, 1].map(() => ({ id: 'mmmq:7:5', key: undefined })));
+});
+
+it.each([
+  [{}, undefined, undefined, 'order.created', 'm-1'],
+  [{ id: 'm-1' }, undefined, undefined, 'order.created', 'm-1'],
+  [{ id: 'new' }, undefined, undefined, 'orders', 'new'],
+  [{ id: 'new', 'mmmq-id-header': 'old' }, undefined, undefined, 'orders', 'new'],
+  [{ ce_id: 'new' }, 'ce_id', undefined, 'orders', 'new'],
+  [{ id: 'new' }, undefined, true, 'order.created', 'm-1'],
+  [{}, undefined, false, 'orders', 'kafka:T:3:4'],
+])("reads the bridge's headers with %j, idHeader %s and bridged %s as %s and %s", (own, idHeader, flag, topic, id) => {
+  const copied = { 'mmmq-topic': 'order.created', 'mmmq-offset': '7', 'mmmq-message-id': 'm-1' };
+  const record = recordAt(4, '{}', { ...copied, 'mmmq-timestamp': '5', 'mmmq-redrive': 'r', ...own });
+  const rest = topic === 'orders' ? { timestamp: 1004, redrive: undefined } : { timestamp: 5, redrive: 'r' };
+  expect(read(record, idHeader, flag).context).toMatchObject({ topic, id, ...rest });
+});
+
+it("does not let a message's own headers replace its topic or id", () => {
+  const stored = { topic: 'a', id: 'm-1', content: 1, headers: { 'mmmq-topic': 'b', 'mmmq-message-id': 'm-2' } };
+  const { headers } = bridgedRecordOf(Buffer.from(JSON.stringify(stored)), { topic: 'a', offset: 7 });
+  const record = { ...recordAt(0), headers: headers.map(([name, value]) => [name, Buffer.from(value)] as const) };
+  expect(read(record).context).toMatchObject({ topic: 'a', id: 'm-1' });
 });
 
 it('has the headers and the key of an event checked against its envelope', () => {

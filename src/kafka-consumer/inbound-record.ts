@@ -28,7 +28,7 @@ export interface InboundRecord {
   /** The offset after it. */
   readonly nextOffset: number;
   readonly origin: Origin;
-  /** The last value of each header that is UTF-8 text. */
+  /** The last value of each header that is UTF-8 text. The bridge's are present only if the bridge wrote the record. */
   readonly headers: ReadonlyMap<string, string>;
   /** Listener calls before it reached this topic. */
   readonly earlierAttempts: number;
@@ -40,23 +40,29 @@ export interface InboundRecord {
   readonly isBatch?: boolean;
 }
 
-type ReadingSettings = Pick<SubscriptionSettings, 'id' | 'idHeader' | 'defaultId' | 'maxRecordBytes' | 'tombstones'>;
+type ReadingSettings = Pick<
+  SubscriptionSettings,
+  'id' | 'idHeader' | 'defaultId' | 'maxRecordBytes' | 'bridged' | 'headers' | 'contracts' | 'tombstones'
+>;
 
 /** The headers that the Kafka bridge adds to a broker's message. */
 export const BridgeHeader = {
   TOPIC: 'mmmq-topic',
   OFFSET: 'mmmq-offset',
   ID: 'mmmq-message-id',
+  /** Repeats the message's own header `id`. */
+  ID_HEADER: 'mmmq-id-header',
   TIMESTAMP: 'mmmq-timestamp',
   REDRIVE: 'mmmq-redrive',
   REPLAY: 'mmmq-replay',
 } as const;
 
 export const FAILURE_HEADERS: ReadonlySet<string> = new Set(Object.values(FailureHeader));
+const BRIDGE_HEADERS: ReadonlySet<string> = new Set(Object.values(BridgeHeader));
 /** Headers that become fields of the context. All others are the producer's. */
 const RESERVED: ReadonlySet<string> = new Set([
   ...FAILURE_HEADERS,
-  ...Object.values(BridgeHeader),
+  ...BRIDGE_HEADERS,
   RecordHeader.TRACEPARENT,
   RecordHeader.TRACESTATE,
 ]);
@@ -70,10 +76,12 @@ const INTEGER = /^-?\d{1,15}$/;
 export function readRecord(record: FetchedRecord, source: SourcePartition, settings: ReadingSettings): InboundRecord {
   const { topic, topicId, partition } = source;
   const { offset, timestampMs } = record;
-  const headers = new Map<string, string>();
-  for (const [name, value] of record.headers) if (value !== null && isUtf8(value)) headers.set(name, value.toString());
+  const headers = textHeadersOf(record, settings);
   const origin = { topic, topicId, partition, offset, timestampMs };
-  const defect = sizeDefectOf(record, settings) ?? contentDefectOf(record, headers, settings);
+  const defect =
+    sizeDefectOf(record, settings) ??
+    contentDefectOf(record, headers, settings) ??
+    contractDefectOf(record, headers, settings);
   return { record, nextOffset: offset + 1, origin, headers, earlierAttempts: 0, earlierHistory: [], defect };
 }
 
@@ -131,7 +139,7 @@ export function messageOf(
   const key = record.key !== null && isUtf8(record.key) ? record.key.toString() : undefined;
   const trace = traceContextOf(headers.get(RecordHeader.TRACEPARENT), headers.get(RecordHeader.TRACESTATE));
   const ownHeaders = Object.create(null) as Record<string, string>;
-  for (const [name, value] of headers) if (!RESERVED.has(name)) ownHeaders[name] = value;
+  for (const [name, value] of headers) if (!RESERVED.has(name) && isListed(name, settings)) ownHeaders[name] = value;
   const context = {
     transport: 'kafka',
     topic: bridgedTopic ?? origin.topic,
@@ -187,6 +195,45 @@ export function timestampOf({ headers, origin }: InboundRecord): number | undefi
 
 export function sha256Of(bytes: Buffer | string | null): string {
   return sha256(bytes ?? '');
+}
+
+/** Whether the option `headers` admits a header. */
+export function isListed(name: string, { headers }: Pick<SubscriptionSettings, 'headers'>): boolean {
+  return headers?.includes(name.toLowerCase()) ?? true;
+}
+
+function textHeadersOf(record: FetchedRecord, settings: ReadingSettings): Map<string, string> {
+  const headers = new Map<string, string>();
+  for (const [name, value] of record.headers) {
+    // The bridge writes its headers before the message's own, which may have the same names.
+    if (headers.has(name) && BRIDGE_HEADERS.has(name)) continue;
+    if (value !== null && isUtf8(value)) headers.set(name, value.toString());
+  }
+  if (headers.size > 0 && !isBridged(headers, settings)) for (const name of BRIDGE_HEADERS) headers.delete(name);
+  return headers;
+}
+
+/** A stream processor copies the headers of its input to new records. An id that the bridge did not write shows it. */
+function isBridged(headers: InboundRecord['headers'], { bridged, idHeader }: ReadingSettings): boolean {
+  if (!headers.has(BridgeHeader.TOPIC)) return false;
+  if (bridged !== undefined) return bridged;
+  return [RecordHeader.ID, idHeader].every((name) => {
+    const id = headers.get(name);
+    return !id || id === headers.get(BridgeHeader.ID) || id === headers.get(BridgeHeader.ID_HEADER);
+  });
+}
+
+function contractDefectOf(
+  { value }: FetchedRecord,
+  headers: InboundRecord['headers'],
+  { contracts }: ReadingSettings,
+): Defect | undefined {
+  if (contracts === undefined) return undefined;
+  // An event that went through the bridge names its contract only in the envelope.
+  const named = headers.has(BridgeHeader.TOPIC) ? undefined : headers.get(RecordHeader.CONTRACT_ID);
+  const contractId = named ?? (parseJson(value?.toString()) as { contractId?: unknown } | null | undefined)?.contractId;
+  if (contracts.includes(contractId as string)) return undefined;
+  return { code: FailureCode.NO_LISTENER, reason: "the record is not an event of one of the subscription's contracts" };
 }
 
 /** Failure headers do not count, or a record could outgrow the limits on its way through the retry topics. */

@@ -17,6 +17,7 @@ export class KafkaConsumerMetrics implements KafkaConsumerObserver {
   private readonly commits: Counter;
   private readonly writes: Counter;
   private readonly assignments: Counter;
+  private readonly throttles: Counter;
 
   private constructor({ Counter, Gauge, Histogram }: PromClient, registry: Registry, statusOf: () => ConsumerStatus) {
     const common = (
@@ -50,6 +51,7 @@ export class KafkaConsumerMetrics implements KafkaConsumerObserver {
     this.commits = new Counter(common('commits_total', 'Offset commits by result', ['result']));
     this.writes = new Counter(common('writes_total', 'Writes of dead letters and retry records', ['outcome']));
     this.assignments = new Counter(common('assignments_total', 'Rebalances completed by this member', []));
+    this.throttles = new Counter(common('throttled_total', 'Fetches of a partition that a quota delayed', []));
     gauge('ready', '1 if the subscription is READY or DEGRADED', [], (into, { id, state }) =>
       into.set({ subscription: id }, state === ConsumerState.READY || state === ConsumerState.DEGRADED ? 1 : 0),
     );
@@ -91,6 +93,10 @@ export class KafkaConsumerMetrics implements KafkaConsumerObserver {
 
   written(labels: EventOf<'written'>): void {
     this.writes.inc(labels);
+  }
+
+  throttled(labels: EventOf<'throttled'>): void {
+    this.throttles.inc(labels);
   }
 
   assigned(labels: EventOf<'assigned'>): void {

@@ -14,5 +14,7 @@ export interface KafkaConsumerObserver {
   committed?(event: { readonly subscription: string; readonly result: 'stored' | 'fenced' | 'failed' }): void;
   /** An attempt to write a dead letter or a retry record ended. */
   written?(event: { readonly subscription: string; readonly outcome: string }): void;
+  /** A quota has delayed the fetch of a partition. */
+  throttled?(event: { readonly subscription: string }): void;
   assigned?(event: { readonly subscription: string }): void;
 }

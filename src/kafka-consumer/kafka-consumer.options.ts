@@ -66,6 +66,22 @@ export interface KafkaSubscription {
    * is true, and any other listener receives `null`. `DEAD_LETTER` by default.
    */
   readonly tombstones?: 'DEAD_LETTER' | 'DELIVER' | undefined;
+  /**
+   * The only contracts whose events reach a listener, as contracts or their ids. Any other record has no listener, also
+   * one that is not an event. All records by default.
+   */
+  readonly contracts?: readonly (string | { readonly contractId: string })[] | undefined;
+  /**
+   * The only headers that listeners see, and that dead letters and retry records copy besides mmmq's own. Case is
+   * ignored. All headers by default.
+   */
+  readonly headers?: readonly string[] | undefined;
+  /**
+   * Whether a record with the header `mmmq-topic` is a message from the bridge, with that topic's listener and the
+   * message's id. By default it is, unless it has an id header that the bridge did not write. Set it to false for a
+   * topic whose producer copies the headers of bridged records.
+   */
+  readonly bridged?: boolean | undefined;
   /** The header with the id of a plain record. `id` by default. */
   readonly idHeader?: string | undefined;
   /**

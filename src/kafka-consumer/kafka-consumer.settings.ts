@@ -12,8 +12,14 @@ import type {
 
 type Filled<Options> = { readonly [Name in keyof Options]-?: Exclude<Options[Name], undefined> };
 
-export interface SubscriptionSettings extends Filled<Omit<KafkaSubscription, 'retry' | 'onListenerFailure'>> {
+export interface SubscriptionSettings extends Filled<
+  Omit<KafkaSubscription, 'retry' | 'onListenerFailure' | 'bridged' | 'headers' | 'contracts'>
+> {
   readonly retry: Required<RetryPolicy>;
+  readonly bridged: boolean | undefined;
+  /** In lower case. */
+  readonly headers: readonly string[] | undefined;
+  readonly contracts: readonly string[] | undefined;
   /** The default depends on the hold store, which is known only at startup. */
   readonly onListenerFailure: KafkaSubscription['onListenerFailure'];
 }
@@ -67,6 +73,7 @@ const CHOICES = {
   tombstones: ['DEAD_LETTER', 'DELIVER'],
   defaultId: ['POSITION', 'POSITION_AND_TIME'],
   required: [true, false],
+  bridged: [true, false],
 } as const;
 const OPTION_NAMES = [
   ...CONNECTION_OPTION_NAMES,
@@ -82,6 +89,8 @@ const SUBSCRIPTION_NAMES = [
   'groupId',
   'deadLetterTopic',
   'idHeader',
+  'contracts',
+  'headers',
   'omitHeaders',
   'keepHeaders',
   'retry',
@@ -148,8 +157,9 @@ function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSet
     groupId,
     idHeader,
     defaultId: options.defaultId ?? 'POSITION',
-    omitHeaders: headerNamesOf(options.omitHeaders ?? [], `${at}.omitHeaders`),
-    keepHeaders: headerNamesOf(options.keepHeaders ?? [], `${at}.keepHeaders`),
+    bridged: options.bridged,
+    contracts: options.contracts === undefined ? undefined : contractIdsOf(options.contracts, `${at}.contracts`),
+    ...headerListsOf(options, at),
     startAt,
     ordering,
     deadLetterTopic: topicOf(options.deadLetterTopic ?? `${topic}.${id}.dlt`, `${at}.deadLetterTopic`),
@@ -162,6 +172,23 @@ function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSet
     retryTopics,
     ...rules.integers(at, options, SUBSCRIPTION_RULES),
   };
+}
+
+function contractIdsOf(contracts: NonNullable<KafkaSubscription['contracts']>, at: string): readonly string[] {
+  const ids = Array.isArray(contracts) ? contracts.map((each) => (isObject(each) ? each['contractId'] : each)) : [];
+  if (ids.length > 0 && ids.every((id) => typeof id === 'string' && id !== '')) return ids as string[];
+  throw rules.invalid(at, undefined, 'must be a non-empty array of contracts or contract ids');
+}
+
+function headerListsOf(
+  options: KafkaSubscription,
+  at: string,
+): Pick<SubscriptionSettings, 'headers' | 'omitHeaders' | 'keepHeaders'> {
+  const headers = options.headers === undefined ? undefined : headerNamesOf(options.headers, `${at}.headers`);
+  const keepHeaders = headerNamesOf(options.keepHeaders ?? [], `${at}.keepHeaders`);
+  const unlisted = keepHeaders.find((name) => headers?.includes(name) === false);
+  if (unlisted !== undefined) throw rules.invalid(`${at}.keepHeaders`, unlisted, `must also be in ${at}.headers`);
+  return { headers, keepHeaders, omitHeaders: headerNamesOf(options.omitHeaders ?? [], `${at}.omitHeaders`) };
 }
 
 function headerNamesOf(names: readonly string[], at: string): readonly string[] {

@@ -1,15 +1,18 @@
 import type { Clock } from '../common/async/index.js';
+import type { SafeObserver } from '../common/telemetry/index.js';
 import type { FetchResult, KafkaReader, LogHistory, LogMark } from '../kafka/fetch/index.js';
 import { KafkaCode, kafkaCodeOf } from '../kafka/protocol/index.js';
 import type { SourcePartition } from './commit-metadata.js';
 import { ProblemCode, ProblemError } from './consumer-status.js';
 import { sha256Of } from './inbound-record.js';
+import type { KafkaConsumerObserver } from './kafka-consumer.observer.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
 import type { PartitionPosition } from './partition-position.js';
 import type { PartitionRun } from './partition-run.js';
 
 export interface ReaderDependencies {
-  readonly subscription: Pick<SubscriptionSettings, 'fetchBytes'>;
+  readonly subscription: Pick<SubscriptionSettings, 'id' | 'fetchBytes'>;
+  readonly observer: SafeObserver<KafkaConsumerObserver>;
   readonly reader: Pick<KafkaReader, 'fetch' | 'offsetOf'> & {
     readonly history: Pick<LogHistory, 'markAt' | 'divergenceFrom'>;
   };
@@ -33,6 +36,8 @@ export interface Gap {
  */
 const MAX_UNWATCHED_MS = 50;
 const MAX_FETCH_MS = 2000;
+/** Kafka measures a quota over 11 seconds by default. A fetch that must wait much longer will never fit. */
+const MAX_THROTTLED_MS = 30_000;
 
 /** Fetches one partition, and returns records only if the log still leads to the position. */
 export class PartitionReader {
@@ -74,7 +79,7 @@ export class PartitionReader {
     if (isUnwatched) position.mark ??= await reader.history.markAt(source, offset);
     const fetched = await reader.fetch(
       { topic: source.topic, partition: source.partition, offset },
-      { maxBytes: subscription.fetchBytes, signal: this.run.ownership.revoked },
+      { maxBytes: subscription.fetchBytes, signal: this.run.ownership.revoked, onThrottled: this.throttleWatch() },
     );
     const returnedAtMs = clock.monotonicMs();
     const { mark } = position;
@@ -86,6 +91,21 @@ export class PartitionReader {
     const gap = isInDoubt ? await this.divergenceFrom(mark) : undefined;
     if (gap === undefined) this.watchedUntilMs = clock.monotonicMs();
     return gap ?? fetched;
+  }
+
+  /** Counts the throttling of one fetch. The problem ends when that fetch returns. */
+  private throttleWatch(): (throttleMs: number) => void {
+    let totalMs = 0;
+    return (throttleMs) => {
+      const { observer, subscription } = this.deps;
+      observer.emit('throttled', { subscription: subscription.id });
+      totalMs += throttleMs;
+      if (totalMs > MAX_THROTTLED_MS)
+        this.run.report(
+          ProblemCode.THROTTLED,
+          "a Kafka quota may be too low for the next batch; raise the client's consumer_byte_rate",
+        );
+    };
   }
 
   private async divergenceFrom(mark: LogMark | undefined): Promise<Gap | undefined> {

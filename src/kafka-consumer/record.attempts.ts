@@ -60,6 +60,8 @@ export class RecordAttempts {
     if (position.note?.offset !== inbound.record.offset) position.forget();
     const isSuspect = position.suspects > 0;
     if (isSuspect) position.suspects -= 1;
+    if (inbound.defect?.code === FailureCode.NO_LISTENER && this.deps.subscription.noListener === 'SKIP')
+      return 'skipped';
     if (inbound.defect !== undefined) return this.failureOf(inbound.defect);
     this.recall(isSuspect);
     while (position.verdict === undefined) {

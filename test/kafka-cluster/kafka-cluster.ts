@@ -221,6 +221,36 @@ export class KafkaCluster extends KafkaAdministration {
     };
   }
 
+  /**
+   * Adds node 2 to a plaintext cluster of one node. It is only a broker, and reaches the controller through a proxy.
+   * @returns a function that cuts it off from the controller for good, while clients still reach it
+   */
+  async addRemoteBroker(): Promise<() => Promise<void>> {
+    const first = this.node(1);
+    const [ports, { controller: proxyPort }] = (await findPorts(2, false)) as [NodePorts, NodePorts];
+    const proxy = await FaultProxy.start(proxyPort, first.ports.controller);
+    this.proxies.set(2, proxy);
+    const node = new KafkaNode(2, ports, this.directory, this.installation, this.watchdog, false);
+    const common = { controllerPorts: new Map([[1, proxyPort]]), overrides: {} };
+    const propertiesOf = ({ id, ports: own, dataDirectory }: KafkaNode): Record<string, string> =>
+      nodeProperties({ ...common, id, ports: own, dataDirectory });
+    // A broker follows the controller at its advertised address.
+    const advertised = `${propertiesOf(first)['advertised.listeners']},CONTROLLER://127.0.0.1:${proxyPort}`;
+    await first.configure({ 'advertised.listeners': advertised });
+    const properties = propertiesOf(node);
+    const listeners = properties['advertised.listeners'] as string;
+    await node.configure({ ...properties, ...SHORT_BROKER_SESSION, 'process.roles': 'broker', listeners });
+    await Promise.all([this.restart(1), node.format(this.clusterId)]);
+    this.nodes.set(2, node);
+    await this.launch([2]);
+    return () => {
+      // It no longer counts as running, because it would never report a change.
+      this.paused.add(2);
+      this.proxies.delete(2);
+      return proxy.stop();
+    };
+  }
+
   /** Kills all nodes and removes their files. */
   async close(): Promise<void> {
     await Promise.all([this.watchdog.close(), ...[...this.proxies.values()].map((proxy) => proxy.stop())]);

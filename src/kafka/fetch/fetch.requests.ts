@@ -1,4 +1,11 @@
-import { readPartitions, writePartitions, type KafkaRequest, type TopicPartition } from '../protocol/index.js';
+import {
+  partitionKey,
+  readPartitions,
+  writePartitions,
+  type BrokerAddress,
+  type KafkaRequest,
+  type TopicPartition,
+} from '../protocol/index.js';
 import type { FetchPosition, Isolation } from './fetched-record.js';
 import { NO_EPOCH } from './log-mark.js';
 import type { AbortedTransaction } from './record-batch.decoder.js';
@@ -9,6 +16,15 @@ const THROTTLE_TIME_BYTES = 4;
 
 export interface PartitionFetch extends FetchPosition {
   readonly maxBytes: number;
+  /** Makes a broker with another epoch reject the fetch. */
+  readonly leaderEpoch?: number;
+}
+
+export interface FetchResponse {
+  /** If positive, a quota is exceeded. The broker then reads no request of this connection for that long. */
+  readonly throttleMs: number;
+  readonly errorCode: number;
+  readonly partitions: readonly FetchedPartition[];
 }
 
 export interface FetchedPartition extends TopicPartition {
@@ -34,7 +50,7 @@ interface FetchRequestOptions {
 export function fetchRequest(
   partitions: readonly PartitionFetch[],
   { isolation, maxWaitMs, maxBytes, isToFollower = false }: FetchRequestOptions,
-): KafkaRequest<{ readonly errorCode: number; readonly partitions: readonly FetchedPartition[] }> {
+): KafkaRequest<FetchResponse> {
   return {
     name: 'Fetch',
     key: 1,
@@ -43,13 +59,20 @@ export function fetchRequest(
       // The minimum is one byte. Session 0 with epoch -1 is a full fetch.
       body.int32(NO_REPLICA).int32(maxWaitMs).int32(1).int32(maxBytes).int8(levelOf(isolation)).int32(0).int32(-1);
       // The log start offset (-1) is for followers, and the empty array at the end is for sessions.
-      writePartitions(body, partitions, (one) => body.int32(NO_EPOCH).int64(one.offset).int64(-1).int32(one.maxBytes));
+      writePartitions(body, partitions, (one) =>
+        body
+          .int32(one.leaderEpoch ?? NO_EPOCH)
+          .int64(one.offset)
+          .int64(-1)
+          .int32(one.maxBytes),
+      );
       body.int32(0);
       // The client's rack.
       return isToFollower ? body.string('') : body;
     },
     read: (body) => ({
-      errorCode: body.skip(THROTTLE_TIME_BYTES).int16(),
+      throttleMs: body.int32(),
+      errorCode: body.int16(),
       // After the session id.
       partitions: readPartitions(body.skip(4), () => ({
         errorCode: body.int16(),
@@ -118,6 +141,48 @@ export function epochEndRequest(
       // Two arrays of one. Unlike in other responses, the error code comes before the partition's number.
       body.skip(THROTTLE_TIME_BYTES + 4).string();
       return { errorCode: body.skip(4).int16(), leaderEpoch: body.skip(4).int32(), offset: body.int64() };
+    },
+  };
+}
+
+export interface ListedLeader extends BrokerAddress {
+  readonly nodeId: number;
+  readonly leaderEpoch: number;
+}
+
+/** Unlike `KafkaProtocol.metadata`, it can go to a chosen broker. The response is keyed by `partitionKey`. */
+export function leadersRequest(topics: readonly string[]): KafkaRequest<ReadonlyMap<string, ListedLeader>> {
+  return {
+    name: 'Metadata',
+    key: 3,
+    version: 7,
+    // The last byte forbids the creation of topics.
+    write: (body) => body.array(topics, (topic) => body.string(topic)).int8(0),
+    read: (body) => {
+      const brokers = body
+        .skip(THROTTLE_TIME_BYTES)
+        .array(() => ({ nodeId: body.int32(), host: body.string(), port: body.int32(), rack: body.string() }));
+      const leaders = new Map<string, ListedLeader>();
+      // The cluster's id, and then the controller's.
+      body.string();
+      body.skip(4).array(() => {
+        // A topic and a partition each begin with an error code. The byte after the name marks an internal topic.
+        const topic = body.skip(2).string();
+        body.skip(1).array(() => {
+          const [partition, nodeId, leaderEpoch] = [body.skip(2).int32(), body.int32(), body.int32()];
+          // All replicas, those in sync, and those offline.
+          for (let list = 0; list < 3; list += 1) body.array(() => body.int32());
+          const broker = brokers.find((each) => each.nodeId === nodeId);
+          if (broker)
+            leaders.set(partitionKey({ topic, partition }), {
+              host: broker.host,
+              port: broker.port,
+              nodeId,
+              leaderEpoch,
+            });
+        });
+      });
+      return leaders;
     },
   };
 }

@@ -2,6 +2,7 @@ import { Coalescer, onAbort } from '../../common/async/index.js';
 import {
   brokerError,
   KafkaCode,
+  kafkaCodeOf,
   partitionKey,
   type BrokerAddress,
   type KafkaTransport,
@@ -12,7 +13,7 @@ import { fetchRequest, listOffsetsRequest, type ListedOffset } from './fetch.req
 import type { DecodedRecords, FetchPosition, FetchResult, Isolation } from './fetched-record.js';
 import { LogHistory } from './log-history.js';
 import { decodeBatches } from './record-batch.decoder.js';
-import { TopicLeaders } from './topic-leaders.js';
+import { TopicLeaders, type PartitionLeader } from './topic-leaders.js';
 
 export interface KafkaReaderOptions {
   /** `read_committed` by default. */
@@ -30,6 +31,8 @@ export interface FetchOptions {
   readonly maxBytes?: number | undefined;
   /** Rejects the fetch with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
+  /** A quota has delayed the fetch, and the broker asks for this wait. The fetch then continues by itself. */
+  readonly onThrottled?: ((throttleMs: number) => void) | undefined;
 }
 
 /** A time is in epoch milliseconds. */
@@ -67,16 +70,15 @@ export class KafkaReader {
    * @throws {KafkaRequestError} with `errorCode` OFFSET_OUT_OF_RANGE if the log does not have the offset
    */
   async fetch(position: FetchPosition, options: FetchOptions = {}): Promise<FetchResult> {
-    const leader = await this.leaders.leaderOf(position);
-    options.signal?.throwIfAborted();
-    const fetched = await this.enqueue(leader, position, options);
-    const { nextOffset, unreadable } = fetched;
-    // A batch that is too large is the same on every replica.
-    const isDamaged = nextOffset === position.offset && unreadable !== undefined && unreadable.kind !== 'TOO_LARGE';
-    const intact = isDamaged ? await this.readFollowers(position, leader.nodeId) : undefined;
-    return intact === undefined
-      ? fetched
-      : { ...intact, logStartOffset: fetched.logStartOffset, endOffset: fetched.endOffset };
+    this.leaders.recheckIfDue();
+    try {
+      return await this.fetchFromLeader(position, options);
+    } catch (error) {
+      // A reassignment changes the epoch without an election, which should not fail the caller.
+      const code = kafkaCodeOf(error);
+      if (code !== KafkaCode.FENCED_LEADER_EPOCH && code !== KafkaCode.UNKNOWN_LEADER_EPOCH) throw error;
+      return await this.fetchFromLeader(position, options);
+    }
   }
 
   /**
@@ -104,9 +106,22 @@ export class KafkaReader {
     this.closed.abort();
   }
 
-  private enqueue(leader: BrokerAddress, position: FetchPosition, options: FetchOptions): Promise<FetchResult> {
+  private async fetchFromLeader(position: FetchPosition, options: FetchOptions): Promise<FetchResult> {
+    const leader = await this.leaders.leaderOf(position);
+    options.signal?.throwIfAborted();
+    const fetched = await this.enqueue(leader, position, options);
+    const { nextOffset, unreadable } = fetched;
+    // A batch that is too large is the same on every replica.
+    const isDamaged = nextOffset === position.offset && unreadable !== undefined && unreadable.kind !== 'TOO_LARGE';
+    const intact = isDamaged ? await this.readFollowers(position, leader.nodeId) : undefined;
+    return intact === undefined
+      ? fetched
+      : { ...intact, logStartOffset: fetched.logStartOffset, endOffset: fetched.endOffset };
+  }
+
+  private enqueue(leader: PartitionLeader, position: FetchPosition, options: FetchOptions): Promise<FetchResult> {
     const { topic, partition, offset } = position;
-    const { wait = true, maxBytes = MIB, signal } = options;
+    const { wait = true, maxBytes = MIB, signal, onThrottled } = options;
     return new Promise((resolve, reject) => {
       const settle = (): void => {
         pending.isSettled = true;
@@ -123,6 +138,8 @@ export class KafkaReader {
         partition,
         offset,
         maxBytes,
+        leaderEpoch: leader.leaderEpoch,
+        onThrottled,
         waits: wait,
         isSettled: false,
         fail: (error) => {
