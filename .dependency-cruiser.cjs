@@ -102,6 +102,9 @@ const ON_DEMAND_ENTRY_POINTS = [
   '^src/disk-queue/disk-queue\\.errors\\.ts$',
 ];
 
+/** An export from the producer's index would change the sources that the Kafka qualification covers. */
+const PARTITIONER = '^src/kafka/producer/partitioner\\.ts$';
+
 /** These are built from the folders of `kafka`, each through its own index. */
 const KAFKA_CLIENTS = '^src/(kafka-consumer|engines/kafka)/';
 
@@ -151,7 +154,10 @@ module.exports = {
       rule(
         `${folder.slice('src/'.length).replaceAll('/', '-')}-is-imported-through-its-index`,
         { path: '^src/', pathNot: [`^${folder}/`, ...(folder === 'src/kafka' ? [KAFKA_CLIENTS] : [])] },
-        { path: `^${folder}/`, pathNot: [`^${folder}/index\\.ts$`, TOOL_ENTRY_POINTS, ...ON_DEMAND_ENTRY_POINTS] },
+        {
+          path: `^${folder}/`,
+          pathNot: [`^${folder}/index\\.ts$`, TOOL_ENTRY_POINTS, PARTITIONER, ...ON_DEMAND_ENTRY_POINTS],
+        },
       ),
     ),
     rule(

@@ -17,6 +17,8 @@ export interface InboundMessage {
   readonly deadline?: Pick<CallDeadline, 'aborted' | 'abandoned'> | undefined;
   /** Set if `context.id` is a position, which another message gets after a truncation. This id tells them apart. */
   readonly alternativeId?: string | undefined;
+  /** The listener's effects are in a Kafka transaction. An abort undoes them, so a repeated message is no duplicate. */
+  readonly isTransactional?: boolean | undefined;
 }
 
 /** What became of a message. A `reason` has at most 1000 characters. A `stack` must not leave the process. */

@@ -21,6 +21,10 @@ const APPLIED: Result = { kind: 'applied' };
 const DUPLICATE: Result = { kind: 'duplicate' };
 const STARTING: Result = { kind: 'retry', reason: 'the application is starting; retry later' };
 const STOPPING: Result = { kind: 'retry', reason: 'the application is stopping; retry later' };
+const INBOX_IN_TRANSACTION: Result = {
+  kind: 'error',
+  reason: "the listener's option inbox cannot be used with the subscription's option transaction; remove one of them",
+};
 
 /**
  * Handles one message of any transport: chooses the listener, validates the content, consults the inbox and calls the
@@ -97,6 +101,8 @@ export class MessageExecutor {
   private async callOnce(listener: Listener, message: InboundMessage, event: ReadEvent | undefined): Promise<Result> {
     const { deduplication, offsetIdsBefore } = this.settings;
     const { context, content } = message;
+    if (message.isTransactional === true)
+      return listener.inbox === undefined ? await this.call(listener, message, event) : INBOX_IN_TRANSACTION;
     // With neither an id nor an offset, a redelivery looks like a new message with the same content.
     const isIdentifiable = context.id !== undefined || context.offset !== NO_OFFSET;
     // A cache in front of the inbox would hide collisions.

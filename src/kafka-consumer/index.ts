@@ -27,5 +27,7 @@ export type {
   KafkaRetryOptions,
   KafkaRetryTopic,
   KafkaSubscription,
+  KafkaTransactionOptions,
+  TransactionContext,
 } from './kafka-consumer.options.js';
 export { KafkaConsumer } from './kafka.consumer.js';

@@ -12,6 +12,7 @@ import { HOLD_STORE, REPLAY_SOURCE, type HoldStore } from '../common/inbound/ind
 import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
 import { executorModule, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
+import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
 import { KafkaConsumerHealthIndicator } from './kafka-consumer.health-indicator.js';
 import { KafkaConsumerMetrics } from './kafka-consumer.metrics.js';
 import type { KafkaConsumerOptions } from './kafka-consumer.options.js';
@@ -85,7 +86,19 @@ const PROVIDERS: readonly FactoryProvider[] = [
     useFactory: ({ subscriptions }: KafkaConsumerSettings, consumer: KafkaConsumer) =>
       new KafkaReplaySource(subscriptions, () => consumer.session),
   },
-  { provide: STARTER, inject: [OPTIONS, KafkaConsumer, MessageExecutor, ModulesContainer], useFactory: starterOf },
+  {
+    provide: STARTER,
+    inject: [
+      OPTIONS,
+      KafkaConsumer,
+      MessageExecutor,
+      ModulesContainer,
+      SETTINGS,
+      { token: ContractCatalogue, optional: true },
+      { token: EventEncoder, optional: true },
+    ],
+    useFactory: starterOf,
+  },
 ];
 
 async function starterOf(
@@ -93,15 +106,22 @@ async function starterOf(
   consumer: KafkaConsumer,
   executor: MessageExecutor,
   modules: ModulesContainer,
+  settings: KafkaConsumerSettings,
+  catalogue?: ContractCatalogue,
+  encoder?: EventEncoder,
 ): Promise<OnApplicationBootstrap> {
   const observer = metrics && (await KafkaConsumerMetrics.open(metrics.registry, () => consumer.status));
   return {
     async onApplicationBootstrap() {
-      executor.start();
+      const listeners = executor.start();
+      const transactional = settings.subscriptions.some(({ transaction }) => transaction !== undefined)
+        ? await import('./subscription.transactions.js')
+        : undefined;
       await consumer.start({
         execute: (message) => executor.execute(message),
         holds: holds ?? holdStoreIn(modules),
         observer,
+        transactions: await transactional?.transactionFactoriesOf(settings, catalogue, encoder, listeners),
       });
     },
   };

@@ -1,6 +1,8 @@
 import type { LoggerService } from '@nestjs/common';
 import type { HoldStore } from '../common/inbound/index.js';
 import type { MetricsRegistry } from '../common/telemetry/index.js';
+import type { MessageContext } from '../consumer/index.js';
+import type { EventDraft, PayloadByVersion, UntypedEventDraft } from '../contracts/index.js';
 import type { KafkaConnectionOptions } from '../kafka/settings/index.js';
 
 /** Options of `KafkaConsumerModule.forRoot`. Numbers are integers. Names ending in `Ms` are milliseconds. */
@@ -107,6 +109,11 @@ export interface KafkaSubscription {
    * 100,000; 1 by default. Higher values are faster.
    */
   readonly maxUncommitted?: number | undefined;
+  /**
+   * Commits each offset in one Kafka transaction with the events that the listeners emit; see
+   * {@link TransactionContext}. Not with `retryTopics`, or with a listener that has an inbox.
+   */
+  readonly transaction?: KafkaTransactionOptions | undefined;
   /** If false, the subscription's problems do not affect readiness. True by default. */
   readonly required?: boolean | undefined;
 }
@@ -135,4 +142,32 @@ export interface KafkaRetryTopic {
   readonly topic: string;
   /** How long a record waits in the topic: 0 to 86,400,000. */
   readonly delayMs: number;
+}
+
+/** A transaction holds the events of up to `maxUncommitted` records of one partition. */
+export interface KafkaTransactionOptions {
+  /** The logical destinations that the listeners may emit to. `ContractsModule` binds them to topics. */
+  readonly outputs: readonly string[];
+  /**
+   * Kafka aborts a transaction that is open for longer. Readers of the outputs wait about this long if its process dies
+   * and no other takes the partition. A listener's time does not count: 1000 to 900,000; 30,000 by default.
+   */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The context of a listener whose subscription has the option `transaction`. */
+export interface TransactionContext extends MessageContext {
+  /**
+   * Validates an event, and keeps it for the transaction that commits this record's offset. If the listener then
+   * fails, the events of that call are discarded.
+   * @returns the event's id
+   * @throws {EventRefusedError} if the draft violates its contract, or its destination is not in `outputs`
+   * @throws {MmmqError} REFUSED if the listener has returned, or the events of this call exceed 16 MiB
+   */
+  readonly emit: {
+    <Payloads = PayloadByVersion, Latest extends keyof Payloads = keyof Payloads>(
+      draft: EventDraft<Payloads, Latest>,
+    ): string;
+    (draft: UntypedEventDraft): string;
+  };
 }

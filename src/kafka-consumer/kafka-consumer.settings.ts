@@ -8,12 +8,13 @@ import type {
   KafkaRetryOptions,
   KafkaRetryTopic,
   KafkaSubscription,
+  KafkaTransactionOptions,
 } from './kafka-consumer.options.js';
 
 type Filled<Options> = { readonly [Name in keyof Options]-?: Exclude<Options[Name], undefined> };
 
 export interface SubscriptionSettings extends Filled<
-  Omit<KafkaSubscription, 'retry' | 'onListenerFailure' | 'bridged' | 'headers' | 'contracts'>
+  Omit<KafkaSubscription, 'retry' | 'onListenerFailure' | 'bridged' | 'headers' | 'contracts' | 'transaction'>
 > {
   readonly retry: Required<RetryPolicy>;
   readonly bridged: boolean | undefined;
@@ -22,6 +23,7 @@ export interface SubscriptionSettings extends Filled<
   readonly contracts: readonly string[] | undefined;
   /** The default depends on the hold store, which is known only at startup. */
   readonly onListenerFailure: KafkaSubscription['onListenerFailure'];
+  readonly transaction: Filled<KafkaTransactionOptions> | undefined;
 }
 
 /** Validated options with defaults applied. */
@@ -64,6 +66,7 @@ const BACKOFF_RULES = {
   initialMs: { min: 1, max: 600_000, byDefault: 200 },
   maxMs: { min: 1, max: 3_600_000, byDefault: 30_000 },
 } as const;
+const TRANSACTION_RULES = { timeoutMs: { min: 1000, max: 900_000, byDefault: 30_000 } } as const;
 const CHOICES = {
   startAt: ['EARLIEST', 'LATEST', 'COMMITTED'],
   ordering: ['REORDER_TOLERANT', 'STRICT'],
@@ -95,6 +98,7 @@ const SUBSCRIPTION_NAMES = [
   'keepHeaders',
   'retry',
   'retryTopics',
+  'transaction',
   ...Object.keys(CHOICES),
   ...Object.keys(SUBSCRIPTION_RULES),
 ];
@@ -170,6 +174,7 @@ function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSet
     required,
     retry: retryOf(options.retry ?? {}, `${at}.retry`),
     retryTopics,
+    transaction: transactionOf(options, at),
     ...rules.integers(at, options, SUBSCRIPTION_RULES),
   };
 }
@@ -223,6 +228,22 @@ function retryTopicsOf(options: readonly KafkaRetryTopic[], at: string): readonl
       delayMs: rules.integer(`${at}[${index}].delayMs`, each.delayMs, { min: 0, max: DAY_MS, byDefault: Number.NaN }),
     };
   });
+}
+
+function transactionOf(options: KafkaSubscription, at: string): SubscriptionSettings['transaction'] {
+  const { transaction, retryTopics } = options;
+  if (transaction === undefined) return undefined;
+  rules.object(`${at}.transaction`, transaction, ['outputs', ...Object.keys(TRANSACTION_RULES)]);
+  const { outputs } = transaction;
+  if (!Array.isArray(outputs) || outputs.length === 0 || outputs.some((each) => typeof each !== 'string'))
+    throw rules.invalid(`${at}.transaction.outputs`, undefined, 'must be a non-empty array of logical destinations');
+  if (retryTopics?.length)
+    throw rules.invalid(
+      `${at}.transaction`,
+      undefined,
+      'cannot be used with retryTopics, because a retry record may be written twice; remove one of them',
+    );
+  return { outputs, ...rules.integers(`${at}.transaction`, transaction, TRANSACTION_RULES) };
 }
 
 function checkDistinct(subscriptions: readonly SubscriptionSettings[]): void {

@@ -21,6 +21,7 @@ import type { KafkaConsumerObserver } from './kafka-consumer.observer.js';
 import { rules, type KafkaConsumerSettings } from './kafka-consumer.settings.js';
 import type { Progress } from './partition-position.js';
 import { SubscriptionMember } from './subscription.member.js';
+import type { TransactionFactory } from './subscription.transactions.js';
 
 /** @internal */
 export interface KafkaConsumerDependencies {
@@ -28,6 +29,8 @@ export interface KafkaConsumerDependencies {
   readonly execute: (message: InboundMessage) => Promise<Outcome>;
   readonly holds?: HoldStore | undefined;
   readonly observer?: KafkaConsumerObserver | undefined;
+  /** By subscription id. */
+  readonly transactions?: ReadonlyMap<string, TransactionFactory> | undefined;
   readonly env?: NodeJS.ProcessEnv | undefined;
 }
 
@@ -200,6 +203,7 @@ export class KafkaConsumer {
       unfinished,
       execute: deps.execute,
       holds: deps.holds,
+      transactions: deps.transactions,
       observer: new SafeObserver(deps.observer),
       clock: systemClock,
       callClock: unreferencedClock,

@@ -47,6 +47,12 @@ export class KafkaReplaySource implements ReplaySource<InboundMessage> {
         scope.subscription,
         `must be one of ${this.subscriptionIds.join(', ')}`,
       );
+    if (subscription.transaction !== undefined)
+      throw new InvalidValueError(
+        'the subscription',
+        subscription.id,
+        'cannot be replayed, because it has the option transaction; write the records to its topic again instead',
+      );
     const isDeadLetters = scope.source === 'DEAD_LETTERS';
     const seen = new Set<string | undefined>();
     try {

@@ -15,6 +15,7 @@ import { PartitionHold } from './partition-hold.js';
 import { PartitionPosition, type Progress } from './partition-position.js';
 import { PartitionReader, type Gap, type ReaderDependencies } from './partition-reader.js';
 import { PartitionRun, RevokedError, type Ownership, type PartitionRunDependencies } from './partition-run.js';
+import type { PartitionTransaction } from './partition-transaction.js';
 import { RecordAttempts } from './record.attempts.js';
 import { RecordCaller, type CallerDependencies } from './record.caller.js';
 
@@ -30,6 +31,8 @@ export interface WorkerDependencies
 export interface PartitionAssignment {
   readonly source: SourcePartition;
   readonly ownership: Ownership;
+  /** With the option `transaction`. It is then also the `ownership`. */
+  readonly transaction?: PartitionTransaction | undefined;
   readonly cancelled: AbortSignal;
   readonly committed: CommittedOffset | undefined;
   /** The work of an earlier generation on this partition, if a listener of it has not returned yet. */
@@ -67,7 +70,8 @@ export class PartitionWorker {
     this.hold = holds && new PartitionHold(holds, subscription.id, source, this.run, deps.checkIntervalMs);
     this.reader = new PartitionReader(source, this.run, deps);
     const nextTopic = subscription.retryTopics[this.stage];
-    this.caller = new RecordCaller(this.run, source.topic, { ...deps, clock: deps.callClock });
+    const { execute } = assignment.transaction ?? deps;
+    this.caller = new RecordCaller(this.run, source.topic, { ...deps, execute, clock: deps.callClock });
     this.failures = new FailureRouter(this.run, { clusterId: source.clusterId, hold: this.hold, nextTopic }, deps);
   }
 
@@ -105,6 +109,8 @@ export class PartitionWorker {
     }
     await this.position?.release();
     this.caller.endIsolation();
+    // The events end with this worker, so the next one must call their listeners again.
+    if (this.assignment.transaction?.hasUncommittedEvents === true) return;
     if (this.position !== undefined) this.deps.progress.set(this.run.name, this.position.progress);
   }
 
@@ -119,7 +125,8 @@ export class PartitionWorker {
 
   private async start(): Promise<PartitionPosition> {
     const { source, run, deps } = this;
-    const { committed: found } = this.assignment;
+    const { committed: assigned, transaction } = this.assignment;
+    const found = transaction ? await run.persist(ProblemCode.KAFKA_FAILED, () => transaction.open()) : assigned;
     const isRecreated = isOfEarlierTopic(found?.metadata, source);
     const committed = isRecreated ? undefined : found;
     const offset =
@@ -210,6 +217,7 @@ export class PartitionWorker {
       }
       const handled = await new RecordAttempts(inbound, context, deps).handle();
       if (typeof handled === 'string') {
+        if (handled === 'applied') this.assignment.transaction?.keepEvents();
         this.count(handled);
         break;
       }
@@ -221,7 +229,7 @@ export class PartitionWorker {
       await this.awaitDecision(position);
     }
     const mark = isBatch ? { offset: nextOffset, leaderEpoch: NO_EPOCH } : markAfter(record);
-    if (position.finish(mark)) await position.commit();
+    if (position.finish(mark) || this.assignment.transaction?.isFull === true) await position.commit();
     caller.endIsolation();
   }
 

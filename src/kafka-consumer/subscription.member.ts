@@ -22,6 +22,7 @@ import { drain } from './drain.js';
 import { consumedTopicsOf, type KafkaConsumerSettings } from './kafka-consumer.settings.js';
 import { PartitionWorker, type WorkerDependencies } from './partition.worker.js';
 import { ABORT_GRACE_MS } from './record.caller.js';
+import type { TransactionFactory } from './subscription.transactions.js';
 
 export interface MemberDependencies extends Omit<WorkerDependencies, 'checkTopics'> {
   readonly transport: KafkaTransport;
@@ -29,6 +30,7 @@ export interface MemberDependencies extends Omit<WorkerDependencies, 'checkTopic
   readonly settings: KafkaConsumerSettings;
   /** Partitions whose work has not ended, by subscription. It outlives a change of the connection. */
   readonly unfinished: Map<string, Promise<unknown>>;
+  readonly transactions: ReadonlyMap<string, TransactionFactory> | undefined;
 }
 
 interface Assignment {
@@ -137,7 +139,18 @@ export class SubscriptionMember {
     const started = sources.map((source) => {
       const key = `${subscription.id} ${partitionKey(source)}`;
       const predecessor = unfinished.get(key);
-      const given = { source, ownership: generation, cancelled: cancel.signal, predecessor };
+      const transaction = deps.transactions?.get(subscription.id)?.(source, transport, {
+        generation,
+        execute: deps.execute,
+        restart: () => this.member.rejoin(),
+      });
+      const given = {
+        source,
+        ownership: transaction ?? generation,
+        transaction,
+        cancelled: cancel.signal,
+        predecessor,
+      };
       const worker = new PartitionWorker({ ...given, committed: committed.get(partitionKey(source)) }, deps);
       const ended = worker.work();
       const all: Promise<unknown> = Promise.all([predecessor, ended]).then(

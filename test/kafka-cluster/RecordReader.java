@@ -12,9 +12,9 @@ import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /**
- * RecordReader PROPERTIES TOPIC prints every current record of the topic, one per line. The tab-separated fields are
- * partition, offset, timestamp, key, value, and then the name and value of each header. Bytes are printed as hex, and
- * null as a hyphen.
+ * RecordReader PROPERTIES TOPIC ISOLATION prints every current record of the topic, one per line. The tab-separated
+ * fields are partition, offset, timestamp, key, value, and then the name and value of each header. Bytes are printed as
+ * hex, and null as a hyphen.
  */
 public final class RecordReader {
   private static final HexFormat HEX = HexFormat.of();
@@ -25,6 +25,7 @@ public final class RecordReader {
       properties.load(file);
     }
     properties.put("enable.auto.commit", "false");
+    properties.put("isolation.level", args[2]);
     // Closing waits for the last fetch, which finds no records.
     properties.put("fetch.max.wait.ms", "10");
     properties.put("enable.metrics.push", "false");

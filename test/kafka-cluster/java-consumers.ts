@@ -22,9 +22,13 @@ const MEMORY_MB = 256;
  * Reads all current records of a topic using only kafka-clients, sorted by partition and offset. Takes about 2 s. Needs
  * a JDK and Maven.
  */
-export async function readWithJava(cluster: KafkaCluster, topic: string): Promise<JavaRecord[]> {
+export async function readWithJava(
+  cluster: KafkaCluster,
+  topic: string,
+  isolation: 'read_uncommitted' | 'read_committed' = 'read_uncommitted',
+): Promise<JavaRecord[]> {
   const classes = await cluster.installation.compile('RecordReader.java');
-  const output = await runJava(cluster, 'RecordReader', [await propertiesFile(cluster), topic], classes);
+  const output = await runJava(cluster, 'RecordReader', [await propertiesFile(cluster), topic, isolation], classes);
   return output
     .split('\n')
     .slice(0, -1)

@@ -19,9 +19,12 @@ const PROPAGATION_TIMEOUT_MS = 20_000;
 /** The fixed name of the CLUSTER resource. */
 const CLUSTER = 'kafka-cluster';
 
-/** The target of an ACL: a topic, a consumer group, all of either with a prefix, or the cluster. */
+/** The target of an ACL: a topic, a consumer group, a transactional id, all of one kind with a prefix, or the cluster. */
 export type Resource =
-  (({ readonly topic: string } | { readonly group: string }) & { readonly isPrefix?: true }) | 'cluster';
+  | (({ readonly topic: string } | { readonly group: string } | { readonly transactionalId: string }) & {
+      readonly isPrefix?: true;
+    })
+  | 'cluster';
 
 /**
  * Manages the users and ACLs of a secure cluster. Each method resolves once the change applies on every running node.
@@ -119,6 +122,12 @@ function targetOf(resource: Resource): AclTarget {
   const resourcePatternType = isPrefix ? ResourcePatternTypes.PREFIXED : ResourcePatternTypes.LITERAL;
   if (resource === 'cluster')
     return { resourceType: ResourceTypes.CLUSTER, resourceName: CLUSTER, resourcePatternType };
+  if ('transactionalId' in resource)
+    return {
+      resourceType: ResourceTypes.TRANSACTIONAL_ID,
+      resourceName: resource.transactionalId,
+      resourcePatternType,
+    };
   return 'topic' in resource
     ? { resourceType: ResourceTypes.TOPIC, resourceName: resource.topic, resourcePatternType }
     : { resourceType: ResourceTypes.GROUP, resourceName: resource.group, resourcePatternType };

@@ -80,12 +80,13 @@ function readCode(body: WireReader): Coded {
   return { errorCode: body.int16() };
 }
 
-export function findCoordinatorRequest(groupId: string): KafkaRequest<Coded & BrokerAddress> {
+/** @param keyType 0 if the key is a group, 1 if it is a transactional id */
+export function findCoordinatorRequest(key: string, keyType: 0 | 1 = 0): KafkaRequest<Coded & BrokerAddress> {
   return request(
     'FindCoordinator',
     10,
     2,
-    (body) => body.string(groupId).int8(0),
+    (body) => body.string(key).int8(keyType),
     (body) => {
       const errorCode = body.int16();
       // The error message and the node id.

@@ -26,12 +26,13 @@ export class ConsumerCluster {
   id = '';
   private reader!: KafkaReader;
 
-  constructor() {
+  /** @param overrides more properties of the node */
+  constructor(overrides: Readonly<Record<string, string>> = {}) {
     let count = 0;
     beforeAll(async () => {
       this.cluster = await KafkaCluster.start({
         hasFaultProxies: true,
-        overrides: { 'group.min.session.timeout.ms': '1000' },
+        overrides: { 'group.min.session.timeout.ms': '1000', ...overrides },
       });
       this.transport = await openTransport(this.cluster.bootstrapServers);
       this.reader = new KafkaReader(this.transport);

@@ -1,0 +1,1 @@
+export { TransactionalProducer, type TopicRecord } from './transactional.producer.js';
