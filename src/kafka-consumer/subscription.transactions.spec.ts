@@ -15,16 +15,29 @@ const NEVER = new AbortController().signal;
 
 function settingsOf(changes: object = {}): KafkaConsumerSettings {
   const subscriptions = [{ id: 'pricing', topic: 'carts', transaction: { outputs: ['orders'] }, ...changes }];
-  return kafkaConsumerSettings({ bootstrapServers: ['localhost:1'], securityProfile: 'local-plaintext-v1', subscriptions });
+  return kafkaConsumerSettings({
+    bootstrapServers: ['localhost:1'],
+    securityProfile: 'local-plaintext-v1',
+    subscriptions,
+  });
 }
 
 function inboxListener(pattern: string, name?: string): Listener {
-  const patterns = [TopicPattern.parse(pattern)];
-  return { name: 'Billing.on', patterns, inbox: { consumer: 'billing' }, options: { name }, call: async () => {} } as never;
+  const patterns = [TopicPattern.of(pattern)];
+  return {
+    name: 'Billing.on',
+    patterns,
+    inbox: { consumer: 'billing' },
+    options: { name },
+    call: async () => {},
+  } as never;
 }
 
 function messageAt(offset: number): InboundMessage {
-  return { context: { topic: 'carts', dispatcher: 'pricing', offset, signal: NEVER }, content: Buffer.from('1') } as never;
+  return {
+    context: { topic: 'carts', dispatcher: 'pricing', offset, signal: NEVER },
+    content: Buffer.from('1'),
+  } as never;
 }
 
 describe('the option transaction', () => {
@@ -48,7 +61,8 @@ describe('the option transaction', () => {
   });
 
   it('excludes a listener with an inbox, at startup and for a record that reaches one anyway [X16]', async () => {
-    const factoriesWith = (...listeners: Listener[]) => transactionFactoriesOf(settingsOf(), catalogue, encoder, listeners);
+    const factoriesWith = (...listeners: Listener[]) =>
+      transactionFactoriesOf(settingsOf(), catalogue, encoder, listeners);
     for (const listener of [inboxListener('**'), inboxListener('carts', 'pricing')])
       await expect(factoriesWith(listener)).rejects.toThrow(/transaction .*option inbox of Billing\.on/);
     expect((await factoriesWith(inboxListener('payments'), inboxListener('carts', 'other'))).size).toBe(1);

@@ -1,8 +1,9 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { KafkaCluster } from '../kafka-cluster/index.js';
+import { KafkaCluster, readWithJava } from '../kafka-cluster/index.js';
 import { compiledExamples } from '../package/guide-examples.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { waitUntil } from './support/consumer-applications.js';
 import { openTransport, writeRecords } from './support/raw-client.js';
 
 const GUIDES = [
@@ -15,11 +16,17 @@ const GUIDES = [
 ];
 
 const CONSUMER_GUIDE = 'docs/guides/kafka-consumer.md';
+const TRANSACTIONS_GUIDE = 'docs/guides/kafka-transactions.md';
 const ENGINE_GUIDE = 'docs/guides/kafka-engine.md';
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
-const programOf = compiledExamples([...GUIDES.map(({ page }) => page), CONSUMER_GUIDE, ENGINE_GUIDE]);
+const programOf = compiledExamples([
+  ...GUIDES.map(({ page }) => page),
+  CONSUMER_GUIDE,
+  TRANSACTIONS_GUIDE,
+  ENGINE_GUIDE,
+]);
 let cluster: KafkaCluster;
 
 beforeAll(async () => {
@@ -44,6 +51,18 @@ it(`the first example of ${CONSUMER_GUIDE} works`, async () => {
   await writeRecords(transport, 'payments', ['{"id":7}']).finally(() => transport.close());
   await program.printed(/^payment 7 at offset 0$/m);
   expect(await program.end('SIGTERM')).toEqual({ code: null, signal: 'SIGTERM' });
+});
+
+it(`the first example of ${TRANSACTIONS_GUIDE} works`, async () => {
+  await Promise.all(['carts', 'prices'].map((name) => cluster.createTopic({ name })));
+  const transport = await openTransport(cluster.bootstrapServers);
+  await writeRecords(transport, 'carts', ['{"id":"c7","items":2}']).finally(() => transport.close());
+  const env = { KAFKA_BROKERS: cluster.bootstrapServers.join() };
+  start(programOf(TRANSACTIONS_GUIDE), { cwd: await newDirectory(), env });
+  // The event and its commit marker.
+  await waitUntil(async () => (await cluster.countRecords('prices')) >= 2);
+  const records = await readWithJava(cluster, 'prices', 'read_committed');
+  expect(records.map(({ value }) => String(value))).toEqual([expect.stringContaining('{"cents":500}')]);
 });
 
 it(`the first example of ${ENGINE_GUIDE} works`, async () => {

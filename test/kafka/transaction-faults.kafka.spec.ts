@@ -216,7 +216,10 @@ describe('a listener', () => {
       { ...ORDERS_BINDING, topic: output },
       { ...ORDERS_BINDING, logicalDestination: 'audit', topic: 'audit' },
     ];
-    const imports = [ContractsModule.forRoot({ bindings }), ContractsModule.forFeature({ produces: [CONTRACT, unlisted] })];
+    const imports = [
+      ContractsModule.forRoot({ bindings }),
+      ContractsModule.forFeature({ produces: [CONTRACT, unlisted] }),
+    ];
     let wake = (): void => undefined;
     const handle = async (number: number, context: TransactionContext): Promise<void> => {
       emitPrice(number, context);

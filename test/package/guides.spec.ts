@@ -59,6 +59,7 @@ const NEED_KAFKA = [
   guide('cdc'),
   guide('kafka'),
   guide('kafka-consumer'),
+  guide('kafka-transactions'),
   guide('migrating-to-kafka'),
 ];
 

@@ -8,6 +8,7 @@ import { delivery } from './delivery.benchmark.js';
 import { jobs } from './jobs.benchmark.js';
 import { kafkaConsumer } from './kafka-consumer.benchmark.js';
 import { kafkaEngine } from './kafka-engine.benchmark.js';
+import { kafkaTransactions } from './kafka-transactions.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
 import { manyJobs } from './many-jobs.benchmark.js';
 import { postgresDelivery, postgresPublish } from './postgres-engine.benchmark.js';
@@ -28,6 +29,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   relay,
   kafka,
   'kafka-consumer': kafkaConsumer,
+  'kafka-transactions': kafkaTransactions,
   'kafka-engine': kafkaEngine,
   cdc,
 };
@@ -40,6 +42,7 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   jobs: ['BullMQ', 'PostgreSQL'],
   'many-jobs': ['BullMQ'],
   'kafka-consumer': ['Kafka'],
+  'kafka-transactions': ['Kafka'],
   'kafka-engine': ['Kafka'],
   cdc: ['Kafka'],
 };

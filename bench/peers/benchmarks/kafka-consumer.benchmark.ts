@@ -108,10 +108,10 @@ function tableOf(comparisons: readonly Comparison[]): Table {
   };
 }
 
-async function fillTopic(port: number, count: number): Promise<void> {
-  await newTopic(port, TOPIC, PARTITIONS);
+export async function fillTopic(port: number, count: number, topic = TOPIC): Promise<void> {
+  await newTopic(port, topic, PARTITIONS);
   const transport = await openTransport(port);
-  const [leaderId = -1] = (await transport.metadata([TOPIC])).brokers.keys();
+  const [leaderId = -1] = (await transport.metadata([topic])).brokers.keys();
   for (let batches = 0; batches * BATCH_RECORDS < count; batches += 1) {
     const records = Array.from({ length: BATCH_RECORDS }, (_, index) => {
       const order = orderOf(batches * BATCH_RECORDS + index);
@@ -124,14 +124,14 @@ async function fillTopic(port: number, count: number): Promise<void> {
       });
     });
     const batch = encodeBatch(records, { producerId: -1n, producerEpoch: -1 }, -1);
-    const request = { leaderId, topic: TOPIC, partition: batches % PARTITIONS, batch, ...TIMEOUTS };
+    const request = { leaderId, topic, partition: batches % PARTITIONS, batch, ...TIMEOUTS };
     let { errorCode } = await transport.produce(request);
     // A broker names itself as the leader shortly before it serves the partition.
     for (let left = 300; errorCode === NOT_LEADER && left > 0; left -= 1) {
       await setTimeout(100);
       ({ errorCode } = await transport.produce(request));
     }
-    if (errorCode !== 0) throw new Error(`cannot fill ${TOPIC}: Kafka error ${errorCode}`);
+    if (errorCode !== 0) throw new Error(`cannot fill ${topic}: Kafka error ${errorCode}`);
   }
   await transport.close();
 }
