@@ -19,7 +19,7 @@ const PROPAGATION_TIMEOUT_MS = 20_000;
 /** The fixed name of the CLUSTER resource. */
 const CLUSTER = 'kafka-cluster';
 
-/** The target of an ACL: a topic, a consumer group, a transactional id, all of one kind with a prefix, or the cluster. */
+/** The target of an ACL: a topic, a group, a transactional id, all of one kind with a prefix, or the cluster. */
 export type Resource =
   | (({ readonly topic: string } | { readonly group: string } | { readonly transactionalId: string }) & {
       readonly isPrefix?: true;

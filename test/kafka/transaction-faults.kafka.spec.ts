@@ -207,7 +207,7 @@ describe('each output is read once and in order', () => {
 });
 
 describe('a listener', () => {
-  it('emits nothing from a call that fails, is abandoned or has returned, or for another destination [X9]', async () => {
+  it('emits nothing from a failed, abandoned or finished call, or for another destination [X9]', async () => {
     await Promise.all([createTopics(), kafka.create(kafka.deadLetterTopic)]);
     const versions = [payloadVersion(1, schemaText('order.audited/v1', {}, []))];
     const only = { versions, producerVersions: [1], readerVersions: [1] };

@@ -110,7 +110,7 @@ export function commitRequest(identity: TransactionIdentity): KafkaRequest<Coded
 }
 
 /**
- * Reads one offset, and gets UNSTABLE_OFFSET_COMMIT while a transaction's offset is pending. Kafka 3 applies that offset
+ * Reads one offset, and gets UNSTABLE_OFFSET_COMMIT while a transaction's offset is pending. Kafka 3 applies it
  * some time after the transaction has ended, so the older versions of this request can return the one before it.
  *
  * This version has the compact encoding: a length is a varint of one more, and the header and each structure end with

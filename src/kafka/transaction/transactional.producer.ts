@@ -79,7 +79,7 @@ const ADVICE: Readonly<Record<number, string>> = {
 /**
  * One epoch of the transactional id of a group's input partition. It writes one transaction at a time.
  *
- * Discard it after any failure, and open another. The new epoch aborts what is open and makes Kafka reject requests that
+ * After any failure, open another. The new epoch aborts what is open and makes Kafka reject requests that
  * are still on their way. An abort within the epoch would let a late request join the next transaction.
  */
 export class TransactionalProducer {
