@@ -5,6 +5,7 @@ import { besideKafka } from './beside-kafka.benchmark.js';
 import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
+import { jobWorkers } from './job-workers.benchmark.js';
 import { jobs } from './jobs.benchmark.js';
 import { kafkaConsumer } from './kafka-consumer.benchmark.js';
 import { kafkaEngine } from './kafka-engine.benchmark.js';
@@ -24,6 +25,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   concurrent,
   jobs,
   'many-jobs': manyJobs,
+  'job-workers': jobWorkers,
   'postgres-publish': postgresPublish,
   'postgres-delivery': postgresDelivery,
   relay,
@@ -41,6 +43,7 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   concurrent: ['BullMQ'],
   jobs: ['BullMQ', 'PostgreSQL'],
   'many-jobs': ['BullMQ'],
+  'job-workers': ['BullMQ', 'PostgreSQL'],
   'kafka-consumer': ['Kafka'],
   'kafka-transactions': ['Kafka'],
   'kafka-engine': ['Kafka'],

@@ -45,7 +45,7 @@ export function jobs(subjects: readonly Subject[]): Benchmark {
         port === undefined ? [] : [[name, () => measure(bench, port)] as const],
       );
       const rounds = await interleaved<string, Figures>(bench.scale.rounds, 'jobs', {
-        [MMMQ]: async () => figuresOf(bench, { kind: 'mmmq', dir: await bench.directory() }),
+        [MMMQ]: async () => figuresOf(bench, { kind: 'mmmq', options: { dir: await bench.directory() } }),
         ...Object.fromEntries(installed),
         [NOTHING]: () => figuresOf(bench, { kind: 'nothing' }),
       });
@@ -61,12 +61,16 @@ async function onRedis(bench: Workbench, port: number): Promise<Figures> {
 }
 
 async function onPostgreSql(bench: Workbench, port: number): Promise<Figures> {
+  return inNewDatabase(port, (url) => figuresOf(bench, { kind: 'postgresql', url }, POSTGRESQL_SHARE));
+}
+
+export async function inNewDatabase<Result>(port: number, use: (url: string) => Promise<Result>): Promise<Result> {
   const server = `postgresql://bench@127.0.0.1:${port}/postgres`;
   const url = await newDatabase(server);
-  const figures = await figuresOf(bench, { kind: 'postgresql', url }, POSTGRESQL_SHARE);
+  const result = await use(url);
   // Otherwise it would be vacuumed while other subjects are measured.
   await withClient(server, (client) => client.query(`DROP DATABASE ${new URL(url).pathname.slice(1)} WITH (FORCE)`));
-  return figures;
+  return result;
 }
 
 /** @param share the part of the jobs that the throughput workloads run. The warm-up is always whole. */

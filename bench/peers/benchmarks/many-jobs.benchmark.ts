@@ -68,7 +68,7 @@ function nameOf(subject: string, count: number): string {
 }
 
 async function startOnMmmq(bench: Workbench, dir: string): Promise<Running> {
-  const application = await startApplication(bench, { store: { kind: 'mmmq', dir }, jobBytes: JOB_BYTES });
+  const application = await startApplication(bench, { store: { kind: 'mmmq', options: { dir } }, jobBytes: JOB_BYTES });
   const startedAtMs = performance.now();
   await application.call('open');
   return {

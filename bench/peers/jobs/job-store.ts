@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { createPostgresBackend, setDefaultBackendFactory, type BackendFactory, type ConnectionOptions } from 'bullmq';
+import type { MmmqConnectionOptions } from '../../../dist/bullmq/index.js';
 import { PACKAGE_DIST } from '../../harness/package-dist.js';
 import { MAX_CONNECTIONS } from '../clients/max-connections.js';
 import { connectToRedis } from '../clients/redis-connection.js';
@@ -7,7 +8,7 @@ import { nothingBackend } from './nothing.backend.js';
 
 /** Where BullMQ keeps its jobs. Passed to the program as JSON. */
 export type JobStore =
-  | { readonly kind: 'mmmq'; readonly dir: string }
+  | { readonly kind: 'mmmq'; readonly options: MmmqConnectionOptions }
   | { readonly kind: 'redis'; readonly port: number }
   | { readonly kind: 'postgresql'; readonly url: string }
   | { readonly kind: 'nothing' };
@@ -22,7 +23,7 @@ export async function useStore(store: JobStore): Promise<Connect> {
       const { mmmqConnection } = (await import(
         join(PACKAGE_DIST, 'bullmq/index.js')
       )) as typeof import('../../../dist/bullmq/index.js');
-      return async () => mmmqConnection({ dir: store.dir });
+      return async () => mmmqConnection(store.options);
     }
     case 'redis':
       return () => connectToRedis(store.port);
