@@ -6,6 +6,18 @@ import { elapsedMs, emptyJobs, MemoryQueues, pass, START_MS, timed, TOKEN } from
 const memory = new MemoryQueues('fake');
 
 describe('a worker', () => {
+  it.each([-3_600_000, 3_600_000])('removes no job before its age if its clock is off by %i ms', async (offsetMs) => {
+    const queue = memory.queue();
+    await queue.addBulk(emptyJobs(2));
+    const [first, second] = [await memory.take(), await memory.take()];
+    await first.moveToCompleted('done', TOKEN, false);
+    // The backend reads the worker's clock at once, before the store reads its own.
+    jest.spyOn(Date, 'now').mockReturnValueOnce(START_MS + offsetMs);
+    await queue.getBackend().moveToCompleted(second, 'done', { age: 60 }, TOKEN, false);
+    expect((await queue.getJob('2'))?.finishedOn).toBe(START_MS + offsetMs);
+    expect(await queue.getCompletedCount()).toBe(2);
+  });
+
   it('runs as many jobs at once as its concurrency allows', async () => {
     const [queue, [processor, startsMs]] = [memory.queue(), timed(100)];
     await queue.addBulk(emptyJobs(7));

@@ -140,7 +140,8 @@ function retire(
   if (keep.count === 0) discard(tx, queue, job);
   else {
     place(tx, queue, job, state, finishedOn);
-    applyKeepRule(tx, queue, state, keep);
+    // The worker's clock gave `finishedOn`. If it differs from the store's, the earlier one removes no job too soon.
+    applyKeepRule(tx, queue, state, keep, Math.min(finishedOn, tx.now));
   }
   endDeduplication(tx, queue, job);
 }

@@ -56,10 +56,10 @@ function purge(tx: Transaction, queue: QueueState, first: Job): void {
 }
 
 /** Removes the oldest finished jobs that the rule does not keep. */
-export function applyKeepRule(tx: Transaction, queue: QueueState, state: Finished, keep: KeepRule): void {
+export function applyKeepRule(tx: Transaction, queue: QueueState, state: Finished, keep: KeepRule, now: number): void {
   const list = queue.lists[state];
   const { age, count = -1, limit = DEFAULT_MAX_AGED } = keep;
-  if (age !== undefined) for (const job of list.upTo(tx.now - age * 1000, limit)) discard(tx, queue, job);
+  if (age !== undefined) for (const job of list.upTo(now - age * 1000, limit)) discard(tx, queue, job);
   if (count > 0) while (list.size > count) discard(tx, queue, list.first as Job);
 }
 
