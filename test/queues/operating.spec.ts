@@ -81,7 +81,7 @@ describe('the numbers of a queue', () => {
     const worker = workerOn(({ data }) => (data.n < 2 ? fail() : Promise.resolve()), { name: 'w1' });
     await until(async () => (await json('queues show mail')).totals.completed === 4);
     const shown = await json('queues show mail');
-    expect(shown).toMatchObject({ counts: { completed: 0, failed: 2 } });
+    expect(shown).toMatchObject({ counts: { completed: 0, failed: 2 }, connectedWorkers: [{ name: 'w1' }] });
     expect(shown.perMinute.completed).toBeGreaterThan(0);
     expect(await ok('status')).toMatch(/Job queues +1, with 0 waiting, 0 active and 2 failed.*^mail +running/ms);
     for (const each of [worker, queue, app]) await each.close();
