@@ -1,7 +1,7 @@
 import { type FactoryProvider, Inject, Injectable, type OnModuleInit, Optional } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import { STARTUP_CHECK } from '../common/options/index.js';
-import { type AnyContract, ContractCatalogue, EventReader } from '../contracts/index.js';
+import { type AnyContract, ContractCatalogue, Encoding, EventReader } from '../contracts/index.js';
 import { MmmqError, settingsError, TopicPattern } from '../core/index.js';
 import { dtoLibraries } from './dto-libraries.js';
 import { INBOX, type InboxPort } from './inbox.port.js';
@@ -35,6 +35,12 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
     if (listeners.some(({ options }) => options.dto !== undefined)) await dtoLibraries();
     const reads = listeners.flatMap(({ contract }) => contract ?? []);
     if (reads.length === 0) return;
+    for (const { name, contract } of listeners) {
+      if (contract?.encoding === undefined) continue;
+      if (this.catalogue?.registry === undefined)
+        throw invalid(name, "its contract's encoding needs the option registry of ContractsModule.forRoot");
+      if (Object.hasOwn(Encoding, contract.encoding)) await this.catalogue.registry.loadCodec(contract.encoding);
+    }
     this.reader = new EventReader(await ContractCatalogue.compile({ reads, tenancy: this.catalogue?.tenancy }));
   }
 

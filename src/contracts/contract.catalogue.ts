@@ -5,6 +5,7 @@ import type { DestinationBinding } from './destination-binding.js';
 import type { DeploymentOptions } from './destination.options.js';
 import type { Tenancy } from './identity.js';
 import { InvalidContractError, type ContractProblem } from './invalid-contract.error.js';
+import type { SchemaRegistry, SchemaRegistryOptions } from './registry/index.js';
 import { loadValidator, type DocumentCheck } from './schema/ajv.loader.js';
 
 /** An application's contracts and their destinations. */
@@ -13,6 +14,8 @@ export interface CatalogueOptions extends DeploymentOptions {
   readonly produces?: readonly AnyContract[] | undefined;
   /** Contracts that the application only reads. They need no binding. */
   readonly reads?: readonly AnyContract[] | undefined;
+  /** For contracts with an `encoding`, and for Kafka subscriptions with `format: 'REGISTRY'`. */
+  readonly registry?: SchemaRegistryOptions | undefined;
 }
 
 /**
@@ -23,18 +26,33 @@ export class ContractCatalogue {
   private constructor(
     private readonly content: ContractContent,
     private readonly deployment: Deployment,
+    /** @internal */
+    readonly registry: SchemaRegistry | undefined,
   ) {}
 
   /**
    * @throws {InvalidContractError} listing all problems
-   * @throws {MmmqError} if `ajv` or `ajv-formats` is not installed
+   * @throws {MmmqError} if `ajv` or `ajv-formats` is not installed, or the schema registry fails
    */
-  static async compile({ produces = [], reads = [], ...options }: CatalogueOptions): Promise<ContractCatalogue> {
+  static async compile({
+    produces = [],
+    reads = [],
+    registry,
+    ...options
+  }: CatalogueOptions): Promise<ContractCatalogue> {
     const problems: ContractProblem[] = [];
     const content = compileContracts(produces, reads, await loadValidator(), problems);
     const deployment = compileDeployment(content, options, problems);
+    for (const { contract } of deployment.compiledBindings)
+      if (contract.encoding !== undefined && registry === undefined)
+        problems.push({ subject: contract.contractId, pointer: '/encoding', rule: 'needs the option registry' });
     if (problems.length > 0) throw new InvalidContractError(problems);
-    return new ContractCatalogue(content, deployment);
+    if (registry === undefined) return new ContractCatalogue(content, deployment, undefined);
+    const { SchemaRegistry } = await import('./registry/index.js');
+    const contracts = content.contracts.map(({ source }) => source);
+    const topicOf = (contractId: string): string | undefined =>
+      deployment.byContract.get(contractId)?.destination.topic;
+    return new ContractCatalogue(content, deployment, await SchemaRegistry.open(registry, contracts, topicOf));
   }
 
   /** SHA-256 of all contracts. It changes with any contract, limit, version or schema. */

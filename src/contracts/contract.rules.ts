@@ -1,7 +1,7 @@
 import { integerProblem, isObject, objectProblem, unknownKeyProblem } from '../common/options/index.js';
 import { sha256 } from '../core/index.js';
 import { compactionProblems } from './compaction.js';
-import { PartitionKeyPolicy, Sensitivity, type AnyContract } from './contract.js';
+import { Encoding, PartitionKeyPolicy, Sensitivity, type AnyContract } from './contract.js';
 import { DocumentLimit } from './document/document.limits.js';
 import { nameProblem } from './identity.rules.js';
 import type { ContractProblem } from './invalid-contract.error.js';
@@ -18,6 +18,7 @@ const FIELDS = [
   'maximumPayloadBytes',
   'maximumEnvelopeBytes',
   'sensitivity',
+  'encoding',
   'producerVersions',
   'readerVersions',
   'retiredVersions',
@@ -45,6 +46,7 @@ export function contractProblems(contract: AnyContract): readonly ContractProble
   report('ordering', enumProblem(contract.ordering, OrderingRequirement));
   report('partitionKeyPolicy', enumProblem(contract.partitionKeyPolicy, PartitionKeyPolicy));
   report('sensitivity', enumProblem(contract.sensitivity, Sensitivity));
+  if (contract.encoding !== undefined) report('encoding', enumProblem(contract.encoding, Encoding));
   report('maximumEnvelopeBytes', integerProblem(contract.maximumEnvelopeBytes, 1, DocumentLimit.ENVELOPE_BYTES));
   report(
     'maximumPayloadBytes',
@@ -61,6 +63,7 @@ export function contractProblems(contract: AnyContract): readonly ContractProble
 }
 
 function* versionProblems({
+  encoding,
   versions,
   producerVersions,
   readerVersions,
@@ -73,7 +76,9 @@ function* versionProblems({
       return yield ['', 'must have the arrays producerVersions, readerVersions and retiredVersions'];
   for (const [field, list] of Object.entries({ versions, retiredVersions }))
     if (!(list as readonly unknown[]).every(isObject)) return yield [field, 'must be an array of objects'];
-  for (const [index, { payloadVersion, schema, schemaSha256 }] of versions.entries()) {
+  for (const [index, { payloadVersion, schema, schemaSha256, binarySchema }] of versions.entries()) {
+    const binaryRule = binarySchemaProblem(binarySchema, encoding, producerVersions.includes(payloadVersion));
+    if (binaryRule !== undefined) yield [`versions/${index}/binarySchema`, binaryRule];
     const versionRule = integerProblem(payloadVersion, 1, MAX_VERSION);
     if (versionRule !== undefined) yield [`versions/${index}/payloadVersion`, versionRule];
     else if (index > 0 && payloadVersion <= (versions[index - 1] as { payloadVersion: number }).payloadVersion)
@@ -111,6 +116,14 @@ function* versionProblems({
     if (rule !== undefined)
       yield [`retiredVersions/${index}/evidence`, `${rule} explaining why no event of this version can arrive again`];
   }
+}
+
+function binarySchemaProblem(schema: unknown, encoding: Encoding | undefined, isProduced: boolean): string | undefined {
+  if (encoding !== Encoding.AVRO && encoding !== Encoding.PROTOBUF)
+    return schema === undefined ? undefined : 'must be omitted, because encoding is not AVRO or PROTOBUF';
+  // A reader gets the writer's schema from the registry.
+  if (typeof schema === 'string' || (schema === undefined && !isProduced)) return undefined;
+  return `must be the text of the version's ${encoding === Encoding.AVRO ? '.avsc' : '.proto'} file`;
 }
 
 function isAscending(versions: readonly number[]): boolean {

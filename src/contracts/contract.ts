@@ -16,6 +16,10 @@ export const PartitionKeyPolicy = {
 } as const;
 export type PartitionKeyPolicy = (typeof PartitionKeyPolicy)[keyof typeof PartitionKeyPolicy];
 
+/** The format of events that refer to their schema in a schema registry. */
+export const Encoding = { AVRO: 'AVRO', PROTOBUF: 'PROTOBUF', JSON: 'JSON' } as const;
+export type Encoding = (typeof Encoding)[keyof typeof Encoding];
+
 /** The payload type of each version: `{ 1: OrderPlacedV1; 2: OrderPlacedV2 }`. */
 export type PayloadByVersion = Record<number, unknown>;
 
@@ -27,6 +31,11 @@ export interface PayloadVersion {
   readonly schema: string;
   /** Lower-case hexadecimal SHA-256 of the schema's UTF-8 bytes. */
   readonly schemaSha256: string;
+  /**
+   * The payload as an Avro record, or as the first message of a proto3 file. With such an `encoding`, each producer
+   * version needs one. The JSON Schema still validates the payload.
+   */
+  readonly binarySchema?: string | undefined;
 }
 
 /** A version that is no longer read. */
@@ -65,6 +74,8 @@ export interface ContractDescriptor {
   /** In UTF-8 bytes, at most 1 MiB. */
   readonly maximumEnvelopeBytes: number;
   readonly sensitivity: Sensitivity;
+  /** Needs the option `registry`, and Kafka as the publisher. By default an event is plain JSON. */
+  readonly encoding?: Encoding | undefined;
   /** The versions that may be emitted. The last is the default. Each must also be in `readerVersions`. */
   readonly producerVersions: readonly number[];
   /** The versions that can be read: all that may still arrive from a topic, dead letter, archive or replay. */

@@ -11,7 +11,7 @@ import type { ContractProblem } from './invalid-contract.error.js';
 
 const SETTINGS_DOMAIN = 'mmmq.contracts.settings-revision.v1';
 const MAX_SETTINGS_BYTES = 8 * 1024 * 1024;
-const OPTION_NAMES = ['produces', 'reads', 'bindings', 'tenancy', 'limits'];
+const OPTION_NAMES = ['produces', 'reads', 'bindings', 'tenancy', 'limits', 'registry'];
 const LIMITS = ['maximumPayloadBytes', 'maximumEnvelopeBytes', 'sameEventRequeueHorizonMs'] as const;
 
 /** A contract, its destination and the effective limits: the stricter of the contract's and the deployment's. */

@@ -12,6 +12,7 @@ import { EventRefusedError } from './event-refused.error.js';
 import type { EventDetails, EventDraft, UntypedEventDraft } from './event.draft.js';
 import { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy } from './identity.js';
 import { eventIdProblem, tenantIdProblem, timeProblem, trackingIdProblem } from './identity.rules.js';
+import type { EncodedEnvelope, SchemaRegistry } from './registry/index.js';
 import { OrderingRequirement, type AggregateReference, type ValidatedEvent } from './validated-event.js';
 
 /** The most depth and values that an envelope, including its aggregate, adds to its payload. */
@@ -119,10 +120,15 @@ export class EventEncoder {
     if (finding !== undefined) throw reject(finding.pointer, finding.rule);
     const payloadFinding = isTombstone ? undefined : version.check(document.payload);
     if (payloadFinding !== undefined) throw reject(`/payload${payloadFinding.pointer}`, payloadFinding.rule);
+    // A tombstone's envelope travels in a header, so it stays JSON.
+    const stored =
+      binding.contract.encoding === undefined || isTombstone
+        ? { envelope, envelopeVersion: ENVELOPE_VERSION, envelopeSchemaHash: ENVELOPE_SCHEMA_SHA256, contentType }
+        : this.frameOf(document, version.payloadVersion, binding, reject);
 
     return {
       eventId,
-      envelopeVersion: ENVELOPE_VERSION,
+      envelopeVersion: stored.envelopeVersion,
       contractId,
       payloadVersion: version.payloadVersion,
       logicalDestinationId: logicalDestination,
@@ -140,15 +146,30 @@ export class EventEncoder {
       correlationId,
       ...(causationId === undefined ? {} : { causationId }),
       ...traceOf(draft),
-      contentType,
-      envelope,
-      envelopeSha256: envelopeHashOf(envelope),
-      envelopeSchemaHash: ENVELOPE_SCHEMA_SHA256,
+      contentType: stored.contentType,
+      envelope: stored.envelope,
+      envelopeSha256: envelopeHashOf(stored.envelope),
+      envelopeSchemaHash: stored.envelopeSchemaHash,
       payloadSchemaHash: version.schemaSha256,
       schemaSetHash: this.catalogue.schemaSetHash,
       contractCatalogRevision: this.catalogue.contractCatalogRevision,
       sameEventRequeueHorizonMs: binding.sameEventRequeueHorizonMs,
     };
+  }
+
+  private frameOf(
+    document: object,
+    payloadVersion: number,
+    { contract, maximumEnvelopeBytes }: CompiledBinding,
+    reject: (pointer: string, rule: string) => EventRefusedError,
+  ): EncodedEnvelope {
+    try {
+      const frame = (this.catalogue.registry as SchemaRegistry).encode(contract.contractId, payloadVersion, document);
+      if (frame.envelope.length <= maximumEnvelopeBytes) return frame;
+      throw reject('', `must be at most ${maximumEnvelopeBytes} bytes when encoded, but has ${frame.envelope.length}`);
+    } catch (error) {
+      throw error instanceof DocumentError ? reject(error.pointer, error.rule) : error;
+    }
   }
 
   private aggregateOf(given: AggregateReference, { contract }: CompiledBinding, enforce: Enforce): AggregateReference {

@@ -5,7 +5,7 @@ import type { CompiledContract } from './contract.compiler.js';
 import type { AnyContract, Contract } from './contract.js';
 import { DocumentError, DocumentLimit } from './document/document.limits.js';
 import { readDocument } from './document/document.reader.js';
-import { CONTENT_TYPE, ENVELOPE_VERSION, type EnvelopeHead } from './envelope/envelope.js';
+import { CONTENT_TYPE, ENVELOPE_VERSION, FRAMED_ENVELOPE_VERSION, type EnvelopeHead } from './envelope/envelope.js';
 import { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy } from './identity.js';
 import { eventIdProblem, nameProblem, timeProblem } from './identity.rules.js';
 import type { AggregateReference } from './validated-event.js';
@@ -43,6 +43,8 @@ export interface AccompanyingIdentity {
   readonly partitionKey?: string | undefined;
   /** The record has no value, and the envelope is its header `mmmq-tombstone`. Otherwise a tombstone is refused. */
   readonly tombstone?: boolean | undefined;
+  /** The frame that the envelope was decoded from. The event's size and hash are those of the frame. */
+  readonly frame?: Buffer | undefined;
 }
 
 /** A parsed event that is valid against its contract. */
@@ -115,6 +117,13 @@ export class EventReader {
    * @param accompanying the values from the message headers
    */
   parseEnvelope(bytes: Buffer, accompanying: AccompanyingIdentity = {}): ReadOutcome {
+    if (bytes[0] === 0 && accompanying.frame === undefined)
+      return refusedEnvelope(
+        undefined,
+        'MALFORMED',
+        '',
+        'must be JSON; a frame needs the option registry of ContractsModule',
+      );
     let document: unknown;
     try {
       document = readDocument(bytes, DocumentLimit.ENVELOPE_BYTES);
@@ -127,9 +136,23 @@ export class EventReader {
         error.rule,
       );
     }
+    if (accompanying.frame !== undefined) return this.readFramed(document, accompanying.frame, accompanying);
     if (accompanying.tombstone === true) return this.readTombstone(document, bytes, accompanying);
     return (
       this.refusalOf(document, bytes, accompanying) ?? { kind: 'EVENT', event: eventOf(document as Envelope, bytes) }
+    );
+  }
+
+  private readFramed(document: unknown, frame: Buffer, accompanying: AccompanyingIdentity): ReadOutcome {
+    const envelopeVersion = FRAMED_ENVELOPE_VERSION;
+    if ((document as { envelopeVersion?: unknown } | null)?.envelopeVersion !== envelopeVersion)
+      return refusedEnvelope(document, 'ENVELOPE', '/envelopeVersion', `must be ${envelopeVersion} in a frame`);
+    const plain = { ...(document as Envelope), envelopeVersion: ENVELOPE_VERSION, contentType: CONTENT_TYPE };
+    return (
+      this.refusalOf(plain, frame, accompanying) ?? {
+        kind: 'EVENT',
+        event: { ...eventOf(plain, frame), envelopeVersion },
+      }
     );
   }
 

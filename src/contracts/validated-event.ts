@@ -37,7 +37,7 @@ export interface ValidatedEvent {
   readonly traceparent?: string | undefined;
   readonly tracestate?: string | undefined;
   readonly contentType: string;
-  /** The exact UTF-8 document. */
+  /** The exact UTF-8 document, or the frame if the contract has an `encoding`. */
   readonly envelope: Buffer;
   /** Lower-case hexadecimal SHA-256, domain-separated, of the document. */
   readonly envelopeSha256: string;

@@ -76,6 +76,8 @@ export const ErrorCode = {
   INVALID_CONTRACT: 'MMMQ_INVALID_CONTRACT',
   /** An event violates its contract. Retrying it unchanged fails again. */
   EVENT_REFUSED: 'MMMQ_EVENT_REFUSED',
+  /** The schema registry cannot be reached, or it rejects a request. */
+  SCHEMA_REGISTRY: 'MMMQ_SCHEMA_REGISTRY',
   /** A required optional peer dependency is not installed. */
   PACKAGE_MISSING: 'MMMQ_PACKAGE_MISSING',
 } as const;

@@ -28,6 +28,8 @@ export const ProblemCode = {
   HOLD_STORE_FAILED: 'HOLD_STORE_FAILED',
   /** A listener has not returned although its signal aborted. */
   LISTENER_STUCK: 'LISTENER_STUCK',
+  /** The schema of a record cannot be fetched, or the package for its format is missing. */
+  SCHEMA_REGISTRY_FAILED: 'SCHEMA_REGISTRY_FAILED',
   HELD: 'HELD',
   /** A bug in mmmq. The partition stays stopped until the next rebalance or restart. */
   INTERNAL_ERROR: 'INTERNAL_ERROR',

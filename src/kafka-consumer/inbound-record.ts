@@ -38,6 +38,8 @@ export interface InboundRecord {
   readonly defect?: Defect | undefined;
   /** The value is a whole batch that cannot be decoded. */
   readonly isBatch?: boolean;
+  /** The value as JSON, if it is a frame of the schema registry. */
+  readonly json?: Buffer;
 }
 
 type ReadingSettings = Pick<
@@ -173,6 +175,13 @@ export function messageOf(
         };
   const timedId = idOf(inbound, { ...settings, defaultId: 'POSITION_AND_TIME' });
   const alternativeId = timedId === context.id ? undefined : timedId;
+  if (inbound.json !== undefined)
+    return {
+      context,
+      content: inbound.json,
+      accompanying: { ...accompanying, frame: record.value as Buffer },
+      alternativeId,
+    };
   const content = record.value ?? Buffer.from(headers.get(TOMBSTONE_HEADER) ?? '');
   return { context, content, accompanying, alternativeId, isTombstone };
 }

@@ -67,6 +67,8 @@ export class KafkaConsumerModule {
   }
 }
 
+const CATALOGUE = { token: ContractCatalogue, optional: true };
+
 const PROVIDERS: readonly FactoryProvider[] = [
   {
     provide: SETTINGS,
@@ -82,9 +84,9 @@ const PROVIDERS: readonly FactoryProvider[] = [
   { provide: STOP_FIRST, inject: [KafkaConsumer], useFactory: (consumer: KafkaConsumer) => () => consumer.close() },
   {
     provide: REPLAY_SOURCE,
-    inject: [SETTINGS, KafkaConsumer],
-    useFactory: ({ subscriptions }: KafkaConsumerSettings, consumer: KafkaConsumer) =>
-      new KafkaReplaySource(subscriptions, () => consumer.session),
+    inject: [SETTINGS, KafkaConsumer, CATALOGUE],
+    useFactory: ({ subscriptions }: KafkaConsumerSettings, consumer: KafkaConsumer, catalogue?: ContractCatalogue) =>
+      new KafkaReplaySource(subscriptions, () => consumer.session, catalogue?.registry),
   },
   {
     provide: STARTER,
@@ -94,7 +96,7 @@ const PROVIDERS: readonly FactoryProvider[] = [
       MessageExecutor,
       ModulesContainer,
       SETTINGS,
-      { token: ContractCatalogue, optional: true },
+      CATALOGUE,
       { token: EventEncoder, optional: true },
     ],
     useFactory: starterOf,
@@ -120,6 +122,7 @@ async function starterOf(
       await consumer.start({
         execute: (message) => executor.execute(message),
         holds: holds ?? holdStoreIn(modules),
+        decoder: catalogue?.registry,
         observer,
         transactions: await transactional?.transactionFactoriesOf(settings, catalogue, encoder, listeners),
       });

@@ -36,6 +36,11 @@ export interface KafkaSubscription {
   /** Names the subscription in holds, dead letters and metrics, and selects the listeners with this `name`. */
   readonly id: string;
   readonly topic: string;
+  /**
+   * `REGISTRY` decodes other producers' Avro, Protobuf and JSON Schema records with the option `registry`.
+   * That is an option of `ContractsModule`. Events of contracts are decoded in either format. `JSON` by default.
+   */
+  readonly format?: 'JSON' | 'REGISTRY' | undefined;
   /** The consumer group. `id` by default. */
   readonly groupId?: string | undefined;
   /** Where a partition without a committed offset starts. `COMMITTED` stops it instead. `EARLIEST` by default. */

@@ -68,6 +68,7 @@ const BACKOFF_RULES = {
 } as const;
 const TRANSACTION_RULES = { timeoutMs: { min: 1000, max: 900_000, byDefault: 30_000 } } as const;
 const CHOICES = {
+  format: ['JSON', 'REGISTRY'],
   startAt: ['EARLIEST', 'LATEST', 'COMMITTED'],
   ordering: ['REORDER_TOLERANT', 'STRICT'],
   deadLetterContent: ['RAW', 'SANITIZED'],
@@ -158,6 +159,7 @@ function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSet
   return {
     id,
     topic: topicOf(topic, `${at}.topic`),
+    format: options.format ?? 'JSON',
     groupId,
     idHeader,
     defaultId: options.defaultId ?? 'POSITION',

@@ -3,6 +3,7 @@ import { backoffMs, Isolation, systemClock, unreferencedClock, untilAborted } fr
 import type { HoldStore } from '../common/inbound/index.js';
 import { SafeLogger, SafeObserver } from '../common/telemetry/index.js';
 import { CallSlots, type InboundMessage, type Outcome } from '../consumer/index.js';
+import { Encoding, type FrameDecoder } from '../contracts/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../core/index.js';
 import { EvidenceStatus, qualificationOf } from '../kafka/cards/index.js';
 import { installedClientVersion, isRetriable } from '../kafka/protocol/index.js';
@@ -28,6 +29,7 @@ export interface KafkaConsumerDependencies {
   /** Never rejects because of a listener or the content. */
   readonly execute: (message: InboundMessage) => Promise<Outcome>;
   readonly holds?: HoldStore | undefined;
+  readonly decoder?: FrameDecoder | undefined;
   readonly observer?: KafkaConsumerObserver | undefined;
   /** By subscription id. */
   readonly transactions?: ReadonlyMap<string, TransactionFactory> | undefined;
@@ -88,6 +90,7 @@ export class KafkaConsumer {
         undefined,
         'holds partitions, which needs a hold store; import InboxModule or set the option holds',
       );
+    await this.prepareDecoder(deps.decoder);
     this.checkClient();
     this.material = await resolveSecurity(connection, deps.env);
     if (!this.closing.signal.aborted) this.running ??= this.run(deps);
@@ -111,6 +114,19 @@ export class KafkaConsumer {
   get session(): ClusterSession {
     if (this.current !== undefined) return this.current;
     throw new MmmqError(ErrorCode.CLOSED, 'the Kafka consumer is not connected; see its readiness for the reason');
+  }
+
+  /** The formats of other producers are not known yet, so a missing package stops only a partition that needs it. */
+  private async prepareDecoder(decoder: FrameDecoder | undefined): Promise<void> {
+    const index = this.settings.subscriptions.findIndex(({ format }) => format === 'REGISTRY');
+    if (index < 0) return;
+    if (decoder === undefined)
+      throw rules.invalid(
+        `subscriptions[${index}].format`,
+        'REGISTRY',
+        'needs the option registry of ContractsModule.forRoot',
+      );
+    await Promise.allSettled(Object.values(Encoding).map((encoding) => decoder.loadCodec(encoding)));
   }
 
   /** The consumer uses the publisher's connections and producer, so it accepts the same client versions. */
@@ -204,6 +220,7 @@ export class KafkaConsumer {
       execute: deps.execute,
       holds: deps.holds,
       transactions: deps.transactions,
+      decoder: deps.decoder,
       observer: new SafeObserver(deps.observer),
       clock: systemClock,
       callClock: unreferencedClock,

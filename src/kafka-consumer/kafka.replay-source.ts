@@ -1,6 +1,7 @@
 import { retrying } from '../common/async/index.js';
 import { FailureHeader, type ReplayRecord, type ReplayScope, type ReplaySource } from '../common/inbound/index.js';
 import type { InboundMessage } from '../consumer/index.js';
+import type { FrameDecoder } from '../contracts/index.js';
 import { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 import {
   brokerError,
@@ -12,6 +13,7 @@ import {
 import { RecordHeader } from '../kafka/publisher/index.js';
 import type { ClusterSession } from './cluster.session.js';
 import type { SourcePartition } from './commit-metadata.js';
+import { decoded, isFramed } from './framed-record.js';
 import {
   idOf,
   messageOf,
@@ -35,6 +37,7 @@ export class KafkaReplaySource implements ReplaySource<InboundMessage> {
   constructor(
     private readonly subscriptions: readonly SubscriptionSettings[],
     private readonly sessionOf: () => Pick<ClusterSession, 'transport' | 'reader' | 'clusterId'>,
+    private readonly decoder?: FrameDecoder,
   ) {
     this.subscriptionIds = subscriptions.map(({ id }) => id);
   }
@@ -71,7 +74,9 @@ export class KafkaReplaySource implements ReplaySource<InboundMessage> {
           )
             continue;
           if (isDeadLetters && !isNew(inbound, subscription.id, seen)) continue;
-          yield replayRecordOf(inbound, source.partition, subscription, isDeadLetters, signal);
+          const { decoder } = this;
+          const ready = decoder && isFramed(inbound, subscription) ? await decoded(inbound, decoder, signal) : inbound;
+          yield replayRecordOf(ready, source.partition, subscription, isDeadLetters, signal);
         }
     } catch (error) {
       if (!signal.aborted) throw error;

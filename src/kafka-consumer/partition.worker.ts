@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { untilAborted, type Clock } from '../common/async/index.js';
 import { FailureCode, type HoldStore } from '../common/inbound/index.js';
+import type { FrameDecoder } from '../contracts/index.js';
 import { errorMessage, errorStack } from '../core/index.js';
 import { markAfter, NO_EPOCH, type FetchResult } from '../kafka/fetch/index.js';
 import type { CommittedOffset } from '../kafka/group/index.js';
@@ -8,6 +9,7 @@ import { partitionKey } from '../kafka/protocol/index.js';
 import { isOfEarlierTopic, type SourcePartition } from './commit-metadata.js';
 import { ProblemCode, ProblemError, type PartitionStatus } from './consumer-status.js';
 import { FailureRouter, type RouterDependencies } from './failure.router.js';
+import { decoded, isFramed } from './framed-record.js';
 import { readFailedRecord, readRecord, readUnreadable, sha256Of, type InboundRecord } from './inbound-record.js';
 import type { RecordResult } from './kafka-consumer.observer.js';
 import { consumedTopicsOf } from './kafka-consumer.settings.js';
@@ -22,6 +24,7 @@ import { RecordCaller, type CallerDependencies } from './record.caller.js';
 export interface WorkerDependencies
   extends CallerDependencies, RouterDependencies, PartitionRunDependencies, Omit<ReaderDependencies, 'subscription'> {
   readonly holds: HoldStore | undefined;
+  readonly decoder?: FrameDecoder | undefined;
   /** Its timers do not keep the process alive, because a hung call outlasts the shutdown. */
   readonly callClock: Clock;
   /** What the earlier generations of this process have left, by subscription and partition. */
@@ -160,7 +163,10 @@ export class PartitionWorker {
     const read = this.stage === 0 ? readRecord : readFailedRecord;
     let yieldAtMs = deps.clock.monotonicMs() + MAX_BUSY_MS;
     for (const record of fetched.records) {
-      await this.consume(read(record, source, deps.subscription), position);
+      let inbound = read(record, source, deps.subscription);
+      if (deps.decoder !== undefined && isFramed(inbound, deps.subscription))
+        inbound = await this.decode(inbound, deps.decoder);
+      await this.consume(inbound, position);
       if (deps.clock.monotonicMs() < yieldAtMs) continue;
       await setImmediate();
       yieldAtMs = deps.clock.monotonicMs() + MAX_BUSY_MS;
@@ -171,6 +177,12 @@ export class PartitionWorker {
     if (unreadable !== undefined && unreadable.kind !== 'CHECKSUM')
       await this.consume(readUnreadable(unreadable, position.offset, source, deps.subscription), position);
     await position.commit();
+  }
+
+  /** An outage of the registry is no fault of the record, so it stops the partition and counts as no attempt. */
+  private decode(inbound: InboundRecord, decoder: FrameDecoder): Promise<InboundRecord> {
+    const { run } = this;
+    return run.persist(ProblemCode.SCHEMA_REGISTRY_FAILED, () => decoded(inbound, decoder, run.ownership.revoked));
   }
 
   private async fetch(position: PartitionPosition): Promise<FetchResult | Gap> {

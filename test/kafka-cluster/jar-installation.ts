@@ -5,7 +5,14 @@ import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:f
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { javaArguments, NotInstalledError, type ClassOptions, type Installation } from './installation.js';
-import { DEBEZIUM_POM, kafkaClusterDirectory, wantedDebeziumVersion, wantedKafkaVersion } from './pom.js';
+import {
+  DEBEZIUM_POM,
+  kafkaClusterDirectory,
+  REGISTRY_POM,
+  versionIn,
+  wantedDebeziumVersion,
+  wantedKafkaVersion,
+} from './pom.js';
 
 const run = promisify(execFile);
 
@@ -150,6 +157,17 @@ export async function fetchDebezium(): Promise<string> {
   const version = await wantedDebeziumVersion();
   const selection = ['-DincludeScope=runtime', `-DexcludeArtifactIds=${PROVIDED_BY_CONNECT.join()}`];
   return await download(`debezium-${version}`, `Debezium ${version}`, DEBEZIUM_POM, selection);
+}
+
+/**
+ * Downloads and unpacks Apicurio Registry (about 100 MB) once. Its `lib` has Java's Avro and Protobuf libraries.
+ * @returns the path of the server's jar, and the Java tool that runs it
+ */
+export async function fetchSchemaRegistry(): Promise<{ readonly java: string; readonly jar: string }> {
+  const name = `apicurio-registry-app-${await versionIn(REGISTRY_POM, 'apicurio')}`;
+  const archive = join(await download(`${name}-archive`, 'Apicurio Registry', REGISTRY_POM, []), `${name}-all.tar.gz`);
+  const directory = await cached(name, async (target) => void (await run('tar', ['-xzf', archive, '-C', target])));
+  return { java: (await findJava()).java, jar: join(directory, `${name}-runner.jar`) };
 }
 
 async function download(name: string, what: string, pom: string, args: string[], remedy = ''): Promise<string> {

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 export const DEBEZIUM_POM = 'debezium.pom.xml';
+export const REGISTRY_POM = 'registry.pom.xml';
 
 /** Returns the Kafka version specified in pom.xml. */
 export function wantedKafkaVersion(): Promise<string> {
@@ -13,7 +14,7 @@ export function wantedDebeziumVersion(): Promise<string> {
   return versionIn(DEBEZIUM_POM, 'debezium');
 }
 
-async function versionIn(file: string, product: string): Promise<string> {
+export async function versionIn(file: string, product: string): Promise<string> {
   const pom = join(kafkaClusterDirectory(), file);
   const version = new RegExp(`<${product}\\.version>(.*?)<`).exec(await readFile(pom, 'utf8'))?.[1];
   if (version === undefined) throw new Error(`${pom} has no ${product}.version`);

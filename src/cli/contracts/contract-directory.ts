@@ -74,7 +74,7 @@ export class ContractDirectory {
       const bytes = Buffer.alloc(size);
       const content = bytes.subarray(0, await readFully(file, bytes, 0));
       // Hashes cover the bytes, so a file cannot be decoded from another encoding.
-      if (path.endsWith('.json') && !isUtf8(content))
+      if (/\.(?:json|avsc|proto)$/.test(path) && !isUtf8(content))
         throw inputError(`cannot read ${file.path}: it is not UTF-8; convert it to UTF-8`);
       return content;
     } finally {

@@ -3,7 +3,7 @@ import type { FileSystem } from '../../common/file-system/index.js';
 import type { ExitCode } from '../exit-code.js';
 import type { Terminal } from '../terminal.js';
 import { ContractDirectory } from './contract-directory.js';
-import type { OutputOptions } from './contracts.handlers.js';
+import type { OutputOptions, RegisterOptions } from './contracts.handlers.js';
 
 interface DirectoryOption {
   readonly dir: string;
@@ -101,6 +101,21 @@ export function contractsCommand(
     )
     .action(async (options: DirectoryOption & { readonly replace: readonly string[] }) =>
       setExitCode(await (await handlers()).generateContracts(directory(options), terminal, options.replace)),
+    );
+
+  contracts
+    .command('register')
+    .description('register the schemas of contracts that have an encoding, and set their compatibility')
+    .addOption(new Option('--registry <url>', 'the schema registry').env('SCHEMA_REGISTRY_URL').makeOptionMandatory())
+    .option('--topic <destination=topic...>', "a destination's topic, if it does not have the destination's name", [])
+    .addOption(dir())
+    .option('--json', 'print one JSON document', false)
+    .addHelpText(
+      'after',
+      '\nCredentials: SCHEMA_REGISTRY_USERNAME and SCHEMA_REGISTRY_PASSWORD, or SCHEMA_REGISTRY_TOKEN.',
+    )
+    .action(async (options: DirectoryOption & RegisterOptions) =>
+      setExitCode(await (await handlers()).registerContracts(directory(options), terminal, options)),
     );
 
   return contracts;

@@ -5,9 +5,11 @@ import {
   contractOf,
   contractProblems,
   generateContractFiles,
+  registerSchemas,
   scaffoldContract,
   type ContractFiles,
   type ContractFolder,
+  type RegistryCredentials,
   type ScaffoldOptions,
 } from '../../contracts/files/index.js';
 import { problemLine, type ContractProblem } from '../../contracts/index.js';
@@ -18,9 +20,15 @@ import type { Terminal } from '../terminal.js';
 import type { ContractDirectory } from './contract-directory.js';
 
 const REPLACED = /^([a-z0-9.-]+)@([1-9]\d*)$/;
+const TOPIC_BINDING = /^([a-z0-9.-]+)=([A-Za-z0-9._-]{1,249})$/;
 
 export interface OutputOptions {
   readonly json: boolean;
+}
+
+export interface RegisterOptions extends OutputOptions {
+  readonly registry: string;
+  readonly topic: readonly string[];
 }
 
 /** Reports all problems in the contract files. */
@@ -136,6 +144,46 @@ export async function newContract(
     ...generated,
     files: generated.problems.length > 0 ? new Map() : new Map([...files, ...generated.files]),
   });
+}
+
+/** Registers nothing unless the files pass the check, because a registered schema stays for good. */
+export async function registerContracts(
+  directory: ContractDirectory,
+  terminal: Terminal,
+  { registry: url, topic, json }: RegisterOptions,
+): Promise<ExitCode> {
+  const files = await directory.read();
+  const problems = [...(await checkContractFiles(files)).problems];
+  const all = problems.length > 0 ? [] : readable(files).map(contractOf);
+  const contracts = all.filter(({ encoding }) => encoding !== undefined);
+  if (problems.length === 0 && contracts.length === 0)
+    throw inputError(`${directory.path} has no contract with an encoding; set one in its contract.json`);
+  const topics = new Map<string, string>();
+  for (const text of problems.length > 0 ? [] : topic) {
+    const [, destination = '', name = ''] = TOPIC_BINDING.exec(text) ?? [];
+    if (topics.has(destination) || !all.some(({ logicalDestination }) => logicalDestination === destination))
+      throw inputError(`--topic ${text}: must be <destination>=<topic>, at most once for a contract's destination`);
+    topics.set(destination, name);
+  }
+  const topicOf = (destination: string): string => topics.get(destination) ?? destination;
+  const registered = await registerSchemas({ url, credentials: credentialsOf() }, contracts, topicOf, problems);
+  const lines = registered.map(
+    ({ contractId, payloadVersion, subject, id }) => `${contractId} v${payloadVersion}: id ${id} in ${subject}`,
+  );
+  await terminal.print(
+    json ? jsonOf({ registered, problems }) : `${[...lines, ...problems.map(problemLine)].join('\n')}\n`,
+  );
+  return problems.length === 0 ? ExitCode.OK : ExitCode.FINDINGS;
+}
+
+/** They come from the environment, because other users of the machine can see arguments. */
+function credentialsOf(): RegistryCredentials | undefined {
+  const [username, password, token] = ['USERNAME', 'PASSWORD', 'TOKEN'].map(
+    (name) => process.env[`SCHEMA_REGISTRY_${name}`] || undefined,
+  );
+  return (username ?? password ?? token) === undefined
+    ? undefined
+    : ({ username, password, token } as RegistryCredentials);
 }
 
 async function write(

@@ -5,6 +5,8 @@ import { ENVELOPE_V1_SCHEMA } from './envelope-v1.schema.js';
 export { ENVELOPE_V1_SCHEMA } from './envelope-v1.schema.js';
 
 export const ENVELOPE_VERSION = 1;
+/** An envelope inside a frame of the schema registry. It has the fields of version 1 without `contentType`. */
+export const FRAMED_ENVELOPE_VERSION = 2;
 export const CONTENT_TYPE = 'application/json';
 /** Lower-case hexadecimal SHA-256 of the schema's bytes. */
 export const ENVELOPE_SCHEMA_SHA256 = sha256(ENVELOPE_V1_SCHEMA);

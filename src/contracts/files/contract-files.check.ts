@@ -7,6 +7,7 @@ import { writeDocument } from '../document/document.writer.js';
 import { EventReader } from '../event.reader.js';
 import { Tenancy } from '../identity.js';
 import { InvalidContractError, type ContractProblem } from '../invalid-contract.error.js';
+import { versionSchemas, type VersionSchema } from '../registry/index.js';
 import {
   contractFolders,
   GENERATED_FILE,
@@ -40,7 +41,8 @@ export async function checkContractFiles(files: ContractFiles): Promise<Contract
 
   const catalogue = await compiledFolders(folders, problems);
   if (catalogue !== undefined) {
-    for (const folder of folders) problems.push(...goldenProblems(folder, catalogue));
+    const encoded = await versionSchemas(folders.map(contractOf), []);
+    for (const folder of folders) problems.push(...goldenProblems(folder, catalogue, encoded));
     // Generated files can be compared only if the contracts compile.
     for (const folder of folders) problems.push(...(await sourceProblems(folder, files)));
     if (!isChanged && files.get(MANIFEST)?.toString('utf8') !== manifestText(known, current))
@@ -64,18 +66,23 @@ export async function compiledFolders(
   problems: ContractProblem[],
 ): Promise<Catalogues | undefined> {
   const contracts = folders.map(contractOf);
+  // To emit a contract with an encoding, a catalogue would need the registry.
+  const produces = contracts.filter(({ encoding }) => encoding === undefined);
   // Placeholder bindings that fit every contract. Real bindings are validated at application startup.
-  const destinations = new Set(contracts.map(({ logicalDestination }) => logicalDestination));
+  const destinations = new Set(produces.map(({ logicalDestination }) => logicalDestination));
   const bindings = [...destinations].map((logicalDestination) => ({
     logicalDestination,
     topic: 'any',
     maximumEnvelopeBytes: 1024 * 1024,
   }));
   try {
-    return {
-      DISABLED: await ContractCatalogue.compile({ produces: contracts, bindings }),
-      ACTIVE: await ContractCatalogue.compile({ produces: contracts, bindings, tenancy: Tenancy.ACTIVE }),
+    const catalogues = {
+      DISABLED: await ContractCatalogue.compile({ produces, reads: contracts, bindings }),
+      ACTIVE: await ContractCatalogue.compile({ produces, reads: contracts, bindings, tenancy: Tenancy.ACTIVE }),
     };
+    const before = problems.length;
+    await versionSchemas(contracts, problems);
+    return problems.length === before ? catalogues : undefined;
   } catch (error) {
     if (!(error instanceof InvalidContractError)) throw error;
     // Problems of placeholder bindings only repeat the contract's own problems.
@@ -86,20 +93,25 @@ export async function compiledFolders(
 
 /** Builds the contract from a folder's files. */
 export function contractOf({ descriptor, schemas }: ContractFolder): AnyContract {
-  const versions = schemas.map(({ payloadVersion, bytes }) => ({
+  const versions = schemas.map(({ payloadVersion, bytes, binary }) => ({
     payloadVersion,
     schema: bytes.toString('utf8'),
     schemaSha256: sha256(bytes),
+    ...(binary && { binarySchema: binary.bytes.toString('utf8') }),
   }));
   return { ...descriptor, versions };
 }
 
-function goldenProblems(folder: ContractFolder, catalogues: Catalogues): ContractProblem[] {
+function goldenProblems(
+  folder: ContractFolder,
+  catalogues: Catalogues,
+  encoded: readonly VersionSchema[],
+): ContractProblem[] {
   const problems = folder.golden.flatMap((document) => {
     const rule =
       document.kind === GoldenKind.ENVELOPE
         ? envelopeRule(document, folder, catalogues)
-        : payloadRule(document, folder, catalogues);
+        : payloadRule(document, folder, catalogues, encoded);
     return rule === undefined ? [] : [{ subject: document.path, pointer: '', rule }];
   });
   for (const { payloadVersion, path } of folder.schemas) {
@@ -122,11 +134,17 @@ function payloadRule(
   { kind, payloadVersion, bytes }: GoldenDocument,
   { contractId, descriptor }: ContractFolder,
   { DISABLED }: Catalogues,
+  encoded: readonly VersionSchema[],
 ): string | undefined {
   const version = DISABLED.contract(contractId)?.versions.get(payloadVersion);
   if (version === undefined)
     return `must be for a version that has a schema: v${payloadVersion}.schema.json is missing`;
-  const problem = payloadProblem(bytes, descriptor.maximumPayloadBytes, version.check);
+  const schema = encoded.find((each) => each.contractId === contractId && each.payloadVersion === payloadVersion);
+  const problem = payloadProblem(bytes, descriptor.maximumPayloadBytes, (payload) => {
+    const finding = version.check(payload);
+    if (finding === undefined && kind === GoldenKind.PAYLOAD) schema?.checkPayload(payload);
+    return finding;
+  });
   if (kind === GoldenKind.PAYLOAD) return problem;
   return problem === undefined ? 'is under invalid/ and must be rejected, but it is accepted' : undefined;
 }

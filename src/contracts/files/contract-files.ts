@@ -9,6 +9,7 @@ import type { ContractProblem } from '../invalid-contract.error.js';
  *   manifest.json                             the SHA-256 of each contract.json and each schema
  *   order.placed/contract.json                the descriptor
  *   order.placed/v1.schema.json               the schema of a version; immutable once published
+ *   order.placed/v1.avsc or v1.proto          its binary schema, if the contract has such an encoding; immutable too
  *   order.placed/golden/v1/x.json             a payload that the schema accepts
  *   order.placed/golden/v1/x.envelope.json    an envelope that the reader accepts
  *   order.placed/golden/v1/invalid/x.json     a payload that the schema rejects
@@ -20,6 +21,8 @@ export const CONTRACT_FILE = 'contract.json';
 export const GENERATED_FILE = 'contract.ts';
 
 const SCHEMA = /^v([1-9]\d{0,9})\.schema\.json$/;
+const BINARY_SCHEMA = /^v([1-9]\d{0,9})\.(?:avsc|proto)$/;
+const BINARY_EXTENSIONS: Readonly<Record<string, string>> = { AVRO: '.avsc', PROTOBUF: '.proto' };
 const GOLDEN = /^golden\/v([1-9]\d{0,9})\/(invalid\/)?[^/]+\.json$/;
 
 /** File contents by `/`-separated path relative to the directory. */
@@ -39,6 +42,7 @@ export interface SchemaFile {
   readonly path: string;
   readonly payloadVersion: number;
   readonly bytes: Buffer;
+  readonly binary?: SchemaFile | undefined;
 }
 
 /** The readable files of one contract. The descriptor is not validated yet. */
@@ -65,13 +69,16 @@ function folderOf(name: string, files: ContractFiles, problems: ContractProblem[
   const report = (subject: string, pointer: string, rule: string): void =>
     void problems.push({ subject, pointer, rule });
   const schemas: SchemaFile[] = [];
+  const binaries: SchemaFile[] = [];
   const golden: GoldenDocument[] = [];
   for (const [path, bytes] of files) {
     if (!path.startsWith(`${name}/`)) continue;
     const inside = path.slice(name.length + 1);
     const schema = SCHEMA.exec(inside);
+    const binary = BINARY_SCHEMA.exec(inside);
     const document = GOLDEN.exec(inside);
     if (schema !== null) schemas.push({ path, payloadVersion: Number(schema[1]), bytes });
+    else if (binary !== null) binaries.push({ path, payloadVersion: Number(binary[1]), bytes });
     else if (document !== null)
       golden.push({ path, kind: kindOf(inside, document[2]), payloadVersion: Number(document[1]), bytes });
     else if (inside.endsWith('.json') && inside !== CONTRACT_FILE)
@@ -91,10 +98,18 @@ function folderOf(name: string, files: ContractFiles, problems: ContractProblem[
   if (parsed.contractId !== name)
     report(`${name}/${CONTRACT_FILE}`, '/contractId', `must be the name of its folder, ${name}`);
   if (schemas.length === 0) report(name, '', 'must have a schema: v1.schema.json');
+  // Without an encoding such files are the user's own, as they were in earlier releases.
+  const extension = BINARY_EXTENSIONS[parsed.encoding ?? ''];
+  const own = extension === undefined ? [] : binaries.filter(({ path }) => path.endsWith(extension));
+  for (const { path, payloadVersion } of own)
+    if (!schemas.some((schema) => schema.payloadVersion === payloadVersion))
+      report(path, '', `must be for a version that has a schema: v${payloadVersion}.schema.json is missing`);
   return {
     contractId: name,
     descriptor: parsed,
-    schemas: schemas.sort((one, other) => one.payloadVersion - other.payloadVersion),
+    schemas: schemas
+      .map((schema) => ({ ...schema, binary: own.find((each) => each.payloadVersion === schema.payloadVersion) }))
+      .sort((one, other) => one.payloadVersion - other.payloadVersion),
     golden: golden.sort((one, other) => (one.path < other.path ? -1 : 1)),
   };
 }

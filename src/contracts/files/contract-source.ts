@@ -69,11 +69,12 @@ function constantOf(name: string): string {
   return RESERVED_WORDS.has(constant) ? `${constant}Contract` : constant;
 }
 
-function versionText({ payloadVersion, bytes }: SchemaFile): string {
+function versionText({ payloadVersion, bytes, binary }: SchemaFile): string {
+  const more = binary === undefined ? '' : `\n      binarySchema: ${templateLiteral(binary.bytes.toString('utf8'))},`;
   return `    {
       payloadVersion: ${payloadVersion},
       schemaSha256: '${sha256(bytes)}',
-      schema: ${templateLiteral(bytes.toString('utf8'))},
+      schema: ${templateLiteral(bytes.toString('utf8'))},${more}
     },`;
 }
 

@@ -35,7 +35,7 @@ export function manifestSums(files: ContractFiles, problems: ContractProblem[]):
 export function currentSums(files: ContractFiles, folders: readonly ContractFolder[]): Sums {
   const paths = folders.flatMap(({ contractId, schemas }) => [
     `${contractId}/${CONTRACT_FILE}`,
-    ...schemas.map(({ path }) => path),
+    ...schemas.flatMap(({ path, binary }) => (binary === undefined ? [path] : [path, binary.path])),
   ]);
   return Object.fromEntries(paths.map((path) => [path, sha256(files.get(path) as Buffer)]));
 }
@@ -50,7 +50,7 @@ export function changedSchemas(
   replaced: ReadonlySet<string> = new Set(),
 ): readonly ContractProblem[] {
   return Object.entries(known).flatMap(([path, sum]): ContractProblem[] => {
-    if (path.endsWith(`/${CONTRACT_FILE}`) || current[path] === sum || replaced.has(path)) return [];
+    if (path.endsWith(`/${CONTRACT_FILE}`) || current[path] === sum || replaced.has(schemaPathOf(path))) return [];
     const [contractId = '', file = ''] = path.split('/');
     const version = /^v(\d+)\./.exec(file)?.[1] ?? '1';
     if (current[path] === undefined)
@@ -73,6 +73,11 @@ export function changedSchemas(
       },
     ];
   });
+}
+
+/** A version's binary schema is replaced together with its JSON Schema. */
+function schemaPathOf(path: string): string {
+  return path.replace(/\.(?:avsc|proto)$/, '.schema.json');
 }
 
 /**

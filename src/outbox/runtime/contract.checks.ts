@@ -19,6 +19,12 @@ export function checkContracts(
         'or set activation to "DISABLED"',
     );
   if (!settings.hasRelay || publisher === undefined) return;
+  const encoded = catalogue.compiledBindings.find(({ contract }) => contract.encoding !== undefined)?.contract;
+  if (encoded !== undefined && publisher.providerId === 'mmmq-broker')
+    throw invalid(
+      `${encoded.contractId} has the encoding ${encoded.encoding}, but the publisher is an mmmq broker, ` +
+        'which stores only JSON; publish to Kafka, or remove the encoding',
+    );
   checkRelayBudget(settings.relay, publisher);
   for (const { contract } of catalogue.compiledBindings)
     if (contract.sameEventRequeueHorizonMs < publisher.attemptBudgetMs)

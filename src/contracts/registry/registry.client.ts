@@ -1,0 +1,125 @@
+import { request as httpRequest, type IncomingMessage } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { untilAborted } from '../../common/async/index.js';
+import { USER_AGENT } from '../../common/http-client/index.js';
+import { parseJson } from '../../common/json/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import type { EnvelopeSchema, Fields } from './codec.js';
+import { authorizationOf, type RegistrySettings } from './registry.options.js';
+
+export const MAX_SCHEMA_ID = 2 ** 31 - 1;
+const MAX_RESPONSE_BYTES = 8 * 1024 * 1024;
+const MAX_QUOTED_CHARACTERS = 500;
+const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json';
+/** Values of `error_code`. A 404 without one comes from a wrong URL or a proxy, and says nothing about a schema. */
+const SUBJECT_NOT_FOUND = 40_401;
+const SCHEMA_NOT_FOUND = 40_403;
+
+interface Reply {
+  readonly status: number;
+  readonly body: Fields;
+}
+
+/** The calls of Confluent's REST API that mmmq needs. Each throws an `MmmqError` with the code SCHEMA_REGISTRY. */
+export class RegistryClient {
+  constructor(private readonly settings: RegistrySettings) {}
+
+  /** @returns undefined only if the registry states that it has no such schema */
+  async schemaOf(id: number, signal?: AbortSignal): Promise<{ schema: string; schemaType: string } | undefined> {
+    const what = `fetch schema ${id}`;
+    const reply = await this.call(what, 'GET', `/schemas/ids/${id}`, undefined, signal);
+    if (isMissing(reply, SCHEMA_NOT_FOUND)) return undefined;
+    const { schema, schemaType } = reply.body;
+    if (reply.status !== 200 || typeof schema !== 'string') throw this.unexpected(what, reply);
+    return { schema, schemaType: typeof schemaType === 'string' ? schemaType : 'AVRO' };
+  }
+
+  /** @returns undefined if the subject does not have this schema */
+  async idOf(subject: string, schema: EnvelopeSchema): Promise<number | undefined> {
+    const what = `look up the subject ${subject}`;
+    const reply = await this.call(what, 'POST', `/subjects/${encodeURIComponent(subject)}`, bodyOf(schema));
+    return isMissing(reply, SUBJECT_NOT_FOUND, SCHEMA_NOT_FOUND) ? undefined : this.idIn(what, reply);
+  }
+
+  /** @returns the id, which is the old one if the schema exists, or why the registry rejects the schema */
+  async register(subject: string, schema: EnvelopeSchema): Promise<number | string> {
+    const what = `register the subject ${subject}`;
+    const reply = await this.call(what, 'POST', `/subjects/${encodeURIComponent(subject)}/versions`, bodyOf(schema));
+    if (reply.status !== 409 && reply.status !== 422) return this.idIn(what, reply);
+    return `${reply.status === 409 ? 'is incompatible with an earlier version' : 'is invalid'}${quoteOf(reply)}`;
+  }
+
+  /** Keeps `FULL_TRANSITIVE` if it was set, because it includes `BACKWARD_TRANSITIVE`. */
+  async setCompatibility(subject: string, compatibility: 'BACKWARD_TRANSITIVE' | 'NONE'): Promise<void> {
+    const [what, path] = [`configure the subject ${subject}`, `/config/${encodeURIComponent(subject)}`];
+    const { compatibilityLevel: current } = (await this.call(what, 'GET', path)).body;
+    if (current === compatibility || (current === 'FULL_TRANSITIVE' && compatibility !== 'NONE')) return;
+    const reply = await this.call(what, 'PUT', path, { compatibility });
+    if (reply.status !== 200) throw this.unexpected(what, reply);
+  }
+
+  private idIn(what: string, reply: Reply): number {
+    const { id } = reply.body;
+    if (reply.status === 200 && Number.isInteger(id) && Number(id) >= 0 && Number(id) <= MAX_SCHEMA_ID)
+      return Number(id);
+    throw this.unexpected(what, reply);
+  }
+
+  private async call(what: string, method: string, path: string, body?: object, given?: AbortSignal): Promise<Reply> {
+    const { url, tls, timeoutMs } = this.settings;
+    const timeout = AbortSignal.timeout(timeoutMs);
+    const signal = given === undefined ? timeout : AbortSignal.any([timeout, given]);
+    try {
+      const authorization = await untilAborted(this.authorization(), signal);
+      signal.throwIfAborted();
+      const headers = { accept: MEDIA_TYPE, 'content-type': MEDIA_TYPE, 'user-agent': USER_AGENT, ...authorization };
+      const request = url.startsWith('https:') ? httpsRequest : httpRequest;
+      // Requests are rare, so no connection is kept and there is nothing to close.
+      const options = { ...tls, method, headers, signal, agent: false, rejectUnauthorized: true };
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        request(`${url}${path}`, options, resolve).on('error', reject).end(JSON.stringify(body));
+      });
+      let text = '';
+      for await (const chunk of response.setEncoding('utf8')) {
+        text += String(chunk);
+        if (text.length > MAX_RESPONSE_BYTES) throw new Error(`the response exceeds ${MAX_RESPONSE_BYTES} bytes`);
+      }
+      const parsed = parseJson(text);
+      return { status: response.statusCode ?? 0, body: typeof parsed === 'object' ? { ...parsed } : {} };
+    } catch (cause) {
+      const reason = timeout.aborted ? `no response within ${timeoutMs} ms` : errorMessage(cause);
+      throw this.failure(what, `${reason}; check that it is running, and the options url and tls`, cause);
+    }
+  }
+
+  private async authorization(): Promise<{ authorization?: string }> {
+    const { credentials } = this.settings;
+    if (credentials === undefined) return {};
+    return { authorization: authorizationOf(typeof credentials === 'function' ? await credentials() : credentials) };
+  }
+
+  private unexpected(what: string, reply: Reply): MmmqError {
+    const { status } = reply;
+    // This body is never quoted, because it may repeat the secret.
+    if (status === 401 || status === 403)
+      return this.failure(what, `it returned HTTP ${status}; check the credentials and their permissions`);
+    return this.failure(what, `it returned an unexpected HTTP ${status}${quoteOf(reply)}; check the url and its log`);
+  }
+
+  private failure(what: string, reason: string, cause?: unknown): MmmqError {
+    const message = `cannot ${what} in the schema registry at ${this.settings.url}: ${reason}`;
+    return new MmmqError(ErrorCode.SCHEMA_REGISTRY, message, cause === undefined ? {} : { cause });
+  }
+}
+
+function bodyOf({ text, encoding }: EnvelopeSchema): object {
+  return { schema: text, schemaType: encoding };
+}
+
+function isMissing({ status, body }: Reply, ...codes: number[]): boolean {
+  return status === 404 && codes.includes(body['error_code'] as number);
+}
+
+function quoteOf({ body: { message } }: Reply): string {
+  return typeof message === 'string' ? ` (${message.slice(0, MAX_QUOTED_CHARACTERS).replaceAll(/\p{Cc}/gu, ' ')})` : '';
+}

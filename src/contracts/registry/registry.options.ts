@@ -1,0 +1,71 @@
+import { OptionRules } from '../../common/options/index.js';
+
+/** A schema registry with Confluent's REST API. */
+export interface SchemaRegistryOptions {
+  /** The base URL, without credentials: `https://registry.example.com`. Redirects are not followed. */
+  readonly url: string;
+  /**
+   * Sent with each request. A function is called each time, so it can return a rotated secret. They need an `https`
+   * URL, unless the host is a loopback address.
+   */
+  readonly credentials?: RegistryCredentials | (() => RegistryCredentials | Promise<RegistryCredentials>) | undefined;
+  /** PEM texts. `ca` replaces Node's built-in CAs. `cert` and `key` are a client certificate. */
+  readonly tls?:
+    | { readonly ca?: string | undefined; readonly cert?: string | undefined; readonly key?: string | undefined }
+    | undefined;
+  /** Timeout for one request: 100 to 300,000; 10,000 by default. */
+  readonly timeoutMs?: number | undefined;
+  /** Schemas that a reader keeps in memory, within 32 MiB of text: 1 to 100,000; 1000 by default. */
+  readonly maxCachedSchemas?: number | undefined;
+}
+
+/** For HTTP basic authentication, or a bearer token. */
+export type RegistryCredentials = { readonly username: string; readonly password: string } | { readonly token: string };
+
+export interface RegistrySettings extends SchemaRegistryOptions {
+  readonly timeoutMs: number;
+  readonly maxCachedSchemas: number;
+}
+
+const rules = new OptionRules('the schema registry');
+const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/;
+const INTEGERS = {
+  timeoutMs: { min: 100, max: 300_000, byDefault: 10_000 },
+  maxCachedSchemas: { min: 1, max: 100_000, byDefault: 1000 },
+} as const;
+
+/** @throws {InvalidValueError} if an option is invalid */
+export function registrySettings(options: SchemaRegistryOptions): RegistrySettings {
+  rules.object('', options, ['url', 'credentials', 'tls', ...Object.keys(INTEGERS)]);
+  const { credentials, tls } = options;
+  const url = URL.canParse(options.url) ? new URL(options.url) : undefined;
+  if (
+    url === undefined ||
+    !/^https?:$/.test(url.protocol) ||
+    url.username + url.password + url.search + url.hash !== ''
+  )
+    throw rules.invalid('url', options.url, 'must be an http or https URL without credentials or a query');
+  const isPlain = url.protocol === 'http:';
+  if (credentials !== undefined && typeof credentials !== 'function') authorizationOf(credentials);
+  if (credentials !== undefined && isPlain && !LOOPBACK.test(url.hostname))
+    throw rules.invalid('credentials', undefined, 'would be sent in plaintext; give url an https address');
+  if (tls !== undefined) {
+    rules.object('tls', tls, ['ca', 'cert', 'key']);
+    if (isPlain) throw rules.invalid('tls', undefined, 'has no effect, because url is not an https address');
+    if (Object.values(tls).some((pem) => pem !== undefined && !String(pem).includes('-----BEGIN ')))
+      throw rules.invalid('tls', undefined, 'must have PEM texts, not paths');
+    if ((tls.cert === undefined) !== (tls.key === undefined))
+      throw rules.invalid('tls', undefined, 'must have both cert and key, or neither');
+  }
+  return { ...options, url: url.href.replace(/\/+$/, ''), ...rules.integers('', options, INTEGERS) };
+}
+
+/** @throws {InvalidValueError} without the secret, if the credentials have another form */
+export function authorizationOf(credentials: RegistryCredentials): string {
+  const { username, password, token } = { ...credentials } as Record<string, unknown>;
+  if (typeof username === 'string' && typeof password === 'string' && token === undefined)
+    return `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`;
+  if (typeof token === 'string' && /^[!-~]+$/.test(token) && (username ?? password) === undefined)
+    return `Bearer ${token}`;
+  throw rules.invalid('credentials', undefined, 'must be { username, password } or { token }, with strings');
+}

@@ -1,0 +1,162 @@
+import { errorMessage, sha256 } from '../../core/index.js';
+import { Encoding, type AnyContract } from '../contract.js';
+import { DocumentError, DocumentLimit } from '../document/document.limits.js';
+import { FRAMED_ENVELOPE_VERSION } from '../envelope/envelope.js';
+import { InvalidContractError, type ContractProblem } from '../invalid-contract.error.js';
+import type { ValidatedEvent } from '../validated-event.js';
+import type { BodyReader, EnvelopeSchema, Fields } from './codec.js';
+import { codecOf, subjectOf, versionSchemas } from './codecs.js';
+import { MAX_SCHEMA_ID, RegistryClient } from './registry.client.js';
+import { registrySettings, type SchemaRegistryOptions } from './registry.options.js';
+
+/** A frame is a zero byte, the schema's id as a big-endian 32-bit integer, and the body. */
+const HEADER_BYTES = 5;
+const MAX_CACHED_CHARACTERS = 32 * 1024 * 1024;
+
+/** The fields of an event that its encoding determines. */
+export type EncodedEnvelope = Pick<
+  ValidatedEvent,
+  'envelope' | 'envelopeVersion' | 'envelopeSchemaHash' | 'contentType'
+>;
+
+/** A frame as JSON, or why it can never be read. */
+export type DecodedFrame = { readonly json: Buffer } | { readonly problem: string };
+
+/** What a consumer needs of a registry. */
+export type FrameDecoder = Pick<SchemaRegistry, 'decode' | 'loadCodec'>;
+
+interface CachedSchema {
+  /** The reader, or why the schema has none. */
+  readonly read: BodyReader | string;
+  readonly characters: number;
+}
+
+/** An application's use of a schema registry. Writing needs it only at startup, and reading for each new schema id. */
+export class SchemaRegistry {
+  private readonly writers = new Map<string, (envelope: object) => EncodedEnvelope>();
+  /** The least recently used comes first. */
+  private readonly cache = new Map<number, CachedSchema>();
+  private cachedCharacters = 0;
+
+  private constructor(
+    private readonly client: RegistryClient,
+    private readonly maxCachedSchemas: number,
+  ) {}
+
+  /**
+   * Looks up the id of each version that is emitted. It never registers one.
+   * @param topicOf the topic of a contract that is emitted
+   * @throws {InvalidContractError} if a schema is invalid or not registered
+   * @throws {MmmqError} if an option is invalid, a package is missing or the registry fails
+   */
+  static async open(
+    options: SchemaRegistryOptions,
+    contracts: readonly AnyContract[],
+    topicOf: (contractId: string) => string | undefined,
+  ): Promise<SchemaRegistry> {
+    const settings = registrySettings(options);
+    const registry = new SchemaRegistry(new RegistryClient(settings), settings.maxCachedSchemas);
+    const problems: ContractProblem[] = [];
+    for (const schema of await versionSchemas(contracts, problems)) {
+      const { contractId, payloadVersion } = schema;
+      const [topic, contract] = [topicOf(contractId), contracts.find((each) => each.contractId === contractId)];
+      if (topic === undefined || !contract?.producerVersions.includes(payloadVersion)) continue;
+      const subject = subjectOf(topic, schema);
+      const id = await registry.client.idOf(subject, schema);
+      if (id !== undefined) registry.writers.set(`${contractId}@${payloadVersion}`, writerOf(schema, id));
+      else
+        problems.push({
+          subject: `${contractId} v${payloadVersion}`,
+          pointer: '',
+          rule:
+            `must be in the schema registry, under the subject ${subject}: ` +
+            `run mmmq contracts register --topic ${contract.logicalDestination}=${topic}`,
+        });
+    }
+    if (problems.length > 0) throw new InvalidContractError(problems);
+    return registry;
+  }
+
+  /**
+   * Loads a format's package now, so that the first record does not.
+   * @throws {MmmqError} if it is not installed
+   */
+  async loadCodec(encoding: Encoding): Promise<void> {
+    await codecOf(encoding);
+  }
+
+  /**
+   * Converts a valid envelope of version 1 to a frame. It does no I/O.
+   * @throws {DocumentError} if the binary schema cannot hold the payload
+   */
+  encode(contractId: string, payloadVersion: number, document: object): EncodedEnvelope {
+    const write = this.writers.get(`${contractId}@${payloadVersion}`) as (envelope: object) => EncodedEnvelope;
+    return write(framedFieldsOf(document));
+  }
+
+  /** @throws {MmmqError} if the registry fails or the format's package is missing. A later call may succeed. */
+  async decode(frame: Buffer, signal?: AbortSignal): Promise<DecodedFrame> {
+    if (frame.length < HEADER_BYTES || frame[0] !== 0 || frame.readUInt32BE(1) > MAX_SCHEMA_ID)
+      return { problem: 'the value does not start with a zero byte and a schema id' };
+    if (frame.length > DocumentLimit.ENVELOPE_BYTES)
+      return { problem: `the value has ${frame.length} bytes; a frame may have ${DocumentLimit.ENVELOPE_BYTES}` };
+    const id = frame.readUInt32BE(1);
+    const schema = this.cache.get(id) ?? (await this.fetch(id, signal));
+    // This is not cached, because a restored registry may have the id later.
+    if (schema === undefined) return { problem: `the schema registry has no schema ${id}` };
+    this.remember(id, schema);
+    if (typeof schema.read === 'string') return { problem: `schema ${id} cannot be used: ${schema.read}` };
+    try {
+      return { json: schema.read(frame.subarray(HEADER_BYTES)) };
+    } catch (error) {
+      if (!(error instanceof DocumentError)) throw error;
+      return { problem: `the value cannot be decoded with schema ${id}: it ${error.rule}` };
+    }
+  }
+
+  private async fetch(id: number, signal: AbortSignal | undefined): Promise<CachedSchema | undefined> {
+    const found = await this.client.schemaOf(id, signal);
+    if (found === undefined) return undefined;
+    const { schema, schemaType } = found;
+    if (!Object.hasOwn(Encoding, schemaType)) return { read: 'its type is not AVRO, PROTOBUF or JSON', characters: 0 };
+    const codec = await codecOf(schemaType as Encoding);
+    try {
+      return { read: codec.readerOf(schema), characters: schema.length };
+    } catch (error) {
+      return { read: `${errorMessage(error).slice(0, 200)}; schema references are not supported`, characters: 0 };
+    }
+  }
+
+  private remember(id: number, schema: CachedSchema): void {
+    this.forget(id);
+    this.cache.set(id, schema);
+    this.cachedCharacters += schema.characters;
+    while (this.cache.size > this.maxCachedSchemas || this.cachedCharacters > MAX_CACHED_CHARACTERS)
+      this.forget(this.cache.keys().next().value as number);
+  }
+
+  private forget(id: number): void {
+    this.cachedCharacters -= this.cache.get(id)?.characters ?? 0;
+    this.cache.delete(id);
+  }
+}
+
+/** Version 2 has the fields of version 1 without `contentType`, because the schema id implies it. */
+function framedFieldsOf(document: object): Fields {
+  const { contentType: _type, ...fields } = document as Fields;
+  fields['envelopeVersion'] = FRAMED_ENVELOPE_VERSION;
+  return fields;
+}
+
+function writerOf(schema: EnvelopeSchema, id: number): (envelope: object) => EncodedEnvelope {
+  const header = Buffer.alloc(HEADER_BYTES);
+  header.writeUInt32BE(id, 1);
+  const contentType = `application/vnd.mmmq.framed+${schema.encoding.toLowerCase()}`;
+  const envelopeSchemaHash = sha256(schema.text);
+  return (envelope) => ({
+    envelope: Buffer.concat([header, schema.write(envelope)]),
+    envelopeVersion: FRAMED_ENVELOPE_VERSION,
+    envelopeSchemaHash,
+    contentType,
+  });
+}

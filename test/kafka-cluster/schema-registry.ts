@@ -1,0 +1,79 @@
+import { execFile, type ChildProcess } from 'node:child_process';
+import { mkdtemp } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { eventually } from './eventually.js';
+import { fetchSchemaRegistry } from './jar-installation.js';
+import { findPort } from './node-ports.js';
+import { kafkaClusterDirectory } from './pom.js';
+import { Watchdog } from './watchdog.js';
+
+const START_LIMIT_MS = 180_000;
+const QUICK_JVM = ['-Xmx256m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
+
+/** Apicurio Registry with Confluent's API, on 127.0.0.1 and in memory. */
+export class SchemaRegistryServer {
+  private constructor(
+    readonly url: string,
+    private readonly watchdog: Watchdog,
+    private readonly process: ChildProcess,
+  ) {}
+
+  /** Takes about 10 s. */
+  static async start(): Promise<SchemaRegistryServer> {
+    const { java, jar } = await fetchSchemaRegistry();
+    const [cwd, port] = [await mkdtemp(join(tmpdir(), 'mmmq-registry-')), await findPort(undefined)];
+    const watchdog = Watchdog.start(cwd);
+    const properties = ['quarkus.http.host=127.0.0.1', `quarkus.http.port=${port}`, `java.io.tmpdir=${cwd}`];
+    const args = [...QUICK_JVM, ...properties.map((each) => `-D${each}`), '-jar', jar];
+    const child = watchdog.spawn(java, args, { cwd, output: 'pipe' });
+    let log = '';
+    for (const stream of [child.stdout, child.stderr])
+      stream?.on('data', (chunk: Buffer) => (log = (log + chunk.toString()).slice(-4000)));
+    const url = `http://127.0.0.1:${port}/apis/ccompat/v6`;
+    const isOver = async (): Promise<boolean> => child.exitCode !== null || (await fetch(`${url}/subjects`)).ok;
+    await eventually('the schema registry starts', isOver, START_LIMIT_MS);
+    if (child.exitCode !== null) throw new Error(`the schema registry exited during startup: ${log}`);
+    return new SchemaRegistryServer(url, watchdog, child);
+  }
+
+  /** Runs the work while the registry answers nothing. */
+  async whileFrozen(work: () => Promise<void>): Promise<void> {
+    this.process.kill('SIGSTOP');
+    const isSilent = (): Promise<boolean> =>
+      fetch(`${this.url}/subjects`, { signal: AbortSignal.timeout(200) }).then(
+        () => false,
+        () => true,
+      );
+    try {
+      await eventually('the schema registry stops', isSilent, START_LIMIT_MS);
+      await work();
+    } finally {
+      this.process.kill('SIGCONT');
+    }
+  }
+
+  async call(method: string, path: string, body?: object): Promise<Record<string, unknown>> {
+    const headers = { 'content-type': 'application/vnd.schemaregistry.v1+json' };
+    const response = await fetch(`${this.url}${path}`, {
+      method,
+      headers,
+      ...(body && { body: JSON.stringify(body) }),
+    });
+    if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${await response.text()}`);
+    return (await response.json()) as Record<string, unknown>;
+  }
+
+  /** Runs the commands of FrameTool.java in one JVM, and returns the result of each. */
+  async java(...commands: (readonly [command: 'read' | 'avro' | 'protobuf', ...string[]])[]): Promise<string[]> {
+    const { java, jar } = await fetchSchemaRegistry();
+    const program = ['-cp', join(dirname(jar), 'lib/*'), join(kafkaClusterDirectory(), 'FrameTool.java'), this.url];
+    const { stdout } = await promisify(execFile)(java, [...QUICK_JVM, ...program, ...commands.flat()]);
+    return stdout.trimEnd().split('\n').slice(-commands.length);
+  }
+
+  close(): Promise<void> {
+    return this.watchdog.close();
+  }
+}
