@@ -39,7 +39,7 @@ describe('credentials', () => {
   it.each([
     ['orders.billing.dlt', REJECTED, []],
     ['retry-1', ERROR, secret.filter((name) => name !== 'pin')],
-  ])('reach the listener, and only a retry topic (%s)', async (topic, outcome, kept) => {
+  ])('reach the listener, and only a retry topic (%s) [I51]', async (topic, outcome, kept) => {
     const partition = partitionOf({ ...options, retryTopics });
     let received: unknown;
     partition.records = [recordAt(0, '{}', headers)];
@@ -75,7 +75,7 @@ describe('a dead letter', () => {
       { ...recordAt(0), headers: Array.from({ length: 257 }, () => ['a', null] as const) },
       'OVERSIZED',
     ],
-  ])('is written without a listener call if the record %s', async (_case, record, code) => {
+  ])('is written without a listener call if the record %s [I45]', async (_case, record, code) => {
     const partition = partitionOf({ maxRecordBytes: 1024 });
     partition.records = [record];
     await partition.start();
@@ -84,7 +84,7 @@ describe('a dead letter', () => {
   });
 
   it.each(['REJECTED', 'INDETERMINATE', 'ACKNOWLEDGED_MISMATCH'] as const)(
-    'that is %s stops the partition until a write succeeds',
+    'that is %s stops the partition until a write succeeds [I47]',
     async (kind) => {
       const partition = failing(REJECTED);
       partition.onWrite = () => ({ kind, reason: 'why' });
@@ -97,7 +97,7 @@ describe('a dead letter', () => {
     },
   );
 
-  it('that is still in flight when the drain ends is not committed', async () => {
+  it('that is still in flight when the drain ends is not committed [I48]', async () => {
     const partition = failing(REJECTED);
     partition.onWrite = () => new Promise(() => undefined);
     await partition.start();
@@ -107,7 +107,7 @@ describe('a dead letter', () => {
     expect(partition.journal).toEqual(['call 0']);
   });
 
-  it('has the same id when it is written again, and another for another subscription', async () => {
+  it('has the same id when it is written again, and another for another subscription [I50]', async () => {
     const partitions = [
       failing(REJECTED),
       failing({ kind: 'invalid', reason: 'other' }),
@@ -119,7 +119,7 @@ describe('a dead letter', () => {
     expect([again === first, other === first]).toEqual([true, false]);
   });
 
-  it('has a bounded reason, and replaces failure headers that the producer set', async () => {
+  it('has a bounded reason, and replaces failure headers that the producer set [I52]', async () => {
     const partition = failing({ kind: 'rejected', reason: `a\u0000\n${'b'.repeat(5000)}` });
     partition.records = [recordAt(0, '{}', { 'mmmq-failure-offset': '77', 'mmmq-failure-retry-at': '9' })];
     await partition.start();
@@ -127,7 +127,7 @@ describe('a dead letter', () => {
     expect(partition.written[0]?.record.headers).toHaveLength(15);
   });
 
-  it("omits the content and the listener's message if it is sanitized", async () => {
+  it("omits the content and the listener's message if it is sanitized [I53]", async () => {
     const partition = failing(REJECTED, { deadLetterContent: 'SANITIZED' });
     await partition.start();
     const { key, value, headers } = partition.written[0]?.record ?? {};
@@ -146,7 +146,7 @@ describe('a blocking retry', () => {
   const waitsOf = ({ clock }: ModelPartition): number[] =>
     clock.asked.filter((ms) => ms !== 30_000).map((ms) => Math.floor(ms / 100) * 100);
 
-  it('backs off, keeps later records waiting, and ends after maxAttempts', async () => {
+  it('backs off, keeps later records waiting, and ends after maxAttempts [I41]', async () => {
     const partition = failing(ERROR);
     await partition.start();
     await partition.pass(2);
@@ -155,7 +155,7 @@ describe('a blocking retry', () => {
     expect(partition.headersOf(0)).toMatchObject({ code: 'LISTENER_FAILED', attempts: '3' });
   });
 
-  it('honours RetryLater up to maxDelayMs, and ends it only after maxElapsedMs', async () => {
+  it('honours RetryLater up to maxDelayMs, and ends it only after maxElapsedMs [I42]', async () => {
     const retry = { maxAttempts: 1, maxDelayMs: 500, maxElapsedMs: 2000 };
     const partition = failing({ kind: 'retry', ms: 60_000, reason: 'down' }, { retry });
     const startMs = partition.clock.now();
@@ -170,7 +170,7 @@ describe('a blocking retry', () => {
     });
   });
 
-  it('counts a listener that exceeds its deadline as an error', async () => {
+  it('counts a listener that exceeds its deadline as an error [I13]', async () => {
     const partition = failing(ERROR, { retry: { maxAttempts: 1 } });
     partition.listener = ({ context: { signal } }) =>
       new Promise((resolve) => signal.addEventListener('abort', () => resolve({ kind: 'retry', reason: 'aborted' })));
@@ -221,7 +221,7 @@ describe('a hold', () => {
     [undefined, ['call 0'], 'HELD'],
     ['DEAD_LETTER', ['call 0', DEAD_LETTER, 'commit 1', 'call 1', 'commit 2'], undefined],
   ] as const)(
-    'follows an unexpected error according to onListenerFailure %s',
+    'follows an unexpected error according to onListenerFailure %s [I55]',
     async (onListenerFailure, journal, problem) => {
       const partition = failing(ERROR, { holds: new MemoryHolds(), onListenerFailure, retry: { maxAttempts: 1 } });
       await partition.start();
@@ -229,7 +229,7 @@ describe('a hold', () => {
     },
   );
 
-  it('is stored without a dead letter, and stops the partition if it cannot be stored either', async () => {
+  it('is stored without a dead letter, and stops the partition if it cannot be stored either [I56]', async () => {
     const holds = new MemoryHolds();
     const partition = failing(REJECTED, { holds, ordering: 'STRICT' });
     partition.onWrite = () => ((holds.isDown = true), { kind: 'REJECTED', reason: 'no topic' });
@@ -245,7 +245,7 @@ describe('a hold', () => {
     expect([partition.journal, partition.problem]).toEqual([['call 0'], 'HELD']);
   });
 
-  it('that cannot be read keeps a new owner from delivering', async () => {
+  it('that cannot be read keeps a new owner from delivering [I57]', async () => {
     const holds = Object.assign(new MemoryHolds(), { isDown: true });
     const partition = partitionOf({ holds });
     await partition.start();
@@ -279,7 +279,7 @@ describe('a retry topic', () => {
     return partition;
   }
 
-  it('takes a record at its first failure, delays it, and keeps its origin up to the dead letter', async () => {
+  it('takes a record at its first failure, delays it, and keeps its origin up to the dead letter [I62]', async () => {
     const main = failing(ERROR, { retryTopics });
     await main.start();
     expect(main.journal).toEqual(['call 0', 'write retry-1', 'commit 1', 'call 1', 'commit 2']);
@@ -313,7 +313,7 @@ describe('a retry topic', () => {
     ['an event that was not parsed', ERROR, { 'contract-id': 'order.placed' }, 'call 0'],
     ['an unordered event', { ...ERROR, event: { aggregate: {} } } as Outcome, { 'contract-id': 'a' }, 'write retry-1'],
     ['a rejected record', REJECTED, {}, DEAD_LETTER],
-  ])('is chosen by ordering and outcome: %s', async (_case, outcome, headers, second) => {
+  ])('is chosen by ordering and outcome: %s [I63]', async (_case, outcome, headers, second) => {
     const partition = failing(outcome, { retryTopics });
     partition.records = [recordAt(0, '{}', headers)];
     await partition.start();

@@ -10,7 +10,7 @@ const APPLIED = { kind: 'applied' } as const;
 const partitionOf = modelPartitions();
 
 describe('committing', () => {
-  it('commits each record after its listener and before the next one, and fetches nothing meanwhile', async () => {
+  it('commits each record after its listener and before the next one, and fetches nothing meanwhile [I6]', async () => {
     const partition = partitionOf();
     const [listener, commit] = [new Gate(), new Gate()];
     partition.listener = () => listener.opened.then(() => APPLIED);
@@ -25,7 +25,7 @@ describe('committing', () => {
     expect(partition.journal).toEqual(['call 0', 'commit 1', 'call 1', 'commit 2', 'call 2', 'commit 3']);
   });
 
-  it('commits after maxUncommitted records, at the end of a fetch, and after a second', async () => {
+  it('commits after maxUncommitted records, at the end of a fetch, and after a second [I7]', async () => {
     const partition = partitionOf({ maxUncommitted: 3 });
     partition.records = [0, 1, 2, 3, 4, 5].map((offset) => recordAt(offset));
     partition.listener = ({ context }) => (partition.clock.advance(context.offset === 3 ? 1000 : 0), APPLIED);
@@ -34,7 +34,7 @@ describe('committing', () => {
     expect(partition.journal.filter((line) => line.startsWith('commit'))).toEqual(['commit 3', 'commit 4', 'commit 6']);
   });
 
-  it('repeats a failed commit but not the listener, and reports it once it persists', async () => {
+  it('repeats a failed commit but not the listener, and reports it once it persists [I8]', async () => {
     const partition = partitionOf();
     partition.onCommit = () => Promise.reject(brokerError('commit', KafkaCode.NOT_COORDINATOR));
     await partition.start();
@@ -87,25 +87,31 @@ describe('the first position', () => {
 });
 
 describe('a revocation', () => {
-  it.each([1, 100])('commits the record in flight and starts no other (maxUncommitted %i)', async (maxUncommitted) => {
-    const partition = partitionOf({ maxUncommitted });
-    const gate = new Gate();
-    partition.listener = () => gate.opened.then(() => APPLIED);
-    await partition.start();
-    await partition.revoke();
-    gate.open();
-    await partition.ended;
-    expect(partition.journal).toEqual(['call 0', 'commit 1']);
-  });
+  it.each([1, 100])(
+    'commits the record in flight and starts no other (maxUncommitted %i) [I17]',
+    async (maxUncommitted) => {
+      const partition = partitionOf({ maxUncommitted });
+      const gate = new Gate();
+      partition.listener = () => gate.opened.then(() => APPLIED);
+      await partition.start();
+      await partition.revoke();
+      gate.open();
+      await partition.ended;
+      expect(partition.journal).toEqual(['call 0', 'commit 1']);
+    },
+  );
 
-  it.each(['rejected', 'error', 'no-listener'] as const)('leaves the outcome %s to the next owner', async (kind) => {
-    const holds = new MemoryHolds();
-    const partition = partitionOf({ holds, retry: { maxAttempts: 1 } });
-    partition.listener = () => (partition.revocation.abort(), { kind, reason: 'the pool is closed' });
-    await partition.start();
-    await partition.ended;
-    expect([partition.journal, holds.all]).toEqual([['call 0'], []]);
-  });
+  it.each(['rejected', 'error', 'no-listener'] as const)(
+    'leaves the outcome %s to the next owner [I18]',
+    async (kind) => {
+      const holds = new MemoryHolds();
+      const partition = partitionOf({ holds, retry: { maxAttempts: 1 } });
+      partition.listener = () => (partition.revocation.abort(), { kind, reason: 'the pool is closed' });
+      await partition.start();
+      await partition.ended;
+      expect([partition.journal, holds.all]).toEqual([['call 0'], []]);
+    },
+  );
 
   it('is noticed after a freeze, before any heartbeat has reported it', async () => {
     const partition = partitionOf({ maxUncommitted: 100 });
@@ -152,7 +158,7 @@ describe('an offset out of range', () => {
   it.each([
     [2, 'offsets 2 to 4 were deleted before they were consumed'],
     [9, 'the position 9 is past the end 6'],
-  ])('stops the partition at %i, whatever startAt is', async (offset, reason) => {
+  ])('stops the partition at %i, whatever startAt is [I20]', async (offset, reason) => {
     const partition = partitionOf({ committed: { offset } });
     partition.records = [recordAt(5)];
     await partition.start();

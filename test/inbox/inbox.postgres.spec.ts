@@ -97,7 +97,7 @@ const remembered = async (): Promise<unknown[]> =>
   (await client.query('SELECT event_id FROM mmmq_inbox.inbox_consumption ORDER BY 1')).rows.map((row) => row.event_id);
 
 describe('the identity of a message', () => {
-  it('is the same for an event in any topic, and differs between tenants', async () => {
+  it('is the same for an event in any topic, and differs between tenants [I33]', async () => {
     const imports = [ConsumerModule.forRoot(), ContractsModule.forRoot({ tenancy: 'ACTIVE' })];
     const app = await start(listenerOf(MessageListener(contract, { inbox: 'shop' }), save), {}, imports);
     const event = await envelopeOf({ tenantId: 'one' });
@@ -115,7 +115,7 @@ describe('the identity of a message', () => {
     expect(await ordersIn(client)).toEqual(['7', '7']);
   });
 
-  it('is new for another consumer or generation, and collides for another effect version', async () => {
+  it('is new for another consumer or generation, and collides for another effect version [I34]', async () => {
     const deliverAs = async (inbox: string | object) => deliver(await start(plain(save, inbox)), { id: 'a' });
     for (const inbox of ['shop', 'mail', { consumer: 'shop', effectGeneration: 1 }, { consumer: 'shop' }])
       expect(await deliverAs(inbox)).toEqual(ACK);
@@ -140,7 +140,7 @@ describe('a transaction', () => {
     expect([await ordersIn(client), await remembered()]).toEqual([[], []]);
   });
 
-  it('commits a follow-up outbox event once, together with the effect', async () => {
+  it('commits a follow-up outbox event once, together with the effect [I30]', async () => {
     await migrateOutbox(url, 'mmmq_outbox');
     const imports = [
       ConsumerModule.forRoot(),
@@ -217,7 +217,7 @@ describe('the horizon', () => {
       [id],
     );
 
-  it("purges only its own consumers' old rows, and rejects a purged message instead of applying it again", async () => {
+  it("purges only its own consumers' old rows, and rejects a purged message instead of applying it [I35]", async () => {
     const registry = new Registry();
     const app = await start(plain(), { purgeIntervalMs: 10, metrics: { registry } });
     const old = { id: 'old', timestamp: Date.now() - 40 * DAY_MS };
@@ -307,7 +307,7 @@ describe('the horizon', () => {
     expect(await ordersIn(client)).toEqual(['old']);
   });
 
-  it("must cover the time in which a contract's events may be published again", async () => {
+  it("must cover the time in which a contract's events may be published again [I36]", async () => {
     const listener = listenerOf(MessageListener(contract, { inbox: 'shop' }), save);
     await expect(start(listener, { dedupeHorizonMs: DAY_MS - 1 })).rejects.toThrow('raise the option dedupeHorizonMs');
   });

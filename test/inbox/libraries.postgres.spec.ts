@@ -75,25 +75,25 @@ describe.each(SETUPS)('the inbox with %s, connected %s', (name, route) => {
     expect(await ordersIn(client)).toEqual(['a']);
   }
 
-  it('acknowledges duplicates without calling the listener, also concurrent ones', async () => {
+  it('acknowledges duplicates without calling the listener, also concurrent ones [I31]', async () => {
     expect(await Promise.all([1, 2, 3].map(() => deliver(app, { id: 'a' })))).toEqual([ACK, ACK, ACK]);
     expect(await deliver(app, { id: 'a' })).toEqual(ACK);
     expect([calls, await ordersIn(client)]).toEqual([1, ['a']]);
   });
 
-  it('rejects the same id with other content', async () => {
+  it('rejects the same id with other content [I32]', async () => {
     await deliver(app, { id: 'a', content: 1 });
     expect(await deliver(app, { id: 'a', content: 2 })).toEqual(deadLetter(expect.stringContaining('other content')));
     expect(calls).toBe(1);
   });
 
-  it('rolls back the effect and the inbox row if the listener throws', async () => {
+  it('rolls back the effect and the inbox row if the listener throws [I28]', async () => {
     afterSave = () => Promise.reject(new Error('out of tea'));
     expect(await deliver(app, { id: 'a' })).toEqual(resent('out of tea'));
     await expectAppliedByRedelivery();
   });
 
-  it('does not acknowledge a listener that swallows a SQL error', async () => {
+  it('does not acknowledge a listener that swallows a SQL error [I29]', async () => {
     afterSave = (transaction) => library.run(transaction, 'SELECT 1 / 0').catch(() => undefined);
     expect(await deliver(app, { id: 'a' })).toEqual(resent(expect.stringContaining('PostgreSQL rolled back')));
     await expectAppliedByRedelivery();

@@ -74,7 +74,7 @@ describe('a hold', () => {
   const decide = (decision: string, version: number, ...more: string[]) =>
     inbox('decide', 'shop', '3', decision, '--row-version', String(version), ...AUDIT, ...more);
 
-  it('is changed by only one of two concurrent decisions, which is recorded for good', async () => {
+  it('is changed by only one of two concurrent decisions, which is recorded for good [I59]', async () => {
     await store().hold(REQUEST, 0);
     expect((await inbox('holds')).rows).toMatchObject([
       { partition: 3, offset: '41', rowVersion: 1, reason: 'no tea' },
@@ -103,7 +103,7 @@ describe('a hold', () => {
     expect(await decide('retry', 1)).toMatchObject({ code: 2, notes: expect.stringContaining('at version 3, not 1') });
   });
 
-  it('needs an approval to be skipped, and a topic if the partition is ambiguous', async () => {
+  it('needs an approval to be skipped, and a topic if the partition is ambiguous [I60]', async () => {
     await store().hold(REQUEST, 0);
     await store().hold({ ...REQUEST, topic: 'other' }, 0);
     expect((await decide('compensated', 1, '--topic', 'other')).notes).toContain(
@@ -147,7 +147,7 @@ describe('a replay', () => {
     return app;
   }
 
-  it('keeps to its rate, waits out a temporary failure, and records a permanent one', async () => {
+  it('keeps to its rate, waits out a temporary failure, and records a permanent one [I38]', async () => {
     const times: number[] = [];
     await start((id) => {
       if (times.push(performance.now()) === 1) throw new RetryLater(0);
@@ -168,7 +168,7 @@ describe('a replay', () => {
     });
   });
 
-  it('is continued by another process after a shutdown, and excludes a second replay meanwhile', async () => {
+  it('is continued by another process after a shutdown, and excludes a second replay meanwhile [I39]', async () => {
     const blocked = new Gate();
     const first = await start((id) => {
       if (id !== 'c') return;
@@ -209,7 +209,7 @@ describe('a replay', () => {
   });
 
   it.each(['now()', "now() + interval '1 year'"])(
-    'postpones the purge until a takeover at %s, which fences it',
+    'postpones the purge until a takeover at %s, which fences it [I40]',
     async (end) => {
       const database = new InboxDatabase(library.transactions, 'mmmq_inbox');
       const store = new ReplayStore(database);

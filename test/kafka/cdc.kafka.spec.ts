@@ -182,13 +182,13 @@ async function expectRecovery(shop: CdcShop, lost: readonly string[], ...rollbac
 
 describe('change data capture with Debezium', () => {
   it(
-    'loses nothing through polling, shadow, cutover, a killed worker and rollback while writers run',
+    'loses nothing through polling, shadow, cutover, a killed worker and rollback while writers run [D5]',
     async () => {
       const shop = await newShop('journey');
       consumer = await startNoteConsumer(shop, servers.cluster);
       shop.startWriters();
       await shop.moreWrites(10);
-      expect(await shop.succeed('check')).toContain('ok       plug-in: Debezium 3.6.0.Final');
+      expect(await shop.succeed('check')).toContain('ok       plug-in: Debezium 3.7.1.Final');
 
       expect(await shop.run('shadow')).toMatchObject({
         code: 1,
@@ -240,7 +240,7 @@ describe('change data capture with Debezium', () => {
   );
 
   it(
-    'resumes a cutover and a rollback that are killed in every step, after its effect and before its record',
+    'resumes a cutover and a rollback that are killed in every step, after its effect and before its record [D17]',
     async () => {
       const shop = await newShop('killed');
       await shop.pool.query(`
@@ -284,7 +284,7 @@ describe('change data capture with Debezium', () => {
     LONG_MS,
   );
 
-  it('rolls back a cutover that stopped before the switch, and one that stopped after it', async () => {
+  it('rolls back a cutover that stopped before the switch, and one that stopped after it [D18]', async () => {
     const shop = await newShop('unfinished');
     await shop.succeed('cutover', '--until', 'connector');
     await shop.write();
@@ -295,7 +295,7 @@ describe('change data capture with Debezium', () => {
     await expectRecovery(shop, [await shop.write()]);
   });
 
-  it('detects a slot that was dropped before the first offset and that Debezium created again', async () => {
+  it('detects a slot that was dropped before the first offset and that Debezium created again [D11]', async () => {
     const shop = await newShop('dropped');
     // No inspection may see the slot while it is missing.
     await shop.start({ sampleIntervalMs: 60_000 });
@@ -316,7 +316,7 @@ describe('change data capture with Debezium', () => {
     await expectRecovery(shop, lost);
   });
 
-  it('detects an advanced slot by its position, and by the missing event after the connector has resumed', async () => {
+  it('detects an advanced slot by its position, and by the missing event after a resume [D12]', async () => {
     const shop = await newShop('advanced');
     await shop.succeed('cutover');
     const lost: string[] = [];
@@ -343,7 +343,7 @@ describe('change data capture with Debezium', () => {
     await expectRecovery(shop, lost);
   });
 
-  it('recovers from a slot that was advanced so far that the task fails', async () => {
+  it('recovers from a slot that was advanced so far that the task fails [D13]', async () => {
     const shop = await newShop('beyond');
     await shop.succeed('cutover');
     await stopConnector(shop);
@@ -362,7 +362,7 @@ describe('change data capture with Debezium', () => {
     await expectRecovery(shop, lost);
   });
 
-  it('follows the guide, closes a false alarm, adds a route, and detects a slot whose WAL was removed', async () => {
+  it('follows the guide, closes a false alarm, adds a route, and detects a slot that lost its WAL [D8]', async () => {
     const shop = await newShop('shop');
     await followGuide(shop);
     await shop.pool.query(`ALTER PUBLICATION shop SET (publish = 'insert, truncate')`);
@@ -403,5 +403,40 @@ describe('change data capture with Debezium', () => {
 
     expect(await problemsOf(shop)).toContain('SLOT_INVALIDATED');
     await expectRecovery(shop, lost, '--abandon-connector');
+  });
+
+  it('publishes only new inserts, also after a column is added [D1]', async () => {
+    const shop = await newShop('inserts');
+    await shop.write();
+    await shop.succeed('cutover');
+    await shop.pool.query('ALTER TABLE outbox_event ADD COLUMN later text');
+    const removed = await shop.write();
+    await shop.succeed('verify');
+    await shop.pool.query(`
+      BEGIN; SET LOCAL session_replication_role = replica;
+      UPDATE outbox_event SET later = 'x' WHERE event_id = '${removed}';
+      DELETE FROM outbox_event WHERE event_id = '${removed}'; COMMIT`);
+    await shop.write();
+    await shop.offsetPassesCurrentLsn();
+    await expectTask(shop, 'RUNNING');
+    expect((await readWithJava(servers.cluster, shop.name)).map(eventIdOf).toSorted()).toEqual(
+      shop.committed.toSorted(),
+    );
+    await shop.succeed('rollback');
+  });
+
+  it('suspects a gap after a standby is promoted, and backfills what the connector had not read [D2]', async () => {
+    const failOver = await servers.postgres.local.addStandby();
+    const shop = await newShop('promoted');
+    await shop.succeed('cutover');
+    await shop.write();
+    await shop.succeed('verify');
+    await stopConnector(shop);
+    const lost = [await shop.write(), await shop.write()];
+    await failOver();
+
+    expect((await shop.status()).state).toBe('DATA_GAP_SUSPECTED');
+    expect(await problemsOf(shop)).toContain('SLOT_MISSING');
+    await expectRecovery(shop, lost);
   });
 });

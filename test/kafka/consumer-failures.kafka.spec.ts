@@ -72,7 +72,7 @@ async function decide(decision: string): Promise<void> {
 }
 
 describe('dead letters', () => {
-  it('keep the bytes of bad input, and say why', async () => {
+  it('keep the bytes of bad input, and say why [I44]', async () => {
     await kafka.create();
     await kafka.create(kafka.deadLetterTopic, { config: { 'max.message.bytes': '20000' } });
     const binary = {
@@ -147,7 +147,7 @@ describe('dead letters', () => {
     expect(consumer.received).toMatchObject([{ content: 2 }]);
   });
 
-  it('stop their partition while the topic is missing or the acknowledgement is lost', async () => {
+  it('stop their partition while the topic is missing or the acknowledgement is lost [I46]', async () => {
     await kafka.create();
     await kafka.write(['"bad"', '"good"']);
     const consumer = await start(kafka.options({}, { requestTimeoutMs: 2000 }), { handle: rejectBad });
@@ -166,7 +166,7 @@ describe('dead letters', () => {
     expect(consumer.received.map(({ content }) => content)).toEqual(['bad', 'good']);
   });
 
-  it('are written again if the commit is lost, and replayed once', async () => {
+  it('are written again if the commit is lost, and replayed once [I49]', async () => {
     await kafka.create();
     await kafka.create(kafka.deadLetterTopic);
     const first = await start(kafka.options(), withInbox(rejectBad));
@@ -195,7 +195,7 @@ describe('dead letters', () => {
 });
 
 describe('a hold in PostgreSQL', () => {
-  it('keeps a strict partition paused across a restart, until an operator retries and then skips it', async () => {
+  it('keeps a strict partition paused across a restart, until an operator retries and skips it [I58]', async () => {
     await kafka.create(kafka.topic, { partitions: 2 });
     await kafka.create(kafka.deadLetterTopic);
     await kafka.write(['"before"', '"bad"', '"after"']);
@@ -222,7 +222,7 @@ describe('a hold in PostgreSQL', () => {
     expect([await effects(), second.consumer.status.state]).toEqual([['before', 'other partition', 'after'], 'READY']);
   });
 
-  it('follows a listener that keeps failing, and records that are gone', async () => {
+  it('follows a listener that keeps failing, and records that are gone [I54]', async () => {
     await kafka.create();
     await kafka.write(['"a"', '"b"', '"c"']);
     const options = kafka.options({ retry: { initialDelayMs: 1 } });
@@ -247,7 +247,7 @@ describe('a hold in PostgreSQL', () => {
 });
 
 describe('retry topics', () => {
-  it('let later records pass, apply a retry record once, and end in a dead letter', async () => {
+  it('let later records pass, apply a retry record once, and end in a dead letter [I61]', async () => {
     const retryTopics = [1, 2].map((step) => ({ topic: `${kafka.topic}.retry-${step}`, delayMs: 300 }));
     const [firstRetry = '', lastRetry = ''] = retryTopics.map(({ topic }) => topic);
     for (const topic of [kafka.topic, kafka.deadLetterTopic, firstRetry, lastRetry]) await kafka.create(topic);

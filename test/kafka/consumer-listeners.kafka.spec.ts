@@ -28,7 +28,7 @@ it('dead-letters the record that kills the process, and no other', async () => {
   expect(JSON.parse(letters[0]?.headers['history'] as string)).toMatchObject([1, 2, 3].map((attempt) => ({ attempt })));
 });
 
-it('counts the success of a listener that blocks the event loop past the session', async () => {
+it('counts the success of a listener that blocks the event loop past the session [I14]', async () => {
   await kafka.create();
   await kafka.write(['"busy"', '"next"']);
   const program = startProgram();
@@ -38,7 +38,7 @@ it('counts the success of a listener that blocks the event loop past the session
   expect(program.output).toContain('has lost its partitions');
 });
 
-it('keeps the attempts across restarts', async () => {
+it('keeps the attempts across restarts [I43]', async () => {
   await Promise.all([kafka.create(), kafka.create(kafka.deadLetterTopic)]);
   await kafka.write(['"bad"']);
   const handle = (): Promise<void> => Promise.reject(new Error('a bug'));
@@ -50,7 +50,7 @@ it('keeps the attempts across restarts', async () => {
   expect(second.received.map(({ context }) => context.attempt)).toEqual([2, 3]);
 });
 
-it('lets a rebalance wait longer than drainTimeoutMs for a call within its timeout', async () => {
+it('lets a rebalance wait longer than drainTimeoutMs for a call within its timeout [I15]', async () => {
   await kafka.create();
   await kafka.write(['"slow"']);
   const gate = new Gate();

@@ -73,7 +73,7 @@ async function publish(events: readonly ValidatedEvent[]): Promise<void> {
   expect(outcomes.filter(({ kind }) => kind !== 'ACKNOWLEDGED')).toEqual([]);
 }
 
-it('keeps every balance exact through kills at each crash point, and members that join, freeze and leave', async () => {
+it('keeps every balance exact through kills at each crash point, as members join, freeze and leave [I27]', async () => {
   const events = await transferEvents(TRANSFERS);
   // Each step publishes its own share, so that its fault is certain to meet records.
   const publishShare = (): Promise<void> => publish(events.splice(0, SHARE));

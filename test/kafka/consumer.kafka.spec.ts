@@ -67,7 +67,7 @@ describe('reading', () => {
     });
   });
 
-  it('delivers committed transactions only, and waits for an open one', async () => {
+  it('delivers committed transactions only, and waits for an open one [I10]', async () => {
     await kafka.create();
     const options = { clientId: 'tx', idempotent: true, transactionalId: 'tx', retries: 100, retryDelay: 200 };
     const producer = new Producer({
@@ -97,7 +97,7 @@ describe('reading', () => {
     }
   });
 
-  it('routes events, bridged messages and plain records of one topic to their listeners, in their traces', async () => {
+  it('routes events, bridged messages and plain records to their listeners, in their traces [I11]', async () => {
     await kafka.create();
     const { clusterId, bootstrapServers } = kafka.cluster;
     const destinations = [destinationOf(kafka.topic, { logicalDestinationId: 'orders' })];
@@ -161,7 +161,7 @@ describe('reading', () => {
     }
   });
 
-  it('leaves the backlog of a slow partition in Kafka, and continues the others', async () => {
+  it('leaves the backlog of a slow partition in Kafka, and continues the others [I12]', async () => {
     await kafka.create(kafka.topic, { partitions: 2 });
     for (const n of numbers(20)) await kafka.write([JSON.stringify([n, 'x'.repeat(2000)])]);
     const gate = new Gate();
@@ -187,7 +187,7 @@ describe('reading', () => {
 });
 
 describe('the group', () => {
-  it("is described by Kafka's tool, and shares its partitions with a Java consumer", async () => {
+  it("is described by Kafka's tool, and shares its partitions with a Java consumer [I26]", async () => {
     await kafka.create(kafka.topic, { partitions: 3 });
     for (const partition of numbers(3)) await kafka.write(['1', '2'], partition);
     const members = await Promise.all(['a', 'b'].map((clientId) => start(kafka.options({}, { clientId }))));
@@ -213,7 +213,7 @@ describe('the group', () => {
     expect(members.flatMap(contentsOf)).toHaveLength(6);
   });
 
-  it('hands a partition over after the record in flight is committed, so nothing is repeated', async () => {
+  it('hands a partition over after the record in flight is committed, so nothing is repeated [I16]', async () => {
     await kafka.create();
     await kafka.write(numbers(5).map(String));
     const gate = new Gate();
@@ -226,7 +226,7 @@ describe('the group', () => {
     expect([contentsOf(first), contentsOf(second)]).toEqual([[0], [1, 2, 3, 4]]);
   });
 
-  it('repeats no record when a commit response is lost or the connections are cut', async () => {
+  it('repeats no record when a commit response is lost or the connections are cut [I9]', async () => {
     await kafka.create();
     const consumer = await start(kafka.options({}, { sessionTimeoutMs: 30_000 }));
     await waitUntil(() => consumer.consumer.status.subscriptions[0]?.partitions[0]?.lag === 0);
@@ -265,7 +265,7 @@ describe('the group', () => {
     expect(consumer.consumer.status.state).toBe('NOT_READY');
   });
 
-  it("stops at an offset out of range until it is reset with Kafka's tool", async () => {
+  it("stops at an offset out of range until it is reset with Kafka's tool [I19]", async () => {
     await kafka.create();
     const first = await start(kafka.options());
     await kafka.write(['0']);
@@ -292,7 +292,7 @@ describe('the group', () => {
 });
 
 describe('shutdown', () => {
-  it('is not ready first, commits the record in flight, leaves the group, and only then destroys modules', async () => {
+  it('is not ready first, commits the record in flight, leaves the group, then destroys modules [I22]', async () => {
     await kafka.create();
     await kafka.write(['0', '1']);
     const gate = new Gate();
@@ -314,7 +314,7 @@ describe('shutdown', () => {
     await kafka.untilMembers(0);
   });
 
-  it('aborts a listener after drainTimeoutMs, and does not commit its record', async () => {
+  it('aborts a listener after drainTimeoutMs, and does not commit its record [I23]', async () => {
     await kafka.create();
     await kafka.write(['0']);
     const gate = new Gate();

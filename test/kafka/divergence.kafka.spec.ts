@@ -74,7 +74,7 @@ async function openEngine(namespace: string): Promise<Engine> {
   return engine;
 }
 
-it('skips and deletes nothing after a partition is restored and has grown again', async () => {
+it('skips and deletes nothing after a partition is restored and has grown again [I21]', async () => {
   const names = ['running', 'restarted', 'held'];
   const namespace = newNamespace();
   await kafka.create();

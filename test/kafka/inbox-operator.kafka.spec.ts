@@ -62,7 +62,7 @@ async function consume(subscription: Parameters<ConsumerCluster['options']>[0]):
   });
 }
 
-it('lists dead letters, and replays a selection once, as its dry run announced', async () => {
+it('lists dead letters, and replays a selection once, as its dry run announced [I37]', async () => {
   broken = ['t-1', 't-2'];
   await consume({});
   await kafka.untilCommitted(5);

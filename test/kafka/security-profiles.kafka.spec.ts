@@ -385,14 +385,14 @@ describe('the consumer', () => {
     [OAUTH, oauthClient],
     [MTLS, () => CERTIFICATE],
     [TLS_SERVER_AUTH, () => CA],
-  ])('reads and writes a dead letter with %s', async (profile, credentials) => {
+  ])('reads and writes a dead letter with %s [I24]', async (profile, credentials) => {
     const { grants, received } = await consume(profile, credentials());
     await Promise.all(Object.values(grants).map((grant) => grant()));
     await waitUntil(() => received.length === 2);
     expect(await cluster.countRecords(`${topic}.dlt`)).toBe(1);
   });
 
-  it('names each missing permission, and changes its password without repeating a record', async () => {
+  it('names each missing permission, and changes its password without repeating a record [I25]', async () => {
     const consumer = await consume(SCRAM_512, PASSWORD);
     const { grants, received, publisher } = consumer;
     const reports = (text: string): Promise<void> =>

@@ -57,7 +57,7 @@ describe('mmmq outbox cdc', () => {
     expect(await cdc('status')).toMatchObject({ code: 0, output: expect.stringMatching(/^state +INACTIVE$/m) });
   });
 
-  it('check names each unmet precondition with its remedy, and a cutover then changes nothing', async () => {
+  it('check names each unmet precondition with its remedy, and a cutover then changes nothing [D9]', async () => {
     await migrate();
     await announced('AGGREGATE');
     await shop.pool.query('CREATE PUBLICATION shop FOR TABLE outbox_event');
@@ -97,7 +97,7 @@ describe('mmmq outbox cdc', () => {
     expect(await cdc('rollback', '--operator', 'ops')).toMatchObject({ code: 0, output: 'the relay publishes\n' });
   });
 
-  it('config prints SQL that check accepts and the topics of the application, but no secret', async () => {
+  it('config prints SQL that check accepts and the topics of the application, but no secret [D10]', async () => {
     await migrate();
     await announced('NONE');
     const url = `postgresql://debezium:hunter2@db.example${new URL(shop.url).pathname}?sslmode=verify-full`;
@@ -167,7 +167,7 @@ describe('mmmq outbox cdc', () => {
 });
 
 describe('an application with an ordered contract under CDC', () => {
-  it('cannot append or start, and both errors name the contract', async () => {
+  it('cannot append or start, and both errors name the contract [D7]', async () => {
     await migrate();
     const app = await announced('AGGREGATE');
     await shop.pool.query(`UPDATE outbox_publication_epoch SET authority = 'CDC'`);

@@ -70,7 +70,7 @@ describe('the CDC migration', () => {
 });
 
 describe('a change of epoch', () => {
-  it('waits for a transaction that has appended, and gives each event to one authority', async () => {
+  it('waits for a transaction that has appended, and gives each event to one authority [D19]', async () => {
     const outbox = await newOutbox();
     const cdc = await CdcOutbox.prepare(outbox);
     const open = await outbox.connect();
@@ -97,7 +97,7 @@ describe('a change of epoch', () => {
     ]);
   });
 
-  it('fails an append whose snapshot shows the previous epoch', async () => {
+  it('fails an append whose snapshot shows the previous epoch [D20]', async () => {
     const outbox = await newOutbox();
     const cdc = await CdcOutbox.prepare(outbox);
     const stale = await outbox.connect();
@@ -108,7 +108,7 @@ describe('a change of epoch', () => {
 });
 
 describe('while CDC owns new events', () => {
-  it('the database rejects an ordered event, an unrouted one and a row of the retired epoch', async () => {
+  it('the database rejects an ordered event, an unrouted one and a row of the retired epoch [D6]', async () => {
     const outbox = await newOutbox();
     const cdc = await CdcOutbox.prepare(outbox);
     await outbox.append({ eventId: 'old' });
@@ -124,7 +124,7 @@ describe('while CDC owns new events', () => {
     ).rejects.toMatchObject({ code: 'MQ004' });
   });
 
-  it('no delivery can be added for a CDC event, nor for any event once the connector publishes', async () => {
+  it('no delivery can be added for a CDC event, nor for any event once the connector publishes [D21]', async () => {
     const outbox = await newOutbox();
     const cdc = await CdcOutbox.prepare(outbox);
     await outbox.append({ eventId: 'old' });
@@ -144,7 +144,7 @@ describe('while CDC owns new events', () => {
 });
 
 describe('while the connector publishes', () => {
-  it('a relay stays ready but claims nothing, and continues when the fence is lifted', async () => {
+  it('a relay stays ready but claims nothing, and continues when the fence is lifted [D22]', async () => {
     const outbox = await newOutbox();
     const cdc = await CdcOutbox.prepare(outbox);
     await cdc.setPublishing(true);

@@ -41,7 +41,7 @@ const cover = (outbox: OutboxFixture): Promise<unknown> =>
   outbox.query('UPDATE outbox_cdc_stream SET covered_lsn = pg_current_wal_insert_lsn()');
 
 describe('retention of CDC events', () => {
-  it('deletes only an event whose own record was found: same topic, key and value', async () => {
+  it('deletes only an event whose own record was found: same topic, key and value [D23]', async () => {
     const { outbox, cdc } = await underCdc(['found', 'absent', 'other-key', 'other-topic', 'other-value']);
     cdc.topics.add('things', 'other-key', scopeKey('found'), VALUE);
     cdc.topics.add('orders', 'other-topic', scopeKey('other-topic'), VALUE);
@@ -56,7 +56,7 @@ describe('retention of CDC events', () => {
     ).rejects.toThrow('has not been found in its topic');
   });
 
-  it('also waits for the stored offset, a closed gap, the retention period and the end of a hold', async () => {
+  it('also waits for the stored offset, a closed gap, the retention period and the end of a hold [D24]', async () => {
     const { outbox, cdc } = await underCdc(['a']);
     await publishAndVerify(cdc, 'a');
     const deleted = async (changes = {}): Promise<number> =>

@@ -144,6 +144,28 @@ export class LocalPostgres {
     return () => this.restart(() => rm(this.data, { recursive: true }).then(() => rename(copy, this.data)));
   }
 
+  /**
+   * Restarts the server with a streaming standby. Call it before any replication slot exists, which would be copied.
+   * @returns a function that stops the primary, promotes the standby, and gives it the primary's address
+   */
+  async addStandby(): Promise<() => Promise<void>> {
+    const [copy, port] = [`${this.data}-${randomUUID()}`, await findPort()];
+    await this.restart(() => run('cp', ['-a', this.data, copy]));
+    await writeFile(join(copy, 'standby.signal'), '');
+    const settings = ['-D', copy, '-c', `port=${port}`, '-c', `primary_conninfo=${this.url}`];
+    const standby = await this.launch(settings, 'started streaming WAL');
+    return async () => {
+      // A fast shutdown sends all WAL to the standby first.
+      await this.end('SIGINT');
+      const isPromoted = ready(standby);
+      await writeFile(join(copy, 'promote'), '');
+      standby.kill('SIGUSR1');
+      await isPromoted;
+      this.server = standby;
+      await this.restart(() => rm(this.data, { recursive: true }).then(() => rename(copy, this.data)));
+    };
+  }
+
   /** Disconnects all clients and stops the server. */
   async stop(): Promise<void> {
     await this.end('SIGINT');

@@ -23,7 +23,14 @@ const audited: OptionGroup = (command) =>
     .requiredOption('--operator <id>', 'operator id for the audit record', text)
     .option('--approval <reference>', 'approval reference for the audit record', text);
 const dryRun: OptionGroup = (command) => command.option('--dry-run', 'show the plan and change nothing', false);
-const stepwise: OptionGroup = (command) => dryRun(command).option('--until <step>', 'stop after this step');
+const acls: OptionGroup = (command) =>
+  command.option('--principals <relay connector...>', 'Kafka principals whose Write ACL is checked, such as User:shop');
+const internal: OptionGroup = (command) =>
+  command.option('--connect-topics <config,offset,status>', "Connect's internal topics, to check them", threeTopics);
+const stepwise: OptionGroup = (command) =>
+  acls(dryRun(command))
+    .option('--until <step>', 'stop after this step')
+    .option('--acl-statement <text>', 'for the audit record: how the Write ACL was moved', text);
 const json: OptionGroup = (command) => command.option('--json', 'print the result as one JSON document', false);
 
 /** Adds `outbox cdc` and its subcommands. Their code is loaded only when one of them runs. */
@@ -43,12 +50,28 @@ export function addCdcCommands(outbox: Command, parts: CommandParts): void {
   const changing = [connect, kafka, waiting, audited];
 
   add('config', 'print the server settings, role, publication, topics and connector settings', connector, json);
-  add('check', 'check every precondition of a cutover; changes nothing', connect, kafka, connector, json);
+  add(
+    'check',
+    'check every precondition of a cutover; changes nothing',
+    connect,
+    kafka,
+    connector,
+    acls,
+    internal,
+    json,
+  );
   add('shadow', "compare a temporary connector's records with the relay's", ...changing, connector, json)
     .option('--events <count>', 'number of events to compare', positiveInteger, 1000)
     .option('--duration-ms <ms>', 'how long to wait for that many events', positiveInteger, 60_000)
     .option('--clean-up', 'only remove the connector and slot of a killed run', false);
-  add('cutover', 'move publication from the relay to a connector; resumable', ...changing, connector, stepwise);
+  add(
+    'cutover',
+    'move publication from the relay to a connector; resumable',
+    ...changing,
+    connector,
+    internal,
+    stepwise,
+  );
   add('status', 'report on the connector, the slot, the stored offset and any gap', connect, json);
   add(
     'verify',
@@ -71,6 +94,12 @@ export function addCdcCommands(outbox: Command, parts: CommandParts): void {
     .requiredOption('--reason <text>', 'explanation for the audit record', text)
     .requiredOption('--change <reference>', 'incident or change reference', text)
     .option('--max-age-ms <ms>', 'how long the relay retries each event', positiveInteger, 86_400_000);
+}
+
+function threeTopics(list: string): string[] {
+  if (!/^[\w.-]+(,[\w.-]+){2}$/.test(list))
+    throw new InvalidArgumentError('must be three topics, separated by commas.');
+  return list.split(',');
 }
 
 function setting(pair: string, before: Record<string, string> | undefined): Record<string, string> {

@@ -1,6 +1,7 @@
-import type { CdcContext, Check, Operator, SetupOptions } from '../../outbox/cdc-tools/index.js';
+import type { CdcContext, Check, Operator, Principals, SetupOptions } from '../../outbox/cdc-tools/index.js';
 import { ExitCode } from '../exit-code.js';
 import { formatJson, formatLines } from '../format-lines.js';
+import { inputError } from '../input.error.js';
 import type { CdcTools, CommandParts, SessionOptions } from './cdc.session.js';
 import { checkLines, configLines, connectorDocument, shadowLines, statusLines } from './cdc.views.js';
 
@@ -13,6 +14,9 @@ export interface CdcOptions extends SessionOptions {
   readonly operator: string;
   readonly approval?: string | undefined;
   readonly until?: string | undefined;
+  readonly principals?: readonly string[] | undefined;
+  readonly aclStatement?: string | undefined;
+  readonly connectTopics?: readonly string[] | undefined;
   readonly dryRun: boolean;
   readonly abandonConnector: boolean;
   readonly events: number;
@@ -43,7 +47,11 @@ export class CdcHandlers {
 
   async check(): Promise<ExitCode> {
     const { context, tools } = this;
-    const checks = await tools.checkPreconditions(context, await tools.setupOf(context.database, this.setup));
+    const checks = await tools.checkPreconditions(
+      context,
+      await tools.setupOf(context.database, this.setup),
+      this.kafka,
+    );
     return this.report(tools.unmet(checks).length === 0, checks, checkLines(checks));
   }
 
@@ -65,7 +73,7 @@ export class CdcHandlers {
   }
 
   async cutover(): Promise<ExitCode> {
-    const outcome = await this.tools.cutOver(this.context, { ...this.setup, ...this.procedure });
+    const outcome = await this.tools.cutOver(this.context, { ...this.setup, ...this.procedure, ...this.kafka });
     if (outcome.kind === 'unmet') return this.unmet('cutover', outcome.checks);
     const lines = {
       complete: 'the connector publishes; schedule "mmmq outbox cdc verify", which retention depends on',
@@ -77,7 +85,11 @@ export class CdcHandlers {
 
   async rollback(): Promise<ExitCode> {
     const { context, tools, options } = this;
-    const outcome = await tools.rollBack(context, { ...this.procedure, abandonsConnector: options.abandonConnector });
+    const outcome = await tools.rollBack(context, {
+      ...this.procedure,
+      ...this.kafka,
+      abandonsConnector: options.abandonConnector,
+    });
     if (outcome === 'stopped' || outcome === 'planned')
       return this.print(true, [outcome === 'stopped' ? this.stoppedLine : NOT_CHANGED]);
     const gaps = (await tools.openGaps(context.database)).map(({ message }) => `DATA_GAP_SUSPECTED: ${message}`);
@@ -118,6 +130,15 @@ export class CdcHandlers {
     const { name, connectorDatabase, set: settings } = this.options;
     const fromEnvironment = this.parts.shell.env['CONNECTOR_DATABASE_URL'] || undefined;
     return { name, connectorDatabase: connectorDatabase ?? fromEnvironment, settings };
+  }
+
+  private get kafka(): Pick<CdcOptions, 'aclStatement' | 'connectTopics'> & { principals?: Principals } {
+    const { principals, aclStatement, connectTopics } = this.options;
+    if (principals === undefined) return { aclStatement, connectTopics };
+    const [relay = '', connector = ''] = principals;
+    if (principals.length !== 2 || relay === connector || !principals.every((each) => /^\w+:./.test(each)))
+      throw inputError('--principals needs two different principals, such as User:shop User:debezium');
+    return { aclStatement, connectTopics, principals: { relay, connector } };
   }
 
   private get operator(): Operator {

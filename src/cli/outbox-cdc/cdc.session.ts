@@ -86,6 +86,8 @@ function lazyTopics(open: () => Promise<KafkaTopicReader>): TopicReader & { clos
   return {
     clusterId: async () => (await reader()).clusterId(),
     partitionCount: async (topic) => (await reader()).partitionCount(topic),
+    layoutOf: async (topic) => (await reader()).layoutOf(topic),
+    mayWrite: async (...args) => (await reader()).mayWrite(...args),
     offsetAt: async (...args) => (await reader()).offsetAt(...args),
     read: async (...args) => (await reader()).read(...args),
     // A failure to open has already been reported to the command.

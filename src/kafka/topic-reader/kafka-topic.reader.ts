@@ -16,6 +16,7 @@ import {
   protocolOptionsOf,
   type KafkaConnectionOptions,
 } from '../settings/index.js';
+import { mayWrite } from './write-acl.js';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 /** About six seconds in all, which covers a leader election. */
@@ -61,6 +62,20 @@ export class KafkaTopicReader {
       if (found.errorCode !== KafkaCode.NONE) throw brokerError(`describe topic ${topic}`, found.errorCode);
       return found.partitions.length;
     });
+  }
+
+  /** The topic must exist. */
+  layoutOf(topic: string): Promise<{ cleanupPolicy: string; replicas: number; brokers: number }> {
+    return this.retrying(async () => {
+      const { topics, brokers } = await this.transport.metadata([topic]);
+      const { cleanupPolicy } = await this.transport.topicConfig(topic);
+      const counts = topics.get(topic)?.partitions.map(({ replicas }) => replicas.length) ?? [0];
+      return { cleanupPolicy, replicas: Math.min(...counts), brokers: brokers.size };
+    });
+  }
+
+  mayWrite(principal: string, topic: string): Promise<boolean> {
+    return this.retrying(() => mayWrite(this.transport, principal, topic));
   }
 
   offsetAt(topic: string, partition: number, time: number | 'latest'): Promise<number> {

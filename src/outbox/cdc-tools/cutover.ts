@@ -19,6 +19,7 @@ import { setupOf, type Setup, type SetupOptions } from './cdc.setup.js';
 import { unmet, type Check } from './check.js';
 import { connectorCaughtUp } from './connector.progress.js';
 import { switchEpoch } from './epoch.switch.js';
+import { awaitWriteAcl, type KafkaFacts } from './kafka.checks.js';
 import { checkPreconditions } from './preconditions.js';
 import { NO_STEP, Procedure, type ProcedureOptions, type Step } from './procedure.js';
 import { ensureConnector, ensurePublication, ensureSlot, replaceRoutes } from './resources.js';
@@ -31,7 +32,10 @@ export type CutoverOutcome =
  * from `switch` on, but the connector starts only after the relay has finished the older ones. Running it again
  * continues after the last completed step.
  */
-export function cutOver(context: CdcContext, options: SetupOptions & ProcedureOptions): Promise<CutoverOutcome> {
+export function cutOver(
+  context: CdcContext,
+  options: SetupOptions & ProcedureOptions & KafkaFacts,
+): Promise<CutoverOutcome> {
   const { database } = context;
   return exclusively(database, async () => {
     const stream = await openStream(database);
@@ -42,7 +46,7 @@ export function cutOver(context: CdcContext, options: SetupOptions & ProcedureOp
     procedure.showPlan(stream?.cutoverStep);
     // After the switch, events wait for the connector, so nothing may keep the cutover from finishing.
     if ((await activeEpoch(database)).authority !== 'CDC') {
-      const checks = unmet(await checkPreconditions(context, setup));
+      const checks = unmet(await checkPreconditions(context, setup, options));
       if (checks.length > 0) return { kind: 'unmet', checks };
     }
     if (options.isDryRun === true) return { kind: 'planned' };
@@ -65,7 +69,7 @@ async function register({ database, connect }: CdcContext, { streamId, name, rou
   });
 }
 
-function stepsOf(context: CdcContext, setup: Setup, { operator }: ProcedureOptions): Step[] {
+function stepsOf(context: CdcContext, setup: Setup, { operator, principals }: ProcedureOptions): Step[] {
   const { database } = context;
   return [
     {
@@ -105,7 +109,15 @@ function stepsOf(context: CdcContext, setup: Setup, { operator }: ProcedureOptio
       summary: 'wait until the relay has published its events, then fence it',
       run: (stream) => drainRelay(context, stream),
     },
-    { name: 'start', summary: 'start the connector', run: (stream) => startConnector(context, stream) },
+    {
+      name: 'start',
+      summary: 'start the connector',
+      handsOver: true,
+      run: async (stream) => {
+        await awaitWriteAcl(context, principals, 'connector');
+        await startConnector(context, stream);
+      },
+    },
     {
       name: CUTOVER_DONE,
       summary: 'wait for the stored offset and the slot, and find the sentinel and the first events in Kafka',

@@ -13,6 +13,7 @@ export { WaitTimeoutError, type CdcContext, type Operator } from './cdc.context.
 export { setupOf, shadowNameOf, type Setup, type SetupOptions } from './cdc.setup.js';
 export { unmet, type Check } from './check.js';
 export { cutOver } from './cutover.js';
+export type { Principals } from './kafka.checks.js';
 export { checkPreconditions } from './preconditions.js';
 export { rollBack } from './rollback.js';
 export type { ShadowReport } from './shadow.comparison.js';

@@ -4,15 +4,20 @@ import type { CdcContext } from './cdc.context.js';
 import type { Setup } from './cdc.setup.js';
 import { failed, passed, requiring, warning, type Check } from './check.js';
 import { databaseChecks } from './database.checks.js';
+import { clusterChecks, type KafkaFacts } from './kafka.checks.js';
 import { outboxChecks } from './outbox.checks.js';
 
 /** Connect 3.7 added stopped connectors, and 3.8 partial updates. */
 const OLDEST_CONNECT = [3, 8] as const;
 
 /** Checks everything that a cutover needs. An unreachable server is one unmet precondition among the others. */
-export async function checkPreconditions(context: CdcContext, setup: Setup): Promise<Check[]> {
+export async function checkPreconditions(context: CdcContext, setup: Setup, facts: KafkaFacts): Promise<Check[]> {
   const topics = setup.routes.map(({ topic }) => topic);
-  return [...(await outboxChecks(context.database, setup)), ...(await captureChecks(context, setup, topics))];
+  return [
+    ...(await outboxChecks(context.database, setup)),
+    ...(await captureChecks(context, setup, topics)),
+    ...(await clusterChecks(context, setup.routes, facts)),
+  ];
 }
 
 /** What any connector needs, including a shadow. */
@@ -88,6 +93,12 @@ async function pluginCheck({ connect }: CdcContext): Promise<Check> {
   const plugin = plugins.find((each) => each.class === CONNECTOR_CLASS);
   const remedy = `put io.debezium:debezium-connector-postgres:${DEBEZIUM_VERSION} under every worker's plugin.path`;
   if (plugin === undefined) return failed('plug-in', "Connect lacks Debezium's PostgreSQL connector", remedy);
+  if (plugin.version?.startsWith('3.6.') === true)
+    return warning(
+      'plug-in',
+      `Debezium ${plugin.version} may skip rows of a transaction open across a restart`,
+      remedy,
+    );
   return plugin.version === DEBEZIUM_VERSION
     ? passed('plug-in', `Debezium ${DEBEZIUM_VERSION}`)
     : warning('plug-in', `Debezium ${plugin.version} is untested`, `${remedy}, or compare with a shadow run`);

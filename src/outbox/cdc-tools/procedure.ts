@@ -1,11 +1,14 @@
 import { InvalidValueError } from '../../core/index.js';
 import { CdcError, lsnText, openStream, rows, type Stream } from '../cdc/index.js';
 import { audit, type CdcContext, type Operator } from './cdc.context.js';
+import type { Principals } from './kafka.checks.js';
 
 /** A step is recorded after it has run, so it must be safe to run twice. */
 export interface Step {
   readonly name: string;
   readonly summary: string;
+  /** Whether it lets another publisher begin. Its audit record then says how the Write ACL was checked. */
+  readonly handsOver?: true;
   run(stream: Stream): Promise<void>;
 }
 
@@ -13,6 +16,10 @@ export interface ProcedureOptions {
   readonly operator: Operator;
   /** Stops after this step, for example to move Kafka's Write ACL. */
   readonly until?: string | undefined;
+  /** With these, the next publisher begins only once it alone has the Write ACL. */
+  readonly principals?: Principals | undefined;
+  /** The operator's statement that the Write ACL has moved, for a cluster whose ACLs cannot be listed. */
+  readonly aclStatement?: string | undefined;
   /** Only shows the plan. */
   readonly isDryRun?: boolean | undefined;
 }
@@ -74,7 +81,9 @@ export class Procedure {
         isEnd,
       );
       const coveredLsn = covered === undefined ? undefined : lsnText(covered);
-      await audit(queries, this.kind, this.options.operator, { step: step.name, connector, coveredLsn });
+      const { operator, principals: checked = null, aclStatement: statement = null } = this.options;
+      const writeAcl = step.handsOver && { checked, statement };
+      await audit(queries, this.kind, operator, { step: step.name, connector, coveredLsn, writeAcl });
     });
   }
 

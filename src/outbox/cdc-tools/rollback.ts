@@ -14,6 +14,7 @@ import { resolved } from '../relay/index.js';
 import { exclusively, waitFor, WaitTimeoutError, type CdcContext } from './cdc.context.js';
 import { connectorCaughtUp } from './connector.progress.js';
 import { switchEpoch } from './epoch.switch.js';
+import { awaitWriteAcl } from './kafka.checks.js';
 import { NO_STEP, Procedure, type ProcedureOptions, type Step } from './procedure.js';
 import { deleteConnector, dropSlot } from './resources.js';
 import { countUnverified, ManifestScan, WIDE_MARGIN_MS } from './verification.js';
@@ -54,7 +55,7 @@ export function rollBack(
   });
 }
 
-function stepsOf(context: CdcContext, { operator, abandonsConnector = false }: RollbackOptions): Step[] {
+function stepsOf(context: CdcContext, { operator, principals, abandonsConnector = false }: RollbackOptions): Step[] {
   return [
     {
       name: 'switch',
@@ -77,7 +78,11 @@ function stepsOf(context: CdcContext, { operator, abandonsConnector = false }: R
     {
       name: 'release',
       summary: 'record the events that are not in Kafka, and lift the fence of the relay',
-      run: (stream) => releaseRelay(context, stream, abandonsConnector),
+      handsOver: true,
+      run: async (stream) => {
+        await awaitWriteAcl(context, principals, 'relay');
+        await releaseRelay(context, stream, abandonsConnector);
+      },
     },
     {
       name: 'remove',

@@ -16,14 +16,14 @@ describe('ShadowComparison', () => {
     [{}, { partition: 0 }, ['e20: different partition']],
     [{ key: null, value: Buffer.from('V') }, {}, ['e20: different key, value']],
     [{ headers: [['traceparent', null]] }, {}, ['e20: different headers']],
-  ])('compares a record with %j at %j', (record, place, differences) => {
+  ])('compares a record with %j at %j [D15]', (record, place, differences) => {
     const comparison = new ShadowComparison(10, 100);
     add(comparison, 'polling', 20);
     add(comparison, 'shadow', 20, record, place);
     expect(comparison.report()).toMatchObject({ isEqual: differences.length === 0, differences });
   });
 
-  it('finds an event that the shadow skipped, although the shadow filled the sample first', () => {
+  it('finds an event that the shadow skipped, although the shadow filled the sample first [D16]', () => {
     const comparison = new ShadowComparison(10, 2);
     for (const time of [5, 20, 40, 45]) add(comparison, 'shadow', time);
     for (const time of [20, 30, 40, 50]) add(comparison, 'polling', time);

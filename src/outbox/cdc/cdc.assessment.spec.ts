@@ -62,7 +62,7 @@ describe('the assessment of a stream', () => {
     ['another fixed setting', { connector: { config: { fixed: 'z' } } }, ['CONFIG_CHANGED']],
     ['over half of the WAL limit', { slot: { retainedBytes: 501 } }, ['WAL_RETAINED']],
     ['no WAL limit', { walLimitBytes: undefined }, ['WAL_UNLIMITED']],
-  ])('of %s', (_what, changes, codes) => {
+  ])('of %s [D14]', (_what, changes, codes) => {
     expect(codesWith(changes)).toEqual(codes);
   });
 });

@@ -4,7 +4,7 @@ import { Test } from '@nestjs/testing';
 import { Pool } from 'pg';
 import { Registry } from 'prom-client';
 import { ContractsModule, type UntypedEventDraft } from '../../../src/contracts/index.js';
-import { KafkaModule, KafkaPublisher } from '../../../src/kafka/index.js';
+import { KafkaModule, KafkaPublisher, type KafkaOptions } from '../../../src/kafka/index.js';
 import { ConnectClient, type CdcStatus } from '../../../src/outbox/cdc/index.js';
 import {
   migrateOutbox,
@@ -53,6 +53,8 @@ export interface Servers {
   readonly postgres: PostgresServer;
   readonly cluster: KafkaCluster;
   readonly worker: ConnectWorker;
+  /** The application's, on a secure cluster. */
+  readonly credentials?: KafkaOptions['credentials'];
 }
 
 /** An application with its own database and topics, and the command line of its operator. */
@@ -75,6 +77,8 @@ export class CdcShop {
     private readonly connectorUrl: string,
   ) {
     this.pool = new Pool({ connectionString: url, options: '-c search_path=mmmq_outbox,public' });
+    // A failover closes its idle connections.
+    this.pool.on('error', () => undefined);
     this.connect = new ConnectClient(servers.worker.url);
   }
 
@@ -115,7 +119,9 @@ export class CdcShop {
     await this.app?.close();
     this.app = undefined;
     this.registry = new Registry();
-    const { cluster } = this.servers;
+    const { cluster, credentials } = this.servers;
+    // One node cannot meet the requirements of a production profile.
+    const secure = { securityProfile: 'kafka-sasl-ssl-scram-sha-512-v1', activation: 'QUALIFICATION_ONLY' } as const;
     const binding = { bindingRevision: topic, topic, maximumEnvelopeBytes: 131_072 };
     const oneNode = { partitions: PARTITIONS, minimumReplicationFactor: 1, minimumInSyncReplicas: 1 };
     const imports = [
@@ -124,7 +130,7 @@ export class CdcShop {
       KafkaModule.forRoot({
         clusterId: cluster.clusterId,
         bootstrapServers: cluster.bootstrapServers,
-        securityProfile: 'local-plaintext-v1',
+        ...(credentials ? { ...secure, credentials } : { securityProfile: 'local-plaintext-v1' }),
         destinations: [{ logicalDestinationId: 'notes', ...binding, ...oneNode }],
       }),
       OutboxModule.forRootAsync({

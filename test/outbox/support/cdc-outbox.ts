@@ -20,6 +20,8 @@ export class ScriptedTopics implements TopicReader {
 
   clusterId = async (): Promise<string> => 'scripted';
   partitionCount = async (): Promise<number> => 1;
+  layoutOf = async () => ({ cleanupPolicy: 'delete', replicas: 1, brokers: 1 });
+  mayWrite = async (): Promise<boolean> => true;
   offsetAt = async (): Promise<number> => 0;
   read: TopicReader['read'] = async (topic, _partition, offset) => {
     const records = this.topics.get(topic) ?? [];
