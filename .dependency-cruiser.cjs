@@ -12,6 +12,7 @@ const PUBLISHER = [...CLIENT, 'contracts', 'publication'];
 const ALLOWED = {
   core: [],
   'admin-api': [],
+  schematics: [],
   console: ['admin-api'],
   common: ['core'],
   message: COMMON,

@@ -451,6 +451,7 @@ describe('the package, installed from its tarball', () => {
       /^dist\/.+(\.c?js|\.d\.c?ts)$/,
       /^dist\/(cjs\/)?contracts\/envelope\/[a-z0-9.]+\.json$/,
       /^dist\/(cjs\/)?kafka\/cards\/(registry|evidence)\.json$/,
+      /^dist\/(cjs\/)?schematics\/collection\.json$/,
       /^dist\/console\/[\w-]+\.(html|css|svg|txt)$/,
       /^docs\/images\/[\w-]+\.png$/,
       /^dist\/cjs\/package\.json$/,
