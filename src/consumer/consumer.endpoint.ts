@@ -29,6 +29,8 @@ export interface DeliveryRequest {
 export interface LocalAnswer extends HttpAnswer {
   /** Of the error that the listener threw. */
   readonly stack?: string | undefined;
+  /** The requested delay, which `Retry-After` rounds up to seconds. */
+  readonly deferMs?: number | undefined;
 }
 
 const ACK = JSON.stringify({ acknowledgement: Acknowledgement.ACK });
@@ -136,7 +138,8 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
       const delivery = isBatch ? readBatch(headers, body) : readDelivery(headers, body, parsed);
       const verdicts = await new DeliveryExchange(this.calls, delivery, signal, clock, isLocal).verdicts();
       const response = responseOf(verdicts, isBatch);
-      const last = verdicts.at(-1);
+      const [first, last] = [verdicts[0], verdicts.at(-1)];
+      if (isLocal && first?.kind === 'later' && first.isRequested === true) return { ...response, deferMs: first.ms };
       return isLocal && last?.kind === 'nack' ? { ...response, stack: last.stack } : response;
     } catch (error) {
       if (!(error instanceof InvalidDeliveryError)) throw error;

@@ -167,8 +167,8 @@ export class MessageExecutor {
     const failure = failureOf(error, signal);
     const { kind, reason } = failure;
     if (kind === 'retry') {
-      const verb = error instanceof RetryLater ? 'deferred the message' : 'did not finish in time';
-      this.logger.warn(`${what} ${verb}: ${reason}`);
+      if (error instanceof RetryLater) this.logger.log(`${what} deferred the message: ${reason}`);
+      else this.logger.warn(`${what} did not finish in time: ${reason}`);
     } else if (this.isStopping) {
       // The shutdown may have caused the failure, even one that the listener reports as a Reject.
       this.logger.warn(`${what} failed during shutdown; the message will be retried: ${reason}`);

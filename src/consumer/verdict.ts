@@ -8,8 +8,14 @@ export type Verdict =
   | { readonly kind: 'ack' }
   /** `retry` is false if the message is rejected permanently. */
   | { readonly kind: 'nack'; readonly retry: boolean; readonly reason: string; readonly stack?: string | undefined }
-  /** The message cannot be handled now. `ms` is the requested delay, if any. */
-  | { readonly kind: 'later'; readonly ms?: number | undefined; readonly reason: string; readonly report?: CallReport };
+  /** The message cannot be handled now. `ms` is the delay, if any, and `isRequested` means by `RetryLater`. */
+  | {
+      readonly kind: 'later';
+      readonly ms?: number | undefined;
+      readonly reason: string;
+      readonly report?: CallReport;
+      readonly isRequested?: boolean;
+    };
 
 /** A dispatcher truncates reasons to this length. */
 const MAX_REASON_LENGTH = 1000;
@@ -34,7 +40,8 @@ export const STOPPING: Verdict = {
 /** What a result means to a dispatcher. */
 export function verdictOf(result: Result): Verdict {
   if (!('reason' in result)) return ACK;
-  if (result.kind === 'retry') return { kind: 'later', ms: result.ms, reason: result.reason };
+  if (result.kind === 'retry')
+    return { kind: 'later', ms: result.ms, reason: result.reason, isRequested: result.ms !== undefined };
   return { kind: 'nack', retry: result.kind === 'error', reason: result.reason, stack: result.stack };
 }
 

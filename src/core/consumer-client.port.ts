@@ -30,6 +30,8 @@ export type ConsumerReply =
       readonly retryAfter?: string | undefined;
       /** Set if a listener in the broker's process answered. No HTTP was involved, so `status` is not shown. */
       readonly isLocal?: true | undefined;
+      /** The exact delay that such a listener asked for. */
+      readonly deferMs?: number | undefined;
       /** The stack of the error that such a listener threw. */
       readonly stack?: string | undefined;
     }

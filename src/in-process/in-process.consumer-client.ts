@@ -1,3 +1,5 @@
+// Jest's fake timers replace the global function, which would stop all deliveries.
+import { setImmediate } from 'node:timers/promises';
 import { FailureReason, type ParsedBody, PLAIN_ACK, withCallFailure } from '../broker/dispatcher/index.js';
 import type { Clock } from '../common/async/index.js';
 import type { ConsumerEndpoint } from '../consumer/index.js';
@@ -22,20 +24,23 @@ export class InProcessConsumerClient implements ConsumerClient {
   async post(request: ConsumerRequest & { readonly parsed?: ParsedBody | undefined }): Promise<ConsumerReply> {
     const { path, headers, body, parsed, maxAnswerBytes, signal } = request;
     // Yield like a real network, so that a listener that produces to its own topic forever cannot starve the process.
-    await (this.nextTurn ??= new Promise((resolve) => setImmediate(() => resolve((this.nextTurn = undefined)))));
+    await (this.nextTurn ??= setImmediate().then(() => (this.nextTurn = undefined)));
     try {
       const isBatch = path.endsWith('/batch');
       // A client in between may have replaced the body.
       const message = parsed?.body === body ? parsed.message : undefined;
       const response = await this.endpoint.deliverLocally({ isBatch, headers, body, signal }, this.clock, message);
       if (response.body === ACK_TEXT) return ACK;
-      const { status, stack } = response;
+      const { status, stack, deferMs } = response;
       if (signal.aborted && status !== 200) return { kind: 'failure', reason: FailureReason.stopping };
       const bytes = Buffer.from(response.body);
       if (bytes.length > maxAnswerBytes)
         return { kind: 'failure', reason: FailureReason.responseLargerThan(maxAnswerBytes) };
       const retryAfter = response.headers?.['retry-after']?.toString();
-      return withCallFailure({ kind: 'answer', status, body: bytes, retryAfter, isLocal: true, stack }, request);
+      return withCallFailure(
+        { kind: 'answer', status, body: bytes, retryAfter, isLocal: true, stack, deferMs },
+        request,
+      );
     } catch (error) {
       return { kind: 'failure', reason: `the consumer failed unexpectedly (${String(error)})` };
     }

@@ -22,6 +22,7 @@ import request from 'supertest';
 import { Gate } from '../../test/support/gate.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { until } from '../../test/support/until.js';
+import { WorkerState } from '../broker/dispatcher/index.js';
 import { systemClock } from '../common/async/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { type MessageContext, MessageListener, Reject, RetryLater } from '../consumer/index.js';
@@ -451,5 +452,37 @@ describe('the testing kit', () => {
     await app.get(Producer).produce('a', 1);
     await until(() => app.get(DispatcherRegistry).get('local')?.subscriptions[0]?.lastProblem !== undefined);
     await expect(untilDelivered(app, { timeoutMs: 1 })).rejects.toThrow(/local, topic a, offset 0 .*deferred: "busy"/);
+  });
+});
+
+describe('LocalModule in development', () => {
+  afterEach(() => {
+    jest.useRealTimers();
+    jest.restoreAllMocks();
+  });
+
+  it('warns once about a topic that nothing listens to, and names the nearest pattern', async () => {
+    const app = await inMemory([listener('user.created', () => {}), listener('order.*', () => {})]);
+    const warn = jest.spyOn(SafeLogger.prototype, 'warn');
+    for (const topic of ['order.created', 'ordr.created', 'ordr.created']) await app.get(Producer).produce(topic, 1);
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(/topic ordr\.created,.* pattern is order\.\*$/)]]);
+  });
+
+  it('delivers under fake timers, and waits exactly as long as RetryLater asks, without a warning', async () => {
+    jest.useFakeTimers();
+    const calledAt: number[] = [];
+    const defer = (): void => {
+      if (calledAt.push(Date.now()) === 1) throw new RetryLater(200);
+    };
+    const app = await inMemory([listener('a', defer)]);
+    const warn = jest.spyOn(SafeLogger.prototype, 'warn');
+    await app.get(Producer).produce('a', 1);
+    const dispatcher = app.get(DispatcherRegistry).get('local');
+    while (dispatcher?.subscriptions[0]?.state !== WorkerState.BACKING_OFF) await setTimeout(1);
+    await jest.advanceTimersByTimeAsync(200);
+    await untilDelivered(app);
+    await close(app);
+    expect(calledAt.map((ms) => ms - (calledAt[0] as number))).toEqual([0, 200]);
+    expect(warn).not.toHaveBeenCalled();
   });
 });

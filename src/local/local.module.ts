@@ -7,8 +7,9 @@ import {
   Optional,
   type Provider,
 } from '@nestjs/common';
+import { ModuleRef } from '@nestjs/core';
 import { brokerOn } from '../broker/broker.module.js';
-import { DispatcherGroup } from '../broker/dispatcher/index.js';
+import { DispatcherGroup, DispatcherRegistry } from '../broker/dispatcher/index.js';
 import { publishPathOf, PublishService } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
 import { LOCK_WAIT_MS } from '../broker/storage/index.js';
@@ -22,6 +23,7 @@ import { localDispatchers } from './local-dispatchers.js';
 import { LocalLifecycleModule } from './local-lifecycle.module.js';
 import { LocalConsumerClient } from './local.consumer-client.js';
 import { LOCAL_SETTINGS, type LocalOptions, type LocalSettings, localSettings } from './local.options.js';
+import { UnheardTopics } from './unheard-topics.js';
 
 /** Options of the publish routes. */
 export interface LocalRouteOptions {
@@ -120,7 +122,7 @@ function localOf(
       ProducerModule.forRootAsync({
         global: true,
         imports: [settings],
-        inject: [LOCAL_SETTINGS, TopicQueueService, PublishService],
+        inject: [LOCAL_SETTINGS, TopicQueueService, PublishService, ModuleRef],
         useFactory: producerOptions,
       }),
       { module: LocalLifecycleModule, imports: [settings, consumer], providers: [client, dispatchers] },
@@ -132,12 +134,21 @@ function producerOptions(
   { broker, producer }: LocalSettings,
   topicQueues: TopicQueueService,
   publishes: PublishService,
+  moduleRef: ModuleRef,
 ): ProducerOptions {
+  // Looked up late, because the listeners may depend on the producer.
+  const unheard = new UnheardTopics(() =>
+    moduleRef.get(ConsumerEndpoint, { strict: false }).isListening
+      ? moduleRef.get(DispatcherRegistry, { strict: false }).dispatchers
+      : undefined,
+  );
   return {
     ...producer,
     broker: BROKER_URL,
     transport: new InProcessTransport(publishes),
     clock: topicQueues.clock,
+    // On a shared engine, another process may have the listener.
+    observer: broker.engine === 'file' ? unheard : undefined,
     batch: {
       maxMessages: Math.min(BATCH.maxMessages, broker.batch.maxMessages),
       maxBytes: Math.min(BATCH.maxBytes, broker.batch.maxBytes),

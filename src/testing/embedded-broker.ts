@@ -1,10 +1,13 @@
+// Unlike the globals, these keep running under Jest's fake timers.
+import { performance } from 'node:perf_hooks';
+import { setTimeout } from 'node:timers/promises';
 import type { INestApplicationContext } from '@nestjs/common';
 import type { TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
 import { DispatcherRegistry } from '../broker/dispatcher/index.js';
 import { SchedulesService } from '../broker/schedules/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
-import { type Clock, systemClock, WaitEnd } from '../common/async/index.js';
+import { type Clock, systemClock } from '../common/async/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { ENGINE, ErrorCode, MmmqError, settingsError } from '../core/index.js';
 import { MemoryEngine } from '../engines/memory/index.js';
@@ -81,16 +84,16 @@ export async function untilDelivered(app: INestApplicationContext, options: Unti
   const timeoutMs = new OptionRules('untilDelivered').integer('timeoutMs', options.timeoutMs, TIMEOUT);
   const registry = app.get(DispatcherRegistry, { strict: false });
   const topicQueues = app.get(TopicQueueService, { strict: false });
-  const endMs = systemClock.monotonicMs() + timeoutMs;
+  const endMs = performance.now() + timeoutMs;
   const timed = timedMessagesOf(app);
   for (;;) {
     await timed.publishDue();
     const isOverdue = timed.nextDueAt <= topicQueues.clock.now();
     const waiting = firstWaiting(registry, topicQueues) ?? (isOverdue ? 'a delayed or scheduled message' : undefined);
     if (waiting === undefined) return;
-    if (systemClock.monotonicMs() >= endMs)
+    if (performance.now() >= endMs)
       throw new MmmqError(ErrorCode.INVALID_VALUE, `not delivered within ${timeoutMs} ms: ${waiting}`);
-    await systemClock.sleep(POLL_MS, new WaitEnd());
+    await setTimeout(POLL_MS);
   }
 }
 

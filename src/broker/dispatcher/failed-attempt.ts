@@ -75,7 +75,13 @@ export function afterInvalidResponse(attempt: Attempt, verdict: InvalidResponseV
   const isSuccess = response !== undefined && response.status >= 200 && response.status <= 299;
   const hint = isSuccess && dispatcher.batch === undefined ? STATUS_HINT : '';
   const problem = `${which}: no valid response from ${dispatcher.host.url(path)} (${reason})${hint}`;
-  return { run, problem, retryAfterMs, response: response && group.excerpts.of(response), outlastsRestart: hasReached };
+  const excerpt = response && group.excerpts.of(response);
+  const retry = { run, problem, retryAfterMs, response: excerpt, outlastsRestart: hasReached };
+  const deferMs = response?.isLocal === true ? (response.deferMs ?? 0) : 0;
+  // A delay of 0 gets the backoff, or else the listener would be called in a busy loop.
+  if (deferMs === 0) return retry;
+  const waitMs = Math.min(Math.ceil(deferMs), dispatcher.backoff.maxMs);
+  return { ...retry, problem: `${which}: ${reason}`, waitMs, isDeferral: true };
 }
 
 /** A consumer in another process has died during the attempt. Any message of a batch may be the cause. */

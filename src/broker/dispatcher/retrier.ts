@@ -16,6 +16,8 @@ export interface Retry {
   readonly retryAfterMs?: number | undefined;
   /** The exact delay, in place of the backoff. */
   readonly waitMs?: number | undefined;
+  /** Whether a listener asked for the wait, which is then not logged as a failure. */
+  readonly isDeferral?: boolean | undefined;
   readonly response?: ResponseExcerpt | undefined;
 }
 
@@ -125,7 +127,7 @@ export class Retrier {
       run === 1 ||
       run % LOG_EVERY_FAILURES === 0 ||
       backoffMs(run, backoff, { jitter: 0 }) > backoffMs(run - 1, backoff, { jitter: 0 });
-    if (shouldLog && worker.isQuiet !== true)
+    if (shouldLog && worker.isQuiet !== true && retry.isDeferral !== true)
       logger[level](`${worker.logPrefix}: ${problem}; next try in ${Math.round(waitMs)} ms`);
 
     this.wait = new WaitEnd();

@@ -1,0 +1,49 @@
+import { Logger } from '@nestjs/common';
+import type { Dispatcher } from '../broker/dispatcher/index.js';
+import { SafeLogger } from '../common/telemetry/index.js';
+import type { MessageEvent, ProducerObserver } from '../producer/index.js';
+
+/** Limits the memory and the log lines of an application that generates its topic names. */
+const MAX_TOPICS = 1000;
+
+/** Warns once about each published topic that nothing listens to, because that is usually a typing error. */
+export class UnheardTopics implements ProducerObserver {
+  private readonly logger = new SafeLogger(new Logger('LocalModule'));
+  private readonly checked = new Set<string>();
+
+  /** @param dispatchers returns undefined while they are not known */
+  constructor(private readonly dispatchers: () => readonly Dispatcher[] | undefined) {}
+
+  acknowledged({ topic }: MessageEvent): void {
+    if (this.checked.has(topic) || this.checked.size >= MAX_TOPICS) return;
+    const dispatchers = this.dispatchers();
+    if (dispatchers === undefined) return;
+    this.checked.add(topic);
+    if (dispatchers.some((dispatcher) => dispatcher.matches(topic))) return;
+    const [nearest] = dispatchers
+      .flatMap(({ patterns }) => patterns.map(String))
+      .map((pattern) => ({ pattern, edits: editsBetween(pattern, topic) }))
+      .sort((a, b) => a.edits - b.edits);
+    const hint = nearest === undefined ? '' : `; the nearest pattern is ${nearest.pattern}`;
+    this.logger.warn(`nothing listens to the topic ${topic}, so its messages are stored but not delivered${hint}`);
+  }
+
+  delayed(event: MessageEvent): void {
+    this.acknowledged(event);
+  }
+}
+
+/** The Levenshtein distance, where `*` in the pattern matches any text and `?` any character. */
+function editsBetween(pattern: string, topic: string): number {
+  let above = Array.from({ length: topic.length + 1 }, (_, index) => index);
+  for (const character of pattern) {
+    const cost = character === '*' ? 0 : 1;
+    const row = [(above[0] as number) + cost];
+    for (let index = 0; index < topic.length; index += 1) {
+      const replaced = (above[index] as number) + (character === '?' || character === topic[index] ? 0 : 1);
+      row.push(Math.min(replaced, (above[index + 1] as number) + cost, (row[index] as number) + cost));
+    }
+    above = row;
+  }
+  return above[topic.length] as number;
+}
