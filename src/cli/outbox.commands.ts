@@ -4,7 +4,7 @@ import type { Shell } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson } from './format-lines.js';
 import { inputError } from './input.error.js';
-import { addCdcCommands } from './outbox-cdc/index.js';
+import { addCdcCommands, addRepublishCommand } from './outbox-cdc/index.js';
 import {
   databaseCommand,
   loadOutbox,
@@ -43,7 +43,7 @@ interface DisposeOptions extends DatabaseTarget {
 
 const PAGE = 500;
 
-/** Adds `outbox migrate`, `list`, `show`, `dispose` and `cdc`. The outbox code is loaded only when one of them runs. */
+/** Adds `outbox migrate`, `list`, `show`, `dispose`, `republish` and `cdc`. Their code is loaded on demand. */
 export function addOutboxCommands(
   program: Command,
   terminal: Terminal,
@@ -107,6 +107,7 @@ export function addOutboxCommands(
       setExitCode(await disposeCommand(terminal, eventId, disposition, options)),
     );
 
+  addRepublishCommand(outbox, { terminal, shell, setExitCode });
   addCdcCommands(outbox, { terminal, shell, setExitCode });
 }
 

@@ -11,3 +11,4 @@ export type { KafkaUsers, Resource } from './kafka-users.js';
 export type { FaultProxy, SeenRequest } from './fault-proxy.js';
 export type { FaultSelection, InjectedFault, KafkaFault } from './kafka-fault.js';
 export { API_KEYS } from './kafka-frames.js';
+export { startMirrorMaker } from './mirror-maker.js';

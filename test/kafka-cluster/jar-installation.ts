@@ -170,6 +170,13 @@ export async function fetchSchemaRegistry(): Promise<{ readonly java: string; re
   return { java: (await findJava()).java, jar: join(directory, `${name}-runner.jar`) };
 }
 
+/** Downloads the two jars that MirrorMaker 2 adds to Kafka's. */
+export async function fetchMirrorMaker(): Promise<string> {
+  const version = await wantedKafkaVersion();
+  const selection = [`-Dkafka.version=${version}`, '-DincludeArtifactIds=connect-mirror,connect-mirror-client'];
+  return await download(`mirror-${version}`, `MirrorMaker ${version}`, 'mirror.pom.xml', selection);
+}
+
 async function download(name: string, what: string, pom: string, args: string[], remedy = ''): Promise<string> {
   const project = ['-q', '-B', '-Dstyle.color=never', '-f', join(kafkaClusterDirectory(), pom)];
   return await cached(name, async (directory) => {

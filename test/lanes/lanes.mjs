@@ -306,6 +306,8 @@ export const LANES = {
       'kafka/module.kafka',
       'kafka/producer.kafka',
       'kafka/consumer.kafka',
+      'kafka/tombstones.kafka',
+      'kafka/republish.kafka',
       'e2e/delivery',
     ),
     covers: [

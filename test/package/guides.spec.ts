@@ -57,6 +57,8 @@ const NEEDS_REDIS = guide('import-from-redis');
 const NEED_KAFKA = [
   guide('kafka-engine'),
   guide('cdc'),
+  guide('compaction'),
+  guide('second-cluster'),
   guide('kafka'),
   guide('kafka-consumer'),
   guide('kafka-transactions'),

@@ -7,7 +7,7 @@ type OptionGroup = (command: Command) => Command;
 
 const connect: OptionGroup = (command) =>
   command.option('--connect <url>', "Kafka Connect's REST API (default: KAFKA_CONNECT_URL, or the cutover's URL)");
-const kafka: OptionGroup = (command) =>
+export const kafka: OptionGroup = (command) =>
   command
     .option('--kafka <servers>', 'host:port of Kafka brokers, separated by commas (default: KAFKA_BROKERS)')
     .option('--kafka-config <file>', "JSON file with KafkaModule's connection options (default: MMMQ_KAFKA_CONFIG)");

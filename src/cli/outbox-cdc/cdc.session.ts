@@ -25,6 +25,7 @@ export interface CommandParts {
 export interface SessionOptions extends DatabaseTarget {
   readonly connect?: string | undefined;
   readonly kafka?: string | undefined;
+  readonly clusterId?: string | undefined;
   readonly kafkaConfig?: string | undefined;
   readonly timeoutMs?: number | undefined;
 }
@@ -69,7 +70,7 @@ export function withSession(
   );
 }
 
-function explained(error: unknown, signal: AbortSignal, { WaitTimeoutError }: CdcTools): unknown {
+export function explained(error: unknown, signal: AbortSignal, { WaitTimeoutError }: CdcTools): unknown {
   const again = 'run the command again to continue';
   if (signal.aborted) return new CommandError(`interrupted; ${again}`, ExitCode.INTERRUPTED);
   if (error instanceof WaitTimeoutError) return new CommandError(`${error.message}; ${again}`, ExitCode.FINDINGS);
@@ -95,7 +96,7 @@ function lazyTopics(open: () => Promise<KafkaTopicReader>): TopicReader & { clos
   };
 }
 
-async function openKafka(shell: Shell, options: SessionOptions, signal: AbortSignal): Promise<KafkaTopicReader> {
+export async function openKafka(shell: Shell, options: SessionOptions, signal: AbortSignal): Promise<KafkaTopicReader> {
   const file = options.kafkaConfig ?? (shell.env['MMMQ_KAFKA_CONFIG'] || undefined);
   const fromFile = file === undefined ? {} : await readJson(shell, file);
   const servers = options.kafka ?? (fromFile.bootstrapServers ? undefined : shell.env['KAFKA_BROKERS'] || undefined);
@@ -103,7 +104,15 @@ async function openKafka(shell: Shell, options: SessionOptions, signal: AbortSig
   if (bootstrapServers === undefined)
     throw inputError('no Kafka specified; pass --kafka host:port or --kafka-config <file>, or set KAFKA_BROKERS');
   const { KafkaTopicReader: Reader } = await import('../../kafka/topic-reader/index.js');
-  return Reader.open({ securityProfile: 'local-plaintext-v1', ...fromFile, bootstrapServers }, signal);
+  return Reader.open(
+    {
+      securityProfile: 'local-plaintext-v1',
+      ...fromFile,
+      bootstrapServers,
+      clusterId: options.clusterId ?? fromFile.clusterId,
+    },
+    signal,
+  );
 }
 
 /** The error quotes nothing from the file, in case it contains a secret. */

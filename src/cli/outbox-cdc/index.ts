@@ -1,1 +1,2 @@
 export { addCdcCommands } from './cdc.commands.js';
+export { addRepublishCommand } from './republish.command.js';

@@ -15,6 +15,7 @@ export { unmet, type Check } from './check.js';
 export { cutOver } from './cutover.js';
 export type { Principals } from './kafka.checks.js';
 export { checkPreconditions } from './preconditions.js';
+export { republish } from './republish.js';
 export { rollBack } from './rollback.js';
 export type { ShadowReport } from './shadow.comparison.js';
 export { cleanUpShadow, runShadow } from './shadow.js';

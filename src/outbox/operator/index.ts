@@ -19,3 +19,4 @@ export {
 } from './disposition.js';
 export { OPERATIONS_DEPENDENCIES, OperationsController, type OperationsDependencies } from './operations.controller.js';
 export { RequestRate, type OperatorAuthorizer } from './operator.authorizer.js';
+export { requeueDelivered, type Requeue } from './requeue-delivered.js';

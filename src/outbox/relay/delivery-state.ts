@@ -1,6 +1,6 @@
 /** See `unresolved` for which states block an ordering scope. */
 export const DeliveryState = {
-  /** Never attempted. Either eligible or waiting for a predecessor. */
+  /** Never attempted, or put behind a republished event. Either eligible or waiting for a predecessor. */
   READY: 'READY',
   /** Owned by a worker until its lease expires. */
   CLAIMED: 'CLAIMED',
