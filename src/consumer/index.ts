@@ -11,8 +11,10 @@ export { InMemoryDeduplication, type InMemoryDeduplicationOptions } from './in-m
 export type {
   AggregateReference,
   AnyContract,
+  Compaction,
   Contract,
   ContractDescriptor,
+  Encoding,
   EventOf,
   OrderingRequirement,
   PartitionKeyPolicy,

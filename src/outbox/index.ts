@@ -1,8 +1,10 @@
 export type {
   AggregateReference,
   AnyContract,
+  Compaction,
   Contract,
   ContractDescriptor,
+  Encoding,
   EventDetails,
   EventDraft,
   OrderingRequirement,
@@ -11,6 +13,7 @@ export type {
   PayloadVersion,
   RetiredVersion,
   Sensitivity,
+  TombstoneDraft,
   UntypedEventDraft,
   DestinationBinding,
 } from '../contracts/index.js';
