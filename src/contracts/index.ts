@@ -39,5 +39,5 @@ export {
 } from './event.reader.js';
 export { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy, type OrderingScope } from './identity.js';
 export { InvalidContractError, problemLine, type ContractProblem } from './invalid-contract.error.js';
-export type { FrameDecoder, RegistryCredentials, SchemaRegistryOptions } from './registry/index.js';
+export type { DecodedFrame, FrameDecoder, RegistryCredentials, SchemaRegistryOptions } from './registry/index.js';
 export { OrderingRequirement, type AggregateReference, type ValidatedEvent } from './validated-event.js';

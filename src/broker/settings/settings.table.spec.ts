@@ -80,6 +80,14 @@ describe('the settings table', () => {
       'mmmq.dispatchers[].backoff.max-ms': 60_000,
       'mmmq.dispatchers[].batch.max-messages': undefined,
       'mmmq.dispatchers[].batch.max-bytes': 1024 * 1024,
+      'mmmq.dispatchers[].job.prefix': 'bull',
+      'mmmq.dispatchers[].job.data': 'content',
+      'mmmq.dispatchers[].job.attempts': 5,
+      'mmmq.dispatchers[].job.backoff-ms': 1000,
+      'mmmq.dispatchers[].job.backoff-type': 'exponential',
+      'mmmq.dispatchers[].job.keep-completed': 1000,
+      'mmmq.dispatchers[].job.priority': 0,
+      'mmmq.dispatchers[].job.group': 'none',
     });
   });
 });

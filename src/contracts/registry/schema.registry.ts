@@ -23,7 +23,10 @@ export type EncodedEnvelope = Pick<
 export type DecodedFrame = { readonly json: Buffer } | { readonly problem: string };
 
 /** What a consumer needs of a registry. */
-export type FrameDecoder = Pick<SchemaRegistry, 'decode' | 'loadCodec'>;
+export interface FrameDecoder {
+  decode(frame: Buffer, signal?: AbortSignal): Promise<DecodedFrame>;
+  loadCodec(encoding: Encoding): Promise<void>;
+}
 
 interface CachedSchema {
   /** The reader, or why the schema has none. */
@@ -32,7 +35,7 @@ interface CachedSchema {
 }
 
 /** An application's use of a schema registry. Writing needs it only at startup, and reading for each new schema id. */
-export class SchemaRegistry {
+export class SchemaRegistry implements FrameDecoder {
   private readonly writers = new Map<string, (envelope: object) => EncodedEnvelope>();
   /** The least recently used comes first. */
   private readonly cache = new Map<number, CachedSchema>();
