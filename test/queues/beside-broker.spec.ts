@@ -105,11 +105,12 @@ describe('job queues beside a broker', () => {
     const connection = mmmqConnection({ dir });
     const worker = new Worker('mail', async ({ data }) => void done.push(data.n), { connection, concurrency: 4 });
     keep(worker).on('error', (error) => errors.push(error));
-    let [added, isAdding] = [0, true];
+    let added = 0;
+    const stop = new AbortController();
     const adding = Promise.all(
       [0, 1, 2].map(async () => {
-        // oxlint-disable-next-line no-unmodified-loop-condition
-        while (isAdding) await queue.add('job', { n: added++, text: 'x'.repeat(2000) }, { removeOnComplete: true });
+        while (!stop.signal.aborted)
+          await queue.add('job', { n: added++, text: 'x'.repeat(2000) }, { removeOnComplete: true });
       }),
     );
     for (let round = 0; round < 8; round += 1) {
@@ -119,7 +120,7 @@ describe('job queues beside a broker', () => {
       const before = done.length;
       await until(() => done.length > before);
     }
-    isAdding = false;
+    stop.abort();
     await adding;
     await until(() => done.length >= added);
     expect(done.toSorted((a, b) => a - b)).toEqual(Array.from({ length: added }, (_, n) => n));

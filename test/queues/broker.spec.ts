@@ -112,11 +112,11 @@ describe('BullMQ on a standalone broker', () => {
 
 it('reaches the path that an application has chosen', async () => {
   const { app, url } = await brokerApplication({
-    broker: { storage: { rootDir: await newDirectory() }, queuesPath: '/work' },
+    broker: { storage: { rootDir: await newDirectory() }, queuesPath: '/tasks' },
     configure: (application) => application.setGlobalPrefix('api'),
   });
   open.push(app);
-  const queue = kept(new Queue('mail', { connection: mmmqConnection({ url: `${url}/api/work` }) }));
+  const queue = kept(new Queue('mail', { connection: mmmqConnection({ url: `${url}/api/tasks` }) }));
   const { id } = await queue.add('x', { n: 1 });
-  expect(await (await fetch(`${url}/api/work/mail/jobs/${id}`)).json()).toMatchObject({ data: { n: 1 } });
+  expect(await (await fetch(`${url}/api/tasks/mail/jobs/${id}`)).json()).toMatchObject({ data: { n: 1 } });
 });

@@ -86,14 +86,14 @@ describe('job queues on a full disk', () => {
     await store.call('addJobs', QUEUE, jobs(160, 10 * KIB));
     await fill();
     const tooLarge = jobs(1, 3 * MIB);
-    let [isDone, rejections] = [false, 0];
+    let rejections = 0;
+    const stop = new AbortController();
     const producer = async (): Promise<void> => {
-      // oxlint-disable-next-line no-unmodified-loop-condition
-      while (!isDone) if (!(await tryAdd(tooLarge, 'bull:other'))) rejections += 1;
+      while (!stop.signal.aborted) if (!(await tryAdd(tooLarge, 'bull:other'))) rejections += 1;
     };
     const producers = [producer(), producer()];
     await expectAllDone(
-      work(8).finally(() => (isDone = true)),
+      work(8).finally(() => stop.abort()),
       160,
     );
     await Promise.all(producers);

@@ -30,10 +30,9 @@ function failWithEio(): never {
 }
 
 function watchSegments(): void {
-  // oxlint-disable-next-line typescript/unbound-method
-  const { open } = NodeFileSystem.prototype;
-  jest.spyOn(NodeFileSystem.prototype, 'open').mockImplementation(async function (this: NodeFileSystem, path, mode) {
-    const file = await open.call(this, path, mode);
+  const open = NodeFileSystem.prototype.open.bind(new NodeFileSystem());
+  jest.spyOn(NodeFileSystem.prototype, 'open').mockImplementation(async (path, mode) => {
+    const file = await open(path, mode);
     for (const name of path.endsWith('.mmm') ? (['read', 'write', 'sync'] as const) : []) {
       const real = file[name].bind(file) as (...args: unknown[]) => unknown;
       Object.assign(file, { [name]: async (...args: unknown[]) => (await before[name]?.(), real(...args)) });

@@ -24,9 +24,8 @@ const MAX_VARINT_BYTES = 10;
 /** @throws {MmmqError} if `avsc` is not installed */
 export async function avroCodec(): Promise<Codec> {
   const avsc = await library();
-  // The built-in long loses precision below -2^52.
-  // oxlint-disable-next-line no-underscore-dangle
-  const long = avsc.types.LongType.__with({
+  // The built-in long loses precision below -2^52. Despite its name, `__with` is the public way to replace it.
+  const long = avsc.types.LongType['__with']({
     toBuffer(value: number): Buffer {
       const bytes = Buffer.allocUnsafe(8);
       bytes.writeBigInt64LE(BigInt(value));

@@ -92,8 +92,8 @@ describe('decoding', () => {
 describe('the registry options', () => {
   it('keep credentials out of plaintext and out of messages [S12]', () => {
     const credentials = { username: 'shop', password: 'secret' };
-    expect(() => registrySettings({ url: 'http://registry.invalid', credentials })).toThrow(/credentials.*plaintext/);
-    expect(() => registrySettings({ url: 'https://shop:secret@registry.invalid' })).toThrow(/^(?!.*secret).*url/);
+    expect(() => registrySettings({ url: 'http://schemas.invalid', credentials })).toThrow(/credentials.*plaintext/);
+    expect(() => registrySettings({ url: 'https://shop:secret@schemas.invalid' })).toThrow(/^(?!.*secret).*url/);
   });
 
   it('are required to emit a contract with an encoding', async () => {

@@ -2,7 +2,7 @@ import { OptionRules } from '../../common/options/index.js';
 
 /** A schema registry with Confluent's REST API. */
 export interface SchemaRegistryOptions {
-  /** The base URL, without credentials: `https://registry.example.com`. Redirects are not followed. */
+  /** The base URL, without credentials: `https://schemas.example.com`. Redirects are not followed. */
   readonly url: string;
   /**
    * Sent with each request. A function is called each time, so it can return a rotated secret. They need an `https`
