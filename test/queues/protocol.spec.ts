@@ -268,6 +268,30 @@ describe('during an outage', () => {
   });
 });
 
+describe('a client that is frozen for longer than it repeats a call', () => {
+  const FROZEN_MS = 1_200;
+  const timing = { retryForMs: 1_000 };
+  const freeze = async (): Promise<unknown> => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FROZEN_MS);
+
+  it('repeats it on waking, and gets the first result', async () => {
+    loseResponse(freeze);
+    expect(await net.producer(timing)('addJobs', QUEUE, [JOB])).toEqual(['1']);
+    expect(await net.local()('count', QUEUE, ['waiting'])).toEqual([1]);
+  });
+
+  it('connects on waking', async () => {
+    loseResponse(freeze);
+    await net.remote(timing).connect(CLIENT);
+    expect(await net.store.clients()).toEqual([CLIENT]);
+  });
+
+  it('gives it up if its receipt may have expired', async () => {
+    loseResponse(freeze);
+    const added = net.producer({ ...timing, maxAgeMs: FROZEN_MS - 100 })('addJobs', QUEUE, [JOB]);
+    await expect(added).rejects.toMatchObject({ code: ErrorCode.INDETERMINATE });
+  });
+});
+
 describe('a bad request', () => {
   const deep = Array.from({ length: 92 }).reduce<object>((inner) => ({ inner }), {});
   const finish = finishOf('1', true);

@@ -48,9 +48,9 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
   mutant(
     "a blocked event loop counts against a job's lock",
     'outages',
-    'lock-clock',
-    'Math.min(nowMs - this.#beatAtMs, MAX_STEP_MS)',
-    'Math.min(nowMs - this.#beatAtMs, MAX_STEP_MS * 1000)',
+    'running-clock',
+    'gapMs > this.maxGapMs',
+    'gapMs > this.maxGapMs * 1000',
   ),
   mutant(
     "a stuck disk counts against a job's lock",

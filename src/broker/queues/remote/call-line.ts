@@ -3,6 +3,7 @@ import { WaitEnd, type WaitSignal } from '../../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import type { ClientOptions } from '../queue-access.js';
 import { clearTimeout, monotonicMs, setImmediate, setTimeout } from '../real-timers.js';
+import type { RunningClock } from '../running-clock.js';
 import { kindOf, type Link, pauseAfter, PERMANENT_PAUSE_MS, requestText } from './link.js';
 import { AGAIN, DONE, errorFrom, MAX_CALLS, parse, stringify, type WireCall, type WireResponse } from './protocol.js';
 import { TransportError } from './queue-transport.port.js';
@@ -14,8 +15,10 @@ const MAX_TIMEOUT_DOUBLINGS = 3;
 const TIMEOUT_LENGTH_PER_MS = 1_000;
 
 export interface Timing {
-  /** How long a producer's call is repeated. */
+  /** How long a producer's call is repeated. Time in which the process could not run does not count. */
   readonly retryForMs: number;
+  /** The same limit in real time. A later repeat might not find its receipt, and add a job twice. */
+  readonly maxAgeMs: number;
   /** A worker does not report a shorter outage, such as the takeover of a directory. */
   readonly quietMs: number;
   /** How long a request waits for its response at first. */
@@ -24,13 +27,18 @@ export interface Timing {
   readonly closeMs: number;
 }
 
+interface Moment {
+  readonly realMs: number;
+  readonly runningMs: number;
+}
+
 interface Pending {
   readonly name: string;
   readonly text: string;
   readonly resolve: (result: unknown) => void;
   readonly reject: (error: unknown) => void;
   /** When the first failed request began that held the call up. */
-  failingSinceMs: number | undefined;
+  failingSince: Moment | undefined;
 }
 
 /**
@@ -53,6 +61,7 @@ export class CallLine {
     private readonly link: Link,
     private readonly options: ClientOptions,
     private readonly timing: Timing,
+    private readonly clock: RunningClock,
     private readonly onBusy: (idle: Promise<void>) => void,
   ) {
     const { limits, patience } = options;
@@ -64,7 +73,7 @@ export class CallLine {
   call(name: string, queue: string, args: readonly unknown[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const text = stringify([(this.#lastSeq += 1), name, queue, args]);
-      this.#pending.push({ name, text, resolve, reject, failingSinceMs: undefined });
+      this.#pending.push({ name, text, resolve, reject, failingSince: undefined });
       if (this.#isSending) return;
       this.#isSending = true;
       this.onBusy(this.#sendAll());
@@ -83,14 +92,18 @@ export class CallLine {
     while (this.#pending.length > 0) {
       // Lets the callers that were just released join the request.
       await new Promise((resolve) => setImmediate(resolve));
-      const beganAtMs = monotonicMs();
+      const beganAt = this.#now();
       const failure = await this.#send(this.#nextBatch(), cutOff);
-      if (failure !== undefined) await this.#recover(failure, beganAtMs);
+      if (failure !== undefined) await this.#recover(failure, beganAt);
       else [this.#failures, this.#timeouts] = [0, 0];
     }
     clearTimeout(timer);
     signal?.removeEventListener('abort', onAbort);
     this.#isSending = false;
+  }
+
+  #now(): Moment {
+    return { realMs: monotonicMs(), runningMs: this.clock.now() };
   }
 
   #nextBatch(): Pending[] {
@@ -162,27 +175,32 @@ export class CallLine {
   }
 
   /** Pauses, and rejects the calls that are not to be repeated. */
-  async #recover(failure: Error, beganAtMs: number): Promise<void> {
+  async #recover(failure: Error, beganAt: Moment): Promise<void> {
     const { link, timing } = this;
     const { patience } = this.options;
     const pauseMs = pauseAfter(failure, (this.#failures += 1));
-    for (const call of this.#pending) call.failingSinceMs ??= beganAtMs;
+    for (const call of this.#pending) call.failingSince ??= beganAt;
     if (patience !== undefined) {
-      const isBrief = monotonicMs() - (this.#pending[0]?.failingSinceMs ?? 0) < timing.quietMs;
+      const isBrief = this.clock.now() - (this.#pending[0]?.failingSince?.runningMs ?? 0) < timing.quietMs;
       if (!(failure instanceof TransportError && failure.kind === 'temporary' && isBrief)) this.#report(failure);
       await link.pause(pauseMs, patience.signal);
       if (patience.signal.aborted) this.#rejectAll(patience.signal.reason);
     } else if (kindOf(failure) === 'permanent') this.#rejectAll(failure);
     else {
-      const leftMs = ({ failingSinceMs = Infinity }: Pending): number =>
-        failingSinceMs + timing.retryForMs - monotonicMs();
-      await link.pause(Math.min(pauseMs, Math.max(0, Math.ceil(leftMs(this.#pending[0] as Pending)) + 1)));
+      await link.pause(Math.min(pauseMs, Math.max(0, Math.ceil(this.#leftMs(this.#pending[0] as Pending)) + 1)));
       // The oldest calls come first.
-      const keptFrom = this.#pending.findIndex((call) => leftMs(call) > 0);
+      const keptFrom = this.#pending.findIndex((call) => this.#leftMs(call) > 0);
       const error = givenUpError(`after ${timing.retryForMs} ms`, failure);
       for (const call of this.#pending.splice(0, keptFrom === -1 ? Infinity : keptFrom)) call.reject(error);
     }
     if (link.isClosed) this.#rejectAll(givenUpError('because the connection was closed', failure));
+  }
+
+  /** The time until a producer's call is given up. */
+  #leftMs({ failingSince: since }: Pending): number {
+    if (since === undefined) return Infinity;
+    const [{ retryForMs, maxAgeMs }, now] = [this.timing, this.#now()];
+    return Math.min(since.runningMs + retryForMs - now.runningMs, since.realMs + maxAgeMs - now.realMs);
   }
 
   /** Once per outage and cause. */

@@ -2,16 +2,19 @@ import { randomUUID } from 'node:crypto';
 import { untilAborted, WaitEnd, type WaitSignal } from '../../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from '../queue-access.js';
-import { clearInterval, monotonicMs, setImmediate, setInterval } from '../real-timers.js';
+import { clearInterval, setImmediate, setInterval } from '../real-timers.js';
 import type { EventId } from '../rules/index.js';
+import { RunningClock } from '../running-clock.js';
 import { CallLine, type Timing } from './call-line.js';
 import { kindOf, Link, pauseAfter, requestText } from './link.js';
 import { MAX_WAIT_MS, PRESENCE_MS, type WaitRequest } from './protocol.js';
 import type { QueueTransport } from './queue-transport.port.js';
 
-const TIMING: Timing = { retryForMs: 30_000, quietMs: 2_000, responseMs: 10_000, closeMs: 5_000 };
+const TIMING: Timing = { retryForMs: 30_000, maxAgeMs: 300_000, quietMs: 2_000, responseMs: 10_000, closeMs: 5_000 };
 /** A client that leaves does not wait longer for the server to unlist it. */
 const FAREWELL_MS = 1_000;
+/** A process that cannot run for longer is frozen. One that is only busy gives its calls up on time. */
+const FROZEN_MS = 500;
 
 export type RemoteQueuesOptions = { readonly [Name in keyof Timing]?: number | undefined };
 
@@ -21,6 +24,7 @@ export class RemoteQueues implements QueueAccess {
   readonly #link: Link;
   readonly #timing: Timing;
   readonly #busyLines = new Set<Promise<void>>();
+  readonly #clock = new RunningClock(() => this.#busyLines.size + this.#retryingCount > 0, undefined, FROZEN_MS);
   readonly #clients = new Set<ConnectedClient>();
   readonly #heartbeat: NodeJS.Timeout;
   /** The servers that have got the list of clients since the last heartbeat or failure. */
@@ -29,6 +33,7 @@ export class RemoteQueues implements QueueAccess {
   /** The list that is about to be sent. The changes of one tick share it. */
   #nextAnnouncement: Promise<unknown> | undefined;
   #announcing = 0;
+  #retryingCount = 0;
   #failedWaits = 0;
   #closing: Promise<void> | undefined;
 
@@ -40,7 +45,7 @@ export class RemoteQueues implements QueueAccess {
   }
 
   client(options: ClientOptions): QueueCall {
-    const line = new CallLine(this.#link, options, this.#timing, (idle) => {
+    const line = new CallLine(this.#link, options, this.#timing, this.#clock, (idle) => {
       this.#busyLines.add(idle);
       void idle.then(() => this.#busyLines.delete(idle));
     });
@@ -83,6 +88,7 @@ export class RemoteQueues implements QueueAccess {
     clearInterval(this.#heartbeat);
     await this.#atMost(this.#timing.closeMs, Promise.all(this.#busyLines));
     await this.#link.close();
+    this.#clock.stop();
   }
 
   /** A failed wait ends after a pause. The call that follows it reports the failure. */
@@ -98,17 +104,20 @@ export class RemoteQueues implements QueueAccess {
   }
 
   async #retrying<Result>(attempt: () => Promise<Result>, signal: WaitSignal): Promise<Result> {
-    const endMs = monotonicMs() + this.#timing.retryForMs;
+    const endMs = this.#clock.now() + this.#timing.retryForMs;
     for (let failures = 1; ; failures += 1) {
       if (signal.aborted) throw signal.reason;
       if (this.#link.isClosed) throw closedError();
+      this.#retryingCount += 1;
       try {
         const result = await untilAborted(attempt(), signal);
         if (result !== undefined) return result;
       } catch (error) {
         const pauseMs = pauseAfter(error, failures);
-        if (kindOf(error) !== 'temporary' || monotonicMs() + pauseMs > endMs) throw error;
+        if (kindOf(error) !== 'temporary' || this.#clock.now() + pauseMs > endMs) throw error;
         await this.#link.pause(pauseMs, signal);
+      } finally {
+        this.#retryingCount -= 1;
       }
     }
   }
