@@ -274,6 +274,7 @@ export const LANES = {
       ...OUTBOX,
       'bench/',
       'deploy/',
+      'docs/tutorial.md',
       'examples/',
       'src/bullmq/',
       'src/cli/',

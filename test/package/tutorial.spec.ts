@@ -1,0 +1,85 @@
+import { execFile } from 'node:child_process';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, it } from '@jest/globals';
+import { freePort } from '../support/free-port.js';
+import { nodeProcesses } from '../support/node-process.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+import { untilTrue } from '../support/until.js';
+import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
+
+const NEST = join(REPOSITORY, 'node_modules/@nestjs/cli/bin/nest.js');
+const PAGE = await readFile(join(REPOSITORY, 'docs/tutorial.md'), 'utf8');
+
+const newDirectory = temporaryDirectories();
+const start = nodeProcesses();
+
+async function run(cwd: string, command: string, ...words: string[]): Promise<string> {
+  const running = promisify(execFile)(command, words, { cwd });
+  running.child.stdin?.end();
+  return (await running).stdout;
+}
+
+/** The arguments of the page's command that begins with the given words. */
+function argumentsAfter(beginning: string): string[] {
+  const line = PAGE.split('\n').find((text) => text.startsWith(`${beginning} `));
+  if (line === undefined) throw new Error(`the tutorial has no command "${beginning}"`);
+  return line.slice(beginning.length + 1).split(' ');
+}
+
+/** Follows steps 1 to 4. The packages come from the tarball and this repository, and not from a registry. */
+async function buildShop(): Promise<string> {
+  const parent = await newDirectory();
+  const shop = join(parent, 'shop');
+  await run(parent, process.execPath, NEST, ...argumentsAfter('npx @nestjs/cli@12'), '--skip-install', '--skip-git');
+  await install(await pack(parent), shop);
+  await link(shop, '@nestjs/bullmq');
+  await run(shop, process.execPath, NEST, ...argumentsAfter('npx nest'));
+  for (const [, code = '', path = ''] of PAGE.matchAll(/^```ts\n(\/\/ (\S+)\n.*?)^```$/gms))
+    await writeFile(join(shop, path), code);
+  for (const file of ['app.service.ts', 'app.controller.spec.ts']) await rm(join(shop, 'src', file));
+  const main = join(shop, 'src/main.ts');
+  await writeFile(main, (await readFile(main, 'utf8')).replace('3000)', "3000, '127.0.0.1')"));
+  expect(await compile(shop)).toEqual([]);
+  return shop;
+}
+
+it('the tutorial leads from "nest new" to an event and a job in the console', async () => {
+  const shop = await buildShop();
+  const cli = join(shop, 'node_modules/mmmq/dist/cli/main.js');
+  const { token, sha256 } = JSON.parse(await run(shop, process.execPath, cli, ...argumentsAfter('npx mmmq'), '--json'));
+  const port = String(await freePort());
+  const url = `http://127.0.0.1:${port}`;
+  const get = (path: string) => fetch(url + path, { headers: { authorization: `Bearer ${token}` } });
+  const shown = async (path: string) => (await get(`/admin/v1/${path}`)).text();
+  const job = () => shown('queues/job?queue=mail&id=receipt-7');
+  const place = (id: number) =>
+    run(shop, 'curl', ...argumentsAfter('curl').map((word) => word.replace(/.*:3000(.*)7/, `${url}$1${id}`)));
+  const startShop = async () => {
+    const program = start(join(shop, 'dist/main.js'), { cwd: shop, env: { PORT: port, TOKEN_SHA256: sha256 } });
+    await untilTrue(() =>
+      get('/console/').then(
+        ({ ok }) => ok,
+        () => false,
+      ),
+    );
+    return program;
+  };
+
+  const first = await startShop();
+  expect(await place(7)).toBe('{"placed":7}');
+  await first.printed(/^receipt for order 7 was sent$/m);
+  expect(PAGE).toContain(`\`\`\`text\n${first.output.match(/^.*order 7.*\n/gm)?.join('')}\`\`\``);
+  await untilTrue(async () => (await job()).includes('"state":"completed"'));
+  await first.end();
+
+  const second = await startShop();
+  expect(await shown('topics/order.created/messages/0')).toContain('order.created');
+  expect(await job()).toMatch(/^(?=.*"state":"completed")(?=.*the mail server is busy)(?=.*sent)/s);
+  await place(8);
+  await second.printed(/^receipt for order 8 was sent$/m);
+  expect(second.output).not.toContain('order 7');
+  await second.end();
+  expect(first.errors + second.errors).toBe('');
+});
