@@ -1,5 +1,15 @@
 export { ErrorCode, InvalidValueError, MmmqError, TopicPattern } from '../core/index.js';
 export type { HttpAnswer } from '../common/http/index.js';
+export {
+  defineTopic,
+  type ContentOf,
+  type ContentSchema,
+  type FieldsOf,
+  type StandardIssue,
+  type StandardResult,
+  type StandardSchema,
+  type TypedTopic,
+} from '../common/typed-topic/index.js';
 export { ConsumerEndpoint, type DeliveryRequest } from './consumer.endpoint.js';
 export { ConsumerModule, type ConsumerModuleAsyncOptions, type ConsumerModuleOptions } from './consumer.module.js';
 /** @internal */
@@ -31,6 +41,7 @@ export {
   type ListenerInboxOptions,
   type ListenerPatterns,
   type MessageListenerOptions,
+  type TopicListenerDecorator,
 } from './message-listener.decorator.js';
 export { Reject } from './reject.error.js';
 export { RetryLater } from './retry-later.error.js';

@@ -1,4 +1,5 @@
 import type { DiscoveryService } from '@nestjs/core';
+import type { ContentSchema } from '../common/typed-topic/index.js';
 import type { AnyContract, EventReader } from '../contracts/index.js';
 import type { TopicPattern } from '../core/index.js';
 import type { InboxConsumer, InboxPort } from './inbox.port.js';
@@ -27,6 +28,8 @@ export interface Listener {
   /** For a typed listener without the option `topics`: where its events are expected. Any topic may carry them. */
   readonly patterns: readonly TopicPattern[];
   readonly contract?: AnyContract | undefined;
+  /** The schema of its typed topic, or its option `dto`. */
+  readonly schema?: ContentSchema | undefined;
   readonly inbox?: InboxConsumer | undefined;
   readonly options: MessageListenerOptions;
   /** @throws whatever the method throws or rejects with */

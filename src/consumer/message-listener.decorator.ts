@@ -1,6 +1,7 @@
 import 'reflect-metadata';
 import type { Type } from '@nestjs/common';
 import { isObject, OptionRules } from '../common/options/index.js';
+import { type ContentSchema, isDto, isTypedTopic, type TypedTopic } from '../common/typed-topic/index.js';
 import type { AnyContract, EventOf } from '../contracts/index.js';
 import { dispatcherNameProblem, InvalidValueError, LOCAL_TARGET, TopicPattern } from '../core/index.js';
 import type { InboxConsumer } from './inbox.port.js';
@@ -54,11 +55,19 @@ export type EventListenerDecorator<C> = <Method extends (event: EventOf<C>, cont
   descriptor: TypedPropertyDescriptor<Method>,
 ) => void;
 
+/** A decorator that accepts only a method whose first parameter can take the topic's content. */
+export type TopicListenerDecorator<Content> = <Method extends (content: Content, context: never) => unknown>(
+  target: object,
+  method: string,
+  descriptor: TypedPropertyDescriptor<Method>,
+) => void;
+
 /** The metadata that the decorator stores on a method. */
 interface ListenerDefinition {
   readonly patterns: readonly TopicPattern[];
   readonly options: MessageListenerOptions;
   readonly contract?: AnyContract | undefined;
+  readonly schema?: ContentSchema | undefined;
   readonly inbox?: InboxConsumer | undefined;
 }
 
@@ -84,6 +93,7 @@ const OPTIONS = [
   'inbox',
 ] as const satisfies readonly (keyof MessageListenerOptions)[];
 const CONTRACT_OPTIONS = ['name', 'inbox', 'topics'] as const satisfies readonly (keyof MessageListenerOptions)[];
+const TOPIC_OPTIONS = ['name', 'inbox', 'whitelist'] as const satisfies readonly (keyof MessageListenerOptions)[];
 const CONSUMER_NAME = /^[\w.:-]{1,200}$/;
 const EFFECT = {
   effectVersion: { min: 1, max: 1_000_000, byDefault: 1 },
@@ -108,6 +118,19 @@ export function MessageListener(
   options?: Omit<MessageListenerOptions, 'topics'>,
 ): MethodDecorator;
 /**
+ * Registers a method as the listener for a topic of `defineTopic`:
+ *
+ *     @MessageListener(orderCreated)
+ *     async onCreated(order: ContentOf<typeof orderCreated>): Promise<void> { … }
+ *
+ * Content that the topic's schema rejects becomes a dead letter and never reaches the method. `whitelist` needs a topic
+ * with a class.
+ */
+export function MessageListener<Content>(
+  topic: TypedTopic<unknown, Content>,
+  options?: Pick<MessageListenerOptions, 'name' | 'inbox' | 'whitelist'>,
+): TopicListenerDecorator<Content>;
+/**
  * Registers a method as the listener for the events of a contract, from any transport:
  *
  *     @MessageListener(orderPlaced)
@@ -121,7 +144,7 @@ export function MessageListener<C extends AnyContract>(
   options?: Pick<MessageListenerOptions, 'name' | 'inbox' | 'topics'>,
 ): EventListenerDecorator<C>;
 export function MessageListener(
-  subject: ListenerPatterns | AnyContract,
+  subject: ListenerPatterns | TypedTopic | AnyContract,
   options: MessageListenerOptions = {},
 ): MethodDecorator {
   const definition = definitionOf(subject, options);
@@ -164,11 +187,16 @@ export function definitionsOf(method: object): readonly ListenerDefinition[] {
   return (Reflect.getOwnMetadata(DEFINITIONS, method) as readonly ListenerDefinition[] | undefined) ?? [];
 }
 
-function definitionOf(subject: ListenerPatterns | AnyContract, given: MessageListenerOptions): ListenerDefinition {
+function definitionOf(
+  subject: ListenerPatterns | TypedTopic | AnyContract,
+  given: MessageListenerOptions,
+): ListenerDefinition {
   const isContract = isObject(subject) && 'contractId' in subject;
-  const options = checked(given, isContract ? CONTRACT_OPTIONS : OPTIONS);
+  const topic = !isContract && isTypedTopic(subject) ? subject : undefined;
+  const options = checked(given, isContract ? CONTRACT_OPTIONS : topic ? TOPIC_OPTIONS : OPTIONS, topic);
   const inbox = options.inbox === undefined ? undefined : inboxConsumerOf(options.inbox);
-  if (!isContract) return { patterns: patternsOf(subject as ListenerPatterns), options, inbox };
+  if (topic !== undefined) return { patterns: patternsOf(topic.name), options, inbox, schema: topic.schema };
+  if (!isContract) return { patterns: patternsOf(subject as ListenerPatterns), options, inbox, schema: options.dto };
   const patterns = options.topics === undefined ? [] : patternsOf(options.topics);
   return { patterns, options, inbox, contract: subject as AnyContract };
 }
@@ -194,7 +222,11 @@ function nameProblem(name: string): string | undefined {
   return dispatcherNameProblem(name);
 }
 
-function checked(options: MessageListenerOptions, known: readonly string[]): MessageListenerOptions {
+function checked(
+  options: MessageListenerOptions,
+  known: readonly string[],
+  topic?: TypedTopic,
+): MessageListenerOptions {
   RULES.object('', options, known);
   const { name, dto, whitelist, raw } = options;
   const problem = name === undefined ? undefined : nameProblem(name);
@@ -205,6 +237,7 @@ function checked(options: MessageListenerOptions, known: readonly string[]): Mes
   if (raw !== undefined && typeof raw !== 'boolean') throw RULES.invalid('raw', raw, 'must be true or false');
   if (raw === true && dto !== undefined)
     throw RULES.invalid('raw', raw, 'cannot be combined with dto, because raw content is not parsed');
-  if (whitelist === true && dto === undefined) throw RULES.invalid('whitelist', whitelist, 'requires dto');
+  if (whitelist === true && dto === undefined && !isDto(topic?.schema))
+    throw RULES.invalid('whitelist', whitelist, topic === undefined ? 'requires dto' : 'requires a topic with a class');
   return { ...options };
 }

@@ -139,7 +139,8 @@ export class MessageExecutor {
     let isRead = false;
     try {
       const claim = listener.inbox && inboxClaimOf(listener.inbox, context, message.content, event);
-      const content = event ?? (message.isTombstone ? null : await readContent(message.content, listener.options));
+      const content =
+        event ?? (message.isTombstone ? null : await readContent(message.content, listener.options, listener.schema));
       isRead = true;
       // This call may have waited a long time for another request with the same message.
       if (signal.aborted) throw context.signal.reason;

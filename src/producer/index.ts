@@ -10,6 +10,17 @@ export {
   type Room,
   type Stamp,
 } from '../common/file-system/index.js';
+export {
+  defineTopic,
+  type ContentOf,
+  type ContentSchema,
+  type FieldsOf,
+  type NotInferred,
+  type StandardIssue,
+  type StandardResult,
+  type StandardSchema,
+  type TypedTopic,
+} from '../common/typed-topic/index.js';
 export type { BrokerCheck } from './broker-check.js';
 export type { MessageDetails, TraceHeaders } from './outgoing-message.js';
 export {
@@ -41,6 +52,7 @@ export {
   type ProduceBatchOptions,
   type ProduceMessage,
   type ProduceOptions,
+  type TypedProduceMessage,
 } from './producer.js';
 export { rawJson, RawJson } from './raw-json.js';
 export type {

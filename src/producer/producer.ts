@@ -2,6 +2,7 @@ import type { Dispatcher } from 'undici';
 import { Logger, type LoggerService } from '@nestjs/common';
 import { ByteBudget, Semaphore, systemClock } from '../common/async/index.js';
 import { inMessageSpan, isTraced, loadMessageTracing, SafeLogger, SafeObserver } from '../common/telemetry/index.js';
+import { type ContentSchema, isTypedTopic, type NotInferred, type TypedTopic } from '../common/typed-topic/index.js';
 import { activeTrace, type ActiveTrace } from './active-trace.js';
 import type { BrokerCheck } from './broker-check.js';
 import { Canceller } from './canceller.js';
@@ -16,6 +17,7 @@ import type { ProducerOptions } from './producer.options.js';
 import { producerSettings, type ProducerSettings } from './producer.settings.js';
 import { Publisher } from './publisher.js';
 import type { CancelReceipt, DelayedReceipt, ProduceResult, Receipt } from './receipt.js';
+import { SchemaGate } from './schema-gate.js';
 import type { Spool } from './spool/index.js';
 import type { DelayOptions } from './timing.js';
 import { TopicSendQueue, type SendQueueDependencies } from './topic-send-queue.js';
@@ -69,6 +71,12 @@ export interface ProduceMessage extends Omit<ProduceOptions, 'signal' | 'maxAtte
   readonly content: unknown;
 }
 
+/** One message of a batch. If its topic is typed, the compiler checks its content. */
+export interface TypedProduceMessage<Content = unknown> extends Omit<ProduceMessage, 'topic' | 'content'> {
+  readonly topic: string | TypedTopic<Content, unknown>;
+  readonly content: NotInferred<Content>;
+}
+
 interface ProducerDependencies {
   readonly settings: ProducerSettings;
   readonly queueDeps: SendQueueDependencies;
@@ -90,10 +98,12 @@ interface ProducerDependencies {
 export class Producer {
   private readonly queues = new Map<string, TopicSendQueue>();
   private readonly canceller: Canceller;
+  private readonly gate: SchemaGate;
   private closing: Promise<void> | undefined;
 
   private constructor(private readonly deps: ProducerDependencies) {
     this.canceller = new Canceller(deps.queueDeps);
+    this.gate = new SchemaGate(deps.settings);
   }
 
   /**
@@ -151,6 +161,7 @@ export class Producer {
 
   /**
    * Publishes a message.
+   * @param topic a name, or a topic of `defineTopic`, whose type and schema then apply to the content
    * @param content any JSON value except null (serialized immediately), or `rawJson(bytes)`
    * @returns the broker's acknowledgement, or a receipt that the message is durable in the spool but not acknowledged
    * @throws {ProduceRefusedError} rejected by the producer or the broker: not stored, and a retry fails again
@@ -160,16 +171,24 @@ export class Producer {
    * @throws {ProducerClosedError} nothing was sent
    * @throws the signal's reason if it aborts and the message is definitely not stored
    */
-  produce(topic: string, content: unknown, options?: ProduceOptions & NoDelay): Promise<Receipt>;
+  produce<Content = unknown>(
+    topic: string | TypedTopic<Content, unknown>,
+    content: NotInferred<Content>,
+    options?: ProduceOptions & NoDelay,
+  ): Promise<Receipt>;
   /**
    * Publishes a message that is delivered later. Its receipt is `delayed` or `spooled`.
    * @throws {DelayIgnoredError} the broker is too old for delays, and delivers the message now
    */
-  produce(topic: string, content: unknown, options: ProduceOptions & DelayOptions): Promise<Receipt | DelayedReceipt>;
+  produce<Content = unknown>(
+    topic: string | TypedTopic<Content, unknown>,
+    content: NotInferred<Content>,
+    options: ProduceOptions & DelayOptions,
+  ): Promise<Receipt | DelayedReceipt>;
   // `ReturnType` and mocking libraries see only the last signature, so it is the one without a delay.
   produce(topic: string, content: unknown, options?: ProduceOptions): Promise<Receipt>;
   produce(
-    topic: string,
+    topic: string | TypedTopic,
     content: unknown,
     options: ProduceOptions & DelayOptions = {},
   ): Promise<Receipt | DelayedReceipt> {
@@ -181,17 +200,17 @@ export class Producer {
    * Publishes messages in order per topic, in as few requests as possible. Each succeeds or fails independently.
    * @returns one result per message, in order: its receipt, or the error that `produce` would have thrown
    */
-  produceBatch(
-    messages: readonly (ProduceMessage & NoDelay)[],
+  produceBatch<Contents extends readonly unknown[]>(
+    messages: readonly [...{ [Index in keyof Contents]: TypedProduceMessage<Contents[Index]> & NoDelay }],
     options?: ProduceBatchOptions,
   ): Promise<readonly ProduceResult[]>;
-  produceBatch(
-    messages: readonly (ProduceMessage & DelayOptions)[],
+  produceBatch<Contents extends readonly unknown[]>(
+    messages: readonly [...{ [Index in keyof Contents]: TypedProduceMessage<Contents[Index]> & DelayOptions }],
     options?: ProduceBatchOptions,
   ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]>;
   produceBatch(messages: readonly ProduceMessage[], options?: ProduceBatchOptions): Promise<readonly ProduceResult[]>;
   async produceBatch(
-    messages: readonly (ProduceMessage & DelayOptions)[],
+    messages: readonly (TypedProduceMessage & DelayOptions)[],
     options: ProduceBatchOptions = {},
   ): Promise<readonly ProduceResult<Receipt | DelayedReceipt>[]> {
     const { signal } = options;
@@ -225,7 +244,8 @@ export class Producer {
    * @throws {CancelError} the cancel is not confirmed, so the message may still be delivered
    */
   cancel(topic: string, id: string): Promise<CancelReceipt> {
-    return this.canceller.cancel(topic, id, this.queues.get(topic)?.outcomesOf(id) ?? Promise.resolve());
+    const outcomes = (): Promise<unknown> => this.queues.get(topic)?.outcomesOf(id) ?? Promise.resolve();
+    return this.canceller.cancel(topic, id, this.gate.passed(topic)?.then(outcomes) ?? outcomes());
   }
 
   /**
@@ -246,28 +266,39 @@ export class Producer {
   }
 
   private send(
-    topic: string,
+    given: string | TypedTopic,
     content: unknown,
     options: ProduceOptions & DelayOptions,
   ): Promise<Receipt | DelayedReceipt> {
+    const topic = isTypedTopic(given) ? given.name : given;
+    const schema = isTypedTopic(given) ? given.schema : undefined;
     try {
       const trace = options.traceparent === undefined ? this.deps.activeTrace() : options;
       const message = outgoingMessage(topic, content, options, trace, this.deps.queueDeps.clock);
       this.deps.contentCheck.check(message, content);
       // Checked after serializing, because `toJSON` could abort the signal before a listener is attached.
       options.signal?.throwIfAborted();
-      if (!isTraced(message.trace?.traceparent)) return this.accept(message, options);
-      return inMessageSpan({ name: 'send', parent: trace, topic }, () => this.accept(message, options));
+      if (!isTraced(message.trace?.traceparent)) return this.admit(message, schema, options);
+      return inMessageSpan({ name: 'send', parent: trace, topic }, () => this.admit(message, schema, options));
     } catch (error) {
       return Promise.reject(error as Error);
     }
+  }
+
+  private admit(
+    message: OutgoingMessage,
+    schema: ContentSchema | undefined,
+    options: ProduceOptions,
+  ): Promise<Receipt | DelayedReceipt> {
+    if (this.closing !== undefined) throw new ProducerClosedError(message.topic, message.id);
+    if (schema === undefined && this.gate.isEmpty) return this.accept(message, options);
+    return this.gate.pass(message, schema, options.signal, () => this.accept(message, options));
   }
 
   private accept(message: OutgoingMessage, rules: AttemptRules): Promise<Receipt | DelayedReceipt> {
     const { queueDeps, observer, settings } = this.deps;
     const { spool, budget } = queueDeps;
     const { topic, id } = message;
-    if (this.closing !== undefined) throw new ProducerClosedError(topic, id);
     if (spool?.holds(topic) === true) return this.spool(spool, message, 'older messages of the topic are in the spool');
     if (!budget.tryReserve(memoryBytesOf(message))) {
       if (spool === undefined) throw new ProducerFullError(topic, id, settings.pendingMaxBytes);
@@ -308,17 +339,20 @@ export class Producer {
 
   private async shutDown(): Promise<void> {
     const { transport, queueDeps } = this.deps;
-    const queues = [...this.queues.values()];
-    for (const queue of queues) queue.close();
     const grace = new AbortController();
     // Real time, because it limits network I/O. The injected clock may skip waits.
     const timer = setTimeout(() => {
       grace.abort();
-      for (const queue of queues) queue.giveUp();
+      this.gate.giveUp();
+      for (const queue of this.queues.values()) queue.giveUp();
       this.canceller.giveUp();
     }, CLOSE_GRACE_MS);
     try {
-      await Promise.all([this.canceller.close(), ...queues.map((queue) => queue.ended)]);
+      const cancelled = this.canceller.close();
+      if (!this.gate.isEmpty) await this.gate.allPassed();
+      const queues = [...this.queues.values()];
+      for (const queue of queues) queue.close();
+      await Promise.all([cancelled, ...queues.map((queue) => queue.ended)]);
       // Closed after the queues, because they write their unsent messages to it.
       await queueDeps.spool?.close(grace.signal);
     } finally {

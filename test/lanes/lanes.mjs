@@ -23,7 +23,7 @@ const SLOW_UNITS = [
   'src/broker/management/several-applications.spec.ts',
   'src/cli/admin/admin.commands.spec.ts',
   'src/cli/contracts/contracts.commands.spec.ts',
-  'src/consumer/dto-libraries.spec.ts',
+  'src/common/typed-topic/dto-libraries.spec.ts',
   'src/express/broker-express.adapter.spec.ts',
   'src/message/batch.parser.spec.ts',
 ];

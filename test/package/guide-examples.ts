@@ -27,6 +27,7 @@ export function compiledExamples(
     await writeFile(join(app, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
     await install(await pack(app), app);
     await link(app, '@nestjs/bullmq');
+    await link(app, 'zod');
     await mkdir(join(app, 'src'));
     for (const page of pages)
       await writeFile(join(app, 'src', `${basename(page, '.md')}.ts`), await adapt(await firstExample(page, 'ts')));

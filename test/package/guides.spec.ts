@@ -34,6 +34,7 @@ const PROGRAMS: [string, string][] = [
   [guide('per-key-concurrency'), 'slow account, step 2'],
   [guide('producer'), 'spooled order.created'],
   [guide('testing'), 'ack, reject'],
+  [guide('typed-topics'), 'mailing order 7 to ann@example.com'],
   [guide('disk-queue'), '{"id":1} 1'],
   [guide('contracts'), 'read order 42'],
 ];

@@ -1,7 +1,7 @@
 import { ValidationPipe } from '@nestjs/common';
 import type { plainToInstance } from 'class-transformer';
 import type { validate } from 'class-validator';
-import { installedRequire } from '../common/packaging/index.js';
+import { installedRequire } from '../packaging/index.js';
 
 export interface DtoLibraries {
   readonly toInstance: typeof plainToInstance;

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { build } from 'esbuild';
-import { temporaryDirectories } from '../../test/support/temporary-directory.js';
+import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 
-const INSTALLED = join(import.meta.dirname, '../../node_modules');
+const INSTALLED = join(import.meta.dirname, '../../../node_modules');
 const LIBRARIES = ['class-transformer', 'class-validator'];
 const newDirectory = temporaryDirectories();
 
