@@ -203,7 +203,7 @@ function markdownTable(rows: readonly (readonly [string, Row])[]): string {
 
 /** Formats as code whatever Markdown would interpret: wildcards, URL schemes and placeholders. */
 function markdownText(text: string): string {
-  return text.replace(/\*+|\?|https?:\/\/|\w+:<\w+>/g, code);
+  return text.replace(/\*+|\?|https?:\/\/|(?:\w+:)?<\w+>/g, code);
 }
 
 function code(value: string | number | boolean): string {

@@ -1,0 +1,39 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { defineConfig } from 'vitepress';
+import { diagrams, literalCode, repositoryLinks, slugify } from '../markdown.mjs';
+import { STAGE } from '../pages.mjs';
+import { manualSidebar } from '../sidebar.mjs';
+
+const api = JSON.parse(readFileSync(join(STAGE, 'api.json'), 'utf8'));
+
+export default defineConfig({
+  title: 'mmmq',
+  description: 'Durable events and jobs for NestJS, with no server to run.',
+  srcDir: STAGE,
+  cacheDir: 'node_modules/.cache/vitepress',
+  // Keeps the sidebar and the list of pages out of every HTML file.
+  metaChunk: true,
+  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  // Examples name addresses on the reader's machine.
+  ignoreDeadLinks: 'localhostLinks',
+  markdown: {
+    anchor: { slugify },
+    config: (markdown) => markdown.use(repositoryLinks, api.addresses).use(diagrams).use(literalCode),
+  },
+  transformPageData(page) {
+    if (page.relativePath.startsWith('api/')) Object.assign(page.frontmatter, { pageClass: 'api' });
+  },
+  themeConfig: {
+    nav: [
+      { text: 'Manual', link: '/docs/', activeMatch: '^/docs/' },
+      { text: 'API', link: '/api/', activeMatch: '^/api/' },
+      { text: 'Changelog', link: '/CHANGELOG' },
+    ],
+    sidebar: { '/api/': [{ text: 'API reference', items: api.pages }], '/': manualSidebar() },
+    outline: [2, 3],
+    search: { provider: 'local', options: { detailedView: true } },
+  },
+  // The search index is one large chunk, which loads when the search opens.
+  vite: { build: { chunkSizeWarningLimit: 4096, reportCompressedSize: false } },
+});
