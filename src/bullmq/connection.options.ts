@@ -15,7 +15,10 @@ export interface DirectoryConnection extends CommonConnectionOptions {
   readonly dir: string;
   /** With false, this process never owns the directory, so its processors cannot delay the others. Default true. */
   readonly serve?: boolean | undefined;
-  /** How long to wait for a directory that no process serves, as after a restart. Default 15,000. */
+  /**
+   * How long to wait for a directory that no process serves, as after a restart. Default 15,000. At most one hour.
+   * Calls after the first wait as long, within 30 seconds to five minutes.
+   */
   readonly lockWaitMs?: number | undefined;
   readonly memory?: undefined;
   readonly url?: undefined;
@@ -33,11 +36,17 @@ export interface MemoryConnection extends CommonConnectionOptions {
 
 /** Jobs in a broker. */
 export interface BrokerConnection extends CommonConnectionOptions {
-  /** The broker's URL, or the URLs of several brokers on one PostgreSQL schema. */
+  /**
+   * The broker's URL, or the URLs of several brokers on one PostgreSQL schema. A URL with a path, such as
+   * `http://app:3000/work`, names the queues' routes in place of `/queues`.
+   */
   readonly url: string | readonly string[];
   /** A token with the scope `queue:<pattern>`. */
   readonly token?: string | undefined;
-  /** How long a producer's call is repeated while no broker responds. Default 30,000. */
+  /**
+   * How long a producer's call is repeated while no broker responds. Default 30,000. At most five minutes. The call
+   * then rejects with `MMMQ_INDETERMINATE`.
+   */
   readonly retryForMs?: number | undefined;
   readonly dir?: undefined;
   readonly memory?: undefined;

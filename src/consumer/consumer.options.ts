@@ -27,7 +27,10 @@ export type NoListener = (typeof NoListener)[keyof typeof NoListener];
 
 /** Message handling options. All are optional. */
 export interface ConsumerOptions {
-  /** Maximum concurrent requests; others are queued. A batch counts as one. 1 to 10,000, default 32. */
+  /**
+   * Maximum concurrent requests; others are queued. A batch counts as one. 1 to 10,000, default 32. The queue holds
+   * 10,000 requests and 64 MiB of bodies, or four times `maxBodyBytes` if that is more. Further requests get 429.
+   */
   readonly concurrency?: number | undefined;
   /**
    * After this many of the dispatcher's timeouts, a listener that has not returned is abandoned: it loses its slot and
@@ -38,7 +41,10 @@ export interface ConsumerOptions {
   readonly shutdownGraceMs?: number | undefined;
   /** Maximum request body in bytes, 1 to 64 MiB. Default 16 MiB, the most that a dispatcher sends. */
   readonly maxBodyBytes?: number | undefined;
-  /** What to do with a message whose topic matches no listener. Default `reject`. */
+  /**
+   * What to do with a message whose topic matches no listener. `reject`, the default, makes it a dead letter. `retry`
+   * blocks its topic until a listener exists. `acknowledge` skips it silently.
+   */
   readonly noListener?: NoListener | undefined;
   /** Best-effort protection against calling a listener twice for one message. Default none. */
   readonly deduplication?: Deduplication | undefined;

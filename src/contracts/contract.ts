@@ -61,18 +61,23 @@ export interface Compaction {
 
 /** A contract's settings, without its schemas. */
 export interface ContractDescriptor {
-  /** Words of `a-z 0-9 -` separated by single dots, starting with a letter, at most 120 characters: `order.placed`. */
+  /**
+   * Words of `a-z 0-9 -` separated by single dots, starting with a letter, at most 120 characters: `order.placed`. It
+   * equals the folder name. Never derive it from a request or a tenant.
+   */
   readonly contractId: string;
   /** The module or team that owns the contract. 1 to 100 characters. */
   readonly owner: string;
   /** The delivery class of its events, never a topic name. Same syntax as a contract id. */
   readonly logicalDestination: string;
+  /** `AGGREGATE` orders the events of one aggregate by `sequence` and `eventIndex`. `NONE` does not. */
   readonly ordering: OrderingRequirement;
   readonly partitionKeyPolicy: PartitionKeyPolicy;
   /** In UTF-8 bytes, at most `maximumEnvelopeBytes`. */
   readonly maximumPayloadBytes: number;
   /** In UTF-8 bytes, at most 1 MiB. */
   readonly maximumEnvelopeBytes: number;
+  /** A label only. */
   readonly sensitivity: Sensitivity;
   /** Needs the option `registry`, and Kafka as the publisher. By default an event is plain JSON. */
   readonly encoding?: Encoding | undefined;
@@ -80,7 +85,10 @@ export interface ContractDescriptor {
   readonly producerVersions: readonly number[];
   /** The versions that can be read: all that may still arrive from a topic, dead letter, archive or replay. */
   readonly readerVersions: readonly number[];
-  /** All remaining versions that ever existed. */
+  /**
+   * All remaining versions that ever existed. Each has the evidence that it is gone from topics, dead letters and
+   * archives.
+   */
   readonly retiredVersions: readonly RetiredVersion[];
   /** How long after its creation an event may be published again, from 0 to ten years. */
   readonly sameEventRequeueHorizonMs: number;

@@ -12,7 +12,7 @@ export interface EventDetails {
   readonly correlationId: string;
   /** The event or command that caused this event. 1 to 200 printable ASCII characters. */
   readonly causationId?: string | undefined;
-  /** Required if tenancy is active, and forbidden otherwise. */
+  /** Required if tenancy is active, and forbidden otherwise. Must not be `system`. */
   readonly tenantId?: string | undefined;
   /** W3C Trace Context. An invalid value is dropped and never fails the event. */
   readonly traceparent?: string | undefined;

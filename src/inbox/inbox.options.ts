@@ -16,11 +16,17 @@ const NUMBERS = {
 export interface InboxOptions {
   /** The application's database, through an adapter: `pgTransactions(pool)`, `typeOrmTransactions(dataSource)`, … */
   readonly transactions: InboxTransactions;
-  /** The schema that holds the inbox tables. Default `mmmq_inbox`. */
+  /** The schema that holds the inbox tables: 1 to 63 letters, digits or `_`. Default `mmmq_inbox`. */
   readonly schema?: string | undefined;
-  /** How long a message is remembered. 1 hour to 100 years, default 30 days. */
+  /**
+   * How long a message is remembered. 1 hour to 100 years, default 30 days. It counts from the later of its own time
+   * and its application.
+   */
   readonly dedupeHorizonMs?: number | undefined;
-  /** Time between purges of older rows. 10 ms to 1 day, default 1 minute. */
+  /**
+   * Time between purges of older rows. 10 ms to 1 day, default 1 minute. A process purges only the consumers of its own
+   * listeners.
+   */
   readonly purgeIntervalMs?: number | undefined;
   /** PostgreSQL ends a listener's transaction that sends no statement for this long. 100 ms to 1 hour, default 30 s. */
   readonly idleTimeoutMs?: number | undefined;

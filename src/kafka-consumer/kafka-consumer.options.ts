@@ -8,16 +8,25 @@ import type { KafkaConnectionOptions } from '../kafka/settings/index.js';
 /** Options of `KafkaConsumerModule.forRoot`. Numbers are integers. Names ending in `Ms` are milliseconds. */
 export interface KafkaConsumerOptions extends KafkaConnectionOptions {
   readonly subscriptions: readonly KafkaSubscription[];
-  /** Maximum listener calls at a time, over all partitions: 1 to 10,000; 8 by default. */
+  /**
+   * Maximum listener calls at a time, over all partitions: 1 to 10,000; 8 by default. With several subscriptions or
+   * retry topics, a few slots are kept for the idle ones. Keep it below the size of your database pool.
+   */
   readonly concurrency?: number | undefined;
-  /** How long the group waits for a silent member: 1000 to 1,800,000; 30,000 by default. */
+  /**
+   * How long the group waits for a silent member: 1000 to 1,800,000; 30,000 by default. Brokers require at least 6000
+   * by default.
+   */
   readonly sessionTimeoutMs?: number | undefined;
   /**
    * How long shutdown waits for listeners before it aborts them: 0 to 240,000; 10,000 by default. A rebalance waits
    * this long, and longer for calls that are within their timeout.
    */
   readonly drainTimeoutMs?: number | undefined;
-  /** Timeout for one request to a broker: 1000 to 300,000; 10,000 by default. */
+  /**
+   * Timeout for one request to a broker: 1000 to 300,000; 10,000 by default. An attempt to write a dead letter gets
+   * twice as long.
+   */
   readonly requestTimeoutMs?: number | undefined;
   /** Time between checks of a held or stopped partition, and of the topics: 10 to 600,000; 5000 by default. */
   readonly checkIntervalMs?: number | undefined;
@@ -33,7 +42,10 @@ export interface KafkaConsumerOptions extends KafkaConnectionOptions {
 
 /** One topic, read by one consumer group. No topic is ever created. */
 export interface KafkaSubscription {
-  /** Names the subscription in holds, dead letters and metrics, and selects the listeners with this `name`. */
+  /**
+   * Names the subscription in holds, dead letters and metrics, and selects the listeners with this `name`. It has the
+   * form of a dispatcher name. Do not change it while it has holds or retry records.
+   */
   readonly id: string;
   readonly topic: string;
   /**
@@ -41,18 +53,24 @@ export interface KafkaSubscription {
    * That is an option of `ContractsModule`. Events of contracts are decoded in either format. `JSON` by default.
    */
   readonly format?: 'JSON' | 'REGISTRY' | undefined;
-  /** The consumer group. `id` by default. */
+  /** The consumer group. `id` by default. Each subscription needs its own. */
   readonly groupId?: string | undefined;
-  /** Where a partition without a committed offset starts. `COMMITTED` stops it instead. `EARLIEST` by default. */
+  /**
+   * Where a partition without a committed offset starts. `COMMITTED` stops it instead. `EARLIEST` by default. A
+   * recreated topic starts at its first record with `LATEST` too.
+   */
   readonly startAt?: 'EARLIEST' | 'LATEST' | 'COMMITTED' | undefined;
   /**
    * After a dead letter, `REORDER_TOLERANT` (the default) continues with the next record. `STRICT` holds the partition
    * until an operator decides, and needs a hold store.
    */
   readonly ordering?: 'REORDER_TOLERANT' | 'STRICT' | undefined;
-  /** `<topic>.<id>.dlt` by default. */
+  /** `<topic>.<id>.dlt` by default. Subscriptions may share one. */
   readonly deadLetterTopic?: string | undefined;
-  /** `SANITIZED` omits the key, the value, the headers and the error's message. `RAW` by default. */
+  /**
+   * `SANITIZED` omits the key, the value, the error's message and all headers but the ids. Such a dead letter cannot be
+   * replayed. `RAW` by default.
+   */
   readonly deadLetterContent?: 'RAW' | 'SANITIZED' | undefined;
   /**
    * Dead letters omit headers that are named like credentials, such as `authorization` and `cookie`. This names more
@@ -66,7 +84,10 @@ export interface KafkaSubscription {
    * there is a hold store and no retry topic, and `DEAD_LETTER` otherwise.
    */
   readonly onListenerFailure?: 'HOLD' | 'DEAD_LETTER' | undefined;
-  /** What happens to a record that no listener matches. `DEAD_LETTER` by default. */
+  /**
+   * What happens to a record that no listener matches. `DEAD_LETTER` by default. Skipped records are logged and
+   * counted.
+   */
   readonly noListener?: 'DEAD_LETTER' | 'SKIP' | undefined;
   /**
    * What happens to a record without a value. With `DELIVER`, a contract's listener receives an event whose `tombstone`
@@ -97,7 +118,10 @@ export interface KafkaSubscription {
    */
   readonly defaultId?: 'POSITION' | 'POSITION_AND_TIME' | undefined;
   readonly retry?: KafkaRetryOptions | undefined;
-  /** Up to 10 topics that a failing record moves through, so that its partition continues. Not with `STRICT`. */
+  /**
+   * Up to 10 topics that a failing record moves through, so that its partition continues. Not with `STRICT`. Their
+   * records always hold the key and the value.
+   */
   readonly retryTopics?: readonly KafkaRetryTopic[] | undefined;
   /** Time after which a listener's signal aborts: 1 to 86,400,000; 30,000 by default. */
   readonly listenerTimeoutMs?: number | undefined;
@@ -105,13 +129,17 @@ export interface KafkaSubscription {
   readonly abandonAfterTimeouts?: number | undefined;
   /** Calls in a row that may end with the process, before the record is dead-lettered: 2 to 1000; 5 by default. */
   readonly maxCrashes?: number | undefined;
-  /** A larger record (key, value and headers) is dead-lettered: 1024 to 32 MiB; 2 MiB by default. */
+  /**
+   * A larger record (key, value and headers) is dead-lettered: 1024 to 32 MiB; 2 MiB by default. So is one with more
+   * than 256 headers.
+   */
   readonly maxRecordBytes?: number | undefined;
   /** Bytes fetched per partition at a time. A larger batch is still read: 1024 to 64 MiB; 256 KiB by default. */
   readonly fetchBytes?: number | undefined;
   /**
    * A partition waits for its offset commit after this many records, so a crash repeats at most this many: 1 to
-   * 100,000; 1 by default. Higher values are faster.
+   * 100,000; 1 by default. Higher values are faster. A partition also commits after each fetch, and after a record once
+   * a second has passed.
    */
   readonly maxUncommitted?: number | undefined;
   /**
@@ -119,7 +147,7 @@ export interface KafkaSubscription {
    * {@link TransactionContext}. Not with `retryTopics`, or with a listener that has an inbox.
    */
   readonly transaction?: KafkaTransactionOptions | undefined;
-  /** If false, the subscription's problems do not affect readiness. True by default. */
+  /** If false, the subscription's problems make the consumer `DEGRADED` instead of `NOT_READY`. True by default. */
   readonly required?: boolean | undefined;
 }
 
@@ -139,7 +167,10 @@ export interface KafkaRetryOptions {
   readonly initialDelayMs?: number | undefined;
   /** An alias of `backoff.maxMs`. Give only one of them. */
   readonly maxDelayMs?: number | undefined;
-  /** Time from the first failure after which the next one is final: 0 to 86,400,000; 300,000 by default. */
+  /**
+   * Time from the first failure after which the next one is final: 0 to 86,400,000; 300,000 by default. It includes
+   * time without a consumer.
+   */
   readonly maxElapsedMs?: number | undefined;
 }
 

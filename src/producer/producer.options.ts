@@ -16,7 +16,10 @@ export interface ProducerOptions {
   readonly timeoutMs?: number | undefined;
   /** Timeout of a produce call, including all attempts and waits. 1 to 3,600,000 ms, default 30,000. */
   readonly deadlineMs?: number | undefined;
-  /** Delay between attempts. By default 100 ms, doubling up to 5,000 ms, plus 0 to 10% jitter. */
+  /**
+   * Delay between attempts. By default 100 ms, doubling up to 5,000 ms, plus 0 to 10% jitter. Each is 1 to 3,600,000
+   * ms.
+   */
   readonly backoff?: Partial<Backoff> | undefined;
   /**
    * How long the first message of a batch waits for more. 0 to 60,000 ms, default 0. Messages also accumulate while a
@@ -27,7 +30,8 @@ export interface ProducerOptions {
   readonly batch?: Partial<ProducerBatch> | undefined;
   /**
    * Memory limit for pending messages, each counted with 512 extra bytes. 1 byte to 1 TiB, default 64 MiB. Messages
-   * being written to the spool have a separate budget of the same size.
+   * being written to the spool have a separate budget of the same size. A message that is not all ASCII counts two
+   * bytes per character. The V8 heap must be larger than this limit.
    */
   readonly pendingMaxBytes?: number | undefined;
   /**
@@ -35,15 +39,21 @@ export interface ProducerOptions {
    * should cache. With a spool, messages wait there while the broker denies the token.
    */
   readonly token?: string | (() => string | Promise<string>) | undefined;
-  /** PEM certificates to trust for an `https` broker, instead of the public authorities. */
+  /** PEM certificates to trust for an `https` broker, instead of the public authorities. Not with `agent`. */
   readonly ca?: string | Buffer | undefined;
   /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** HTTP basic authentication. */
   readonly auth?: ProducerAuth | undefined;
-  /** A dispatcher of undici 6 or later, for mutual TLS or a proxy. The caller closes it. By default a private pool. */
+  /**
+   * A dispatcher of undici 6 or later, such as `new Agent({ connect: { ca, cert, key } })` for mutual TLS, or `new
+   * ProxyAgent(url)`. The caller closes it, and it must not retry requests. It treats an unrequested `100 Continue` as
+   * a lost connection. By default a private pool.
+   */
   readonly agent?: Dispatcher | { dispatch(options: never, handler: never): boolean } | undefined;
-  /** Maximum concurrent requests, one per connection and one per topic. 1 to 1024, default 32. */
+  /**
+   * Maximum concurrent requests, one per connection and one per topic. 1 to 1024, default 32. The spool has one more.
+   */
   readonly connections?: number | undefined;
   /** Stores messages on disk while the broker cannot accept them. Without it, such produce calls fail. */
   readonly spool?: SpoolOptions | undefined;

@@ -7,7 +7,7 @@ import { PublishRefusedError } from '../message/index.js';
 export interface DelayOptions {
   /** The earliest delivery: epoch milliseconds, a `Date`, or an RFC 3339 time with an offset. */
   readonly deliverAt?: number | Date | string | undefined;
-  /** Milliseconds from the call. */
+  /** Milliseconds from the call. Retries, the spool and a wrong clock do not extend it. */
   readonly delayMs?: number | undefined;
 }
 

@@ -46,7 +46,7 @@ export interface KafkaTlsCredentialsOptions extends KafkaCertificateOptions {
 export interface KafkaOAuthCredentialsOptions extends KafkaTlsCredentialsOptions {
   /** An access token that something else renews. It is read, or the function is called, for each new connection. */
   readonly token?: SecretReference | KafkaTokenProvider | undefined;
-  /** The `https` URL that issues tokens for the client credentials grant. */
+  /** The `https` URL that issues tokens for the client credentials grant. On localhost, it may be `http`. */
   readonly tokenEndpoint?: string | undefined;
   readonly clientId?: SecretReference | undefined;
   readonly clientSecret?: SecretReference | undefined;
@@ -73,6 +73,7 @@ export interface KafkaProducerOptions {
   readonly deliveryTimeoutMs?: number | undefined;
   /**
    * Timeout for one response: 50 to 300,000; 32,000 by default, which exceeds the broker's `replica.lag.time.max.ms`.
+   * Keep it above that and the longest throttle.
    */
   readonly requestTimeoutMs?: number | undefined;
   /**
@@ -80,17 +81,26 @@ export interface KafkaProducerOptions {
    * are batched anyway.
    */
   readonly lingerMs?: number | undefined;
-  /** Maximum batch size: 1024 to 64 MiB; 128 KiB by default. Raised for topics with larger records. */
+  /**
+   * Maximum batch size: 1024 to 64 MiB; 128 KiB by default. Raised for topics with larger records. Each topic's
+   * `max.message.bytes` must allow its batches.
+   */
   readonly batchMaxBytes?: number | undefined;
   /** Maximum size of all unsettled records: 1 MiB to 2 GiB; 32 MiB by default; at least maxRequestBytes. */
   readonly bufferMaxBytes?: number | undefined;
   /** Maximum request size: 16 KiB to 100 MiB; 4 MiB by default; must exceed the largest batch. */
   readonly maxRequestBytes?: number | undefined;
-  /** Maximum concurrent requests per broker, each on its own connection: 1 to 5; 5 by default. */
+  /**
+   * Maximum concurrent requests per broker, each on its own connection: 1 to 5; 5 by default. A partition has at most
+   * one.
+   */
   readonly maxInFlightRequests?: number | undefined;
   /** Maximum concurrent publishes: 1 to 10,000; 256 by default. */
   readonly maximumAdmitted?: number | undefined;
-  /** Maximum publish duration. Default and minimum: admissionTimeoutMs + maxBlockMs + deliveryTimeoutMs + 2000. */
+  /**
+   * Maximum publish duration. Default and minimum: admissionTimeoutMs + maxBlockMs + deliveryTimeoutMs + 2000. The
+   * relay's claim lease must be longer.
+   */
   readonly attemptBudgetMs?: number | undefined;
   /** How long shutdown or credential rotation waits for in-flight records: 0 to 600,000; 10,000 by default. */
   readonly drainTimeoutMs?: number | undefined;
@@ -147,7 +157,10 @@ export interface ProvisioningOptions {
 
 /** Kafka publisher options. `clusterId`, `bootstrapServers`, `securityProfile` and `destinations` are required. */
 export interface KafkaOptions {
-  /** `ACTIVE` by default. */
+  /**
+   * `ACTIVE` by default. `DISABLED` opens no connection, starts no timer and reads no secret. `QUALIFICATION_ONLY` is
+   * for the qualification tests.
+   */
   readonly activation?: Activation | undefined;
   /** Expected cluster id (`kafka-cluster.sh cluster-id`). Any other cluster is rejected. */
   readonly clusterId: string;
@@ -156,13 +169,20 @@ export interface KafkaOptions {
   /** Identifies this client in quotas and broker logs. `mmmq` by default. */
   readonly clientId?: string | undefined;
   readonly securityProfile: SecurityProfile;
-  /** What the security profile needs. Rejected with plaintext. */
+  /**
+   * What the security profile needs. Rejected with plaintext. A secret is a reference, `env:NAME` or `file:/path`, and
+   * never a literal.
+   */
   readonly credentials?:
     KafkaCredentialsOptions | KafkaOAuthCredentialsOptions | KafkaTlsCredentialsOptions | undefined;
   /** Allows plaintext to remote hosts on a trusted network. False by default; ignored with NODE_ENV=production. */
   readonly allowPlaintext?: boolean | undefined;
+  /** The only profile, and the default: `acks=all` with idempotence. */
   readonly producerProfile?: typeof PRODUCER_PROFILE | undefined;
-  /** Timeout for TCP, TLS and SASL together: 1 to 60,000; 5000 by default; at most maxBlockMs. */
+  /**
+   * Timeout for TCP, TLS and SASL together: 1 to 60,000; 5000 by default; at most maxBlockMs. Version negotiation gets
+   * as long again.
+   */
   readonly connectTimeoutMs?: number | undefined;
   readonly producer?: KafkaProducerOptions | undefined;
   /** Must include every binding revision that may still be pending in the outbox. */

@@ -16,19 +16,26 @@ export interface RelayOptions {
   readonly fanIn?: number | undefined;
   /**
    * Lease of a claim, in milliseconds: 1000 to 3,600,000; 60000 by default. The in-flight records of a crashed process
-   * wait this long.
+   * wait this long. It must exceed `admissionReserveMs` + one attempt + `outcomeReserveMs` + `safetyMarginMs`. One
+   * attempt is `attemptTimeoutMs` + 250 for an mmmq broker, and `producer.attemptBudgetMs` for Kafka.
    */
   readonly claimLeaseMs?: number | undefined;
-  /** Maximum attempts per delivery: 1 to 10,000; 50 by default. */
+  /**
+   * Maximum attempts per delivery generation: 1 to 10,000; 50 by default. A 401, 403 or 429 from an mmmq broker does
+   * not count.
+   */
   readonly maxAttempts?: number | undefined;
   /** An alias of `maxAttempts`. Give only one of them. */
   readonly maximumRelayAttempts?: number | undefined;
   /**
    * How long after its append an event is retried, in milliseconds: 1000 to 30 days; 86,400,000 by default. Stored with
-   * each event at append time.
+   * each event at append time. Use the same value in all processes that share a database.
    */
   readonly maximumAutomaticPublicationAgeMs?: number | undefined;
-  /** Delay between attempts. By default it starts at 1000 ms and doubles up to 300,000 ms, plus up to 20% jitter. */
+  /**
+   * Delay between attempts. By default it starts at 1000 ms and doubles up to 300,000 ms, plus up to 20% jitter. The
+   * delays are 1 ms to 1 day, and `jitter` is 0 to 1.
+   */
   readonly backoff?: Partial<RetryBackoff> | undefined;
   /** Backoff overrides per failure class, such as `{ THROTTLED: { initialMs: 5000 } }`; none by default. */
   readonly failureClassBackoff?: FailureClassBackoff | undefined;
@@ -38,7 +45,10 @@ export interface RelayOptions {
    * How often a busy relay checks for scopes whose head needs promotion, in milliseconds: 1 to 60,000; 250 by default.
    */
   readonly triageIntervalMs?: number | undefined;
-  /** Time reserved between claim and publish, in milliseconds: 1 to 600,000; 1000 by default. */
+  /**
+   * Time reserved between claim and publish, in milliseconds: 1 to 600,000; 1000 by default. A claim waits at most this
+   * long while the Kafka publisher changes its generation, as in a secret rotation.
+   */
   readonly admissionReserveMs?: number | undefined;
   /** Time reserved between the outcome and its commit, in milliseconds: 1 to 600,000; 5000 by default. */
   readonly outcomeReserveMs?: number | undefined;

@@ -16,13 +16,24 @@ export type Activation = (typeof Activation)[keyof typeof Activation];
 
 /** The outbox must be in the application's own database. */
 export interface OutboxDatabaseOptions {
-  /** `postgresql://user:password@host:5432/database`, of the server or of a pooler such as PgBouncer. */
+  /**
+   * `postgresql://user:password@host:5432/database`, of the server or of a pooler such as PgBouncer. Any form that `pg`
+   * accepts works. A remote host needs TLS through `sslmode` (use `verify-full`), `ssl` or `PGSSLMODE`. The module
+   * overrides the string's timeouts and `application_name`. PgBouncer may be in session or transaction mode, and may
+   * reject the parameter `options`.
+   */
   readonly connectionString: string;
-  /** For credentials that rotate. */
+  /** Returns the current password. Each new connection calls it. */
   readonly password?: DatabasePassword | undefined;
-  /** `mmmq_outbox` by default. */
+  /**
+   * 1 to 63 bytes, without quotes or control characters; `mmmq_outbox` by default. Create it beforehand if the role
+   * cannot create schemas.
+   */
   readonly schema?: string | undefined;
-  /** Pool size, in addition to the application's connections: 1 to 200; 10 by default. */
+  /**
+   * Pool size, in addition to the application's connections: 1 to 200; 10 by default. With a relay, at least
+   * `relay.workers` + 5.
+   */
   readonly maxConnections?: number | undefined;
   /** 1 to 600,000 ms; 5000 by default. */
   readonly connectTimeoutMs?: number | undefined;
@@ -30,9 +41,12 @@ export interface OutboxDatabaseOptions {
   readonly lockTimeoutMs?: number | undefined;
   /** 1 to 600,000 ms; 10000 by default. Must be below `queryTimeoutMs`. */
   readonly statementTimeoutMs?: number | undefined;
-  /** 1 to 600,000 ms; 12000 by default. */
+  /** The client-side timeout of a query: 1 to 600,000 ms; 12000 by default. */
   readonly queryTimeoutMs?: number | undefined;
-  /** How long startup waits for a database that is unavailable: 0 to 3,600,000 ms; 0 by default. */
+  /**
+   * How long startup waits for a database that is unavailable: 0 to 3,600,000 ms; 0 by default. A wrong password or a
+   * missing migration fails at once. A server that reports that it is starting gets at least a minute.
+   */
   readonly startupWaitMs?: number | undefined;
   /** Allows a connection to a remote host without TLS; false by default. */
   readonly allowPlaintext?: boolean | undefined;
@@ -72,7 +86,7 @@ export interface BacklogOptions {
   readonly maxOldestAgeMs?: number | undefined;
   /** Maximum size of the outbox tables; no limit by default. */
   readonly maxBytes?: number | undefined;
-  /** What happens to appends above a limit; `accept` by default. */
+  /** What happens to appends above a limit; `accept` by default. `refuse` needs at least one limit. */
   readonly whenFull?: WhenFull | undefined;
   /** Time between samples, in milliseconds: 1 second to 1 hour; 15,000 by default. */
   readonly sampleIntervalMs?: number | undefined;
@@ -91,12 +105,16 @@ export interface CdcOptions {
 
 /** Options of `OutboxModule.forRoot`. */
 export interface OutboxModuleOptions {
+  /**
+   * With `DISABLED`, the module opens no connection, starts no timer and registers no route. Health is up, and `append`
+   * fails. Startup fails if the application emits a contract; register it under `reads` instead.
+   */
   readonly activation: Activation;
   /** Required if the outbox is active. */
   readonly database?: OutboxDatabaseOptions | undefined;
   /**
    * Options for an mmmq broker publisher, whose bindings come from the contracts, or any other publisher. The module
-   * closes it.
+   * closes it. Required with a relay.
    */
   readonly publisher?: MessagePublisher | Omit<MmmqBrokerPublisherOptions, 'bindings'> | undefined;
   /** Relay options, or false if this process only appends and another one publishes. */

@@ -10,7 +10,7 @@ const MAX_ATTEMPTS = 20;
 export type AttemptOutcome = 'active' | 'completed' | 'failed' | 'stalled' | 'cancelled';
 
 export interface Attempt {
-  /** The job's `attemptsStarted` during this attempt. */
+  /** The job's `attemptsStarted` during this attempt. A start that only postponed the job is not listed. */
   readonly attempt: number;
   /** The worker's option `name`. */
   readonly worker: string | undefined;
@@ -18,6 +18,7 @@ export interface Attempt {
   /** Undefined while it is active. A stalled attempt lasts until the stall is noticed. */
   readonly durationMs: number | undefined;
   readonly outcome: AttemptOutcome;
+  /** The message of the processor's error. */
   readonly error: string | undefined;
 }
 

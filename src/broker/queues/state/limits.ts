@@ -3,9 +3,12 @@ import { ErrorCode, MmmqError } from '../../../core/index.js';
 
 /** Past a limit, a call is rejected and stores nothing. */
 export interface QueueLimits {
-  /** The size of a job's data, result or progress, or of a log line, in bytes. Default 8 MiB. */
+  /** The size of a job's data, result or progress, or of a log line, in bytes. Default 8 MiB, at most 128 MiB. */
   readonly maxDataBytes: number;
-  /** The number of jobs in all queues and states. Default ten million, or as many as fit in the heap. */
+  /**
+   * The number of jobs in all queues and states, at most 16 million. Default ten million, or one per 700 bytes of the
+   * heap limit if that is fewer.
+   */
   readonly maxJobs: number;
   /** Default 10,000. */
   readonly maxQueues: number;
