@@ -26,7 +26,10 @@ export interface DispatcherRequest {
   readonly body?: 'message' | 'content' | 'cloudevents-binary' | 'cloudevents-structured' | undefined;
   /** Responses show each text as `(hidden)`. Sending that back keeps the text. */
   readonly headers?: Readonly<Record<string, string | { readonly secret: string }>> | undefined;
-  /** Names of secrets in the broker's settings. */
+  /**
+   * Names of secrets in the broker's settings, or values that start with `whsec_`. A value is stored encrypted with the
+   * secret `signing-secrets-key`. Responses show it as a name, `stored-…`. Sending that back keeps the value.
+   */
   readonly signingSecrets?: readonly string[] | undefined;
   /** What the id of a signed request depends on. Default `digest` with the body `content`, and otherwise `position`. */
   readonly webhookId?: 'position' | 'digest' | undefined;

@@ -33,6 +33,10 @@ export function describeActions(stage: Stage): void {
       await until(() => busy.acceptedBy('auditor').length === 2);
 
       await tab.button('Edit').click();
+      await field('Signing secrets').fill('unknown');
+      await tab.button('Save').click();
+      await tab.sees('signingSecrets: the secret in signingSecrets is not in mmmq.secrets', tab.dialog);
+      await field('Signing secrets').fill('');
       await field('Timeout').fill('5000');
       await tab.confirm('Save');
       const { settings } = await get<DispatcherDetail>('dispatchers/auditor');
@@ -48,7 +52,7 @@ export function describeActions(stage: Stage): void {
       await tab.button('Forget').click();
       await tab.confirm('Forget checkpoints');
       await tab.sees('No dispatcher reads this topic');
-      expect(tab.takeProblems(/status of 404/)).toEqual([]);
+      expect(tab.takeProblems(/status of 40[04]/)).toEqual([]);
     });
 
     it('edits a webhook, and keeps the settings that the form does not show', async () => {

@@ -10,7 +10,7 @@ export class Secrets {
   static readonly NONE: Secrets = new Secrets({}, '', () => undefined);
 
   /** Private at run time, so that printing the settings shows no value. */
-  readonly #secrets: ReadonlyMap<string, Secret>;
+  #secrets: ReadonlyMap<string, Secret>;
 
   /** @param references a valid `mmmq.secrets` */
   constructor(
@@ -25,6 +25,13 @@ export class Secrets {
       return secretOf(text, failure?.missing === true ? 'its file does not exist' : 'its file is not readable text');
     };
     this.#secrets = new Map(Object.entries(references).map(([name, reference]) => [name, read(reference)]));
+  }
+
+  /** A copy with further secrets. */
+  with(others: readonly (readonly [name: string, secret: Secret])[]): Secrets {
+    const copy = new Secrets({}, '', () => undefined);
+    copy.#secrets = new Map([...this.#secrets, ...others]);
+    return copy;
   }
 
   has(name: string): boolean {

@@ -79,8 +79,8 @@ async function set(context: Context<SettingOptions>, name: string): Promise<void
   await context.output.result(detail, () => [isSame ? `${name} already has these settings.` : `Changed ${name}.`]);
 }
 
-function put(
-  { client, options }: Context<SettingOptions>,
+async function put(
+  { client, options, shell }: Context<SettingOptions>,
   name: string,
   old: DispatcherRequest,
 ): Promise<DispatcherDetail> {
@@ -88,7 +88,7 @@ function put(
   if (!maxMessages && options.batchBytes !== undefined) throw new CommandError('--batch-bytes needs --batch');
   const body: DispatcherRequest = {
     ...old,
-    ...endpointSettings(options, old),
+    ...(await endpointSettings(options, old, shell)),
     ...flowSettings(options, old),
     patterns: options.pattern ?? old.patterns,
     start: options.start ?? old.start,
@@ -101,7 +101,7 @@ function put(
     },
     batch: maxMessages ? { maxMessages, maxBytes: options.batchBytes ?? old.batch?.maxBytes } : undefined,
   };
-  return client.call('PUT', route`dispatchers/${name}`, { body });
+  return await client.call('PUT', route`dispatchers/${name}`, { body });
 }
 
 async function remove(context: Context<{ forget?: boolean }>, name: string): Promise<void> {

@@ -1,6 +1,10 @@
 import { type Command, Option } from 'commander';
 import type { DispatcherRequest } from '../../admin-api/index.js';
+import { SIGNING_SECRET_RULE, signingKeyOf } from '../../core/index.js';
 import { header, listOf, positive } from './arguments.js';
+import { CommandError } from './command.error.js';
+import { readInput } from './input.js';
+import type { Shell } from './shell.js';
 
 type Pairs = readonly (readonly [name: string, value: string])[];
 
@@ -16,6 +20,7 @@ export interface EndpointFlags {
   readonly secretHeader?: Pairs;
   readonly removeHeader?: readonly string[];
   readonly signingSecret?: readonly string[] | false;
+  readonly signingSecretFile?: string;
   readonly webhookId?: DispatcherRequest['webhookId'];
   readonly caSecret?: string | false;
   readonly proxy?: boolean;
@@ -41,6 +46,7 @@ export function withEndpointFlags(command: Command): Command {
     .option('--header <name=value>', 'a request header; may be repeated', pairs)
     .option('--secret-header <name=secret>', 'a request header from mmmq.secrets; may be repeated', pairs)
     .option('--signing-secret <secret>', 'the name of a secret that signs requests; may be repeated', listOf(String))
+    .option('--signing-secret-file <path>', 'add a signing secret from a file, or - for standard input')
     .addOption(new Option('--webhook-id <kind>', 'what the id of a request depends on').choices(['position', 'digest']))
     .option('--ca-secret <secret>', 'the name of a secret with the certificates to trust')
     .option('--proxy', "connect through the broker's HTTPS_PROXY")
@@ -58,8 +64,13 @@ export function withRemovalFlags(command: Command): Command {
 }
 
 /** The endpoint settings after the flags are applied to the old ones. */
-export function endpointSettings(flags: EndpointFlags, old: DispatcherRequest): Partial<DispatcherRequest> {
-  const { host, endpoint } = flags;
+export async function endpointSettings(
+  flags: EndpointFlags,
+  old: DispatcherRequest,
+  shell: Shell,
+): Promise<Partial<DispatcherRequest>> {
+  const { host, endpoint, signingSecretFile } = flags;
+  const kept = changed(flags.signingSecret, old.signingSecrets);
   return {
     ...((host ?? endpoint) !== undefined && { host, url: endpoint }),
     maxAttempts: changed(flags.maxAttempts, old.maxAttempts),
@@ -67,7 +78,8 @@ export function endpointSettings(flags: EndpointFlags, old: DispatcherRequest): 
     answer: flags.answer ?? old.answer,
     body: flags.body ?? old.body,
     headers: headersOf(flags, old),
-    signingSecrets: changed(flags.signingSecret, old.signingSecrets),
+    signingSecrets:
+      signingSecretFile === undefined ? kept : [...(kept ?? []), await secretIn(shell, signingSecretFile)],
     webhookId: flags.webhookId ?? old.webhookId,
     caSecret: changed(flags.caSecret, old.caSecret),
     proxy: changed(flags.proxy, old.proxy),
@@ -77,6 +89,13 @@ export function endpointSettings(flags: EndpointFlags, old: DispatcherRequest): 
 
 export function changed<T>(given: T | false | undefined, old: T | undefined): T | undefined {
   return given === false ? undefined : (given ?? old);
+}
+
+/** The broker tells a value from a name by its prefix. */
+async function secretIn(shell: Shell, path: string): Promise<string> {
+  const secret = (await readInput(shell, path)).toString().trim();
+  if (signingKeyOf(secret) === undefined) throw new CommandError(`the signing secret must be ${SIGNING_SECRET_RULE}`);
+  return secret.startsWith('whsec_') ? secret : `whsec_${secret}`;
 }
 
 function headersOf(flags: EndpointFlags, old: DispatcherRequest): DispatcherRequest['headers'] {

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { conflictError, isConflict, type ControlEntry, type ControlStore } from '../../../core/index.js';
 import type { DispatcherDefinition } from '../../settings/index.js';
 import type { Move, Directives } from '../directives.js';
+import type { StoredSecrets } from './stored-secrets.js';
 
 /** Keeps a record far below the size limit of a message, even with the longest topic names. */
 const MAX_TOPICS_PER_PART = 1000;
@@ -17,6 +18,15 @@ interface DefinitionRecord {
   readonly definition: DispatcherDefinition;
   /** The move to the start position. It is named here so that one put creates the dispatcher and its start. */
   readonly moveId?: string | undefined;
+  readonly secrets?: StoredSecrets | undefined;
+}
+
+/** A run-time dispatcher as it is stored. Its version changes with every put. */
+export interface StoredDefinition {
+  /** Not validated. */
+  readonly definition: DispatcherDefinition;
+  readonly secrets: StoredSecrets | undefined;
+  readonly version: number;
 }
 
 /** The patterns of a dispatcher from the settings or from code. They hold retention while its nodes are down. */
@@ -33,7 +43,7 @@ type Offsets = ReadonlyMap<string, number>;
  *
  * | Key | Meaning |
  * |---|---|
- * | `dispatcher/<name>` | The definition of a run-time dispatcher. |
+ * | `dispatcher/<name>` | The definition of a run-time dispatcher, and its {@link StoredSecrets}. |
  * | `declared/<name>` | The {@link Declaration} of any other dispatcher. Only on a shared engine. |
  * | `webhook-ids/<name>` | The messages that keep an id without a digest. `WebhookDigests` writes it. |
  * | `pause/<name>` | It is paused. |
@@ -112,10 +122,11 @@ export class DispatcherRecords {
     return this.moves.get(name)?.offsets.get(topic);
   }
 
-  /** The definition is not validated. Its version changes with every put. */
-  definitionOf(name: string): { readonly definition: DispatcherDefinition; readonly version: number } | undefined {
+  definitionOf(name: string): StoredDefinition | undefined {
     const entry = this.store.get(`dispatcher/${name}`);
-    return entry && { definition: (entry.value as DefinitionRecord).definition, version: entry.version };
+    if (entry === undefined) return undefined;
+    const { definition, secrets } = entry.value as DefinitionRecord;
+    return { definition, secrets, version: entry.version };
   }
 
   /** Whether a start position or a seek was ever recorded. */
@@ -158,7 +169,7 @@ export class DispatcherRecords {
    * Adds a run-time dispatcher.
    * @param start its start offsets; given only if the name has no checkpoints
    */
-  async create(definition: DispatcherDefinition, start: Offsets | undefined): Promise<void> {
+  async create(definition: DispatcherDefinition, start: Offsets | undefined, secrets?: StoredSecrets): Promise<void> {
     const { name } = definition;
     const key = `dispatcher/${name}`;
     if (this.store.get(key) !== undefined) throw conflictError(key);
@@ -168,16 +179,18 @@ export class DispatcherRecords {
     const parts = leftovers.filter((each) => each.startsWith('move-part/'));
     await this.delete(leftovers.filter((each) => !each.startsWith('move-part/')));
     const put = (moveId?: string): Promise<number> =>
-      this.store.put(key, { definition, moveId } satisfies DefinitionRecord, { ifVersion: 0 });
+      this.store.put(key, { definition, moveId, secrets } satisfies DefinitionRecord, { ifVersion: 0 });
     await (start === undefined || start.size === 0 ? put() : this.withParts(name, start, put));
     await this.delete(parts);
   }
 
   /** @param ifVersion the version that the new definition was checked against */
-  async change(definition: DispatcherDefinition, ifVersion: number): Promise<void> {
+  async change(definition: DispatcherDefinition, ifVersion: number, secrets?: StoredSecrets): Promise<void> {
     const key = `dispatcher/${definition.name}`;
     const previous = this.store.get(key)?.value as DefinitionRecord | undefined;
-    await this.store.put(key, { definition, moveId: previous?.moveId } satisfies DefinitionRecord, { ifVersion });
+    await this.store.put(key, { definition, moveId: previous?.moveId, secrets } satisfies DefinitionRecord, {
+      ifVersion,
+    });
   }
 
   /** The definition goes first, so that a crash cannot resume the dispatcher. */

@@ -2,13 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { OnEvent } from '@nestjs/event-emitter';
 import { backoffMs, systemClock, WaitEnd, Isolation } from '../../../common/async/index.js';
 import { ENGINE, errorMessage, TopicPattern, type Claim, type Engine } from '../../../core/index.js';
-import {
-  accessOf,
-  dispatcherSettings,
-  Secrets,
-  type DispatcherDefinition,
-  type DispatcherSettings,
-} from '../../settings/index.js';
+import { accessOf, dispatcherSettings, Secrets, type DispatcherSettings } from '../../settings/index.js';
 import { TOPIC_QUEUE_INITIALIZED, TopicQueueInitialized, TopicQueueService } from '../../topic-queue/index.js';
 import { FailureReason } from '../consumer-client/index.js';
 import { dispatcherOf, targetOf, type Dispatcher } from '../dispatcher.js';
@@ -17,13 +11,14 @@ import { RetryJournal } from '../retries/retry-journal.js';
 import { AllowedHostConsumerClient } from './allowed-host.consumer-client.js';
 import { AllowedHosts } from './allowed-hosts.js';
 import { DispatcherDirectory } from './dispatcher-directory.js';
-import { DispatcherRecords } from './dispatcher-records.js';
+import { DispatcherRecords, type StoredDefinition } from './dispatcher-records.js';
 import { DispatcherReports } from './dispatcher-reports.js';
 import { NameLocks } from './name-locks.js';
 import { NodeReports } from './node-reports.js';
 import { NodeWatch } from './node-watch.js';
 import { DirectiveFinisher } from './directive-finisher.js';
 import { offsetsAt, startPosition } from './positions.js';
+import { withStoredSecrets } from './stored-secrets.js';
 
 /** Other nodes need up to 6 s to stop a dispatcher and release its claims. These tries span about 8 s. */
 const FORGET_RETRIES = { tries: 12, backoff: { initialMs: 20, maxMs: 1500 } };
@@ -277,7 +272,7 @@ export class DispatcherSupervisor {
     this.runTime.delete(key);
     try {
       const stored = this.records.mustForget(name) ? undefined : this.records.definitionOf(name);
-      if (stored !== undefined) this.startRunTime(stored.definition, stored.version);
+      if (stored !== undefined) this.startRunTime(stored);
       if (previousRun !== undefined) this.find(name)?.currentRun?.inherit(previousRun.counters);
     } finally {
       this.all = [...this.declared.values(), ...Array.from(this.runTime.values(), ({ dispatcher }) => dispatcher)];
@@ -287,15 +282,16 @@ export class DispatcherSupervisor {
     else if (isForgotten && !this.runTime.has(key)) await this.engine.forget(name);
   }
 
-  private startRunTime(definition: DispatcherDefinition, version: number): void {
+  private startRunTime({ definition, secrets: stored, version }: StoredDefinition): void {
     const [settings] = dispatcherSettings([definition], 'a dispatcher added through the admin API');
     if (settings === undefined || this.runtime === undefined) throw new Error('the supervisor is not started');
-    const access = accessOf(settings, this.secrets);
+    const secrets = withStoredSecrets(this.secrets, settings.name, stored);
+    const access = accessOf(settings, secrets);
     const client = new AllowedHostConsumerClient(targetOf(settings), this.allowedHosts, access);
     const dispatcher = dispatcherOf(settings, client, 'api');
     const block = client.isRefused ? FailureReason.hostNotAllowed : access.problem?.rule;
     if (block !== undefined) logger.warn(`dispatcher ${settings.name} sends nothing: ${block}`);
-    dispatcher.attach(this.runtime, this.secrets);
+    dispatcher.attach(this.runtime, secrets);
     this.runTime.set(settings.name.toLowerCase(), { dispatcher, client, block, version });
     this.follow(dispatcher);
     if (!this.isAnnouncing) return;

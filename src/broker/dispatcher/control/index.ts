@@ -9,3 +9,4 @@ export { NameLocks } from './name-locks.js';
 export { NodeReports } from './node-reports.js';
 export { offsetsAt } from './positions.js';
 export { waitingIn } from './dispatcher-reports.js';
+export { isSecretValue, isStoredName, sealSecrets, withStoredSecrets, type StoredSecrets } from './stored-secrets.js';

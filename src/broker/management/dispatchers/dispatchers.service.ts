@@ -22,16 +22,21 @@ import {
 import {
   AllowedHosts,
   DispatcherSupervisor,
+  isStoredName,
   NameLocks,
   NodeReports,
   offsetsAt,
+  sealSecrets,
   targetOf,
+  withHiddenValues,
+  withStoredSecrets,
   withStoredValues,
   type DispatcherRecords,
   type Directives,
   type LiveDispatcher,
+  type StoredSecrets,
 } from '../../dispatcher/index.js';
-import { accessOf, type DispatcherSettings } from '../../settings/index.js';
+import { accessOf, HIDDEN, type DispatcherSettings } from '../../settings/index.js';
 import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
 import { checkTimeUnit } from '../request-checks.js';
 import { TrimLock } from '../retention/trim-lock.js';
@@ -105,17 +110,28 @@ export class DispatchersService implements OnModuleDestroy {
       await this.assertNotElsewhere(name);
       const stored = this.records.definitionOf(name);
       if (stored === undefined) await this.assertNoCaseClash(name);
-      const settings = withStoredValues(requested, stored?.definition);
-      await this.assertUsable(settings);
-      if (stored === undefined) await this.create(settings);
+      const whole = withStoredValues(requested, stored?.definition);
+      const { settings, stored: secrets } = sealSecrets(whole, stored?.secrets, this.supervisor.secrets);
+      await this.assertUsable(settings, secrets);
+      if (stored === undefined) await this.create(settings, secrets);
       // A change restarts the dispatcher, which a repeated request should not do.
       else if (!isDeepStrictEqual(stored.definition, JSON.parse(JSON.stringify(settings))))
-        await this.records.change(settings, stored.version);
+        await this.records.change(settings, stored.version, secrets);
       return stored === undefined;
     });
     // The caller reads the start positions next. If they take too long, the dispatcher exists all the same.
     if (isCreated) await this.carriedOut(name, ({ move }) => move === undefined);
     return { isCreated };
+  }
+
+  /**
+   * The settings of a request, for the audit log. An unknown signing secret may be a value without its prefix.
+   * @internal
+   */
+  auditable(settings: DispatcherSettings): DispatcherSettings {
+    const shown = (entry: string): string =>
+      this.supervisor.secrets.has(entry) || isStoredName(entry) ? entry : HIDDEN;
+    return { ...withHiddenValues(settings), signingSecrets: settings.signingSecrets?.map(shown) };
   }
 
   /**
@@ -228,9 +244,9 @@ export class DispatchersService implements OnModuleDestroy {
   }
 
   /** Two nodes can add names that differ only in case. Every node runs the earlier one, so the later one withdraws. */
-  private async create(settings: DispatcherSettings): Promise<void> {
+  private async create(settings: DispatcherSettings, secrets: StoredSecrets | undefined): Promise<void> {
     const { name } = settings;
-    await this.records.create(settings, await this.supervisor.startOffsets(settings));
+    await this.records.create(settings, await this.supervisor.startOffsets(settings), secrets);
     await this.engine.control.refresh();
     const first = this.records.definedNames.find((each) => each.toLowerCase() === name.toLowerCase()) ?? name;
     if (first === name) return;
@@ -332,7 +348,7 @@ export class DispatchersService implements OnModuleDestroy {
     return topicQueue;
   }
 
-  private async assertUsable(settings: DispatcherSettings): Promise<void> {
+  private async assertUsable(settings: DispatcherSettings, secrets: StoredSecrets | undefined): Promise<void> {
     const host = targetOf(settings);
     if (!(await this.allowedHosts.allows(host, settings.proxy))) {
       const entry = settings.proxy === true ? 'name, which the proxy resolves,' : 'name or address';
@@ -340,7 +356,7 @@ export class DispatchersService implements OnModuleDestroy {
       const field = settings.url === undefined ? 'host' : 'url';
       throw new OperationError(403, `the host ${host.origin} is not allowed: ${advice}`, field);
     }
-    const { problem } = accessOf(settings, this.supervisor.secrets);
+    const { problem } = accessOf(settings, withStoredSecrets(this.supervisor.secrets, settings.name, secrets));
     if (problem !== undefined) throw new OperationError(400, `${problem.property}: ${problem.rule}`, problem.property);
   }
 

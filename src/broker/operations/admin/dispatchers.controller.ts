@@ -1,7 +1,6 @@
 import { Controller, Delete, Get, Param, Post, Put, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import { byName, type DispatcherView, pageByName } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
-import { withHiddenValues } from '../../dispatcher/index.js';
 import { dispatcherSettingsOf, type Field } from '../../management/index.js';
 import { AdminController } from './admin.controller.js';
 import { ADMIN_PATH } from './admin.services.js';
@@ -32,7 +31,7 @@ export class DispatchersController extends AdminController {
     return this.endpoint.json(response, 'admin', async (exchange) => {
       // Validated before it is audited, because an invalid URL may contain a password.
       const settings = await exchange.body((body) => dispatcherSettingsOf(name, body));
-      const parameters = withHiddenValues(settings);
+      const parameters = dispatchers.auditable(settings);
       const { isCreated } = await exchange.audited({ act: 'dispatcher.put', target: name, parameters }, () =>
         dispatchers.put(name, settings),
       );

@@ -31,6 +31,7 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
     url: old?.url ?? '',
     maxAttempts: String(old?.maxAttempts ?? ''),
     patterns: old?.patterns.join(', ') ?? '',
+    signingSecrets: old?.signingSecrets?.join(', ') ?? '',
     start: old?.start ?? 'first',
     order: String(old?.order ?? 'topic'),
     concurrency: String(old?.concurrency ?? ''),
@@ -53,12 +54,14 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
     const maxMessages = optionalNumber(form['batch.maxMessages']);
     const perSecond = optionalNumber(form['rate.perSecond']);
     const order = form.order === 'key' || form.order === 'none' ? form.order : undefined;
+    const signingSecrets = form.signingSecrets.split(/[\s,]+/).filter(Boolean);
     const request: DispatcherRequest = {
       // PUT replaces every setting, also those that the form does not show.
       ...old,
       ...(isExact ? { url: form.url.trim() } : { host: form.host.trim() }),
       maxAttempts: optionalNumber(form.maxAttempts),
       patterns: form.patterns.split(/[\s,]+/).filter(Boolean),
+      signingSecrets: signingSecrets.length === 0 ? undefined : signingSecrets,
       start: form.start,
       order,
       concurrency: optionalNumber(form.concurrency),
@@ -99,6 +102,13 @@ export function EditDialog({ dispatcher }: { readonly dispatcher?: DispatcherVie
         isCode
         hint="* matches one word, and ** any number of words."
         {...bind('patterns')}
+      />
+      <Field
+        label="Signing secrets"
+        placeholder="Not signed"
+        isCode
+        hint="Names in mmmq.secrets, or values that start with whsec_. A value is never shown again."
+        {...bind('signingSecrets')}
       />
       {!dispatcher && <Field label="Start" options={STARTS} {...bind('start')} />}
       <Field label="Order" options={ORDERS} {...bind('order')} />
