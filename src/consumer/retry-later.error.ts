@@ -9,8 +9,8 @@ const MAX_MS = 86_400_000;
  *
  *     throw new RetryLater(30_000, 'the mail server is being restarted');
  *
- * With `LocalModule` a delay above 0 is exact. Over HTTP it is rounded up to seconds, and the dispatcher waits at least
- * its own backoff. Both wait at most `backoff.max-ms`.
+ * With `LocalModule` or `TestingBroker`, a delay above 0 is exact. Over HTTP it is rounded up to seconds, and the
+ * dispatcher waits at least its own backoff. Both wait at most `backoff.max-ms`.
  */
 export class RetryLater extends MmmqError {
   /**

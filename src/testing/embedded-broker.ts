@@ -1,10 +1,10 @@
 // Unlike the globals, these keep running under Jest's fake timers.
 import { performance } from 'node:perf_hooks';
-import { setTimeout } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { INestApplicationContext } from '@nestjs/common';
 import type { TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
-import { DispatcherRegistry } from '../broker/dispatcher/index.js';
+import { DispatcherRegistry, WorkerState } from '../broker/dispatcher/index.js';
 import { SchedulesService } from '../broker/schedules/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { type Clock, systemClock } from '../common/async/index.js';
@@ -15,8 +15,13 @@ import type { TestingClock } from './testing.clock.js';
 import { advanceInSteps, TimedMessages } from './timed-messages.js';
 
 export interface MemoryStorageOptions {
-  /** Supplies the time for timestamps, delays, time to live and schedules. Backoffs and timeouts take real time. */
+  /** Supplies the time for timestamps, delays, time to live and schedules. Timeouts and rate limits take real time. */
   readonly clock?: TestingClock | undefined;
+  /**
+   * Makes backoffs and the delays of `RetryLater` follow `clock`, with no jitter. {@link advanceClock} then runs the
+   * retries on its way, and {@link untilDelivered} jumps to each retry. Default false: they take real time.
+   */
+  readonly backoffOnClock?: boolean | undefined;
 }
 
 export interface UntilDeliveredOptions {
@@ -27,17 +32,21 @@ export interface UntilDeliveredOptions {
 /** The default is below Jest's timeout, so that a test fails with the reason. */
 const TIMEOUT: IntegerRule = { min: 1, max: 3_600_000, byDefault: 4_000 };
 const POLL_MS = 2;
+const BACKOFF_HINT = '; to skip backoffs, use withMemoryStorage(builder, { clock, backoffOnClock: true })';
 /** The test clock behind each broker's clock. */
 const TESTING_CLOCKS = new WeakMap<Clock, TestingClock>();
 
 /**
  * Makes the application's `LocalModule` or `BrokerModule` store messages in memory. It then needs no data directory,
  * so test files can run in parallel. Each compiled module starts empty.
+ * @throws {MmmqError} if `backoffOnClock` is given without `clock`
  */
 export function withMemoryStorage(
   builder: TestingModuleBuilder,
-  { clock }: MemoryStorageOptions = {},
+  { clock, backoffOnClock = false }: MemoryStorageOptions = {},
 ): TestingModuleBuilder {
+  if (backoffOnClock && clock === undefined)
+    throw settingsError('backoffOnClock of withMemoryStorage needs a test clock; add clock: new TestingClock()');
   builder.overrideProvider(ENGINE).useFactory({ factory: () => new MemoryEngine() });
   if (clock === undefined) return builder;
   const brokerClock: Clock = { ...systemClock, now: () => clock.now(), isSimulated: true };
@@ -46,13 +55,17 @@ export function withMemoryStorage(
     override get clock(): Clock {
       return brokerClock;
     }
+
+    override get backoffClock(): Clock | undefined {
+      return backoffOnClock ? clock : undefined;
+    }
   }
   return builder.overrideProvider(TopicQueueService).useClass(ClockedTopicQueueService);
 }
 
 /**
  * Advances the clock of {@link withMemoryStorage}. It stops at each delayed or scheduled message and at the end, and
- * waits as {@link untilDelivered} does.
+ * waits as {@link untilDelivered} does. With `backoffOnClock` it also stops at each retry. Later ones wait.
  * @throws {MmmqError} if the application has no test clock, or one of the waits times out
  */
 export async function advanceClock(
@@ -65,47 +78,86 @@ export async function advanceClock(
     throw settingsError(
       'the application has no test clock; use withMemoryStorage(builder, { clock: new TestingClock() })',
     );
-  await advanceInSteps(clock, ms, async () => {
-    await untilDelivered(app, options);
-    return timedMessagesOf(app).nextDueAt;
-  });
-}
-
-function timedMessagesOf(app: INestApplicationContext): TimedMessages {
-  return new TimedMessages(app.get(DelayService, { strict: false }), app.get(SchedulesService, { strict: false }));
+  await advanceInSteps(clock, ms, async () => (await settled(app, deadlineOf(options))).nextAt);
 }
 
 /**
  * Waits until the dispatchers of the application's `LocalModule` or `BrokerModule` have delivered or dead-lettered
- * every stored message. That includes delayed and scheduled messages that are due. Backoffs take real time.
+ * every stored message. That includes delayed and scheduled messages that are due. Backoffs take real time,
+ * unless {@link withMemoryStorage} has `backoffOnClock`.
  * @throws {MmmqError} after `timeoutMs`, naming a message that is still waiting
  */
 export async function untilDelivered(app: INestApplicationContext, options: UntilDeliveredOptions = {}): Promise<void> {
+  const deadline = deadlineOf(options);
+  const clock = TESTING_CLOCKS.get(app.get(TopicQueueService, { strict: false }).clock);
+  for (;;) {
+    const { retry, nextAt } = await settled(app, deadline);
+    if (retry === undefined || clock === undefined) return;
+    assertInTime(deadline, retry);
+    clock.advance(Math.max(0, nextAt - clock.now()));
+  }
+}
+
+interface Deadline {
+  readonly timeoutMs: number;
+  readonly endMs: number;
+}
+
+/** The first undelivered message of a dispatcher and topic. */
+interface Undelivered {
+  readonly description: string;
+  readonly isBackingOff: boolean;
+}
+
+function deadlineOf(options: UntilDeliveredOptions): Deadline {
   const timeoutMs = new OptionRules('untilDelivered').integer('timeoutMs', options.timeoutMs, TIMEOUT);
+  return { timeoutMs, endMs: performance.now() + timeoutMs };
+}
+
+function assertInTime({ timeoutMs, endMs }: Deadline, waiting: string): void {
+  if (performance.now() >= endMs)
+    throw new MmmqError(ErrorCode.INVALID_VALUE, `not delivered within ${timeoutMs} ms: ${waiting}`);
+}
+
+/**
+ * Waits until only the test clock can cause progress.
+ * @returns a message that waits for the clock to be retried, if any, and the time of the next event
+ */
+async function settled(
+  app: INestApplicationContext,
+  deadline: Deadline,
+): Promise<{ readonly retry: string | undefined; readonly nextAt: number }> {
   const registry = app.get(DispatcherRegistry, { strict: false });
   const topicQueues = app.get(TopicQueueService, { strict: false });
-  const endMs = performance.now() + timeoutMs;
-  const timed = timedMessagesOf(app);
+  const timed = new TimedMessages(
+    app.get(DelayService, { strict: false }),
+    app.get(SchedulesService, { strict: false }),
+  );
+  const clock = topicQueues.backoffClock && TESTING_CLOCKS.get(topicQueues.clock);
   for (;;) {
     await timed.publishDue();
-    const isOverdue = timed.nextDueAt <= topicQueues.clock.now();
-    const waiting = firstWaiting(registry, topicQueues) ?? (isOverdue ? 'a delayed or scheduled message' : undefined);
-    if (waiting === undefined) return;
-    if (performance.now() >= endMs)
-      throw new MmmqError(ErrorCode.INVALID_VALUE, `not delivered within ${timeoutMs} ms: ${waiting}`);
+    // A worker whose backoff has just ended needs a turn to show it.
+    if (clock !== undefined) await setImmediate();
+    const undelivered = undeliveredOf(registry, topicQueues);
+    const wakeAt = clock?.nextWakeAt ?? Infinity;
+    const busy = undelivered.find(({ isBackingOff }) => !isBackingOff || wakeAt === Infinity);
+    if (busy === undefined && timed.nextDueAt > topicQueues.clock.now())
+      return { retry: undelivered[0]?.description, nextAt: Math.min(timed.nextDueAt, wakeAt) };
+    const hint = busy?.isBackingOff === true && clock === undefined ? BACKOFF_HINT : '';
+    assertInTime(deadline, `${busy?.description ?? 'a delayed or scheduled message'}${hint}`);
     await setTimeout(POLL_MS);
   }
 }
 
-function firstWaiting({ dispatchers }: DispatcherRegistry, topicQueues: TopicQueueService): string | undefined {
-  for (const dispatcher of dispatchers) {
+function undeliveredOf({ dispatchers }: DispatcherRegistry, topicQueues: TopicQueueService): readonly Undelivered[] {
+  return dispatchers.flatMap((dispatcher) => {
     const subscriptions = new Map(dispatcher.subscriptions.map((subscription) => [subscription.topic, subscription]));
-    for (const { topic, firstOffset, nextOffset: end } of topicQueues.topicQueues()) {
-      const { nextOffset = firstOffset, lastProblem } = subscriptions.get(topic) ?? {};
-      if (nextOffset >= end || !dispatcher.matches(topic)) continue;
+    return topicQueues.topicQueues().flatMap(({ topic, firstOffset, nextOffset: end }) => {
+      const { nextOffset = firstOffset, lastProblem, state } = subscriptions.get(topic) ?? {};
+      if (nextOffset >= end || !dispatcher.matches(topic)) return [];
       const reason = dispatcher.isPaused ? 'paused' : (lastProblem?.reason ?? 'no verdict yet');
-      return `dispatcher ${dispatcher.name}, topic ${topic}, offset ${nextOffset} (${reason})`;
-    }
-  }
-  return undefined;
+      const description = `dispatcher ${dispatcher.name}, topic ${topic}, offset ${nextOffset} (${reason})`;
+      return [{ description, isBackingOff: state === WorkerState.BACKING_OFF || state === 'window-full' }];
+    });
+  });
 }

@@ -2,8 +2,10 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { Injectable } from '@nestjs/common';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { SILENT } from '../../test/support/broker-application.js';
-import { ConsumerModule, type MessageContext, MessageListener } from '../consumer/index.js';
-import { LocalModule } from '../local/index.js';
+import { until } from '../../test/support/until.js';
+import { DispatcherRegistry, WorkerState } from '../broker/dispatcher/index.js';
+import { ConsumerModule, type MessageContext, MessageListener, RetryLater } from '../consumer/index.js';
+import { LocalModule, type LocalOptions } from '../local/index.js';
 import { Producer, ProducerModule } from '../producer/index.js';
 import {
   advanceClock,
@@ -51,10 +53,14 @@ async function onTestingBroker(schedules = [DAILY], dispatchers?: readonly Testi
   return { clock: broker.clock, advance: (ms: number) => broker.advance(ms), drain: () => broker.drain() };
 }
 
-async function onLocalModule(clock: TestingClock | null = new TestingClock(START)) {
-  const imports = [LocalModule.forRoot({ schedules: [DAILY] })];
+async function onLocalModule(
+  clock: TestingClock | null = new TestingClock(START),
+  backoffOnClock = false,
+  options: LocalOptions = {},
+) {
+  const imports = [LocalModule.forRoot({ schedules: [DAILY], ...options })];
   const builder = Test.createTestingModule({ imports, providers: [Listener] }).setLogger(SILENT);
-  app = await (await withMemoryStorage(builder, { clock: clock ?? undefined }).compile()).init();
+  app = await (await withMemoryStorage(builder, { clock: clock ?? undefined, backoffOnClock }).compile()).init();
   return { clock, advance: (ms: number) => advanceClock(app, ms), drain: () => untilDelivered(app) };
 }
 
@@ -127,6 +133,73 @@ describe('TestingBroker', () => {
     app.get(Listener).act = () => Promise.reject(new Error('no'));
     await broker.advance(1000);
     await expect(broker.drain()).rejects.toThrow('use advance(ms)');
+  });
+});
+
+describe.each(['topic', 'key'] as const)('a retry with the order %s', (order) => {
+  describe.each([
+    ['TestingBroker', () => onTestingBroker([], [{ name: 'all', patterns: ['*'], order }])],
+    ['backoffOnClock', () => onLocalModule(new TestingClock(START), true, { delivery: { order } })],
+  ])('on %s', (_, open) => {
+    /** Publishes a message whose first calls throw. `calls` has the time of each call. */
+    async function failing(...errors: Error[]) {
+      const kit = await open();
+      const calls: number[] = [];
+      app.get(Listener).act = () => {
+        const error = errors[calls.push(kit.clock.now() - START) - 1];
+        if (error !== undefined) throw error;
+      };
+      await app.get(Producer).produce('a', 1, { key: 'k' });
+      return { ...kit, calls };
+    }
+
+    it('comes at the millisecond that RetryLater asks for', async () => {
+      const { advance, calls } = await failing(new RetryLater(200), new RetryLater(1_500));
+      await advance(199);
+      expect(calls).toEqual([0]);
+      await advance(1);
+      expect(calls).toEqual([0, 200]);
+      await advance(HOUR);
+      expect(calls).toEqual([0, 200, 1_700]);
+    });
+
+    it('follows the backoff, and a drain jumps to it', async () => {
+      const { advance, drain, calls } = await failing(new Error('a'), new Error('b'), new RetryLater(60_000));
+      await advance(2_999);
+      expect(calls).toEqual([0, 1_000]);
+      await drain();
+      expect(calls).toEqual([0, 1_000, 3_000, 63_000]);
+    });
+  });
+});
+
+describe('backoffOnClock', () => {
+  it('leaves the rate limit and the shutdown in real time', async () => {
+    const options = { shutdownGraceMs: 1, delivery: { rate: { perSecond: 100 } } };
+    const { clock, drain } = await onLocalModule(new TestingClock(START), true, options);
+    for (const content of [1, 2, 3]) await app.get(Producer).produce('a', content);
+    await drain();
+    app.get(Listener).act = () => new Promise(() => undefined);
+    await app.get(Producer).produce('a', 4);
+    await until(() => app.get(Listener).handled.length === 4);
+    await app.close();
+    expect(clock.now()).toBe(START);
+  });
+
+  it('does not let a listener that always defers hang untilDelivered', async () => {
+    await onLocalModule(new TestingClock(START), true, { schedules: [] });
+    app.get(Listener).act = () => Promise.reject(new RetryLater(1_000));
+    await app.get(Producer).produce('a', 1);
+    await expect(untilDelivered(app, { timeoutMs: 100 })).rejects.toThrow('dispatcher local, topic a, offset 0');
+  });
+
+  it('needs a clock, and is suggested when a backoff outlasts the wait', async () => {
+    await expect(onLocalModule(null, true)).rejects.toThrow('needs a test clock');
+    await onLocalModule();
+    app.get(Listener).act = () => Promise.reject(new RetryLater(60_000));
+    await app.get(Producer).produce('a', 1);
+    await until(() => app.get(DispatcherRegistry).get('local').subscriptions[0]?.state === WorkerState.BACKING_OFF);
+    await expect(untilDelivered(app, { timeoutMs: 1 })).rejects.toThrow('{ clock, backoffOnClock: true }');
   });
 });
 

@@ -9,7 +9,7 @@ import {
   type TopicPattern,
 } from '../../core/index.js';
 import { DispatcherWorker } from './dispatcher-worker.js';
-import { graceMsOf, logger, type DispatcherRuntime } from './dispatcher.runtime.js';
+import { graceMsOf, logger, type DispatcherRuntime, runningClockOf } from './dispatcher.runtime.js';
 import type { LaneOrder } from './lanes/lane-state.js';
 import { LaneWorker } from './lanes/lane-worker.js';
 import { MeteredClient } from './metered-client.js';
@@ -66,7 +66,8 @@ export class DispatcherRun {
     const { order = 'topic', rate, backoff, timeoutMs } = dispatcher;
     // In topic order each topic probes the consumer for itself.
     const outageBackoff = order === 'topic' ? undefined : backoff;
-    const pacer = (rate ?? outageBackoff) && new Pacer({ rate, outageBackoff }, runtime);
+    const pacer =
+      (rate ?? outageBackoff) && new Pacer({ rate, outageBackoff }, { ...runtime, clock: runningClockOf(runtime) });
     this.group = newWorkerGroup({
       permits: new Permits(concurrencyOf(dispatcher), timeoutMs, runtime.clock),
       pacer,
@@ -224,7 +225,7 @@ export class DispatcherRun {
     if (this.sideRequests.size === 0) return;
     const ended = new WaitEnd();
     void Promise.all(this.sideRequests).then(() => ended.end());
-    await this.runtime.clock.sleep(graceMsOf(this.runtime), ended);
+    await runningClockOf(this.runtime).sleep(graceMsOf(this.runtime), ended);
     if (!ended.aborted) this.group.aborting.abort();
   }
 

@@ -75,11 +75,14 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
       .topicQueues()
       .flatMap(({ topic }) => (isDeadLetterTopic(topic) ? [topic] : []));
     for (const { name } of found) assertNoDeadLetterCaseClash(name, deadLetterTopics);
+    const { clock, backoffClock } = this.topicQueues;
     await this.supervisor.start(found, {
       queues: await this.queuesFor(found),
       topicQueues: this.topicQueues,
-      clock: this.topicQueues.clock,
-      random: Math.random,
+      clock: backoffClock ?? clock,
+      runningClock: clock,
+      // A test that advances the clock needs exact delays.
+      random: backoffClock === undefined ? Math.random : () => 0,
       shutdownGraceMs: this.shutdownGraceMs,
       onAttempt: (dispatcher, seconds) => {
         for (const listener of this.attemptListeners) listener(dispatcher, seconds);

@@ -12,6 +12,8 @@ export interface WorkerRuntime {
   /** Where dead letters are appended. */
   readonly topicQueues: Pick<TopicQueueService, 'append'>;
   readonly clock: Clock;
+  /** @internal times the rate limit and the shutdown, if `clock` moves only when a test advances it */
+  readonly runningClock?: Clock | undefined;
   /** Backoff jitter, from 0 (inclusive) to 1 (exclusive). */
   readonly random: () => number;
   /** How long a stop waits for attempts in flight. Read it with {@link graceMsOf}. */
@@ -39,6 +41,11 @@ export const logger = new SafeLogger(new Logger('Dispatcher'));
 
 export function graceMsOf({ shutdownGraceMs }: Pick<WorkerRuntime, 'shutdownGraceMs'>): number {
   return shutdownGraceMs ?? SETTINGS['mmmq.broker.shutdown-grace-ms'].default;
+}
+
+/** @internal */
+export function runningClockOf({ clock, runningClock }: Pick<WorkerRuntime, 'clock' | 'runningClock'>): Clock {
+  return runningClock ?? clock;
 }
 
 /** The start of a worker's log line. */

@@ -77,7 +77,7 @@ export function afterInvalidResponse(attempt: Attempt, verdict: InvalidResponseV
   const problem = `${which}: no valid response from ${dispatcher.host.url(path)} (${reason})${hint}`;
   const excerpt = response && group.excerpts.of(response);
   const retry = { run, problem, retryAfterMs, response: excerpt, outlastsRestart: hasReached };
-  const deferMs = response?.isLocal === true ? (response.deferMs ?? 0) : 0;
+  const deferMs = response?.deferMs ?? 0;
   // A delay of 0 gets the backoff, or else the listener would be called in a busy loop.
   if (deferMs === 0) return retry;
   const waitMs = Math.min(Math.ceil(deferMs), dispatcher.backoff.maxMs);

@@ -1,7 +1,7 @@
 import { WaitEnd } from '../../common/async/index.js';
 import { LOCAL_TARGET } from '../../core/index.js';
 import { WorkerState } from './dispatcher-worker.state.js';
-import { graceMsOf, logger, logPrefix, Stopped } from './dispatcher.runtime.js';
+import { graceMsOf, logger, logPrefix, Stopped, runningClockOf } from './dispatcher.runtime.js';
 import { isHalted } from './directives.js';
 import type { LaneOrder } from './lanes/lane-state.js';
 import { TopicRetries } from './retries/topic-retries.js';
@@ -170,7 +170,8 @@ export abstract class TopicWorker implements RetryingWorker {
     if (work === undefined) return true;
     const ended = new WaitEnd();
     // A timer holds at most 2^31 - 1 ms.
-    await Promise.race([work.then(() => ended.end()), this.deps.runtime.clock.sleep(Math.min(ms, 2 ** 31 - 1), ended)]);
+    const timeout = runningClockOf(this.deps.runtime).sleep(Math.min(ms, 2 ** 31 - 1), ended);
+    await Promise.race([work.then(() => ended.end()), timeout]);
     return ended.aborted;
   }
 }

@@ -92,6 +92,14 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     return systemClock;
   }
 
+  /**
+   * Times the dispatchers' backoffs, if a test wants to control them.
+   * @internal overridden in tests
+   */
+  get backoffClock(): Clock | undefined {
+    return undefined;
+  }
+
   get state(): TopicQueueServiceState {
     return this.currentState;
   }
