@@ -24,14 +24,20 @@ export type MmmqConnection = MmmqConnectionOptions & {
  * needs BullMQ 6.3.9 or later.
  * @throws {MmmqError} if the connection is invalid
  */
-export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOptions> = (name, options, kind = {}) => {
+export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOptions> = function (
+  this: unknown,
+  name,
+  options,
+  kind = {},
+) {
   assertBullmq6();
   const settings = connectionSettings(options.connection, 'the mmmq connection');
   const owner = options as OwnerOptions;
   const prefix = owner.prefix ?? DEFAULT_PREFIX;
   const isWorker = kind.withBlockingConnection === true;
   const clientName = isWorker ? clientNameOf(prefix, name, owner.name ? `:w:${owner.name}` : '') : '';
-  const session = new Session(settings, { queue: `${prefix}:${name}`, name: clientName, isWorker });
+  const client = { queue: `${prefix}:${name}`, name: clientName, isWorker };
+  const session = new Session(settings, client, () => isOpenWorker(this));
   return new MmmqBackend(session, true, name, prefix, owner);
 };
 
@@ -48,10 +54,11 @@ export function mmmqConnection(options: MmmqConnectionOptions): MmmqConnection {
   connectionSettings(options, 'mmmqConnection');
   const others: BackendFactory = bullmq.getDefaultBackendFactory();
   if (others !== installed) {
-    installed = (name, given, kind) =>
-      isMarked(given.connection)
-        ? createMmmqBackend(name, given as QueueBaseOptions<MmmqConnectionOptions>, kind)
-        : others(name, given, kind);
+    installed = function (this: unknown, name, given, kind) {
+      return isMarked(given.connection)
+        ? createMmmqBackend.call(this, name, given as QueueBaseOptions<MmmqConnectionOptions>, kind)
+        : others.call(this, name, given, kind);
+    };
     bullmq.setDefaultBackendFactory(installed);
   }
   return { ...options, [MARK]: true, [REDIS_CONNECTOR]: NoRedis } as MmmqConnection;
@@ -71,6 +78,15 @@ class NoRedis {
   }
 
   disconnect(): void {}
+}
+
+/**
+ * A pause and a close make the same calls to a backend. BullMQ calls a factory as a method of the worker, which knows
+ * the difference. Behind a wrapper that drops `this`, a pause counts as a close.
+ */
+function isOpenWorker(caller: unknown): boolean {
+  const worker = caller as Partial<bullmq.Worker> | undefined;
+  return typeof worker?.isPaused === 'function' && worker.closing === undefined;
 }
 
 function isMarked(connection: unknown): boolean {

@@ -56,10 +56,14 @@ export class Session extends EventEmitter {
   #isHeld = false;
   #giveUpTimer: NodeJS.Timeout | undefined;
 
-  /** @param owner a storage error does not reject a worker's calls: they wait until the storage works again */
+  /**
+   * @param owner a storage error does not reject a worker's calls: they wait until the storage works again
+   * @param isOnlyPaused whether a worker that has stopped fetching is known not to be closing
+   */
   constructor(
     private readonly settings: ConnectionSettings,
     owner: Pick<ConnectedClient, 'queue' | 'name' | 'isWorker'>,
+    private readonly isOnlyPaused: () => boolean = () => false,
   ) {
     super();
     this.isWorker = owner.isWorker;
@@ -207,13 +211,13 @@ export class Session extends EventEmitter {
 
   /**
    * A worker closes its session only after its jobs have finished, which they cannot while the storage fails. Its jobs
-   * then stall instead. A pause looks the same from here, but a paused worker repeats a rejected call.
+   * then stall instead. A paused worker keeps waiting. If it closes later, it stops fetching again.
    */
   #considerGivingUp(): void {
     if (this.isFetching || !this.#isHeld || this.closing !== undefined) return;
     this.#giveUpTimer ??= setTimeout(() => {
       this.#giveUpTimer = undefined;
-      if (this.isFetching) return;
+      if (this.isFetching || this.isOnlyPaused()) return;
       this.#giveUpTimer = setTimeout(() => {
         [this.#main, this.#giveUpTimer] = [newLine(), undefined];
       }, REFUSE_MS).unref();

@@ -303,3 +303,30 @@ it('a closing worker gives up a completion that the disk never stores', async ()
   before = {};
   expect([seen.completed, await queue.getJobCounts('active', 'failed')]).toEqual([[], { active: 1, failed: 0 }]);
 }, 120_000);
+
+it('a paused worker waits for the disk for longer than a closing one', async () => {
+  const { queue, seen, newWorker } = await application();
+  const gate = new Gate();
+  const processor = async (job: Job): Promise<void> => {
+    await gate.opened;
+    if (job.name === 'progress') await job.updateProgress(50);
+    if (job.name === 'throws') throw new Error('thrown');
+  };
+  // BullMQ would repeat a rejected call after `runRetryDelay`.
+  const options = { lockDuration: HOUR_MS, runRetryDelay: 30_000 };
+  await queue.addBulk(['result', 'progress', 'throws', 'given up'].map((name) => ({ name, data: {} })));
+  const paused = newWorker(processor, { ...options, concurrency: 3 });
+  await until(() => seen.runs.length === 3);
+  const closing = newWorker(processor, options);
+  await until(() => seen.runs.length === 4);
+  const hasFailed = [paused, closing].map((worker) => new Promise((resolve) => worker.once('error', resolve)));
+  before.write = failWithEio;
+  gate.open();
+  await Promise.all(hasFailed);
+  const pausing = paused.pause();
+  await closing.close();
+  before = {};
+  await until(() => seen.completed.length + seen.trouble.length === 3);
+  await pausing;
+  expect([seen.completed.toSorted(), seen.trouble]).toEqual([['progress', 'result'], ['thrown']]);
+}, 120_000);
