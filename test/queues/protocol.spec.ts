@@ -122,7 +122,43 @@ describe.each([
   });
 });
 
+describe.each([
+  ['the same server', turn],
+  ['the next server', () => net.crash()],
+])('a request that reaches %s after its repeat has changed nothing', (_, meanwhile) => {
+  /** Holds the next request back. The result delivers it. */
+  function delayRequest(): () => Promise<unknown> {
+    let late: () => Promise<unknown>;
+    net.network = (_request, deliver) => {
+      [late, net.network] = [deliver, (_repeat, next) => next()];
+      return Promise.reject(new Error('timed out'));
+    };
+    return () => meanwhile().then(late);
+  }
+
+  it('claims no job', async () => {
+    const deliverLate = delayRequest();
+    expect(await net.worker()('take', QUEUE, TAKER)).toEqual({});
+    await net.local()('addJobs', QUEUE, [JOB]);
+    await deliverLate();
+    expect(await net.local()('count', QUEUE, ['waiting', 'active'])).toEqual([1, 0]);
+  });
+
+  it('does not do what its caller was refused', async () => {
+    const deliverLate = delayRequest();
+    await expect(net.producer()('promote', QUEUE, 'a')).rejects.toMatchObject({ refusal: 'missing-job' });
+    await net.local()('addJobs', QUEUE, [newJob('job', '{}', { id: 'a', delay: 60_000 })]);
+    await deliverLate();
+    expect(await net.local()('count', QUEUE, ['delayed', 'waiting'])).toEqual([1, 0]);
+  });
+});
+
 describe('receipts', () => {
+  it('cost no write for an empty take that is not a repeat', async () => {
+    expect(await net.worker()('take', QUEUE, TAKER)).toEqual({});
+    expect(net.log.appendCount).toBe(0);
+  });
+
   it('reject a request that arrives after its client has moved on, and do not pile up', async () => {
     const requests: string[] = [];
     net.network = (request, deliver) => (requests.push(request), deliver());

@@ -12,6 +12,8 @@ export interface Stamp {
   readonly seq: number;
   /** The client will not repeat any call with a lower number. */
   readonly floor: number;
+  /** Whether another copy of the call may still be on its way. */
+  readonly isRepeat?: boolean | undefined;
 }
 
 /** The settings of one connection. Connections with different settings share a store. */

@@ -39,6 +39,8 @@ interface Pending {
   readonly reject: (error: unknown) => void;
   /** When the first failed request began that held the call up. */
   failingSince: Moment | undefined;
+  /** Whether a request with this call has got no response. */
+  isRepeat: boolean;
 }
 
 /**
@@ -73,7 +75,7 @@ export class CallLine {
   call(name: string, queue: string, args: readonly unknown[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const text = stringify([(this.#lastSeq += 1), name, queue, args]);
-      this.#pending.push({ name, text, resolve, reject, failingSince: undefined });
+      this.#pending.push({ name, text, resolve, reject, failingSince: undefined, isRepeat: false });
       if (this.#isSending) return;
       this.#isSending = true;
       this.onBusy(this.#sendAll());
@@ -122,7 +124,8 @@ export class CallLine {
     const beganAtMs = monotonicMs();
     let timeoutMs = this.timing.responseMs * 2 ** Math.min(this.#timeouts, MAX_TIMEOUT_DOUBLINGS);
     try {
-      const request = `${this.#head}${batch.map(({ text }) => text).join()}]}`;
+      const mark = batch.some(({ isRepeat }) => isRepeat) ? ',"isRepeat":true' : '';
+      const request = `${this.#head}${batch.map(({ text }) => text).join()}]${mark}}`;
       timeoutMs += request.length / TIMEOUT_LENGTH_PER_MS;
       return this.#settle(batch, await this.link.exchange(request, timeoutMs, cutOff), again);
     } catch (error) {
@@ -131,6 +134,7 @@ export class CallLine {
       if (kindOf(error) === 'too-large' && batch.length === 1 && only !== undefined)
         return void this.#rejectOrKeep(only, error as Error);
       again.push(...batch);
+      for (const call of batch) call.isRepeat ||= kindOf(error) === 'temporary';
       if (kindOf(error) !== 'too-large') return error as Error;
       this.#maxCalls = Math.ceil(batch.length / 2);
       return undefined;

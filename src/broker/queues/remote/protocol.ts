@@ -22,6 +22,8 @@ export interface CallsRequest {
   readonly kind: 'calls';
   readonly client: string;
   readonly isWorker: boolean;
+  /** Set if an earlier request with one of these calls got no response, and may still arrive. */
+  readonly isRepeat?: boolean | undefined;
   readonly limits: Partial<QueueLimits>;
   /** Begins with the oldest call that the client still waits for. */
   readonly calls: readonly WireCall[];

@@ -115,14 +115,14 @@ export class QueueServer {
       storageError = error;
       timer ??= setTimeout(() => hold.end(), HOLD_MS);
     };
-    const { client, calls, isWorker } = request;
+    const { client, calls, isWorker, isRepeat } = request;
     const floor = calls[0]?.[0] ?? 0;
     let seq = floor;
     const call = this.queues.client({
       limits: this.#limitsOf(request),
       patience: isWorker ? { signal: hold, onError } : undefined,
       isRemote: context.isLocal !== true,
-      stamp: () => ({ client, seq, floor }),
+      stamp: () => ({ client, seq, floor, isRepeat }),
       mayUse: context.mayUse,
     }) as (name: string, queue: string, ...args: unknown[]) => Promise<unknown>;
 

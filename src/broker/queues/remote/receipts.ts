@@ -55,11 +55,15 @@ export class Receipts {
    * Runs an operation, unless the state has its receipt.
    * @param run its result must be synchronous, unless it has taken a job
    */
-  once(tx: Transaction, queue: string, { client, seq, floor }: Stamp, run: (tx: Transaction) => unknown): unknown {
+  once(tx: Transaction, queue: string, stamp: Stamp, run: (tx: Transaction) => unknown): unknown {
+    const { client, seq, floor, isRepeat = false } = stamp;
     const { changeSet } = tx;
     const open = this.#openOf(changeSet, client);
     const first = open.receipts.get(seq);
-    if (first !== undefined) return first.claim === 0 ? replay(first.outcome) : reclaim(tx, queue, first.claim);
+    if (first !== undefined) {
+      if (first.claim !== 0) return reclaim(tx, queue, first.claim);
+      return isRepeat ? replayDurably(tx, client, open, first.outcome) : replay(first.outcome);
+    }
     const store = tx.state.queues.get(STORE_QUEUE);
     open.floor = Math.max(open.floor, floor, store?.note(CLIENTS, client)?.seq ?? 0);
     if (seq < open.floor) throw new MmmqError(ErrorCode.OPERATION_REJECTED, 'the client has given up this call');
@@ -73,10 +77,14 @@ export class Receipts {
       const claim = claimOf(changeSet, changeCount, eventCount);
       open.receipts.set(seq, { claim, outcome: claim === 0 ? [DONE, result] : [DONE] });
       open.hasChanges ||= changeSet.size > size;
+      if (isRepeat) forceWrite(tx, client, open);
       return result;
     } catch (error) {
-      open.receipts.set(seq, { claim: 0, outcome: [FAILED, wireErrorOf(error)] });
-      throw error;
+      const outcome: Outcome = [FAILED, wireErrorOf(error)];
+      open.receipts.set(seq, { claim: 0, outcome });
+      if (!isRepeat) throw error;
+      changeSet.undo(tx.state, changeCount, eventCount);
+      return replayDurably(tx, client, open, outcome);
     }
   }
 
@@ -119,6 +127,26 @@ export class Receipts {
   }
 }
 
+/**
+ * Receipts are stored only with changes, and a repeat needs one even without. Its delayed original would otherwise run
+ * later, and could claim a job that nobody works on.
+ */
+function forceWrite(tx: Transaction, client: string, open: Open): void {
+  if (open.hasChanges) return;
+  putClient(tx, tx.queue(STORE_QUEUE), client, open.floor);
+  open.hasChanges = true;
+}
+
+/** Returns a failure as a rejection, because a throw would undo the write. */
+async function replayDurably(tx: Transaction, client: string, open: Open, outcome: Outcome): Promise<unknown> {
+  forceWrite(tx, client, open);
+  return replay(outcome);
+}
+
+function putClient(tx: Transaction, store: QueueState, client: string, floor: number): void {
+  tx.putNote(store, CLIENTS, client, { score: tx.now, seq: floor, value: store.table(RECEIPTS, client).logBytes });
+}
+
 function storeReceipts(tx: Transaction, store: QueueState, client: string, { floor, receipts }: Open): void {
   for (;;) {
     const { rows } = store.table(RECEIPTS, client);
@@ -137,7 +165,7 @@ function storeReceipts(tx: Transaction, store: QueueState, client: string, { flo
     const text = textOf(stringify(part.map(([, { outcome }]) => outcome)));
     tx.putNote(store, RECEIPTS, String(score), { owner: client, score, value, text });
   }
-  tx.putNote(store, CLIENTS, client, { score: tx.now, seq: floor, value: store.table(RECEIPTS, client).logBytes });
+  putClient(tx, store, client, floor);
 }
 
 function find(store: QueueState, client: string, seq: number): [note: Note<Index>, call: number] | undefined {

@@ -60,6 +60,7 @@ const REQUESTS = {
     kind: () => 'calls',
     client: uniqueId,
     isWorker: flag,
+    isRepeat: flag,
     limits: (value) => optional(limits)(value) ?? {},
     calls: listOf(tupleOf<WireCall>(natural, text, text, listOf(anything)), MAX_CALLS),
   }),
