@@ -4,12 +4,12 @@ import { DirectoryQueues } from '../../src/broker/queue-places/directory-queues.
 import { WaitEnd } from '../../src/common/async/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { connectionTests } from './support/differential.js';
+import { connectionTests, RARE_SEEDS } from './support/differential.js';
 
 const newDirectory = temporaryDirectories();
 
 describe('BullMQ on { memory }', () => {
-  connectionTests(4, async () => ({ connection: { memory: 'differential' } }));
+  connectionTests(4, async () => ({ connection: { memory: 'differential' } }), RARE_SEEDS);
 });
 
 describe('BullMQ on { dir }, as its owner', () => {

@@ -16,6 +16,11 @@ import { type LocalRedis, startRedis } from './local-redis.js';
 /** Another first seed explores new sequences, and more runs make the long form. */
 const FIRST_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
 const RUNS = process.env['MMMQ_QUEUE_RUNS'];
+/**
+ * Sequences with a rare case: a late upsert, a kept duplicate, an offset above the interval, a drain that frees two
+ * parents, and a replacement without a `ttl`.
+ */
+export const RARE_SEEDS = [101, 116, 121, 139, 151];
 const STEPS = 120;
 /** Reading every job takes most of the time. Set the variable to 1 to find the step at which the states differ. */
 const SNAPSHOT_STEPS = Number(process.env['MMMQ_QUEUE_SNAPSHOT_STEPS'] ?? 10);
@@ -51,8 +56,9 @@ export interface Store {
 /**
  * Defines the tests that every kind of connection must pass. Call inside a `describe`.
  * @param shortRuns the number of sequences unless `MMMQ_QUEUE_RUNS` is set
+ * @param moreSeeds further sequences
  */
-export function connectionTests(shortRuns: number, newStore: () => Promise<Store>): void {
+export function connectionTests(shortRuns: number, newStore: () => Promise<Store>, moreSeeds: number[] = []): void {
   const opened: Closable[] = [];
   const keep = <Kept extends Closable>(kept: Kept): Kept => (opened.push(kept), kept);
   let redis: LocalRedis;
@@ -80,7 +86,8 @@ export function connectionTests(shortRuns: number, newStore: () => Promise<Store
     return { queue, newWorker };
   }
 
-  it.each(Array.from({ length: Number(RUNS ?? shortRuns) }, (_, run) => FIRST_SEED + run))(
+  const seeds = Array.from({ length: Number(RUNS ?? shortRuns) }, (_, run) => FIRST_SEED + run);
+  it.each([...new Set([...seeds, ...moreSeeds])])(
     'has the results, errors, states, order and events of BullMQ on Redis, for seed %i',
     async (seed) => {
       const dice = new Dice(-seed);

@@ -193,7 +193,9 @@ function deduplicate(
     discard(tx, queue, keeper);
     tx.emit(queue, 'event', 'removed', 'jobId', keeper.key, 'prev', 'delayed');
     emit(id, keeper.key);
-    return void setKey(tx, queue, key, id, extend === true && expiresAt !== undefined ? expiresAt : note.score);
+    // Without a `ttl`, the key lasts until the new job finishes.
+    const isRenewed = ttl <= 0 || (extend === true && expiresAt !== undefined);
+    return void setKey(tx, queue, key, id, isRenewed ? expiresAt : note.score);
   }
   if (keepLastIfActive === true && keeper?.state === 'active') {
     const value: Successor = [id, given.name, given.delay, given.priority, given.isLifo, groupOf(given) ?? null];
@@ -215,7 +217,9 @@ export function endDeduplication(tx: Transaction, queue: QueueState, finished: J
   if (note?.text === undefined || keyNote(tx, queue, key) !== undefined) return;
   tx.delete(queue, note);
   const [given, name, delayMs, priority, isLifo, group] = note.value;
-  const id = queue.jobs.has(given) ? nextId(tx, queue) : given;
+  // As on Redis, every new job uses up a number.
+  const number = nextId(tx, queue);
+  const id = queue.jobs.has(given) ? number : given;
   const job = new JobRow(id, tx.now, note.text);
   job.priority = priority;
   job.delay = delayMs;

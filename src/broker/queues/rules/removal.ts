@@ -115,11 +115,12 @@ export function removePendingChildren(tx: Transaction, queue: QueueState, id: st
 export function drain(tx: Transaction, queue: QueueState, withDelayed: boolean, maxCount: number = Infinity): boolean {
   const states: JobState[] = withDelayed ? ['waiting', 'delayed', 'prioritized'] : ['waiting', 'prioritized'];
   let left = maxCount;
-  for (const state of states)
-    for (const job of queue.lists[state].filter((each) => !isScheduled(queue, each), left)) {
-      purge(tx, queue, job);
-      left -= 1;
-    }
+  for (const state of states) {
+    const jobs = queue.lists[state].filter((each) => !isScheduled(queue, each), left);
+    // The order decides which of their parents runs first. Redis removes the last waiting job first.
+    for (const job of state === 'waiting' ? jobs.toReversed() : jobs) purge(tx, queue, job);
+    left -= jobs.length;
+  }
   return left === 0;
 }
 

@@ -39,10 +39,11 @@ function nextOfEvery(
   previousAt: number | undefined,
   now: number,
 ): number {
-  const aligned = Math.floor((now - offset) / every) * every + offset;
-  if (previousAt !== undefined) return previousAt + every >= now ? previousAt + every : aligned + every;
+  // The second term is the later one only if the offset is longer than the interval.
+  const next = Math.max(Math.floor((now - offset) / every) + 1, Math.floor(now / every)) * every + offset;
+  if (previousAt !== undefined) return previousAt + every >= now ? previousAt + every : next;
   if (startDate !== undefined) return Math.max(startDate, now);
-  return offset === 0 ? now : aligned + every;
+  return offset === 0 ? now : next;
 }
 
 /** The distance of an `every` schedule's times from the multiples of its interval. */
@@ -106,8 +107,9 @@ export function upsertScheduler(
   const wasWithdrawn = previous !== undefined && withdraw(tx, queue, nextJobIdOf(previous));
   // An application upserts its schedulers at each start. That must not move their times.
   const keptAt = every !== undefined && previous?.value.every === every ? previous.score : undefined;
-  const offset =
-    template.schedule.offset ?? (wasWithdrawn || keptAt !== undefined ? previous?.value.offset : undefined);
+  // After a missed time, the schedule starts again from its own offset.
+  const keepsOffset = wasWithdrawn || (keptAt !== undefined && keptAt + (every ?? 0) >= tx.now);
+  const offset = template.schedule.offset ?? (keepsOffset ? previous?.value.offset : undefined);
   const scheduler = {
     ...template.schedule,
     offset,
