@@ -12,3 +12,4 @@ export type { FaultProxy, SeenRequest } from './fault-proxy.js';
 export type { FaultSelection, InjectedFault, KafkaFault } from './kafka-fault.js';
 export { API_KEYS } from './kafka-frames.js';
 export { startMirrorMaker } from './mirror-maker.js';
+export { SchemaRegistryServer } from './schema-registry.js';

@@ -5,6 +5,7 @@ import { besideKafka } from './beside-kafka.benchmark.js';
 import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
+import { encodings } from './encodings.benchmark.js';
 import { jobWorkers } from './job-workers.benchmark.js';
 import { jobs } from './jobs.benchmark.js';
 import { kafkaConsumer } from './kafka-consumer.benchmark.js';
@@ -34,6 +35,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) 
   'kafka-transactions': kafkaTransactions,
   'kafka-engine': kafkaEngine,
   cdc,
+  encodings,
 };
 
 /** The benchmarks that need only some peers. The others get every installed one. */
@@ -48,4 +50,5 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'kafka-transactions': ['Kafka'],
   'kafka-engine': ['Kafka'],
   cdc: ['Kafka'],
+  encodings: ['Kafka'],
 };

@@ -32,7 +32,8 @@ const withInbox = (maxUncommitted: number): Comparison => ({
 });
 const withoutInbox = (maxUncommitted: number): Comparison => ({
   label: `without it, maxUncommitted ${maxUncommitted}: consumer / bare fetch and commit`,
-  atLeast: 0.7,
+  // The bare loop does almost nothing for a record, so only its commits slow it down.
+  atLeast: maxUncommitted === 1 ? 0.7 : 0.5,
 });
 
 /** Compares `mmmq/kafka-consumer` with the same transactions by bare `pg`, and with a bare fetch-and-commit loop. */

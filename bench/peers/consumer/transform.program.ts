@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { Inject, Injectable, Module, Optional } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -7,44 +7,21 @@ import type { TransactionContext } from '../../../dist/kafka-consumer/index.js';
 import { PACKAGE_DIST } from '../../harness/package-dist.js';
 import { endWithResult, programInput } from '../../harness/program.js';
 import type { Transform } from '../benchmarks/kafka-transactions.benchmark.js';
+import { ContractsModule, noteContract } from '../publisher/note-contract.js';
 import { meter, PARTITIONS, type Order } from './consumption.js';
 
 type Consumer = typeof import('../../../dist/consumer/index.js');
-type Contracts = typeof import('../../../dist/contracts/index.js');
 type Kafka = typeof import('../../../dist/kafka/index.js');
 type KafkaConsumer = typeof import('../../../dist/kafka-consumer/index.js');
 
 /** One event for each record. Without transactions, the listener awaits its publishes only before a commit. */
 const { topic, output, count, size, isTransactional } = programInput<Transform>();
 const { MessageListener } = (await import(join(PACKAGE_DIST, 'consumer/index.js'))) as Consumer;
-const { ContractsModule, defineContract } = (await import(join(PACKAGE_DIST, 'contracts/index.js'))) as Contracts;
 const kafka = (await import(join(PACKAGE_DIST, 'kafka/index.js'))) as Kafka;
 const { KafkaConsumerModule } = (await import(join(PACKAGE_DIST, 'kafka-consumer/index.js'))) as KafkaConsumer;
 const counted = meter(count, endWithResult);
 
-const schema = JSON.stringify({
-  $schema: 'https://json-schema.org/draft/2020-12/schema',
-  $id: 'https://contracts.invalid/order.priced/v1.schema.json',
-  type: 'object',
-  additionalProperties: false,
-  required: ['note'],
-  properties: { note: { type: 'string', maxLength: 300 } },
-});
-const contract = defineContract<{ 1: { note: string } }, 1>({
-  contractId: 'order.priced',
-  owner: 'bench',
-  logicalDestination: 'bench',
-  ordering: 'AGGREGATE',
-  partitionKeyPolicy: 'AGGREGATE_V1',
-  maximumPayloadBytes: 4096,
-  maximumEnvelopeBytes: 8192,
-  sensitivity: 'INTERNAL',
-  producerVersions: [1],
-  readerVersions: [1],
-  retiredVersions: [],
-  sameEventRequeueHorizonMs: 86_400_000,
-  versions: [{ payloadVersion: 1, schema, schemaSha256: createHash('sha256').update(schema).digest('hex') }],
-});
+const contract = noteContract();
 
 @Injectable()
 class Pricing {
