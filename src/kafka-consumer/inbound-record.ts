@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { FailureCode, FailureHeader } from '../common/inbound/index.js';
-import type { InboundMessage } from '../consumer/index.js';
+import type { CallDeadline, InboundMessage } from '../consumer/index.js';
 import { TOMBSTONE_HEADER } from '../contracts/index.js';
 import { sha256 } from '../core/index.js';
 import type { FetchedRecord, UnreadableBatch } from '../kafka/fetch/index.js';
@@ -127,15 +127,15 @@ export function readUnreadable(
 
 /**
  * Converts a contract event, a bridged message or any other record. The record must have no defect.
- * @param extend does nothing for a call without a timeout
+ * @param call the deadline, or only a signal for a call without a timeout
  */
 export function messageOf(
   inbound: InboundRecord,
   settings: ReadingSettings,
   attempt: number,
-  signal: AbortSignal,
-  extend: (ms: number) => void = () => undefined,
+  call: CallDeadline | AbortSignal,
 ): InboundMessage {
+  const deadline = 'extend' in call ? call : undefined;
   const { record, origin, headers } = inbound;
   const bridgedTopic = headers.get(BridgeHeader.TOPIC);
   const key = record.key !== null && isUtf8(record.key) ? record.key.toString() : undefined;
@@ -158,8 +158,10 @@ export function messageOf(
     tracestate: trace?.tracestate,
     redrive: headers.get(BridgeHeader.REDRIVE),
     replay: headers.get(BridgeHeader.REPLAY),
-    signal,
-    extend,
+    extend: deadline?.extend ?? ignoreExtension,
+    get signal(): AbortSignal {
+      return 'extend' in call ? call.signal : call;
+    },
   } as const;
   const contractId = bridgedTopic === undefined ? headers.get(RecordHeader.CONTRACT_ID) : undefined;
   const isTombstone = record.value === null;
@@ -173,7 +175,7 @@ export function messageOf(
           partitionKey: key,
           tombstone: isTombstone || undefined,
         };
-  const timedId = idOf(inbound, { ...settings, defaultId: 'POSITION_AND_TIME' });
+  const timedId = idOf(inbound, { idHeader: settings.idHeader, defaultId: 'POSITION_AND_TIME' });
   const alternativeId = timedId === context.id ? undefined : timedId;
   if (inbound.json !== undefined)
     return {
@@ -181,13 +183,19 @@ export function messageOf(
       content: inbound.json,
       accompanying: { ...accompanying, frame: record.value as Buffer },
       alternativeId,
+      deadline,
     };
   const content = record.value ?? Buffer.from(headers.get(TOMBSTONE_HEADER) ?? '');
-  return { context, content, accompanying, alternativeId, isTombstone };
+  return { context, content, accompanying, alternativeId, isTombstone, deadline };
 }
 
+function ignoreExtension(): void {}
+
 /** The producer's id. A record without one is identified by its position, which no redelivery or retry changes. */
-export function idOf({ headers, origin }: InboundRecord, { idHeader, defaultId }: ReadingSettings): string {
+export function idOf(
+  { headers, origin }: InboundRecord,
+  { idHeader, defaultId }: Pick<ReadingSettings, 'idHeader' | 'defaultId'>,
+): string {
   const bridgedOffset = headers.has(BridgeHeader.TOPIC) ? headers.get(BridgeHeader.OFFSET) : undefined;
   // The bridge may write a message twice, at two Kafka offsets. The append time tells apart a topic that was recreated.
   if (bridgedOffset !== undefined)

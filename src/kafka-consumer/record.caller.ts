@@ -106,7 +106,7 @@ export class RecordCaller {
       deadline.abort(cancelled.reason);
     });
     try {
-      const running = execute(messageOf(inbound, subscription, attempt, deadline.signal, deadline.extend));
+      const running = execute(messageOf(inbound, subscription, attempt, deadline));
       let outcome = await untilAborted(running, ended);
       // Otherwise a listener that is always too slow would count as a dependency that is down.
       if (outcome?.kind === 'retry' && deadline.aborted) outcome = { ...outcome, kind: 'error', reason: timeoutReason };
