@@ -255,7 +255,7 @@ mmmq:
   #     # Must be last or skip.
   #     missed: last
 
-  # The Kafka cluster, used only if a dispatcher has a target. See docs/reference/kafka-options.md.
+  # The Kafka cluster, for Kafka targets and the Kafka engine. See docs/reference/kafka-options.md.
   # kafka:
   #   cluster-id: MkU3OEVBNTcwNTJENDM2Qk
   #   bootstrap-servers: ['kafka-1.example.internal:9093']

@@ -114,7 +114,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.subscription }} is not consuming: {{ $labels.code }}.'
-          runbook: docs/reference/kafka-consumer-options.md#problems
+          runbook: docs/reference/kafka-consumer.md#problems
       - alert: MmmqKafkaPartitionHeld
         expr: messaging_kafka_consumer_problems{code="HELD"} > 0
         for: 1m

@@ -30,7 +30,7 @@ const DISPATCHERS_HEAD = `
 `;
 
 const KAFKA = `
-  # The Kafka cluster, used only if a dispatcher has a target. See docs/reference/kafka-options.md.
+  # The Kafka cluster, for Kafka targets and the Kafka engine. See docs/reference/kafka-options.md.
   # kafka:
   #   cluster-id: MkU3OEVBNTcwNTJENDM2Qk
   #   bootstrap-servers: ['kafka-1.example.internal:9093']
@@ -71,7 +71,7 @@ Startup fails on an unknown key, an unknown \`MMMQ_…\` variable, a wrong type 
 the key, the value, the rule and the source. The variables that Kubernetes sets for a Service are ignored.
 
 An embedded broker reads neither the file nor the variables. It takes the settings in camel case as
-[module options](module-options.md), with the same defaults and rules. Of the forms below, only \`~\` applies there.
+[module options](options.md), with the same defaults and rules. Of the forms below, only \`~\` applies there.
 
 ## Values
 
@@ -110,13 +110,8 @@ hold topics that were not [migrated](../operations/migrate.md). See [PostgreSQL]
   {
     heading: 'Topics',
     keys: /^mmmq\.broker\.topics\./,
-    notes: `Existing topics are served even above \`max-count\`. Dead-letter topics count toward it but are
-always created.
-
-Each topic caches up to 10,000 ids for deduplication. Above \`max-ids\`, a publish with an id may wait while its topic's
-ids are reloaded from the log. The response is the same.
-
-With many topics, also [enlarge the thread pool](../guides/standalone.md#tune-for-many-topics).`,
+    notes: `See [Limits](limits.md#topics). With many topics,
+[enlarge the thread pool](../guides/standalone.md#tune-for-many-topics).`,
   },
   {
     heading: 'Delay',
@@ -143,8 +138,8 @@ least one of \`max-age-ms\`, \`max-bytes\` and \`delivered: true\`. Each is enou
     heading: 'Authentication',
     keys: /^mmmq\.auth\./,
     notes: `Authentication is on if there is a token or a \`jwt\` group. \`${TOKENS_VARIABLE}\` holds further tokens
-as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` or \`client-ids\`, and exactly one of \`jwks-file\` and
-\`jwks-url\`.`,
+as a JSON or YAML list. \`jwt\` needs \`issuer\`. It also needs \`audience\` or \`client-ids\`, and exactly one of
+\`jwks-file\` and \`jwks-url\`.`,
   },
   {
     heading: 'Metrics and logs',
@@ -154,7 +149,7 @@ as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` or \`client-ids\`
   {
     heading: 'Secrets',
     keys: /^mmmq\.secrets$/,
-    notes: 'Only the settings can define a secret. See [Webhooks](../guides/webhooks.md#headers-and-secrets).',
+    notes: 'See [Webhooks](../guides/webhooks.md#headers-and-secrets).',
   },
   {
     heading: 'Schedules',
@@ -175,7 +170,7 @@ as a JSON or YAML list. \`jwt\` needs \`issuer\`, \`audience\` or \`client-ids\`
 const REFERENCE_KAFKA = `## Kafka
 
 \`mmmq.kafka\` describes the cluster and the destinations of [Kafka targets](../guides/migrating-to-kafka.md). It is
-required if a dispatcher has a \`target\`, and for the [Kafka engine](../guides/kafka-engine.md). It has no default and
+required for them, and for the [Kafka engine](../guides/kafka-engine.md). It has no default and
 no environment variables. Its keys are the [Kafka options](kafka-options.md) in kebab case.
 `;
 
