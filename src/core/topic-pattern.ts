@@ -38,6 +38,7 @@ export class TopicPattern {
   }
 
   matches(topic: string): boolean {
+    if (this.prefix === this.pattern) return topic === this.pattern;
     if (!topic.startsWith(this.prefix)) return false;
     if (isDeadLetterTopic(topic) && !this.deadLetters) return false;
     return matchesWords(this.words, topic.split('.'));

@@ -39,12 +39,20 @@ export const ABORT_GRACE_MS = 1000;
 export class RecordCaller {
   private deadline: CallDeadline | undefined;
   private isolated: WaitEnd | undefined;
+  /** Of the running call. */
+  private onCancel: (() => void) | undefined;
 
   constructor(
     private readonly run: PartitionRun,
     private readonly topic: string,
     private readonly deps: CallerDependencies,
-  ) {}
+  ) {
+    // The signal ends with the assignment, so one subscription serves all calls.
+    onAbort(run.cancelled, () => {
+      this.onCancel?.();
+      this.deadline?.abort(run.cancelled.reason);
+    });
+  }
 
   /** Whether a call is running and has time left. */
   get isWithinTimeout(): boolean {
@@ -92,7 +100,7 @@ export class RecordCaller {
   private async callWithDeadline({ inbound, attempt, onCancel, onLate }: CallRequest): Promise<Outcome> {
     const { subscription, clock, execute, observer, logger } = this.deps;
     const { listenerTimeoutMs: timeoutMs, abandonAfterTimeouts } = subscription;
-    const { cancelled, name } = this.run;
+    const { name } = this.run;
     const { offset } = inbound.record;
     const timeoutReason = `the listener exceeded listenerTimeoutMs (${timeoutMs})`;
     const startedMs = clock.monotonicMs();
@@ -101,10 +109,7 @@ export class RecordCaller {
     const onAbandon = (): void => ended.end();
     const deadline = new CallDeadline({ clock, timeoutMs, abandonAfterTimeouts, timeoutReason, onTimeout, onAbandon });
     this.deadline = deadline;
-    const stopWatching = onAbort(cancelled, () => {
-      onCancel();
-      deadline.abort(cancelled.reason);
-    });
+    this.onCancel = onCancel;
     try {
       const running = execute(messageOf(inbound, subscription, attempt, deadline));
       let outcome = await untilAborted(running, ended);
@@ -119,9 +124,9 @@ export class RecordCaller {
       return { kind: 'error', reason };
     } finally {
       this.deadline = undefined;
+      this.onCancel = undefined;
       deadline.end();
       ended.end();
-      stopWatching();
       this.run.resolve();
     }
   }
