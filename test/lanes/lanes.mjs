@@ -51,6 +51,8 @@ export const SLOW_SPECS = specs(
   'kafka/whole-path.kafka',
   'package/nest-majors',
   'package/package',
+  'queues/faults',
+  'queues/faults.postgres',
 );
 
 /** End-to-end specs that use a data directory, and no process that the memory engine would have to outlive. */
@@ -220,6 +222,7 @@ export const LANES = {
       'src/local/',
       'src/producer/',
       'src/testing/',
+      'test/cluster/',
       'test/crash/',
       'test/queues/',
     ],

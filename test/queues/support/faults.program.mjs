@@ -1,0 +1,126 @@
+// One process of the fault test, with producers and a worker. It records the entries of fault-history.ts.
+import { once } from 'node:events';
+import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { FlowProducer, Queue, Worker } from 'bullmq';
+import { mmmqConnection } from '../../../dist/bullmq/index.js';
+
+const { node, folder, seed, lockDuration, ...settings } = JSON.parse(process.argv[2]);
+const connection = mmmqConnection(settings.connection);
+
+/** Synchronous, so that a kill cannot lose an entry. */
+const record = (kind, fields) =>
+  appendFileSync(join(folder, 'history'), `${JSON.stringify({ kind, node, ...fields })}\n`);
+const report = ({ message }) => record('error', { message });
+const runOf = (job) => ({ job: job.name, attempt: job.attemptsStarted });
+
+let state = seed;
+const below = (limit) => Math.floor(((state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0) / 2 ** 32) * limit);
+
+// SIGHUP breaks every connection that this process has opened. A proxy could not do that for a directory's socket.
+const sockets = new Set();
+const { connect } = Socket.prototype;
+Socket.prototype.connect = function (...args) {
+  sockets.add(this.once('close', () => sockets.delete(this)));
+  return connect.apply(this, args);
+};
+process.on('SIGHUP', () => {
+  for (const socket of sockets) socket.destroy();
+});
+
+// SIGUSR2 makes the worker hold its next job until the next SIGUSR2. Later attempts wait while the job's file exists.
+let [mustHold, release] = [false, undefined];
+process.on('SIGUSR2', () => {
+  mustHold = release === undefined;
+  release?.();
+  release = undefined;
+});
+
+async function renew(job, token) {
+  const lockedUntilMs = Date.now() + lockDuration;
+  record('renewing', runOf(job));
+  if ((await job.extendLock(token, lockDuration)) === 1) record('renewed', { ...runOf(job), lockedUntilMs });
+  else record('lost', runOf(job));
+}
+
+async function work(job, token) {
+  const { id, name, processedOn, attemptsStarted, attemptsMade, data } = job;
+  record('started', { ...runOf(job), id, atMs: processedOn, lockedUntilMs: processedOn + lockDuration });
+  const holdFile = join(folder, name);
+  while (existsSync(holdFile)) await setTimeout(20);
+  const isHeld = mustHold;
+  if (isHeld) {
+    mustHold = false;
+    writeFileSync(holdFile, '');
+    record('holding', runOf(job));
+    await new Promise((resolve) => (release = resolve));
+  }
+  await setTimeout(data.workMs);
+  if (isHeld || data.renews) await renew(job, token);
+  record('ending', runOf(job));
+  if (name.endsWith('.fails') || (name.endsWith('.retries') && attemptsMade === 0))
+    throw new Error(String(attemptsStarted));
+  return attemptsStarted;
+}
+
+let count = 0;
+/** It has no id of its own, so a repeated add would show as a second job. */
+function newJob(fates = ['completes', 'completes', 'completes', 'retries', 'fails']) {
+  const fate = fates[below(fates.length)];
+  return {
+    name: `${node}.${(count += 1)}.${fate}`,
+    data: { workMs: below(10) === 0 ? 200 : below(10), renews: below(3) === 0 },
+    opts: { attempts: fate === 'retries' ? 2 : 1, backoff: below(2) * 20, delay: below(10) === 0 ? 50 : 0 },
+  };
+}
+
+async function add(jobs, call) {
+  record('adding', { jobs: jobs.map(({ name }) => name) });
+  try {
+    for (const { name, id } of await call()) record('added', { job: name, id });
+  } catch ({ message }) {
+    record('rejected', { message });
+  }
+}
+
+function addSome() {
+  const dice = below(10);
+  const jobs = Array.from({ length: dice < 2 ? 3 : 1 }, () =>
+    newJob(dice === 0 ? ['completes', 'retries'] : undefined),
+  );
+  const [{ name, data, opts }] = jobs;
+  if (dice > 1) return add(jobs, async () => [await queue.add(name, data, opts)]);
+  if (dice === 1) return add(jobs, () => queue.addBulk(jobs));
+  const [parent, ...children] = jobs.map((job) => ({ ...job, queueName: 'jobs' }));
+  return add(jobs, async () => {
+    const flow = await flows.add({ ...parent, children });
+    return [flow, ...flow.children].map(({ job }) => job);
+  });
+}
+
+const queue = new Queue('jobs', { connection }).on('error', report);
+const flows = new FlowProducer({ connection }).on('error', report);
+const options = { connection, concurrency: 8, lockDuration, stalledInterval: 200, maxStalledCount: 1_000 };
+const worker = new Worker('jobs', work, options)
+  .on('completed', (job) => record('finished', runOf(job)))
+  .on('failed', (job) => record(job.finishedOn ? 'finished' : 'retried', runOf(job)))
+  .on('error', report);
+
+// SIGINT ends the adds, and SIGTERM the process.
+const adding = new AbortController();
+process.on('SIGINT', () => adding.abort());
+const stopping = once(process, 'SIGTERM');
+console.log('ready');
+
+async function produce() {
+  while (!adding.signal.aborted) {
+    await addSome();
+    await setTimeout(below(60));
+  }
+}
+await Promise.all([produce(), produce()]);
+console.log('no more adds');
+await stopping;
+await Promise.all([worker.close(), queue.close(), flows.close()]);
