@@ -211,7 +211,7 @@ export const LANES = {
   queues: {
     include: ['test/queues/'],
     exclude: [POSTGRES_SPECS],
-    gate: specs('queues/differential'),
+    gate: specs('queues/model', 'queues/crash-sweep', 'queues/differential'),
     covers: [
       'src/broker/queue-places/',
       'src/broker/queues/',
