@@ -4,12 +4,13 @@ import type { InboundMessage } from '../consumer/index.js';
 import { bridgedRecordOf } from '../kafka/bridge/bridged-record.js';
 import type { FetchedRecord } from '../kafka/fetch/index.js';
 import { messageOf, readRecord } from './inbound-record.js';
+import type { SubscriptionSettings } from './kafka-consumer.settings.js';
 
 const SOURCE = { clusterId: 'cluster', topic: 'orders', topicId: 'T', partition: 3 };
 const TRACEPARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
 
-function read(record: FetchedRecord, idHeader?: string, isBridged?: boolean): InboundMessage {
-  const subscription = subscriptionOf({ idHeader, bridged: isBridged });
+function read(record: FetchedRecord, settings: Partial<SubscriptionSettings> = {}): InboundMessage {
+  const subscription = { ...subscriptionOf(), ...settings };
   return messageOf(readRecord(record, SOURCE, subscription), subscription, 1, new AbortController().signal);
 }
 
@@ -35,19 +36,31 @@ it('gives both copies of a bridged message without an id the same id, and no key
   expect(contexts).toMatchObject([0, 1].map(() => ({ id: 'mmmq:7:5', key: undefined })));
 });
 
+const LISTENED = { hasTopicListener: true };
+
 it.each([
-  [{}, undefined, undefined, 'order.created', 'm-1'],
-  [{ id: 'm-1' }, undefined, undefined, 'order.created', 'm-1'],
-  [{ id: 'new' }, undefined, undefined, 'orders', 'new'],
-  [{ id: 'new', 'mmmq-id-header': 'old' }, undefined, undefined, 'orders', 'new'],
-  [{ ce_id: 'new' }, 'ce_id', undefined, 'orders', 'new'],
-  [{ id: 'new' }, undefined, true, 'order.created', 'm-1'],
-  [{}, undefined, false, 'orders', 'kafka:T:3:4'],
-])("reads the bridge's headers with %j, idHeader %s and bridged %s as %s and %s", (own, idHeader, flag, topic, id) => {
+  [{}, LISTENED, 'order.created', 'm-1'],
+  [{ id: 'm-1' }, LISTENED, 'order.created', 'm-1'],
+  [{ id: 'own', 'mmmq-id-header': 'own' }, LISTENED, 'order.created', 'm-1'],
+  [{ id: 'own' }, {}, 'order.created', 'm-1'],
+  [{ ce_id: 'own' }, { idHeader: 'ce_id' }, 'order.created', 'm-1'],
+  [{ id: 'a', 'mmmq-id-header': 'a', ce_id: 'own' }, { idHeader: 'ce_id' }, 'order.created', 'm-1'],
+  [{ id: 'own' }, { ...LISTENED, topic: 'order.created' }, 'order.created', 'm-1'],
+  [{ id: 'own' }, { ...LISTENED, bridged: true }, 'order.created', 'm-1'],
+  [{ id: 'new' }, LISTENED, 'orders', 'new'],
+  [{ ce_id: 'new' }, { ...LISTENED, idHeader: 'ce_id' }, 'orders', 'new'],
+  [{ id: 'new', 'mmmq-id-header': 'old' }, {}, 'orders', 'new'],
+  [{}, { bridged: false }, 'orders', 'kafka:T:3:4'],
+])("reads the bridge's headers with %j and the settings %j as %s and %s", (own, settings, topic, id) => {
   const copied = { 'mmmq-topic': 'order.created', 'mmmq-offset': '7', 'mmmq-message-id': 'm-1' };
   const record = recordAt(4, '{}', { ...copied, 'mmmq-timestamp': '5', 'mmmq-redrive': 'r', ...own });
   const rest = topic === 'orders' ? { timestamp: 1004, redrive: undefined } : { timestamp: 5, redrive: 'r' };
-  expect(read(record, idHeader, flag).context).toMatchObject({ topic, id, ...rest });
+  expect(read(record, settings).context).toMatchObject({ topic, id, ...rest });
+});
+
+it('takes a record with its own id and no key for a new one, because the bridge always writes a key', () => {
+  const record = recordAt(4, '{}', { 'mmmq-topic': 'order.created', 'mmmq-offset': '7', id: 'new' });
+  expect(read({ ...record, key: null }).context).toMatchObject({ topic: 'orders', id: 'new' });
 });
 
 it("does not let a message's own headers replace its topic or id", () => {
@@ -59,7 +72,7 @@ it("does not let a message's own headers replace its topic or id", () => {
 
 it('has the headers and the key of an event checked against its envelope', () => {
   const headers = { id: 'e-1', 'contract-id': 'order.placed', 'payload-version': '2' };
-  const { context, accompanying } = read(recordAt(0, '{}', headers), 'ce_id');
+  const { context, accompanying } = read(recordAt(0, '{}', headers), { idHeader: 'ce_id' });
   expect([context.id, accompanying]).toEqual([
     'e-1',
     { eventId: 'e-1', contractId: 'order.placed', payloadVersion: '2', partitionKey: 'key' },
@@ -72,7 +85,7 @@ it.each([
   [{ id: '' }, undefined, 'kafka:T:3:4'],
   [{ 'mmmq-failure-offset': '1' }, undefined, 'kafka:T:3:4'],
 ])('identifies a plain record with the headers %j and idHeader %s as %s', (headers, idHeader, id) => {
-  expect(read(recordAt(4, '{}', headers), idHeader).context.id).toBe(id);
+  expect(read(recordAt(4, '{}', headers), { idHeader: idHeader ?? 'id' }).context.id).toBe(id);
 });
 
 it('omits a key and headers that are not text, an invalid trace context and a missing timestamp', () => {

@@ -44,7 +44,16 @@ export interface InboundRecord {
 
 type ReadingSettings = Pick<
   SubscriptionSettings,
-  'id' | 'idHeader' | 'defaultId' | 'maxRecordBytes' | 'bridged' | 'headers' | 'contracts' | 'tombstones'
+  | 'id'
+  | 'topic'
+  | 'hasTopicListener'
+  | 'idHeader'
+  | 'defaultId'
+  | 'maxRecordBytes'
+  | 'bridged'
+  | 'headers'
+  | 'contracts'
+  | 'tombstones'
 >;
 
 /** The headers that the Kafka bridge adds to a broker's message. */
@@ -226,18 +235,27 @@ function textHeadersOf(record: FetchedRecord, settings: ReadingSettings): Map<st
     if (headers.has(name) && BRIDGE_HEADERS.has(name)) continue;
     if (value !== null && isUtf8(value)) headers.set(name, value.toString());
   }
-  if (headers.size > 0 && !isBridged(headers, settings)) for (const name of BRIDGE_HEADERS) headers.delete(name);
+  if (headers.size > 0 && !isBridged(record, headers, settings))
+    for (const name of BRIDGE_HEADERS) headers.delete(name);
   return headers;
 }
 
-/** A stream processor copies the headers of its input to new records. An id that the bridge did not write shows it. */
-function isBridged(headers: InboundRecord['headers'], { bridged, idHeader }: ReadingSettings): boolean {
-  if (!headers.has(BridgeHeader.TOPIC)) return false;
-  if (bridged !== undefined) return bridged;
-  return [RecordHeader.ID, idHeader].every((name) => {
-    const id = headers.get(name);
-    return !id || id === headers.get(BridgeHeader.ID) || id === headers.get(BridgeHeader.ID_HEADER);
-  });
+/**
+ * A stream processor copies the headers of its input to new records, and gives them ids. But a bridged message may have
+ * its own id header too, and the first bridge did not mark it. Both records can have the same bytes. The application's
+ * listeners then tell which of them it expects.
+ */
+function isBridged({ key }: FetchedRecord, headers: InboundRecord['headers'], settings: ReadingSettings): boolean {
+  const bridgedTopic = headers.get(BridgeHeader.TOPIC);
+  if (bridgedTopic === undefined) return false;
+  if (settings.bridged !== undefined) return settings.bridged;
+  const marked = headers.get(BridgeHeader.ID_HEADER);
+  const known = [undefined, '', headers.get(BridgeHeader.ID), marked];
+  const hasOtherId = !known.includes(headers.get(RecordHeader.ID));
+  if (!hasOtherId && known.includes(headers.get(settings.idHeader))) return true;
+  // No bridge writes a record without a key, or marks another id than the record has.
+  if (key === null || (hasOtherId && marked !== undefined)) return false;
+  return !settings.hasTopicListener || bridgedTopic === settings.topic;
 }
 
 function contractDefectOf(

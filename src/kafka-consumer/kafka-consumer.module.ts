@@ -19,6 +19,7 @@ import type { KafkaConsumerOptions } from './kafka-consumer.options.js';
 import { kafkaConsumerSettings, rules, type KafkaConsumerSettings } from './kafka-consumer.settings.js';
 import { KafkaConsumer } from './kafka.consumer.js';
 import { KafkaReplaySource } from './kafka.replay-source.js';
+import { hasTopicListener } from './subscription.listeners.js';
 
 /** Options of `KafkaConsumerModule.forRootAsync`. */
 export interface KafkaConsumerModuleAsyncOptions
@@ -116,6 +117,7 @@ async function starterOf(
   return {
     async onApplicationBootstrap() {
       const listeners = executor.start();
+      for (const each of settings.subscriptions) each.hasTopicListener = hasTopicListener(each, listeners);
       const transactional = settings.subscriptions.some(({ transaction }) => transaction !== undefined)
         ? await import('./subscription.transactions.js')
         : undefined;

@@ -106,8 +106,8 @@ export interface KafkaSubscription {
   readonly headers?: readonly string[] | undefined;
   /**
    * Whether a record with the header `mmmq-topic` is a message from the bridge, with that topic's listener and the
-   * message's id. By default it is, unless it has an id header that the bridge did not write. Set it to false for a
-   * topic whose producer copies the headers of bridged records.
+   * message's id. By default it is, unless it has its own id header and either no key or a listener that names the
+   * Kafka topic without a wildcard. Set it to false for a topic whose producer copies the headers of bridged records.
    */
   readonly bridged?: boolean | undefined;
   /** The header with the id of a plain record. `id` by default. */

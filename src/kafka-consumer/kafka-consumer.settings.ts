@@ -18,6 +18,8 @@ export interface SubscriptionSettings extends Filled<
 > {
   readonly retry: Required<RetryPolicy>;
   readonly bridged: boolean | undefined;
+  /** Whether a listener names the Kafka topic, without a wildcard. It is set at startup. */
+  hasTopicListener: boolean;
   /** In lower case. */
   readonly headers: readonly string[] | undefined;
   readonly contracts: readonly string[] | undefined;
@@ -164,6 +166,7 @@ function subscriptionOf(options: KafkaSubscription, at: string): SubscriptionSet
     idHeader,
     defaultId: options.defaultId ?? 'POSITION',
     bridged: options.bridged,
+    hasTopicListener: false,
     contracts: options.contracts === undefined ? undefined : contractIdsOf(options.contracts, `${at}.contracts`),
     ...headerListsOf(options, at),
     startAt,

@@ -9,8 +9,9 @@ import type { KafkaTransport, TopicPartition } from '../kafka/protocol/index.js'
 import { recordOf } from '../kafka/publisher/index.js';
 import { TransactionalProducer } from '../kafka/transaction/index.js';
 import { EventTracing } from '../publication/index.js';
-import { rules, type KafkaConsumerSettings, type SubscriptionSettings } from './kafka-consumer.settings.js';
+import { rules, type KafkaConsumerSettings } from './kafka-consumer.settings.js';
 import { PartitionTransaction, type TransactionDependencies } from './partition-transaction.js';
+import { listenersOf } from './subscription.listeners.js';
 
 /** Creates the transaction of a partition that has been assigned. */
 export type TransactionFactory = (
@@ -38,6 +39,7 @@ export async function transactionFactoriesOf(
     const at = `subscriptions[${index}].transaction`;
     if (catalogue === undefined || encoder === undefined)
       throw rules.invalid(at, undefined, 'emits contract events; import ContractsModule.forRoot({ bindings })');
+    // The executor checks the listeners that only a bridged record reaches.
     const withInbox = listenersOf(subscription, listeners).find(({ inbox }) => inbox !== undefined);
     if (withInbox !== undefined)
       throw rules.invalid(
@@ -56,16 +58,6 @@ export async function transactionFactoriesOf(
     });
   }
   return factories;
-}
-
-/** A bridged record names its own topic, so it may reach others. The executor checks those. */
-function listenersOf({ id, topic }: SubscriptionSettings, listeners: readonly Listener[]): readonly Listener[] {
-  const name = listeners.some(({ options }) => options.name === id) ? id : undefined;
-  return listeners.filter(
-    ({ options, contract, patterns }) =>
-      options.name === name &&
-      ((contract !== undefined && options.topics === undefined) || patterns.some((each) => each.matches(topic))),
-  );
 }
 
 /** The topic of each output. */

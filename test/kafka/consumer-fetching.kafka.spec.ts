@@ -16,8 +16,8 @@ const start = consumerApplications();
 
 function bridged(stored: object): RawKafkaRecord {
   const topic = 'order.created';
-  const { value, ...rest } = bridgedRecordOf(Buffer.from(JSON.stringify({ topic, ...stored })), { topic, offset: 7 });
-  return { ...rest, key: null, value };
+  const { key, ...rest } = bridgedRecordOf(Buffer.from(JSON.stringify({ topic, ...stored })), { topic, offset: 7 });
+  return { ...rest, key: Buffer.from(key ?? '') };
 }
 
 describe('a subscription', () => {
@@ -25,11 +25,12 @@ describe('a subscription', () => {
     await kafka.create();
     const order = bridged({ id: 'order-1', content: 'order' });
     const invoices = ['invoice-1', 'invoice-2'].map((id) => ({
+      key: order.key,
       value: Buffer.from('"invoice"'),
       headers: [...order.headers, ['id', id] as const],
     }));
     await kafka.write([order, ...invoices, bridged({ id: 'order-2', content: 'order', headers: { id: 'own' } })]);
-    const { received } = await start(kafka.options());
+    const { received } = await start(kafka.options(), { listensTo: ['order.created', kafka.topic] });
     await kafka.untilCommitted(4);
     expect(received.map(({ context }) => [context.topic, context.id])).toEqual([
       ['order.created', 'order-1'],
@@ -38,6 +39,18 @@ describe('a subscription', () => {
       ['order.created', 'order-2'],
     ]);
   });
+
+  it.each(['order.created', '**'])(
+    "passes the first bridge's message with its own id header to the listener of %s [I64]",
+    async (pattern) => {
+      await kafka.create();
+      const order = bridged({ id: 'order-1', content: 'order', headers: { id: 'own' } });
+      await kafka.write([{ ...order, headers: order.headers.filter(([name]) => name !== 'mmmq-id-header') }]);
+      const { received } = await start(kafka.options(), { listensTo: [pattern] });
+      await kafka.untilCommitted(1);
+      expect(received).toMatchObject([{ context: { topic: 'order.created', id: 'order-1', headers: { id: 'own' } } }]);
+    },
+  );
 
   it.each(['DEAD_LETTER', 'SKIP'] as const)(
     'admits only its contracts, with noListener %s [I2]',

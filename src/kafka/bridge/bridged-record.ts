@@ -22,7 +22,7 @@ export function bridgedRecordOf(payload: Buffer, { topic, offset, marks = [] }: 
   const headers: (readonly [string, string])[] = [['mmmq-topic', topic], ['mmmq-offset', String(offset)], ...marks];
   if (message?.id !== undefined) headers.push(['mmmq-message-id', message.id]);
   if (message?.timestamp !== undefined) headers.push(['mmmq-timestamp', String(message.timestamp)]);
-  // A reader takes a record with any other `id` header for a new one, to which a processor has copied these headers.
+  // Otherwise a reader could take the message for a new record, to which a processor has copied these headers.
   const ownId = message?.headers?.get('id');
   if (ownId !== undefined && ownId !== message?.id) headers.push(['mmmq-id-header', ownId]);
   headers.push(...(message?.headers ?? []));
