@@ -75,7 +75,10 @@ export class KafkaReplaySource implements ReplaySource<InboundMessage> {
             continue;
           if (isDeadLetters && !isNew(inbound, subscription.id, seen)) continue;
           const { decoder } = this;
-          const ready = decoder && isFramed(inbound, subscription) ? await decoded(inbound, decoder, signal) : inbound;
+          const ready =
+            decoder && isFramed(inbound, subscription)
+              ? await retried(() => decoded(inbound, decoder, signal), signal)
+              : inbound;
           yield replayRecordOf(ready, source.partition, subscription, isDeadLetters, signal);
         }
     } catch (error) {
@@ -197,13 +200,13 @@ function replayRecordOf(
   };
 }
 
-function isDisconnected(error: unknown): boolean {
+function isUnavailable(error: unknown): boolean {
   if (error instanceof KafkaRequestError) return error.failure === KafkaRequestFailure.CLOSED;
-  return error instanceof MmmqError && error.code === ErrorCode.CLOSED;
+  return error instanceof MmmqError && (error.code === ErrorCode.CLOSED || error.code === ErrorCode.SCHEMA_REGISTRY);
 }
 
-/** Outlasts a leader election, the consumer's startup and a change of its secrets. */
+/** Outlasts a leader election, the consumer's startup, a change of its secrets and a restart of the registry. */
 function retried<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
   const attempt = (): Promise<Result> => (signal.aborted ? Promise.reject(signal.reason) : work());
-  return retrying(attempt, { ...RETRIES, isRetriable: (error) => isRetriable(error) || isDisconnected(error) }, signal);
+  return retrying(attempt, { ...RETRIES, isRetriable: (error) => isRetriable(error) || isUnavailable(error) }, signal);
 }

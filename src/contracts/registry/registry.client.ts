@@ -20,18 +20,25 @@ interface Reply {
   readonly body: Fields;
 }
 
+export interface StoredSchema {
+  readonly schema: string;
+  readonly schemaType: string;
+  readonly hasReferences: boolean;
+}
+
 /** The calls of Confluent's REST API that mmmq needs. Each throws an `MmmqError` with the code SCHEMA_REGISTRY. */
 export class RegistryClient {
   constructor(private readonly settings: RegistrySettings) {}
 
   /** @returns undefined only if the registry states that it has no such schema */
-  async schemaOf(id: number, signal?: AbortSignal): Promise<{ schema: string; schemaType: string } | undefined> {
+  async schemaOf(id: number, signal?: AbortSignal): Promise<StoredSchema | undefined> {
     const what = `fetch schema ${id}`;
     const reply = await this.call(what, 'GET', `/schemas/ids/${id}`, undefined, signal);
     if (isMissing(reply, SCHEMA_NOT_FOUND)) return undefined;
-    const { schema, schemaType } = reply.body;
+    const { schema, schemaType, references } = reply.body;
     if (reply.status !== 200 || typeof schema !== 'string') throw this.unexpected(what, reply);
-    return { schema, schemaType: typeof schemaType === 'string' ? schemaType : 'AVRO' };
+    const hasReferences = Array.isArray(references) && references.length > 0;
+    return { schema, schemaType: typeof schemaType === 'string' ? schemaType : 'AVRO', hasReferences };
   }
 
   /** @returns undefined if the subject does not have this schema */

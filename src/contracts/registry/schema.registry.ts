@@ -120,13 +120,14 @@ export class SchemaRegistry implements FrameDecoder {
   private async fetch(id: number, signal: AbortSignal | undefined): Promise<CachedSchema | undefined> {
     const found = await this.client.schemaOf(id, signal);
     if (found === undefined) return undefined;
-    const { schema, schemaType } = found;
+    const { schema, schemaType, hasReferences } = found;
     if (!Object.hasOwn(Encoding, schemaType)) return { read: 'its type is not AVRO, PROTOBUF or JSON', characters: 0 };
     const codec = await codecOf(schemaType as Encoding);
     try {
       return { read: codec.readerOf(schema), characters: schema.length };
     } catch (error) {
-      return { read: `${errorMessage(error).slice(0, 200)}; schema references are not supported`, characters: 0 };
+      const cause = hasReferences ? 'schema references are not supported' : `it is not valid ${schemaType}`;
+      return { read: `${cause}: ${errorMessage(error).slice(0, 200)}`, characters: 0 };
     }
   }
 
