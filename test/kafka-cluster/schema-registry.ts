@@ -1,5 +1,9 @@
 import { execFile, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtemp } from 'node:fs/promises';
+import { request } from 'node:http';
+import { createServer, type Server } from 'node:https';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -14,6 +18,8 @@ const QUICK_JVM = ['-Xmx256m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 
 /** Apicurio Registry with Confluent's API, on 127.0.0.1 and in memory. */
 export class SchemaRegistryServer {
+  private readonly gateways: Server[] = [];
+
   private constructor(
     readonly url: string,
     private readonly watchdog: Watchdog,
@@ -54,6 +60,26 @@ export class SchemaRegistryServer {
     }
   }
 
+  /**
+   * Puts a gateway with TLS in front of it. Apicurio itself would need an identity provider.
+   * @returns the URL that accepts only this header `authorization`
+   */
+  async secured(certificate: { readonly cert: string; readonly key: string }, authorization: string): Promise<string> {
+    const { origin, pathname } = new URL(this.url);
+    const gateway = createServer(certificate, (incoming, response) => {
+      const { url: path, method, headers } = incoming;
+      if (headers.authorization !== authorization)
+        return void response.writeHead(401).end(JSON.stringify({ message: `refused ${headers.authorization}` }));
+      const forwarded = request(origin, { path, method, headers, agent: false }, (reply) =>
+        reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)),
+      );
+      incoming.pipe(forwarded.on('error', () => response.destroy()));
+    });
+    this.gateways.push(gateway);
+    await once(gateway.listen(0, '127.0.0.1'), 'listening');
+    return `https://127.0.0.1:${(gateway.address() as AddressInfo).port}${pathname}`;
+  }
+
   async call(method: string, path: string, body?: object): Promise<Record<string, unknown>> {
     const headers = { 'content-type': 'application/vnd.schemaregistry.v1+json' };
     const response = await fetch(`${this.url}${path}`, {
@@ -74,6 +100,7 @@ export class SchemaRegistryServer {
   }
 
   close(): Promise<void> {
+    for (const gateway of this.gateways) gateway.close().closeAllConnections();
     return this.watchdog.close();
   }
 }

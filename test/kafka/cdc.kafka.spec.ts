@@ -2,11 +2,13 @@ import { join } from 'node:path';
 import type { INestApplication } from '@nestjs/common';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { Client } from 'pg';
+import { registerSchemas } from '../../src/contracts/registry/index.js';
 import { ConnectWorker, KafkaCluster, readWithJava, type JavaRecord } from '../kafka-cluster/index.js';
+import { SchemaRegistryServer } from '../kafka-cluster/schema-registry.js';
 import { firstExample } from '../package/guide-examples.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { PostgresServer } from '../support/postgres-server.js';
-import { CdcShop, KEYS, PARTITIONS, type Servers } from './support/cdc-shop.js';
+import { avroNote, CdcShop, KEYS, PARTITIONS, type Servers } from './support/cdc-shop.js';
 import { eventIdOf } from './support/kafka-path.js';
 import { startNoteConsumer } from './support/note-consumer.js';
 
@@ -35,8 +37,8 @@ afterAll(async () => {
   await servers.postgres.stop();
 });
 
-async function newShop(name: string): Promise<CdcShop> {
-  const shop = await CdcShop.open(servers, name);
+async function newShop(name: string, more: Partial<Servers> = {}): Promise<CdcShop> {
+  const shop = await CdcShop.open({ ...servers, ...more }, name);
   shops.push(shop);
   return shop;
 }
@@ -424,6 +426,25 @@ describe('change data capture with Debezium', () => {
     );
     await shop.succeed('rollback');
   });
+
+  it(
+    'publishes the same Avro frames as the relay, without the registry [S21]',
+    async () => {
+      const server = await SchemaRegistryServer.start();
+      const schemaRegistry = { url: server.url };
+      const shop = await registerSchemas(schemaRegistry, [avroNote], () => 'frames', [])
+        .then(() => newShop('frames', { schemaRegistry }))
+        .finally(() => server.close());
+      for (const command of ['cutover', 'rollback', undefined]) {
+        for (let count = 0; count < 4; count += 1) await shop.write();
+        if (command !== undefined) await shop.succeed(command);
+      }
+      const records = await expectEveryEvent(shop);
+      await expectOneFormatAndOnePublisher(shop, records);
+      expect(new Set(records.map(({ value }) => value?.[0]))).toEqual(new Set([0]));
+    },
+    LONG_MS,
+  );
 
   it('suspects a gap after a standby is promoted, and backfills what the connector had not read [D2]', async () => {
     const failOver = await servers.postgres.local.addStandby();

@@ -128,7 +128,7 @@ it('skips and deletes nothing after a partition is restored and has grown again 
   expect([after.firstOffset, await after.committed('idle')]).toEqual([0, 4]);
 }, 180_000);
 
-it('notices other records under the same leader epoch, after the whole cluster is restored', async () => {
+it('notices other records under the same leader epoch, after the whole cluster is restored [I65]', async () => {
   const target = { topic: kafka.topic, partition: 0 };
   const namespace = newNamespace();
   await kafka.create();
@@ -162,7 +162,7 @@ it('notices other records under the same leader epoch, after the whole cluster i
   expect(contentsOf(second)).toEqual([]);
 }, 180_000);
 
-it('reads a topic from its start if it is recreated and refilled during a listener call', async () => {
+it('reads a topic from its start if it is recreated and refilled during a listener call [I66]', async () => {
   const gate = new Gate();
   await kafka.create();
   await write(0, 2);

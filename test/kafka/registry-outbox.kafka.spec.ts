@@ -1,77 +1,33 @@
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import { Pool } from 'pg';
-import { ContractsModule } from '../../src/contracts/index.js';
-import { registerSchemas } from '../../src/contracts/registry/index.js';
-import { KafkaModule, KafkaPublisher } from '../../src/kafka/index.js';
-import {
-  migrateOutbox,
-  Outbox,
-  OutboxModule,
-  pgTransaction,
-  type OutboxModuleOptions,
-} from '../../src/outbox/index.js';
 import { SchemaRegistryServer } from '../kafka-cluster/schema-registry.js';
-import { encodedOrder, ORDER_DRAFT } from '../support/encoded-contract.js';
-import { ORDERS_BINDING } from '../support/order-contract.js';
-import { PostgresServer } from '../support/postgres-server.js';
-import { consumerApplications, waitUntil } from './support/consumer-applications.js';
-import { ConsumerCluster } from './support/consumer-cluster.js';
+import { sharedKafka, type SharedKafka } from '../support/kafka-engine.js';
+import { waitUntil } from './support/consumer-applications.js';
+import { stateShops } from './support/state-shop.js';
 
-const kafka = new ConsumerCluster();
-const start = consumerApplications();
+const newShop = stateShops();
+let kafka: SharedKafka;
 let server: SchemaRegistryServer;
-let postgres: PostgresServer;
-beforeAll(async () => {
-  postgres = await PostgresServer.start();
-  server = await SchemaRegistryServer.start();
-});
-afterAll(() => Promise.all([server.close(), postgres.stop()]));
+beforeAll(async () => void (kafka = await sharedKafka()));
+// The first run downloads the registry.
+beforeAll(async () => void (server = await SchemaRegistryServer.start()), 600_000);
+afterAll(() => Promise.all([server.close(), kafka.close()]));
 
-it('appends an Avro event while the registry is down, and delivers it through Kafka [S13]', async () => {
-  const { cluster, topic } = kafka;
-  const [contract, registry, url] = [encodedOrder('AVRO'), { url: server.url }, await postgres.createDatabase()];
-  await Promise.all([
-    migrateOutbox(url, 'mmmq_outbox'),
-    kafka.create(),
-    registerSchemas(registry, [contract], () => topic, []),
-  ]);
-  const binding = { topic, bindingRevision: 'r1', maximumEnvelopeBytes: ORDERS_BINDING.maximumEnvelopeBytes };
-  const oneNode = { partitions: 1, minimumReplicationFactor: 1, minimumInSyncReplicas: 1 };
-  const imports = [
-    ContractsModule.forRoot({ produces: [contract], bindings: [{ ...ORDERS_BINDING, ...binding }], registry }),
-    KafkaModule.forRoot({
-      clusterId: cluster.clusterId,
-      bootstrapServers: cluster.bootstrapServers,
-      securityProfile: 'local-plaintext-v1',
-      destinations: [{ logicalDestinationId: 'orders', ...binding, ...oneNode }],
-    }),
-    OutboxModule.forRootAsync({
-      inject: [KafkaPublisher],
-      useFactory: (publisher: KafkaPublisher): OutboxModuleOptions => ({
-        activation: 'ACTIVE',
-        database: { connectionString: url },
-        publisher,
-        relay: { pollIntervalMs: 100 },
-        operator: false,
-      }),
-    }),
-  ];
-  const { app, received } = await start(kafka.options(), { imports, listensTo: [contract] });
-  const pool = new Pool({ connectionString: url });
-  const client = await pool.connect();
-  try {
-    await server.whileFrozen(async () => {
-      await client.query('BEGIN');
-      await app.get(Outbox).append(pgTransaction(client), ORDER_DRAFT);
-      await client.query('COMMIT');
-      await waitUntil(async () => (await kafka.read(topic)).length > 0);
-    });
-    await waitUntil(() => received.length > 0);
-    const [row] = (await client.query('SELECT * FROM mmmq_outbox.outbox_event')).rows;
-    expect(row).toMatchObject({ envelope_version: 2, envelope_bytes: (await kafka.read(topic))[0]?.value });
-    expect(received[0]?.content).toMatchObject({ payload: ORDER_DRAFT.payload, envelopeSha256: row.envelope_sha256 });
-  } finally {
-    client.release();
-    await pool.end();
-  }
+it('appends and publishes Avro states and a tombstone while the registry is down [S13]', async () => {
+  const shop = await newShop({ minimumLagMs: 3_600_000, minimumDeleteRetentionMs: 1000 }, { url: server.url });
+  await shop.createTopic(kafka, { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '3600000' });
+  await shop.start(kafka);
+  await server.whileFrozen(async () => {
+    await shop.set(['a', 1], ['b', 2], ['a', null]);
+    await shop.delivered();
+  });
+  const { state, received } = await shop.consume(kafka);
+  await waitUntil(async () => (await shop.column('TABLE effect')).length === 3);
+  expect(state).toEqual({ b: 2 });
+  const { rows } = await shop.pool.query(`
+    SELECT event_id AS "eventId", envelope_version AS "envelopeVersion", envelope_sha256 AS "envelopeSha256"
+    FROM outbox_event ORDER BY 1`);
+  expect(rows.map(({ envelopeVersion }) => envelopeVersion)).toEqual([2, 2, 1]);
+  expect(received.map(({ content }) => content)).toEqual(
+    expect.arrayContaining(rows.map((row) => expect.objectContaining(row))),
+  );
 });

@@ -1,10 +1,15 @@
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
+import { deleteRecords } from '../../src/kafka/admin/index.js';
 import { GroupCoordinator } from '../../src/kafka/group/index.js';
 import { KafkaCluster, startMirrorMaker } from '../kafka-cluster/index.js';
-import { waitUntil } from './support/consumer-applications.js';
+import { nodeProcesses } from '../support/node-process.js';
+import { problemsOf, waitUntil } from './support/consumer-applications.js';
 import { openTransport } from './support/raw-client.js';
 import { stateShops } from './support/state-shop.js';
 
+const CLI = join(import.meta.dirname, '../../dist/cli/main.js');
+const start = nodeProcesses();
 const newShop = stateShops();
 let source: KafkaCluster;
 let standby: KafkaCluster;
@@ -53,5 +58,44 @@ it('after a failover with a lagging MirrorMaker, each effect happens once and in
   expect(await shop.column('SELECT id FROM effect ORDER BY 1')).toEqual(
     await shop.column('SELECT event_id COLLATE "default" FROM outbox_event ORDER BY 1'),
   );
+  expect(state).toEqual(await shop.state());
+}, 240_000);
+
+it('a killed republish continues, and a group without an offset waits for EARLIEST [M3]', async () => {
+  const shop = await newShop();
+  const audited = () => shop.column('SELECT event_id FROM outbox_disposition_audit');
+  await shop.createTopic(standby);
+  await shop.start(standby);
+  // One more than a transaction of the command holds.
+  await shop.set(...Array.from({ length: 1001 }, (_, key) => [`k${key}`, 1] as const));
+  await shop.delivered();
+  await shop.stop();
+  const transport = await openTransport(standby.bootstrapServers);
+  const [leader] = (await transport.metadata([])).brokers.values();
+  const count = await standby.countRecords(shop.topic);
+  await deleteRecords(transport, leader!, { topic: shop.topic, partition: 0 }, count).finally(() => transport.close());
+
+  const blocker = await shop.pool.connect();
+  try {
+    await blocker.query(`BEGIN; SELECT FROM outbox_delivery WHERE event_id = 'e1001' FOR UPDATE`);
+    const command = start(CLI, { cwd: import.meta.dirname, arguments: await shop.republishArguments(standby) });
+    const isBlocked = `SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`;
+    await waitUntil(async () => (await shop.column(isBlocked)).length > 0);
+    await command.end('SIGKILL');
+  } finally {
+    await blocker.query('ROLLBACK').finally(() => blocker.release());
+  }
+  expect(await audited()).toHaveLength(1000);
+  expect(await shop.republish(standby)).toMatchObject({ code: 0, missing: 1, republished: 1 });
+  expect(await audited()).toHaveLength(1001);
+  await shop.start(standby);
+  await shop.delivered();
+
+  const stopped = await shop.consume(standby, { startAt: 'COMMITTED' });
+  await waitUntil(() => problemsOf(stopped).includes('NO_COMMITTED_OFFSET'));
+  await stopped.app.close();
+  expect(stopped.received).toEqual([]);
+  const { state } = await shop.consume(standby, { startAt: 'EARLIEST', maxUncommitted: 100 });
+  await waitUntil(async () => (await shop.column('TABLE effect')).length === 1001);
   expect(state).toEqual(await shop.state());
 }, 240_000);

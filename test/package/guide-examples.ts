@@ -5,7 +5,7 @@ import { afterAll, beforeAll } from '@jest/globals';
 import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
 
 /** The first code block of a language on a page. */
-export async function firstExample(page: string, language: 'ts' | 'sh'): Promise<string> {
+export async function firstExample(page: string, language: 'ts' | 'sh' | 'json'): Promise<string> {
   const text = await readFile(join(REPOSITORY, page), 'utf8');
   const [, code] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(text) ?? [];
   if (code === undefined) throw new Error(`${page} has no ${language} example`);

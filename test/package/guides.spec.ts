@@ -60,6 +60,7 @@ const NEED_KAFKA = [
   guide('cdc'),
   guide('compaction'),
   guide('second-cluster'),
+  guide('schema-registry'),
   guide('kafka'),
   guide('kafka-consumer'),
   guide('kafka-transactions'),

@@ -16,6 +16,7 @@ import {
 } from '../../../src/outbox/index.js';
 import { eventually, type ConnectWorker, type KafkaCluster } from '../../kafka-cluster/index.js';
 import { SILENT } from '../../support/broker-application.js';
+import { avroRecord } from '../../support/encoded-contract.js';
 import { orderPlaced, payloadVersion, schemaText } from '../../support/order-contract.js';
 import type { PostgresServer } from '../../support/postgres-server.js';
 import { mmmq, type CommandEnd } from '../../support/recording-terminal.js';
@@ -33,6 +34,15 @@ export const noteWritten = orderPlaced({
   producerVersions: [1],
   readerVersions: [1],
   versions: [payloadVersion(1, schemaText('note.written/v1', { text: { type: 'string', maxLength: 60_000 } }, []))],
+});
+
+export const avroNote = orderPlaced({
+  ...noteWritten,
+  encoding: 'AVRO',
+  versions: noteWritten.versions.map((version) => ({
+    ...version,
+    binarySchema: avroRecord([{ name: 'text', type: ['null', 'string'], default: null }], 'NoteWritten'),
+  })),
 });
 
 const TRACEPARENT = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
@@ -55,6 +65,8 @@ export interface Servers {
   readonly worker: ConnectWorker;
   /** The application's, on a secure cluster. */
   readonly credentials?: KafkaOptions['credentials'];
+  /** With one, the events are Avro. */
+  readonly schemaRegistry?: { readonly url: string };
 }
 
 /** An application with its own database and topics, and the command line of its operator. */
@@ -119,14 +131,14 @@ export class CdcShop {
     await this.app?.close();
     this.app = undefined;
     this.registry = new Registry();
-    const { cluster, credentials } = this.servers;
+    const { cluster, credentials, schemaRegistry: registry } = this.servers;
     // One node cannot meet the requirements of a production profile.
     const secure = { securityProfile: 'kafka-sasl-ssl-scram-sha-512-v1', activation: 'QUALIFICATION_ONLY' } as const;
     const binding = { bindingRevision: topic, topic, maximumEnvelopeBytes: 131_072 };
     const oneNode = { partitions: PARTITIONS, minimumReplicationFactor: 1, minimumInSyncReplicas: 1 };
     const imports = [
-      ContractsModule.forRoot({ bindings: [{ logicalDestination: 'notes', ...binding }] }),
-      ContractsModule.forFeature([noteWritten]),
+      ContractsModule.forRoot({ bindings: [{ logicalDestination: 'notes', ...binding }], registry }),
+      ContractsModule.forFeature([registry === undefined ? noteWritten : avroNote]),
       KafkaModule.forRoot({
         clusterId: cluster.clusterId,
         bootstrapServers: cluster.bootstrapServers,

@@ -2,12 +2,14 @@ import { afterAll, afterEach, beforeAll } from '@jest/globals';
 import { Test, type TestingModule } from '@nestjs/testing';
 import { Pool, type PoolClient } from 'pg';
 import { ContractsModule, type Compaction, type ReadEvent } from '../../../src/contracts/index.js';
+import { registerSchemas } from '../../../src/contracts/registry/index.js';
 import { InboxModule, migrateInbox, pgTransactions, type InboxContext } from '../../../src/inbox/index.js';
 import { createTopic } from '../../../src/kafka/admin/index.js';
 import { KafkaModule, KafkaPublisher } from '../../../src/kafka/index.js';
 import type { KafkaSubscription } from '../../../src/kafka-consumer/index.js';
 import { migrateOutbox, Outbox, OutboxModule, pgTransaction } from '../../../src/outbox/index.js';
 import { firstExample } from '../../package/guide-examples.js';
+import { encodedOrder } from '../../support/encoded-contract.js';
 import { newNamespace } from '../../support/kafka-engine.js';
 import { orderPlaced } from '../../support/order-contract.js';
 import { PostgresServer } from '../../support/postgres-server.js';
@@ -33,15 +35,17 @@ export function stateShops() {
   });
   afterAll(() => postgres.stop());
 
-  return async (compaction?: Compaction) => {
+  /** With a registry, the events are Avro. */
+  return async (compaction?: Compaction, registry?: { readonly url: string }) => {
     const url = await postgres.createDatabase();
     await migrateOutbox(url, 'mmmq_outbox');
     await migrateInbox(url);
     const pool = new Pool({ connectionString: url, options: '-c search_path=public,mmmq_outbox' });
     // `effect` has no key, so it would show a repeated effect.
     await pool.query('CREATE TABLE state (id text PRIMARY KEY, quantity int); CREATE TABLE effect (id text, n serial)');
-    const contract = orderPlaced(compaction && { compaction });
+    const contract = orderPlaced({ ...(registry && encodedOrder('AVRO')), ...(compaction && { compaction }) });
     const topic = newNamespace();
+    if (registry !== undefined) await registerSchemas(registry, [contract], () => topic, []);
     const binding = { bindingRevision: 'r1', topic, maximumEnvelopeBytes: 8192 };
     let app: TestingModule | undefined;
     let sequence = 0;
@@ -51,6 +55,13 @@ export function stateShops() {
     };
     closers.push(stop, () => pool.end());
     const column = async (text: string) => (await pool.query({ text, rowMode: 'array' })).rows.map(([value]) => value);
+    /** The command of the guide. */
+    const republishArguments = async (kafka: Servers) => {
+      const example = await firstExample('docs/guides/second-cluster.md', 'sh');
+      const words = example.replaceAll('\\', '').trim().split(/\s+/).slice(2);
+      const target = [`--kafka=${kafka.bootstrapServers.join()}`, `--cluster-id=${await clusterIdOf(kafka)}`];
+      return [...words, `--database=${url}`, ...target];
+    };
 
     return {
       topic,
@@ -73,7 +84,7 @@ export function stateShops() {
         await stop();
         const oneNode = { partitions: 1, minimumReplicationFactor: 1, minimumInSyncReplicas: 1 };
         const imports = [
-          ContractsModule.forRoot({ bindings: [{ logicalDestination: 'orders', ...binding }] }),
+          ContractsModule.forRoot({ bindings: [{ logicalDestination: 'orders', ...binding }], registry }),
           ContractsModule.forFeature([contract]),
           KafkaModule.forRoot({
             activation: 'QUALIFICATION_ONLY',
@@ -128,7 +139,7 @@ export function stateShops() {
           { bootstrapServers, securityProfile: 'local-plaintext-v1', subscriptions },
           {
             imports: [
-              ContractsModule.forRoot({}),
+              ContractsModule.forRoot({ registry }),
               ContractsModule.forFeature({ reads: [contract] }),
               InboxModule.forRoot({ transactions: pgTransactions(pool) }),
             ],
@@ -145,12 +156,11 @@ export function stateShops() {
         return { ...started, state };
       },
 
-      /** Runs the command of the guide. Later options replace earlier ones. */
+      republishArguments,
+
+      /** Later options replace earlier ones. */
       async republish(kafka: Servers, ...more: string[]) {
-        const example = await firstExample('docs/guides/second-cluster.md', 'sh');
-        const words = example.replaceAll('\\', '').trim().split(/\s+/).slice(2);
-        const target = [`--kafka=${kafka.bootstrapServers.join()}`, `--cluster-id=${await clusterIdOf(kafka)}`];
-        const end = await mmmq([...words, `--database=${url}`, ...target, ...more]);
+        const end = await mmmq([...(await republishArguments(kafka)), ...more]);
         return { code: end.code, notes: end.notes, ...JSON.parse(end.output || '{}') };
       },
     };
