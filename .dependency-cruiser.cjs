@@ -24,6 +24,7 @@ const ALLOWED = {
   broker: [...CLIENT, 'admin-api', 'engines'],
   consumer: [...CLIENT, 'contracts'],
   inbox: [...COMMON, 'consumer'],
+  'claim-check': [...COMMON, 'contracts', 'consumer'],
   producer: [...CLIENT, 'disk-queue'],
   outbox: [...PUBLISHER, 'producer'],
   kafka: PUBLISHER,

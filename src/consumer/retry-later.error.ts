@@ -27,4 +27,12 @@ export class RetryLater extends MmmqError {
       throw new InvalidValueError('the delay of RetryLater', ms, `must be 0 to ${MAX_MS} milliseconds`);
     super(ErrorCode.RETRY_LATER, reason, options);
   }
+
+  /**
+   * Whether the claim check's store is down. Every message would fail alike, so none should become a dead letter.
+   * @internal
+   */
+  get isStoreOutage(): boolean {
+    return false;
+  }
 }

@@ -52,7 +52,8 @@ export function verdictOf(result: Result): Verdict {
 export function failureOf(error: unknown, signal: Pick<AbortSignal, 'aborted'>): Extract<Result, { reason: string }> {
   const reason = truncate(reasonOf(error));
   if (error instanceof Reject) return { kind: 'rejected', reason, stack: stackOf(error) };
-  if (error instanceof RetryLater) return { kind: 'retry', ms: error.ms, reason };
+  if (error instanceof RetryLater)
+    return { kind: 'retry', ms: error.ms, reason, ...(error.isStoreOutage && { isStoreOutage: true }) };
   return signal.aborted ? { kind: 'retry', reason } : { kind: 'error', reason, stack: stackOf(error) };
 }
 

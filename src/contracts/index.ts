@@ -38,6 +38,8 @@ export {
   type StateEventOf,
 } from './event.reader.js';
 export { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy, type OrderingScope } from './identity.js';
+/** @internal */
+export { tenantIdProblem } from './identity.rules.js';
 export { InvalidContractError, problemLine, type ContractProblem } from './invalid-contract.error.js';
 export type { DecodedFrame, FrameDecoder, RegistryCredentials, SchemaRegistryOptions } from './registry/index.js';
 export { OrderingRequirement, type AggregateReference, type ValidatedEvent } from './validated-event.js';

@@ -30,6 +30,8 @@ export const ProblemCode = {
   LISTENER_STUCK: 'LISTENER_STUCK',
   /** The schema of a record cannot be fetched, or the package for its format is missing. */
   SCHEMA_REGISTRY_FAILED: 'SCHEMA_REGISTRY_FAILED',
+  /** A listener cannot use the object store of the claim check. */
+  OBJECT_STORE_FAILED: 'OBJECT_STORE_FAILED',
   HELD: 'HELD',
   /** A bug in mmmq. The partition stays stopped until the next rebalance or restart. */
   INTERNAL_ERROR: 'INTERNAL_ERROR',

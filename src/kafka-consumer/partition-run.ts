@@ -3,7 +3,7 @@ import type { SafeLogger } from '../common/telemetry/index.js';
 import { errorMessage } from '../core/index.js';
 import { GroupFencedError, type Generation } from '../kafka/group/index.js';
 import { isRetriable } from '../kafka/protocol/index.js';
-import { ProblemError, type Problem, type ProblemCode } from './consumer-status.js';
+import { ProblemCode, ProblemError, type Problem } from './consumer-status.js';
 
 /** Ends the work on a partition that this member no longer has. */
 export class RevokedError extends Error {}
@@ -74,7 +74,8 @@ export class PartitionRun {
     for (let failures = 1; ; failures += 1) {
       try {
         const result = await work();
-        this.resolve();
+        // Only a listener call shows that the store is back, and a commit runs between two of them.
+        if (this.problem?.code !== ProblemCode.OBJECT_STORE_FAILED) this.resolve();
         return result;
       } catch (error) {
         if (error instanceof RevokedError || error instanceof GroupFencedError) throw new RevokedError();

@@ -313,3 +313,26 @@ describe('a listener that blocks the event loop past the session', () => {
     expect(partition.headersOf(0)).toMatchObject({ code: 'CRASHED', attempts: '2' });
   });
 });
+
+describe('an outage of the object store', () => {
+  it('stops the partition without a time limit, and uses no attempt and no retry topic [B22]', async () => {
+    const retryTopics = [{ topic: 'orders.retry', delayMs: 1000 }];
+    const partition = partitionOf({ retry: { maxAttempts: 1, maxElapsedMs: 1000 }, retryTopics });
+    const attempts: number[] = [];
+    partition.listener = ({ context }) => (
+      attempts.push(context.attempt),
+      { kind: 'retry', reason: 'the object store failed', isStoreOutage: true }
+    );
+    await partition.start();
+    await partition.pass(10);
+    expect([attempts.length > 5, new Set(attempts), partition.problem]).toEqual([
+      true,
+      new Set([1]),
+      'OBJECT_STORE_FAILED',
+    ]);
+    partition.listener = () => APPLIED;
+    await partition.pass(2);
+    expect(partition.journal.filter((line) => line.startsWith('write'))).toEqual([]);
+    expect([partition.journal.at(-1), partition.problem]).toEqual(['commit 3', undefined]);
+  });
+});

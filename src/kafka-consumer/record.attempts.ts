@@ -46,6 +46,7 @@ export class RecordAttempts {
   private endMs: number | undefined;
   /** The success of an abandoned call. */
   private late: Success | undefined;
+  private outages = 0;
 
   constructor(
     private readonly inbound: InboundRecord,
@@ -132,7 +133,8 @@ export class RecordAttempts {
     if (success !== undefined || !('reason' in outcome)) return success;
     // The aborted signal may have caused the failure.
     if (isCancelled) throw new RevokedError();
-    this.countFailure(outcome);
+    if (outcome.kind === 'retry' && outcome.isStoreOutage === true) this.waitForStore();
+    else this.countFailure(outcome);
     return undefined;
   }
 
@@ -162,6 +164,14 @@ export class RecordAttempts {
     }
     const retryAfterMs = outcome.kind === 'retry' ? (outcome.ms ?? 0) : 0;
     this.waitFor(Math.min(Math.ceil(this.endMs - nowMs), backoffMs(this.note.calls, backoff, { retryAfterMs })));
+  }
+
+  /** An outage is no fault of the record, so it counts as no attempt, and `maxElapsedMs` starts again after it. */
+  private waitForStore(): void {
+    this.outages += 1;
+    this.endMs = undefined;
+    this.update({ failingSince: 0, crashes: 0 });
+    this.waitFor(backoffMs(this.outages, this.deps.subscription.retry.backoff));
   }
 
   private countCrash(error: string): void {

@@ -110,11 +110,13 @@ export class RecordCaller {
     const deadline = new CallDeadline({ clock, timeoutMs, abandonAfterTimeouts, timeoutReason, onTimeout, onAbandon });
     this.deadline = deadline;
     this.onCancel = onCancel;
+    let outage: string | undefined;
     try {
       const running = execute(messageOf(inbound, subscription, attempt, deadline));
       let outcome = await untilAborted(running, ended);
       // Otherwise a listener that is always too slow would count as a dependency that is down.
       if (outcome?.kind === 'retry' && deadline.aborted) outcome = { ...outcome, kind: 'error', reason: timeoutReason };
+      if (outcome?.kind === 'retry' && outcome.isStoreOutage === true) outage = outcome.reason;
       const durationMs = clock.monotonicMs() - startedMs;
       observer.emit('called', { subscription: subscription.id, outcome: outcome?.kind ?? 'abandoned', durationMs });
       if (outcome !== undefined) return outcome;
@@ -127,7 +129,8 @@ export class RecordCaller {
       this.onCancel = undefined;
       deadline.end();
       ended.end();
-      this.run.resolve();
+      if (outage === undefined) this.run.resolve();
+      else this.run.report(ProblemCode.OBJECT_STORE_FAILED, outage);
     }
   }
 

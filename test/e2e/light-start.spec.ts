@@ -32,6 +32,7 @@ const UNUSED_FOLDERS = [
   'broker/queues',
   'broker/settings/standalone',
   'bullmq',
+  'claim-check',
   'engines/kafka',
   'engines/postgres',
   'inbox',

@@ -214,7 +214,7 @@ function cacheDirectory(): string {
  * Fills a cache directory once. Concurrent processes each fill a temporary directory, and the first to finish renames
  * it.
  */
-async function cached(name: string, fill: (directory: string) => Promise<void>): Promise<string> {
+export async function cached(name: string, fill: (directory: string) => Promise<void>): Promise<string> {
   const cache = cacheDirectory();
   const directory = join(cache, name);
   if (existsSync(directory)) return directory;

@@ -58,6 +58,7 @@ const NEEDS_REDIS = guide('import-from-redis');
 const NEED_KAFKA = [
   guide('kafka-engine'),
   guide('cdc'),
+  guide('claim-check'),
   guide('compaction'),
   guide('second-cluster'),
   guide('schema-registry'),

@@ -374,6 +374,7 @@ describe('the package, installed from its tarball', () => {
       importProgram([
         'mmmq',
         'mmmq/bullmq',
+        'mmmq/claim-check',
         'mmmq/consumer',
         'mmmq/contracts',
         'mmmq/contracts/envelope/v1.schema.json',
@@ -396,6 +397,7 @@ describe('the package, installed from its tarball', () => {
     expect(JSON.parse(program.output)).toEqual({
       mmmq: 'found',
       'mmmq/bullmq': 'found',
+      'mmmq/claim-check': 'found',
       'mmmq/consumer': 'found',
       'mmmq/contracts': 'found',
       'mmmq/contracts/envelope/v1.schema.json': 'found',
@@ -418,6 +420,7 @@ describe('the package, installed from its tarball', () => {
     for (const index of [
       'index.d.ts',
       'bullmq/index.d.ts',
+      'claim-check/index.d.ts',
       'consumer/index.d.ts',
       'contracts/index.d.ts',
       'disk-queue/index.d.ts',
