@@ -157,7 +157,7 @@ function undeliveredOf({ dispatchers }: DispatcherRegistry, topicQueues: TopicQu
       if (nextOffset >= end || !dispatcher.matches(topic)) return [];
       const reason = dispatcher.isPaused ? 'paused' : (lastProblem?.reason ?? 'no verdict yet');
       const description = `dispatcher ${dispatcher.name}, topic ${topic}, offset ${nextOffset} (${reason})`;
-      return [{ description, isBackingOff: state === WorkerState.BACKING_OFF || state === 'window-full' }];
+      return [{ description, isBackingOff: state === WorkerState.BACKING_OFF }];
     });
   });
 }
