@@ -150,14 +150,19 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
     }).catch(asBullmqError({ command: 'reprocessJob', state }));
   }
 
-  /** @returns 1 if there may be more, otherwise 0 */
+  /**
+   * Runs all batches. BullMQ's own loop would give each a later `timestamp`, and so retry a job that has just finished
+   * again.
+   * @returns 0, for no more
+   */
   async retryFinishedJobs(
     state: FinishedStatus = 'failed',
     count: number = DEFAULT_BATCH,
     timestamp: number = Date.now(),
   ): Promise<number> {
     if (state !== 'failed' && state !== 'completed') return 0;
-    return Number(await this.call('moveToWaiting', this.qualifiedName, state, timestamp, count));
+    while (await this.call('moveToWaiting', this.qualifiedName, state, timestamp, count));
+    return 0;
   }
 
   async cancel(jobId: string, reason: string | undefined): Promise<CancelResult> {

@@ -218,6 +218,25 @@ describe('a stalled job', () => {
   });
 });
 
+describe('retryJobs', () => {
+  it('retries each job once, even if it fails again before the last batch', async () => {
+    // With only the date faked, each batch takes a turn of the event loop.
+    jest.useRealTimers();
+    jest.useFakeTimers({ now: START_MS, doNotFake: ['setTimeout', 'clearTimeout', 'nextTick', 'setImmediate'] });
+    const [queue, worker] = [memory.queue(), memory.worker(null)];
+    const failNext = async () => (await worker.getNextJob(TOKEN, { block: false })).moveToFailed(new Error(), TOKEN);
+    await queue.addBulk(emptyJobs(50));
+    for (let count = 0; count < 50; count += 1) await failNext();
+    const retrying = queue.retryJobs({ count: 1 });
+    jest.setSystemTime(START_MS + 1);
+    await failNext();
+    expect(await queue.getWaitingCount()).toBeLessThan(49);
+    await retrying;
+    expect(await queue.getFailed()).toMatchObject([{ id: '1', attemptsMade: 2 }]);
+    expect(await queue.getWaitingCount()).toBe(49);
+  });
+});
+
 describe('QueueEvents', () => {
   it('reports the life of a job in order, from its own start or from a given event', async () => {
     const queue = memory.queue();
