@@ -288,6 +288,20 @@ describe('metrics', () => {
     });
     expect(await queue.getMetrics('failed')).toMatchObject({ meta: { count: 0 }, data: [] });
   });
+
+  it.each([
+    ['close a minute once if the clocks of two nodes disagree', [59, 61, 59, 61, 59, 61, 121], [5, 1]],
+    ['continue after the clock was set back', [3_600, 0, 1, 61], [3]],
+  ])('%s', async (_, seconds, data) => {
+    const queue = memory.queue();
+    const worker = memory.worker(null, { metrics: { maxDataPoints: 10 } });
+    await queue.addBulk(emptyJobs(seconds.length));
+    for (const second of seconds) {
+      jest.setSystemTime(START_MS + second * 1_000);
+      await (await worker.getNextJob(TOKEN, { block: false })).moveToCompleted('done', TOKEN, false);
+    }
+    expect((await queue.getMetrics('completed')).data).toEqual(data);
+  });
 });
 
 describe('a flow', () => {

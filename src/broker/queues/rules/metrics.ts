@@ -25,9 +25,11 @@ export function countFinished(tx: Transaction, queue: QueueState, state: Finishe
     tx.putNote(queue, table, String(seq), { seq, value: minute === 0 ? count - countAtPoint : 0 });
   }
   while (queue.table(table).rows.size > maxPoints) tx.delete(queue, queue.table(table).rows.first);
-  // Fewer than 0 minutes have passed if the clock was set back.
-  const value: Totals =
-    minutes === 0 ? [count + 1, pointAt, countAtPoint] : [count + 1, tx.now, minutes > 0 ? count : countAtPoint];
+  // Fewer than 0 minutes have passed if the clock was set back. A node that is only behind must not reopen a minute.
+  const isSameMinute = minutes === 0 || minutes === -1;
+  const value: Totals = isSameMinute
+    ? [count + 1, pointAt, countAtPoint]
+    : [count + 1, tx.now, minutes > 0 ? count : countAtPoint];
   tx.putNote(queue, METRICS, state, { value });
 }
 
