@@ -313,6 +313,8 @@ export const LANES = {
       'kafka/consumer.kafka',
       'kafka/tombstones.kafka',
       'kafka/republish.kafka',
+      'kafka/transaction.kafka',
+      'kafka/registry-outbox.kafka',
       'e2e/delivery',
     ),
     covers: [
