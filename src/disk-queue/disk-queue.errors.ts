@@ -20,6 +20,11 @@ export class DiskQueueLockedError extends MmmqError {
   }
 }
 
+/** @internal */
+export function isOpenInThisProcess(error: unknown): boolean {
+  return error instanceof DiskQueueLockedError && error.owner === String(process.pid);
+}
+
 function messageFor(dir: string, queue: string, owner: string): string {
   if (owner === String(process.pid))
     return `the disk queue ${queue} in ${dir} is already open in this process: use that instance, or close it first`;

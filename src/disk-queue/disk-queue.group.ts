@@ -1,4 +1,6 @@
+import { afterPredecessor } from '../common/async/index.js';
 import { settingsError } from '../core/index.js';
+import { isOpenInThisProcess } from './disk-queue.errors.js';
 import { DiskQueue } from './disk-queue.js';
 import type { DiskQueueOptions } from './disk-queue.options.js';
 
@@ -10,7 +12,8 @@ export class DiskQueueGroup {
   static async open(definitions: readonly DiskQueueOptions[]): Promise<DiskQueueGroup> {
     const queues: DiskQueue[] = [];
     try {
-      for (const options of definitions) queues.push(await DiskQueue.open(options));
+      for (const options of definitions)
+        queues.push(await afterPredecessor(() => DiskQueue.open(options), isOpenInThisProcess));
       return new DiskQueueGroup(queues);
     } catch (error) {
       await closeAll(queues).catch(() => undefined);

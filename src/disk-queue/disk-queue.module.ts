@@ -8,6 +8,7 @@ import {
   type OnApplicationShutdown,
   type Provider,
 } from '@nestjs/common';
+import { beginShutdown, endShutdown } from '../common/async/index.js';
 import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { InvalidValueError, settingsError } from '../core/index.js';
@@ -60,8 +61,17 @@ export class DiskQueueModule implements OnApplicationShutdown {
     return moduleOf(options.names, group, options.imports);
   }
 
+  /** @internal */
+  onModuleDestroy(): void {
+    beginShutdown(this);
+  }
+
   async onApplicationShutdown(): Promise<void> {
-    await this.group?.close();
+    try {
+      await this.group?.close();
+    } finally {
+      endShutdown(this);
+    }
   }
 }
 

@@ -7,8 +7,10 @@ import {
   type ModuleMetadata,
   type OnApplicationShutdown,
 } from '@nestjs/common';
+import { afterPredecessor, beginShutdown, endShutdown } from '../common/async/index.js';
 import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
+import { isOpenInThisProcess } from '../disk-queue/disk-queue.errors.js';
 import { Producer } from './producer.js';
 import type { ProducerOptions } from './producer.options.js';
 import { producerSettings } from './producer.settings.js';
@@ -49,7 +51,7 @@ export class ProducerModule implements OnApplicationShutdown {
    */
   static forRoot({ global = false, ...options }: ProducerModuleOptions): DynamicModule {
     producerSettings(options);
-    return moduleOf({ provide: Producer, useFactory: () => Producer.open(options) }, global);
+    return moduleOf({ provide: Producer, useFactory: () => open(options) }, global);
   }
 
   /**
@@ -59,13 +61,26 @@ export class ProducerModule implements OnApplicationShutdown {
   static forRootAsync(options: ProducerModuleAsyncOptions): DynamicModule {
     new OptionRules('ProducerModule.forRootAsync').object('', options, ['global', 'imports', 'inject', 'useFactory']);
     const { global = false, imports = [] } = options;
-    const provider = providerFromFactory(Producer, options, (given) => Producer.open(given));
+    const provider = providerFromFactory(Producer, options, open);
     return moduleOf(provider, global, imports);
   }
 
-  async onApplicationShutdown(): Promise<void> {
-    await this.producer?.close();
+  /** @internal */
+  onModuleDestroy(): void {
+    beginShutdown(this);
   }
+
+  async onApplicationShutdown(): Promise<void> {
+    try {
+      await this.producer?.close();
+    } finally {
+      endShutdown(this);
+    }
+  }
+}
+
+function open(options: ProducerOptions): Promise<Producer> {
+  return afterPredecessor(() => Producer.open(options), isOpenInThisProcess);
 }
 
 function moduleOf(

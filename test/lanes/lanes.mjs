@@ -167,6 +167,7 @@ export const LANES = {
       'src/kafka/',
       'src/local/',
       'src/producer/',
+      'src/testing/',
       'test/package/',
     ],
     builds: ['package'],

@@ -1,3 +1,5 @@
+// Unlike the global, it keeps running under Jest's fake timers.
+import { performance } from 'node:perf_hooks';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 
 const LIMIT_MS = 20_000;

@@ -1,5 +1,6 @@
 import { Inject, Injectable, Optional, type OnModuleDestroy, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
+import { beginShutdown, endShutdown } from '../../common/async/index.js';
 import {
   DEAD_LETTER_PREFIX,
   deadLetterTopic,
@@ -93,7 +94,10 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
   }
 
   onModuleDestroy(): Promise<void> {
-    return (this.stopped ??= this.supervisor.stop());
+    if (this.stopped !== undefined) return this.stopped;
+    // The grace period passes before the topic queues learn of the shutdown.
+    beginShutdown(this);
+    return (this.stopped = this.supervisor.stop().finally(() => endShutdown(this)));
   }
 
   /** Opens the job queues if a dispatcher needs them, so that an engine without any fails startup. */

@@ -8,7 +8,7 @@ import {
   type OnModuleInit,
 } from '@nestjs/common';
 import { EventEmitter2, EventEmitterReadinessWatcher } from '@nestjs/event-emitter';
-import { type Clock, systemClock, Semaphore } from '../../common/async/index.js';
+import { beginShutdown, endShutdown, type Clock, systemClock, Semaphore } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
   ENGINE,
@@ -345,8 +345,9 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
   }
 
   onModuleDestroy(): void {
-    if (this.currentState === TopicQueueServiceState.SERVING)
-      this.transition(TopicQueueServiceState.STOPPING, TopicQueueServiceState.SERVING);
+    if (this.currentState !== TopicQueueServiceState.SERVING) return;
+    this.transition(TopicQueueServiceState.STOPPING, TopicQueueServiceState.SERVING);
+    beginShutdown(this);
   }
 
   /** The HTTP server is already closed. Waits for appends in flight, then closes the log. */
@@ -354,8 +355,12 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     if (this.currentState === TopicQueueServiceState.CLOSING || this.isClosed) return;
     this.currentState = TopicQueueServiceState.CLOSING;
     if (this.inFlight > 0) await new Promise<void>((resolve) => (this.onDrained = resolve));
-    await Promise.all(this.topicQueues().map((topicQueue) => topicQueue.close()));
-    await this.engine.close();
+    try {
+      await Promise.all(this.topicQueues().map((topicQueue) => topicQueue.close()));
+      await this.engine.close();
+    } finally {
+      endShutdown(this);
+    }
     this.transition(TopicQueueServiceState.CLOSED, TopicQueueServiceState.CLOSING);
   }
 

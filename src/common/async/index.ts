@@ -9,6 +9,7 @@ export { Isolation, type Company } from './isolation.js';
 export { Listeners } from './listeners.js';
 export { Loop, repeatEvery } from './loop.js';
 export { onAbort } from './on-abort.js';
+export { afterPredecessor, beginShutdown, endShutdown } from './predecessor.js';
 export { retrying, retryingUntilAborted, type RetryPolicy } from './retrying.js';
 export { RunningTimer } from './running-timer.js';
 export { Semaphore } from './semaphore.js';

@@ -1,5 +1,5 @@
 import * as timers from 'node:timers';
-import { Semaphore } from '../../common/async/index.js';
+import { afterPredecessor, Semaphore } from '../../common/async/index.js';
 import {
   DataDirectoryLock,
   DataDirectoryLockedError,
@@ -106,7 +106,15 @@ export class SharingFileEngine extends FileEngine {
     const joined: { directory?: SharedDirectory | undefined } = {};
     const priority = new BrokerPriority(realPathOf(options.rootDir));
     const acquireLock = async (rootDir: string): Promise<HeldLock> => {
-      const directory = await priority.acquire(() => SharedDirectory.join(deps.fileSystem, rootDir, 'broker'));
+      let wasHeldHere = false;
+      const directory = await afterPredecessor(
+        () => {
+          wasHeldHere = SharedDirectory.hasBroker(realPathOf(rootDir));
+          return priority.acquire(() => SharedDirectory.join(deps.fileSystem, rootDir, 'broker'));
+        },
+        // With `lockWaitMs`, the engine waits for any holder.
+        (error) => options.lockWaitMs === undefined && error instanceof DataDirectoryLockedError && wasHeldHere,
+      );
       await priority.end();
       await directory.handover.acquire();
       joined.directory = directory;
