@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { build, createServer } from 'vitepress';
 import { generateApi } from './api.mjs';
 import { brokenLinks } from './broken-links.mjs';
+import { generateCommands } from './commands.mjs';
 import { ROOT, siteFiles, STAGE, stage } from './pages.mjs';
 
 const SITE = import.meta.dirname;
@@ -37,4 +38,5 @@ if (!Object.hasOwn(COMMANDS, command)) throw new Error('name a command: "build" 
 rmSync(STAGE, { recursive: true, force: true });
 for (const file of siteFiles()) stage(file);
 await generateApi();
+await generateCommands();
 await COMMANDS[command]();

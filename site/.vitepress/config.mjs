@@ -12,7 +12,7 @@ export default defineConfig({
   description: 'Durable events and jobs for NestJS, with no server to run.',
   srcDir: STAGE,
   cacheDir: 'node_modules/.cache/vitepress',
-  // Keeps the sidebar and the list of pages out of every HTML file.
+  // Keeps the site's settings out of every HTML file.
   metaChunk: true,
   head: [['link', { rel: 'icon', href: 'data:,' }]],
   // Examples name addresses on the reader's machine.
@@ -21,16 +21,19 @@ export default defineConfig({
     anchor: { slugify },
     config: (markdown) => markdown.use(repositoryLinks, api.addresses).use(diagrams).use(literalCode),
   },
-  transformPageData(page) {
-    if (page.relativePath.startsWith('api/')) Object.assign(page.frontmatter, { pageClass: 'api' });
-  },
   themeConfig: {
     nav: [
       { text: 'Manual', link: '/docs/', activeMatch: '^/docs/' },
       { text: 'API', link: '/api/', activeMatch: '^/api/' },
       { text: 'Changelog', link: '/CHANGELOG' },
     ],
-    sidebar: { '/api/': [{ text: 'API reference', items: api.pages }], '/': manualSidebar() },
+    sidebar: {
+      '/api/': [
+        { text: 'API reference', items: api.pages },
+        { text: 'Command line', items: [{ text: 'Commands', link: '/api/commands' }] },
+      ],
+      '/': manualSidebar(),
+    },
     outline: [2, 3],
     search: { provider: 'local', options: { detailedView: true } },
   },

@@ -53,6 +53,7 @@ export const SLOW_SPECS = specs(
   'package/package',
   'queues/faults',
   'queues/faults.postgres',
+  'site/site',
 );
 
 /** End-to-end specs that use a data directory, and no process that the memory engine would have to outlive. */
@@ -174,9 +175,11 @@ export const LANES = {
     engine: 'memory',
   },
   console: {
-    include: ['test/console/'],
-    gate: specs('console/console', 'console/worker'),
+    include: ['test/console/', 'test/site/'],
+    gate: specs('console/console', 'console/worker', 'site/site'),
     covers: [
+      ...MANUAL,
+      'site/',
       'src/bullmq/',
       'src/console/',
       'src/consumer/',
@@ -184,6 +187,7 @@ export const LANES = {
       'src/engines/postgres/',
       'src/local/',
       'test/console/',
+      'test/site/',
     ],
     builds: ['package'],
     needs: ['chromium', 'postgres'],
