@@ -27,7 +27,10 @@ export type ScheduleDefinition = Pick<ScheduleSettings, 'name' | 'cron' | 'topic
 
 /** Options of `BrokerModule.forRoot`: `{ storage: { rootDir: './data' }, segment: { maxBytes: 64 * MiB } }`. */
 export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'postgres'>> & {
-  /** Required by the `postgres` engine: `{ url: 'postgres://…' }`. */
+  /**
+   * Required by the `postgres` engine: `{ url: 'postgres://…' }`. `password` is a function that returns the current
+   * password.
+   */
   readonly postgres?:
     | (DeepPartial<PostgresSettings> & {
         /** Returns the current password. It is called for each new connection, and replaces that of the URL. */
