@@ -65,7 +65,7 @@ export class S3Server {
     this.admin = this.client('admin');
   }
 
-  /** Takes a few seconds. */
+  /** Takes about 25 s, mostly idle. */
   static async start(): Promise<S3Server> {
     Object.assign(process.env, ISOLATED_SDK);
     const weed = await findSeaweedFs();
@@ -158,7 +158,8 @@ export class S3Server {
   private async isWritable(): Promise<boolean> {
     const { Buckets = [] } = await this.admin.listBuckets();
     if (Buckets.length === 0) await this.admin.createBucket({ Bucket: this.bucket });
-    await this.admin.putObject({ Bucket: this.bucket, Key: 'started', Body: 'yes' });
+    // After its first write, a new master holds all others for 15 s.
+    for (const Key of ['first', 'second']) await this.admin.putObject({ Bucket: this.bucket, Key, Body: Key });
     return true;
   }
 }
