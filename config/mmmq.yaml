@@ -99,10 +99,10 @@ mmmq:
       # # Must be true or false. Set by MMMQ_BROKER_QUEUES_SERVE.
       # serve: false
       # Maximum size of a job's data, result or progress in bytes.
-      # Must be an integer from 1 to 268435456. Set by MMMQ_BROKER_QUEUES_MAX_DATA_BYTES.
+      # Must be an integer from 1 to 134217728. Set by MMMQ_BROKER_QUEUES_MAX_DATA_BYTES.
       max-data-bytes: 8388608
       # Maximum jobs in all queues and states; the default is lowered to what fits in the heap.
-      # Must be an integer from 1 to 1000000000. Set by MMMQ_BROKER_QUEUES_MAX_JOBS.
+      # Must be an integer from 1 to 16000000. Set by MMMQ_BROKER_QUEUES_MAX_JOBS.
       max-jobs: 10000000
       # Maximum number of job queues.
       # Must be an integer from 1 to 10000000. Set by MMMQ_BROKER_QUEUES_MAX_QUEUES.

@@ -148,13 +148,13 @@ export const BROKER_ROWS = {
   },
   'mmmq.broker.queues.max-data-bytes': {
     default: 8_388_608,
-    rule: integer(1, 268_435_456),
+    rule: integer(1, 134_217_728),
     meaning: "Maximum size of a job's data, result or progress in bytes",
     variables: ['MMMQ_BROKER_QUEUES_MAX_DATA_BYTES'],
   },
   'mmmq.broker.queues.max-jobs': {
     default: 10_000_000,
-    rule: integer(1, 1_000_000_000),
+    rule: integer(1, 16_000_000),
     meaning: 'Maximum jobs in all queues and states; the default is lowered to what fits in the heap',
     variables: ['MMMQ_BROKER_QUEUES_MAX_JOBS'],
   },
