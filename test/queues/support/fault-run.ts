@@ -121,7 +121,7 @@ export class FaultRun {
     }
   }
 
-  /** Keeps a node away until another runs its job. It then tries to renew and finish the job, while the other has it. */
+  /** Keeps a node away until another runs its job. It then tries to renew and finish that job. */
   async takeJobFrom(node: Node, keepAway: (meanwhile: () => Promise<void>) => Promise<void>): Promise<void> {
     const from = this.history.length;
     const next = async (isWanted: (entry: Entry) => boolean): Promise<Entry> => {
