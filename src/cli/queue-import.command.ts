@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { QueueReport } from '../bullmq/import/index.js';
 import { CommandError, type Shell, tokenOf } from './admin/index.js';
@@ -43,6 +45,9 @@ export function addQueueImportCommand(
       const redisUrl = options.redis ?? shell.env['REDIS_URL'];
       if (!redisUrl) throw new CommandError('no Redis specified; pass --redis redis://host:6379 or set REDIS_URL');
       const connection = await connectionOf(options, shell);
+      // After a mistyped path, the application would start with no jobs.
+      if (options.dir !== undefined && !existsSync(options.dir))
+        terminal.note(`mmmq: creating the data directory ${escapeControls(resolve(options.dir))}`);
       const { importFromRedis } = await import('../bullmq/import/index.js');
       const reports = await importFromRedis({
         redisUrl,

@@ -271,4 +271,11 @@ describe('mmmq queues import', () => {
     expect(text).not.toMatch(/(reader|wrong)-password/);
     expect(code).toBe(2);
   });
+
+  it('names a directory that it creates, because the path may be mistyped', async () => {
+    await using('mail', onRedis(), (queue) => queue.add('welcome', {}));
+    const target = resolve(dir, 'typo');
+    expect((await command('--dir', target)).text).toContain(`creating the data directory ${target}`);
+    expect((await command('--dir', target)).text).not.toContain('creating');
+  });
 });
