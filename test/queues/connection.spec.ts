@@ -1,12 +1,15 @@
 import { once } from 'node:events';
-import { BullModule, getQueueToken, Processor, WorkerHost } from '@nestjs/bullmq';
+import { readdir } from 'node:fs/promises';
+import { BullModule, getQueueToken, getSharedConfigToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Test } from '@nestjs/testing';
 import { createRedisBackend, getDefaultBackendFactory, type Job, Queue, withBackend } from 'bullmq';
 import { Redis } from 'ioredis';
 import { createMmmqBackend, ErrorCode, mmmqConnection } from '../../src/bullmq/index.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
 import { type LocalRedis, startRedis } from './support/local-redis.js';
 
+const newDirectory = temporaryDirectories();
 const REMEDY = "pass { dir: './data' }, or { memory: 'test' } in tests";
 
 describe('a bad connection', () => {
@@ -103,4 +106,20 @@ describe('next to a Redis', () => {
     await expect(add()).rejects.toThrow(/was given to Redis.*npm ls bullmq/);
     expect(await redis.keys('*missed*')).toEqual([]);
   });
+});
+
+it("a test can replace an application's directory with memory, as the testing guide shows", async () => {
+  const dir = await newDirectory();
+  const app = await Test.createTestingModule({
+    imports: [BullModule.forRoot({ connection: mmmqConnection({ dir }) }), BullModule.registerQueue({ name: 'mail' })],
+  })
+    .overrideProvider(getSharedConfigToken())
+    .useValue({ connection: mmmqConnection({ memory: 'replaced' }) })
+    .compile();
+  await app.init();
+  const queue = app.get<Queue>(getQueueToken('mail'));
+  await queue.add('receipt', {});
+  expect(await queue.count()).toBe(1);
+  await app.close();
+  expect(await readdir(dir)).toEqual([]);
 });
