@@ -318,6 +318,7 @@ export const LANES = {
       'kafka/consumer.kafka',
       'kafka/tombstones.kafka',
       'kafka/republish.kafka',
+      'kafka/claim-check.kafka',
       'kafka/transaction.kafka',
       'kafka/registry-outbox.kafka',
       'e2e/delivery',
