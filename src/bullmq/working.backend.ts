@@ -47,6 +47,8 @@ function completionError(error: unknown): never {
 export abstract class WorkingBackend extends ReadingBackend {
   #hasFetched = false;
   #isWatching = false;
+  /** The calls in flight that may bring a job. */
+  readonly #claims = new Set<Promise<Taken>>();
 
   /** @internal */
   constructor(
@@ -90,9 +92,10 @@ export abstract class WorkingBackend extends ReadingBackend {
     // On Redis a new worker must connect first, so a worker that was there before gets a job that was just added.
     if (!this.#hasFetched) await afterPendingPromises();
     this.#hasFetched = true;
-    const taken = await this.session
-      .fetch('take', this.qualifiedName, this.#taker(token, name))
-      .catch(this.#unlessStopped);
+    const taken = await this.#claim(
+      this.session.fetch('take', this.qualifiedName, this.#taker(token, name)),
+      this.#unlessStopped,
+    );
     // One sync can release an `add` and the take of its job. As on Redis, the producer continues first.
     if (taken.job === undefined) return nextJobOf(taken);
     await afterPendingPromises();
@@ -108,7 +111,8 @@ export abstract class WorkingBackend extends ReadingBackend {
     fetchNext: boolean,
   ): Finished {
     const finish = this.#finish(job, keepRuleOf(removal, this.options.removeOnComplete), token, fetchNext);
-    const taken = await this.call('complete', this.qualifiedName, finish, JSON.stringify(value) ?? 'null').catch(
+    const taken = await this.#claim(
+      this.call('complete', this.qualifiedName, finish, JSON.stringify(value) ?? 'null'),
       completionError,
     );
     return { result: nextJobOf(taken), finishedOn: finish.finishedOn };
@@ -126,7 +130,8 @@ export abstract class WorkingBackend extends ReadingBackend {
     const failure = failureOf({ ...fields, failedReason });
     // The worker's `failed` listeners get this object.
     job.failedReason = failure.failedReason as string;
-    const taken = await this.call('fail', this.qualifiedName, finish, failure, job.opts.attempts ?? 0).catch(
+    const taken = await this.#claim(
+      this.call('fail', this.qualifiedName, finish, failure, job.opts.attempts ?? 0),
       FINISH_ERROR,
     );
     return { result: nextJobOf(taken), finishedOn: finish.finishedOn };
@@ -139,14 +144,15 @@ export abstract class WorkingBackend extends ReadingBackend {
     token: string = '0',
     { skipAttempt, fieldsToUpdate, fetchNext }: MoveToDelayedOpts = {},
   ): Promise<unknown[]> {
-    const taken = await this.call('delayActive', this.qualifiedName, jobId, token, {
+    const delaying = this.call('delayActive', this.qualifiedName, jobId, token, {
       ...failureOf(fieldsToUpdate),
       fromMs: timestamp,
       // An exponential back-off can grow without limit, and the failure must still be stored.
       delayMs: Math.floor(Math.min(Number(delay) || 0, Number.MAX_SAFE_INTEGER - timestamp)),
       countsAsAttempt: skipAttempt !== true,
       next: this.#next(token, fetchNext),
-    }).catch(asBullmqError({ command: 'moveToDelayed', state: 'active' }));
+    });
+    const taken = await this.#claim(delaying, asBullmqError({ command: 'moveToDelayed', state: 'active' }));
     // As on Redis, the result does not say when the job is due. A waiting worker wakes up then anyway.
     return nextJobOf({ ...taken, nextDueAt: 0 });
   }
@@ -185,6 +191,27 @@ export abstract class WorkingBackend extends ReadingBackend {
 
   moveStalledJobsToWait(): Promise<string[]> {
     return this.call('recoverStalled', this.qualifiedName, this.options.maxStalledCount ?? 1);
+  }
+
+  /**
+   * A worker that learns of a rate limit sleeps, and starts no job that arrives meanwhile. So the limit is reported
+   * after the jobs that its other calls have taken.
+   */
+  async #claim(call: Promise<Taken>, onError: (error: unknown) => Taken): Promise<Taken> {
+    this.#claims.add(call);
+    let taken: Taken;
+    try {
+      taken = await call;
+    } catch (error) {
+      return onError(error);
+    } finally {
+      this.#claims.delete(call);
+    }
+    if (taken.rateLimitedMs === undefined) return taken;
+    // The job of a take needs two steps to reach the worker.
+    await Promise.allSettled(this.#claims).then(afterPendingPromises).then(afterPendingPromises);
+    // A worker that has begun to close would start a sleep that nothing ends.
+    return this.session.isFetching ? taken : {};
   }
 
   readonly #unlessStopped = (error: unknown): Taken => {

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { describe, expect, it, jest } from '@jest/globals';
 import { type Job, Worker } from 'bullmq';
 import { until } from '../support/until.js';
@@ -150,6 +151,23 @@ describe('a worker', () => {
 });
 
 describe('the limits of a queue', () => {
+  it('starts the last job before a rate limit, when the same sync reports that limit', async () => {
+    jest.useRealTimers();
+    const [queue, started] = [memory.queue(), [] as string[]];
+    await queue.add('job', {});
+    const processor = async ({ id }: Job): Promise<void> => {
+      if (started.push(id) > 1) return;
+      await once(worker, 'drained');
+      await queue.count();
+      // The waiting slot takes job 2. This job's completion follows in the same sync, and meets the limit.
+      void queue.addBulk(emptyJobs(2));
+      await new Promise((resolve) => process.nextTick(resolve));
+    };
+    const worker = memory.worker(processor, { concurrency: 2, limiter: { max: 2, duration: 3_600_000 } });
+    await until(async () => (await queue.getCompletedCount()) === 2);
+    expect(started).toEqual(['1', '2']);
+  });
+
   it.each(['workers', 'queue'])('starts two jobs a second in all, with that rate limit on the %s', async (owner) => {
     const [queue, [processor, startsMs]] = [memory.queue(), timed()];
     if (owner === 'queue') await queue.setGlobalRateLimit(2, 1_000);
