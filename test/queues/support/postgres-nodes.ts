@@ -13,7 +13,8 @@ export function postgresNodes(): (url: string, schema: string, more?: Partial<Po
   afterEach(() => Promise.all(opened.splice(0).map((node) => node.close())));
   return async (url, schema, more) => {
     const problems: string[] = [];
-    const note = (line: string): void => void problems.push(line);
+    // The lane's shared server runs without fsync, which a node rightly reports.
+    const note = (line: string): void => void (line.includes('has fsync off') || problems.push(line));
     const options = postgresOptions(url, schema, { timeoutMs: 30_000, ...more });
     const node = await TestStore.open(await PostgresQueueLog.open(options, { log: note, warn: note, error: note }));
     opened.push(node);
