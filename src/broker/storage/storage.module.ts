@@ -1,5 +1,11 @@
 import { Logger, Module, type DynamicModule } from '@nestjs/common';
-import { NodeFileSystem, OpenFiles, type FileSystem } from '../../common/file-system/index.js';
+import {
+  maxIdleFilesUnder,
+  NodeFileSystem,
+  openFileLimit,
+  OpenFiles,
+  type FileSystem,
+} from '../../common/file-system/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { ENGINE, type Engine } from '../../core/index.js';
 import {
@@ -34,7 +40,8 @@ export class StorageModule {
         { provide: FILE_SYSTEM, useClass: NodeFileSystem },
         {
           provide: OpenFiles,
-          useFactory: (fileSystem: FileSystem) => new OpenFiles(fileSystem),
+          useFactory: async (fileSystem: FileSystem) =>
+            new OpenFiles(fileSystem, maxIdleFilesUnder(await openFileLimit())),
           inject: [FILE_SYSTEM],
         },
         { provide: SegmentStore, useFactory: (files: OpenFiles) => new SegmentStore(files), inject: [OpenFiles] },

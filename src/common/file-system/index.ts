@@ -13,7 +13,7 @@ export {
 export { FileError, ignoreMissing } from './file.error.js';
 export { NodeFileSystem } from './node-file-system.js';
 export { openFileLimit } from './open-file-limit.js';
-export { MAX_IDLE_OPEN_FILES, OpenFiles } from './open-files.js';
+export { MAX_IDLE_OPEN_FILES, maxIdleFilesUnder, OpenFiles } from './open-files.js';
 export { pathIn } from './path-in.js';
 export { readFully, writeFully } from './positional-io.js';
 export { ForeignSocketsError, type PrivateListener, PrivateSockets } from './private-sockets.js';

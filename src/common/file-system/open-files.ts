@@ -12,6 +12,11 @@ interface OpenFile {
 /** Maximum number of idle files kept open. Files in use are extra: one or two per topic being written or read. */
 export const MAX_IDLE_OPEN_FILES = 512;
 
+/** Connections cannot reclaim handles, so under a low open-file limit the idle files leave most of them free. */
+export function maxIdleFilesUnder(limit: number = Infinity): number {
+  return limit < 2 * MAX_IDLE_OPEN_FILES ? Math.ceil(limit / 8) : MAX_IDLE_OPEN_FILES;
+}
+
 /**
  * How many idle files to close when handles run out: enough for operations in flight, few enough that most files stay
  * open. Also the minimum to which the idle limit can shrink.
