@@ -129,7 +129,7 @@ function createProgram(
   addInboxCommands(program, terminal, shell, setExitCode);
   addCompletionCommand(program, terminal);
   addAdminCommands(program, terminal, shell, setExitCode);
-  addQueueImportCommand(program, terminal, shell, setExitCode);
+  addQueueImportCommand(program, fileSystem, terminal, shell, setExitCode);
   return program;
 }
 

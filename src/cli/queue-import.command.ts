@@ -1,7 +1,7 @@
-import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { QueueReport } from '../bullmq/import/index.js';
+import type { FileSystem } from '../common/file-system/index.js';
 import { CommandError, type Shell, tokenOf } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { escapeControls, formatJson, formatLines } from './format-lines.js';
@@ -22,6 +22,7 @@ interface Options {
 /** Adds `import` to the group `queues`, which the admin commands have created. */
 export function addQueueImportCommand(
   program: Command,
+  fileSystem: FileSystem,
   terminal: Terminal,
   shell: Shell,
   setExitCode: (outcome: ExitCode) => void,
@@ -46,8 +47,8 @@ export function addQueueImportCommand(
       if (!redisUrl) throw new CommandError('no Redis specified; pass --redis redis://host:6379 or set REDIS_URL');
       const connection = await connectionOf(options, shell);
       // After a mistyped path, the application would start with no jobs.
-      if (options.dir !== undefined && !existsSync(options.dir))
-        terminal.note(`mmmq: creating the data directory ${escapeControls(resolve(options.dir))}`);
+      if (options.dir !== undefined && (await fileSystem.list(options.dir).catch(() => [])).length === 0)
+        terminal.note(`mmmq: importing into the new data directory ${escapeControls(resolve(options.dir))}`);
       const { importFromRedis } = await import('../bullmq/import/index.js');
       const reports = await importFromRedis({
         redisUrl,

@@ -275,7 +275,7 @@ describe('mmmq queues import', () => {
   it('names a directory that it creates, because the path may be mistyped', async () => {
     await using('mail', onRedis(), (queue) => queue.add('welcome', {}));
     const target = resolve(dir, 'typo');
-    expect((await command('--dir', target)).text).toContain(`creating the data directory ${target}`);
-    expect((await command('--dir', target)).text).not.toContain('creating');
+    expect((await command('--dir', target)).text).toContain(`the new data directory ${target}`);
+    expect((await command('--dir', target)).text).not.toContain('new data directory');
   });
 });
