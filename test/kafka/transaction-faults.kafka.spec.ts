@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { beforeEach, describe, expect, it } from '@jest/globals';
+import { beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { ConsumerModule, InMemoryDeduplication, Reject } from '../../src/consumer/index.js';
 import { ContractsModule } from '../../src/contracts/index.js';
 import { KafkaReader } from '../../src/kafka/fetch/index.js';
@@ -75,6 +75,21 @@ async function expectEveryOutputOnce(): Promise<void> {
   await kafka.untilCommitted(written);
   await expectOnceInOrder(kafka.cluster, output, written);
 }
+
+it('aborts no transaction while nothing fails', async () => {
+  await createTopics();
+  await start(optionsOf({ maxUncommitted: 1 }), pricing(output));
+  // The first transactions may find a coordinator that is still loading.
+  await consumeMore();
+  const reopened = jest.spyOn(TransactionalProducer.prototype, 'open');
+  try {
+    await writeMore(100);
+    await expectEveryOutputOnce();
+    expect(reopened).not.toHaveBeenCalled();
+  } finally {
+    reopened.mockRestore();
+  }
+});
 
 describe('each output is read once and in order', () => {
   it('if any request or response is lost, and no listener is called again [X2]', async () => {

@@ -129,12 +129,13 @@ export class TransactionalProducer {
     if (performance.now() >= this.metadataExpiresAtMs) await this.readMetadata();
     const backlogs = this.backlogsOf(records);
     if (backlogs.length > 0) await this.ask('add the partition', addPartitionsRequest(identity, backlogs));
-    await this.ask('add the group', addOffsetsRequest(identity, group.groupId));
     const leaderIds = [...new Set(backlogs.map(({ leaderId }) => leaderId))];
     await Promise.all([
-      this.checked('store the offset', () => group.send(offsetCommitRequest(identity, group.groupId, offset))),
+      this.ask('add the group', addOffsetsRequest(identity, group.groupId)),
       ...leaderIds.map((leaderId) => this.write(leaderId, backlogs)),
     ]);
+    // A broker checks each write with the coordinator. If two of one transaction overlap there, it fails the first.
+    await this.checked('store the offset', () => group.send(offsetCommitRequest(identity, group.groupId, offset)));
     await this.ask('commit', commitRequest(identity));
   }
 
