@@ -4,6 +4,7 @@ import { WaitEnd } from '../../src/common/async/index.js';
 import { ErrorCode } from '../../src/core/index.js';
 import { Database } from '../../src/engines/postgres/database.js';
 import type { Statement } from '../../src/engines/postgres/pipeline.js';
+import { EntryCache } from '../../src/engines/postgres/queues/entry-cache.js';
 import { newSchemaName, sql, untilTrue } from '../support/postgres-engine.js';
 import { POSTGRES_RESTORES } from '../support/postgres-restores.js';
 import { PostgresServer } from '../support/postgres-server.js';
@@ -117,6 +118,17 @@ describe('nodes on one log', () => {
     expect(a.log.firstOffset).toBeGreaterThan(0);
     expect((await reader.call('getJobs', QUEUE, ['1']))[0]?.data).toBe(dataOf('one', 1_000));
     expect((await taker.work('take', QUEUE, TAKER)).job?.data).toBe(dataOf('one', 1_000));
+  });
+
+  it('share one request among the reads of neighbouring entries', async () => {
+    const a = await open();
+    for (const name of ['one', 'two', 'three']) await add(a, name, 1_000);
+    const { log } = await openDeaf();
+    log['cache'] = new EntryCache();
+    const requests = jest.spyOn(log['database'], 'transaction');
+    const offsets = Array.from({ length: log.nextOffset }, (_, offset) => offset);
+    const entries = await Promise.all(offsets.map((offset) => log.read(offset, { maxCount: 1, maxBytes: 1 })));
+    expect([entries.flat().map(({ offset }) => offset), requests.mock.calls.length]).toEqual([offsets, 1]);
   });
 
   it("read a taken job's data before another can trim it", async () => {

@@ -60,6 +60,8 @@ export class PostgresQueueLog {
   private readonly turns: Turns;
   private readonly barrier = standbyBarrier(randomUUID());
   private cache = new EntryCache();
+  /** The newest request for entries that the cache lacked, while it is in flight. */
+  private reading: { readonly from: number; readonly to: number; readonly ended: Promise<unknown> } | undefined;
   private watch: AppendWatch | undefined;
   private first = ORIGIN;
   private next = ORIGIN;
@@ -183,15 +185,27 @@ export class PostgresQueueLog {
   }
 
   async read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
+    // A worker's slots take neighbouring jobs at the same time, and each would read the same entries ahead.
+    if (this.reading !== undefined && offset >= this.reading.from && offset < this.reading.to) await this.reading.ended;
     this.assertNotTrimmed(offset);
     const maxCount = Math.min(limits.maxCount, this.nextOffset - offset);
     if (maxCount <= 0) return [];
     const cached = this.cache.read(offset, { ...limits, maxCount });
     if (cached.length > 0) return cached;
-    const { history } = this;
     const ahead = Math.min(Math.max(maxCount, READ_AHEAD.maxCount), this.nextOffset - offset);
     const maxBytes = maxCount < READ_AHEAD.maxCount ? READ_AHEAD.maxBytes : limits.maxBytes;
-    const [row, ...rows] = await this.call([this.readStatement(offset, { maxCount: ahead, maxBytes })], READ_CALL);
+    const fetched = this.fetch(offset, { maxCount: ahead, maxBytes });
+    const reading = (this.reading = { from: offset, to: offset + ahead, ended: fetched.catch(() => undefined) });
+    try {
+      return (await fetched).slice(0, maxCount);
+    } finally {
+      if (this.reading === reading) this.reading = undefined;
+    }
+  }
+
+  private async fetch(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
+    const { history } = this;
+    const [row, ...rows] = await this.call([this.readStatement(offset, limits)], READ_CALL);
     const head = headOf(row);
     if (offset < head.first.offset) await this.untilSafe(head);
     // The entries are those of another history. The next refresh starts over.
@@ -201,8 +215,7 @@ export class PostgresQueueLog {
     this.assertNotTrimmed(offset);
     const entries = entriesOf(rows, offset);
     this.cache.add(entries);
-    if (entries.length > 0) return entries.slice(0, maxCount);
-    return [{ offset, corruption: 'its row is missing from the table messages' }];
+    return entries.length > 0 ? entries : [{ offset, corruption: 'its row is missing from the table messages' }];
   }
 
   async trim(offset: number): Promise<number> {
