@@ -3,6 +3,8 @@ import { Test } from '@nestjs/testing';
 import { claimApplications, claimContract, MONTH_MS } from '../../test/support/claim-applications.js';
 import { Gate } from '../../test/support/gate.js';
 import { ORDERS_BINDING } from '../../test/support/order-contract.js';
+import { systemClock } from '../common/async/index.js';
+import { CallDeadline } from '../consumer/index.js';
 import { ContractsModule, type AnyContract, type CatalogueOptions } from '../contracts/index.js';
 import { newKey } from './claim.js';
 import { ClaimCheckModule, ObjectStoreError, Reject, s3Store, type Claim, type ObjectStore } from './index.js';
@@ -121,6 +123,13 @@ describe('a store that misbehaves', () => {
     await expect(reading).rejects.toThrow('the listener has timed out');
     await listing.opened;
     await app.close();
+  });
+
+  it("is reported as an outage although the listener's timeout is shorter than its own", async () => {
+    const { claims } = await start({ ...WRITER, store: { ...store, get: never }, timeoutMs: 100 });
+    const options = { clock: systemClock, timeoutMs: 1, abandonAfterTimeouts: 1, onAbandon: () => undefined };
+    const deadline = new CallDeadline(options);
+    await expect(claims.read(CLAIM, deadline).finally(() => deadline.end())).rejects.toThrow(ObjectStoreError);
   });
 
   it('is not read beyond the size of the claim [B7]', async () => {

@@ -31,8 +31,8 @@ export interface ClaimCheckOptions {
    */
   readonly contractIds?: readonly string[] | undefined;
   /**
-   * Timeout for one request, including its body: 100 to 3,600,000; 10,000 by default. Keep it below the timeout of the
-   * listeners. Otherwise a store that hangs looks like a slow listener, which uses up the message's attempts.
+   * Timeout for one request, including its body: 100 to 3,600,000; 10,000 by default. A listener that passes its
+   * context gets at least this long for the request, whatever its own timeout is.
    */
   readonly timeoutMs?: number | undefined;
 }

@@ -9,7 +9,7 @@ import { ObjectStoreError } from './object-store.error.js';
 import { storeRequest } from './store-request.js';
 import { sweep } from './sweep.js';
 
-/** Who makes a call. Without tenants, a listener can pass its context. */
+/** Who makes a call. A listener passes its context, or `{ ...context, tenantId }`. */
 export interface ClaimContext {
   /**
    * The owner of the object. In a listener, pass `event.tenantScope`. It is required if the tenancy of
@@ -18,7 +18,15 @@ export interface ClaimContext {
   readonly tenantId?: string | undefined;
   /** Ends the call, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * Gives the listener time to wait for the store's `timeoutMs`. Without it, a store that hangs can look like a slow
+   * listener, which uses up the message's attempts.
+   */
+  readonly extend?: ((ms: number) => void) | undefined;
 }
+
+/** For the error of a request that has timed out to leave the listener. */
+const GRACE_MS = 1000;
 
 /** Keeps large payloads in an object store, so that a message carries only a {@link Claim}. */
 export class ClaimCheck {
@@ -35,17 +43,17 @@ export class ClaimCheck {
    * @throws {InvalidValueError} if the bytes exceed `maxBytes`, or the tenant is invalid
    * @throws {ObjectStoreError} if the store fails. Calling again is safe.
    */
-  async stage(bytes: Uint8Array, { tenantId, signal }: ClaimContext = {}): Promise<Claim> {
-    const { store, maxBytes, timeoutMs } = this.settings;
-    const key = newKey(this.scopeOf(tenantId), this.retainMsFor('stage'));
+  async stage(bytes: Uint8Array, context: ClaimContext = {}): Promise<Claim> {
+    const { store, maxBytes } = this.settings;
+    const key = newKey(this.scopeOf(context.tenantId), this.retainMsFor('stage'));
     if (!types.isUint8Array(bytes))
       throw new InvalidValueError('the bytes to stage', undefined, 'must be a Buffer or a Uint8Array');
     if (bytes.length > maxBytes)
       throw new InvalidValueError('the size of the bytes to stage', bytes.length, `exceeds maxBytes (${maxBytes})`);
     const claim = { key, size: bytes.length, sha256: await sha256Of(bytes) };
-    if (await storeRequest(timeoutMs, signal, (limited) => store.put(key, bytes, claim.sha256, limited))) return claim;
+    if (await this.request(context, (limited) => store.put(key, bytes, claim.sha256, limited))) return claim;
     // The key is new, so the client has probably repeated a request whose response was lost.
-    const stored = await this.fetch(claim, signal);
+    const stored = await this.fetch(claim, context);
     if (typeof stored === 'string') throw new ObjectStoreError(`refused a new key, and ${stored}`);
     return claim;
   }
@@ -56,9 +64,9 @@ export class ClaimCheck {
    * @throws {ObjectStoreError} if the store fails
    * @throws {InvalidValueError} if the tenant is invalid
    */
-  async read(claim: Claim, { tenantId, signal }: ClaimContext = {}): Promise<Buffer> {
-    const problem = claimProblem(claim, this.scopeOf(tenantId), this.settings.maxBytes);
-    const result = problem ?? (await this.fetch(claim, signal));
+  async read(claim: Claim, context: ClaimContext = {}): Promise<Buffer> {
+    const problem = claimProblem(claim, this.scopeOf(context.tenantId), this.settings.maxBytes);
+    const result = problem ?? (await this.fetch(claim, context));
     if (typeof result === 'string') throw new Reject(result);
     return result;
   }
@@ -73,11 +81,10 @@ export class ClaimCheck {
   }
 
   /** @returns the bytes, or why they are not those of the claim */
-  private async fetch({ key, size, sha256 }: Claim, signal: AbortSignal | undefined): Promise<Buffer | string> {
-    const { store, timeoutMs } = this.settings;
+  private async fetch({ key, size, sha256 }: Claim, context: ClaimContext): Promise<Buffer | string> {
     const altered = `the object ${key} was altered`;
-    const result = await storeRequest(timeoutMs, signal, async (limited) => {
-      const body = await store.get(key, limited);
+    const result = await this.request(context, async (limited) => {
+      const body = await this.settings.store.get(key, limited);
       if (body === undefined) return `the object ${key} is missing: it has expired, or is in another bucket or prefix`;
       const bytes = Buffer.alloc(size);
       let length = 0;
@@ -90,6 +97,12 @@ export class ClaimCheck {
     });
     if (typeof result === 'string' || (await sha256Of(result)) === sha256) return result;
     return `${altered}: its SHA-256 is not the claim's`;
+  }
+
+  private request<Result>(context: ClaimContext, work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    const { timeoutMs } = this.settings;
+    context.extend?.(timeoutMs + GRACE_MS);
+    return storeRequest(timeoutMs, context.signal, work);
   }
 
   private scopeOf(tenantId: string | undefined): string {

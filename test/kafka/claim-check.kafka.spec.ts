@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { Client } from 'pg';
-import { ClaimCheck, ClaimCheckModule, s3Store, type Claim } from '../../src/claim-check/index.js';
+import { ClaimCheck, ClaimCheckModule, s3Store, type Claim, type ClaimContext } from '../../src/claim-check/index.js';
 import { ContractsModule, type ReadEvent } from '../../src/contracts/index.js';
 import { KafkaModule, KafkaPublisher } from '../../src/kafka/index.js';
 import { migrateOutbox, Outbox, OutboxModule, pgTransaction } from '../../src/outbox/index.js';
@@ -49,10 +49,10 @@ it('carries a large payload from the outbox to a listener, through an outage and
     }),
   ];
   const read: Buffer[] = [];
-  const handle = async (event: ReadEvent, { signal }: { signal: AbortSignal }) =>
-    read.push(await app.get(ClaimCheck).read(event.payload as Claim, { tenantId: event.tenantScope, signal }));
-  // With these limits, the first failure that counts is a dead letter.
-  const options = kafka.options({ retry: { maxAttempts: 1, maxElapsedMs: 0 } });
+  const handle = async (event: ReadEvent, context: ClaimContext) =>
+    read.push(await app.get(ClaimCheck).read(event.payload as Claim, { ...context, tenantId: event.tenantScope }));
+  // The first failure that counts is a dead letter, and the listener has less time than a request to the store.
+  const options = kafka.options({ retry: { maxAttempts: 1, maxElapsedMs: 0 }, listenerTimeoutMs: 1900 });
   const application = await start(options, { imports, listensTo: [contract], handle });
   const { app, consumer, received } = application;
 
