@@ -48,8 +48,10 @@ export interface MessageListenerOptions {
   readonly topics?: ListenerPatterns | undefined;
 }
 
-/** A decorator that accepts only a method whose first parameter can take the contract's events. */
-export type EventListenerDecorator<C> = <Method extends (event: EventOf<C>, context: never) => unknown>(
+/** A decorator that accepts only a method whose first parameter takes the contract's `EventOf` or `StateEventOf`. */
+export type EventListenerDecorator<C> = <
+  Method extends (event: EventOf<C> & { readonly tombstone?: undefined }, context: never) => unknown,
+>(
   target: object,
   method: string,
   descriptor: TypedPropertyDescriptor<Method>,

@@ -77,8 +77,9 @@ const CONTRACTED = `
   import 'reflect-metadata';
   import { Inject, Injectable, Module } from '@nestjs/common';
   import { NestFactory } from '@nestjs/core';
-  import { ContractsModule, EventEncoder, EventReader, EventRefusedError, isEventOf, type ValidatedEvent }
-    from 'mmmq/contracts';
+  import { MessageListener } from 'mmmq/consumer';
+  import { ContractsModule, EventEncoder, EventReader, EventRefusedError, isEventOf, type EventOf, type StateEventOf,
+    type ValidatedEvent } from 'mmmq/contracts';
   import { orderPlaced } from './contracts/order.placed/contract.js';
 
   @Injectable()
@@ -92,6 +93,16 @@ const CONTRACTED = `
     // @ts-expect-error
     wrong(): ValidatedEvent { return this.encoder.encode({ contract: orderPlaced,
       aggregate: { type: 'order', id: '1', sequence: 1 }, correlationId: 'c', payload: { id: 1 } }); }
+  }
+
+  export class Listeners {
+    @MessageListener(orderPlaced)
+    onEvent(event: EventOf<typeof orderPlaced>): string { return event.payload.id; }
+    @MessageListener(orderPlaced)
+    onState(event: StateEventOf<typeof orderPlaced>): string { return event.tombstone ? '' : event.payload.id; }
+    // @ts-expect-error
+    @MessageListener(orderPlaced)
+    wrong(event: { payload: { id: number } }): number { return event.payload.id; }
   }
 
   @Module({ imports: [ContractsModule.forFeature([orderPlaced])], providers: [Orders] })
