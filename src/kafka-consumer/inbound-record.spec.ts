@@ -4,6 +4,7 @@ import type { InboundMessage } from '../consumer/index.js';
 import { bridgedRecordOf } from '../kafka/bridge/bridged-record.js';
 import type { FetchedRecord } from '../kafka/fetch/index.js';
 import { messageOf, readRecord } from './inbound-record.js';
+import type { TransactionContext } from './kafka-consumer.options.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
 
 const SOURCE = { clusterId: 'cluster', topic: 'orders', topicId: 'T', partition: 3 };
@@ -27,6 +28,11 @@ it("restores a bridged message as the broker's dispatcher would deliver it", () 
   const { context, content, accompanying } = read(bridged({ topic: 'order.created', content: { a: 1 }, ...fields }, 0));
   expect(context).toMatchObject({ ...fields, topic: 'order.created', transport: 'kafka', partition: 3, offset: 0 });
   expect([Object.keys(context.headers), content.toString(), accompanying]).toEqual([['id'], '{"a":1}', undefined]);
+});
+
+it('names the missing option if a listener emits without a transaction', () => {
+  const { emit } = read(recordAt(0, '{}')).context as TransactionContext;
+  expect(() => emit({} as never)).toThrow('add the option transaction');
 });
 
 it('gives both copies of a bridged message without an id the same id, and no key', () => {

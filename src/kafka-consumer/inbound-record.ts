@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { FailureCode, FailureHeader } from '../common/inbound/index.js';
 import type { CallDeadline, InboundMessage } from '../consumer/index.js';
 import { TOMBSTONE_HEADER } from '../contracts/index.js';
-import { sha256 } from '../core/index.js';
+import { settingsError, sha256 } from '../core/index.js';
 import type { FetchedRecord, UnreadableBatch } from '../kafka/fetch/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
 import { traceContextOf, type FailedAttempt } from '../message/index.js';
@@ -168,6 +168,7 @@ export function messageOf(
     redrive: headers.get(BridgeHeader.REDRIVE),
     replay: headers.get(BridgeHeader.REPLAY),
     extend: deadline?.extend ?? ignoreExtension,
+    emit: refuseEvent,
     get signal(): AbortSignal {
       return 'extend' in call ? call.signal : call;
     },
@@ -199,6 +200,11 @@ export function messageOf(
 }
 
 function ignoreExtension(): void {}
+
+/** A transaction replaces it. The compiler cannot tell whether a listener's subscription has one. */
+function refuseEvent(): never {
+  throw settingsError('cannot emit the event: add the option transaction: { outputs } to the subscription');
+}
 
 /** The producer's id. A record without one is identified by its position, which no redelivery or retry changes. */
 export function idOf(

@@ -57,7 +57,7 @@ describe('the option transaction', () => {
   it('needs contracts that are produced for its outputs [X15]', async () => {
     await expect(transactionFactoriesOf(settingsOf(), undefined, undefined, [])).rejects.toThrow('ContractsModule');
     const unknown = settingsOf({ transaction: { outputs: ['prices'] } });
-    await expect(transactionFactoriesOf(unknown, catalogue, encoder, [])).rejects.toThrow(/prices.*"produces": orders/);
+    await expect(transactionFactoriesOf(unknown, catalogue, encoder, [])).rejects.toThrow(/prices.*emits: orders/);
   });
 
   it('excludes a listener with an inbox, at startup and for a record that reaches one anyway [X16]', async () => {

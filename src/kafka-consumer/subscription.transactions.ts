@@ -66,7 +66,11 @@ function topicsOf(outputs: readonly string[], catalogue: ContractCatalogue, at: 
   const unknown = outputs.find((output) => !bound.has(output));
   if (unknown === undefined) return new Map([...bound].filter(([destination]) => outputs.includes(destination)));
   const known = [...bound.keys()].join(', ') || 'there is none';
-  throw rules.invalid(at, unknown, `must be the logical destination of a contract under "produces": ${known}`);
+  throw rules.invalid(
+    at,
+    unknown,
+    `must be the logical destination of a contract that this application emits: ${known}`,
+  );
 }
 
 /** The record is the one that the outbox would publish for the event. */
