@@ -95,7 +95,7 @@ export class RegistryClient {
       return { status: response.statusCode ?? 0, body: typeof parsed === 'object' ? { ...parsed } : {} };
     } catch (cause) {
       const reason = timeout.aborted ? `no response within ${timeoutMs} ms` : errorMessage(cause);
-      throw this.failure(what, `${reason}; check that it is running, and the options url and tls`, cause);
+      throw this.failure(what, `${reason}; check that it is running, and its URL and TLS settings`, cause);
     }
   }
 
