@@ -1,10 +1,20 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
-import { Inject, Injectable, Module, ValidationPipe, VersioningType } from '@nestjs/common';
+import {
+  Inject,
+  Injectable,
+  Module,
+  ValidationPipe,
+  VersioningType,
+  type DynamicModule,
+  type Type,
+} from '@nestjs/common';
 import { ExpressAdapter } from '@nestjs/platform-express';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { Test } from '@nestjs/testing';
 import { map } from 'rxjs';
 import request from 'supertest';
-import { OperationsModule } from '../../src/index.js';
+import { BrokerModule, OperationsModule } from '../../src/index.js';
+import { withMemoryStorage } from '../../src/testing/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { MemoryEngine } from '../support/memory-engine.js';
 
@@ -92,10 +102,14 @@ describe.each([
 });
 
 describe('OperationsModule', () => {
+  /** In memory, because Nest goes on creating the other providers after one has failed. */
+  const compile = (module: DynamicModule | Type) =>
+    withMemoryStorage(Test.createTestingModule({ imports: [BrokerModule.forRoot(), module] })).compile();
+
   it('needs tokens or guards', async () => {
     expect(() => OperationsModule.forRoot()).toThrow(/set auth .* or guards/);
-    const imports = [OperationsModule.forRootAsync({ useFactory: () => ({ auth: { tokens: [] } }) })];
-    await expect(brokerApplication({ engine: new MemoryEngine(), metadata: { imports } })).rejects.toThrow('or guards');
+    const module = OperationsModule.forRootAsync({ useFactory: () => ({ auth: { tokens: [] } }) });
+    await expect(compile(module)).rejects.toThrow('or guards');
   });
 
   it('rejects the settings of the admin port, which only the standalone broker has', () => {
@@ -103,7 +117,6 @@ describe('OperationsModule', () => {
   });
 
   it('fails startup if it is imported without options', async () => {
-    const metadata = { imports: [OperationsModule] };
-    await expect(brokerApplication({ engine: new MemoryEngine(), metadata })).rejects.toThrow('forRoot({ auth })');
+    await expect(compile(OperationsModule)).rejects.toThrow('forRoot({ auth })');
   });
 });

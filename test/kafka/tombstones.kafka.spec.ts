@@ -13,7 +13,7 @@ it('states and tombstones go from the outbox to a listener, also repeated and fo
   await shop.createTopic(kafka, { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '3600000' });
   await shop.start(kafka);
   await shop.set(['a', 1], ['b', 1], ['a', null], ['a', null], ['b', null], ['b', 2]);
-  const { state, received } = await shop.consume(kafka);
-  await waitUntil(() => received.length === 6);
+  const { state } = await shop.consume(kafka);
+  await waitUntil(async () => (await shop.column('TABLE effect')).length === 6);
   expect(state).toEqual({ b: 2 });
 });
