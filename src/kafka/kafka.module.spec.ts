@@ -1,6 +1,6 @@
 import { Test, type TestingModule } from '@nestjs/testing';
 import { TerminusModule } from '@nestjs/terminus';
-import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { afterEach, describe, expect, it } from '@jest/globals';
 import { INVALID_SPAN_CONTEXT, trace } from '@opentelemetry/api';
 import { Registry } from 'prom-client';
 import { ORDERS_BINDING, orderPlaced } from '../../test/support/order-contract.js';
@@ -44,7 +44,6 @@ const DRAFT = {
 describe('KafkaModule', () => {
   let app: TestingModule | undefined;
   afterEach(async () => {
-    jest.restoreAllMocks();
     trace.disable();
     await app?.close();
     app = undefined;
@@ -60,12 +59,10 @@ describe('KafkaModule', () => {
     return app;
   }
 
-  it("names a destination whose compaction is not its contract's, before it looks at the topic", async () => {
-    const compaction = { minimumLagMs: 0, minimumDeleteRetentionMs: 1000 };
-    const destinations = OPTIONS.destinations.map((destination) => ({ ...destination, compaction }));
-    const open = jest.spyOn(KafkaPublisher, 'open');
-    await expect(start(KafkaModule.forRoot({ ...OPTIONS, destinations }))).rejects.toThrow('have no compaction');
-    expect(open).not.toHaveBeenCalled();
+  it('provides the publisher to whatever the options of ContractsModule depend on', async () => {
+    const contracts = ContractsModule.forRootAsync({ inject: [KafkaPublisher], useFactory: () => ({}) });
+    app = await Test.createTestingModule({ imports: [KafkaModule.forRoot(OPTIONS), contracts] }).compile();
+    expect(app.get(KafkaPublisher).readiness).toBe('ACTIVE_NOT_READY');
   });
 
   it('starts while Kafka is unavailable, reports not ready and rejects publishes [K43]', async () => {

@@ -18,7 +18,7 @@ import { ErrorCode, MmmqError } from '../core/index.js';
 import { EventTracing } from '../publication/index.js';
 import { KafkaBestEffortPublisher } from './kafka-best-effort.publisher.js';
 import { KafkaMetrics } from './metrics/index.js';
-import { DestinationTable, KafkaPublisher } from './publisher/index.js';
+import { KafkaPublisher } from './publisher/index.js';
 import { kafkaSettings, type KafkaOptions } from './settings/index.js';
 
 /** Options of `KafkaModule.forRoot`. With `activation: 'DISABLED'`, the other options are ignored. */
@@ -92,12 +92,9 @@ export class KafkaModule extends ConfigurableModuleClass implements OnApplicatio
 
 const publisher: FactoryProvider<KafkaPublisher | undefined> = {
   provide: KafkaPublisher,
-  inject: [OPTIONS, { token: ContractCatalogue, optional: true }],
-  useFactory: async (options: KafkaModuleOptions, catalogue?: ContractCatalogue) => {
+  inject: [OPTIONS],
+  useFactory: async (options: KafkaModuleOptions) => {
     if (options.activation === 'DISABLED') return undefined;
-    // Before the topics are checked, or a correct topic would be blamed for a forgotten option.
-    const { destinations } = kafkaSettings(kafkaOptionsOf(options));
-    new DestinationTable(destinations).checkCompaction(catalogue?.destinationBindings ?? []);
     const { metrics: metricsOptions, logger } = options;
     const metrics = metricsOptions && (await KafkaMetrics.open(metricsOptions.registry));
     const opened = await KafkaPublisher.open(kafkaOptionsOf(options), { observer: metrics, logger });
@@ -108,14 +105,31 @@ const publisher: FactoryProvider<KafkaPublisher | undefined> = {
 
 const bestEffort: FactoryProvider<KafkaBestEffortPublisher> = {
   provide: KafkaBestEffortPublisher,
-  inject: [OPTIONS, { token: KafkaPublisher, optional: true }, { token: EventEncoder, optional: true }],
-  useFactory: async (options: KafkaModuleOptions, opened?: KafkaPublisher, encoder?: EventEncoder) => {
+  inject: [
+    OPTIONS,
+    { token: KafkaPublisher, optional: true },
+    { token: EventEncoder, optional: true },
+    { token: ContractCatalogue, optional: true },
+  ],
+  useFactory: async (
+    options: KafkaModuleOptions,
+    opened?: KafkaPublisher,
+    encoder?: EventEncoder,
+    catalogue?: ContractCatalogue,
+  ) => {
     if (opened === undefined || options.activation === 'DISABLED')
       return new KafkaBestEffortPublisher(disabled("Kafka is disabled (activation: 'DISABLED')"));
     if (encoder === undefined)
       return new KafkaBestEffortPublisher(
         disabled('no contracts are registered; import ContractsModule.forRoot({ … })'),
       );
+    try {
+      opened.checkCompaction(catalogue?.destinationBindings ?? []);
+    } catch (error) {
+      // Nest closes nothing if a factory throws.
+      await opened.close();
+      throw error;
+    }
     const logger = new SafeLogger(options.logger ?? new Logger('Kafka'));
     return new KafkaBestEffortPublisher({
       encoder,

@@ -1,4 +1,3 @@
-export { DestinationTable } from './destination.table.js';
 export { GenerationReason, type KafkaPublisherObserver } from './kafka-publisher.observer.js';
 export type { KafkaPublisherParts } from './kafka-publisher.parts.js';
 export { RecordHeader, recordOf } from './kafka-record.js';

@@ -161,6 +161,11 @@ export class KafkaPublisher implements MessagePublisher {
     this.destinations.check(bindings);
   }
 
+  /** @internal The part of {@link checkBindings} that also applies without an outbox. */
+  checkCompaction(bindings: readonly DestinationBinding[]): void {
+    this.destinations.checkCompaction(bindings);
+  }
+
   publish(publication: Publication): Promise<PublicationOutcome> {
     return this.deps.observer.published === undefined ? this.attempt(publication) : this.observedAttempt(publication);
   }
