@@ -339,6 +339,7 @@ export const LANES = {
       'src/kafka/',
       'src/kafka-consumer/',
       'src/producer/',
+      'src/testing/',
       'test/cluster/',
       'test/crash/',
       'test/inbox/',
