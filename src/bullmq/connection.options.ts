@@ -45,7 +45,7 @@ export interface BrokerConnection extends CommonConnectionOptions {
   readonly token?: string | undefined;
   /**
    * How long a producer's call is repeated while no broker responds. Default 30,000. At most five minutes. The call
-   * then rejects with `MMMQ_INDETERMINATE`.
+   * then rejects with `MMMQ_INDETERMINATE`, or with `MMMQ_NOT_STORED` if it is known to have reached none.
    */
   readonly retryForMs?: number | undefined;
   readonly dir?: undefined;

@@ -75,6 +75,34 @@ it.each([
   expect(message).not.toContain(TOKEN);
 });
 
+it('says that a call did not run if no connection was made', async () => {
+  await once(server.close(), 'close');
+  const queue = keep(new Queue('q', { connection: mmmqConnection({ url, retryForMs: 30 }) }));
+  await expect(queue.add('job', {})).rejects.toMatchObject({
+    code: 'MMMQ_NOT_STORED',
+    message: expect.stringMatching(/did not run .*cannot reach the broker at .*ECONNREFUSED/),
+  });
+});
+
+it.each([
+  ['is down', 'ECONNREFUSED', () => server.close()],
+  ['rejects the token', 'set the option token', () => (intercept = () => 401)],
+])('says that a call may have run if its response is lost and the broker then %s', async (_, cause, fail) => {
+  const queue = keep(new Queue('q', { connection: mmmqConnection({ url, retryForMs: 3_000 }) }));
+  const handle = net.handle.bind(net);
+  net.handle = async (body, gone) => {
+    const answer = await handle(body, gone);
+    if (!body.includes('addJobs')) return answer;
+    fail();
+    server.closeAllConnections();
+    return answer;
+  };
+  await expect(queue.add('job', {})).rejects.toMatchObject({
+    code: 'MMMQ_INDETERMINATE',
+    message: expect.stringContaining(cause),
+  });
+});
+
 it('lets a worker report a broker that is down, close meanwhile, or start once it is back', async () => {
   intercept = () => 503;
   const connection = mmmqConnection({ url, retryForMs: 0 });

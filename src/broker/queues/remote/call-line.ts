@@ -6,7 +6,7 @@ import { clearTimeout, monotonicMs, setImmediate, setTimeout } from '../real-tim
 import type { RunningClock } from '../running-clock.js';
 import { kindOf, type Link, pauseAfter, PERMANENT_PAUSE_MS, requestText } from './link.js';
 import { AGAIN, DONE, errorFrom, MAX_CALLS, parse, stringify, type WireCall, type WireResponse } from './protocol.js';
-import { TransportError } from './queue-transport.port.js';
+import { NotSentError, TransportError } from './queue-transport.port.js';
 
 /** A larger call is sent alone. */
 const REQUEST_LENGTH = 1024 * 1024;
@@ -41,6 +41,8 @@ interface Pending {
   failingSince: Moment | undefined;
   /** Whether a request with this call has got no response. */
   isRepeat: boolean;
+  /** Whether a server may have run the call without returning its outcome. */
+  mayHaveRun: boolean;
 }
 
 /**
@@ -75,7 +77,7 @@ export class CallLine {
   call(name: string, queue: string, args: readonly unknown[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const text = stringify([(this.#lastSeq += 1), name, queue, args]);
-      this.#pending.push({ name, text, resolve, reject, failingSince: undefined, isRepeat: false });
+      this.#pending.push({ name, text, resolve, reject, failingSince: undefined, isRepeat: false, mayHaveRun: false });
       if (this.#isSending) return;
       this.#isSending = true;
       this.onBusy(this.#sendAll());
@@ -134,7 +136,8 @@ export class CallLine {
       if (kindOf(error) === 'too-large' && batch.length === 1 && only !== undefined)
         return void this.#rejectOrKeep(only, error as Error);
       again.push(...batch);
-      for (const call of batch) call.isRepeat ||= kindOf(error) === 'temporary';
+      if (kindOf(error) === 'temporary' && !(error instanceof NotSentError))
+        for (const call of batch) call.isRepeat = call.mayHaveRun = true;
       if (kindOf(error) !== 'too-large') return error as Error;
       this.#maxCalls = Math.ceil(batch.length / 2);
       return undefined;
@@ -154,7 +157,7 @@ export class CallLine {
       if (blame !== undefined) this.#rejectOrKeep(call, errorFrom(blame));
       else if (outcome === undefined || outcome[0] === AGAIN) {
         again.push(call);
-        if (outcome?.[1] !== undefined) failure = errorFrom(outcome[1]);
+        if (outcome?.[1] !== undefined) [failure, call.mayHaveRun] = [errorFrom(outcome[1]), true];
       } else if (outcome[0] === DONE) call.resolve(outcome[1]);
       else call.reject(errorFrom(outcome[1]));
     }
@@ -165,7 +168,8 @@ export class CallLine {
   /** BullMQ would repeat a rejected take without a pause. */
   #rejectOrKeep(call: Pending, error: Error): void {
     const { patience } = this.options;
-    if (call.name !== 'take' || patience === undefined) return call.reject(error);
+    if (patience === undefined) return call.reject(rejectionOf(call, error));
+    if (call.name !== 'take') return call.reject(error);
     this.#report(error);
     this.#callLater(call, patience.signal).then(call.resolve, call.reject);
   }
@@ -188,16 +192,16 @@ export class CallLine {
       const isBrief = this.clock.now() - (this.#pending[0]?.failingSince?.runningMs ?? 0) < timing.quietMs;
       if (!(failure instanceof TransportError && failure.kind === 'temporary' && isBrief)) this.#report(failure);
       await link.pause(pauseMs, patience.signal);
-      if (patience.signal.aborted) this.#rejectAll(patience.signal.reason);
-    } else if (kindOf(failure) === 'permanent') this.#rejectAll(failure);
+      if (patience.signal.aborted) this.#rejectAll(() => patience.signal.reason);
+    } else if (kindOf(failure) === 'permanent') this.#rejectAll((call) => rejectionOf(call, failure));
     else {
       await link.pause(Math.min(pauseMs, Math.max(0, Math.ceil(this.#leftMs(this.#pending[0] as Pending)) + 1)));
       // The oldest calls come first.
       const keptFrom = this.#pending.findIndex((call) => this.#leftMs(call) > 0);
-      const error = givenUpError(`after ${timing.retryForMs} ms`, failure);
-      for (const call of this.#pending.splice(0, keptFrom === -1 ? Infinity : keptFrom)) call.reject(error);
+      for (const call of this.#pending.splice(0, keptFrom === -1 ? Infinity : keptFrom))
+        call.reject(givenUpError(call, `after ${timing.retryForMs} ms`, failure));
     }
-    if (link.isClosed) this.#rejectAll(givenUpError('because the connection was closed', failure));
+    if (link.isClosed) this.#rejectAll((call) => givenUpError(call, 'because the connection was closed', failure));
   }
 
   /** The time until a producer's call is given up. */
@@ -216,12 +220,21 @@ export class CallLine {
     setImmediate(() => patience.onError(error));
   }
 
-  #rejectAll(error: unknown): void {
-    for (const call of this.#pending.splice(0)) call.reject(error);
+  #rejectAll(errorOf: (call: Pending) => unknown): void {
+    for (const call of this.#pending.splice(0)) call.reject(errorOf(call));
   }
 }
 
-function givenUpError(why: string, cause: Error): MmmqError {
+/** The rejection of a repeat says nothing about the original. */
+function rejectionOf(call: Pending, error: Error): Error {
+  return call.mayHaveRun ? givenUpError(call, 'because its repeat was rejected', error) : error;
+}
+
+function givenUpError({ mayHaveRun }: Pending, why: string, cause: Error): MmmqError {
+  if (!mayHaveRun)
+    return new MmmqError(ErrorCode.NOT_STORED, `a call was given up ${why}, and did not run (${cause.message})`, {
+      cause,
+    });
   return new MmmqError(
     ErrorCode.INDETERMINATE,
     `a call was given up ${why}, and may or may not have run; adding a job again is safe with a jobId ` +

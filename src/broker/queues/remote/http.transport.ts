@@ -4,7 +4,7 @@ import type { WaitSignal } from '../../../common/async/index.js';
 import { retryAfterMs, USER_AGENT } from '../../../common/http-client/index.js';
 import { ErrorCode } from '../../../core/index.js';
 import { RESPONSE_START } from './protocol.js';
-import { type FailureKind, type QueueTransport, TransportError } from './queue-transport.port.js';
+import { type FailureKind, NotSentError, type QueueTransport, TransportError } from './queue-transport.port.js';
 
 /** Below the five seconds after which a Node.js server closes an idle connection. */
 const IDLE_MS = 4_000;
@@ -115,8 +115,13 @@ export class HttpQueueTransport implements QueueTransport {
     const abort = (): void => void request.destroy(new Error('the request was cancelled'));
     signal.addEventListener('abort', abort);
     return new Promise<Answer>((resolve, reject) => {
-      // A refused connection to a name with several addresses has a code, and no message.
-      const fail = (error: NodeJS.ErrnoException): void => reject(new Error(error.message || error.code));
+      const fail = (error: NodeJS.ErrnoException): void => {
+        // A refused connection to a name with several addresses has a code, and no message.
+        const reason = error.message || error.code;
+        reject(
+          isConnectFailure(error) ? new NotSentError(`cannot reach ${this.description}: ${reason}`) : new Error(reason),
+        );
+      };
       request.on('error', fail).on('response', (response) => {
         const chunks: Buffer[] = [];
         let bytes = 0;
@@ -132,4 +137,9 @@ export class HttpQueueTransport implements QueueTransport {
       request.end(body);
     }).finally(() => signal.removeEventListener('abort', abort));
   }
+}
+
+/** A name with several addresses fails with an error for each. */
+function isConnectFailure({ syscall, errors }: NodeJS.ErrnoException & { readonly errors?: Error[] }): boolean {
+  return errors?.every(isConnectFailure) ?? (syscall === 'connect' || syscall === 'getaddrinfo');
 }

@@ -1,5 +1,5 @@
 import type { WaitSignal } from '../../../common/async/index.js';
-import { type ErrorCode, MmmqError } from '../../../core/index.js';
+import { ErrorCode, MmmqError } from '../../../core/index.js';
 
 /** The client's side of a connection to a `QueueServer`. Several requests may be in flight, in any order. */
 export interface QueueTransport {
@@ -30,6 +30,13 @@ export class TransportError extends MmmqError {
     readonly retryAfterMs: number = 0,
   ) {
     super(code, message);
+  }
+}
+
+/** No connection was made, so the request has reached no server. */
+export class NotSentError extends TransportError {
+  constructor(message: string) {
+    super(ErrorCode.IO, message, 'temporary');
   }
 }
 
