@@ -1,3 +1,4 @@
+import { S3Client } from '@aws-sdk/client-s3';
 import { describe, expect, it } from '@jest/globals';
 import { Test } from '@nestjs/testing';
 import { claimApplications, claimContract, MONTH_MS } from '../../test/support/claim-applications.js';
@@ -47,6 +48,12 @@ describe('startup', () => {
     expect(() => s3Store({ send: unused }, '')).toThrow('bucket');
     for (const prefix of ['claims', '/claims/', '../', 'a/'.repeat(251)])
       expect(() => s3Store({ send: unused }, 'claims', { prefix })).toThrow('prefix');
+  });
+
+  it('fails if the S3 client finds no region', async () => {
+    // The default provider would read this machine's settings.
+    const client = new S3Client({ region: () => Promise.reject(new Error('Region is missing')) });
+    await expect(start({ ...WRITER, store: s3Store(client, 'claims') })).rejects.toThrow('set AWS_REGION');
   });
 
   it('fails if an event could be published after its object has expired [B2]', async () => {

@@ -1,6 +1,7 @@
 import type { Readable } from 'node:stream';
 import type { S3Client } from '@aws-sdk/client-s3';
 import { missingPackage, OptionRules } from '../common/options/index.js';
+import { errorMessage } from '../core/index.js';
 import type { ObjectPage, ObjectStore } from './object-store.port.js';
 
 type Sdk = typeof import('@aws-sdk/client-s3');
@@ -54,6 +55,11 @@ class S3Store implements ObjectStore {
 
   async open(): Promise<void> {
     await this.load();
+    // Each request would otherwise fail with a plain Error, which looks like an outage.
+    await this.client.config?.region().catch((error: unknown) => {
+      const rule = `has no usable region (${errorMessage(error)}); set AWS_REGION, or the client's option region`;
+      throw rules.invalid('client', undefined, rule);
+    });
   }
 
   async put(key: string, bytes: Uint8Array, sha256: string, abortSignal: AbortSignal): Promise<boolean> {

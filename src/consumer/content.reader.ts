@@ -25,6 +25,8 @@ export async function readContent(
 
 function parsed(bytes: Buffer): unknown {
   const content = isUtf8(bytes) ? parseJson(bytes.toString()) : undefined;
-  if (content === undefined) throw new Reject('content: must be UTF-8 JSON');
-  return content;
+  if (content !== undefined) return content;
+  // A schema registry's frame starts with a zero and a schema id of four bytes.
+  const hint = bytes[0] === 0 && bytes.length >= 5 ? "; for records of a schema registry, set format: 'REGISTRY'" : '';
+  throw new Reject(`content: must be UTF-8 JSON${hint}`);
 }

@@ -133,3 +133,11 @@ it('reports content that is not UTF-8 JSON as invalid, without quoting it', asyn
       reason: 'content: must be UTF-8 JSON',
     });
 });
+
+it("names the missing option for a schema registry's frame", async () => {
+  await start([listener('plain', MessageListener('orders'))]);
+  expect(await execute(Buffer.of(0, 0, 0, 0, 1, 2), { transport: 'kafka' })).toMatchObject({
+    kind: 'invalid',
+    reason: expect.stringContaining("set format: 'REGISTRY'"),
+  });
+});

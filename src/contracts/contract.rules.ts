@@ -77,7 +77,12 @@ function* versionProblems({
   for (const [field, list] of Object.entries({ versions, retiredVersions }))
     if (!(list as readonly unknown[]).every(isObject)) return yield [field, 'must be an array of objects'];
   for (const [index, { payloadVersion, schema, schemaSha256, binarySchema }] of versions.entries()) {
-    const binaryRule = binarySchemaProblem(binarySchema, encoding, producerVersions.includes(payloadVersion));
+    const binaryRule = binarySchemaProblem(
+      binarySchema,
+      encoding,
+      payloadVersion,
+      producerVersions.includes(payloadVersion),
+    );
     if (binaryRule !== undefined) yield [`versions/${index}/binarySchema`, binaryRule];
     const versionRule = integerProblem(payloadVersion, 1, MAX_VERSION);
     if (versionRule !== undefined) yield [`versions/${index}/payloadVersion`, versionRule];
@@ -118,12 +123,18 @@ function* versionProblems({
   }
 }
 
-function binarySchemaProblem(schema: unknown, encoding: Encoding | undefined, isProduced: boolean): string | undefined {
+function binarySchemaProblem(
+  schema: unknown,
+  encoding: Encoding | undefined,
+  payloadVersion: number,
+  isProduced: boolean,
+): string | undefined {
   if (encoding !== Encoding.AVRO && encoding !== Encoding.PROTOBUF)
     return schema === undefined ? undefined : 'must be omitted, because encoding is not AVRO or PROTOBUF';
   // A reader gets the writer's schema from the registry.
   if (typeof schema === 'string' || (schema === undefined && !isProduced)) return undefined;
-  return `must be the text of the version's ${encoding === Encoding.AVRO ? '.avsc' : '.proto'} file`;
+  const file = `v${payloadVersion}.${encoding === Encoding.AVRO ? 'avsc' : 'proto'}`;
+  return `must be the text of ${file}; put that file next to its JSON Schema, and run mmmq contracts generate`;
 }
 
 function isAscending(versions: readonly number[]): boolean {

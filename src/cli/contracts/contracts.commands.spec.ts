@@ -298,3 +298,12 @@ describe('contract files from another platform', () => {
     }
   });
 });
+
+it.each([
+  ['AVRO', 'v1.avsc'],
+  ['PROTOBUF', 'v1.proto'],
+])('names the missing file of the encoding %s', async (encoding, file) => {
+  const { dir, run } = await contracts();
+  await change(join(dir, 'order.placed/contract.json'), (contract) => Object.assign(contract, { encoding }));
+  expect(await run('generate')).toMatchObject({ code: 1, output: expect.stringContaining(`${file}; put that file`) });
+});
