@@ -1,5 +1,6 @@
 import * as bullmq from 'bullmq';
 import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
+import { testMemory } from '../broker/queue-places/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { clientNameOf } from './base.backend.js';
 import { connectionSettings, MARK, type MmmqConnectionOptions, REDIS_CONNECTOR } from './connection.options.js';
@@ -32,12 +33,13 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
 ) {
   assertBullmq6();
   const settings = connectionSettings(options.connection, 'the mmmq connection');
+  const location = 'memory' in settings.location ? settings.location : (testMemory() ?? settings.location);
   const owner = options as OwnerOptions;
   const prefix = owner.prefix ?? DEFAULT_PREFIX;
   const isWorker = kind.withBlockingConnection === true;
   const clientName = isWorker ? clientNameOf(prefix, name, owner.name ? `:w:${owner.name}` : '') : '';
   const client = { queue: `${prefix}:${name}`, name: clientName, isWorker };
-  const session = new Session(settings, client, () => isOpenWorker(this));
+  const session = new Session({ ...settings, location }, client, () => isOpenWorker(this));
   return new MmmqBackend(session, true, name, prefix, owner);
 };
 

@@ -2,9 +2,11 @@
 import { performance } from 'node:perf_hooks';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { INestApplicationContext } from '@nestjs/common';
+import { ModulesContainer } from '@nestjs/core';
 import type { TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
 import { DispatcherRegistry, WorkerState } from '../broker/dispatcher/index.js';
+import { holdTestMemory } from '../broker/queue-places/index.js';
 import { SchedulesService } from '../broker/schedules/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { type Clock, systemClock } from '../common/async/index.js';
@@ -39,6 +41,9 @@ const TESTING_CLOCKS = new WeakMap<Clock, TestingClock>();
 /**
  * Makes the application's `LocalModule` or `BrokerModule` store messages in memory. It then needs no data directory,
  * so test files can run in parallel. Each compiled module starts empty.
+ *
+ * From `compile()` until the application closes, each new connection of `mmmq/bullmq` keeps its jobs in memory too.
+ * Applications that are open at the same time share those jobs.
  * @throws {MmmqError} if `backoffOnClock` is given without `clock`
  */
 export function withMemoryStorage(
@@ -48,6 +53,7 @@ export function withMemoryStorage(
   if (backoffOnClock && clock === undefined)
     throw settingsError('backoffOnClock of withMemoryStorage needs a test clock; add clock: new TestingClock()');
   builder.overrideProvider(ENGINE).useFactory({ factory: () => new MemoryEngine() });
+  keepJobsInMemory(builder);
   if (clock === undefined) return builder;
   const brokerClock: Clock = { ...systemClock, now: () => clock.now(), isSimulated: true };
   TESTING_CLOCKS.set(brokerClock, clock);
@@ -61,6 +67,24 @@ export function withMemoryStorage(
     }
   }
   return builder.overrideProvider(TopicQueueService).useClass(ClockedTopicQueueService);
+}
+
+/** Replaces the locations of new job connections, from `compile()` until the application closes. */
+export function keepJobsInMemory(builder: TestingModuleBuilder): void {
+  const compile = builder.compile.bind(builder);
+  builder.compile = async (options) => {
+    const release = holdTestMemory();
+    try {
+      const module = await compile(options);
+      // A builder cannot add a provider. The first module is Nest's core module, which has no hooks of its own.
+      const [core] = module.get(ModulesContainer).values();
+      Object.assign(core?.instance ?? {}, { onApplicationShutdown: release });
+      return module;
+    } catch (error) {
+      release();
+      throw error;
+    }
+  };
 }
 
 /**

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { INestApplicationContext } from '@nestjs/common';
+import type { INestApplicationContext, Type } from '@nestjs/common';
 import type { TestingModule, TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
 import { Dispatcher, type Subscription, WorkerState } from '../broker/dispatcher/index.js';
@@ -13,11 +13,13 @@ import {
 } from '../broker/settings/index.js';
 import { type Backoff, systemClock } from '../common/async/index.js';
 import { ConsumerEndpoint } from '../consumer/index.js';
-import { DEAD_LETTER_PREFIX, ErrorCode, Host, MmmqError, settingsError, TopicPattern } from '../core/index.js';
+import { DEAD_LETTER_PREFIX, ENGINE, ErrorCode, Host, MmmqError, settingsError, TopicPattern } from '../core/index.js';
+import { MemoryEngine } from '../engines/memory/index.js';
 import { InProcessTransport } from '../in-process/index.js';
 import { messageOf } from '../message/index.js';
 import { type DelayOptions, Producer, type ProducerTransport } from '../producer/index.js';
 import { type ConsumerFault, ConsumerFaults, type FaultOptions } from './consumer-fault.js';
+import { keepJobsInMemory } from './embedded-broker.js';
 import {
   deadLetterIn,
   type TestingDeadLetter,
@@ -76,6 +78,9 @@ const BROKER = 'http://broker.test';
 const STOP_STEPS_MS = [5_000, 1_000];
 /** A schedule can publish faster than a failing listener makes dead letters. */
 const MAX_SCHEDULED_IN_DRAIN = 200;
+const REAL_STORAGE =
+  'TestingBroker does not replace the storage of LocalModule or BrokerModule, so this test consumes ' +
+  'real messages; pass the builder through withMemoryStorage from mmmq/testing';
 
 /** The turns of the event loop from a response to the next request, at most. */
 const COMMIT_TURNS = 3;
@@ -173,18 +178,22 @@ export class TestingBroker {
   /**
    * Compiles an application's testing module and connects it to this broker instead of the network. Its `Producer`
    * publishes here, and its `ConsumerModule` receives messages once initialized. Several applications can share one
-   * broker, each with its own dispatchers.
+   * broker, each with its own dispatchers. Jobs are kept in memory, but an embedded broker keeps its real storage.
    * @param dispatchers defaults to one dispatcher named `testing` that delivers every topic
    * @throws {MmmqError} if dispatchers are given for an application without a `ConsumerModule`
    */
   async compile(builder: TestingModuleBuilder, dispatchers?: readonly TestingDispatcher[]): Promise<TestingModule> {
     // A producer turns `delayMs` into a time, so it needs the broker's.
     const clock = { ...systemClock, now: (): number => this.clock.now(), isSimulated: true };
+    keepJobsInMemory(builder);
     const module = await builder
       .overrideProvider(Producer)
       .useFactory({ factory: () => Producer.open({ broker: BROKER, transport: this.transport, clock }) })
       .compile();
-    const endpoint = endpointOf(module);
+    const engine = providerOf(module, ENGINE);
+    // Nest's logger prints no warnings in tests.
+    if (engine !== undefined && !(engine instanceof MemoryEngine)) process.emitWarning(REAL_STORAGE);
+    const endpoint = providerOf(module, ConsumerEndpoint);
     if (endpoint !== undefined) this.attach(endpoint, dispatchers ?? EVERYTHING);
     else if (dispatchers?.[0] !== undefined)
       throw settingsError(
@@ -379,9 +388,9 @@ function waitsForClock({ dispatcher, client }: Attached): boolean {
   return client.hasHungAttempt || (dispatcher.currentRun?.isPaced ?? false);
 }
 
-function endpointOf(module: INestApplicationContext): ConsumerEndpoint | undefined {
+function providerOf<Value>(module: INestApplicationContext, token: Type<Value> | symbol): Value | undefined {
   try {
-    return module.get(ConsumerEndpoint, { strict: false });
+    return module.get(token, { strict: false });
   } catch {
     return undefined;
   }

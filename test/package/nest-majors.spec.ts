@@ -164,14 +164,14 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
             const flags = major === 11 && type === 'commonjs' ? [] : ['--experimental-vm-modules'];
             const jest = join(app.dir, 'node_modules/jest/bin/jest.js');
             const { stderr } = await queues.run([node, ...flags, jest, '--transform={}', ...JEST_IN_WORKERS]);
-            expect(stderr).toContain('6 passed, 6 total');
+            expect(stderr).toContain('8 passed, 8 total');
             expect(stderr).not.toContain('failed to exit');
           });
       }
 
       if (major === 12 && type === 'module')
         it('passes the same tests under Vitest', async () => {
-          expect((await queues.run(['npx', 'vitest', 'run', '--testTimeout=60000'])).stdout).toContain('6 passed');
+          expect((await queues.run(['npx', 'vitest', 'run', '--testTimeout=60000'])).stdout).toContain('8 passed');
         });
     });
 

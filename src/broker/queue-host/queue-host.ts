@@ -74,19 +74,20 @@ export class QueueHost implements BeforeApplicationShutdown {
   }
 
   async #join(): Promise<Joined> {
-    const { Place } = await import('../queue-places/index.js');
-    const location = this.#location();
+    const { Place, testMemory } = await import('../queue-places/index.js');
+    const location = this.#storedLocation() ?? testMemory() ?? { memory: `broker-${randomUUID()}` };
     const [place, client] = Place.join(location, 'broker');
     return { place, client, location };
   }
 
-  #location(): Location {
+  /** Undefined for an engine in memory. */
+  #storedLocation(): Location | undefined {
     // The broker holds the directory's lock, so there is nothing to wait for.
     if (this.engine instanceof SharingFileEngine)
       return { dir: realPathOf(this.settings.storage.rootDir), lockWaitMs: 0 };
     const { engine, postgres } = this.settings;
     if (engine === 'postgres' && postgres !== undefined && this.engine.isShared === true) return { postgres };
-    return { memory: `broker-${randomUUID()}` };
+    return undefined;
   }
 }
 

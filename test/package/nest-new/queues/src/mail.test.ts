@@ -1,5 +1,8 @@
+import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { afterEach, beforeEach, expect, it, jest } from '@jest/globals';
 import { Test, type TestingModule } from '@nestjs/testing';
+import { withMemoryStorage } from 'mmmq/testing';
 import { Mailer, MailEvents, MailModule } from './mail.module.js';
 
 let app: TestingModule;
@@ -27,3 +30,16 @@ it('follows fake timers', async () => {
   await jest.advanceTimersByTimeAsync(1);
   expect(await job.getState()).toBe('completed');
 });
+
+it('replaces a directory with memory until the application closes', async () => {
+  const dir = `./data-${randomUUID()}`;
+  const builder = () => Test.createTestingModule({ imports: [MailModule.on({ dir })] });
+  for (const isReal of [false, true]) {
+    const other = await (isReal ? builder() : withMemoryStorage(builder())).compile();
+    await other.init();
+    const job = await other.get(Mailer).queue.add('welcome', { to: 'ann' });
+    await job.waitUntilFinished(other.get(MailEvents).queueEvents);
+    await other.close();
+    expect(existsSync(dir)).toBe(isReal);
+  }
+}, 60_000);
