@@ -18,7 +18,9 @@ export function manualSidebar() {
     .slice(1)
     .map((section, position) => {
       const files = [...section.matchAll(/\]\(([^):#]+\.md)\)/g)].map(([, path]) => posix.join('docs', path));
-      const items = files.filter((file) => !listed.has(file) && listed.add(file)).map(itemOf);
+      // A table may name a runbook before the runbooks' own group does.
+      const own = files.filter((file) => !file.startsWith('docs/runbooks/') || section.startsWith('Runbooks'));
+      const items = own.filter((file) => !listed.has(file) && listed.add(file)).map(itemOf);
       if (position > 0) return { text: section.split('\n')[0], collapsed: true, items };
       return { text: 'Start', items: [{ text: 'Overview', link: '/' }, ...items] };
     });

@@ -7,6 +7,14 @@ import { manualSidebar } from '../sidebar.mjs';
 
 const api = JSON.parse(readFileSync(join(STAGE, 'api.json'), 'utf8'));
 
+/** Ranks the guides first. VitePress sends this function to the browser as text, so it can use no other name. */
+const boostDocument = (address, term) => {
+  if (address.startsWith('/api/') && address.endsWith(`#${term}`)) return 1;
+  if (/^\/(api|bench|examples|[A-Z]|docs\/(internals|runbooks))/.test(address)) return 0.3;
+  if (/kafka|outbox|cdc/.test(address)) return 0.6;
+  return /^\/docs\/(reference|operations)\//.test(address) ? 1 : 2;
+};
+
 export default defineConfig({
   title: 'mmmq',
   description: 'Durable events and jobs for NestJS, with no server to run.',
@@ -20,6 +28,9 @@ export default defineConfig({
   markdown: {
     anchor: { slugify },
     config: (markdown) => markdown.use(repositoryLinks, api.addresses).use(diagrams).use(literalCode),
+  },
+  transformPageData({ relativePath, frontmatter }) {
+    if (relativePath.startsWith('api/')) frontmatter.pageClass = 'api';
   },
   themeConfig: {
     nav: [
@@ -35,7 +46,7 @@ export default defineConfig({
       '/': manualSidebar(),
     },
     outline: [2, 3],
-    search: { provider: 'local', options: { detailedView: true } },
+    search: { provider: 'local', options: { detailedView: true, miniSearch: { searchOptions: { boostDocument } } } },
   },
   // The search index is one large chunk, which loads when the search opens.
   vite: { build: { chunkSizeWarningLimit: 4096, reportCompressedSize: false } },
