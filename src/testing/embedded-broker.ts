@@ -37,6 +37,7 @@ const POLL_MS = 2;
 const BACKOFF_HINT = '; to skip backoffs, use withMemoryStorage(builder, { clock, backoffOnClock: true })';
 /** The test clock behind each broker's clock. */
 const TESTING_CLOCKS = new WeakMap<Clock, TestingClock>();
+const BUILDERS_WITH_JOBS_IN_MEMORY = new WeakSet<TestingModuleBuilder>();
 
 /**
  * Makes the application's `LocalModule` or `BrokerModule` store messages in memory. It then needs no data directory,
@@ -71,6 +72,9 @@ export function withMemoryStorage(
 
 /** Replaces the locations of new job connections, from `compile()` until the application closes. */
 export function keepJobsInMemory(builder: TestingModuleBuilder): void {
+  // A module has one shutdown hook, so a second hold would never end.
+  if (BUILDERS_WITH_JOBS_IN_MEMORY.has(builder)) return;
+  BUILDERS_WITH_JOBS_IN_MEMORY.add(builder);
   const compile = builder.compile.bind(builder);
   builder.compile = async (options) => {
     const release = holdTestMemory();

@@ -108,3 +108,12 @@ it.each([
   await openQueue().add('job', 'test');
   expect([warn.mock.calls.flat(), existsSync(dir)]).toEqual([warnings, false]);
 });
+
+it.each([
+  ['set up twice', (builder) => withMemoryStorage(withMemoryStorage(builder)).compile()],
+  ['a preview', (builder) => withMemoryStorage(builder).compile({ preview: true })],
+])('uses the directory again after the close of a module that is %s', async (_, compile) => {
+  await (await compile(Test.createTestingModule({}))).close();
+  await openQueue().add('job', 'real');
+  expect(existsSync(dir)).toBe(true);
+});
