@@ -54,9 +54,11 @@ export class Ledger {
     const demand = (isRight: boolean, what: string): void => void (isRight || wrong.push(what));
     const readJobs = [...state.queues.values()].flatMap((queue) =>
       [...queue.jobs.values()].map(async (job) => {
-        const [head = '', data] = String(await read(job.body)).split('\n');
-        const [name] = JSON.parse(head) as [string];
         const key = `${queue.name}:${job.key}`;
+        const body = await read(job.body);
+        assert(typeof body === 'string', `the body of ${key} cannot be read`);
+        const [head = '', data] = body.split('\n');
+        const [name] = JSON.parse(head) as [string];
         demand(((await read(job.details?.data)) ?? data) === textFor(name, 'data'), `the data of ${key}`);
         if (job.state === 'completed') demand((await read(job.result)) === textFor(key, 'result'), `${key}'s result`);
         const reason = job.details?.cancellation?.reason ?? textFor(key, 'reason');
