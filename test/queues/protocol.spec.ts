@@ -159,6 +159,18 @@ describe('receipts', () => {
     expect(net.log.appendCount).toBe(0);
   });
 
+  it("leave a job to stall recovery if a proxy's copy of an answered empty take claims it", async () => {
+    let deliverCopy: () => Promise<unknown>;
+    net.network = (_, deliver) => (deliverCopy = deliver)();
+    const work = net.worker();
+    expect(await work('take', QUEUE, { ...TAKER, lockMs: 1 })).toEqual({});
+    await net.local()('addJobs', QUEUE, [JOB]);
+    await deliverCopy();
+    await until(async () => (await work('recoverStalled', QUEUE, 1)).length === 1);
+    const { job } = await work('take', QUEUE, TAKER);
+    expect([job?.id, job?.deferredFailure]).toEqual(['1', undefined]);
+  });
+
   it('reject a request that arrives after its client has moved on, and do not pile up', async () => {
     const requests: string[] = [];
     net.network = (request, deliver) => (requests.push(request), deliver());
@@ -186,10 +198,12 @@ describe('receipts', () => {
       const random = randomOf(seed);
       const late: (() => Promise<unknown>)[] = [];
       let crashing: Promise<void> | undefined;
-      net.network = async (_, deliver) => {
+      net.network = async (request, deliver) => {
         const fate = random(20);
         for (let turns = random(3); turns > 0; turns -= 1) await turn();
-        if (fate < 3) late.push(() => deliver().catch(() => undefined));
+        // A copy of an answered empty take makes a job stall, as tested above. No lock expires in this test.
+        const isSureToWrite = /"(addJobs|complete)"/.test(request);
+        if (fate < 2 || (fate === 2 && isSureToWrite)) late.push(() => deliver().catch(() => undefined));
         if (random(6) === 0) void late.splice(random(late.length), 1)[0]?.();
         if (fate === 0) throw new Error('the request was lost');
         const response = deliver();
