@@ -21,7 +21,8 @@ const ALLOWED = {
   contracts: CLIENT,
   publication: [...CLIENT, 'contracts'],
   engines: [...CLIENT, 'kafka'],
-  broker: [...CLIENT, 'admin-api', 'engines'],
+  queues: [...COMMON, 'engines'],
+  broker: [...CLIENT, 'admin-api', 'engines', 'queues'],
   consumer: [...CLIENT, 'contracts'],
   inbox: [...COMMON, 'consumer'],
   'claim-check': [...COMMON, 'contracts', 'consumer'],
@@ -29,13 +30,13 @@ const ALLOWED = {
   outbox: [...PUBLISHER, 'producer'],
   kafka: PUBLISHER,
   'kafka-consumer': [...PUBLISHER, 'consumer', 'kafka'],
-  bullmq: [...COMMON, 'broker'],
+  bullmq: [...COMMON, 'queues'],
   'in-process': [...CLIENT, 'broker', 'consumer', 'producer'],
   local: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
-  testing: [...CLIENT, 'engines', 'broker', 'consumer', 'producer', 'in-process'],
+  testing: [...CLIENT, 'engines', 'queues', 'broker', 'consumer', 'producer', 'in-process'],
   microservices: [...CLIENT, 'consumer', 'producer'],
   server: [...CLIENT, 'broker', 'express', 'kafka'],
-  cli: [...CLIENT, 'admin-api', 'broker', 'bullmq', 'engines', 'contracts', 'outbox', 'inbox'],
+  cli: [...CLIENT, 'admin-api', 'broker', 'bullmq', 'engines', 'contracts', 'outbox', 'inbox', 'queues'],
 };
 
 /**
@@ -51,16 +52,14 @@ const ALLOWED_FILES = {
 /** What each folder of the broker may import. Only `storage` chooses the engine. */
 const ALLOWED_IN_BROKER = {
   settings: [],
-  storage: ['settings', 'queue-places'],
+  storage: ['settings'],
   migration: ['settings', 'storage'],
   transactions: ['settings', 'topic-queue', 'delay'],
   'topic-queue': ['settings'],
-  dispatcher: ['settings', 'topic-queue', 'journal', 'queues', 'queue-host'],
+  dispatcher: ['settings', 'topic-queue', 'journal', 'queue-host'],
   journal: [],
-  queues: ['journal'],
-  'queue-places': ['queues'],
-  'queue-host': ['settings', 'storage', 'queues', 'queue-places'],
-  'queue-routes': ['settings', 'auth', 'publish', 'queues', 'queue-host'],
+  'queue-host': ['settings', 'storage'],
+  'queue-routes': ['settings', 'auth', 'publish', 'queue-host'],
   delay: ['settings', 'topic-queue', 'journal'],
   auth: ['settings'],
   publish: ['settings', 'auth', 'topic-queue', 'delay', 'dispatcher'],
@@ -76,8 +75,13 @@ const ALLOWED_IN_BROKER = {
     'publish',
     'management',
     'queue-host',
-    'queues',
   ],
+};
+
+/** A connection opens a store. The store knows no connection, and no engine. */
+const ALLOWED_IN_QUEUES = {
+  store: [],
+  connection: ['store'],
 };
 
 /** The engines know nothing of each other. Those of one node share a control log, and the others the balancing. */
@@ -92,7 +96,7 @@ const ALLOWED_IN_ENGINES = {
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS =
-  '^src/(broker/migration|broker/queues/inspection|bullmq/import|' +
+  '^src/(broker/migration|queues/store/inspection|bullmq/import|' +
   'engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
 /** Going through the folder's index would make every application load code that few use. */
@@ -151,6 +155,7 @@ module.exports = {
   forbidden: [
     ...layerRules('src', ALLOWED),
     ...layerRules('src/broker', ALLOWED_IN_BROKER),
+    ...layerRules('src/queues', ALLOWED_IN_QUEUES),
     ...layerRules('src/engines', ALLOWED_IN_ENGINES),
     ...foldersWithIndex.map((folder) =>
       rule(
@@ -170,7 +175,7 @@ module.exports = {
     rule(
       'the-cli-works-without-a-running-broker',
       { path: '^src/cli/' },
-      { path: '^src/(broker|engines)/', pathNot: [TOOL_ENTRY_POINTS] },
+      { path: '^src/(broker|engines|queues)/', pathNot: [TOOL_ENTRY_POINTS] },
     ),
     rule('the-cli-loads-the-server-on-demand', { path: '^src/cli/' }, { path: '^src/main\\.ts$', dynamic: false }),
     rule(
@@ -180,8 +185,15 @@ module.exports = {
     ),
     rule(
       'only-the-engine-selection-imports-engines',
-      { path: '^src/broker/', pathNot: ['^src/broker/(storage|migration|queue-places)/'] },
+      { path: '^src/broker/', pathNot: ['^src/broker/(storage|migration)/'] },
       { path: '^src/engines/' },
+    ),
+    rule('the-job-store-knows-no-engine', { path: '^src/queues/store/' }, { path: '^src/engines/' }),
+    rule('job-queues-need-no-framework', { path: '^src/queues/' }, { path: '(^|/)node_modules/(@nestjs|bullmq)/' }),
+    rule(
+      'the-broker-loads-job-queues-on-demand',
+      { path: '^src/broker/', pathNot: ['^src/broker/queue-routes/plain-jobs\\.ts$'] },
+      { path: '^src/queues/', dynamic: false, dependencyTypesNot: ['type-only'] },
     ),
     rule(
       'shared-engines-load-on-demand',

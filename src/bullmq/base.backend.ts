@@ -1,8 +1,8 @@
 import { totalmem } from 'node:os';
 import * as bullmq from 'bullmq';
 import type { KeysMap, StreamReadRaw } from 'bullmq';
-import type { EventId, QueueCall } from '../broker/queues/index.js';
 import { InvalidValueError } from '../core/index.js';
+import type { EventId, QueueCall } from '../queues/store/index.js';
 import type { Session } from './session.js';
 
 type Listener = (...args: never[]) => void;

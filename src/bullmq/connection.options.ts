@@ -1,8 +1,8 @@
-import type { Location } from '../broker/queue-places/index.js';
-import { DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from '../broker/queues/index.js';
 import { directoryProblem, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { BROKER_SCHEMA, brokerSchemaProblem, postgresUrlProblem } from '../core/index.js';
+import type { Location } from '../queues/connection/index.js';
+import { DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from '../queues/store/index.js';
 
 export interface CommonConnectionOptions {
   /** Raises or lowers the limits for the calls of this connection. */

@@ -1,7 +1,7 @@
 import * as bullmq from 'bullmq';
 import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
-import { testMemory } from '../broker/queue-places/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
+import { testMemory } from '../queues/connection/index.js';
 import { clientNameOf } from './base.backend.js';
 import { connectionSettings, MARK, type MmmqConnectionOptions, REDIS_CONNECTOR } from './connection.options.js';
 import { MmmqBackend } from './mmmq.backend.js';

@@ -1,4 +1,5 @@
 import type { JobJson, JobsOptions, KeepJobs, ParentKeys } from 'bullmq';
+import { InvalidValueError } from '../core/index.js';
 import {
   type FailurePolicy,
   JOB_STATES,
@@ -9,8 +10,7 @@ import {
   type ParentLink,
   type SchedulerView,
   type Taken,
-} from '../broker/queues/index.js';
-import { InvalidValueError } from '../core/index.js';
+} from '../queues/store/index.js';
 
 const POLICY_FLAGS = { fail: 'fpof', remove: 'rdof', ignore: 'idof', continue: 'cpof' } as const;
 const POLICIES = Object.keys(POLICY_FLAGS) as FailurePolicy[];

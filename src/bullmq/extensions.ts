@@ -1,5 +1,5 @@
-import type { Attempt, CancelResult, GroupLimits } from '../broker/queues/index.js';
 import { InvalidValueError } from '../core/index.js';
+import type { Attempt, CancelResult, GroupLimits } from '../queues/store/index.js';
 import type { MmmqBackend } from './mmmq.backend.js';
 
 /** A `Queue` or `Worker` of BullMQ with a connection of mmmq. */

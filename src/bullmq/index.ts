@@ -1,4 +1,4 @@
-export type { Attempt, AttemptOutcome, CancelResult, GroupLimits, QueueLimits } from '../broker/queues/index.js';
+export type { Attempt, AttemptOutcome, CancelResult, GroupLimits, QueueLimits } from '../queues/store/index.js';
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 export { createMmmqBackend, type MmmqConnection, mmmqConnection } from './connection.js';
 export type {

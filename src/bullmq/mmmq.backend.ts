@@ -9,7 +9,7 @@ import type {
   RepeatableOptions,
   RetryOptions,
 } from 'bullmq';
-import type { Attempt, CancelResult, GroupLimits, Iteration, Json } from '../broker/queues/index.js';
+import type { Attempt, CancelResult, GroupLimits, Iteration, Json } from '../queues/store/index.js';
 import { delayOf, finite, groupOf, keepRuleOf, listNameOf, newJobOf, priorityOf } from './conversions.js';
 import { asBullmqError, codeOf } from './errors.js';
 import { WorkingBackend } from './working.backend.js';

@@ -1,5 +1,5 @@
 import type { DependenciesOpts, IQueueBackend, JobJson, JobState, JobType } from 'bullmq';
-import type { ChildState } from '../broker/queues/index.js';
+import type { ChildState } from '../queues/store/index.js';
 import { BaseBackend } from './base.backend.js';
 import { jobJsonOf, listNameOf, schedulerFieldsOf } from './conversions.js';
 

@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { hostname } from 'node:os';
-import { type Client, Place } from '../broker/queue-places/index.js';
+import { backoffMs, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
+import { type Client, Place } from '../queues/connection/index.js';
 import {
   clearTimeout,
   type ConnectedClient,
@@ -8,8 +9,7 @@ import {
   type QueueAccess,
   type QueueCall,
   setTimeout,
-} from '../broker/queues/index.js';
-import { backoffMs, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
+} from '../queues/store/index.js';
 import type { ConnectionSettings } from './connection.options.js';
 
 const ADDRESS = `${hostname()}:${process.pid}`;

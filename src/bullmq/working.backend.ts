@@ -7,6 +7,7 @@ import type {
   RetryJobOpts,
   WorkerOptions,
 } from 'bullmq';
+import { ErrorCode, MmmqError } from '../core/index.js';
 import {
   afterPendingPromises,
   type FailureFields,
@@ -14,8 +15,7 @@ import {
   type KeepRule,
   type Taken,
   type Taker,
-} from '../broker/queues/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+} from '../queues/store/index.js';
 import { type Abort, watchCancellations } from './cancel-watch.js';
 import { finite, keepRuleOf, nextJobOf } from './conversions.js';
 import { asBullmqError } from './errors.js';

@@ -49,6 +49,7 @@ export {
 export { errorMessage, errorStack } from './error-text.js';
 export { ENTRY_HEADER_BYTES, MESSAGE_MAX_BYTES, GROUP_COMMIT_MAX_BYTES } from './format-limits.js';
 export { Host, WebProtocol } from './host.js';
+export { entriesAt, READ_LIMITS } from './log-reads.js';
 export {
   conflictError,
   ErrorCode,
@@ -60,6 +61,7 @@ export {
 } from './mmmq.error.js';
 export { OperationError } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
+export type { QueueLog, QueueLogger, SharedLog } from './queue-log.port.js';
 export { epochMsOf, isDateAsNumber, mistakenUnitOf } from './rfc-3339.js';
 export { sha256 } from './sha256.js';
 export { shellWord } from './shell-word.js';

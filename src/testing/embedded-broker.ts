@@ -6,13 +6,13 @@ import { ModulesContainer } from '@nestjs/core';
 import type { TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
 import { DispatcherRegistry, WorkerState } from '../broker/dispatcher/index.js';
-import { holdTestMemory } from '../broker/queue-places/index.js';
 import { SchedulesService } from '../broker/schedules/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { type Clock, systemClock } from '../common/async/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { ENGINE, ErrorCode, MmmqError, settingsError } from '../core/index.js';
 import { MemoryEngine } from '../engines/memory/index.js';
+import { holdTestMemory } from '../queues/connection/index.js';
 import type { TestingClock } from './testing.clock.js';
 import { advanceInSteps, TimedMessages } from './timed-messages.js';
 

@@ -29,7 +29,6 @@ const PACKAGES = [
 const UNUSED_FOLDERS = [
   'broker/migration',
   'broker/operations',
-  'broker/queues',
   'broker/settings/standalone',
   'bullmq',
   'claim-check',
@@ -39,6 +38,7 @@ const UNUSED_FOLDERS = [
   'kafka',
   'outbox',
   'producer/spool',
+  'queues',
 ];
 
 const EMPTY_APPLICATION = `

@@ -218,8 +218,7 @@ export const LANES = {
     exclude: [POSTGRES_SPECS],
     gate: specs('queues/model', 'queues/crash-sweep', 'queues/differential'),
     covers: [
-      'src/broker/queue-places/',
-      'src/broker/queues/',
+      'src/queues/',
       'src/engines/memory/',
       'src/bullmq/',
       'src/cli/',
@@ -248,8 +247,7 @@ export const LANES = {
     covers: [
       ...MANUAL,
       ...OUTBOX,
-      'src/broker/queue-places/',
-      'src/broker/queues/',
+      'src/queues/',
       'src/bullmq/',
       'src/cli/',
       'src/consumer/',

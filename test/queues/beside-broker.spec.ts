@@ -5,7 +5,6 @@ import { type DynamicModule, Injectable, Logger, Module, type Provider } from '@
 import { NestFactory } from '@nestjs/core';
 import { Worker } from 'bullmq';
 import { RetentionService } from '../../src/broker/management/retention/retention.service.js';
-import { DirectoryQueueLog } from '../../src/broker/queue-places/directory.queue-log.js';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { DataDirectoryLock, NodeFileSystem } from '../../src/common/file-system/index.js';
 import { MessageListener } from '../../src/consumer/index.js';
@@ -14,6 +13,7 @@ import { SharedDirectory } from '../../src/engines/file/index.js';
 import { BrokerModule, TopicQueueService } from '../../src/index.js';
 import { LocalModule, type LocalOptions } from '../../src/local/index.js';
 import { Producer } from '../../src/producer/index.js';
+import { DirectoryQueueLog } from '../../src/queues/connection/directory.queue-log.js';
 import { untilDelivered } from '../../src/testing/index.js';
 import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';

@@ -1,6 +1,6 @@
-import { type Engine, ErrorCode, type Leadership, MmmqError } from '../../core/index.js';
+import { type Engine, ErrorCode, type Leadership, MmmqError, READ_LIMITS } from '../../core/index.js';
 import { heldMessageOf, isStoredCopyOf, readStored } from '../../message/index.js';
-import { READ_LIMITS, withinBytes } from '../journal/index.js';
+import { withinBytes } from '../journal/index.js';
 import { type TopicQueue, type TopicQueueService, VOIDED } from '../topic-queue/index.js';
 import type { DelayedEntry, DelayJournal } from './delay-journal.js';
 import type { HoldName } from './delay-record.js';

@@ -10,8 +10,8 @@ import {
   QueueTarget,
   settingsError,
 } from '../../core/index.js';
+import type { QueueCall } from '../../queues/store/index.js';
 import { QueueHost } from '../queue-host/index.js';
-import type { QueueCall } from '../queues/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
 import { DispatcherSupervisor } from './control/index.js';

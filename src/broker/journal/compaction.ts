@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { Semaphore, type WaitSignal } from '../../common/async/index.js';
-import { type AppendOptions, type Engine, ErrorCode, type LogEntry, MmmqError } from '../../core/index.js';
-import { type Journal, READ_LIMITS } from './journal.js';
+import { type AppendOptions, type Engine, ErrorCode, type LogEntry, MmmqError, READ_LIMITS } from '../../core/index.js';
+import type { Journal } from './journal.js';
 import type { Encoded, JournalRecord } from './journal-state.js';
 
 /** While the disk is nearly full, this much garbage is worth a compaction. */

@@ -4,11 +4,13 @@ import { Semaphore } from '../../common/async/index.js';
 import {
   type AppendOptions,
   type AppendOutcome,
+  entriesAt,
   ErrorCode,
   type IdCheck,
   isTrimmed,
   type LogEntry,
   MmmqError,
+  READ_LIMITS,
   type TopicLog,
 } from '../../core/index.js';
 import type { Encoded, JournalRecord, JournalState, RecordOf } from './journal-state.js';
@@ -38,9 +40,6 @@ interface Waiting extends Encoded<JournalRecord> {
 
 /** The size of one append. A larger record is appended alone. */
 export const APPEND_MAX_BYTES = 4 * 1024 * 1024;
-export const READ_LIMITS = { maxCount: 1000, maxBytes: 256 * 1024 };
-/** Records at most this far apart are fetched with one read. */
-const MAX_READ_GAP = 16;
 const MAX_TRIMMED_RETRIES = 3;
 
 /** An internal log and the state that its records give. One replay or append runs at a time. */
@@ -228,28 +227,6 @@ export class Journal<State extends JournalState = JournalState> {
   #newState(): State {
     return this.options.newState(this.log.firstOffset);
   }
-}
-
-/** Reads the entries at ascending offsets, with one read for those that are close together. */
-export async function entriesAt(
-  log: Pick<TopicLog, 'read'>,
-  sorted: readonly number[],
-): Promise<Map<number, LogEntry>> {
-  const found = new Map<number, LogEntry>();
-  for (let next = 0; next < sorted.length;) {
-    const first = sorted[next] as number;
-    let last = next;
-    while ((sorted[last + 1] ?? Infinity) - (sorted[last] as number) <= MAX_READ_GAP) last += 1;
-    const maxCount = (sorted[last] as number) - first + 1;
-    const entries = await log.read(first, { ...READ_LIMITS, maxCount });
-    for (; (sorted[next] ?? Infinity) < first + entries.length; next += 1) {
-      const entry = entries[(sorted[next] as number) - first] as LogEntry;
-      // A view would retain the records between the selected ones.
-      const isSparse = maxCount > 1 && entry.payload !== undefined;
-      found.set(entry.offset, isSparse ? { offset: entry.offset, payload: Buffer.from(entry.payload) } : entry);
-    }
-  }
-  return found;
 }
 
 /** The leading items whose records fit in `maxBytes`, and at least one. */

@@ -3,8 +3,8 @@ import { type BeforeApplicationShutdown, type DynamicModule, Inject, Injectable,
 import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
 import { ENGINE, type Engine, ErrorCode, MmmqError, QUEUES_LOG, settingsError } from '../../core/index.js';
-import type { Client, Location, Place } from '../queue-places/index.js';
-import type { QueueAccess, QueueLimits } from '../queues/index.js';
+import type { Client, Location, Place } from '../../queues/connection/index.js';
+import type { QueueAccess, QueueLimits } from '../../queues/store/index.js';
 import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA, SETTINGS } from '../settings/index.js';
 import { SharingFileEngine } from '../storage/index.js';
 
@@ -42,7 +42,7 @@ export class QueueHost implements BeforeApplicationShutdown {
 
   /** The limits of the broker's settings, for `client()`. */
   async limits(): Promise<QueueLimits> {
-    const { DEFAULT_LIMITS } = await import('../queues/index.js');
+    const { DEFAULT_LIMITS } = await import('../../queues/store/index.js');
     const { maxDataBytes, maxJobs, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth } = this.settings.queues;
     const isDefault = maxJobs === SETTINGS['mmmq.broker.queues.max-jobs'].default;
     const limits = { maxDataBytes, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth };
@@ -74,7 +74,7 @@ export class QueueHost implements BeforeApplicationShutdown {
   }
 
   async #join(): Promise<Joined> {
-    const { Place, testMemory } = await import('../queue-places/index.js');
+    const { Place, testMemory } = await import('../../queues/connection/index.js');
     const location = this.#storedLocation() ?? testMemory() ?? { memory: `broker-${randomUUID()}` };
     const [place, client] = Place.join(location, 'broker');
     return { place, client, location };

@@ -1,6 +1,6 @@
 import { isObject } from '../../common/options/index.js';
 import { InvalidValueError } from '../../core/index.js';
-import type { JobView, NewJob } from '../queues/index.js';
+import type { JobView, NewJob } from '../../queues/store/index.js';
 
 /** The longest lock and delay. */
 const MAX_MS = 100 * 366 * 86_400_000;

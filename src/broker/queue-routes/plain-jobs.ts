@@ -1,16 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import type { WaitSignal } from '../../common/async/index.js';
 import { type HttpAnswer, rejectionResponse } from '../../common/http/index.js';
-import { errorMessage } from '../../core/index.js';
+import { errorMessage, type QueueLogger } from '../../core/index.js';
+import { type Finish, type JobView, type KeepRule, type QueueCall, RefusedError } from '../../queues/store/index.js';
 import type { Principal } from '../auth/index.js';
-import {
-  type Finish,
-  type JobView,
-  type KeepRule,
-  type QueueCall,
-  type QueueLogger,
-  RefusedError,
-} from '../queues/index.js';
 import { CronTimes } from '../settings/index.js';
 import { BODIES, bodyOf, invalid, jobText, newJobOf, rawField } from './plain-bodies.js';
 

@@ -19,12 +19,12 @@ import {
 } from '../../common/http/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { DEFAULT_QUEUE_PREFIX, ErrorCode, errorStack, InvalidValueError, MmmqError } from '../../core/index.js';
+import type { QueueAccess, QueueServer } from '../../queues/store/index.js';
 import { AuthError, type Principal } from '../auth/index.js';
 import { authResponse, PublishBodyReader } from '../publish/index.js';
-import type { QueueAccess, QueueServer } from '../queues/index.js';
+import { QueueHost } from '../queue-host/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import type { PlainAction, PlainJobs } from './plain-jobs.js';
-import { QueueHost } from '../queue-host/index.js';
 
 const MAX_TAKE_LENGTH = 8_192;
 
@@ -139,7 +139,7 @@ export class QueueEndpoint implements OnModuleDestroy {
   #serverOf(queues: QueueAccess): Promise<QueueServer> {
     const { maxRequestBytes, maxLongPolls } = this.settings.queues;
     if (this.#isStopping) throw new MmmqError(ErrorCode.CLOSED, 'stopping');
-    return (this.#server ??= Promise.all([import('../queues/index.js'), this.host.limits()]).then(
+    return (this.#server ??= Promise.all([import('../../queues/store/index.js'), this.host.limits()]).then(
       ([{ QueueServer }, limits]) => new QueueServer(queues, { limits, maxRequestBytes, maxLongPolls }),
     ));
   }

@@ -74,7 +74,7 @@ export class StorageModule {
                 offsetIndexes,
                 checkpoints,
                 logger: new SafeLogger(new Logger('Storage')),
-                serveQueues: async (dir) => (await import('../queue-places/index.js')).serveDirectory(dir),
+                serveQueues: async (dir) => (await import('../../queues/connection/index.js')).serveDirectory(dir),
               },
               {
                 rootDir: broker.storage.rootDir,

@@ -1,5 +1,5 @@
-import type { ImportedJob, ImportOutcome, QueueCall } from '../../broker/queues/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import type { ImportedJob, ImportOutcome, QueueCall } from '../../queues/store/index.js';
 import { importedJobOf, importedSchedulerOf } from './conversions.js';
 import type { RedisList, RedisQueue, RedisSource } from './redis.source.js';
 

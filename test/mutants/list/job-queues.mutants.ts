@@ -4,7 +4,7 @@ function mutant(name: string, spec: string, file: string, find: string, replace:
   return {
     name,
     insteadOfSweep: { spec: `test/queues/${spec}.spec.ts`, because: "the broker's sweep has no job queues" },
-    edits: [{ file: `src/broker/queues/${file}.ts`, find, replace }],
+    edits: [{ file: `src/queues/store/${file}.ts`, find, replace }],
   };
 }
 

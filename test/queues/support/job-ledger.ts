@@ -1,15 +1,9 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import {
-  type EventId,
-  type JobView,
-  type NewJob,
-  type QueueLog,
-  type Taken,
-} from '../../../src/broker/queues/index.js';
-import { TextCache } from '../../../src/broker/queues/log/index.js';
-import type { Text } from '../../../src/broker/queues/state/index.js';
-import { MmmqError } from '../../../src/core/index.js';
+import { MmmqError, type QueueLog } from '../../../src/core/index.js';
+import type { EventId, JobView, NewJob, Taken } from '../../../src/queues/store/index.js';
+import { TextCache } from '../../../src/queues/store/log/index.js';
+import type { Text } from '../../../src/queues/store/state/index.js';
 import { below, type Random } from '../../crash/seeded-random.js';
 import { finishOf, newJob, replayOf, TAKER, type TestStore } from './store-fixture.js';
 

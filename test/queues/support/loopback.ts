@@ -1,3 +1,4 @@
+import { WaitEnd, type WaitSignal } from '../../../src/common/async/index.js';
 import {
   DEFAULT_LIMITS,
   type QueueCall,
@@ -9,8 +10,7 @@ import {
   RemoteQueues,
   type RemoteQueuesOptions,
   type RequestContext,
-} from '../../../src/broker/queues/index.js';
-import { WaitEnd, type WaitSignal } from '../../../src/common/async/index.js';
+} from '../../../src/queues/store/index.js';
 import { ScriptedLog } from './store-fixture.js';
 
 const logger = { warn: (): void => undefined, error: (): void => undefined };

@@ -1,15 +1,4 @@
 import { expect } from '@jest/globals';
-import {
-  DEFAULT_LIMITS,
-  type Finish,
-  type NewJob,
-  type QueueCall,
-  type QueueLog,
-  QueueStore,
-  type Taker,
-} from '../../../src/broker/queues/index.js';
-import { Replay } from '../../../src/broker/queues/log/index.js';
-import type { StoreState } from '../../../src/broker/queues/state/index.js';
 import { WaitEnd } from '../../../src/common/async/index.js';
 import {
   type AppendOutcome,
@@ -19,9 +8,20 @@ import {
   type LogEntry,
   MmmqError,
   type Payload,
+  type QueueLog,
   QUEUES_LOG,
   type ReadLimits,
 } from '../../../src/core/index.js';
+import {
+  DEFAULT_LIMITS,
+  type Finish,
+  type NewJob,
+  type QueueCall,
+  QueueStore,
+  type Taker,
+} from '../../../src/queues/store/index.js';
+import { Replay } from '../../../src/queues/store/log/index.js';
+import type { StoreState } from '../../../src/queues/store/state/index.js';
 import { fileEngine, type TestEngineOptions } from '../../support/file-engine.js';
 
 export const QUEUE = 'bull:a';

@@ -17,8 +17,8 @@ import {
 } from '../../../admin-api/index.js';
 import { parseJson } from '../../../common/json/index.js';
 import { OperationError } from '../../../core/index.js';
+import type { JobVersion, SearchCursor, Skipped } from '../../../queues/store/index.js';
 import { invalid } from '../../management/index.js';
-import type { JobVersion, SearchCursor, Skipped } from '../../queues/index.js';
 import { jobSummaryOf, shownNameOf } from './queue-views.js';
 import { type OpenQueue, QueuesService, rangeOf } from './queues.service.js';
 

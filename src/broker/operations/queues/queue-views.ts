@@ -6,7 +6,7 @@ import {
   type QueueNumbers,
   type QueueView,
 } from '../../../admin-api/index.js';
-import type { FoundJob, QueueSummary } from '../../queues/index.js';
+import type { FoundJob, QueueSummary } from '../../../queues/store/index.js';
 
 const DEFAULT_PREFIX = 'bull:';
 

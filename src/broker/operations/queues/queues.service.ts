@@ -15,9 +15,9 @@ import {
   type QueueWorkerView,
 } from '../../../admin-api/index.js';
 import { OperationError } from '../../../core/index.js';
+import type { QueueAccess, QueueCall, QueueSummary } from '../../../queues/store/index.js';
 import { invalid } from '../../management/index.js';
 import { QueueHost } from '../../queue-host/index.js';
-import type { QueueAccess, QueueCall, QueueSummary } from '../../queues/index.js';
 import { queueViewOf, storedNameOf, sumOf } from './queue-views.js';
 
 /** Asks for the summaries of all queues. */

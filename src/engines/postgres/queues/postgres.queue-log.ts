@@ -8,8 +8,10 @@ import {
   type LogUsage,
   MmmqError,
   type Payload,
+  type QueueLog,
   QUEUES_LOG,
   type ReadLimits,
+  type SharedLog,
 } from '../../../core/index.js';
 import { byteaArray, textArray } from '../array-values.js';
 import { COMMIT_AND_CHAIN, Database, type EngineLogger, standbyBarrier, writeFailure } from '../database.js';
@@ -53,7 +55,7 @@ const MAY_HAVE_COMMITTED = /^(08|57|40003|EPIPE)/;
  * One node's view of the log `@queues`. Each call names the end that the node has seen, and the server checks that the
  * log continues it. So a restore is noticed whenever it happens. See docs/internals/job-queues.md.
  */
-export class PostgresQueueLog {
+export class PostgresQueueLog implements QueueLog, SharedLog {
   readonly nodes: NodeRegistry;
   /** Increases when the database has lost entries that this node has seen. */
   history = 0;

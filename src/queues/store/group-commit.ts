@@ -1,14 +1,13 @@
 import { backoffMs, type WaitSignal } from '../../common/async/index.js';
-import { type AppendOptions, ErrorCode, isConflict, MmmqError } from '../../core/index.js';
 import {
-  type Doubt,
-  encodeGroup,
-  type Followed,
-  LogFollower,
+  type AppendOptions,
+  ErrorCode,
+  isConflict,
+  MmmqError,
   type QueueLog,
   type QueueLogger,
-  type TextCache,
-} from './log/index.js';
+} from '../../core/index.js';
+import { type Doubt, encodeGroup, type Followed, LogFollower, type TextCache } from './log/index.js';
 import { areTimersFake, clearTimeout, monotonicMs, setImmediate, setTimeout } from './real-timers.js';
 import { type Change, ChangeSet, type StoreState, type Surroundings, Transaction } from './state/index.js';
 

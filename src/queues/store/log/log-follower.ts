@@ -1,6 +1,5 @@
-import { conflictError, isTrimmed, QUEUES_LOG } from '../../../core/index.js';
+import { conflictError, isTrimmed, type QueueLog, type QueueLogger, QUEUES_LOG } from '../../../core/index.js';
 import type { Change } from '../state/index.js';
-import type { QueueLog, QueueLogger } from './queue-log.port.js';
 import { FILLER } from './record.codec.js';
 import { Replay } from './replay.js';
 

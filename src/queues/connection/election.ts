@@ -11,7 +11,7 @@ import {
 } from '../../common/file-system/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
-import { monotonicMs, setTimeout } from '../queues/index.js';
+import { monotonicMs, setTimeout } from '../store/index.js';
 import { DirectoryOwner, type OwnerOptions } from './directory-owner.js';
 import { OwnerLink } from './owner-link.js';
 

@@ -1,8 +1,8 @@
 import { backoffMs, type WaitSignal } from '../../common/async/index.js';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { ErrorCode, MmmqError, type QueueLog, type QueueLogger } from '../../core/index.js';
 import { type Call, GroupCommit, isDiskFull, type Patience, type Settled, type Space } from './group-commit.js';
 import { LockClock } from './lock-clock.js';
-import { type QueueLog, type QueueLogger, TextCache } from './log/index.js';
+import { TextCache } from './log/index.js';
 import { isRead, type OperationName, OPERATIONS } from './operations.js';
 import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from './queue-access.js';
 import { QueueCompaction } from './queue-compaction.js';

@@ -4,9 +4,9 @@ import {
   type LogEntry,
   type LogUsage,
   type Payload,
+  type QueueLog,
   type ReadLimits,
 } from '../../../core/index.js';
-import type { QueueLog } from './queue-log.port.js';
 
 /** The log of a `{ memory }` connection. It has one writer, and ends with it. */
 export class MemoryQueueLog implements QueueLog {

@@ -1,4 +1,5 @@
-import type { AppendOptions, AppendOutcome, Payload, TopicLog } from '../../../core/index.js';
+import type { AppendOptions, AppendOutcome, TopicLog } from './engine.port.js';
+import type { Payload } from './payload.js';
 
 /** The log `@queues`, wherever it is stored. */
 export interface QueueLog extends Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'usage' | 'read' | 'trim'> {

@@ -1,4 +1,3 @@
-import type { QueueLog, QueueLogger } from '../queues/index.js';
 import {
   type AppendOptions,
   type AppendOutcome,
@@ -10,6 +9,8 @@ import {
   type LogUsage,
   MmmqError,
   type Payload,
+  type QueueLog,
+  type QueueLogger,
   QUEUES_LOG,
   type ReadLimits,
   type TopicLog,

@@ -1,5 +1,5 @@
-import { BROKER_SCHEMA } from '../../core/index.js';
-import { type QueueLogger, QueueStore } from '../queues/index.js';
+import { BROKER_SCHEMA, type QueueLogger } from '../../core/index.js';
+import { QueueStore } from '../store/index.js';
 import type { PostgresLocation } from './location.js';
 
 /** The engine's pool reserves two of them for its watchers. The others connect on demand. */

@@ -1,12 +1,6 @@
-import {
-  HttpQueueTransport,
-  MemoryQueueLog,
-  type QueueAccess,
-  type QueueLogger,
-  QueueStore,
-  RemoteQueues,
-} from '../queues/index.js';
 import { type WaitSignal, WaitEnd } from '../../common/async/index.js';
+import type { QueueLogger } from '../../core/index.js';
+import { HttpQueueTransport, MemoryQueueLog, type QueueAccess, QueueStore, RemoteQueues } from '../store/index.js';
 import { DirectoryQueues, type DirectoryOptions } from './directory-queues.js';
 import type { Location } from './location.js';
 import { openPostgresQueues, postgresKeyOf } from './postgres-queues.js';

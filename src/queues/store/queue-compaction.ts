@@ -1,6 +1,6 @@
-import { errorMessage, QUEUES_LOG } from '../../core/index.js';
+import { errorMessage, type QueueLog, type QueueLogger, QUEUES_LOG } from '../../core/index.js';
 import type { Settled } from './group-commit.js';
-import { type OldPart, OldParts, oldPartsOf, type QueueLog, type QueueLogger, type TextCache } from './log/index.js';
+import { type OldPart, OldParts, oldPartsOf, type TextCache } from './log/index.js';
 import { clearTimeout, setTimeout } from './real-timers.js';
 import {
   type Change,

@@ -1,5 +1,5 @@
 export type { Patience } from './group-commit.js';
-export { MemoryQueueLog, type QueueLog, type QueueLogger } from './log/index.js';
+export { MemoryQueueLog } from './log/index.js';
 export type { ClientOptions, ConnectedClient, QueueAccess, QueueCall, Stamp } from './queue-access.js';
 export { QueueStore } from './queue-store.js';
 export {

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { WaitSignal } from '../../common/async/index.js';
-import { clearInterval, setInterval } from '../queues/index.js';
+import { clearInterval, setInterval } from '../store/index.js';
 import { PING, readFrames, writeFrame } from './frames.js';
 
 const PING_MS = 1_000;

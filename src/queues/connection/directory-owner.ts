@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import { WaitEnd, type WaitSignal } from '../../common/async/index.js';
 import { type PrivateListener, PrivateSockets } from '../../common/file-system/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
-import { clearTimeout, type QueueLogger, QueueServer, QueueStore, setTimeout } from '../queues/index.js';
+import { clearTimeout, QueueServer, QueueStore, setTimeout } from '../store/index.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
 import { PING, readFrames, writeFrame } from './frames.js';
 

@@ -1,5 +1,5 @@
 import { backoffMs, untilAborted, WaitEnd, type WaitSignal } from '../../common/async/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import {
   clearInterval,
   type ClientOptions,
@@ -7,12 +7,11 @@ import {
   type EventId,
   type QueueAccess,
   type QueueCall,
-  type QueueLogger,
   type QueueStore,
   type QueueTransport,
   RemoteQueues,
   setInterval,
-} from '../queues/index.js';
+} from '../store/index.js';
 import { DirectoryOwner, either } from './directory-owner.js';
 import { elect, pause } from './election.js';
 import type { DirectoryLocation } from './location.js';

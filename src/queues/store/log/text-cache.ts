@@ -1,7 +1,5 @@
-import { isTrimmed, type LogEntry, QUEUES_LOG } from '../../../core/index.js';
-import { entriesAt } from '../../journal/index.js';
+import { entriesAt, isTrimmed, type LogEntry, type QueueLog, QUEUES_LOG } from '../../../core/index.js';
 import type { Loaded, StoredText, Text } from '../state/index.js';
-import type { QueueLog } from './queue-log.port.js';
 import { TEXT_ENTRY_MAX_BYTES, textBytesOf } from './record.codec.js';
 
 const CACHE_MAX_BYTES = 16 * 1024 * 1024;
