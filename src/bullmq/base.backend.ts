@@ -56,7 +56,7 @@ export abstract class BaseBackend {
     return this.session.rename(name);
   }
 
-  /** One line per connection to the same place, in the format of Redis's `CLIENT LIST`. */
+  /** One line per connection to the same store, in the format of Redis's `CLIENT LIST`. */
   async getClientList(): Promise<string[]> {
     const lines = (await this.session.clients()).map(({ id, address, name, connectedAtMs }) => {
       const age = Math.max(0, Math.floor((Date.now() - connectedAtMs) / 1000));

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { hostname } from 'node:os';
 import { backoffMs, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
-import { type Client, Place } from '../queues/connection/index.js';
+import { type Client, SharedConnection } from '../queues/connection/index.js';
 import {
   clearTimeout,
   type ConnectedClient,
@@ -25,12 +25,12 @@ export function closedError(): Error {
 }
 
 /** The calls of a session that end with one signal. */
-interface Line {
+interface CallScope {
   readonly end: WaitEnd;
   call?: QueueCall;
 }
 
-function newLine(): Line {
+function newScope(): CallScope {
   return { end: new WaitEnd(closedError()) };
 }
 
@@ -40,7 +40,7 @@ export class Session extends EventEmitter {
 
   closing: Promise<void> | undefined;
   readonly isWorker: boolean;
-  readonly #place: Place;
+  readonly #connection: SharedConnection;
   readonly #member: Client;
   #client: ConnectedClient;
   #store: QueueAccess | undefined;
@@ -48,10 +48,10 @@ export class Session extends EventEmitter {
   #connecting: Promise<void> | undefined;
   #lastError: unknown;
   readonly #end = new WaitEnd(closedError());
-  #main: Line = newLine();
+  #main: CallScope = newScope();
   /** A worker's search for jobs, which also ends when it pauses or begins to close. */
-  #fetching: Line = newLine();
-  /** A worker's calls on the main line that have not ended, and whether one has met an error since there were none. */
+  #fetching: CallScope = newScope();
+  /** A worker's calls on the main scope that have not ended, and whether one has met an error since there were none. */
   #openCalls = 0;
   #isHeld = false;
   #giveUpTimer: NodeJS.Timeout | undefined;
@@ -68,7 +68,7 @@ export class Session extends EventEmitter {
     super();
     this.isWorker = owner.isWorker;
     this.#client = { ...owner, id: (Session.#lastId += 1), address: ADDRESS, connectedAtMs: Date.now() };
-    [this.#place, this.#member] = Place.join(settings.location, owner.name);
+    [this.#connection, this.#member] = SharedConnection.join(settings.location);
     this.ready().catch(() => undefined);
   }
 
@@ -103,7 +103,7 @@ export class Session extends EventEmitter {
   }
 
   resumeFetching(): void {
-    if (!this.isFetching && this.closing === undefined) this.#fetching = newLine();
+    if (!this.isFetching && this.closing === undefined) this.#fetching = newScope();
   }
 
   async waitForWork(queue: string, timeoutMs: number): Promise<void> {
@@ -135,7 +135,7 @@ export class Session extends EventEmitter {
     const opened = this.#connecting?.catch(() => undefined) ?? Promise.resolve();
     this.closing = opened
       .then(() => this.#store?.disconnect(this.#client))
-      .then(() => this.#place.leave(this.#member))
+      .then(() => this.#connection.leave(this.#member))
       .finally(() => this.emit('close'));
     this.stopFetching();
     clearTimeout(this.#giveUpTimer);
@@ -146,7 +146,7 @@ export class Session extends EventEmitter {
 
   async #connect(): Promise<void> {
     try {
-      this.#store ??= await (this.#opening = this.#place.store(this.settings.location, this.#end));
+      this.#store ??= await (this.#opening = this.#connection.store(this.settings.location, this.#end));
       await this.#store.connect(this.#client, this.#end).catch((error: unknown) => {
         // The calls that wait for this still get their chance.
         if (this.closing === undefined) throw error;
@@ -161,11 +161,11 @@ export class Session extends EventEmitter {
     this.emit('ready');
   }
 
-  #callOn<Result>(line: Line, use: (call: QueueCall) => Promise<Result>): Promise<Result> {
+  #callOn<Result>(scope: CallScope, use: (call: QueueCall) => Promise<Result>): Promise<Result> {
     if (this.closing !== undefined) return Promise.reject(closedError());
-    if (this.#store !== undefined) return use(this.#callOf(line, this.#store));
-    const opened = this.isWorker ? this.#keepConnecting(line.end) : this.#open();
-    return opened.then(() => use(this.#callOf(line, this.#store as QueueAccess)));
+    if (this.#store !== undefined) return use(this.#callOf(scope, this.#store));
+    const opened = this.isWorker ? this.#keepConnecting(scope.end) : this.#open();
+    return opened.then(() => use(this.#callOf(scope, this.#store as QueueAccess)));
   }
 
   /** A call needs only the store. It reports a server that cannot be reached by itself. */
@@ -174,15 +174,15 @@ export class Session extends EventEmitter {
     return this.#opening as Promise<QueueAccess>;
   }
 
-  #callOf(line: Line, store: QueueAccess): QueueCall {
+  #callOf(scope: CallScope, store: QueueAccess): QueueCall {
     const onError = (error: Error): void => {
-      this.#isHeld ||= line === this.#main;
+      this.#isHeld ||= scope === this.#main;
       this.#considerGivingUp();
       this.#report(error);
     };
-    return (line.call ??= store.client({
+    return (scope.call ??= store.client({
       limits: this.settings.limits,
-      patience: this.isWorker ? { signal: line.end, onError } : undefined,
+      storageRetry: this.isWorker ? { signal: scope.end, onError } : undefined,
     }));
   }
 
@@ -219,7 +219,7 @@ export class Session extends EventEmitter {
       this.#giveUpTimer = undefined;
       if (this.isFetching || this.isOnlyPaused()) return;
       this.#giveUpTimer = setTimeout(() => {
-        [this.#main, this.#giveUpTimer] = [newLine(), undefined];
+        [this.#main, this.#giveUpTimer] = [newScope(), undefined];
       }, REFUSE_MS).unref();
       this.#main.end.end();
     }, GIVE_UP_MS);

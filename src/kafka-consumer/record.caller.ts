@@ -1,4 +1,11 @@
-import { onAbort, untilAborted, WaitEnd, type Clock, type Company, type Isolation } from '../common/async/index.js';
+import {
+  type Clock,
+  type Isolation,
+  onAbort,
+  type RunningCalls,
+  untilAborted,
+  WaitEnd,
+} from '../common/async/index.js';
 import type { SafeLogger, SafeObserver } from '../common/telemetry/index.js';
 import { CallDeadline, type CallSlots, type InboundMessage, type Outcome } from '../consumer/index.js';
 import { ProblemCode } from './consumer-status.js';
@@ -71,18 +78,18 @@ export class RecordCaller {
     const { slots, isolation, subscription, clock } = this.deps;
     const { aloneMs, beforeCall } = request;
     const slot = slots.request(subscription.id, this.topic);
-    let company: Company | undefined;
+    let runningCalls: RunningCalls | undefined;
     try {
       const { granted } = slot;
       if (granted !== undefined) await this.run.untilRevoked((signal) => untilAborted(granted, signal));
-      if (aloneMs === undefined) company = isolation.tryJoin() ?? (await this.wait((end) => isolation.join(end)));
+      if (aloneMs === undefined) runningCalls = isolation.tryJoin() ?? (await this.wait((end) => isolation.join(end)));
       else this.isolated = await this.wait((end) => isolation.isolate(aloneMs, clock, end));
       this.run.checkOwned();
       if (beforeCall !== undefined) await beforeCall();
       this.run.checkOwned();
       return await this.callWithDeadline(request);
     } finally {
-      company?.leave();
+      runningCalls?.leave();
       slots.release(slot);
     }
   }

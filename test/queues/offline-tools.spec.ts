@@ -6,7 +6,7 @@ import { mmmqConnection } from '../../src/bullmq/index.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import { NodeFileSystem, realPathOf } from '../../src/common/file-system/index.js';
 import type { DirectoryQueues } from '../../src/queues/connection/directory-queues.js';
-import { Place } from '../../src/queues/connection/place.js';
+import { SharedConnection } from '../../src/queues/connection/shared-connection.js';
 import type { QueueStore } from '../../src/queues/store/index.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
@@ -193,10 +193,10 @@ describe('mmmq repair', () => {
 describe('mmmq backup', () => {
   async function compact(dir: string): Promise<void> {
     const location = { dir: realPathOf(dir), lockWaitMs: 0 };
-    const [place, client] = Place.join(location, '');
-    const { store } = (await place.store(location, new WaitEnd())) as DirectoryQueues;
+    const [shared, client] = SharedConnection.join(location);
+    const { store } = (await shared.store(location, new WaitEnd())) as DirectoryQueues;
     await (store as QueueStore).compact();
-    await place.leave(client);
+    await shared.leave(client);
   }
 
   async function restored(dir: string, fileSystem: NodeFileSystem, length: number): Promise<number[]> {

@@ -184,7 +184,7 @@ describe('receipts', () => {
 
   it('are kept for a bounded number of clients', async () => {
     const stamped = (client: string): Promise<unknown> =>
-      net.store.client({ limits: DEFAULT_LIMITS, stamp: () => ({ client, seq: 1, floor: 1 }) })('pause', QUEUE, true);
+      net.store.client({ limits: DEFAULT_LIMITS, callId: () => ({ client, seq: 1, floor: 1 }) })('pause', QUEUE, true);
     for (let from = 0; from < 22_000; from += 1_000)
       await Promise.all(Array.from({ length: 1_000 }, (_, index) => stamped(`client-${from + index}`)));
     const store = net.store.state.queues.get('');

@@ -1,4 +1,4 @@
-import { backoffMs, type Company, WaitEnd, type WaitSignal } from '../../common/async/index.js';
+import { backoffMs, type RunningCalls, WaitEnd, type WaitSignal } from '../../common/async/index.js';
 import {
   errorMessage,
   type Claim,
@@ -163,10 +163,10 @@ export class DispatcherRun {
     const { aborting, activity } = this.group;
     if (!(await this.sideShare.acquire(signal))) return { kind: 'failure', reason: 'cancelled' };
     activity.enter();
-    let company: Company | undefined;
+    let runningCalls: RunningCalls | undefined;
     try {
       await this.pace(Number(request.headers['mmmq-count'] ?? 1), signal);
-      company = await this.admit(suspect, signal);
+      runningCalls = await this.admit(suspect, signal);
       if (signal.aborted) return { kind: 'failure', reason: 'cancelled' };
       if (!this.isSending)
         return { kind: 'failure', reason: `the dispatcher is ${this.directives.isPaused ? 'paused' : 'stopped'}` };
@@ -183,7 +183,7 @@ export class DispatcherRun {
       noteReply(this.group, ended);
       return ended;
     } finally {
-      company?.leave();
+      runningCalls?.leave();
       activity.leave();
       this.sideShare.release();
     }
@@ -203,7 +203,7 @@ export class DispatcherRun {
   }
 
   /** Waits for the suspects that run alone. Returns early if the signal aborts. */
-  private async admit(suspect: SideSuspect | undefined, signal: WaitSignal): Promise<Company | undefined> {
+  private async admit(suspect: SideSuspect | undefined, signal: WaitSignal): Promise<RunningCalls | undefined> {
     const { isolation } = this.group;
     if (suspect === undefined) return isolation.tryJoin() ?? (await isolation.join(signal).catch(() => undefined));
     const limitMs = isolationMsOf(suspect.crashes, this.dispatcher);

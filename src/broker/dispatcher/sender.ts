@@ -1,4 +1,4 @@
-import type { Clock, WaitSignal, Company } from '../../common/async/index.js';
+import type { Clock, RunningCalls, WaitSignal } from '../../common/async/index.js';
 import type {
   Claim,
   DeliveryTarget,
@@ -119,10 +119,10 @@ export abstract class Sender {
     const { claim, group, stopping } = this.deps;
     const { isolation, pacer, permits } = group;
     if (pacer?.isOpen === false) await this.waitFor(pacer, request);
-    let company: Company | undefined;
+    let runningCalls: RunningCalls | undefined;
     let call: Call | undefined;
     try {
-      if (suspect === undefined) company = isolation.tryJoin() ?? (await isolation.join(stopping));
+      if (suspect === undefined) runningCalls = isolation.tryJoin() ?? (await isolation.join(stopping));
       else await suspect.isolate();
       if (!claim.isHeld() && !(await claim.confirm?.())) throw new ClaimEnded();
       this.assertMaySend();
@@ -133,7 +133,7 @@ export abstract class Sender {
       noteReply(group, reply);
       return { count, verdicts: this.verdictsOf(reply, count), reply, startedAt };
     } finally {
-      company?.leave();
+      runningCalls?.leave();
       if (call !== undefined) permits.endCall(call);
     }
   }

@@ -3,13 +3,13 @@ import { type BeforeApplicationShutdown, type DynamicModule, Inject, Injectable,
 import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
 import { ENGINE, type Engine, ErrorCode, MmmqError, QUEUES_LOG, settingsError } from '../../core/index.js';
-import type { Client, Location, Place } from '../../queues/connection/index.js';
+import type { Client, Location, SharedConnection } from '../../queues/connection/index.js';
 import type { QueueAccess, QueueLimits } from '../../queues/store/index.js';
 import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA, SETTINGS } from '../settings/index.js';
 import { SharingFileEngine } from '../storage/index.js';
 
 interface Joined {
-  readonly place: Place;
+  readonly connection: SharedConnection;
   readonly client: Client;
   readonly location: Location;
 }
@@ -33,9 +33,9 @@ export class QueueHost implements BeforeApplicationShutdown {
   async queues(): Promise<QueueAccess> {
     if (this.#end.aborted) throw this.#end.reason;
     if (this.#isOnKafka) throw settingsError(NO_QUEUES_ON_KAFKA);
-    const { place, location } = await (this.#joined ??= this.#join());
+    const { connection, location } = await (this.#joined ??= this.#join());
     if (this.#end.aborted) throw this.#end.reason;
-    const queues = await place.store(location, this.#end);
+    const queues = await connection.store(location, this.#end);
     this.#isOpen = true;
     return queues;
   }
@@ -65,7 +65,7 @@ export class QueueHost implements BeforeApplicationShutdown {
     if (this.#end.aborted) return;
     this.#end.end();
     const joined = await this.#joined?.catch(() => undefined);
-    await joined?.place.leave(joined.client);
+    await joined?.connection.leave(joined.client);
   }
 
   /** Tests replace the engine that the settings name with one in memory. */
@@ -74,10 +74,10 @@ export class QueueHost implements BeforeApplicationShutdown {
   }
 
   async #join(): Promise<Joined> {
-    const { Place, testMemory } = await import('../../queues/connection/index.js');
+    const { SharedConnection, testMemory } = await import('../../queues/connection/index.js');
     const location = this.#storedLocation() ?? testMemory() ?? { memory: `broker-${randomUUID()}` };
-    const [place, client] = Place.join(location, 'broker');
-    return { place, client, location };
+    const [connection, client] = SharedConnection.join(location);
+    return { connection, client, location };
   }
 
   /** Undefined for an engine in memory. */

@@ -5,7 +5,7 @@ export { CLOCK_SKEW_MS, ClockJumps, GAP_GRACE_MS, isClockJump, originOf, UNUSUAL
 export { Coalescer } from './coalescer.js';
 export { Deadlines, type Cohort, type DeadlineWait } from './deadlines.js';
 export { DebouncedStatus } from './debounced-status.js';
-export { Isolation, type Company } from './isolation.js';
+export { Isolation, type RunningCalls } from './isolation.js';
 export { Listeners } from './listeners.js';
 export { Loop, repeatEvery } from './loop.js';
 export { onAbort } from './on-abort.js';

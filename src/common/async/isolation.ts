@@ -3,7 +3,7 @@ import { Semaphore } from './semaphore.js';
 import { WaitEnd } from './wait-end.js';
 
 /** The ordinary calls that a suspect waits for. */
-export class Company {
+export class RunningCalls {
   count = 0;
   /** Set while a suspect waits. */
   emptied: WaitEnd | undefined;
@@ -20,12 +20,12 @@ export class Company {
  */
 export class Isolation {
   private readonly turn = new Semaphore(1);
-  private company = new Company();
+  private runningCalls = new RunningCalls();
   /** The suspects that have outlasted their time limit. */
-  private readonly overdue = new Company();
+  private readonly overdue = new RunningCalls();
 
   /** Begins an ordinary call, unless a suspect runs or waits. Call `leave` after it. */
-  tryJoin(): Company | undefined {
+  tryJoin(): RunningCalls | undefined {
     return this.turn.hasFree ? this.count() : undefined;
   }
 
@@ -33,7 +33,7 @@ export class Isolation {
    * Like {@link tryJoin}, but waits for the suspects that came earlier.
    * @throws the signal's reason
    */
-  join(signal: WaitSignal): Promise<Company> {
+  join(signal: WaitSignal): Promise<RunningCalls> {
     return this.turn.run(async () => this.count(), { signal });
   }
 
@@ -45,16 +45,16 @@ export class Isolation {
    */
   async isolate(limitMs: number, clock: Clock, signal: WaitSignal): Promise<WaitEnd> {
     await this.turn.acquire({ signal });
-    for (const company of limitMs === Infinity ? [this.company, this.overdue] : [this.company]) {
-      if (company.count === 0) continue;
-      const emptied = (company.emptied = new WaitEnd());
+    for (const runningCalls of limitMs === Infinity ? [this.runningCalls, this.overdue] : [this.runningCalls]) {
+      if (runningCalls.count === 0) continue;
+      const emptied = (runningCalls.emptied = new WaitEnd());
       const giveUp = (): void => emptied.end();
       signal.addEventListener('abort', giveUp);
       if (!signal.aborted) await waitAtMost(limitMs, clock, emptied);
       signal.removeEventListener('abort', giveUp);
     }
     // The next suspect does not wait for the same calls again.
-    if (this.company.count > 0) this.company = new Company();
+    if (this.runningCalls.count > 0) this.runningCalls = new RunningCalls();
     const isolated = new WaitEnd();
     void waitAtMost(limitMs, clock, isolated).then(() => {
       if (!isolated.aborted) this.overdue.count += 1;
@@ -64,9 +64,9 @@ export class Isolation {
     return isolated;
   }
 
-  private count(): Company {
-    this.company.count += 1;
-    return this.company;
+  private count(): RunningCalls {
+    this.runningCalls.count += 1;
+    return this.runningCalls;
   }
 }
 

@@ -71,7 +71,7 @@ export class DirectoryQueues implements QueueAccess {
   }
 
   client(options: ClientOptions): QueueCall {
-    if (options.isRemote === true || options.stamp !== undefined || options.mayUse !== undefined)
+    if (options.isRemote === true || options.callId !== undefined || options.mayUse !== undefined)
       return this.#servedClient(options);
     let direct: { readonly owner: DirectoryOwner; readonly call: QueueCall } | undefined;
     let remote: QueueCall | undefined;
@@ -237,14 +237,17 @@ export class DirectoryQueues implements QueueAccess {
 }
 
 function directCall(owner: DirectoryOwner, options: ClientOptions, again: QueueCall): QueueCall {
-  const { patience } = options;
-  if (patience === undefined) return owner.store.client(options);
-  const { end: signal } = either(patience.signal, owner.end, HANDED_OVER);
-  const call = owner.store.client({ ...options, patience: { signal, onError: (error) => patience.onError(error) } });
+  const { storageRetry } = options;
+  if (storageRetry === undefined) return owner.store.client(options);
+  const { end: signal } = either(storageRetry.signal, owner.end, HANDED_OVER);
+  const call = owner.store.client({
+    ...options,
+    storageRetry: { signal, onError: (error) => storageRetry.onError(error) },
+  });
   return (name, queue, ...args) =>
     call(name, queue, ...args).catch((error: unknown) => {
       if (error !== HANDED_OVER) throw error;
-      if (patience.signal.aborted) throw patience.signal.reason;
+      if (storageRetry.signal.aborted) throw storageRetry.signal.reason;
       return again(name, queue, ...args);
     });
 }

@@ -1,3 +1,3 @@
 export type { BrokerLocation, DirectoryLocation, Location, PostgresLocation } from './location.js';
-export { type Client, Place, serveDirectory } from './place.js';
+export { type Client, serveDirectory, SharedConnection } from './shared-connection.js';
 export { holdTestMemory, testMemory } from './test-memory.js';

@@ -9,20 +9,20 @@ import {
 } from '../../core/index.js';
 import { type Doubt, encodeGroup, type Followed, LogFollower, type TextCache } from './log/index.js';
 import { areTimersFake, clearTimeout, monotonicMs, setImmediate, setTimeout } from './real-timers.js';
-import { type Change, ChangeSet, type StoreState, type Surroundings, Transaction } from './state/index.js';
+import { type Change, ChangeSet, type OperationContext, type StoreState, Transaction } from './state/index.js';
 
 /**
  * What a write may take of a full disk, from least to most. Adds are refused first, so that workers can still finish
  * jobs. Removals and compaction come last, because they free the space.
  */
-export const SPACES = {
+export const RESERVE_TIERS = {
   add: { isPublish: true },
   work: { reserveShare: 0.375 },
   remove: { reserveShare: 0.5 },
   copy: { reserveShare: 0.9375 },
 } as const satisfies Record<string, AppendOptions>;
-export type Space = keyof typeof SPACES;
-const SPACE_ORDER = Object.keys(SPACES) as Space[];
+export type ReserveTier = keyof typeof RESERVE_TIERS;
+const TIER_ORDER = Object.keys(RESERVE_TIERS) as ReserveTier[];
 
 const RETRY_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** A group that takes longer shows a stuck disk. */
@@ -32,8 +32,8 @@ const MAX_GROUPS_PER_TURN = 10_000;
 /** A call that has to run again more often than this, because of other nodes, is rejected or held. */
 const MAX_LOSSES = 10;
 
-/** The side of a call that a worker has. A storage error does not reject its calls: they wait and run again. */
-export interface Patience {
+/** Set for a worker's calls. A storage error does not reject them: they wait and run again. */
+export interface StorageRetry {
   /** Ends the wait. The call is then rejected with the signal's reason. */
   readonly signal: WaitSignal;
   onError(error: Error): void;
@@ -42,9 +42,9 @@ export interface Patience {
 export interface Call<Result = unknown> {
   /** May run several times. Only the last run counts. */
   readonly run: (tx: Transaction) => Result | Promise<Result>;
-  readonly space: Space;
-  readonly surroundings: Surroundings;
-  readonly patience?: Patience | undefined;
+  readonly reserveTier: ReserveTier;
+  readonly context: OperationContext;
+  readonly storageRetry?: StorageRetry | undefined;
   /** Runs before the calls that wait for the state to catch up. */
   readonly isFirst?: boolean | undefined;
 }
@@ -95,6 +95,14 @@ export interface GroupCommitOptions {
  * rejected, held or run again. On a full disk, they run in smaller groups, so that none waits for the space of another.
  *
  * On a shared log, a group without changes checks that the log still ends where the state does.
+ *
+ * The modes:
+ *
+ * - Running: a call runs immediately, in the open group.
+ * - Catching up: calls wait in the backlog while the state reads the log. A failed group begins it, and so does an
+ *   append to a contended shared log. It ends when the whole backlog has run.
+ * - Splitting: catching up, but only part of the backlog runs in each group. A full disk begins it. A group that does
+ *   not fit halves the part, and one that fits doubles it. It ends with the backlog, or when an add is stored.
  */
 export class GroupCommit {
   readonly #follower: LogFollower;
@@ -107,7 +115,7 @@ export class GroupCommit {
   #failures = 0;
   #groupsThisTurn = 0;
   #groupBeganAtMs = 0;
-  /** After a group has found the disk full: the most calls of the backlog that share a group. */
+  /** While splitting: the most calls of the backlog that share a group. */
   #maxCalls: number | undefined;
 
   constructor(private readonly options: GroupCommitOptions) {
@@ -134,13 +142,13 @@ export class GroupCommit {
     return this.#follower.replay.lostAt;
   }
 
-  submit<Result>({ run, space, surroundings, patience, isFirst }: Call<Result>): Promise<Result> {
+  submit<Result>({ run, reserveTier, context, storageRetry, isFirst }: Call<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#run({
         run,
-        space,
-        surroundings,
-        patience,
+        reserveTier,
+        context,
+        storageRetry,
         isFirst,
         resolve: resolve as (result: unknown) => void,
         reject,
@@ -155,12 +163,12 @@ export class GroupCommit {
     });
   }
 
-  /** Rejects the held calls whose patience has ended, and runs the others again. */
+  /** Rejects the held calls whose signal has aborted, and runs the others again. */
   retryHeld(): void {
     clearTimeout(this.#retryTimer);
     this.#retryTimer = undefined;
     for (const call of this.#held.splice(0))
-      if (call.patience?.signal.aborted === true) call.reject(call.patience.signal.reason);
+      if (call.storageRetry?.signal.aborted === true) call.reject(call.storageRetry.signal.reason);
       else this.#run(call);
   }
 
@@ -178,14 +186,14 @@ export class GroupCommit {
     call.doubt = undefined;
     if (doubt?.isStored === true) return release(call);
     // Another run might add a job twice. A worker's call is safe to repeat, since its lock decides.
-    if (doubt !== undefined && doubt.isStored === undefined && call.hasChanges && call.patience === undefined)
+    if (doubt !== undefined && doubt.isStored === undefined && call.hasChanges && call.storageRetry === undefined)
       return call.reject(doubt.failure);
     const { state } = this;
     const group = this.#open;
     const counters = this.options.log.shared && { seq: state.seq, eventMs: state.eventMs };
     group.counters ??= counters;
     const [changeCount, eventCount] = [group.changes.length, group.events.length];
-    const tx = new Transaction(state, group, call.surroundings);
+    const tx = new Transaction(state, group, call.context);
     try {
       call.outcome = call.run(tx);
       call.hasThrown = false;
@@ -232,15 +240,15 @@ export class GroupCommit {
   async #store(group: Group): Promise<Error | undefined> {
     const { log, texts } = this.options;
     const { replay } = this.#follower;
-    const space = spaceOf(group);
+    const reserveTier = reserveTierOf(group);
     // The next group would only be undone, so its calls wait for the next turn.
-    if (log.shared?.isContended === true) this.#backlog ??= [];
+    if (log.shared?.isContended === true) this.#beginCatchUp();
     try {
       this.options.seal(group);
       const at = replay.nextOffset;
       const encoded = encodeGroup(replay.state, group.changes, replay.group + 1, at);
       if (log.shared !== undefined) await textsOf(group);
-      const { offsets, failure } = await log.appendAt(at, encoded.payloads, SPACES[space]);
+      const { offsets, failure } = await log.appendAt(at, encoded.payloads, RESERVE_TIERS[reserveTier]);
       if (failure !== undefined && offsets.length < encoded.requiredCount) return failure;
       replay.pass(encoded, at + offsets.length);
       texts.keep(encoded.texts);
@@ -248,8 +256,8 @@ export class GroupCommit {
       return error as Error;
     }
     if (this.#held.length === 0) this.#failures = 0;
-    if (this.#maxCalls !== undefined) this.#maxCalls = space === 'add' ? undefined : 2 * this.#maxCalls;
-    this.options.onSettled(space === 'add' ? 'added' : 'stored');
+    this.#relaxSplitting(reserveTier);
+    this.options.onSettled(reserveTier === 'add' ? 'added' : 'stored');
     return undefined;
   }
 
@@ -278,11 +286,11 @@ export class GroupCommit {
     const doubt = this.#follower.doubt(failure);
     const isShared = this.options.log.shared !== undefined;
     const isFull = isDiskFull(failure);
-    const space = spaceOf(group);
+    const reserveTier = reserveTierOf(group);
     const writers = group.calls.filter((call) => call.hasChanges).length;
     // A smaller write, or one that may take more of the disk, gets its own chance. Adds fail together.
     const isToBlame = (call: Pending): boolean =>
-      isFull ? writers === 1 || call.space === 'add' : !isConflict(failure) && doubt === undefined;
+      isFull ? writers === 1 || call.reserveTier === 'add' : !isConflict(failure) && doubt === undefined;
     const backlog: Pending[] = [];
     for (const call of group.calls) {
       call.doubt = doubt;
@@ -291,15 +299,33 @@ export class GroupCommit {
         this.#rejectOrHold(call, isConflict(failure) ? starvedError() : failure);
       else backlog.push(call);
     }
-    if (isFull) this.#maxCalls = space === 'add' ? (this.#maxCalls ?? Infinity) : Math.ceil(writers / 2);
-    this.#backlog = backlog.concat(later.calls, this.#backlog ?? []);
+    if (isFull) this.#beginSplitting(reserveTier, writers);
+    this.#beginCatchUp(backlog.concat(later.calls));
     this.options.onSettled(isFull ? 'disk-full' : 'undone');
+  }
+
+  /** @param undone calls that were made before those of the backlog */
+  #beginCatchUp(undone: readonly Pending[] = []): void {
+    this.#backlog = undone.concat(this.#backlog ?? []);
+  }
+
+  /** Adds fail together, so their group need only be separated from the other tiers. */
+  #beginSplitting(failedTier: ReserveTier, writers: number): void {
+    this.#maxCalls = failedTier === 'add' ? (this.#maxCalls ?? Infinity) : Math.ceil(writers / 2);
+  }
+
+  #relaxSplitting(storedTier: ReserveTier): void {
+    if (this.#maxCalls !== undefined) this.#maxCalls = storedTier === 'add' ? undefined : 2 * this.#maxCalls;
+  }
+
+  #resumeRunning(): void {
+    this.#backlog = this.#maxCalls = undefined;
   }
 
   /** Applies what the failed append, or another writer, has left in the log. @returns whether that worked */
   async #catchUp(): Promise<boolean> {
     const backlog = this.#backlog ?? [];
-    const willAppend = backlog.some((call) => call.hasChanges || call.space !== 'copy');
+    const willAppend = backlog.some((call) => call.hasChanges || call.reserveTier !== 'copy');
     const asking = this.#follower.willAsk(willAppend) ? backlog.slice() : [];
     try {
       await this.#follower.catchUp(willAppend);
@@ -315,20 +341,20 @@ export class GroupCommit {
   #runBacklog(): void {
     const backlog = this.#backlog ?? [];
     const calls = backlog.splice(0, this.#maxCalls === undefined ? Infinity : leadingCount(backlog, this.#maxCalls));
-    if (backlog.length === 0) this.#backlog = this.#maxCalls = undefined;
+    if (backlog.length === 0) this.#resumeRunning();
     for (const call of calls) this.#runInOpenGroup(call);
     this.options.onSettled('undone');
   }
 
   #rejectOrHold(call: Pending, failure: Error): void {
-    const { patience } = call;
-    if (patience === undefined) return call.reject(failure);
-    if (patience.signal.aborted) return call.reject(patience.signal.reason);
+    const { storageRetry } = call;
+    if (storageRetry === undefined) return call.reject(failure);
+    if (storageRetry.signal.aborted) return call.reject(storageRetry.signal.reason);
     call.losses = 0;
     call.isFresh = false;
     this.#held.push(call);
     this.#retryTimer ??= setTimeout(() => this.retryHeld(), backoffMs((this.#failures += 1), RETRY_BACKOFF));
-    if (!call.hasReported) patience.onError(failure);
+    if (!call.hasReported) storageRetry.onError(failure);
     call.hasReported = true;
   }
 }
@@ -357,16 +383,18 @@ function starvedError(): MmmqError {
   );
 }
 
-/** The number of leading calls that may take the same space. Adds need no limit. */
+/** The number of leading calls with the same reserve tier. Adds need no limit. */
 function leadingCount(calls: readonly Pending[], maxCount: number): number {
-  const space = calls[0]?.space;
-  const other = calls.findIndex((call) => call.space !== space);
-  return Math.min(other === -1 ? Infinity : other, space === 'add' ? Infinity : maxCount);
+  const reserveTier = calls[0]?.reserveTier;
+  const other = calls.findIndex((call) => call.reserveTier !== reserveTier);
+  return Math.min(other === -1 ? Infinity : other, reserveTier === 'add' ? Infinity : maxCount);
 }
 
-/** The least that any change of the group may take. */
-function spaceOf({ calls }: Group): Space {
-  return SPACE_ORDER.find((space) => calls.some((call) => call.hasChanges && call.space === space)) ?? 'add';
+/** The lowest tier of the group's changes. */
+function reserveTierOf({ calls }: Group): ReserveTier {
+  return (
+    TIER_ORDER.find((reserveTier) => calls.some((call) => call.hasChanges && call.reserveTier === reserveTier)) ?? 'add'
+  );
 }
 
 export function isDiskFull(error: unknown): boolean {

@@ -1,6 +1,6 @@
-export type { Patience } from './group-commit.js';
+export type { StorageRetry } from './group-commit.js';
 export { MemoryQueueLog } from './log/index.js';
-export type { ClientOptions, ConnectedClient, QueueAccess, QueueCall, Stamp } from './queue-access.js';
+export type { CallId, ClientOptions, ConnectedClient, QueueAccess, QueueCall } from './queue-access.js';
 export { QueueStore } from './queue-store.js';
 export {
   afterPendingPromises,

@@ -1,11 +1,11 @@
-import type { Space } from './group-commit.js';
+import type { ReserveTier } from './group-commit.js';
 import * as rules from './rules/index.js';
 import type { QueueState, Transaction } from './state/index.js';
 
-/** A read changes nothing, so its space does not matter. */
+/** A read changes nothing, so its reserve tier does not matter. */
 const READ = 'copy';
 
-/** Every call that a client can make, with the disk space that it may take. Arguments and results are JSON. */
+/** Every call that a client can make, with its tier of the disk reserve. Arguments and results are JSON. */
 export const OPERATIONS = {
   addJobs: [rules.addJobs, 'add'],
   addFlow: [rules.addFlow, 'add'],
@@ -94,7 +94,10 @@ export const OPERATIONS = {
   inspectChildren: [rules.inspectChildren, READ],
   actOnJobs: [rules.actOnJobs, 'work'],
   removeJobs: [rules.removeJobs, 'remove'],
-} as const satisfies Record<string, readonly [(tx: Transaction, queue: QueueState, ...args: never) => unknown, Space]>;
+} as const satisfies Record<
+  string,
+  readonly [(tx: Transaction, queue: QueueState, ...args: never) => unknown, ReserveTier]
+>;
 
 export type OperationName = keyof typeof OPERATIONS;
 type RuleOf<Name extends OperationName> = (typeof OPERATIONS)[Name][0];

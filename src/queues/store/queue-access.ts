@@ -1,11 +1,11 @@
 import type { WaitSignal } from '../../common/async/index.js';
-import type { Patience } from './group-commit.js';
+import type { StorageRetry } from './group-commit.js';
 import type { ArgumentsOf, OperationName, ResultOf } from './operations.js';
 import type { EventId } from './rules/index.js';
 import type { QueueLimits } from './state/index.js';
 
 /** Identifies a call, so that its repeat gets the first result. */
-export interface Stamp {
+export interface CallId {
   /** Unique among all clients that the log has ever had. */
   readonly client: string;
   /** Each new call of the client has a higher number. */
@@ -20,11 +20,11 @@ export interface Stamp {
 export interface ClientOptions {
   readonly limits: QueueLimits;
   /** Set for a worker. */
-  readonly patience?: Patience | undefined;
+  readonly storageRetry?: StorageRetry | undefined;
   /** Whether the client may outlive the store's process. Its locks then survive a restart of the store. */
   readonly isRemote?: boolean | undefined;
   /** Called once for each call, when the call is made. Only a `QueueStore` uses it. */
-  readonly stamp?: (() => Stamp) | undefined;
+  readonly callId?: (() => CallId) | undefined;
   /** Rejects a call that reaches another queue through a flow. Only a `QueueStore` uses it. */
   readonly mayUse?: ((queue: string) => boolean) | undefined;
 }
@@ -50,7 +50,7 @@ export interface ConnectedClient {
   readonly connectedAtMs: number;
 }
 
-/** All job queues of one place, whether their store is in this process or in another. */
+/** All job queues of one location, whether their store is in this process or in another. */
 export interface QueueAccess {
   /** The calls of one client run in order. */
   client(options: ClientOptions): QueueCall;
@@ -66,6 +66,6 @@ export interface QueueAccess {
   /** Never rejects. @param client the object that was connected */
   disconnect(client: ConnectedClient): Promise<void>;
   clients(): Promise<ConnectedClient[]>;
-  /** Waits for the calls in flight. End the patience of all workers first. */
+  /** Waits for the calls in flight. Abort the `storageRetry` signals of all workers first. */
   close(): Promise<void>;
 }

@@ -1,6 +1,13 @@
 import { backoffMs, type WaitSignal } from '../../common/async/index.js';
 import { ErrorCode, MmmqError, type QueueLog, type QueueLogger } from '../../core/index.js';
-import { type Call, GroupCommit, isDiskFull, type Patience, type Settled, type Space } from './group-commit.js';
+import {
+  type Call,
+  GroupCommit,
+  isDiskFull,
+  type ReserveTier,
+  type Settled,
+  type StorageRetry,
+} from './group-commit.js';
 import { LockClock } from './lock-clock.js';
 import { TextCache } from './log/index.js';
 import { isRead, type OperationName, OPERATIONS } from './operations.js';
@@ -25,11 +32,11 @@ import {
   type ChangeSet,
   DEFAULT_LIMITS,
   type Loaded,
+  type OperationContext,
   type QueueLimits,
   type QueueState,
   STORE_QUEUE,
   type StoreState,
-  type Surroundings,
   type Text,
   Transaction,
 } from './state/index.js';
@@ -67,7 +74,7 @@ export class QueueStore implements QueueAccess {
   readonly #workers = new Waiters();
   readonly #eventReaders = new Waiters();
   readonly #receipts = new Receipts();
-  readonly #own: Surroundings;
+  readonly #own: OperationContext;
   readonly #clients = new Set<ConnectedClient>();
   /** Whether a job that a crash has interrupted was left after the last change. It holds up other queues too. */
   #hadSuspects = false;
@@ -84,7 +91,7 @@ export class QueueStore implements QueueAccess {
     const texts = (this.#texts = new TextCache(log));
     const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
     this.#lockClock = hasStrictLocks ? undefined : new LockClock(() => this.state.lockCount > 0, isPaused);
-    this.#own = this.#surroundingsOf({ limits: NO_LIMITS });
+    this.#own = this.#contextOf({ limits: NO_LIMITS });
     this.#commit = new GroupCommit({
       log,
       texts,
@@ -114,7 +121,7 @@ export class QueueStore implements QueueAccess {
       throw error;
     }
     // On a full disk, the store still opens and can be read.
-    await store.#submit({ run: () => undefined, space: 'remove', surroundings: store.#own }).catch(() => undefined);
+    await store.#submit({ run: () => undefined, reserveTier: 'remove', context: store.#own }).catch(() => undefined);
     store.#compaction.consider();
     log.shared?.follow(() => store.#run(() => undefined, 'copy').catch(() => undefined));
     return store;
@@ -126,25 +133,27 @@ export class QueueStore implements QueueAccess {
   }
 
   client(options: ClientOptions): QueueCall {
-    const { patience, mayUse } = options;
-    const surroundings = this.#surroundingsOf(options);
-    patience?.signal.addEventListener('abort', () => this.#commit.retryHeld());
+    const { storageRetry, mayUse } = options;
+    const context = this.#contextOf(options);
+    storageRetry?.signal.addEventListener('abort', () => this.#commit.retryHeld());
     return (name, queue, ...args) => {
       if (this.#isClosed) return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
-      const [operation, given] = OPERATIONS[name] as readonly [Operation, Space];
+      const [operation, given] = OPERATIONS[name] as readonly [Operation, ReserveTier];
       // What a processor writes, such as its progress, must not wait for more space than its result.
-      const space = patience !== undefined && given === 'add' ? 'work' : given;
+      const reserveTier = storageRetry !== undefined && given === 'add' ? 'work' : given;
       const apply = (tx: Transaction): unknown => {
         const result = operation(tx, tx.queue(queue), ...args);
         if (mayUse !== undefined) assertMayUse(tx, name, queue, mayUse);
         return result;
       };
-      const stamp = options.stamp?.();
+      const callId = options.callId?.();
       const run =
-        stamp === undefined || isRead(name) ? apply : (tx: Transaction) => this.#receipts.once(tx, queue, stamp, apply);
-      const call = { run, space, surroundings, patience };
+        callId === undefined || isRead(name)
+          ? apply
+          : (tx: Transaction) => this.#receipts.once(tx, queue, callId, apply);
+      const call = { run, reserveTier, context, storageRetry };
       if (name === 'drain') return this.#drain(call, queue, args[0] as boolean) as Promise<never>;
-      return (space === 'remove' ? this.#remove(call) : this.#submit(call)) as Promise<never>;
+      return (reserveTier === 'remove' ? this.#remove(call) : this.#submit(call)) as Promise<never>;
     };
   }
 
@@ -174,7 +183,7 @@ export class QueueStore implements QueueAccess {
   /** Closes a store whose own workers go on as clients of the next one. Their locks stay valid. */
   async handOver(): Promise<void> {
     this.#isClosed = true;
-    await this.#submit({ run: handOverLocks, space: 'remove', surroundings: this.#own }).catch(() => undefined);
+    await this.#submit({ run: handOverLocks, reserveTier: 'remove', context: this.#own }).catch(() => undefined);
     await this.close();
   }
 
@@ -195,7 +204,7 @@ export class QueueStore implements QueueAccess {
   /** Every call of a client that can write makes up for a recovery that could not be stored. */
   #submit(call: Call): Promise<unknown> {
     const recovery = this.#recovery;
-    if (recovery === undefined || call.space === 'copy') return this.#commit.submit(call);
+    if (recovery === undefined || call.reserveTier === 'copy') return this.#commit.submit(call);
     const run = (tx: Transaction): unknown => (recovery(tx), call.run(tx));
     return this.#commit.submit({ ...call, run }).then((result) => ((this.#recovery = undefined), result));
   }
@@ -222,11 +231,11 @@ export class QueueStore implements QueueAccess {
     return false;
   }
 
-  #run<Result>(run: (tx: Transaction) => Result, space: Space): Promise<Result> {
-    return this.#commit.submit({ run, space, surroundings: this.#own });
+  #run<Result>(run: (tx: Transaction) => Result, reserveTier: ReserveTier): Promise<Result> {
+    return this.#commit.submit({ run, reserveTier, context: this.#own });
   }
 
-  #surroundingsOf({ limits, patience, isRemote = false }: ClientOptions): Surroundings {
+  #contextOf({ limits, storageRetry, isRemote = false }: ClientOptions): OperationContext {
     const { shared } = this.log;
     return {
       limits,
@@ -237,20 +246,20 @@ export class QueueStore implements QueueAccess {
       load: (texts) => {
         const loaded = this.#texts.load(texts);
         // On a shared log, a failed read fails its group before the append.
-        if (patience === undefined || shared !== undefined || Array.isArray(loaded)) return loaded;
-        return this.#texts.protect(this.#keepLoading(loaded, texts, patience));
+        if (storageRetry === undefined || shared !== undefined || Array.isArray(loaded)) return loaded;
+        return this.#texts.protect(this.#keepLoading(loaded, texts, storageRetry));
       },
     };
   }
 
   /** The take is durable by now, so only the read is repeated. */
-  async #keepLoading(first: Promise<Loaded[]>, texts: readonly Text[], patience: Patience): Promise<Loaded[]> {
+  async #keepLoading(first: Promise<Loaded[]>, texts: readonly Text[], storageRetry: StorageRetry): Promise<Loaded[]> {
     for (let failures = 0; ; failures += 1) {
       try {
         return await (failures === 0 ? first : this.#texts.load(texts));
       } catch (error) {
-        if (patience.signal.aborted) throw patience.signal.reason;
-        if (failures === 0) patience.onError(error as Error);
+        if (storageRetry.signal.aborted) throw storageRetry.signal.reason;
+        if (failures === 0) storageRetry.onError(error as Error);
       }
       this.#failingReads += 1;
       await new Promise((resolve) => setTimeout(resolve, backoffMs(failures + 1, READ_BACKOFF)));
@@ -284,7 +293,7 @@ export class QueueStore implements QueueAccess {
     if (outcome === 'restored') {
       // The lost jobs' ids may still be in use outside.
       const run = (tx: Transaction): void => skipLostIds(tx, this.log.nextOffset);
-      this.#commit.submit({ run, space: 'work', surroundings: this.#own, isFirst: true }).catch(() => undefined);
+      this.#commit.submit({ run, reserveTier: 'work', context: this.#own, isFirst: true }).catch(() => undefined);
     }
     if (outcome !== 'undone') return;
     this.#workers.onChangeOfAll();

@@ -55,8 +55,8 @@ export class Loopback implements QueueTransport {
   }
 
   worker(options?: RemoteQueuesOptions, signal: WaitSignal = this.#end): QueueCall {
-    const patience = { signal, onError: (error: Error): void => void this.reported.push(error) };
-    return this.remote(options).client({ limits: DEFAULT_LIMITS, patience });
+    const storageRetry = { signal, onError: (error: Error): void => void this.reported.push(error) };
+    return this.remote(options).client({ limits: DEFAULT_LIMITS, storageRetry });
   }
 
   /** A client in the store's own process. */

@@ -65,7 +65,7 @@ export class TestStore {
       if (isHasty) setImmediate(() => this.#retryNow());
     };
     this.call = store.client({ limits: DEFAULT_LIMITS });
-    this.work = store.client({ limits: DEFAULT_LIMITS, patience: { signal: this.#end, onError } });
+    this.work = store.client({ limits: DEFAULT_LIMITS, storageRetry: { signal: this.#end, onError } });
   }
 
   /** @param isHasty whether a held call is repeated once without a pause */
@@ -108,10 +108,10 @@ export class TestStore {
     return this.store.close();
   }
 
-  /** The end of any worker's patience makes the store look at all held calls. */
+  /** Aborting any worker's signal makes the store look at all held calls. */
   #retryNow(): void {
     const signal = new WaitEnd();
-    this.store.client({ limits: DEFAULT_LIMITS, patience: { signal, onError: () => undefined } });
+    this.store.client({ limits: DEFAULT_LIMITS, storageRetry: { signal, onError: () => undefined } });
     signal.end();
   }
 }

@@ -8,7 +8,7 @@ import {
   JobRow,
   type JobState,
   type Json,
-  Note,
+  MetadataRow,
   type Row,
   StoredText,
   type StoreState,
@@ -174,7 +174,7 @@ function deletionOf(row: Row): ChangeFields {
 }
 
 function fieldsOf(row: Row): ChangeFields {
-  if (row instanceof Note) {
+  if (row instanceof MetadataRow) {
     const text = row.text === undefined ? null : textField(row.text);
     return [PUT_NOTE, row.owner, row.table, row.key, row.score, row.seq, row.value, text];
   }
@@ -268,7 +268,7 @@ export function applyRecord(
 function rowFrom(fields: Extract<ChangeFields, { 0: typeof PUT_JOB | typeof PUT_NOTE }>): Row {
   if (fields[0] === PUT_NOTE) {
     const [, owner, table, key, score, seq, value, text] = fields;
-    return new Note(owner, table, key, score, seq, value, text === null ? undefined : textFrom(text));
+    return new MetadataRow(owner, table, key, score, seq, value, text === null ? undefined : textFrom(text));
   }
   const job = new JobRow(fields[1], fields[5], textFrom(fields[6]));
   job.state = JOB_STATES[fields[2]] as JobState;

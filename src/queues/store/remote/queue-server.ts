@@ -120,9 +120,9 @@ export class QueueServer {
     let seq = floor;
     const call = this.queues.client({
       limits: this.#limitsOf(request),
-      patience: isWorker ? { signal: hold, onError } : undefined,
+      storageRetry: isWorker ? { signal: hold, onError } : undefined,
       isRemote: context.isLocal !== true,
-      stamp: () => ({ client, seq, floor, isRepeat }),
+      callId: () => ({ client, seq, floor, isRepeat }),
       mayUse: context.mayUse,
     }) as (name: string, queue: string, ...args: unknown[]) => Promise<unknown>;
 

@@ -3,7 +3,7 @@ import { ErrorCode, MmmqError } from '../../../core/index.js';
 
 /** The client's side of a connection to a `QueueServer`. Several requests may be in flight, in any order. */
 export interface QueueTransport {
-  /** Names the place in errors, as in "the broker at http://jobs:3000". It holds no secret. */
+  /** Names the server in errors, as in "the broker at http://jobs:3000". It holds no secret. */
   readonly description: string;
   /**
    * Connects if needed. The client repeats a rejected request, so a transport may change its server at any time.

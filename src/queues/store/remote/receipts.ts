@@ -1,11 +1,11 @@
 import { ErrorCode, MmmqError } from '../../../core/index.js';
-import type { Stamp } from '../queue-access.js';
+import type { CallId } from '../queue-access.js';
 import { monotonicMs } from '../real-timers.js';
 import { takenOf } from '../rules/index.js';
 import {
   type ChangeSet,
   JobRow,
-  type Note,
+  type MetadataRow,
   type QueueState,
   STORE_QUEUE,
   textOf,
@@ -55,8 +55,8 @@ export class Receipts {
    * Runs an operation, unless the state has its receipt.
    * @param run its result must be synchronous, unless it has taken a job
    */
-  once(tx: Transaction, queue: string, stamp: Stamp, run: (tx: Transaction) => unknown): unknown {
-    const { client, seq, floor, isRepeat = false } = stamp;
+  once(tx: Transaction, queue: string, callId: CallId, run: (tx: Transaction) => unknown): unknown {
+    const { client, seq, floor, isRepeat = false } = callId;
     const { changeSet } = tx;
     const open = this.#openOf(changeSet, client);
     const first = open.receipts.get(seq);
@@ -168,7 +168,7 @@ function storeReceipts(tx: Transaction, store: QueueState, client: string, { flo
   putClient(tx, store, client, floor);
 }
 
-function find(store: QueueState, client: string, seq: number): [note: Note<Index>, call: number] | undefined {
+function find(store: QueueState, client: string, seq: number): [note: MetadataRow<Index>, call: number] | undefined {
   const { rows } = store.table<Index>(RECEIPTS, client);
   if (seq > (rows.last?.score ?? -1)) return undefined;
   for (const note of rows.slice(rows.countBefore(seq))) {
@@ -194,7 +194,7 @@ function replay(outcome: Outcome): unknown {
   return outcome[1];
 }
 
-function replayStored(tx: Transaction, queue: string, { value, text = '' }: Note<Index>, call: number): unknown {
+function replayStored(tx: Transaction, queue: string, { value, text = '' }: MetadataRow<Index>, call: number): unknown {
   const claim = value[2 * call + 1] as number;
   if (claim !== 0) return reclaim(tx, queue, claim);
   return tx.load([text], ([loaded]) => {

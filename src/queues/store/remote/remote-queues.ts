@@ -5,7 +5,7 @@ import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from '../
 import { clearInterval, setImmediate, setInterval } from '../real-timers.js';
 import type { EventId } from '../rules/index.js';
 import { RunningClock } from '../running-clock.js';
-import { CallLine, type Timing } from './call-line.js';
+import { CallQueue, type Timing } from './call-queue.js';
 import { kindOf, Link, pauseAfter, requestText } from './link.js';
 import { MAX_WAIT_MS, PRESENCE_MS, type WaitRequest } from './protocol.js';
 import type { QueueTransport } from './queue-transport.port.js';
@@ -23,8 +23,8 @@ export class RemoteQueues implements QueueAccess {
   readonly #id = randomUUID();
   readonly #link: Link;
   readonly #timing: Timing;
-  readonly #busyLines = new Set<Promise<void>>();
-  readonly #clock = new RunningClock(() => this.#busyLines.size + this.#retryingCount > 0, undefined, FROZEN_MS);
+  readonly #busyCallQueues = new Set<Promise<void>>();
+  readonly #clock = new RunningClock(() => this.#busyCallQueues.size + this.#retryingCount > 0, undefined, FROZEN_MS);
   readonly #clients = new Set<ConnectedClient>();
   readonly #heartbeat: NodeJS.Timeout;
   /** The servers that have got the list of clients since the last heartbeat or failure. */
@@ -45,12 +45,12 @@ export class RemoteQueues implements QueueAccess {
   }
 
   client(options: ClientOptions): QueueCall {
-    const line = new CallLine(this.#link, options, this.#timing, this.#clock, (idle) => {
-      this.#busyLines.add(idle);
-      void idle.then(() => this.#busyLines.delete(idle));
+    const calls = new CallQueue(this.#link, options, this.#timing, this.#clock, (idle) => {
+      this.#busyCallQueues.add(idle);
+      void idle.then(() => this.#busyCallQueues.delete(idle));
     });
     return (name, queue, ...args) =>
-      (this.#closing === undefined ? line.call(name, queue, args) : Promise.reject(closedError())) as Promise<never>;
+      (this.#closing === undefined ? calls.call(name, queue, args) : Promise.reject(closedError())) as Promise<never>;
   }
 
   waitForWork(queue: string, timeoutMs: number, signal: WaitSignal): Promise<void> {
@@ -86,7 +86,7 @@ export class RemoteQueues implements QueueAccess {
 
   async #close(): Promise<void> {
     clearInterval(this.#heartbeat);
-    await this.#atMost(this.#timing.closeMs, Promise.all(this.#busyLines));
+    await this.#atMost(this.#timing.closeMs, Promise.all(this.#busyCallQueues));
     await this.#link.close();
     this.#clock.stop();
   }

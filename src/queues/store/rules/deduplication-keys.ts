@@ -1,4 +1,4 @@
-import type { Job, Note, QueueState, Transaction } from '../state/index.js';
+import type { Job, MetadataRow, QueueState, Transaction } from '../state/index.js';
 
 /** A key's note has its job's id as value, and its expiry as score. */
 const KEYS = 'deduplication';
@@ -8,7 +8,7 @@ const NEVER = Number.MAX_SAFE_INTEGER;
 /** More than the one key that an add can create, so expired keys cannot pile up. */
 const SWEEP_MAX_KEYS = 4;
 
-export function keyNote(tx: Transaction, queue: QueueState, key: string): Note<string> | undefined {
+export function keyNote(tx: Transaction, queue: QueueState, key: string): MetadataRow<string> | undefined {
   const note = queue.note<string>(KEYS, key);
   if (note === undefined || note.score <= tx.now) return undefined;
   // Such a key would never be released.

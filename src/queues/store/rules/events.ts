@@ -1,7 +1,7 @@
 import {
   type ChangeSet,
   type EventRecord,
-  type Note,
+  type MetadataRow,
   type QueueState,
   textOf,
   type Transaction,
@@ -56,7 +56,7 @@ function encodeBatch(records: readonly EventRecord[], lastMs: number, lastSeq: n
   return JSON.stringify(flat);
 }
 
-function decodeBatch(text: string, { score, seq }: Note): EventRecord[] {
+function decodeBatch(text: string, { score, seq }: MetadataRow): EventRecord[] {
   const flat = JSON.parse(text) as (number | string)[];
   const records: EventRecord[] = [];
   for (let at = 0; at < flat.length;) {
@@ -139,7 +139,7 @@ export function readEvents(tx: Transaction, queue: QueueState, after: EventId): 
     batches.map(({ text }) => text ?? '[]'),
     (loaded) => ({
       events: loaded
-        .flatMap((text, index) => (typeof text === 'string' ? decodeBatch(text, batches[index] as Note) : []))
+        .flatMap((text, index) => (typeof text === 'string' ? decodeBatch(text, batches[index] as MetadataRow) : []))
         .filter(([ms, seq]) => isAfter(ms, seq, after)),
       next: last === undefined ? after : [last.score, last.seq],
     }),

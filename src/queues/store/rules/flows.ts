@@ -1,4 +1,4 @@
-import type { Job, Note, ParentLink, QueueState, Text, Transaction } from '../state/index.js';
+import type { Job, MetadataRow, ParentLink, QueueState, Text, Transaction } from '../state/index.js';
 import { orUndefined } from './job-view.js';
 import { delay, emitWaiting, place, wait } from './placement.js';
 import { RefusedError, requireJob } from './refused.error.js';
@@ -30,7 +30,7 @@ export function childCount(queue: QueueState, id: string, state: ChildState): nu
   return queue.table(state, id).rows.size;
 }
 
-export function linkOf({ key, value }: Note<string>): Pick<ParentLink, 'queue' | 'id'> {
+export function linkOf({ key, value }: MetadataRow<string>): Pick<ParentLink, 'queue' | 'id'> {
   return { queue: value, id: key.slice(value.length + 1) };
 }
 

@@ -1,4 +1,4 @@
-import type { Job, Note, QueueState } from '../state/index.js';
+import type { Job, MetadataRow, QueueState } from '../state/index.js';
 
 /** A scheduler's note has the time of its next job as score, and its template's data as text. */
 export const SCHEDULERS = 'schedulers';
@@ -8,7 +8,7 @@ export function scheduledIdOf(schedulerId: string, atMs: number): string {
 }
 
 /** The id of a scheduler's next job. The note holds it only if another job had the usual one. */
-export function nextJobIdOf({ key, score, value }: Note): string {
+export function nextJobIdOf({ key, score, value }: MetadataRow): string {
   return (value as { jobId?: string }).jobId ?? scheduledIdOf(key, score);
 }
 

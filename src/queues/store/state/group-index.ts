@@ -1,4 +1,4 @@
-import type { Job, Note } from './rows.js';
+import type { Job, MetadataRow } from './rows.js';
 import { SortedRows } from './sorted-rows.js';
 
 /** One note, whose key is empty and whose value is the {@link GroupLimits}. */
@@ -18,7 +18,7 @@ export type GroupLimits = {
   readonly rate?: { readonly max: number; readonly duration: number } | undefined;
 };
 
-type NoteOf = (table: string, key: string) => Note | undefined;
+type NoteOf = (table: string, key: string) => MetadataRow | undefined;
 
 /** The unfinished jobs of one group. */
 export class JobGroup {
@@ -75,7 +75,7 @@ export class GroupIndex {
   }
 
   /** @param note undefined if it was deleted */
-  replaceNote(table: string, key: string, note: Note | undefined): void {
+  replaceNote(table: string, key: string, note: MetadataRow | undefined): void {
     if (table === GROUP_LIMITS) {
       this.limits = this.#storedLimits();
       for (const group of this.byId.values()) this.#refresh(group);

@@ -22,7 +22,7 @@ export {
   type KeepRule,
   type Lock,
   logBytesOf,
-  Note,
+  MetadataRow,
   type ParentLink,
   QUEUE_OWNER,
   type Row,
@@ -37,7 +37,7 @@ export {
   ChangeSet,
   type EventRecord,
   type Loaded,
+  type OperationContext,
   STORE_QUEUE,
-  type Surroundings,
   Transaction,
 } from './transaction.js';

@@ -196,7 +196,7 @@ export type Json = string | number | boolean | null | readonly Json[] | { readon
 export const QUEUE_OWNER = '';
 
 /** Everything that is not a job: a row of a small sorted table that belongs to a job or to the queue. Never changes. */
-export class Note<Value extends Json = Json> {
+export class MetadataRow<Value extends Json = Json> {
   /** The offset of the record that holds this version. */
   offset = UNWRITTEN;
 
@@ -210,9 +210,9 @@ export class Note<Value extends Json = Json> {
     readonly text: Text | undefined,
   ) {}
 
-  mapTexts(replace: (text: Text) => Text): Note<Value> {
+  mapTexts(replace: (text: Text) => Text): MetadataRow<Value> {
     const { owner, table, key, score, seq, value, text } = this;
-    return new Note(owner, table, key, score, seq, value, text === undefined ? undefined : replace(text));
+    return new MetadataRow(owner, table, key, score, seq, value, text === undefined ? undefined : replace(text));
   }
 
   storedTexts(): StoredText[] {
@@ -225,7 +225,7 @@ export class Note<Value extends Json = Json> {
   }
 }
 
-export type Row = JobRow | Note;
+export type Row = JobRow | MetadataRow;
 
 /** The space that a row needs in the log. A record is stored twice, and a text once. */
 export function logBytesOf(row: Row): number {

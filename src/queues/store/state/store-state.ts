@@ -6,15 +6,15 @@ import {
   type JobState,
   type Json,
   logBytesOf,
-  type Note,
+  type MetadataRow,
   QUEUE_OWNER,
   type Row,
 } from './rows.js';
 import { SortedRows } from './sorted-rows.js';
 
 export class Table<Value extends Json = Json> {
-  readonly byKey = new Map<string, Note<Value>>();
-  readonly rows = new SortedRows<Note<Value>>();
+  readonly byKey = new Map<string, MetadataRow<Value>>();
+  readonly rows = new SortedRows<MetadataRow<Value>>();
   /** The sum of the values that are numbers. */
   total = 0;
   logBytes = 0;
@@ -45,11 +45,15 @@ export class QueueState {
     return (this.tables.get(owner)?.get(name) ?? NO_TABLE) as Table<Value>;
   }
 
-  note<Value extends Json = Json>(table: string, key: string, owner: string = QUEUE_OWNER): Note<Value> | undefined {
+  note<Value extends Json = Json>(
+    table: string,
+    key: string,
+    owner: string = QUEUE_OWNER,
+  ): MetadataRow<Value> | undefined {
     return this.table<Value>(table, owner).byKey.get(key);
   }
 
-  notesOf(owner: string): Note[] {
+  notesOf(owner: string): MetadataRow[] {
     const tables = this.tables.get(owner);
     return tables === undefined ? [] : [...tables.values()].flatMap((table) => table.rows.slice());
   }
@@ -105,7 +109,7 @@ export class StoreState {
     this.liveBytes += bytes;
     if ((previous ?? next) instanceof JobRow)
       this.#replaceJob(queue, previous as Job | undefined, next as Job | undefined);
-    else replaceNote(queue, previous as Note | undefined, next as Note | undefined, bytes);
+    else replaceNote(queue, previous as MetadataRow | undefined, next as MetadataRow | undefined, bytes);
   }
 
   #replaceJob(queue: QueueState, previous: Job | undefined, next: Job | undefined): void {
@@ -139,8 +143,13 @@ function groupIndexOf(queue: QueueState): GroupIndex {
   return new GroupIndex((table, key) => queue.note(table, key), waiting.slice().concat(prioritized.slice()));
 }
 
-function replaceNote(queue: QueueState, previous: Note | undefined, next: Note | undefined, bytes: number): void {
-  const { owner, table: name, key } = (previous ?? next) as Note;
+function replaceNote(
+  queue: QueueState,
+  previous: MetadataRow | undefined,
+  next: MetadataRow | undefined,
+  bytes: number,
+): void {
+  const { owner, table: name, key } = (previous ?? next) as MetadataRow;
   let tables = queue.tables.get(owner);
   if (tables === undefined) queue.tables.set(owner, (tables = new Map()));
   let table = tables.get(name);
@@ -159,6 +168,6 @@ function replaceNote(queue: QueueState, previous: Note | undefined, next: Note |
   queue.groups?.replaceNote(name, key, next);
 }
 
-function numberOf(note: Note | undefined): number {
+function numberOf(note: MetadataRow | undefined): number {
   return typeof note?.value === 'number' ? note.value : 0;
 }

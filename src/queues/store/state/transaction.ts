@@ -1,6 +1,6 @@
 import { ErrorCode, InvalidValueError, MmmqError } from '../../../core/index.js';
 import { assertWithin, type QueueLimits } from './limits.js';
-import { type Json, type Lock, Note, QUEUE_OWNER, type Row, type Text, textOf } from './rows.js';
+import { type Json, type Lock, MetadataRow, QUEUE_OWNER, type Row, type Text, textOf } from './rows.js';
 import type { QueueState, StoreState } from './store-state.js';
 
 /** Even with every character escaped, such a row fits in a log entry. */
@@ -39,7 +39,7 @@ export class ChangeSet {
 export type Loaded = string | { readonly damage: string };
 
 /** What an operation needs besides the state. */
-export interface Surroundings {
+export interface OperationContext {
   readonly limits: QueueLimits;
   /** See {@link Lock.isRemote}. */
   readonly isRemote?: boolean | undefined;
@@ -68,11 +68,11 @@ export class Transaction {
   constructor(
     readonly state: StoreState,
     readonly changeSet: ChangeSet,
-    private readonly surroundings: Surroundings,
+    private readonly context: OperationContext,
   ) {}
 
   get limits(): QueueLimits {
-    return this.surroundings.limits;
+    return this.context.limits;
   }
 
   queue(name: string): QueueState {
@@ -106,7 +106,7 @@ export class Transaction {
   /** A new note comes after those with the same score. */
   putNote<Value extends Json>(queue: QueueState, table: string, key: string, fields: NoteFields<Value>): void {
     const { owner = QUEUE_OWNER, score = 0, seq = this.nextSeq(), value, text } = fields;
-    this.put(queue, new Note(owner, table, key, score, seq, value, text));
+    this.put(queue, new MetadataRow(owner, table, key, score, seq, value, text));
   }
 
   /**
@@ -134,24 +134,24 @@ export class Transaction {
 
   /** Reads texts for the operation's result. `finish` must not use the state, because it may run later. */
   load<Result>(texts: readonly Text[], finish: (loaded: Loaded[]) => Result): Result | Promise<Result> {
-    const loaded = this.surroundings.load(texts);
+    const loaded = this.context.load(texts);
     return Array.isArray(loaded) ? finish(loaded) : loaded.then(finish);
   }
 
   newLock(token: string, durationMs: number): Lock {
-    const expiresAtRunningMs = this.surroundings.runningMs() + durationMs;
-    const isRemote = this.surroundings.isRemote === true;
+    const expiresAtRunningMs = this.context.runningMs() + durationMs;
+    const isRemote = this.context.isRemote === true;
     return { token, durationMs, expiresAt: this.#lockNow + durationMs, expiresAtRunningMs, isRemote };
   }
 
   /** A lock lasts until both clocks have passed it. A worker does not renew while the wall clock is set back. */
   isValid(lock: Lock | undefined): lock is Lock {
     if (lock === undefined) return false;
-    return this.#lockNow < lock.expiresAt || this.surroundings.runningMs() < lock.expiresAtRunningMs;
+    return this.#lockNow < lock.expiresAt || this.context.runningMs() < lock.expiresAtRunningMs;
   }
 
   get #lockNow(): number {
-    return this.surroundings.sharedNowMs?.() ?? this.now;
+    return this.context.sharedNowMs?.() ?? this.now;
   }
 
   #admit(queue: QueueState): void {

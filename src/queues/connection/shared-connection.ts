@@ -11,13 +11,10 @@ const logger: QueueLogger = {
   error: (message) => console.error(`[mmmq] ${message}`),
 };
 
-/** A queue, worker or other object of BullMQ that uses a place. */
+/** A queue, worker or other object of BullMQ that uses a shared connection. */
 export interface Client {
-  readonly id: number;
-  readonly connectedAtMs: number;
   /** False if its connection has `serve: false`. */
   readonly mayServe: boolean;
-  name: string;
 }
 
 /** One attempt to open a store, and the store if it succeeds. */
@@ -28,10 +25,9 @@ interface Opening {
   readonly end: WaitEnd;
 }
 
-/** A directory or a named memory. All connections of a process to it share one store, which closes with the last. */
-export class Place {
-  static readonly #open = new Map<string, Place>();
-  static #lastClientId = 0;
+/** All connections of a process to one location share one store, which closes with the last. */
+export class SharedConnection {
+  static readonly #open = new Map<string, SharedConnection>();
 
   readonly clients = new Set<Client>();
   #opening: Opening | undefined;
@@ -40,19 +36,19 @@ export class Place {
 
   private constructor(private readonly key: string) {}
 
-  static join(location: Location, name: string): [Place, Client] {
+  static join(location: Location): [SharedConnection, Client] {
     const key =
       'dir' in location
         ? `dir:${location.dir}`
         : 'postgres' in location
           ? postgresKeyOf(location)
           : JSON.stringify(location);
-    const place = Place.#open.get(key) ?? new Place(key);
+    const connection = SharedConnection.#open.get(key) ?? new SharedConnection(key);
     const mayServe = !('dir' in location) || location.serve !== false;
-    const client = { id: (Place.#lastClientId += 1), connectedAtMs: Date.now(), mayServe, name };
-    Place.#open.set(key, place);
-    place.clients.add(client);
-    return [place, client];
+    const client = { mayServe };
+    SharedConnection.#open.set(key, connection);
+    connection.clients.add(client);
+    return [connection, client];
   }
 
   /**
@@ -91,7 +87,7 @@ export class Place {
     const closing = this.#closed.then(async () => (await opened)?.close());
     const closed = (this.#closed = closing.catch(() => undefined));
     await closed;
-    if (this.clients.size === 0 && this.#closed === closed) Place.#open.delete(this.key);
+    if (this.clients.size === 0 && this.#closed === closed) SharedConnection.#open.delete(this.key);
     await closing;
   }
 }
@@ -102,14 +98,14 @@ export class Place {
  */
 export async function serveDirectory(dir: string): Promise<() => Promise<void>> {
   const location = { dir, lockWaitMs: 0 };
-  const [place, client] = Place.join(location, 'broker');
+  const [connection, client] = SharedConnection.join(location);
   try {
-    await place.store(location, new WaitEnd());
+    await connection.store(location, new WaitEnd());
   } catch (error) {
-    await place.leave(client);
+    await connection.leave(client);
     throw error;
   }
-  return () => place.leave(client);
+  return () => connection.leave(client);
 }
 
 async function openStore(

@@ -49,7 +49,7 @@ interface Pending {
  * The calls of one client. Those that arrive while a request is in flight form the next request, as in a group commit.
  * That keeps their order through any number of repeats and servers.
  */
-export class CallLine {
+export class CallQueue {
   /** The start of each request. */
   readonly #head: string;
   #pending: Pending[] = [];
@@ -60,7 +60,7 @@ export class CallLine {
   #maxCalls = MAX_CALLS;
   #reported: string | undefined;
 
-  /** @param onBusy gets a promise that resolves when the line has no calls again */
+  /** @param onBusy gets a promise that resolves when the queue has no calls again */
   constructor(
     private readonly link: Link,
     private readonly options: ClientOptions,
@@ -68,8 +68,8 @@ export class CallLine {
     private readonly clock: RunningClock,
     private readonly onBusy: (idle: Promise<void>) => void,
   ) {
-    const { limits, patience } = options;
-    const isWorker = patience !== undefined;
+    const { limits, storageRetry } = options;
+    const isWorker = storageRetry !== undefined;
     const empty = requestText({ kind: 'calls', client: randomUUID(), isWorker, limits: {}, calls: [] });
     this.#head = empty.replace('"limits":{}', `"limits":${stringify(limits)}`).slice(0, -']}'.length);
   }
@@ -86,8 +86,8 @@ export class CallLine {
 
   /** Never rejects. */
   async #sendAll(): Promise<void> {
-    const signal = this.options.patience?.signal;
-    // A request in flight may have claimed a job, so it gets some time after the worker's patience has ended.
+    const signal = this.options.storageRetry?.signal;
+    // A request in flight may have claimed a job, so it gets some time after the worker's signal has aborted.
     const cutOff = new WaitEnd();
     let timer: NodeJS.Timeout | undefined;
     const onAbort = (): void => void (timer = setTimeout(() => cutOff.end(), this.timing.closeMs));
@@ -167,14 +167,14 @@ export class CallLine {
 
   /** BullMQ would repeat a rejected take without a pause. */
   #rejectOrKeep(call: Pending, error: Error): void {
-    const { patience } = this.options;
-    if (patience === undefined) return call.reject(rejectionOf(call, error));
+    const { storageRetry } = this.options;
+    if (storageRetry === undefined) return call.reject(rejectionOf(call, error));
     if (call.name !== 'take') return call.reject(error);
     this.#report(error);
-    this.#callLater(call, patience.signal).then(call.resolve, call.reject);
+    this.#callLater(call, storageRetry.signal).then(call.resolve, call.reject);
   }
 
-  /** The call waits outside the line, because a request with a bad call runs no other. */
+  /** The call waits outside the queue, because a request with a bad call runs no other. */
   async #callLater({ text }: Pending, signal: WaitSignal): Promise<unknown> {
     await this.link.pause(PERMANENT_PAUSE_MS, signal);
     if (signal.aborted || this.link.isClosed) throw signal.reason;
@@ -185,14 +185,14 @@ export class CallLine {
   /** Pauses, and rejects the calls that are not to be repeated. */
   async #recover(failure: Error, beganAt: Moment): Promise<void> {
     const { link, timing } = this;
-    const { patience } = this.options;
+    const { storageRetry } = this.options;
     const pauseMs = pauseAfter(failure, (this.#failures += 1));
     for (const call of this.#pending) call.failingSince ??= beganAt;
-    if (patience !== undefined) {
+    if (storageRetry !== undefined) {
       const isBrief = this.clock.now() - (this.#pending[0]?.failingSince?.runningMs ?? 0) < timing.quietMs;
       if (!(failure instanceof TransportError && failure.kind === 'temporary' && isBrief)) this.#report(failure);
-      await link.pause(pauseMs, patience.signal);
-      if (patience.signal.aborted) this.#rejectAll(() => patience.signal.reason);
+      await link.pause(pauseMs, storageRetry.signal);
+      if (storageRetry.signal.aborted) this.#rejectAll(() => storageRetry.signal.reason);
     } else if (kindOf(failure) === 'permanent') this.#rejectAll((call) => rejectionOf(call, failure));
     else {
       await link.pause(Math.min(pauseMs, Math.max(0, Math.ceil(this.#leftMs(this.#pending[0] as Pending)) + 1)));
@@ -213,11 +213,11 @@ export class CallLine {
 
   /** Once per outage and cause. */
   #report(error: Error): void {
-    const { patience } = this.options;
-    if (this.#reported === error.message || patience === undefined || patience.signal.aborted) return;
+    const { storageRetry } = this.options;
+    if (this.#reported === error.message || storageRetry === undefined || storageRetry.signal.aborted) return;
     this.#reported = error.message;
-    // A listener that throws must not end the line.
-    setImmediate(() => patience.onError(error));
+    // A listener that throws must not stop the queue.
+    setImmediate(() => storageRetry.onError(error));
   }
 
   #rejectAll(errorOf: (call: Pending) => unknown): void {
