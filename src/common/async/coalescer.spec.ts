@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { expect, it } from '@jest/globals';
 import { Coalescer } from './coalescer.js';
 
@@ -12,4 +13,14 @@ it('gives callers that arrive during a run one later run, also after a failure',
   });
   await expect(Promise.all([coalescer.run('a'), coalescer.run('b')])).rejects.toThrow('a,b');
   expect(await Promise.all(later)).toEqual(['c,d', 'c,d']);
+});
+
+it('lets callers join a run until its gathering has ended', async () => {
+  const coalescer = new Coalescer<string, string>(
+    async (inputs) => inputs.join(),
+    () => setImmediate(),
+  );
+  const early = setImmediate().then(() => coalescer.run('b'));
+  expect(await Promise.all([coalescer.run('a'), early])).toEqual(['a,b', 'a,b']);
+  expect(await coalescer.run('c')).toBe('c');
 });

@@ -6,13 +6,20 @@ export class Coalescer<Input, Output> {
   private next: { readonly inputs: Input[]; readonly output: Promise<Output> } | undefined;
   private last: Promise<void> = Promise.resolve();
 
-  /** @param operation gets the inputs of its callers, in call order */
-  constructor(private readonly operation: (inputs: readonly Input[]) => Promise<Output>) {}
+  /**
+   * @param operation gets the inputs of its callers, in call order
+   * @param gather a wait before each run, during which more callers can join it. It must not reject.
+   */
+  constructor(
+    private readonly operation: (inputs: readonly Input[]) => Promise<Output>,
+    private readonly gather?: () => Promise<void>,
+  ) {}
 
   run(input: Input): Promise<Output> {
     if (this.next === undefined) {
       const inputs: Input[] = [];
-      const output = this.last.then(() => {
+      const ready = this.gather === undefined ? this.last : this.last.then(this.gather);
+      const output = ready.then(() => {
         this.next = undefined;
         return this.operation(inputs);
       });

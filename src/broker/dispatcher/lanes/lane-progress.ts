@@ -1,7 +1,8 @@
+import { setImmediate } from 'node:timers/promises';
+import { Coalescer } from '../../../common/async/index.js';
 import type { DeliveryDependencies } from '../delivery.dependencies.js';
 import { logger, logPrefix } from '../dispatcher.runtime.js';
 import type { Retrier } from '../retrier.js';
-import { GroupCommit } from './group-commit.js';
 import { restoreTable } from './lane-restore.js';
 import type { LaneScanner } from './lane-scanner.js';
 import type { Lane, LaneTable, Progress } from './lane-table.js';
@@ -14,7 +15,11 @@ export class LaneProgress {
   durable: Omit<Progress, 'state'> | undefined;
   /** The number of the table's snapshot that is durable. */
   private durableSnapshot = 0;
-  private readonly commits = new GroupCommit(() => this.write());
+  /** One write covers the verdicts that arrived during the previous one, or in the same turn of the event loop. */
+  private readonly commits = new Coalescer<void, void>(
+    () => this.write(),
+    () => setImmediate(),
+  );
 
   /** @param retrier the worker's. A delivery retries its commits itself. */
   constructor(
@@ -60,7 +65,7 @@ export class LaneProgress {
 
   /** Commits progress that no verdict caused. */
   async commit(): Promise<void> {
-    await this.retrier.forever('the commit failed', () => this.commits.commit());
+    await this.retrier.forever('the commit failed', () => this.commits.run());
     this.retrier.succeeded();
   }
 
@@ -75,13 +80,13 @@ export class LaneProgress {
    * stored checkpoint lists the lane, and before the verdict.
    */
   async endNote(lane: Lane): Promise<void> {
-    if (lane.firstSnapshot > this.durableSnapshot) await this.commits.commit();
+    if (lane.firstSnapshot > this.durableSnapshot) await this.commits.run();
     await this.deps.retries.end([lane.head]);
   }
 
   private commitFinished(lane: Lane): Promise<void> {
     this.table?.finish(lane);
-    return this.commits.commit();
+    return this.commits.run();
   }
 
   private async write(): Promise<void> {
