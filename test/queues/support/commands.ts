@@ -1,4 +1,5 @@
 import { FlowProducer, Queue, Worker, type ConnectionOptions, type FlowJob, type Job } from 'bullmq';
+import { type Random, seededRandom } from '../../crash/seeded-random.js';
 
 const QUEUES = ['a', 'b'];
 const IDS = ['x', 'y', 'z', 'u', 'v'];
@@ -17,13 +18,15 @@ export const STATES = [
 
 /** A seeded source of choices. Both sides draw the same ones while they agree. */
 export class Dice {
-  constructor(private state: number) {}
+  readonly #random: Random;
 
+  constructor(seed: number) {
+    this.#random = seededRandom(seed);
+  }
+
+  /** A remainder, unlike `below` of seeded-random.ts, so that a recorded seed keeps its sequence. */
   below(count: number): number {
-    this.state = (this.state + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(this.state ^ (this.state >>> 15), this.state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return ((mixed ^ (mixed >>> 14)) >>> 0) % count;
+    return (this.#random() * 2 ** 32) % count;
   }
 
   oneIn(count: number): boolean {
