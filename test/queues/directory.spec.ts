@@ -5,6 +5,7 @@ import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { Queue } from 'bullmq';
 import { createMmmqBackend, mmmqConnection } from '../../src/bullmq/index.js';
 import { DataDirectoryLock, NodeFileSystem } from '../../src/common/file-system/index.js';
+import { closeNextSocket } from '../support/closing-sockets.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { smallDisks } from '../support/small-disk.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
@@ -150,6 +151,15 @@ describe('a directory that is removed', () => {
     });
     expect(errors.join()).not.toMatch(/topic|messages/);
     expect(errors.at(-1)?.message).toMatch(/was removed/);
+  });
+});
+
+describe('a socket to the owner', () => {
+  it.each(['connecting', 'connected'] as const)('is replaced if it closes when %s', async (when) => {
+    const dir = await newDirectory();
+    await run('work', dir).printed(/idle/);
+    const hasClosed = closeNextSocket(when);
+    expect([await queueOn(dir, 'mail', 20_000).getCompletedCount(), hasClosed()]).toEqual([1, true]);
   });
 });
 

@@ -6,6 +6,7 @@ import { afterEach, beforeEach, expect, it } from '@jest/globals';
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { WaitEnd } from '../../src/common/async/index.js';
+import { closeNextSocket } from '../support/closing-sockets.js';
 import { until } from '../support/until.js';
 import { Loopback } from './support/loopback.js';
 
@@ -116,4 +117,11 @@ it('lets a worker report a broker that is down, close meanwhile, or start once i
   intercept = () => undefined;
   await keep(new Queue('q', { connection })).add('job', 1);
   await until(() => done.length === 1);
+});
+
+it('connects again if a socket closes while it connects', async () => {
+  const hasClosed = closeNextSocket();
+  const queue = keep(new Queue('q', { connection: mmmqConnection({ url }) }));
+  await queue.waitUntilReady();
+  expect([(await queue.add('job', 1)).id, hasClosed()]).toEqual(['1', true]);
 });

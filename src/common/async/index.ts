@@ -15,3 +15,4 @@ export { RunningTimer } from './running-timer.js';
 export { Semaphore } from './semaphore.js';
 export { untilAborted } from './until-aborted.js';
 export { WaitEnd } from './wait-end.js';
+export { closedWhileConnecting, whenConnected } from './when-connected.js';

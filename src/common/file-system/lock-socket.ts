@@ -4,6 +4,7 @@ import { closeSync, constants, lstatSync, openSync } from 'node:fs';
 import { chmod, open, readdir, unlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { basename, dirname, join } from 'node:path';
+import { whenConnected } from '../async/index.js';
 
 /** Opens a name without opening what it names. Node has no constant for it. */
 const O_PATH = 0o10_000_000;
@@ -84,7 +85,7 @@ async function isListening(path: string): Promise<boolean> {
   const directory = openDirectoryOf(path);
   const socket = connect(addressOf(directory, path));
   try {
-    await once(socket, 'connect');
+    await whenConnected(socket);
     return true;
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;

@@ -4,6 +4,7 @@ import { constants, existsSync } from 'node:fs';
 import { chmod, lstat, mkdir, mkdtemp, open, readdir, rename, rm, rmdir, symlink, unlink } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { whenConnected } from '../async/index.js';
 
 /** The leading dot prevents a collision with a topic name. */
 export const SOCKETS_DIRECTORY_NAME = '.mmmq.sockets';
@@ -100,13 +101,15 @@ export class PrivateSockets {
    */
   async connect(kind: SocketKind): Promise<Socket | undefined> {
     try {
-      return await this.#inside(async (directory) => {
+      const found = await this.#inside(async (directory) => {
         for (const name of await namesIn(directory, kind)) {
           const socket = await connectTo(join(directory, name), kind);
           if (socket !== undefined) return socket;
         }
         return undefined;
       });
+      // It may have emitted `close` by now, and the caller would wait for that event forever.
+      return found?.destroyed === true ? undefined : found;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
       throw error;
@@ -158,7 +161,7 @@ async function connectTo(path: string, kind: SocketKind): Promise<Socket | undef
   if (stats?.isSocket() !== true || stats.uid !== process.geteuid?.()) return undefined;
   const socket = connect(path).on('error', ignore);
   try {
-    await once(socket, 'connect');
+    await whenConnected(socket);
     return socket.unref();
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;

@@ -3,6 +3,7 @@ import { createServer as createHttpServer, type RequestListener, type Server } f
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { Agent, type Dispatcher } from 'undici';
+import { closeNextSocket } from '../../../test/support/closing-sockets.js';
 import { Host } from '../../core/index.js';
 import { TransportError, UndiciTransport, type TransportAnswer } from './index.js';
 
@@ -49,6 +50,13 @@ function send(
 }
 
 describe('UndiciTransport', () => {
+  it('fails a request whose socket closes while it connects, and connects again', async () => {
+    const transport = transportTo(await serve((_request, response) => response.end()));
+    closeNextSocket();
+    await expect(send(transport)).rejects.toThrow(TransportError);
+    expect((await send(transport)).status).toBe(200);
+  });
+
   it("posts the bytes under the broker's path and returns the complete response", async () => {
     const received: unknown[] = [];
     const url = await serve((request, response) => {

@@ -1,5 +1,6 @@
+import type { Socket } from 'node:net';
 import type { buildConnector, Dispatcher, Pool } from 'undici';
-import type { WaitSignal } from '../../common/async/index.js';
+import { closedWhileConnecting, type WaitSignal } from '../../common/async/index.js';
 import { tolerateContinue, withUserAgent } from '../../common/http-client/index.js';
 import { requireUndici } from '../../common/packaging/index.js';
 import type { Host } from '../../core/index.js';
@@ -74,11 +75,17 @@ export class UndiciTransport implements AttemptTransport {
 
 function connectorOf(timeoutMs: number, ca: string | Buffer | undefined): buildConnector.connector {
   const connect = requireUndici().buildConnector({ timeout: timeoutMs, ...(ca !== undefined && { ca }) });
-  return (options, callback) =>
-    connect(options, (...outcome) => {
+  return (options, callback) => {
+    // undici would wait forever for a socket that closes without an error, and its pool would lose the connection.
+    const onClose = (): void => callback(closedWhileConnecting(), null);
+    // The connector returns the socket, although its type does not say so.
+    const socket = connect(options, (...outcome) => {
+      socket.off('close', onClose);
       if (outcome[0] === null) tolerateContinue(outcome[1]);
       callback(...outcome);
-    });
+    }) as unknown as Socket;
+    socket.once('close', onClose);
+  };
 }
 
 type Controller = Pick<Dispatcher.DispatchController, 'abort'>;

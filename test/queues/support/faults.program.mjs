@@ -20,13 +20,18 @@ let state = seed;
 const below = (limit) => Math.floor(((state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0) / 2 ** 32) * limit);
 
 // SIGHUP breaks every connection that this process has opened. A proxy could not do that for a directory's socket.
+// Every other signal also closes the next socket while it connects, which chance alone would rarely do.
 const sockets = new Set();
+let [hangUps, mustCloseNext] = [0, false];
 const { connect } = Socket.prototype;
 Socket.prototype.connect = function (...args) {
   sockets.add(this.once('close', () => sockets.delete(this)));
+  if (mustCloseNext) queueMicrotask(() => this.destroy());
+  mustCloseNext = false;
   return connect.apply(this, args);
 };
 process.on('SIGHUP', () => {
+  mustCloseNext = (hangUps += 1) % 2 === 1;
   for (const socket of sockets) socket.destroy();
 });
 
