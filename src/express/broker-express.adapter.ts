@@ -61,8 +61,8 @@ export class BrokerExpressAdapter extends ExpressAdapter {
    * Serves requests with this method and exact URL without the Express router, whenever that is equivalent.
    * @param skippable middleware that has no effect on such a request
    */
-  serveDirectly(method: string, url: string, skippable: RequestHandler): void {
-    this.skippable.add(skippable);
+  serveDirectly(method: string, url: string, skippable?: RequestHandler): void {
+    if (skippable !== undefined) this.skippable.add(skippable);
     this.directRoutes.set(`${method} ${url}`, new DirectRoute(this.app, method, url, this.skippable));
   }
 

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isBodyClaim } from '../common/http/index.js';
 
 export type RequestHandler = (request: IncomingMessage, response: ServerResponse, next: () => void) => unknown;
 
@@ -62,7 +63,7 @@ export class DirectRoute {
   private find(stack: readonly Layer[]): { readonly route: Route; readonly handle: RequestHandler } | undefined {
     for (const layer of stack) {
       const { handle, route } = layer;
-      if (this.skippable.has(handle) || layer.match(this.path) === false) continue;
+      if (this.skippable.has(handle) || isBodyClaim(handle) || layer.match(this.path) === false) continue;
       if (route === undefined) {
         if (handle.length >= ERROR_HANDLER_PARAMETERS) continue;
         return undefined;

@@ -18,6 +18,7 @@ import {
   type PlatformRequest,
   type PlatformResponse,
   RoutePaths,
+  useBodyClaim,
   whenAdapterSet,
 } from '../../common/http/index.js';
 import { OptionRules } from '../../common/options/index.js';
@@ -93,10 +94,13 @@ function claimBodies(host: HttpAdapterHost, calls: RoutePaths, endpoint: QueueEn
         if (route.method === 'POST' && isOwn(route.url)) claimFastifyRoute(route, endpoint, endpoint.rule);
       });
     else
-      adapter.use((request: IncomingMessage & { path: string }, response: ServerResponse, next: () => void) => {
-        if (request.method === 'POST' && isOwn(request.path)) endpoint.claim(request, response, endpoint.rule, next);
-        else next();
-      });
+      useBodyClaim(
+        adapter,
+        (request: IncomingMessage & { path: string }, response: ServerResponse, next: () => void) => {
+          if (request.method === 'POST' && isOwn(request.path)) endpoint.claim(request, response, endpoint.rule, next);
+          else next();
+        },
+      );
   });
 }
 

@@ -3,6 +3,7 @@ import type { HttpServer, OnModuleInit } from '@nestjs/common';
 import type { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
 import { settingsError } from '../../core/index.js';
 import type { BodyReader, BodyRule } from './body.reader.js';
+import { useBodyClaim } from './express-body.claim.js';
 import { claimFastifyRoutes, type FastifyInstance } from './fastify-route.claim.js';
 import { BATCH_PATH, RoutePaths } from './route-paths.js';
 import { whenAdapterSet } from './when-adapter-set.js';
@@ -38,7 +39,7 @@ export class RouteClaim implements OnModuleInit {
     registerPaths(host, path, bodies.labels.module);
     this.paths = new RoutePaths(config, path);
     whenAdapterSet(host, () => {
-      if (this.isOn('express')) host.httpAdapter.use(this.handle);
+      if (this.isOn('express')) useBodyClaim(host.httpAdapter, this.handle);
       if (this.isOn('fastify')) claimFastifyRoutes(host.httpAdapter.getInstance<FastifyInstance>(), this.paths, bodies);
     });
   }
@@ -48,7 +49,7 @@ export class RouteClaim implements OnModuleInit {
     if (isWithoutHttp(this.host)) return;
     const adapter: unknown = this.host.httpAdapter;
     if (isServingDirectly(adapter)) {
-      for (const path of [this.paths.single, this.paths.batch]) adapter.serveDirectly('POST', path, this.handle);
+      for (const path of [this.paths.single, this.paths.batch]) adapter.serveDirectly('POST', path);
     }
     if (this.isOn('express') || this.isOn('fastify')) return;
     const { module, many } = this.bodies.labels;
@@ -114,11 +115,7 @@ function caseVariantsOf(path: string, isCaseSensitive: boolean): string[] {
 
 /** The subset of `BrokerExpressAdapter` used here. A directly served route skips body parsers and needs no claim. */
 interface DirectlyServing {
-  serveDirectly(
-    method: string,
-    url: string,
-    passable: (request: IncomingMessage, response: ServerResponse, next: () => void) => void,
-  ): void;
+  serveDirectly(method: string, url: string): void;
 }
 
 function isServingDirectly(adapter: unknown): adapter is DirectlyServing {

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
 import type { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
-import { RoutePaths, whenAdapterSet } from '../../../common/http/index.js';
+import { RoutePaths, useBodyClaim, whenAdapterSet } from '../../../common/http/index.js';
 import { deferBody } from './request-body.js';
 
 type ExpressRequest = IncomingMessage & { readonly path: string };
@@ -31,7 +31,7 @@ export class AdminBodyClaim {
     whenAdapterSet(host, () => {
       const adapter = host.httpAdapter;
       if (adapter.getType() === 'fastify') claimOnFastify(adapter.getInstance<FastifyInstance>(), isAdmin);
-      else adapter.use(middlewareOf(isAdmin));
+      else useBodyClaim(adapter, middlewareOf(isAdmin));
     });
   }
 }

@@ -1,0 +1,16 @@
+import type { HttpServer } from '@nestjs/common';
+
+const claims = new WeakSet<object>();
+
+/**
+ * Adds Express middleware whose only effect is to keep a body away from the application's parsers. Any other middleware
+ * on all paths sends every publish through the Express router. A direct route skips the parsers, so it skips this too.
+ */
+export function useBodyClaim(adapter: HttpServer, middleware: (...args: never[]) => void): void {
+  claims.add(middleware);
+  adapter.use(middleware);
+}
+
+export function isBodyClaim(middleware: object): boolean {
+  return claims.has(middleware);
+}
