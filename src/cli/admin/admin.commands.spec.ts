@@ -546,6 +546,10 @@ describe('mmmq schedules', () => {
 
 // test/queues/operating.spec.ts runs these commands on jobs.
 describe('mmmq queues', () => {
+  it('is named in the help of mmmq jobs, where users look for it first', async () => {
+    expect(await ok('jobs --help')).toMatch(/for\s+the\s+jobs\s+of\s+a\s+queue,\s+see\s+"mmmq\s+queues"/);
+  });
+
   it('finds none, and names the queue that is missing', async () => {
     expect(await json('queues list')).toEqual({ items: [], next: null });
     const onQueue = ['show', 'schedulers', 'jobs', 'pause', 'resume'].map((verb) => `${verb} mail`);

@@ -39,7 +39,9 @@ export function addJobCommands(program: Command, commands: Commands): void {
     .option(...PER_SECOND);
   commands.define(startsJob(replaying), replay);
 
-  const jobs = program.command('jobs').description('follow and cancel redrives, discards and replays');
+  const jobs = program
+    .command('jobs')
+    .description('follow and cancel redrives, discards and replays; for the jobs of a queue, see "mmmq queues"');
   commands.define(paged(jobs.command('list').description('list jobs, newest first')), (context: Context<PageOptions>) =>
     printList(context, { path: 'jobs', columns: JOB_COLUMNS, noun: 'jobs' }),
   );
