@@ -8,7 +8,7 @@ import {
   type NestApplicationOptions,
 } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { ExpressAdapter, type NestExpressApplication } from '@nestjs/platform-express';
+import type { NestExpressApplication } from '@nestjs/platform-express';
 import { AdminServices, problemResponse } from '../broker/operations/admin/index.js';
 import { BrokerMetrics, MetricsExporter } from '../broker/operations/metrics/index.js';
 import {
@@ -18,6 +18,7 @@ import {
 } from '../broker/operations/operations-core.module.js';
 import { respond } from '../common/http/index.js';
 import { errorMessage, settingsError } from '../core/index.js';
+import { BrokerExpressAdapter } from '../express/index.js';
 
 @Module({})
 class AdminPortModule {}
@@ -55,7 +56,9 @@ export async function adminApplication(
     controllers: [...PROTECTED_CONTROLLERS, ...PUBLIC_CONTROLLERS],
     providers: CONTROLLER_DEPENDENCIES.map((provide) => ({ provide, useValue: broker.get(provide) })),
   };
-  const adapter = new ExpressAdapter();
+  // With Nest's adapter, V8 gives each request and response a new shape. After a few scrapes, Node's HTTP code would
+  // have seen too many shapes to optimize for any, also on the publish port.
+  const adapter = new BrokerExpressAdapter();
   adapter.get('/', (_request: unknown, response: { redirect(url: string): void }) => response.redirect('console/'));
   const app = await NestFactory.create<NestExpressApplication>(module, adapter, options);
   return app.useGlobalFilters(new ProblemFilter());
