@@ -141,7 +141,7 @@ export const LANES = {
     ],
   },
   e2e: {
-    include: ['test/e2e/', ...NEED_BUILD, ...SLOW_UNITS],
+    include: ['test/e2e/', ...specs('counts/direct-route'), ...NEED_BUILD, ...SLOW_UNITS],
     exclude: QUICK_E2E,
     gate: [
       ...specs(
@@ -169,6 +169,7 @@ export const LANES = {
       'src/local/',
       'src/producer/',
       'src/testing/',
+      'test/counts/',
       'test/package/',
     ],
     builds: ['package'],
@@ -214,7 +215,7 @@ export const LANES = {
     builds: ['package'],
   },
   queues: {
-    include: ['test/queues/'],
+    include: ['test/queues/', ...specs('counts/syncs')],
     exclude: [POSTGRES_SPECS],
     gate: specs('queues/model', 'queues/crash-sweep', 'queues/differential'),
     covers: [
@@ -227,6 +228,7 @@ export const LANES = {
       'src/producer/',
       'src/testing/',
       'test/cluster/',
+      'test/counts/',
       'test/crash/',
       'test/queues/',
     ],
@@ -261,6 +263,7 @@ export const LANES = {
       'src/producer/',
       'src/testing/',
       'test/cluster/',
+      'test/counts/',
       'test/crash/',
       'test/inbox/',
       'test/kafka/support/',

@@ -28,7 +28,7 @@ const TRACED_CALLS = [
  * Returns the wrapper command that traces a program to a file. The program keeps its PID, so signals reach it and not
  * strace.
  */
-export function straceCommand(traceFile: string): string[] {
+export function straceCommand(traceFile: string, calls = TRACED_CALLS): string[] {
   // -D: the tracer is a grandchild; -yy: show descriptor paths and connections; -s: do not truncate data; -q: no attach
   // messages.
   return [
@@ -40,12 +40,36 @@ export function straceCommand(traceFile: string): string[] {
     '-s',
     '65536',
     '-e',
-    `trace=${TRACED_CALLS}`,
+    `trace=${calls}`,
     '-e',
     'signal=none',
     '-o',
     traceFile,
   ];
+}
+
+/** Like {@link straceCommand}, but stops the program only at the calls that {@link countSyncs} needs. */
+export function syncTraceCommand(traceFile: string): string[] {
+  const calls = 'openat,fsync,fdatasync,write,writev,pwrite64,pwritev,pwritev2';
+  return [...straceCommand(traceFile, calls), '--seccomp-bpf', '-s', '0'];
+}
+
+/**
+ * Counts the syncs of a running program so far. A write to a descriptor opened with O_DSYNC or O_SYNC is one too.
+ * strace records a call before the program continues, so a sync that precedes a received response is always counted.
+ */
+export async function countSyncs(traceFile: string): Promise<number> {
+  const trace = await readFile(traceFile, 'latin1');
+  const isWriteThrough = new Map<string, boolean>();
+  let count = 0;
+  // The last line may be incomplete.
+  for (const { name, target, text, result } of parseTrace(trace.slice(0, trace.lastIndexOf('\n') + 1))) {
+    if (name === 'openat') isWriteThrough.set(String(result), /O_D?SYNC/.test(text));
+    else if (name.endsWith('sync')) count += 1;
+    // A socket or pipe may reuse the number of a closed file.
+    else if (target.startsWith('/') && isWriteThrough.get(text.slice(0, text.indexOf('<'))) === true) count += 1;
+  }
+  return count;
 }
 
 /** Returns why strace cannot be used on this machine, or undefined if it can. */

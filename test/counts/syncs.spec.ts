@@ -1,0 +1,56 @@
+import { join } from 'node:path';
+import { beforeEach, describe, expect, it } from '@jest/globals';
+import { brokerProcesses } from '../support/broker-process.js';
+import type { NodeProcessOptions } from '../support/node-process.js';
+import { countSyncs, straceProblem, syncTraceCommand } from '../support/system-call-trace.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+import { costsOf, operationsAt, preload, programs, publishesTo } from './support/programs.js';
+
+/**
+ * A group commit syncs a segment and its index. A bulk, a batch and a set of concurrent calls each have 64 jobs or
+ * messages.
+ */
+const JOBS = { add: 2, concurrentAdds: 2, bulk: 2, take: 2, complete: 2, process: 2 };
+const MESSAGES = { publish: 2, concurrentPublishes: 2, batch: 2 };
+
+const problem = straceProblem();
+const describeTraced = problem === undefined ? describe : describe.skip;
+
+const brokers = brokerProcesses();
+const start = programs();
+const newDirectory = temporaryDirectories();
+const nodeArguments = preload('no-timers');
+let cwd: string;
+let traced: NodeProcessOptions;
+
+beforeEach(async () => {
+  cwd = await newDirectory();
+  // strace cannot see file operations that Node submits through io_uring.
+  traced = { cwd, nodeArguments, under: syncTraceCommand(join(cwd, 'trace')), env: { UV_USE_IO_URING: '0' } };
+});
+
+const syncs = (): Promise<number> => countSyncs(join(cwd, 'trace'));
+
+describeTraced(`syncs${problem === undefined ? '' : ` (skipped: ${problem})`}`, () => {
+  it('per publish and per job through the standalone broker', async () => {
+    const broker = await brokers.start(traced);
+    expect(await costsOf(publishesTo(broker.url), syncs)).toEqual(MESSAGES);
+    const url = await start('operations', { queues: { url: broker.url } }, { cwd, nodeArguments });
+    expect(await costsOf(operationsAt(url, Object.keys(JOBS)), syncs)).toEqual(JOBS);
+  });
+
+  it('per publish to an embedded broker', async () => {
+    const url = await start('embedded', {}, traced);
+    expect(await costsOf(publishesTo(url), syncs)).toEqual(MESSAGES);
+  });
+
+  it('per publish of LocalModule', async () => {
+    const url = await start('operations', { local: {} }, traced);
+    expect(await costsOf(operationsAt(url, Object.keys(MESSAGES)), syncs)).toEqual(MESSAGES);
+  });
+
+  it('per job of BullMQ on a directory', async () => {
+    const url = await start('operations', { queues: { dir: 'data' } }, traced);
+    expect(await costsOf(operationsAt(url, Object.keys(JOBS)), syncs)).toEqual(JOBS);
+  });
+});
