@@ -1,5 +1,9 @@
 /** End-to-end specs that are quick enough for `npm test`, so that it covers a real publish and delivery. */
 const QUICK_E2E = ['test/e2e/consumer-delivery.spec.ts', 'test/e2e/health.spec.ts'];
+/** Specs of job queues that need no build and no server, so that `npm test` covers their rules and their protocol. */
+const QUICK_QUEUES = ['behaviour', 'cancel', 'groups', 'protocol', 'schedulers', 'suspects'].map(
+  (name) => `test/queues/${name}.spec.ts`,
+);
 /** Specs next to the source that run the built package in a child process. */
 const NEED_BUILD = ['src/cli/main.spec.ts', 'src/common/telemetry/safe.logger.spec.ts'];
 /** Specs next to the source that damage files in many ways, which takes too long for `npm test`. */
@@ -53,6 +57,7 @@ export const SLOW_SPECS = specs(
   'package/package',
   'queues/faults',
   'queues/faults.postgres',
+  'queues/processes',
   'site/site',
 );
 
@@ -118,6 +123,7 @@ export const LANES = {
       'test/lanes/',
       'test/mutants/',
       ...QUICK_E2E,
+      ...QUICK_QUEUES,
     ],
     exclude: [
       ...NEED_BUILD,
@@ -216,8 +222,17 @@ export const LANES = {
   },
   queues: {
     include: ['test/queues/', ...specs('counts/syncs')],
-    exclude: [POSTGRES_SPECS],
-    gate: specs('queues/model', 'queues/crash-sweep', 'queues/differential'),
+    exclude: [...QUICK_QUEUES, POSTGRES_SPECS],
+    gate: specs(
+      'queues/model',
+      'queues/crash-sweep',
+      'queues/differential',
+      'queues/damage',
+      'queues/kill',
+      'queues/processes',
+      'queues/broker',
+      'queues/feed',
+    ),
     covers: [
       'src/queues/',
       'src/engines/memory/',
@@ -244,6 +259,7 @@ export const LANES = {
       'inbox/inbox.postgres',
       'outbox/append',
       'outbox/relay',
+      'queues/nodes.postgres',
       'e2e/delivery',
     ),
     covers: [

@@ -46,6 +46,13 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'void [lostAt, skipLostIds];',
   ),
   mutant(
+    'a repeated job call runs again',
+    'protocol',
+    'queue-store',
+    'this.#receipts.once(tx, queue, callId, apply)',
+    'apply(tx)',
+  ),
+  mutant(
     "a blocked event loop counts against a job's lock",
     'outages',
     'running-clock',
