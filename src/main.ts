@@ -1,21 +1,17 @@
 import { StopSignals } from './server/stop-signals.js';
 import { enlargeThreadPool } from './server/thread-pool.js';
 
-/**
- * Node opens all of a program's modules concurrently: about 300 files, where the limit may be 256. Loading them in
- * stages limits that to the largest stage.
- */
-const PRELOAD_STAGES = [
-  'reflect-metadata',
-  '@nestjs/common',
-  '@nestjs/core',
-  './message/index.js',
-  './broker/settings/standalone/index.js',
-  './broker/storage/index.js',
-];
-
 enlargeThreadPool();
 const signals = new StopSignals();
-for (const stage of PRELOAD_STAGES) await import(stage);
+
+// Node opens all of a program's modules concurrently: about 300 files after `nest start`, where the limit may be 256.
+// Loading them in stages limits that to the largest stage. Each name is a literal, so that the build can follow it.
+await import('reflect-metadata');
+await import('@nestjs/common');
+await import('@nestjs/core');
+await import('./message/index.js');
+await import('./broker/settings/standalone/index.js');
+await import('./broker/storage/index.js');
+
 const { runBroker } = await import('./server/broker.process.js');
 await runBroker(signals);
