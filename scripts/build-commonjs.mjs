@@ -3,10 +3,10 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } fro
 import { dirname, join, posix } from 'node:path';
 import { transformSync } from '@swc/core';
 
-/** Programs and the browser's files. Nothing requires them, and the programs use top-level await. */
+/** Programs and the browser's files. Nothing requires them. */
 const NOT_LIBRARY = /^(cjs\/|cli\/|console\/|server\/|main\.|app\.module\.)/;
 const COPIED = /\.(d\.c?ts|cjs|json)$/;
-const PACKAGE_IMPORT = /\bimport\('((?:@[\w.-]+\/)?\w[\w.-]*)(\/[^']*)?'\)/g;
+const PACKAGE_IMPORT = /\bimport\("((?:@[\w.-]+\/)?\w[\w.-]*)(\/[^"]*)?"\)/g;
 const IMPORT_ESM = 'import-esm.cjs';
 
 const SWC_OPTIONS = {
@@ -15,11 +15,12 @@ const SWC_OPTIONS = {
   module: { type: 'commonjs', importInterop: 'node' },
 };
 
-export function buildCommonJs(root) {
+/** @param modules the library's files in dist/. The programs use top-level await, which CommonJS lacks. */
+export function buildCommonJs(root, modules) {
   const [from, to] = [join(root, 'dist'), join(root, 'dist/cjs')];
   for (const found of readdirSync(from, { recursive: true })) {
     const file = found.replaceAll('\\', '/');
-    if (NOT_LIBRARY.test(file) || !(COPIED.test(file) || file.endsWith('.js'))) continue;
+    if (NOT_LIBRARY.test(file) || !(COPIED.test(file) || modules.includes(file))) continue;
     mkdirSync(dirname(join(to, file)), { recursive: true });
     if (COPIED.test(file)) copyFileSync(join(from, file), join(to, file));
     else writeFileSync(join(to, file), converted(root, file, readFileSync(join(from, file), 'utf8')));
@@ -41,7 +42,7 @@ function isEsModule(root, name) {
   try {
     return JSON.parse(readFileSync(join(root, 'node_modules', name, 'package.json'), 'utf8')).type === 'module';
   } catch {
-    // A built-in module, or an example in a comment.
+    // A built-in module.
     return false;
   }
 }

@@ -1,8 +1,9 @@
-// Builds dist/: the ES modules, their CommonJS copy, and the web console.
+// Builds dist/: the bundled ES modules, their CommonJS copy, and the web console.
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildCommonJs } from './build-commonjs.mjs';
+import { bundle } from './bundle.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -14,5 +15,5 @@ function run(program, ...words) {
 }
 
 run('@nestjs/cli/bin/nest.js', 'build');
-buildCommonJs(root);
+buildCommonJs(root, await bundle(root));
 run('vite/bin/vite.js', 'build', 'src/console');

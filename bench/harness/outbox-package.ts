@@ -3,7 +3,6 @@ import { PACKAGE_DIST } from './package-dist.js';
 
 type Database = typeof import('../../dist/outbox/index.js');
 type Relay = typeof import('../../dist/outbox/relay/index.js');
-type Migrate = typeof import('../../dist/outbox/migrate.js');
 type Claims = typeof import('../../dist/outbox/relay/sql/claim.statement.js');
 type Outcomes = typeof import('../../dist/outbox/relay/sql/outcome.statement.js');
 type Promotions = typeof import('../../dist/outbox/relay/sql/promote.statement.js');
@@ -13,9 +12,8 @@ type Promotions = typeof import('../../dist/outbox/relay/sql/promote.statement.j
  */
 const DIST = join(PACKAGE_DIST, 'outbox');
 
-export const { OutboxDatabase } = (await import(join(DIST, 'index.js'))) as Database;
+export const { migrateOutbox, OutboxDatabase } = (await import(join(DIST, 'index.js'))) as Database;
 export const { Relay } = (await import(join(DIST, 'relay/index.js'))) as Relay;
-export const { migrateOutbox } = (await import(join(DIST, 'migrate.js'))) as Migrate;
 export const { claimSize, claimStatement } = (await import(join(DIST, 'relay/sql/claim.statement.js'))) as Claims;
 export const { outcomeStatement } = (await import(join(DIST, 'relay/sql/outcome.statement.js'))) as Outcomes;
 export const { promoteStatement } = (await import(join(DIST, 'relay/sql/promote.statement.js'))) as Promotions;

@@ -1,10 +1,13 @@
+import { existsSync } from 'node:fs';
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from '@jest/globals';
 import { transformSync } from '@swc/core';
 import { firstExample } from '../package/guide-examples.js';
-import { REPOSITORY } from '../package/installed-package.js';
-import { nodeProcesses } from '../support/node-process.js';
+import { link, REPOSITORY } from '../package/installed-package.js';
+import { builtFiles, DIST, modulesIn } from '../support/built-package.js';
+import { type NodeProcessOptions, nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 
 /** What the example loads beyond an empty Nest application. Before you add one, see "Loading" in ARCHITECTURE.md. */
@@ -49,6 +52,13 @@ const EMPTY_APPLICATION = `
   await NestFactory.createApplicationContext(AppModule);
   console.log('started');`;
 
+const JOB_ON_DIRECTORY = `
+  import { Queue, Worker } from 'bullmq';
+  import { mmmqConnection } from 'mmmq/bullmq';
+  const connection = mmmqConnection({ dir: 'data' });
+  new Worker('mail', async () => undefined, { connection }).on('completed', () => console.log('completed'));
+  await new Queue('mail', { connection }).add('welcome', {});`;
+
 /**
  * The debugger reports every script, whether it is imported or required. It must listen from the start, because garbage
  * collection removes a script that has run.
@@ -74,14 +84,19 @@ async function scriptsOf(source: string, output: RegExp): Promise<string[]> {
   const cwd = await newDirectory();
   await mkdir(join(cwd, 'node_modules'));
   await symlink(REPOSITORY, join(cwd, 'node_modules/mmmq'));
-  await symlink(join(REPOSITORY, 'node_modules/@nestjs'), join(cwd, 'node_modules/@nestjs'));
+  for (const name of ['@nestjs', 'bullmq']) await link(cwd, name);
   const { code } = transformSync(source, {
     swcrc: false,
     jsc: { target: 'es2023', parser: { syntax: 'typescript', decorators: true } },
   });
   await writeFile(join(cwd, 'main.mjs'), code);
+  return scriptsOfProgram(join(cwd, 'main.mjs'), { cwd }, output);
+}
+
+async function scriptsOfProgram(main: string, options: NodeProcessOptions, output: RegExp): Promise<string[]> {
+  const { cwd } = options;
   await writeFile(join(cwd, 'list.mjs'), LIST_SCRIPTS);
-  const program = start(join(cwd, 'main.mjs'), { cwd, nodeArguments: ['--import', './list.mjs'] });
+  const program = start(main, { ...options, nodeArguments: ['--import', './list.mjs'] });
   await program.printed(output);
   expect(await program.end('SIGUSR2')).toEqual({ code: 0, signal: null });
   return JSON.parse(await readFile(join(cwd, 'scripts.json'), 'utf8')) as string[];
@@ -91,14 +106,73 @@ function packagesOf(urls: readonly string[]): string[] {
   return [...new Set(urls.flatMap((url) => /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(url)?.[1] ?? []))];
 }
 
-describe("the README's example", () => {
-  it('starts, and delivers a message, with only the packages and folders that it needs', async () => {
+function ownFilesOf(urls: readonly string[]): string[] {
+  const paths = urls.map((url) => (url.startsWith('file:') ? fileURLToPath(url) : url));
+  return [...new Set(paths.filter((path) => path.startsWith(`${DIST}/`)))];
+}
+
+/** Those of the folders that have code in the files. */
+function foldersIn(files: readonly string[], folders: readonly string[]): string[] {
+  const modules = files.flatMap(modulesIn);
+  return folders.filter((folder) => modules.some((path) => path.startsWith(`${folder}/`)));
+}
+
+interface Load {
+  /** Each file costs time and memory at every start. See "Loading" in ARCHITECTURE.md before you raise this. */
+  readonly maxFiles: number;
+  readonly used: readonly string[];
+  readonly unused: readonly string[];
+}
+
+function expectLoad(urls: readonly string[], { maxFiles, used, unused }: Load): void {
+  // A folder that has moved, or that the build does not mark, would always look unused.
+  expect(unused.filter((folder) => !existsSync(join(REPOSITORY, 'src', folder)))).toEqual([]);
+  expect(foldersIn(builtFiles(), unused)).toEqual(unused);
+
+  const files = ownFilesOf(urls);
+  expect(foldersIn(files, [...used, ...unused])).toEqual(used);
+  expect(files.length).toBeLessThanOrEqual(maxFiles);
+}
+
+describe('a start of the built package', () => {
+  it("loads only the packages, folders and files that the README's example needs to deliver a message", async () => {
     const ofNest = packagesOf(await scriptsOf(EMPTY_APPLICATION, /started/));
     const scripts = await scriptsOf(await firstExample('README.md', 'ts'), /mailing order 7/);
 
     const added = packagesOf(scripts).filter((name) => !ofNest.includes(name));
     expect(added.toSorted()).toEqual(PACKAGES.toSorted());
-    const isLoaded = (folder: string): boolean => scripts.some((url) => url.includes(`/dist/${folder}/`));
-    expect(['local', ...UNUSED_FOLDERS].filter(isLoaded)).toEqual(['local']);
+    expectLoad(scripts, { maxFiles: 40, used: ['local', 'engines/file'], unused: UNUSED_FOLDERS });
+  });
+
+  it('loads neither Nest nor the broker to run a job on a directory', async () => {
+    const scripts = await scriptsOf(JOB_ON_DIRECTORY, /completed/);
+
+    expect(packagesOf(scripts).filter((name) => name.startsWith('@nestjs/'))).toEqual([]);
+    expectLoad(scripts, {
+      maxFiles: 20,
+      used: ['bullmq', 'queues', 'engines/file'],
+      unused: ['broker', 'bullmq/import', 'consumer', 'engines/kafka', 'engines/postgres', 'kafka', 'producer'],
+    });
+  });
+
+  it('loads no other engine and no other command for the standalone broker', async () => {
+    const options = { cwd: await newDirectory(), arguments: ['start', '--port', '0'] };
+    const scripts = await scriptsOfProgram(join(DIST, 'cli/main.js'), options, /mmmq is ready/);
+
+    expectLoad(scripts, {
+      maxFiles: 42,
+      used: ['server', 'broker/operations', 'engines/file'],
+      unused: [
+        'broker/migration',
+        'bullmq',
+        'cli/admin',
+        'engines/kafka',
+        'engines/postgres',
+        'inbox',
+        'kafka',
+        'outbox',
+        'queues',
+      ],
+    });
   });
 });

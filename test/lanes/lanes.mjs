@@ -159,6 +159,7 @@ export const LANES = {
         'e2e/access',
         'e2e/producer',
         'e2e/light-start',
+        'e2e/bundle',
       ),
       ...SLOW_UNITS,
     ],

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { builtFiles, modulesIn } from '../support/built-package.js';
 import { nodeProcesses, type NodeProcess, type NodeProcessOptions } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { TestConsumer } from '../support/test-consumer.js';
@@ -89,8 +90,12 @@ describe('the mmmq command, with only what "npm install mmmq" installs', () => {
   });
 
   it('does not load the server for another command', async () => {
-    for (const path of ['main.js', 'app.module.js', 'server/broker.process.js'])
-      await rm(join(unpacked, 'dist', path), { recursive: true });
+    const server = ['main.js', 'app.module.js', 'server/broker.process.js'];
+    const files = builtFiles(join(unpacked, 'dist')).filter((file) =>
+      modulesIn(file).some((path) => server.includes(path)),
+    );
+    expect(files.flatMap(modulesIn)).toEqual(expect.arrayContaining(server));
+    for (const file of files) await rm(file);
     const help = mmmq(['--help']);
     expect((await help.ended()).code).toBe(0);
     expect(help.output).toMatch(/start[^]*init[^]*verify/);
