@@ -1,4 +1,12 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { HttpServer } from '@nestjs/common';
+
+/** Express sets `path` to the path it routes by, without the query. */
+type Middleware = (
+  request: IncomingMessage & { readonly path: string },
+  response: ServerResponse,
+  next: () => void,
+) => void;
 
 const claims = new WeakSet<object>();
 
@@ -6,7 +14,7 @@ const claims = new WeakSet<object>();
  * Adds Express middleware whose only effect is to keep a body away from the application's parsers. Any other middleware
  * on all paths sends every publish through the Express router. A direct route skips the parsers, so it skips this too.
  */
-export function useBodyClaim(adapter: HttpServer, middleware: (...args: never[]) => void): void {
+export function useBodyClaim(adapter: HttpServer, middleware: Middleware): void {
   claims.add(middleware);
   adapter.use(middleware);
 }
