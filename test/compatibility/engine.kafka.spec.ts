@@ -7,7 +7,7 @@ import { KafkaCluster } from '../kafka-cluster/index.js';
 import { GroupAdmin } from '../kafka/support/group-admin.js';
 import { openTransport, writeRecords } from '../kafka/support/raw-client.js';
 import { kafkaOptionsOf, newNamespace } from '../support/kafka-engine.js';
-import { eventually, readFixture } from './fixture.js';
+import { ENGINE_RELEASES, eventually, readFixture, succeeds } from './fixture.js';
 import { itContinuesTheKilledBroker } from './killed-broker.js';
 
 interface StoredTopic {
@@ -17,17 +17,16 @@ interface StoredTopic {
 }
 
 /** Topics and groups are named without their namespace. */
-const { topics, groups } = readFixture<{
-  topics: Record<string, StoredTopic>;
-  groups: Record<string, CommittedOffset[]>;
-}>('e32ff646/kafka-records.json');
+interface StoredNamespace {
+  readonly topics: Record<string, StoredTopic>;
+  readonly groups: Record<string, CommittedOffset[]>;
+}
 
 const CONFIGS = { 'retention.ms': '-1', 'retention.bytes': '-1' };
 
-const succeeds = async (request: Promise<unknown>) => (await Promise.allSettled([request]))[0].status === 'fulfilled';
-
 /** Writes the records at their offsets, and the commits. Kafka chooses topic ids, so only those differ in the bytes. */
-async function restore(transport: KafkaTransport, namespace: string): Promise<void> {
+async function restore(transport: KafkaTransport, namespace: string, commit: string): Promise<void> {
+  const { topics, groups } = readFixture<StoredNamespace>(`${commit}/kafka-records.json`);
   const reader = new KafkaReader(transport);
   const newIds = new Map<string, string>();
   for (const [suffix, { topicId }] of Object.entries(topics)) {
@@ -54,7 +53,7 @@ async function restore(transport: KafkaTransport, namespace: string): Promise<vo
     const coordinator = new GroupAdmin(transport, namespace + suffix);
     // A new cluster creates its offsets topic on the first request.
     await eventually(() => succeeds(coordinator.committed()));
-    await coordinator.commitWhileEmpty(commits.map((commit) => ({ ...commit, topic: namespace + commit.topic })));
+    await coordinator.commitWhileEmpty(commits.map((each) => ({ ...each, topic: namespace + each.topic })));
   }
 }
 
@@ -62,15 +61,15 @@ async function restore(transport: KafkaTransport, namespace: string): Promise<vo
 let cluster: KafkaCluster | undefined;
 afterAll(() => cluster?.close());
 
-describe('a Kafka namespace that release e32ff646 left after kill -9', () => {
-  itContinuesTheKilledBroker('e32ff646/kafka-engine.json', async () => {
+describe.each(ENGINE_RELEASES)('a Kafka namespace that release %s left after kill -9', (commit) => {
+  itContinuesTheKilledBroker(`${commit}/kafka-engine.json`, async () => {
     const shared = process.env['MMMQ_TEST_KAFKA_SERVER'];
-    if (shared === undefined) cluster = await KafkaCluster.start();
+    if (shared === undefined) cluster ??= await KafkaCluster.start();
     const servers = cluster?.bootstrapServers ?? [shared as string];
     const namespace = newNamespace();
     const transport = await openTransport(servers);
     try {
-      await restore(transport, namespace);
+      await restore(transport, namespace, commit);
     } finally {
       await transport.close();
     }

@@ -1,8 +1,10 @@
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
-import { loadDump } from './database-dump.js';
+import { restoreBroker } from './database-dump.js';
+import { ENGINE_RELEASES } from './fixture.js';
 import { itContinuesTheKilledBroker } from './killed-broker.js';
+import { itContinuesTheRetries } from './waiting-retries.js';
 
 let server: PostgresServer;
 beforeAll(async () => {
@@ -10,18 +12,29 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-describe('a PostgreSQL schema that release e32ff646 left after kill -9', () => {
+describe.each(ENGINE_RELEASES)('a PostgreSQL schema that release %s left after kill -9', (commit) => {
   let url: string;
-  const broker = itContinuesTheKilledBroker('e32ff646/postgres-engine.json', async () => {
-    url = await server.createDatabase();
-    await loadDump(url, 'e32ff646/postgres-engine.sql');
-    // The killed node's lease must have expired, even if this machine's clock is behind that of the dump.
-    await sql(url, 'UPDATE mmmq_broker.nodes SET expires_at = least(expires_at, now())');
-    return { engine: 'postgres', postgres: { url, timeoutMs: 30_000, leaseMs: 60_000 } };
+  const broker = itContinuesTheKilledBroker(`${commit}/postgres-engine.json`, async () => {
+    const options = await restoreBroker(server, `${commit}/postgres-engine.sql`);
+    url = options.postgres.url;
+    return options;
   });
 
   it('publishes the message that a transaction had staged, once', async () => {
     await untilTrue(async () => (await sql(url, 'SELECT FROM mmmq_broker.staged')).length === 0);
     expect(await broker.messagesOf('stock.held')).toEqual([expect.stringContaining('"id":"staged","content":1')]);
+  });
+});
+
+describe('the waiting retries that release 980e7da0 left in PostgreSQL after kill -9', () => {
+  const broker = itContinuesTheRetries('980e7da0/postgres-retries.json', () =>
+    restoreBroker(server, '980e7da0/postgres-retries.sql.gz'),
+  );
+
+  it('holds new topics for a declared dispatcher that no node runs', async () => {
+    await broker.call('POST', 'messages', { topic: 'invoice.sent', content: 1 });
+    expect(await broker.call('GET', 'admin/v1/topics/invoice.sent')).toMatchObject({
+      heldBy: [{ name: 'absent', offset: 0 }],
+    });
   });
 });

@@ -7,7 +7,7 @@ import { loadSettings } from '../../src/broker/settings/standalone/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { readFixture, RELEASES } from './fixture.js';
+import { ENGINE_RELEASES, readFixture, RELEASES } from './fixture.js';
 
 interface PublicNames {
   readonly subpaths: string[];
@@ -37,13 +37,21 @@ const missingFrom = (actual: string[], expected: string[]) => expected.filter((n
 
 /**
  * Some settings exclude each other, so a release may need several files to cover them all. Each file leaves out the
- * names that match `without`. `target` needs a Kafka cluster, and the type DispatcherDefinition covers its name.
+ * names that match `without`. The example of `target` needs a Kafka cluster, so `values` replaces it.
  */
-const SETTINGS_FILES: Record<string, { without: RegExp; engine?: string }[]> = {
+const SETTINGS_FILES: Record<string, { without: RegExp; engine?: string; values?: Record<string, unknown> }[]> = {
   '5ef043d': [{ without: /\.target$/ }],
   e32ff646: [
     { without: /\.postgres\.|dispatchers\[\]\.(target$|url$|ca-secret$|rate\.)|\.jwks-file$/ },
     { without: /\.(storage|segment)\.|dispatchers\[\]\.(target$|host$|batch\.)|\.jwks-url$/, engine: 'postgres' },
+  ],
+  '980e7da0': [
+    { without: /\.postgres\.|dispatchers\[\]\.(target$|url$|ca-secret$|rate\.|job\.)|\.jwks-file$/ },
+    { without: /\.(storage|segment)\.|dispatchers\[\]\.(target$|host$|batch\.|job\.)|\.jwks-url$/, engine: 'postgres' },
+    {
+      without: /^(?!mmmq\.dispatchers\[\]\.(name$|patterns$|target$|job\.))/,
+      values: { 'mmmq.dispatchers[].target': 'queue:mail' },
+    },
   ],
 };
 
@@ -91,14 +99,15 @@ describe.each(RELEASES)('the public names of release $commit', ({ commit, folder
     expect(missingFrom(listed, flags)).toEqual([]);
   });
 
-  it.each(SETTINGS_FILES[commit] ?? [])('accepts every setting in settings file %#', async ({ without, engine }) => {
+  it.each(SETTINGS_FILES[commit] ?? [])('accepts every setting in settings file %#', async (file) => {
+    const { without, engine, values } = file;
     const document = {};
     for (const { name, value } of released.settings.filter((setting) => !without.test(setting.name))) {
       const keys = name.replaceAll('[]', '.0').split('.');
       let parent: Record<string, unknown> = document;
       keys.forEach((key, index) => {
         const next = keys[index + 1];
-        parent[key] ??= next === undefined ? (VALUES[name] ?? value) : next === '0' ? [] : {};
+        parent[key] ??= next === undefined ? (values?.[name] ?? VALUES[name] ?? value) : next === '0' ? [] : {};
         parent = parent[key] as Record<string, unknown>;
       });
     }
@@ -118,13 +127,13 @@ describe.each(RELEASES)('the public names of release $commit', ({ commit, folder
   });
 });
 
-describe('the HTTP names of release e32ff646', () => {
-  const { routes, metrics } = readFixture<{ routes: string[]; metrics: string[] }>('e32ff646/http-names.json');
+describe.each(ENGINE_RELEASES)('the HTTP names of release %s', (commit) => {
+  const { routes, metrics } = readFixture<{ routes: string[]; metrics: string[] }>(`${commit}/http-names.json`);
   const withoutParameterNames = (route: string) => route.replaceAll(/:\w+/g, ':');
 
   it('keeps every route, and the name and type of every broker metric', async () => {
     const { app, url } = await brokerApplication({
-      broker: { storage: { rootDir: await temporaryDirectory() } },
+      broker: { storage: { rootDir: await temporaryDirectory() }, queues: { serve: true } },
       metadata: { imports: [HealthModule, OperationsModule.forRoot({ guards: [{ canActivate: () => true }] })] },
     });
     try {

@@ -1,23 +1,25 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, describe, expect, it } from '@jest/globals';
+import { describe, expect, it } from '@jest/globals';
 import { mmmq } from '../support/recording-terminal.js';
-import { copyFixture } from './fixture.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+import { copyFixture, ENGINE_RELEASES } from './fixture.js';
 import { itContinuesTheKilledBroker } from './killed-broker.js';
+import { itContinuesTheRetries } from './waiting-retries.js';
 
-let parent: string | undefined;
-afterAll(() => parent && rm(parent, { recursive: true, force: true }));
+const temporaryDirectory = temporaryDirectories();
+const copy = async (name: string) => copyFixture(name, await temporaryDirectory());
 
-async function copy(name: string): Promise<string> {
-  parent ??= await mkdtemp(join(tmpdir(), 'mmmq-test-'));
-  return copyFixture('e32ff646/file-engine', join(parent, name));
-}
-
-describe('a data directory that release e32ff646 left after kill -9', () => {
-  itContinuesTheKilledBroker('e32ff646/file-engine.json', async () => ({ storage: { rootDir: await copy('data') } }));
+describe.each(ENGINE_RELEASES)('a data directory that release %s left after kill -9', (commit) => {
+  itContinuesTheKilledBroker(`${commit}/file-engine.json`, async () => ({
+    storage: { rootDir: await copy(`${commit}/file-engine`) },
+  }));
 
   it('passes verify before recovery', async () => {
-    expect(await mmmq(['verify', await copy('unopened')])).toMatchObject({ code: 0 });
+    expect(await mmmq(['verify', await copy(`${commit}/file-engine`)])).toMatchObject({ code: 0 });
   });
+});
+
+describe('the waiting retries that release 980e7da0 left in a directory after kill -9', () => {
+  itContinuesTheRetries('980e7da0/file-retries.json', async () => ({
+    storage: { rootDir: await copy('980e7da0/file-retries') },
+  }));
 });

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
-import { cp } from 'node:fs/promises';
+import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import type { INestApplication } from '@nestjs/common';
 import { TopicQueueService } from '../../src/index.js';
 import { until } from '../support/until.js';
@@ -12,7 +13,11 @@ export type Topics = Record<string, string[]>;
 export const RELEASES = [
   { commit: '5ef043d', folder: '.' },
   { commit: 'e32ff646', folder: 'e32ff646' },
+  { commit: '980e7da0', folder: '980e7da0' },
 ];
+
+/** The releases that have engines and an admin API. Their folders have their names. */
+export const ENGINE_RELEASES = RELEASES.slice(1).map(({ commit }) => commit);
 
 /** As a maximum age, it keeps the fixtures from expiring as the calendar advances. */
 export const CENTURY_MS = 100 * 365 * 86_400_000;
@@ -21,9 +26,18 @@ export const fixturePath = (name: string): string => join(import.meta.dirname, '
 
 export const readFixture = <T>(name: string): T => JSON.parse(readFileSync(fixturePath(name), 'utf8')) as T;
 
-/** Copies a fixture directory, because opening it changes its files. @returns the destination */
+/**
+ * Copies a fixture directory, because opening it changes its files, and unpacks the compressed ones.
+ * @returns the destination
+ */
 export async function copyFixture(name: string, destination: string): Promise<string> {
   await cp(fixturePath(name), destination, { recursive: true });
+  for (const file of await readdir(destination, { recursive: true })) {
+    if (!file.endsWith('.gz')) continue;
+    const path = join(destination, file);
+    await writeFile(path.slice(0, -'.gz'.length), gunzipSync(await readFile(path)));
+    await rm(path);
+  }
   return destination;
 }
 
@@ -51,3 +65,22 @@ export function withoutTimestamps(topics: Topics): Topics {
 
 /** Like `until`, with a limit that allows for a shared server on a busy machine. */
 export const eventually = (condition: () => boolean | Promise<boolean>): Promise<void> => until(condition, 60_000);
+
+export type Json = Record<string, unknown>;
+
+/** A JSON client that throws for an error status. @param url returns the URL of the broker that is running */
+export function callsTo(url: () => string) {
+  return async (method: string, path: string, body?: object | string, headers: object = {}): Promise<Json> => {
+    const response = await fetch(`${url()}/${path}`, {
+      method,
+      headers: { 'content-type': 'application/json', ...headers },
+      body: typeof body === 'object' ? JSON.stringify(body) : body,
+    });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${method} ${path} responded with ${response.status}: ${text}`);
+    return JSON.parse(text || '{}') as Json;
+  };
+}
+
+export const succeeds = async (request: Promise<unknown>): Promise<boolean> =>
+  (await Promise.allSettled([request]))[0].status === 'fulfilled';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it } from '@jest/globals';
 import { DelayService, DispatcherModule, OperationsModule, type BrokerOptions } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { TestConsumer } from '../support/test-consumer.js';
-import { CENTURY_MS, eventually, readFixture, type Topics } from './fixture.js';
+import { callsTo, CENTURY_MS, eventually, type Json, readFixture, type Topics } from './fixture.js';
 
 /** What the release's API showed before the kill. generator/broker-state.mjs has the steps that led to it. */
 interface LastState {
@@ -15,8 +15,6 @@ interface LastState {
   readonly jobs: [replay: { id: string }, ...finished: object[]];
   readonly audit: object[];
 }
-
-type Json = Record<string, unknown>;
 
 /**
  * Declares the tests that every engine's fixture must pass. They share one broker, and none changes what another reads.
@@ -32,16 +30,7 @@ export function itContinuesTheKilledBroker(
   let app: INestApplication | undefined;
   let url: string;
 
-  async function call(method: string, path: string, body?: object | string, headers: object = {}): Promise<Json> {
-    const response = await fetch(`${url}/${path}`, {
-      method,
-      headers: { 'content-type': 'application/json', ...headers },
-      body: typeof body === 'object' ? JSON.stringify(body) : body,
-    });
-    const text = await response.text();
-    if (!response.ok) throw new Error(`${method} ${path} responded with ${response.status}: ${text}`);
-    return JSON.parse(text || '{}') as Json;
-  }
+  const call = callsTo(() => url);
   const get = (path: string) => call('GET', `admin/v1/${path}`);
   const list = async (path: string) => (await get(path))['items'] as Json[];
   const messagesOf = async (topic: string) =>

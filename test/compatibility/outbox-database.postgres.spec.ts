@@ -23,8 +23,9 @@ interface OutboxFixture {
   readonly topics: { orders: string[]; mails: string[] };
 }
 
-/** The migrations that each release's dump already has. */
+/** The migrations that each release's dump already has. A release without a new migration has no dump. */
 const APPLIED: Record<string, string[]> = { '5ef043d': ['0001_outbox'], e32ff646: ['0001_outbox', '0002_cdc'] };
+const DUMPED = RELEASES.filter(({ commit }) => commit in APPLIED);
 const temporaryDirectory = temporaryDirectories();
 
 /**
@@ -53,7 +54,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-describe.each(RELEASES)('an outbox database written by release $commit', ({ commit, folder }) => {
+describe.each(DUMPED)('an outbox database written by release $commit', ({ commit, folder }) => {
   const { dumpedAt, contracts, bindings, topics } = readFixture<OutboxFixture>(`${folder}/outbox.json`);
 
   it.each([false, true])('starts and relays every pending event in order (CDC migration: %s)', async (cdc) => {

@@ -4,10 +4,13 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import {
+  call,
   importDist,
   listen,
+  openKafka,
   output,
   range,
+  SETTLE_MS,
   startApplication,
   startBroker,
   until,
@@ -15,8 +18,6 @@ import {
   writeJson,
 } from './release.mjs';
 
-/** Covers the writes that the API does not report: checkpoint commits and compaction. */
-const SETTLE_MS = 3000;
 const HOUR_MS = 3_600_000;
 
 /** Leaves `lanes`, `billing` and the replay stuck, and gives `billing` three dead letters. */
@@ -28,17 +29,6 @@ function respond({ headers }, _body, response) {
   if (headers['mmmq-replay'] !== undefined) return offset < 3 ? verdict('ACK') : unavailable();
   if (headers['mmmq-dispatcher'] === 'lanes') return offset === 4 ? unavailable() : verdict('ACK');
   return offset === 6 ? unavailable() : verdict([1, 2, 4].includes(offset) ? 'NACK' : 'ACK');
-}
-
-async function call(base, method, path, body, headers = {}) {
-  const response = await fetch(`${base}/${path}`, {
-    method,
-    headers: { 'content-type': 'application/json', ...headers },
-    body: typeof body === 'object' ? JSON.stringify(body) : body,
-  });
-  const text = await response.text();
-  assert(response.ok, `${method} ${path}: ${text}`);
-  return text === '' ? undefined : JSON.parse(text);
 }
 
 /** @returns the killed broker's directory, and what its API showed last */
@@ -53,8 +43,7 @@ async function killedBroker(engine, settings = {}) {
     admin: { port: 0, 'allowed-hosts': ['127.0.0.1'] },
     ...settings,
   });
-  const adminUrl = `${/console is at (http:\/\/[\d.:]+)/.exec(broker.log())[1]}/admin/v1`;
-  const admin = (...request) => call(adminUrl, ...request);
+  const admin = (...request) => call(broker.adminUrl(), ...request);
   const list = async (path) => (await admin('GET', path)).items;
   const publish = (body) => call(broker.url, 'POST', 'messages', body);
 
@@ -143,16 +132,9 @@ export async function writeKafkaEngine() {
   const kafka = { 'bootstrap-servers': [server], 'security-profile': 'local-plaintext-v1', engine: { namespace } };
   const { state } = await killedBroker({ engine: 'kafka' }, { kafka });
 
-  const { PlatformaticKafkaProtocol } = await importDist('kafka/protocol/index.js');
   const { KafkaReader } = await importDist('kafka/fetch/index.js');
   const { GroupCoordinator } = await importDist('kafka/group/index.js');
-  const [host, port] = server.split(':');
-  const transport = await PlatformaticKafkaProtocol.open({
-    bootstrapServers: [{ host, port: Number(port) }],
-    clientId: 'fixtures',
-    connectTimeoutMs: 20_000,
-    requestTimeoutMs: 20_000,
-  });
+  const transport = await openKafka();
   const reader = new KafkaReader(transport);
   const text = (bytes) => bytes && new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
   const topics = {};
@@ -160,6 +142,10 @@ export async function writeKafkaEngine() {
     '-control-log',
     '-delay',
     '-audit',
+    // Releases after e32ff646 have this log.
+    ...((await transport.metadata([`${namespace}-retry`])).topics.get(`${namespace}-retry`)?.partitions.length
+      ? ['-retry']
+      : []),
     '.Mail.Sent',
     ...Object.keys(state.topics).map((name) => `.${name}`),
   ]) {

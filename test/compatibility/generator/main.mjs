@@ -3,13 +3,21 @@ import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { writeFileEngine, writeKafkaEngine, writePostgresEngine } from './broker-state.mjs';
 import { writeDataDirectory, writeSpool } from './directories.mjs';
+import { writeClaim, writeFrames } from './events.mjs';
+import { fixHostName } from './host-name.mjs';
 import { writeInbox } from './inbox.mjs';
-import { writePublicNames } from './names.mjs';
+import { writeJobProtocol } from './job-protocol.mjs';
+import { writeFileJobs, writePostgresJobs } from './jobs.mjs';
+import { writeKafkaCommits } from './kafka-commits.mjs';
+import { writeMigrations } from './migrations.mjs';
+import { writeHttpNames, writePublicNames } from './names.mjs';
 import { writeOutbox } from './outbox.mjs';
 import { output, withDatabase } from './release.mjs';
+import { writeFileRetries, writePostgresRetries } from './retries.mjs';
 
 const PARTS = {
   names: writePublicNames,
+  'http-names': writeHttpNames,
   'data-directory': writeDataDirectory,
   spool: writeSpool,
   outbox: () => withDatabase(writeOutbox),
@@ -17,8 +25,18 @@ const PARTS = {
   'file-engine': writeFileEngine,
   'postgres-engine': () => withDatabase(writePostgresEngine),
   'kafka-engine': writeKafkaEngine,
+  'file-jobs': writeFileJobs,
+  'postgres-jobs': () => withDatabase(writePostgresJobs),
+  'job-protocol': writeJobProtocol,
+  'file-retries': writeFileRetries,
+  'postgres-retries': () => withDatabase(writePostgresRetries),
+  'kafka-commits': writeKafkaCommits,
+  frames: writeFrames,
+  claim: writeClaim,
+  migrations: writeMigrations,
 };
 
+fixHostName();
 mkdirSync(output, { recursive: true });
 for (const part of process.argv.slice(4)) {
   assert(part in PARTS, `unknown part ${part}; choose from ${Object.keys(PARTS).join(', ')}`);

@@ -1,6 +1,17 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { cli, importDist, importFile, node, output, release, startApplication, work, writeJson } from './release.mjs';
+import {
+  cli,
+  importDist,
+  importFile,
+  node,
+  output,
+  release,
+  require,
+  startApplication,
+  work,
+  writeJson,
+} from './release.mjs';
 
 export async function writePublicNames() {
   writeFileSync(join(output, 'public-api.json'), node(join(import.meta.dirname, '../public-api.mjs'), 'list', release));
@@ -26,14 +37,14 @@ export async function writePublicNames() {
   const { ErrorCode } = await importDist('index.js');
   const subpaths = Object.keys(exports);
   writeJson('public-names.json', { subpaths, bin: Object.keys(bin), values, jsonFiles, ErrorCode, commands, settings });
-  await writeHttpNames();
 }
 
 /** The routes and the metrics of an embedded broker. */
-async function writeHttpNames() {
+export async function writeHttpNames() {
+  const options = './bullmq' in require('./package.json').exports ? { queuesPath: '/queues' } : {};
   const { BrokerModule, HealthModule, OperationsModule } = await importDist('index.js');
   const app = await startApplication([
-    BrokerModule.forRoot({ storage: { rootDir: join(work, 'http-names') } }),
+    BrokerModule.forRoot({ ...options, storage: { rootDir: join(work, 'http-names') } }),
     HealthModule,
     OperationsModule.forRoot({ guards: [{ canActivate: () => true }] }),
   ]);

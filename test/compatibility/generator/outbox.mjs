@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { importDist, startApplication, startBroker, storedMessages, until, writeDump, writeJson } from './release.mjs';
 
-const descriptor = (contractId, logicalDestination, ordering) => {
+export const descriptor = (contractId, logicalDestination, ordering) => {
   const schema = JSON.stringify({
     $schema: 'https://json-schema.org/draft/2020-12/schema',
     $id: `https://contracts.invalid/${contractId}/v1.schema.json`,
