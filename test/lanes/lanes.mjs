@@ -256,6 +256,7 @@ export const LANES = {
       'conformance/engine.postgres',
       'compatibility/engine.postgres',
       'compatibility/inbox.postgres',
+      'compatibility/jobs.postgres',
       'compatibility/outbox-database.postgres',
       'inbox/inbox.postgres',
       'outbox/append',
@@ -329,6 +330,7 @@ export const LANES = {
   kafka: {
     include: [KAFKA_SPECS, 'test/kafka-cluster/'],
     gate: specs(
+      'compatibility/consumer.kafka',
       'compatibility/engine.kafka',
       'kafka/engine-conformance.kafka',
       'kafka/module.kafka',
