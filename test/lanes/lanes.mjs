@@ -151,6 +151,7 @@ export const LANES = {
     exclude: QUICK_E2E,
     gate: [
       ...specs(
+        'counts/direct-route',
         'e2e/process',
         'e2e/publish',
         'e2e/delivery',
@@ -226,6 +227,7 @@ export const LANES = {
     exclude: [...QUICK_QUEUES, POSTGRES_SPECS],
     gate: specs(
       'queues/model',
+      'counts/syncs',
       'queues/crash-sweep',
       'queues/differential',
       'queues/damage',
@@ -254,6 +256,7 @@ export const LANES = {
     include: ['test/outbox/', 'test/postgres/', POSTGRES_SPECS],
     gate: specs(
       'conformance/engine.postgres',
+      'counts/round-trips.postgres',
       'compatibility/engine.postgres',
       'compatibility/inbox.postgres',
       'compatibility/jobs.postgres',
