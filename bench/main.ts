@@ -1,6 +1,13 @@
 import { join } from 'node:path';
 import { BENCHMARKS, DEFAULT_BENCHMARKS } from './benchmarks/index.js';
-import { benchOptions, runMain, stopOnSignals, writeResults } from './harness/command-line.js';
+import {
+  benchOptions,
+  positiveInteger,
+  runMain,
+  stopOnSignals,
+  writeResults,
+  type OwnOptions,
+} from './harness/command-line.js';
 import { warningsAbout, machineWith } from './harness/machine.js';
 import { measure, type Measured } from './harness/measured.js';
 import { printHeader, printMeasured } from './harness/report.js';
@@ -15,11 +22,26 @@ import { Workbench } from './harness/workbench.js';
 /** bench/data, relative to bench/dist. */
 const DEFAULT_DIR = join(import.meta.dirname, '../data');
 
+const SOAK_OPTIONS: OwnOptions<number | undefined> = {
+  benchmark: 'soak',
+  flags: { 'soak-seconds': { type: 'string' } },
+  usage: ['--soak-seconds <n>  duration of soak (default: 600)'],
+  parse: ({ 'soak-seconds': seconds }) =>
+    typeof seconds === 'string' ? positiveInteger('soak-seconds', seconds) * 1_000 : undefined,
+};
+
 async function main(): Promise<void> {
-  const { benchmarks, dir, json, isTiny, soakMs } = benchOptions(
+  const {
+    benchmarks,
+    dir,
+    json,
+    isTiny,
+    own: soakMs,
+  } = benchOptions(
     'npm run bench',
     BENCHMARKS.map(({ name }) => name),
     DEFAULT_DIR,
+    SOAK_OPTIONS,
     DEFAULT_BENCHMARKS.map(({ name }) => name),
   );
   const preset = isTiny ? TINY : FULL;

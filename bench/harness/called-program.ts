@@ -57,6 +57,10 @@ export class CalledProgram<Calls extends Functions<Calls>> implements Stoppable 
     return program;
   }
 
+  get pid(): number {
+    return this.child.pid ?? 0;
+  }
+
   /** @throws {Error} with the program's stderr, if it fails or times out */
   call<Name extends keyof Calls & string>(
     name: Name,

@@ -1,18 +1,30 @@
 import { writeFileSync } from 'node:fs';
-import { parseArgs } from 'node:util';
+import { parseArgs, type ParseArgsConfig } from 'node:util';
 import type { Machine } from './machine.js';
 import type { Measured } from './measured.js';
 import { statusOf } from './report.js';
 import type { Scale } from './scale.js';
 
 /** The parsed command line. */
-export interface BenchOptions {
+export interface BenchOptions<Own> {
   /** Names of the benchmarks to run. */
   readonly benchmarks: readonly string[];
   readonly dir: string;
   readonly json: string | undefined;
   readonly isTiny: boolean;
-  readonly soakMs: number | undefined;
+  readonly own: Own;
+}
+
+export type FlagValues = Readonly<Record<string, unknown>>;
+
+/** The options that apply to only one benchmark. */
+export interface OwnOptions<Own> {
+  readonly benchmark: string;
+  readonly flags: NonNullable<ParseArgsConfig['options']>;
+  /** Their lines of the usage text. */
+  readonly usage: readonly string[];
+  /** @throws {Error} if a value is invalid */
+  parse(values: FlagValues): Own;
 }
 
 class UsageError extends Error {}
@@ -22,52 +34,51 @@ class UsageError extends Error {}
  * @param benchmarks the names of all benchmarks
  * @param defaults the benchmarks that run if none is named
  */
-export function benchOptions(
+export function benchOptions<Own>(
   script: string,
   benchmarks: readonly string[],
   defaultDir: string,
+  own: OwnOptions<Own>,
   defaults = benchmarks,
-): BenchOptions {
+): BenchOptions<Own> {
   try {
     const { values, positionals } = parseArgs({
       args: process.argv.slice(2),
       allowPositionals: true,
       options: {
+        ...own.flags,
         dir: { type: 'string', default: defaultDir },
         json: { type: 'string' },
-        'soak-seconds': { type: 'string' },
         tiny: { type: 'boolean', default: false },
       },
     });
     const unknown = positionals.filter((name) => !benchmarks.includes(name));
     if (unknown.length > 0) throw new Error(`unknown benchmark ${unknown.join(', ')}`);
     const wanted = positionals.length === 0 ? defaults : benchmarks.filter((name) => positionals.includes(name));
-    const soakMs = soakMsOf(values['soak-seconds'], wanted);
-    return { benchmarks: wanted, dir: values.dir, json: values.json, isTiny: values.tiny, soakMs };
+    const ownFlag = Object.keys(own.flags).find((flag) => flag in values);
+    if (ownFlag !== undefined && !wanted.includes(own.benchmark))
+      throw new Error(`--${ownFlag} applies only to the benchmark ${own.benchmark}`);
+    return { benchmarks: wanted, dir: values.dir, json: values.json, isTiny: values.tiny, own: own.parse(values) };
   } catch (error) {
-    throw new UsageError(
-      `${error instanceof Error ? error.message : String(error)}\n${usageOf(script, benchmarks, defaults)}`,
-    );
+    const usage = [usageOf(script, benchmarks, defaults), ...own.usage].join('\n  ');
+    throw new UsageError(`${error instanceof Error ? error.message : String(error)}\n${usage}`);
   }
 }
 
-function soakMsOf(seconds: string | undefined, wanted: readonly string[]): number | undefined {
-  if (seconds === undefined) return undefined;
-  if (!wanted.includes('soak')) throw new Error('--soak-seconds applies only to the benchmark soak');
-  if (!/^[1-9]\d*$/.test(seconds)) throw new Error('--soak-seconds must be a positive integer');
-  return Number(seconds) * 1_000;
+export function positiveInteger(flag: string, text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new Error(`--${flag} must be a positive integer`);
+  return Number(text);
 }
 
 function usageOf(script: string, benchmarks: readonly string[], defaults: readonly string[]): string {
   const others = benchmarks.filter((name) => !defaults.includes(name));
-  const soak = benchmarks.includes('soak') ? '\n  --soak-seconds <n>  duration of soak (default: 600)' : '';
   return `usage: ${script} -- [benchmark …] [--dir <directory>] [--json <file>] [--tiny]
 
   benchmark  any of ${benchmarks.join(', ')}
              (default: all${others.length === 0 ? '' : ` but ${others.join(', ')}`})
   --dir      directory for temporary data, on the disk to measure (default: bench/data)
   --json     also write every figure of every round to this file
-  --tiny     smoke test with few messages and one round; the figures are meaningless${soak}`;
+  --tiny     smoke test with few messages and one round; the figures are meaningless`;
 }
 
 /** Writes every figure of every round as JSON, together with the context of the run. */

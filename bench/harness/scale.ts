@@ -30,6 +30,15 @@ export interface Scale {
   readonly soakMs: number;
   readonly outbox: OutboxSizes;
   readonly jobs: JobSizes;
+  readonly fleet: FleetTimes;
+}
+
+/** The durations of the `fleet` benchmark: one warm-up, and then `measureMs` per round. */
+export interface FleetTimes {
+  readonly warmUpMs: number;
+  readonly measureMs: number;
+  /** The part of `measureMs` for which a worker blocks its event loop, if that option is set. */
+  readonly blockMs: number;
 }
 
 /** Job counts for the benchmarks of BullMQ's backends. */
@@ -83,6 +92,7 @@ export const FULL: Scale = {
   soakMs: 600_000,
   outbox: { events: 4_000, eventsForOneWorker: 300, scopes: 1_000, resolved: 1_000_000, hot: 100_000, blocked: 10_000 },
   jobs: { warmUp: 5_000, empty: 20_000, slow: 4_800, idle: 400, waiting: 1_000_000, calls: 1_000 },
+  fleet: { warmUpMs: 4_000, measureMs: 2_500, blockMs: 2_000 },
 };
 
 /** For a smoke test. The figures are meaningless. */
@@ -101,4 +111,5 @@ export const TINY: Scale = {
   soakMs: 1_500,
   outbox: { events: 300, eventsForOneWorker: 300, scopes: 100, resolved: 1_000, hot: 500, blocked: 100 },
   jobs: { warmUp: 100, empty: 1_500, slow: 320, idle: 10, waiting: 2_000, calls: 10 },
+  fleet: { warmUpMs: 200, measureMs: 500, blockMs: 200 },
 };

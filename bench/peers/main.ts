@@ -8,6 +8,7 @@ import { FULL, TINY, type Scale } from '../harness/scale.js';
 import { Workbench } from '../harness/workbench.js';
 import { BENCHMARKS, NEEDED_PEERS } from './benchmarks/index.js';
 import { clientTable } from './clients/descriptions.js';
+import { FLEET_OPTIONS } from './jobs/fleet-options.js';
 import { startPeers } from './servers/start-peers.js';
 import { nameOf, PEERS, type Missing, type Subject } from './servers/subject.js';
 
@@ -33,7 +34,12 @@ function printPeers(subjects: readonly Subject[], missing: readonly Missing[]): 
 }
 
 async function main(): Promise<void> {
-  const { benchmarks, dir, json, isTiny } = benchOptions('npm run bench:peers', Object.keys(BENCHMARKS), DEFAULT_DIR);
+  const { benchmarks, dir, json, isTiny, own } = benchOptions(
+    'npm run bench:peers',
+    Object.keys(BENCHMARKS),
+    DEFAULT_DIR,
+    FLEET_OPTIONS,
+  );
   const scale = isTiny ? TINY : PEERS_FULL;
   const machine = machineWith(dir);
   const warnings = warningsAbout(machine);
@@ -49,7 +55,7 @@ async function main(): Promise<void> {
     );
     printPeers(subjects, missing);
     for (const name of benchmarks) {
-      const benchmark = BENCHMARKS[name]?.(subjects);
+      const benchmark = BENCHMARKS[name]?.(subjects, own);
       if (benchmark === undefined) continue;
       const one = await measure(benchmark, bench);
       measured.push(one);

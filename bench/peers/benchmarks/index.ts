@@ -1,4 +1,5 @@
 import type { Benchmark } from '../../harness/benchmark.js';
+import type { FleetOptions } from '../jobs/fleet-options.js';
 import type { PeerName, Subject } from '../servers/subject.js';
 import { batch } from './batch.benchmark.js';
 import { besideKafka } from './beside-kafka.benchmark.js';
@@ -6,6 +7,7 @@ import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { encodings } from './encodings.benchmark.js';
+import { fleet } from './fleet.benchmark.js';
 import { jobWorkers } from './job-workers.benchmark.js';
 import { jobs } from './jobs.benchmark.js';
 import { kafkaConsumer } from './kafka-consumer.benchmark.js';
@@ -18,25 +20,27 @@ import { relay } from './relay.benchmark.js';
 import { single } from './single.benchmark.js';
 
 /** Keyed by command-line name, in the order in which they run. */
-export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[]) => Benchmark>> = {
-  single,
-  'beside-kafka': besideKafka,
-  batch,
-  delivery,
-  concurrent,
-  jobs,
-  'many-jobs': manyJobs,
-  'job-workers': jobWorkers,
-  'postgres-publish': postgresPublish,
-  'postgres-delivery': postgresDelivery,
-  relay,
-  kafka,
-  'kafka-consumer': kafkaConsumer,
-  'kafka-transactions': kafkaTransactions,
-  'kafka-engine': kafkaEngine,
-  cdc,
-  encodings,
-};
+export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], options: FleetOptions) => Benchmark>> =
+  {
+    single,
+    'beside-kafka': besideKafka,
+    batch,
+    delivery,
+    concurrent,
+    jobs,
+    'many-jobs': manyJobs,
+    'job-workers': jobWorkers,
+    fleet,
+    'postgres-publish': postgresPublish,
+    'postgres-delivery': postgresDelivery,
+    relay,
+    kafka,
+    'kafka-consumer': kafkaConsumer,
+    'kafka-transactions': kafkaTransactions,
+    'kafka-engine': kafkaEngine,
+    cdc,
+    encodings,
+  };
 
 /** The benchmarks that need only some peers. The others get every installed one. */
 export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
@@ -46,6 +50,7 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   jobs: ['BullMQ', 'PostgreSQL'],
   'many-jobs': ['BullMQ'],
   'job-workers': ['BullMQ', 'PostgreSQL'],
+  fleet: ['BullMQ', 'PostgreSQL'],
   'kafka-consumer': ['Kafka'],
   'kafka-transactions': ['Kafka'],
   'kafka-engine': ['Kafka'],

@@ -14,8 +14,8 @@ const NEEDS = 'a PostgreSQL server, 13 or newer (Debian: postgresql)';
 /** Install locations outside PATH on Debian, Red Hat and Homebrew. */
 const DIRECTORIES = ['/usr/lib/postgresql/*/bin', '/usr/pgsql-*/bin', '/opt/homebrew/opt/postgresql@*/bin'];
 const OTHER_USER = 'postgres';
-/** Large enough that no checkpoint happens during a measurement. */
-const TUNING = { shared_buffers: '256MB', max_wal_size: '4GB', max_connections: '100' };
+/** No checkpoint happens during a measurement, and every process of a fleet can fill its pool. */
+const TUNING = { shared_buffers: '256MB', max_wal_size: '4GB', max_connections: '300' };
 const TUNED = Object.entries(TUNING)
   .map((setting) => setting.join(' '))
   .join(', ');

@@ -1,0 +1,70 @@
+import { createHistogram } from 'node:perf_hooks';
+import { setTimeout } from 'node:timers/promises';
+import { serveCalls } from '../../harness/called-program.js';
+import { programInput } from '../../harness/program.js';
+import { ADD_LOOPS, ADD_PAUSE_MS, JOB_MS, WORKER_CONCURRENCY, type FleetCalls, type Period } from './fleet.js';
+import { openLibrary } from './library.js';
+import { type JobSystem, machineMs } from './member.js';
+
+interface Add extends Period {
+  readonly id: string;
+}
+
+const library = await openLibrary(programInput<JobSystem>());
+const startedIds: string[] = [];
+const completionTimes: number[] = [];
+const adds: Add[] = [];
+const stop = new AbortController();
+let loops: Promise<unknown> | undefined;
+
+async function addUntilStopped(): Promise<void> {
+  while (!stop.signal.aborted) {
+    const startMs = machineMs();
+    const id = await library.add();
+    adds.push({ id, startMs, endMs: machineMs() });
+    await setTimeout(ADD_PAUSE_MS);
+  }
+}
+
+function countIn({ startMs, endMs }: Period, times: readonly number[]): number {
+  return times.filter((ms) => ms >= startMs && ms < endMs).length;
+}
+
+serveCalls<FleetCalls>({
+  async work() {
+    await library.work({
+      concurrency: WORKER_CONCURRENCY,
+      processor(id) {
+        startedIds.push(id);
+        return setTimeout(JOB_MS);
+      },
+      onCompleted: () => void completionTimes.push(machineMs()),
+    });
+  },
+  block: (ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms),
+  completedIn: (period) => countIn(period, completionTimes),
+  startedIds: () => startedIds,
+
+  startAdding() {
+    loops = Promise.all(Array.from({ length: ADD_LOOPS }, addUntilStopped));
+  },
+  async stopAdding() {
+    stop.abort();
+    await loops;
+  },
+  addsIn(period) {
+    const histogram = createHistogram();
+    for (const { startMs, endMs } of adds)
+      if (endMs >= period.startMs && startMs < period.endMs) histogram.record(Math.ceil((endMs - startMs) * 1e6));
+    const endTimes = adds.map(({ endMs }) => endMs);
+    return {
+      addsPerSecond: (countIn(period, endTimes) / (period.endMs - period.startMs)) * 1_000,
+      p50Ms: histogram.percentile(50) / 1e6,
+      p99Ms: histogram.percentile(99) / 1e6,
+      p999Ms: histogram.percentile(99.9) / 1e6,
+      maxMs: histogram.max / 1e6,
+    };
+  },
+  addedIds: () => adds.map(({ id }) => id),
+  unfinishedIds: library.unfinishedIds,
+});

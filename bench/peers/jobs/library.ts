@@ -1,0 +1,125 @@
+import { setTimeout } from 'node:timers/promises';
+import { MAX_CONNECTIONS } from '../clients/max-connections.js';
+import { type JobStore, useStore } from './job-store.js';
+import type { JobSystem } from './member.js';
+
+const NAME = 'bench';
+/** 250 bytes as JSON. */
+const DATA = { text: 'x'.repeat(239) };
+const BOSS_IDLE_MS = 5;
+
+export interface Work {
+  readonly concurrency: number;
+  readonly processor: (id: string) => Promise<void>;
+  readonly onCompleted: () => void;
+}
+
+/** One queue of a job library. An error or a failed job ends the process. */
+export interface Library {
+  /** Returns the job's id. */
+  readonly add: () => Promise<string>;
+  /** @param groups one entry per job */
+  readonly addBulk: (groups: readonly (number | undefined)[]) => Promise<unknown>;
+  /** Starts a worker, which runs until the process ends. */
+  readonly work: (work: Work) => Promise<unknown>;
+  /** Lists the jobs that are waiting or active. */
+  readonly unfinishedIds: () => Promise<readonly string[]>;
+}
+
+export function openLibrary(system: JobSystem): Promise<Library> {
+  switch (system.kind) {
+    case 'pg-boss':
+      return pgBoss(system.url);
+    case 'graphile-worker':
+      return graphileWorker(system.url);
+    default:
+      return bullMq(system);
+  }
+}
+
+function exitWith(error: unknown): never {
+  console.error(error);
+  process.exit(1);
+}
+
+async function bullMq(store: JobStore): Promise<Library> {
+  const { Queue, Worker } = await import('bullmq');
+  const connect = await useStore(store);
+  const queue = new Queue(NAME, { connection: await connect() }).on('error', exitWith);
+  await queue.waitUntilReady();
+  const opts = { removeOnComplete: true };
+  const jobOf = (id: number | undefined) => ({
+    name: NAME,
+    data: DATA,
+    opts: { ...opts, ...(id !== undefined && { group: { id } }) },
+  });
+  return {
+    add: async () => String((await queue.add(NAME, DATA, opts)).id),
+    addBulk: (groups) => queue.addBulk(groups.map(jobOf)),
+    work: async ({ concurrency, processor, onCompleted }) =>
+      new Worker(NAME, ({ id }) => processor(String(id)), { connection: await connect(), concurrency })
+        .on('completed', onCompleted)
+        .on('failed', (_job, error) => exitWith(error))
+        .on('error', exitWith)
+        .waitUntilReady(),
+    // In this order, a job that starts between the two calls is not missed.
+    unfinishedIds: async () => [
+      ...(await queue.getRanges(['waiting'], 0, -1)),
+      ...(await queue.getRanges(['active'], 0, -1)),
+    ],
+  };
+}
+
+/** Fetches and completes a batch per statement, without the polling delay of pg-boss's own `work`. */
+async function pgBoss(url: string): Promise<Library> {
+  const { default: PgBoss } = await import('pg-boss');
+  const boss = new PgBoss({ connectionString: url, max: MAX_CONNECTIONS, supervise: false, schedule: false });
+  await boss.on('error', exitWith).start();
+  await boss.createQueue(NAME);
+  const fetchAll = async ({ concurrency, processor, onCompleted }: Work): Promise<void> => {
+    for (;;) {
+      const ids = (await boss.fetch(NAME, { batchSize: concurrency })).map(({ id }) => id);
+      if (ids.length === 0) {
+        await setTimeout(BOSS_IDLE_MS);
+        continue;
+      }
+      await Promise.all(ids.map((id) => processor(id)));
+      await boss.complete(NAME, ids);
+      ids.forEach(onCompleted);
+    }
+  };
+  return {
+    add: async () => String(await boss.send(NAME, DATA)),
+    addBulk: (groups) => boss.insert(groups.map(() => ({ name: NAME, data: DATA }))),
+    work: async (work) => void fetchAll(work).catch(exitWith),
+    unfinishedIds: () => selectIds(url, "SELECT id FROM pgboss.job WHERE state IN ('created', 'active')"),
+  };
+}
+
+/** With its optional batching of fetches and completions. */
+async function graphileWorker(url: string): Promise<Library> {
+  const { Logger, makeWorkerUtils, run } = await import('graphile-worker');
+  const options = { connectionString: url, maxPoolSize: MAX_CONNECTIONS, logger: new Logger(() => () => {}) };
+  const utils = await makeWorkerUtils(options);
+  await utils.migrate();
+  return {
+    add: async () => (await utils.addJob(NAME, DATA)).id,
+    addBulk: (groups) => utils.addJobs(groups.map(() => ({ identifier: NAME, payload: DATA }))),
+    async work({ concurrency, processor, onCompleted }) {
+      const runner = await run({
+        ...options,
+        preset: { worker: { localQueue: { size: concurrency }, completeJobBatchDelay: 0 } },
+        concurrency,
+        taskList: { [NAME]: (_payload, { job }) => processor(job.id) },
+      });
+      runner.events.on('job:complete', onCompleted);
+    },
+    unfinishedIds: () => selectIds(url, 'SELECT id FROM graphile_worker.jobs'),
+  };
+}
+
+async function selectIds(url: string, query: string): Promise<string[]> {
+  const { withClient } = await import('../../harness/postgres.js');
+  const { rows } = await withClient(url, (client) => client.query<{ id: string }>(query));
+  return rows.map(({ id }) => id);
+}
