@@ -62,7 +62,7 @@ export const publish: Benchmark = {
         {
           label: `${title}: per second / bare group-commit server`,
           measured: ratioOf(ours, bare, ({ perSecond }) => perSecond),
-          rule: { atLeast: 0.8 },
+          rule: { atLeast: 0.95 },
         },
         {
           label: `${title}: per second / plain Nest controller`,
