@@ -15,6 +15,7 @@ const NOT_BUNDLED = /^(schematics|\w+\/migrations)\//;
 const INTERNAL = [
   'broker/dispatcher/consumer-client/index.js',
   'broker/management/index.js',
+  'common/file-system/index.js',
   'common/telemetry/index.js',
   'contracts/registry/index.js',
   'core/index.js',

@@ -86,13 +86,17 @@ describe.each([
   });
 });
 
+/** The ways in which tests and benchmarks name a file of dist/. */
+const DIST_IMPORT =
+  /(?<!^import type .*)(?<='(?:\.\.?\/)+dist\/|\.dist\}\/|PACKAGE_DIST, '|\bbuilt\(')\w[\w./-]+\.js(?=['`])/gm;
+
 it('has each file that a test or benchmark imports from dist/', () => {
   // Every module has a declaration file, so the compiler accepts a module that is not an entry of scripts/bundle.mjs.
   const sources = ['bench', 'src', 'test'].flatMap((folder) => sourcesIn(join(REPOSITORY, folder)));
-  const imported = sources.flatMap(
-    (file) => readFileSync(file, 'utf8').match(/(?<!^import type .*)(?<='(?:\.\.?\/)+dist\/)[\w./-]+\.js(?=')/gm) ?? [],
+  const imported = sources.flatMap((file) => readFileSync(file, 'utf8').match(DIST_IMPORT) ?? []);
+  expect(imported).toEqual(
+    expect.arrayContaining(['outbox/relay/index.js', 'common/file-system/index.js', 'core/index.js']),
   );
-  expect(imported).toContain('outbox/relay/index.js');
   expect(imported.filter((file) => !existsSync(join(DIST, file)))).toEqual([]);
 });
 

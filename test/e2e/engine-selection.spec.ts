@@ -17,7 +17,7 @@ const LIST_SCRIPTS = `import { Session } from 'node:inspector';
 const session = new Session();
 session.connect();
 session.on('Debugger.scriptParsed', ({ params }) => {
-  if (/dist.engines.(postgres|kafka|memory).index|node_modules.(pg.lib.index|@platformatic.kafka)/.test(params.url))
+  if (/dist.engines.(postgres|kafka).index|node_modules.(pg.lib.index|@platformatic.kafka)/.test(params.url))
     console.log('loaded', params.url);
 });
 session.post('Debugger.enable');`;
@@ -29,7 +29,7 @@ async function spawn(env: Record<string, string>): Promise<BrokerProcess> {
 }
 
 describe('the standalone broker', () => {
-  it('loads no other engine and no client on files', async () => {
+  it('loads no shared engine and no client on files', async () => {
     const broker = await spawn({});
     await broker.ready();
     expect((await broker.publish({ topic: 't', content: 1 })).status).toBe(200);

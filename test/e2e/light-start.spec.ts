@@ -167,6 +167,7 @@ describe('a start of the built package', () => {
         'bullmq',
         'cli/admin',
         'engines/kafka',
+        'engines/memory',
         'engines/postgres',
         'inbox',
         'kafka',

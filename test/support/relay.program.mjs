@@ -6,9 +6,8 @@ import { RelayDeath } from './relay-death.mjs';
  * database, schema, broker, bindings, options, die, at, dist }. `dist` is the build directory.
  */
 const input = JSON.parse(process.env.RELAY_INPUT ?? '{}');
-const { OutboxDatabase } = await import(`${input.dist}/outbox/index.js`);
+const { MmmqBrokerPublisher, OutboxDatabase } = await import(`${input.dist}/outbox/index.js`);
 const { Relay } = await import(`${input.dist}/outbox/relay/index.js`);
-const { MmmqBrokerPublisher } = await import(`${input.dist}/outbox/publisher/index.js`);
 
 const death = new RelayDeath(input);
 
