@@ -81,7 +81,8 @@ const ALLOWED_IN_BROKER = {
 /** A connection opens a store. The store knows no connection, and no engine. */
 const ALLOWED_IN_QUEUES = {
   store: [],
-  connection: ['store'],
+  postgres: ['store'],
+  connection: ['store', 'postgres'],
 };
 
 /** The engines know nothing of each other. Those of one node share a control log, and the others the balancing. */
@@ -104,15 +105,18 @@ const ON_DEMAND_ENTRY_POINTS = [
   '^src/engines/postgres/queues/index\\.ts$',
   '^src/broker/settings/standalone/index\\.ts$',
   '^src/broker/dispatcher/consumer-client/http-service\\.consumer-client\\.ts$',
-  '^src/common/postgres/schema-name\\.ts$',
+  '^src/common/postgres/(schema-name|outbox-transaction)\\.ts$',
   '^src/disk-queue/disk-queue\\.errors\\.ts$',
 ];
 
 /** An export from the producer's index would change the sources that the Kafka qualification covers. */
 const PARTITIONER = '^src/kafka/producer/partitioner\\.ts$';
 
-/** These are built from the folders of `kafka`, each through its own index. */
-const KAFKA_CLIENTS = '^src/(kafka-consumer|engines/kafka)/';
+/** What is built from the parts of a folder. It imports each inner folder through that folder's index. */
+const BUILT_FROM_PARTS = {
+  'src/kafka': ['^src/(kafka-consumer|engines/kafka)/'],
+  'src/queues/store': ['^src/queues/postgres/'],
+};
 
 /** A spec may import any file, for example to run on the real engine. */
 const SPEC = '\\.spec\\.ts$';
@@ -160,7 +164,7 @@ module.exports = {
     ...foldersWithIndex.map((folder) =>
       rule(
         `${folder.slice('src/'.length).replaceAll('/', '-')}-is-imported-through-its-index`,
-        { path: '^src/', pathNot: [`^${folder}/`, ...(folder === 'src/kafka' ? [KAFKA_CLIENTS] : [])] },
+        { path: '^src/', pathNot: [`^${folder}/`, ...(BUILT_FROM_PARTS[folder] ?? [])] },
         {
           path: `^${folder}/`,
           pathNot: [`^${folder}/index\\.ts$`, TOOL_ENTRY_POINTS, PARTITIONER, ...ON_DEMAND_ENTRY_POINTS],
@@ -197,8 +201,8 @@ module.exports = {
     ),
     rule(
       'shared-engines-load-on-demand',
-      { path: '^src/', pathNot: ['^src/engines/'] },
-      { path: '^src/engines/(postgres|kafka)/', dynamic: false },
+      { path: '^src/', pathNot: ['^src/engines/', '^src/queues/postgres/'] },
+      { path: '^src/(engines/(postgres|kafka)|queues/postgres)/', dynamic: false },
     ),
     rule(
       'only-the-file-engine-has-files',

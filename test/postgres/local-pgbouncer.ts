@@ -43,6 +43,8 @@ export class LocalPgBouncer {
         `default_pool_size = ${poolSize}`,
         // Consecutive transactions of a client get different server connections.
         'server_round_robin = 1',
+        // By default it waits 15 seconds after a server has refused it, as during a restart.
+        'server_login_retry = 1',
       ];
       await writeFile(join(directory, 'pgbouncer.ini'), `${settings.join('\n')}\n`);
       await writeFile(join(directory, 'users.txt'), decodeURIComponent(`"${url.username}" "${url.password}"\n`));

@@ -6,7 +6,7 @@ import { CuttableProxy } from '../cluster/cuttable-proxy.js';
 import { type NodeProcess, nodeProcesses } from '../support/node-process.js';
 import { newSchemaName, sql, untilTrue } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
-import { postgresNodes, withoutFollowing, withPort } from './support/postgres-nodes.js';
+import { postgresNodes, withPort } from './support/postgres-nodes.js';
 import { newJob, QUEUE } from './support/store-fixture.js';
 
 const PROGRAM = resolve('test/queues/support/machine.program.mjs');
@@ -134,7 +134,7 @@ describe('machines on PostgreSQL', () => {
 
   it('neither acknowledge nor show a job that a synchronous standby lacks', async () => {
     await queue.close();
-    const [a, b] = await withoutFollowing(() => Promise.all([openNode(url, schema), openNode(url, schema)]));
+    const [a, b] = await Promise.all([openNode(url, schema), openNode(url, schema)]);
     const waiters = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
     const requireStandby = async (name: string): Promise<void> => {
       await sql(url, `ALTER SYSTEM SET synchronous_standby_names = '${name}'`);

@@ -14,7 +14,6 @@ interface Original {
 /** @param meanwhile writes to the restored data, before the clients of the original can see it */
 type Restore = (meanwhile: (url: string) => Promise<void>) => Promise<void>;
 
-const TABLES = ['broker_version', 'cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
 const nameOf = (url: string): string => new URL(url).pathname.slice(1);
 
 /** The ways to bring back an earlier state of the engine's schema while the server and the nodes keep running. */
@@ -34,8 +33,9 @@ export const POSTGRES_RESTORES: Readonly<Record<string, (original: Original) => 
   pg_restore: (original) =>
     throughDump(original, (dump) => runProgram('pg_restore', ['--clean', '-1', '-d', original.url, dump]), '-Fc'),
 
-  'a reload of the rows': (original) => {
-    const deletes = TABLES.map((table) => `DELETE FROM ${original.schema}.${table}`).join(';');
+  'a reload of the rows': async (original) => {
+    const tables = await sql(original.url, 'SELECT tablename FROM pg_tables WHERE schemaname = $1', [original.schema]);
+    const deletes = tables.map(([table]) => `DELETE FROM ${original.schema}.${table}`).join(';');
     const load = (dump: string): Promise<void> =>
       runProgram('psql', ['-X1', '-v', 'ON_ERROR_STOP=1', '-c', deletes, '-f', dump, original.url]);
     return throughDump(original, load, '--data-only');

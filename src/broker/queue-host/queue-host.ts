@@ -44,9 +44,10 @@ export class QueueHost implements BeforeApplicationShutdown {
   async limits(): Promise<QueueLimits> {
     const { DEFAULT_LIMITS } = await import('../../queues/store/index.js');
     const { maxDataBytes, maxJobs, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth } = this.settings.queues;
-    const isDefault = maxJobs === SETTINGS['mmmq.broker.queues.max-jobs'].default;
+    // Jobs on PostgreSQL take no heap.
+    const isByHeap = maxJobs === SETTINGS['mmmq.broker.queues.max-jobs'].default && this.settings.engine !== 'postgres';
     const limits = { maxDataBytes, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth };
-    return { ...DEFAULT_LIMITS, ...limits, maxJobs: isDefault ? DEFAULT_LIMITS.maxJobs : maxJobs };
+    return { ...DEFAULT_LIMITS, ...limits, maxJobs: isByHeap ? DEFAULT_LIMITS.maxJobs : maxJobs };
   }
 
   /** Why this engine cannot have job queues. */

@@ -3,11 +3,12 @@ import {
   type AppendOptions,
   ErrorCode,
   isConflict,
+  isTrimmed,
   MmmqError,
   type QueueLog,
   type QueueLogger,
 } from '../../core/index.js';
-import { type Doubt, encodeGroup, type Followed, LogFollower, type TextCache } from './log/index.js';
+import { encodeGroup, Replay, type TextCache } from './log/index.js';
 import { areTimersFake, clearTimeout, monotonicMs, setImmediate, setTimeout } from './real-timers.js';
 import { type Change, ChangeSet, type OperationContext, type StoreState, Transaction } from './state/index.js';
 
@@ -24,13 +25,11 @@ export const RESERVE_TIERS = {
 export type ReserveTier = keyof typeof RESERVE_TIERS;
 const TIER_ORDER = Object.keys(RESERVE_TIERS) as ReserveTier[];
 
-const RETRY_BACKOFF = { initialMs: 20, maxMs: 1_000 };
+export const RETRY_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** A group that takes longer shows a stuck disk. */
 const STUCK_MS = 100;
 /** Under fake timers, groups follow each other without the event loop. After this many, it gets a turn. */
 const MAX_GROUPS_PER_TURN = 10_000;
-/** A call that has to run again more often than this, because of other nodes, is rejected or held. */
-const MAX_LOSSES = 10;
 
 /** Set for a worker's calls. A storage error does not reject them: they wait and run again. */
 export interface StorageRetry {
@@ -45,8 +44,6 @@ export interface Call<Result = unknown> {
   readonly reserveTier: ReserveTier;
   readonly context: OperationContext;
   readonly storageRetry?: StorageRetry | undefined;
-  /** Runs before the calls that wait for the state to catch up. */
-  readonly isFirst?: boolean | undefined;
 }
 
 interface Pending extends Call {
@@ -55,23 +52,15 @@ interface Pending extends Call {
   hasChanges: boolean;
   hasThrown: boolean;
   hasReported: boolean;
-  /** Whether the end of a shared log was asked for after the call was made. */
-  isFresh: boolean;
-  losses: number;
-  doubt: Doubt | undefined;
   outcome: unknown;
 }
 
-type Counters = Pick<StoreState, 'seq' | 'eventMs'>;
-
 class Group extends ChangeSet {
   readonly calls: Pending[] = [];
-  /** The state's counters before the first call. */
-  counters: Counters | undefined;
 }
 
-/** `added` is a stored group that needed none of the disk's reserve. */
-export type Settled = 'added' | 'stored' | 'undone' | 'disk-full' | Followed;
+/** `added` is a stored group that needed none of the disk's reserve. `rebuilt` is a new state. */
+export type Settled = 'added' | 'stored' | 'undone' | 'disk-full' | 'followed' | 'rebuilt';
 
 export interface GroupCommitOptions {
   readonly log: QueueLog;
@@ -81,8 +70,8 @@ export interface GroupCommitOptions {
   seal(changeSet: ChangeSet): void;
   /** Called with each run of a call that has changed something. The change is not durable yet. */
   onChange(tx: Transaction): void;
-  /** Called before a row that was read from the log is put. `isNew` is false while a state is built. */
-  onRead(change: Change, isNew: boolean): void;
+  /** Called before a row is put that a failed append has left in the log. */
+  onRead(change: Change): void;
   /** Called after changes were stored, undone or read from the log. */
   onSettled(outcome: Settled): void;
 }
@@ -94,18 +83,16 @@ export interface GroupCommitOptions {
  * If an append fails, its group and the open one are undone. The state then follows the log again, and the calls are
  * rejected, held or run again. On a full disk, they run in smaller groups, so that none waits for the space of another.
  *
- * On a shared log, a group without changes checks that the log still ends where the state does.
- *
  * The modes:
  *
  * - Running: a call runs immediately, in the open group.
- * - Catching up: calls wait in the backlog while the state reads the log. A failed group begins it, and so does an
- *   append to a contended shared log. It ends when the whole backlog has run.
+ * - Catching up: calls wait in the backlog while the state reads the log. A failed group begins it. It ends when the
+ *   whole backlog has run.
  * - Splitting: catching up, but only part of the backlog runs in each group. A full disk begins it. A group that does
  *   not fit halves the part, and one that fits doubles it. It ends with the backlog, or when an add is stored.
  */
 export class GroupCommit {
-  readonly #follower: LogFollower;
+  #replay: Replay;
   #open = new Group();
   #isFlushing = false;
   /** The calls that wait while the state catches up with the log. Undefined when calls run. */
@@ -119,45 +106,41 @@ export class GroupCommit {
   #maxCalls: number | undefined;
 
   constructor(private readonly options: GroupCommitOptions) {
-    this.#follower = new LogFollower({ ...options, onFollowed: options.onSettled });
+    this.#replay = new Replay(options.log, options.logger);
   }
 
   get state(): StoreState {
-    return this.#follower.replay.state;
+    return this.#replay.state;
   }
 
   get appliedOffset(): number {
-    return this.#follower.replay.nextOffset;
+    return this.#replay.nextOffset;
   }
 
   /** Whether calls of workers wait for the storage. */
   get isHolding(): boolean {
-    if (this.#held.length > 0 || (this.#follower.hasFailed && this.options.log.shared !== undefined)) return true;
+    if (this.#held.length > 0) return true;
     return this.#isFlushing && (this.#failures > 0 || monotonicMs() - this.#groupBeganAtMs > STUCK_MS);
   }
 
   /** Reads the log. @returns the offset of the last damage that may have cost changes */
   async open(): Promise<number | undefined> {
-    await this.#follower.rebuild();
-    return this.#follower.replay.lostAt;
+    await this.#replay.readOn();
+    return this.#replay.lostAt;
   }
 
-  submit<Result>({ run, reserveTier, context, storageRetry, isFirst }: Call<Result>): Promise<Result> {
+  submit<Result>({ run, reserveTier, context, storageRetry }: Call<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#run({
         run,
         reserveTier,
         context,
         storageRetry,
-        isFirst,
         resolve: resolve as (result: unknown) => void,
         reject,
         hasChanges: false,
         hasThrown: false,
         hasReported: false,
-        isFresh: false,
-        losses: 0,
-        doubt: undefined,
         outcome: undefined,
       });
     });
@@ -174,7 +157,6 @@ export class GroupCommit {
 
   #run(call: Pending): void {
     if (this.#backlog === undefined) this.#runInOpenGroup(call);
-    else if (call.isFirst === true) this.#backlog.unshift(call);
     else this.#backlog.push(call);
     if (this.#isFlushing) return;
     this.#isFlushing = true;
@@ -182,16 +164,8 @@ export class GroupCommit {
   }
 
   #runInOpenGroup(call: Pending): void {
-    const { doubt } = call;
-    call.doubt = undefined;
-    if (doubt?.isStored === true) return release(call);
-    // Another run might add a job twice. A worker's call is safe to repeat, since its lock decides.
-    if (doubt !== undefined && doubt.isStored === undefined && call.hasChanges && call.storageRetry === undefined)
-      return call.reject(doubt.failure);
     const { state } = this;
     const group = this.#open;
-    const counters = this.options.log.shared && { seq: state.seq, eventMs: state.eventMs };
-    group.counters ??= counters;
     const [changeCount, eventCount] = [group.changes.length, group.events.length];
     const tx = new Transaction(state, group, call.context);
     try {
@@ -203,11 +177,10 @@ export class GroupCommit {
       group.undo(state, changeCount, eventCount);
       [call.outcome, call.hasThrown] = [error, true];
     }
-    for (const queue of tx.queues) if (state.queues.get(queue.name) === queue) state.prune(queue);
+    for (const { name } of tx.queues) state.prune(state.queue(name));
     call.hasChanges = group.size > changeCount + eventCount;
     group.calls.push(call);
     if (call.hasChanges) this.options.onChange(tx);
-    else if (counters !== undefined) Object.assign(state, counters);
   }
 
   async #flush(): Promise<void> {
@@ -217,9 +190,7 @@ export class GroupCommit {
       if (this.#backlog !== undefined && (await this.#catchUp())) this.#runBacklog();
       const group = this.#open;
       this.#open = new Group();
-      let failure: Error | undefined;
-      if (group.size > 0) failure = await this.#store(group);
-      else if (this.options.log.shared !== undefined) failure = await this.#confirm(group);
+      const failure = group.size > 0 ? await this.#store(group) : undefined;
       if (failure !== undefined) this.#fail(group, failure);
       else for (const call of group.calls) release(call);
     } while (this.#open.calls.length > 0 || (this.#backlog?.length ?? 0) > 0);
@@ -239,15 +210,12 @@ export class GroupCommit {
   /** Never throws. */
   async #store(group: Group): Promise<Error | undefined> {
     const { log, texts } = this.options;
-    const { replay } = this.#follower;
+    const replay = this.#replay;
     const reserveTier = reserveTierOf(group);
-    // The next group would only be undone, so its calls wait for the next turn.
-    if (log.shared?.isContended === true) this.#beginCatchUp();
     try {
       this.options.seal(group);
       const at = replay.nextOffset;
       const encoded = encodeGroup(replay.state, group.changes, replay.group + 1, at);
-      if (log.shared !== undefined) await textsOf(group);
       const { offsets, failure } = await log.appendAt(at, encoded.payloads, RESERVE_TIERS[reserveTier]);
       if (failure !== undefined && offsets.length < encoded.requiredCount) return failure;
       replay.pass(encoded, at + offsets.length);
@@ -261,52 +229,25 @@ export class GroupCommit {
     return undefined;
   }
 
-  /** Never throws. */
-  async #confirm(group: Group): Promise<Error | undefined> {
-    this.options.log.shared?.endTurn();
-    if (group.calls.length === 0) return undefined;
-    try {
-      await textsOf(group);
-      const mustAsk = group.calls.some((call) => !call.isFresh);
-      for (const call of group.calls) call.isFresh = true;
-      await this.#follower.confirm(mustAsk);
-      return undefined;
-    } catch (error) {
-      return error as Error;
-    }
-  }
-
   #fail(group: Group, failure: Error): void {
     const later = this.#open;
     this.#open = new Group();
     later.undo(this.state);
     group.undo(this.state);
-    // Other nodes continue from the stored counters. An event id above them would hide their next events.
-    Object.assign(this.state, group.counters);
-    const doubt = this.#follower.doubt(failure);
-    const isShared = this.options.log.shared !== undefined;
     const isFull = isDiskFull(failure);
     const reserveTier = reserveTierOf(group);
     const writers = group.calls.filter((call) => call.hasChanges).length;
     // A smaller write, or one that may take more of the disk, gets its own chance. Adds fail together.
     const isToBlame = (call: Pending): boolean =>
-      isFull ? writers === 1 || call.reserveTier === 'add' : !isConflict(failure) && doubt === undefined;
+      isFull ? writers === 1 || call.reserveTier === 'add' : !isConflict(failure);
     const backlog: Pending[] = [];
     for (const call of group.calls) {
-      call.doubt = doubt;
       if (call.hasChanges && isToBlame(call)) this.#rejectOrHold(call, isFull ? diskFullError(failure) : failure);
-      else if (isShared && (call.losses += 1) > MAX_LOSSES)
-        this.#rejectOrHold(call, isConflict(failure) ? starvedError() : failure);
       else backlog.push(call);
     }
     if (isFull) this.#beginSplitting(reserveTier, writers);
-    this.#beginCatchUp(backlog.concat(later.calls));
+    this.#backlog = backlog.concat(later.calls, this.#backlog ?? []);
     this.options.onSettled(isFull ? 'disk-full' : 'undone');
-  }
-
-  /** @param undone calls that were made before those of the backlog */
-  #beginCatchUp(undone: readonly Pending[] = []): void {
-    this.#backlog = undone.concat(this.#backlog ?? []);
   }
 
   /** Adds fail together, so their group need only be separated from the other tiers. */
@@ -324,18 +265,23 @@ export class GroupCommit {
 
   /** Applies what the failed append, or another writer, has left in the log. @returns whether that worked */
   async #catchUp(): Promise<boolean> {
-    const backlog = this.#backlog ?? [];
-    const willAppend = backlog.some((call) => call.hasChanges || call.reserveTier !== 'copy');
-    const asking = this.#follower.willAsk(willAppend) ? backlog.slice() : [];
+    const { log, logger, onRead, onSettled } = this.options;
+    const [replay, { group }] = [this.#replay, this.#replay];
     try {
-      await this.#follower.catchUp(willAppend);
+      await replay.readOn(onRead).catch(async (error: unknown) => {
+        if (!isTrimmed(error)) throw error;
+        const rebuilt = new Replay(log, logger);
+        await rebuilt.readOn();
+        this.#replay = rebuilt;
+      });
+      return true;
     } catch (error) {
-      for (const call of backlog.splice(0))
-        this.#rejectOrHold(call, (call.hasChanges ? call.doubt?.failure : undefined) ?? (error as Error));
+      for (const call of this.#backlog?.splice(0) ?? []) this.#rejectOrHold(call, error as Error);
       return false;
+    } finally {
+      if (this.#replay !== replay) onSettled('rebuilt');
+      else if (replay.group !== group) onSettled('followed');
     }
-    for (const call of asking) call.isFresh = true;
-    return true;
   }
 
   #runBacklog(): void {
@@ -350,8 +296,6 @@ export class GroupCommit {
     const { storageRetry } = call;
     if (storageRetry === undefined) return call.reject(failure);
     if (storageRetry.signal.aborted) return call.reject(storageRetry.signal.reason);
-    call.losses = 0;
-    call.isFresh = false;
     this.#held.push(call);
     this.#retryTimer ??= setTimeout(() => this.retryHeld(), backoffMs((this.#failures += 1), RETRY_BACKOFF));
     if (!call.hasReported) storageRetry.onError(failure);
@@ -361,26 +305,6 @@ export class GroupCommit {
 
 function release({ hasThrown, outcome, resolve, reject }: Pending): void {
   (hasThrown ? reject : resolve)(outcome);
-}
-
-/**
- * Another node may trim a text as soon as it has copied it. The texts are therefore read before the group's end is
- * checked: if that holds, no copy has come between.
- * @throws {MmmqError} if a read has failed
- */
-async function textsOf({ calls }: Group): Promise<void> {
-  const loading = calls.flatMap(({ outcome }) => (outcome instanceof Promise ? outcome : []));
-  for (const result of await Promise.allSettled(loading))
-    if (result.status === 'rejected' && (isConflict(result.reason) || result.reason?.code === ErrorCode.IO))
-      throw result.reason;
-}
-
-function starvedError(): MmmqError {
-  return new MmmqError(
-    ErrorCode.CONFLICT,
-    `other processes changed the job queues ${MAX_LOSSES} times while this call ran, so nothing was stored; ` +
-      'use smaller bulks, and do not block the event loop for seconds',
-  );
 }
 
 /** The number of leading calls with the same reserve tier. Adds need no limit. */

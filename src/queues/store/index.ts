@@ -1,6 +1,14 @@
 export type { StorageRetry } from './group-commit.js';
 export { MemoryQueueLog } from './log/index.js';
-export type { CallId, ClientOptions, ConnectedClient, QueueAccess, QueueCall } from './queue-access.js';
+export type {
+  AttemptId,
+  CallId,
+  ClientOptions,
+  ConnectedClient,
+  JobTransactions,
+  QueueAccess,
+  QueueCall,
+} from './queue-access.js';
 export { QueueStore } from './queue-store.js';
 export {
   afterPendingPromises,
@@ -46,11 +54,13 @@ export {
   type SchedulerView,
   type SearchCursor,
   type Skipped,
+  type StoredCompletion,
   type Taken,
-  type Taker,
 } from './rules/index.js';
 export {
+  assertWithin,
   DEFAULT_LIMITS,
+  DEFAULT_MAX_JOBS,
   HIGHEST_LIMITS,
   type FailurePolicy,
   type GroupLimits,
@@ -60,4 +70,5 @@ export {
   type KeepRule,
   type ParentLink,
   type QueueLimits,
+  type Taker,
 } from './state/index.js';

@@ -99,6 +99,7 @@ export const OPERATIONS = {
   readonly [(tx: Transaction, queue: QueueState, ...args: never) => unknown, ReserveTier]
 >;
 
+export type Operation = (tx: Transaction, queue: QueueState, ...args: unknown[]) => unknown;
 export type OperationName = keyof typeof OPERATIONS;
 type RuleOf<Name extends OperationName> = (typeof OPERATIONS)[Name][0];
 
@@ -108,4 +109,17 @@ export type ResultOf<Name extends OperationName> = Awaited<ReturnType<RuleOf<Nam
 
 export function isRead(name: OperationName): boolean {
   return OPERATIONS[name][1] === READ;
+}
+
+const ATTEMPT_ENDS: ReadonlySet<OperationName> = new Set([
+  'complete',
+  'fail',
+  'delayActive',
+  'retryActive',
+  'returnActive',
+  'waitForChildren',
+] as const);
+
+export function endsAttempt(name: OperationName): boolean {
+  return ATTEMPT_ENDS.has(name);
 }

@@ -1,7 +1,8 @@
 import type { WaitSignal } from '../../common/async/index.js';
+import type { OutboxTransaction } from '../../common/postgres/index.js';
 import type { StorageRetry } from './group-commit.js';
 import type { ArgumentsOf, OperationName, ResultOf } from './operations.js';
-import type { EventId } from './rules/index.js';
+import type { EventId, StoredCompletion } from './rules/index.js';
 import type { QueueLimits } from './state/index.js';
 
 /** Identifies a call, so that its repeat gets the first result. */
@@ -23,9 +24,9 @@ export interface ClientOptions {
   readonly storageRetry?: StorageRetry | undefined;
   /** Whether the client may outlive the store's process. Its locks then survive a restart of the store. */
   readonly isRemote?: boolean | undefined;
-  /** Called once for each call, when the call is made. Only a `QueueStore` uses it. */
+  /** Called once for each call, when the call is made. Only a store uses it. */
   readonly callId?: (() => CallId) | undefined;
-  /** Rejects a call that reaches another queue through a flow. Only a `QueueStore` uses it. */
+  /** Rejects a call that reaches another queue through a flow. Only a store uses it. */
   readonly mayUse?: ((queue: string) => boolean) | undefined;
 }
 
@@ -50,8 +51,25 @@ export interface ConnectedClient {
   readonly connectedAtMs: number;
 }
 
+/** The attempt of an active job. */
+export interface AttemptId {
+  readonly queue: string;
+  readonly id: string;
+  readonly token: string;
+  readonly attemptsStarted: number;
+}
+
+/** Writes that commit or roll back with the application's own transaction. */
+export interface JobTransactions {
+  /** Like a client of the store, but only for `addJobs` and `addFlow`. A job without an id gets a UUID. */
+  client(transaction: OutboxTransaction, limits: QueueLimits): QueueCall;
+  complete(transaction: OutboxTransaction, attempt: AttemptId, completion: StoredCompletion): Promise<void>;
+}
+
 /** All job queues of one location, whether their store is in this process or in another. */
 export interface QueueAccess {
+  /** Only on PostgreSQL. */
+  readonly transactions?: JobTransactions;
   /** The calls of one client run in order. */
   client(options: ClientOptions): QueueCall;
   /** Resolves when a take is worth trying, after the timeout at the latest, or when the signal aborts. */

@@ -38,8 +38,6 @@ export interface QueueCompactionOptions {
 interface Pass {
   /** Everything below this offset is copied or dropped. */
   readonly end: number;
-  /** Of a shared log. In another history, the offsets name other entries. */
-  readonly history: number | undefined;
   /** The old texts that rows have taken over from others during the pass. */
   readonly late: OldPart[];
   /** The copies of the last step, by their old offsets. Rows that share a text keep sharing it. */
@@ -74,7 +72,7 @@ export class QueueCompaction {
     if (this.#pass !== undefined && sealed !== undefined && sealed.at < this.options.log.nextOffset)
       this.#pass.otherChanges += sealed.changes;
     // The pass has not observed how that state came about.
-    if (outcome === 'rebuilt' || outcome === 'restored') this.#pass = this.#clean = undefined;
+    if (outcome === 'rebuilt') this.#pass = this.#clean = undefined;
     if (outcome === 'disk-full' && !this.#isDiskFull) this.#cancel();
     if (outcome === 'disk-full' || outcome === 'added') this.#isDiskFull = outcome === 'disk-full';
     this.consider();
@@ -83,9 +81,7 @@ export class QueueCompaction {
   /** Schedules a pass if one is worthwhile. */
   consider(): void {
     if (this.#isStopped || this.#timer !== undefined || this.#running !== undefined) return;
-    // Nodes that start a pass together are safe, but do the same work.
-    const spread = this.options.log.shared === undefined ? 1 : 1 + 2 * Math.random();
-    const pauseMs = this.#isDiskFull && !this.#hasFailed ? PAUSE_ON_FULL_DISK_MS : spread * PAUSE_MS;
+    const pauseMs = this.#isDiskFull && !this.#hasFailed ? PAUSE_ON_FULL_DISK_MS : PAUSE_MS;
     const bytesBefore = this.options.log.usage.bytes;
     this.#timer = setTimeout(() => {
       const { bytes } = this.options.log.usage;
@@ -172,16 +168,15 @@ export class QueueCompaction {
     this.#clean = undefined;
     const [pass, parts] = await run((tx) => {
       // The last record holds the position of the last event, so one must remain.
-      if (tx.state.queues.size === 0) tx.putNote(tx.queue(STORE_QUEUE), 'log', 'end', { value: 0 });
-      const [end, history] = [this.options.appliedOffset(), log.shared?.history];
-      this.#pass = { end, history, late: [], copies: new Map(), otherChanges: 0 };
-      return [this.#pass, new OldParts(tx.state, this.#pass.end)] as const;
+      if (tx.fullState.queues.size === 0) tx.putNote(tx.queue(STORE_QUEUE), 'log', 'end', { value: 0 });
+      this.#pass = { end: this.options.appliedOffset(), late: [], copies: new Map(), otherChanges: 0 };
+      return [this.#pass, new OldParts(tx.fullState, this.#pass.end)] as const;
     });
-    const { end, history } = pass;
+    const { end } = pass;
     const oldest = (): number => pass.late.reduce((min, { offset }) => Math.min(min, offset), parts.oldest);
     for (;;) {
       await texts.settled();
-      if (this.#pass !== pass || log.shared?.history !== history) return;
+      if (this.#pass !== pass) return;
       if (oldest() > log.firstOffset) await log.trim(oldest());
       const freeBytes = (await log.freeBytes()) ?? Infinity;
       if (oldest() >= end && freeBytes >= AMPLE_FREE_BYTES) this.#isDiskFull = false;
@@ -206,7 +201,7 @@ export class QueueCompaction {
       let changes = 0;
       for (const part of this.#pass === pass ? parts : []) {
         const { offset, text } = part;
-        const [row, value] = [rowOf(tx.state, part), loaded.get(offset)];
+        const [row, value] = [rowOf(tx.fullState, part), loaded.get(offset)];
         if (row === undefined) continue;
         if (text !== undefined && !copies.has(offset)) {
           // The row was gone when the texts were read, but that change has been undone.

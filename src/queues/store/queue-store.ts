@@ -8,14 +8,14 @@ import {
   type Settled,
   type StorageRetry,
 } from './group-commit.js';
-import { LockClock } from './lock-clock.js';
 import { TextCache } from './log/index.js';
-import { isRead, type OperationName, OPERATIONS } from './operations.js';
+import { isRead, type Operation, OPERATIONS } from './operations.js';
 import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from './queue-access.js';
 import { QueueCompaction } from './queue-compaction.js';
+import { assertMayUse } from './queue-scope.js';
 import { setTimeout } from './real-timers.js';
-import { forbidden } from './remote/protocol.js';
 import { Receipts } from './remote/receipts.js';
+import { RunningClock } from './running-clock.js';
 import {
   countActivity,
   drain,
@@ -28,14 +28,11 @@ import {
   workInMs,
 } from './rules/index.js';
 import {
-  type Change,
   type ChangeSet,
   DEFAULT_LIMITS,
   type Loaded,
   type OperationContext,
   type QueueLimits,
-  type QueueState,
-  STORE_QUEUE,
   type StoreState,
   type Text,
   Transaction,
@@ -47,30 +44,19 @@ const READ_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** The store's own changes never exceed a limit. */
 const NO_LIMITS: QueueLimits = { ...DEFAULT_LIMITS, maxQueues: Infinity };
 
-/** The end of an attempt always reaches the job's parent. Whoever added the job was allowed to link them. */
-const ATTEMPT_ENDS: ReadonlySet<OperationName> = new Set([
-  'complete',
-  'fail',
-  'delayActive',
-  'retryActive',
-  'returnActive',
-  'waitForChildren',
-] as const);
-
 export interface QueueStoreOptions {
   readonly logger: QueueLogger;
   /** Whether time during which this process could not run counts against a lock. */
   readonly hasStrictLocks?: boolean;
 }
 
-type Operation = (tx: Transaction, queue: QueueState, ...args: unknown[]) => unknown;
-
 /** All job queues of one log. See docs/internals/job-queues.md. */
 export class QueueStore implements QueueAccess {
   readonly #texts: TextCache;
   readonly #commit: GroupCommit;
   readonly #compaction: QueueCompaction;
-  readonly #lockClock: LockClock | undefined;
+  /** Measures the time during which a worker could have renewed its locks. A failing or stuck disk pauses it. */
+  readonly #lockClock: RunningClock | undefined;
   readonly #workers = new Waiters();
   readonly #eventReaders = new Waiters();
   readonly #receipts = new Receipts();
@@ -90,7 +76,7 @@ export class QueueStore implements QueueAccess {
   ) {
     const texts = (this.#texts = new TextCache(log));
     const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
-    this.#lockClock = hasStrictLocks ? undefined : new LockClock(() => this.state.lockCount > 0, isPaused);
+    this.#lockClock = hasStrictLocks ? undefined : new RunningClock(() => this.state.lockCount > 0, isPaused);
     this.#own = this.#contextOf({ limits: NO_LIMITS });
     this.#commit = new GroupCommit({
       log,
@@ -98,7 +84,7 @@ export class QueueStore implements QueueAccess {
       logger,
       seal: (changeSet) => this.#seal(changeSet),
       onChange: (tx) => this.#onChange(tx),
-      onRead: (change, isNew) => this.#onRead(change, isNew),
+      onRead: (change) => this.#compaction.observeRead(change),
       onSettled: (outcome) => this.#onSettled(outcome),
     });
     const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> => this.#run(operation, 'copy');
@@ -113,8 +99,7 @@ export class QueueStore implements QueueAccess {
       const lostAt = await store.#commit.open();
       store.#recovery = (tx) => {
         if (lostAt !== undefined) skipLostIds(tx, lostAt);
-        // The locks of a shared log belong to nodes that may be running.
-        if (log.shared === undefined) recoverFromCrash(tx);
+        recoverFromCrash(tx);
       };
     } catch (error) {
       await store.close();
@@ -123,7 +108,6 @@ export class QueueStore implements QueueAccess {
     // On a full disk, the store still opens and can be read.
     await store.#submit({ run: () => undefined, reserveTier: 'remove', context: store.#own }).catch(() => undefined);
     store.#compaction.consider();
-    log.shared?.follow(() => store.#run(() => undefined, 'copy').catch(() => undefined));
     return store;
   }
 
@@ -168,16 +152,14 @@ export class QueueStore implements QueueAccess {
 
   async connect(client: ConnectedClient): Promise<void> {
     this.#clients.add(client);
-    await this.log.shared?.nodes.announce([...this.#clients]);
   }
 
   async disconnect(client: ConnectedClient): Promise<void> {
-    if (this.#clients.delete(client)) await this.log.shared?.nodes.announce([...this.#clients]);
+    this.#clients.delete(client);
   }
 
   async clients(): Promise<ConnectedClient[]> {
-    const others = (await this.log.shared?.nodes.others()) ?? [];
-    return [...this.#clients, ...(others as ConnectedClient[])];
+    return [...this.#clients];
   }
 
   /** Closes a store whose own workers go on as clients of the next one. Their locks stay valid. */
@@ -236,17 +218,26 @@ export class QueueStore implements QueueAccess {
   }
 
   #contextOf({ limits, storageRetry, isRemote = false }: ClientOptions): OperationContext {
-    const { shared } = this.log;
+    // The global clock, so that an application's fake timers can expire a lock.
+    const runningMs = (): number => this.#lockClock?.now() ?? performance.now();
     return {
       limits,
-      isRemote: isRemote || shared !== undefined,
-      sharedNowMs: shared && (() => shared.nowMs()),
-      // The global clock, so that an application's fake timers can expire a lock.
-      runningMs: () => this.#lockClock?.now() ?? performance.now(),
+      locks: {
+        create: (token, durationMs, now) => {
+          return {
+            token,
+            durationMs,
+            expiresAt: now + durationMs,
+            expiresAtRunningMs: runningMs() + durationMs,
+            isRemote,
+          };
+        },
+        // A lock lasts until both clocks have passed it. A worker does not renew while the wall clock is set back.
+        isValid: (lock, now) => now < lock.expiresAt || runningMs() < lock.expiresAtRunningMs,
+      },
       load: (texts) => {
         const loaded = this.#texts.load(texts);
-        // On a shared log, a failed read fails its group before the append.
-        if (storageRetry === undefined || shared !== undefined || Array.isArray(loaded)) return loaded;
+        if (storageRetry === undefined || Array.isArray(loaded)) return loaded;
         return this.#texts.protect(this.#keepLoading(loaded, texts, storageRetry));
       },
     };
@@ -276,34 +267,16 @@ export class QueueStore implements QueueAccess {
     for (const { name } of tx.queues) this.#eventReaders.onChange(name);
   }
 
-  #onChange({ state, queues }: Transaction): void {
+  #onChange({ queues }: Transaction): void {
     if (this.#hadSuspects) this.#workers.onChangeOfAll();
     else for (const { name } of queues) this.#workers.onChange(name);
-    this.#hadSuspects = state.hasSuspects;
-  }
-
-  #onRead(change: Change, isNew: boolean): void {
-    if (isNew) this.#compaction.observeRead(change);
-    const { shared } = this.log;
-    if (shared !== undefined) this.#lockClock?.adopt(change, isNew ? undefined : shared.nowMs());
+    this.#hadSuspects = this.state.hasSuspects;
   }
 
   #onSettled(outcome: Settled): void {
     this.#compaction.onSettled(outcome);
-    if (outcome === 'restored') {
-      // The lost jobs' ids may still be in use outside.
-      const run = (tx: Transaction): void => skipLostIds(tx, this.log.nextOffset);
-      this.#commit.submit({ run, reserveTier: 'work', context: this.#own, isFirst: true }).catch(() => undefined);
-    }
     if (outcome !== 'undone') return;
     this.#workers.onChangeOfAll();
     this.#eventReaders.onChangeOfAll();
   }
-}
-
-/** Checks the other queues that an operation has reached. The error undoes it. */
-function assertMayUse(tx: Transaction, name: OperationName, queue: string, mayUse: (queue: string) => boolean): void {
-  if (ATTEMPT_ENDS.has(name) || isRead(name)) return;
-  for (const other of tx.queues)
-    if (other.name !== queue && other.name !== STORE_QUEUE && !mayUse(other.name)) throw forbidden(other.name);
 }

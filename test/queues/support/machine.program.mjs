@@ -1,9 +1,9 @@
 // One machine with a worker, and with a producer if `stream` is set. It prints what happens to each job.
 import { setTimeout } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
-import { mmmqConnection } from '../../../dist/bullmq/index.js';
 
-const { postgres, name, lockDuration, stream, holdsJobs } = JSON.parse(process.env.SETTINGS);
+const { postgres, name, lockDuration, stream, holdsJobs, library } = JSON.parse(process.env.SETTINGS);
+const { mmmqConnection } = await import(library ?? '../../../dist/bullmq/index.js');
 const connection = mmmqConnection({ postgres });
 const released = new Promise((resolve) => process.on('SIGUSR2', resolve));
 

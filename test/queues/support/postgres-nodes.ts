@@ -1,36 +1,40 @@
 import { afterEach } from '@jest/globals';
+import { WaitEnd } from '../../../src/common/async/index.js';
 import type { PostgresOptions } from '../../../src/engines/postgres/index.js';
-import { PostgresQueueLog } from '../../../src/engines/postgres/queues/index.js';
+import { PostgresQueues } from '../../../src/queues/postgres/index.js';
+import { DEFAULT_LIMITS, type QueueCall } from '../../../src/queues/store/index.js';
 import { postgresOptions } from '../../support/postgres-engine.js';
-import { TestStore } from './store-fixture.js';
 
-/** A store on PostgreSQL, as one process has it. */
-export type Node = TestStore & { readonly log: PostgresQueueLog; readonly problems: readonly string[] };
+/** The queues on PostgreSQL as one process has them, with a producer's and a worker's connection. */
+export interface Node {
+  readonly store: PostgresQueues;
+  readonly call: QueueCall;
+  readonly work: QueueCall;
+  /** The storage errors that the worker has been told of. */
+  readonly heldBy: readonly Error[];
+  /** What the node has logged. */
+  readonly problems: readonly string[];
+  close(): Promise<void>;
+}
 
 /** Opens nodes, and closes them after each test. Call at the top of a spec. */
 export function postgresNodes(): (url: string, schema: string, more?: Partial<PostgresOptions>) => Promise<Node> {
-  const opened: TestStore[] = [];
+  const opened: Node[] = [];
   afterEach(() => Promise.all(opened.splice(0).map((node) => node.close())));
   return async (url, schema, more) => {
-    const problems: string[] = [];
+    const [problems, heldBy, end] = [[] as string[], [] as Error[], new WaitEnd()];
     // The lane's shared server runs without fsync, which a node rightly reports.
     const note = (line: string): void => void (line.includes('has fsync off') || problems.push(line));
     const options = postgresOptions(url, schema, { timeoutMs: 30_000, ...more });
-    const node = await TestStore.open(await PostgresQueueLog.open(options, { log: note, warn: note, error: note }));
+    const store = await PostgresQueues.open(options, { log: note, warn: note, error: note });
+    const storageRetry = { signal: end, onError: (error: Error) => void heldBy.push(error) };
+    const [call, work] = [undefined, storageRetry].map((each) =>
+      store.client({ limits: DEFAULT_LIMITS, storageRetry: each }),
+    );
+    const node = { store, call, work, heldBy, problems, close: () => (end.end(), store.close()) };
     opened.push(node);
-    return Object.assign(node, { problems }) as Node;
+    return node;
   };
-}
-
-/** Keeps the nodes that are opened inside from following the log by themselves. */
-export async function withoutFollowing<Result>(open: () => Promise<Result>): Promise<Result> {
-  const { follow } = PostgresQueueLog.prototype;
-  PostgresQueueLog.prototype.follow = () => undefined;
-  try {
-    return await open();
-  } finally {
-    PostgresQueueLog.prototype.follow = follow;
-  }
 }
 
 export function withPort(url: string, port: number): string {

@@ -8,30 +8,31 @@ const LISTED_MS = 3 * RENEW_MS;
 const RETRY_MS = 1_000;
 const IS_LIVE = `expires_at - clock_timestamp() BETWEEN interval '0' AND interval '${LISTED_MS}ms'`;
 const RENEW = `WITH removed AS (
-    DELETE FROM queue_nodes WHERE id IN (
-      SELECT id FROM queue_nodes WHERE id <> $1 AND NOT ${IS_LIVE} FOR UPDATE SKIP LOCKED))
-  INSERT INTO queue_nodes VALUES ($1, $2, clock_timestamp() + interval '${LISTED_MS}ms')
+    DELETE FROM job_nodes WHERE id IN (
+      SELECT id FROM job_nodes WHERE id <> $1 AND NOT ${IS_LIVE} FOR UPDATE SKIP LOCKED))
+  INSERT INTO job_nodes VALUES ($1, $2, clock_timestamp() + interval '${LISTED_MS}ms')
   ON CONFLICT (id) DO UPDATE SET clients = excluded.clients, expires_at = excluded.expires_at`;
 
-/** Shares the list of each node's queues and workers. Nothing but that list depends on it. */
+/** Shares the list of each node's workers and event readers. Nothing but that list depends on it. */
 export class NodeRegistry {
   private readonly id = randomUUID();
   private readonly loop = new Loop(() => this.renew(), { clock: unreferencedClock, onFailure: () => RETRY_MS });
   private clients: readonly unknown[] = [];
   private hasRow = false;
 
-  constructor(private readonly database: Database) {}
+  constructor(private readonly database: Database) {
+    this.loop.start();
+  }
 
   /** Resolves when the list is stored, or the attempt has failed. It is then stored later. */
   async announce(clients: readonly unknown[]): Promise<void> {
     this.clients = clients;
     const stored = this.loop.next().catch(() => undefined);
-    this.loop.start();
     await stored;
   }
 
   async others(): Promise<unknown[]> {
-    const rows = await this.database.query(`SELECT clients FROM queue_nodes WHERE id <> $1 AND ${IS_LIVE}`, [this.id]);
+    const rows = await this.database.query(`SELECT clients FROM job_nodes WHERE id <> $1 AND ${IS_LIVE}`, [this.id]);
     return rows.flatMap(([json]) => JSON.parse(json as string) as unknown[]);
   }
 
@@ -45,9 +46,9 @@ export class NodeRegistry {
       this.hasRow = true;
       await database.query(RENEW, [id, JSON.stringify(clients)]);
     } else if (this.hasRow) {
-      await database.query('DELETE FROM queue_nodes WHERE id = $1', [id]);
+      await database.query('DELETE FROM job_nodes WHERE id = $1', [id]);
       this.hasRow = false;
     }
-    return RENEW_MS;
+    return clients.length > 0 ? RENEW_MS : 2 ** 30;
   }
 }

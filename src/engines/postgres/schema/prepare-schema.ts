@@ -7,6 +7,11 @@ import { CLAIMS } from './0001-claims.sql.js';
 import { LOGS } from './0001-logs.sql.js';
 import { NEWEST_HEAD } from './0002-newest-head.sql.js';
 import { QUEUES } from './0003-queues.sql.js';
+import { JOB_CONVERSION } from './0004-job-conversion.sql.js';
+import { JOB_READS } from './0004-job-reads.sql.js';
+import { JOB_RULES } from './0004-job-rules.sql.js';
+import { JOB_STEP } from './0004-job-step.sql.js';
+import { JOB_TABLES } from './0004-job-tables.sql.js';
 
 /** `version` is its row in `broker_version`. A node does not start on a version above {@link VERSION}. */
 interface Migration {
@@ -18,14 +23,18 @@ const VERSION = 1;
 const REQUIRED: readonly Migration[] = [{ version: 1, sql: LOGS + CLAIMS }];
 /** Every node works with and without these. They are recorded as negative versions, so older nodes still start. */
 const OPTIONAL: readonly Migration[] = [{ version: -2, sql: NEWEST_HEAD }];
-/** Only job queues need this one, and apply it. */
-const FOR_QUEUES: Migration = { version: -3, sql: QUEUES };
+/** Only job queues need these, and apply them. */
+const FOR_QUEUES: readonly Migration[] = [
+  { version: -3, sql: QUEUES },
+  { version: -4, sql: JOB_TABLES + JOB_READS + JOB_RULES + JOB_STEP + JOB_CONVERSION },
+];
 /** Running nodes queue behind a migration that waits for a table. */
 const TABLE_LOCK_TIMEOUT_MS = 500;
 const MIN_SERVER_VERSION = 130_000;
 /** Extends the timeout by a minute, because a node may wait for another one's migration. */
 const MIGRATION_BYTES = 60 * 1024 * 1024;
 const TABLES = ['cluster', 'topics', 'heads', 'messages', 'staged', 'control', 'nodes', 'claims'];
+const READY_LOG = 'FROM topics, cluster WHERE name = $1 AND NOT is_importing';
 const INSUFFICIENT_PRIVILEGE = '42501';
 const UNTRUSTED_CERTIFICATE = /self.signed certificate|unable to (get|verify) .*certificate/;
 const NAME_TAKEN = ['42P07', '42710', '42723'];
@@ -94,16 +103,16 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
 }
 
 /**
- * Like {@link prepareSchema}, and adds the log and the functions of job queues.
+ * Like {@link prepareSchema}, and adds the tables and functions of job queues.
  * @throws {MmmqError} with the remedy
  */
 export async function prepareQueues(database: Database, logger: EngineLogger): Promise<void> {
   const { schema } = database.options;
   await prepareSchema(database, logger, true);
   try {
-    const applied = await database.query('SELECT 1 FROM broker_version WHERE version = $1', [FOR_QUEUES.version]);
-    if (applied.length === 0) await migrate(database, [FOR_QUEUES]);
-    await database.query('SELECT FROM queue_turn, queue_nodes LIMIT 0');
+    const applied = await database.query('SELECT 1 FROM broker_version WHERE version = -4');
+    if (applied.length === 0) await migrate(database, FOR_QUEUES);
+    await database.query('SELECT FROM job_store, job_queues, job_rows, job_notes, queue_last_read LIMIT 0');
   } catch (error) {
     if (serverErrorOf(error).sqlState !== INSUFFICIENT_PRIVILEGE) throw error;
     throw unusable(
@@ -112,7 +121,8 @@ export async function prepareQueues(database: Database, logger: EngineLogger): P
         'owner, then GRANT ALL on all its tables and sequences, and EXECUTE on its functions, to this user',
     );
   }
-  // A migration cannot start once the log exists.
+  // The log shows a broker that the schema has job queues, and a migration cannot start once it exists.
+  if ((await database.query(`SELECT 1 ${READY_LOG}`, [QUEUES_LOG])).length > 0) return;
   const [row] = await database.query(
     `SELECT is_importing, CASE WHEN NOT is_importing THEN create_topic($1) END
     FROM (SELECT is_importing FROM cluster FOR UPDATE) locked`,

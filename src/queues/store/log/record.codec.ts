@@ -30,9 +30,6 @@ export const TEXT_ENTRY_MAX_BYTES = 4 * 1024 * 1024;
 const RECORD_MAX_LENGTH = 64 * 1024;
 const PART_MAX_TEXT_BYTES = 256 * 1024;
 
-/** A text that no row refers to. */
-export const FILLER: Buffer = Buffer.of(TEXT_MARK);
-
 const PUT_JOB = 0;
 const DELETE_JOB = 1;
 const PUT_NOTE = 2;
@@ -173,7 +170,7 @@ function deletionOf(row: Row): ChangeFields {
   return row instanceof JobRow ? [DELETE_JOB, row.key] : [DELETE_NOTE, row.owner, row.table, row.key];
 }
 
-function fieldsOf(row: Row): ChangeFields {
+export function fieldsOf(row: Row): ChangeFields {
   if (row instanceof MetadataRow) {
     const text = row.text === undefined ? null : textField(row.text);
     return [PUT_NOTE, row.owner, row.table, row.key, row.score, row.seq, row.value, text];
@@ -235,37 +232,48 @@ export function decodeHeader(payload: Buffer, at: number): RecordHeader | undefi
   return { group, start, index, count, offset, previousOffset, seq, eventMs };
 }
 
+/** A new version of a row, or the key of a deleted job or note. */
+export type RecordChange = { readonly queue: string } & (
+  { readonly row: Row } | { readonly row?: undefined; readonly key: readonly [id: string] | Readonly<NoteKey> }
+);
+
+export function recordChanges(payload: Buffer, { offset }: RecordHeader): RecordChange[] {
+  const changes: RecordChange[] = [];
+  let queue = '';
+  for (const fields of JSON.parse(payload.toString('utf8', payload.indexOf('\n'))) as ChangeFields[]) {
+    if (typeof fields === 'string') queue = fields;
+    else if (fields[0] === DELETE_JOB) changes.push({ queue, key: [fields[1]] });
+    else if (fields[0] === DELETE_NOTE) changes.push({ queue, key: [fields[1], fields[2], fields[3]] });
+    else changes.push({ queue, row: Object.assign(rowFrom(fields), { offset }) });
+  }
+  return changes;
+}
+
 /** Sets and deletes rows. It applies no rule about jobs, so a later change of a rule cannot alter an old log. */
 export function applyRecord(
   state: StoreState,
   payload: Buffer,
-  { offset, seq, eventMs }: RecordHeader,
+  header: RecordHeader,
   observe?: (change: Change) => void,
 ): void {
-  state.seq = Math.max(state.seq, seq);
-  state.eventMs = Math.max(state.eventMs, eventMs);
-  const [first, ...changes] = JSON.parse(payload.toString('utf8', payload.indexOf('\n'))) as ChangeFields[];
-  if (first === undefined) return;
-  let queue = state.queue(first as string);
-  for (const fields of changes) {
-    if (typeof fields === 'string') {
-      state.prune(queue);
-      queue = state.queue(fields);
-    } else if (fields[0] === PUT_JOB || fields[0] === PUT_NOTE) {
-      const row = rowFrom(fields);
-      row.offset = offset;
-      const previous = queue.current(row);
-      observe?.({ queue: queue.name, previous, next: row });
-      state.replace(queue, previous, row);
+  state.seq = Math.max(state.seq, header.seq);
+  state.eventMs = Math.max(state.eventMs, header.eventMs);
+  for (const change of recordChanges(payload, header)) {
+    const queue = state.queue(change.queue);
+    if (change.row !== undefined) {
+      const previous = queue.current(change.row);
+      observe?.({ queue: queue.name, previous, next: change.row });
+      state.replace(queue, previous, change.row);
     } else {
-      const row = fields[0] === DELETE_JOB ? queue.jobs.get(fields[1]) : queue.note(fields[2], fields[3], fields[1]);
+      const { key } = change;
+      const row = key.length === 1 ? queue.jobs.get(key[0]) : queue.note(key[1], key[2], key[0]);
       if (row !== undefined) state.replace(queue, row, undefined);
+      state.prune(queue);
     }
   }
-  state.prune(queue);
 }
 
-function rowFrom(fields: Extract<ChangeFields, { 0: typeof PUT_JOB | typeof PUT_NOTE }>): Row {
+export function rowFrom(fields: Extract<ChangeFields, { 0: typeof PUT_JOB | typeof PUT_NOTE }>): Row {
   if (fields[0] === PUT_NOTE) {
     const [, owner, table, key, score, seq, value, text] = fields;
     return new MetadataRow(owner, table, key, score, seq, value, text === null ? undefined : textFrom(text));

@@ -11,9 +11,12 @@ interface PartialGroup {
   readonly records: Map<number, readonly [Buffer, RecordHeader]>;
 }
 
-/** Builds the state from the log, and knows how far the state has come. */
-export class Replay {
-  readonly state = new StoreState();
+/** The records of one commit group, in order. */
+type Records = readonly (readonly [payload: Buffer, header: RecordHeader])[];
+type ReadableLog = Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'read'>;
+
+/** Finds the complete commit groups of a log, and the damage that may have cost some. */
+export class GroupReader {
   /** The offset of the next entry to read or write. */
   nextOffset: number;
   /** The number of the last group. */
@@ -32,24 +35,25 @@ export class Replay {
   #secondCorruptAt = Infinity;
 
   constructor(
-    private readonly log: Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'read'>,
+    private readonly log: ReadableLog,
     private readonly logger: QueueLogger,
   ) {
     this.nextOffset = this.#firstOffset = log.firstOffset;
   }
 
   /**
-   * Applies the log up to its end. The state must hold no change that is not in the log.
-   * @param onPut sees each new version of a row before it is applied
-   * @throws {MmmqError} IO, which can be retried; TRIMMED, which needs a new replay; CORRUPT for an unknown format
+   * Reads up to the end of the log.
+   * @throws {MmmqError} IO, which can be retried; TRIMMED, which needs a new reader; CORRUPT for an unknown format
    */
-  async readOn(onPut?: (change: Change) => void): Promise<void> {
+  async readGroups(onGroup: (records: Records) => void, afterRead?: () => Promise<void>): Promise<void> {
     const { log } = this;
-    while (this.nextOffset < log.nextOffset)
+    while (this.nextOffset < log.nextOffset) {
       for (const entry of await log.read(this.nextOffset, READ_LIMITS)) {
-        this.#read(entry, onPut);
+        this.#read(entry, onGroup);
         this.nextOffset += 1;
       }
+      await afterRead?.();
+    }
     if (this.#corruptAt !== undefined) this.#reportLoss();
   }
 
@@ -61,7 +65,7 @@ export class Replay {
     this.nextOffset = nextOffset;
   }
 
-  #read({ offset, payload }: LogEntry, onPut: ((change: Change) => void) | undefined): void {
+  #read({ offset, payload }: LogEntry, onGroup: (records: Records) => void): void {
     if (payload === undefined) {
       if (offset < this.#appliedEnd) return;
       if (this.#corruptAt !== undefined) this.#secondCorruptAt = Math.min(this.#secondCorruptAt, offset);
@@ -81,7 +85,7 @@ export class Replay {
     );
     if (!records.every((record) => record !== undefined)) return;
     if (this.#followsLoss(header)) this.#reportLoss();
-    for (const record of records) applyRecord(this.state, ...record, onPut);
+    onGroup(records);
     this.group = header.group;
     this.#appliedStart = header.start;
     this.#appliedEnd = (records.at(-1)?.[1].offset ?? 0) + (header.count === 1 ? 2 : 3);
@@ -102,5 +106,20 @@ export class Replay {
       `${QUEUES_LOG} is corrupt at offset ${this.lostAt}, and changes to jobs are lost: a job that was added there ` +
         'is missing, and one that finished there runs again; all other jobs continue; run "mmmq verify"',
     );
+  }
+}
+
+/** Builds the state from the log, and knows how far the state has come. */
+export class Replay extends GroupReader {
+  readonly state = new StoreState();
+
+  /**
+   * Applies the log up to its end. The state must hold no change that is not in the log.
+   * @param onPut sees each new version of a row before it is applied
+   */
+  readOn(onPut?: (change: Change) => void): Promise<void> {
+    return this.readGroups((records) => {
+      for (const record of records) applyRecord(this.state, ...record, onPut);
+    });
   }
 }

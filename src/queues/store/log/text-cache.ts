@@ -18,7 +18,7 @@ export class TextCache {
   #batch: Batch | undefined;
   readonly #loading = new Set<Promise<unknown>>();
 
-  constructor(private readonly log: QueueLog) {}
+  constructor(private readonly log: Pick<QueueLog, 'firstOffset' | 'nextOffset' | 'read'>) {}
 
   /** Lets the cache drop texts that are now in the log. */
   keep(texts: Iterable<StoredText>): void {

@@ -7,9 +7,8 @@ import type {
   ImportedScheduler,
   Iteration,
   NewJob,
-  Taker,
 } from '../rules/index.js';
-import { type GroupLimits, JOB_STATES, type Json, type KeepRule, type ParentLink } from '../state/index.js';
+import { type GroupLimits, JOB_STATES, type Json, type KeepRule, type ParentLink, type Taker } from '../state/index.js';
 import {
   anything,
   type Check,

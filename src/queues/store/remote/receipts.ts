@@ -1,12 +1,12 @@
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import type { CallId } from '../queue-access.js';
 import { monotonicMs } from '../real-timers.js';
-import { takenOf } from '../rules/index.js';
+import { reclaim } from '../rules/index.js';
 import {
   type ChangeSet,
+  type FullQueue,
   JobRow,
   type MetadataRow,
-  type QueueState,
   STORE_QUEUE,
   textOf,
   type Transaction,
@@ -61,12 +61,12 @@ export class Receipts {
     const open = this.#openOf(changeSet, client);
     const first = open.receipts.get(seq);
     if (first !== undefined) {
-      if (first.claim !== 0) return reclaim(tx, queue, first.claim);
+      if (first.claim !== 0) return reclaim(tx, tx.queue(queue), first.claim);
       return isRepeat ? replayDurably(tx, client, open, first.outcome) : replay(first.outcome);
     }
-    const store = tx.state.queues.get(STORE_QUEUE);
+    const store = tx.fullState.queues.get(STORE_QUEUE);
     open.floor = Math.max(open.floor, floor, store?.note(CLIENTS, client)?.seq ?? 0);
-    if (seq < open.floor) throw new MmmqError(ErrorCode.OPERATION_REJECTED, 'the client has given up this call');
+    if (seq < open.floor) throw givenUpError();
     const stored = store === undefined ? undefined : find(store, client, seq);
     if (stored !== undefined) return replayStored(tx, queue, ...stored);
 
@@ -91,8 +91,8 @@ export class Receipts {
   /** Adds the receipts to their group, and deletes those that are no longer needed. */
   seal(tx: Transaction): void {
     const clients = [...(this.#open.get(tx.changeSet) ?? [])].filter(([, open]) => open.hasChanges);
-    if (clients.length === 0 && (tx.state.queues.get(STORE_QUEUE)?.table(CLIENTS).rows.size ?? 0) === 0) return;
-    const store = tx.queue(STORE_QUEUE);
+    if (clients.length === 0 && (tx.fullState.queues.get(STORE_QUEUE)?.table(CLIENTS).rows.size ?? 0) === 0) return;
+    const store = tx.fullState.queue(STORE_QUEUE);
     this.#sweep(tx, store, SWEEP_MAX_CLIENTS * (clients.length + 1));
     for (const [client, open] of clients) storeReceipts(tx, store, client, open);
     tx.state.prune(store);
@@ -107,7 +107,7 @@ export class Receipts {
   }
 
   /** Only the time that this store has run counts, so neither an outage nor a clock jump expires a receipt early. */
-  #sweep(tx: Transaction, store: QueueState, maxCount: number): void {
+  #sweep(tx: Transaction, store: FullQueue, maxCount: number): void {
     if (monotonicMs() - this.#mark.monotonicMs >= KEEP_MS) {
       this.#expiredUpTo = this.#mark.wallMs;
       this.#mark = { wallMs: tx.now, monotonicMs: monotonicMs() };
@@ -133,7 +133,7 @@ export class Receipts {
  */
 function forceWrite(tx: Transaction, client: string, open: Open): void {
   if (open.hasChanges) return;
-  putClient(tx, tx.queue(STORE_QUEUE), client, open.floor);
+  putClient(tx, tx.fullState.queue(STORE_QUEUE), client, open.floor);
   open.hasChanges = true;
 }
 
@@ -143,11 +143,11 @@ async function replayDurably(tx: Transaction, client: string, open: Open, outcom
   return replay(outcome);
 }
 
-function putClient(tx: Transaction, store: QueueState, client: string, floor: number): void {
+function putClient(tx: Transaction, store: FullQueue, client: string, floor: number): void {
   tx.putNote(store, CLIENTS, client, { score: tx.now, seq: floor, value: store.table(RECEIPTS, client).logBytes });
 }
 
-function storeReceipts(tx: Transaction, store: QueueState, client: string, { floor, receipts }: Open): void {
+function storeReceipts(tx: Transaction, store: FullQueue, client: string, { floor, receipts }: Open): void {
   for (;;) {
     const { rows } = store.table(RECEIPTS, client);
     if (rows.first === undefined || (rows.first.score >= floor && rows.size < MAX_NOTES_PER_CLIENT)) break;
@@ -168,7 +168,7 @@ function storeReceipts(tx: Transaction, store: QueueState, client: string, { flo
   putClient(tx, store, client, floor);
 }
 
-function find(store: QueueState, client: string, seq: number): [note: MetadataRow<Index>, call: number] | undefined {
+function find(store: FullQueue, client: string, seq: number): [note: MetadataRow<Index>, call: number] | undefined {
   const { rows } = store.table<Index>(RECEIPTS, client);
   if (seq > (rows.last?.score ?? -1)) return undefined;
   for (const note of rows.slice(rows.countBefore(seq))) {
@@ -189,26 +189,20 @@ function claimOf({ changes, events }: ChangeSet, changeCount: number, eventCount
   return 0;
 }
 
-function replay(outcome: Outcome): unknown {
+export function replay(outcome: Outcome): unknown {
   if (outcome[0] === FAILED) throw errorFrom(outcome[1]);
   return outcome[1];
 }
 
 function replayStored(tx: Transaction, queue: string, { value, text = '' }: MetadataRow<Index>, call: number): unknown {
   const claim = value[2 * call + 1] as number;
-  if (claim !== 0) return reclaim(tx, queue, claim);
+  if (claim !== 0) return reclaim(tx, tx.queue(queue), claim);
   return tx.load([text], ([loaded]) => {
     if (typeof loaded === 'string') return replay((parse(loaded) as Outcome[])[call] as Outcome);
     throw new MmmqError(ErrorCode.CORRUPT, `the call has run, but its result is corrupt: ${loaded?.damage}`);
   });
 }
 
-/** The worker sees its job only now, so the lock starts again. If the job has stalled meanwhile, it gets none. */
-function reclaim(tx: Transaction, name: string, claim: number): unknown {
-  const queue = tx.queue(name);
-  const job = queue.lists.active.filter(({ seq }) => seq === claim, 1)[0]?.copy();
-  if (job?.lock === undefined) return {};
-  job.lock = tx.newLock(job.lock.token, job.lock.durationMs);
-  tx.put(queue, job);
-  return takenOf(tx, job);
+export function givenUpError(): MmmqError {
+  return new MmmqError(ErrorCode.OPERATION_REJECTED, 'the client has given up this call');
 }

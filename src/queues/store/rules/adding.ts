@@ -63,9 +63,9 @@ export function addJobs(tx: Transaction, queue: QueueState, jobs: readonly NewJo
   assertBulk(tx, jobs);
   if (jobs.length === 0) return [];
   // A job with an id of its own uses up a number too, as it does on Redis.
-  const first = nextIds(tx, queue, jobs.length);
+  const idOf = nextIds(tx, queue, jobs.length);
   return jobs.map((job, index) => {
-    const id = add(tx, queue, job.id ?? String(first + index), job);
+    const id = add(tx, queue, job.id ?? idOf(index), job);
     if (job.parent !== undefined) releaseIfReady(tx, tx.queue(job.parent.queue), job.parent.id);
     return id;
   });
@@ -95,6 +95,15 @@ export function addFlow(
     if (job.parent !== undefined && 'id' in (results[index] ?? {}))
       releaseIfReady(tx, tx.queue(job.parent.queue), job.parent.id);
   return results;
+}
+
+/** Stores a job that could not be added as failed, because its caller cannot be told any more. */
+export function addAsFailed(tx: Transaction, queue: QueueState, given: NewJob & { id: string }, reason: string): void {
+  if (queue.jobs.has(given.id)) return;
+  const job = newRow(tx, given.id, { ...given, parent: undefined, deduplication: undefined });
+  tx.emit(queue, 'event', 'added', 'jobId', job.key, 'name', given.name);
+  place(tx, queue, job.copy({ failedReason: textOf(reason) }), 'failed', tx.now);
+  tx.emit(queue, 'event', 'failed', 'jobId', job.key, 'failedReason', reason);
 }
 
 function assertBulk({ limits }: Transaction, jobs: readonly NewJob[]): void {

@@ -52,7 +52,7 @@ function store(tx: Transaction, queue: QueueState, owner: string, value: Stored,
   const seq = tx.nextSeq();
   tx.putNote(queue, ATTEMPTS, String(seq), { owner, seq, value, text });
   const { rows } = queue.table(ATTEMPTS, owner);
-  if (rows.size > MAX_ATTEMPTS) tx.delete(queue, rows.first);
+  if (rows.sizeUpTo(MAX_ATTEMPTS + 1) > MAX_ATTEMPTS) tx.delete(queue, rows.first);
 }
 
 /** Records that the attempt of an active job has ended now. */

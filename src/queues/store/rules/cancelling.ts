@@ -55,6 +55,6 @@ export function listCancelling(tx: Transaction, queue: QueueState): Cancelling {
   const jobs = queue.lists.active.filter(({ details }) => details?.cancellation !== undefined, Infinity);
   return {
     jobs: jobs.map(({ key, details }) => [key, details?.cancellation?.reason ?? '']),
-    position: lastEventId(tx),
+    position: lastEventId(tx, queue),
   };
 }

@@ -17,7 +17,8 @@ export function keyNote(tx: Transaction, queue: QueueState, key: string): Metada
 
 /** @param expiresAt undefined for a key that lasts until its job finishes */
 export function setKey(tx: Transaction, queue: QueueState, key: string, id: string, expiresAt: number = NEVER): void {
-  for (const expired of queue.table(KEYS).rows.upTo(tx.now, SWEEP_MAX_KEYS)) tx.delete(queue, expired);
+  if (tx.database !== undefined) tx.database.sweep(queue, KEYS, tx.now, SWEEP_MAX_KEYS);
+  else for (const expired of queue.table(KEYS).rows.upTo(tx.now, SWEEP_MAX_KEYS)) tx.delete(queue, expired);
   tx.putNote(queue, KEYS, key, { score: expiresAt, value: id });
 }
 

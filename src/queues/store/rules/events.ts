@@ -67,23 +67,33 @@ function decodeBatch(text: string, { score, seq }: MetadataRow): EventRecord[] {
   return records;
 }
 
-/** Stores the events of one group. Older events make room first, so a reader that keeps up misses none. */
-export function storeEvents(tx: Transaction, events: ChangeSet['events']): void {
+export function eventsByQueue(events: ChangeSet['events']): Map<string, EventRecord[]> {
   const byQueue = new Map<string, EventRecord[]>();
   for (const { queue, record } of events)
     if (byQueue.get(queue)?.push(record) === undefined) byQueue.set(queue, [record]);
-  for (const [name, records] of byQueue) {
+  return byQueue;
+}
+
+export function eventBatchesOf(records: readonly EventRecord[]): { last: EventId; count: number; text: string }[] {
+  const batches = [];
+  let [from, length] = [0, 0];
+  for (const [index, record] of records.entries()) {
+    for (const field of record) if (typeof field === 'string') length += field.length;
+    if (index + 1 < records.length && index + 1 - from < BATCH_MAX_EVENTS && length < BATCH_MAX_LENGTH) continue;
+    const last: EventId = [record[0], record[1]];
+    batches.push({ last, count: index + 1 - from, text: encodeBatch(records.slice(from, index + 1), ...last) });
+    [from, length] = [index + 1, 0];
+  }
+  return batches;
+}
+
+/** Stores the events of one group. Older events make room first, so a reader that keeps up misses none. */
+export function storeEvents(tx: Transaction, events: ChangeSet['events']): void {
+  for (const [name, records] of eventsByQueue(events)) {
     const queue = tx.queue(name);
     trimEvents(tx, queue, metaNumber(queue, 'opts.maxLenEvents') ?? DEFAULT_MAX_EVENTS);
-    let [from, length] = [0, 0];
-    for (const [index, record] of records.entries()) {
-      for (const field of record) if (typeof field === 'string') length += field.length;
-      if (index + 1 < records.length && index + 1 - from < BATCH_MAX_EVENTS && length < BATCH_MAX_LENGTH) continue;
-      const [score, seq] = record;
-      const text = textOf(encodeBatch(records.slice(from, index + 1), score, seq));
-      tx.putNote(queue, EVENTS, String(seq), { score, seq, value: index + 1 - from, text });
-      [from, length] = [index + 1, 0];
-    }
+    for (const { last, count, text } of eventBatchesOf(records))
+      tx.putNote(queue, EVENTS, String(last[1]), { score: last[0], seq: last[1], value: count, text: textOf(text) });
   }
 }
 
@@ -92,9 +102,10 @@ export function storeEvents(tx: Transaction, events: ChangeSet['events']): void 
  * @returns the number of events deleted
  */
 export function trimEvents(tx: Transaction, queue: QueueState, maxCount: number): number {
+  if (tx.database !== undefined) return tx.database.trimEvents(queue, maxCount);
   let deleted = 0;
   for (;;) {
-    const { rows, total, logBytes } = queue.table<number>(EVENTS);
+    const { rows, total, logBytes } = tx.fullState.queue(queue.name).table<number>(EVENTS);
     const { first } = rows;
     if (first === undefined || (total - first.value < maxCount && logBytes <= MAX_BYTES)) return deleted;
     deleted += first.value;
@@ -107,12 +118,11 @@ export function publishEvent(tx: Transaction, queue: QueueState, fields: readonl
   tx.assertSize(bytes, 'the event');
   trimEvents(tx, queue, maxCount);
   const [ms, seq] = tx.emit(queue, ...fields);
-  return [ms, seq];
+  return tx.database === undefined ? [ms, seq] : tx.database.eventId(queue);
 }
 
-/** An id after every event so far, and before every later one. */
-export function lastEventId({ state }: Transaction): EventId {
-  return [state.eventMs, state.seq];
+export function lastEventId({ state }: Transaction, queue: QueueState): EventId {
+  return state.positionOf(queue);
 }
 
 function isAfter(ms: number, seq: number, id: EventId): boolean {
@@ -131,9 +141,7 @@ export interface EventPage {
 }
 
 export function readEvents(tx: Transaction, queue: QueueState, after: EventId): EventPage | Promise<EventPage> {
-  const { rows } = queue.table(EVENTS);
-  const from = rows.countBefore(after[0], after[1] + 1);
-  const batches = rows.slice(from, from + READ_MAX_BATCHES);
+  const batches = queue.table(EVENTS).rows.after({ score: after[0], seq: after[1] }, READ_MAX_BATCHES);
   const last = batches.at(-1);
   return tx.load(
     batches.map(({ text }) => text ?? '[]'),

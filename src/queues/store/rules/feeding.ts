@@ -69,7 +69,8 @@ export function feedUnordered(
   const fresh = messages.slice(0, fed.count).filter((message) => queue.note(RECEIPTS, keyOf(message)) === undefined);
   addJobs(tx, queue, jobsOf(fresh));
   for (const message of fresh) tx.putNote(queue, RECEIPTS, keyOf(message), { value: 0 });
-  while (queue.table(RECEIPTS).rows.size > MAX_RECEIPTS) tx.delete(queue, queue.table(RECEIPTS).rows.first);
+  const { rows } = queue.table(RECEIPTS);
+  for (const oldest of rows.slice(0, rows.size - MAX_RECEIPTS)) tx.delete(queue, oldest);
   return fed;
 }
 

@@ -5,24 +5,27 @@ import {
   type JobRow,
   type KeepRule,
   type QueueState,
+  type Taker,
   type Text,
   textOf,
   type Transaction,
 } from '../state/index.js';
 import { endDeduplication } from './adding.js';
 import { recordAttempt } from './attempts.js';
-import { childCount, onChildCompleted, onChildFailed } from './flows.js';
+import { hasChildren, onChildCompleted, onChildFailed } from './flows.js';
 import { countFinished, type Finished } from './metrics.js';
 import { delay, emitWaiting, enqueue, eventNameOf, place, wait } from './placement.js';
 import { windowRestMs } from './queue-settings.js';
 import { RefusedError, requireJob } from './refused.error.js';
 import { applyKeepRule, discard } from './removal.js';
-import { endSuspicion } from './stalls.js';
-import { claimNext, promoteDue, take, type Taken, takenOf, type Taker } from './taking.js';
+import { endSuspicion, returnStalled } from './stalls.js';
+import { claimNext, promoteDue, take, type Taken, takenOf } from './taking.js';
 
 /** With this token, a caller moves an active job without holding its lock. */
 const ANY_TOKEN = '0';
 const CUT = '… (truncated)';
+/** The application's transaction writes this note of an active job, so only PostgreSQL has any. */
+const COMPLETION = 'completion';
 
 export interface Finish {
   readonly id: string;
@@ -39,6 +42,35 @@ export interface FailureFields {
   readonly failedReason?: string | undefined;
   /** A JSON array. */
   readonly stacktrace?: string | undefined;
+}
+
+/** The value of the note {@link COMPLETION}. */
+export type StoredCompletion = {
+  /** JSON. */
+  readonly result: string;
+  readonly keep: Pick<KeepRule, keyof KeepRule>;
+  readonly maxMetricPoints?: number | undefined;
+};
+
+/**
+ * An attempt whose effects have committed completes its job, however it ends, and even if its lock has expired.
+ * @returns undefined unless that has happened
+ */
+function completeIfStored(
+  tx: Transaction,
+  queue: QueueState,
+  id: string,
+  token: string = ANY_TOKEN,
+  given: Partial<Finish> = {},
+): Taken | Promise<Taken> | undefined {
+  const active = tx.database && queue.jobs.get(id);
+  const note = active?.state === 'active' ? queue.note<StoredCompletion>(COMPLETION, '', id) : undefined;
+  if (active === undefined || note === undefined) return undefined;
+  if (token !== ANY_TOKEN && token !== active.lock?.token) return undefined;
+  const { result, keep, maxMetricPoints } = note.value;
+  tx.delete(queue, note);
+  const finish = { id, token: ANY_TOKEN, finishedOn: given.finishedOn ?? tx.now, keep, maxMetricPoints };
+  return completeActive(tx, queue, active, { ...finish, next: given.next }, result, textOf);
 }
 
 /** A copy of an active job, for its next state. The attempt has ended without a crash. */
@@ -70,12 +102,26 @@ function failureDetails(tx: Transaction, { failedReason, stacktrace }: FailureFi
 /** @param result JSON */
 export function complete(tx: Transaction, queue: QueueState, finish: Finish, result: string): Taken | Promise<Taken> {
   const { id, token } = finish;
+  const stored = completeIfStored(tx, queue, id, token, finish);
+  if (stored !== undefined) return stored;
   const active = requireJob(queue, id);
-  if (childCount(queue, id, 'pending') > 0) throw new RefusedError('pending-children', id);
-  if (childCount(queue, id, 'failed') > 0) throw new RefusedError('failed-children', id);
+  if (hasChildren(queue, id, 'pending')) throw new RefusedError('pending-children', id);
+  if (hasChildren(queue, id, 'failed')) throw new RefusedError('failed-children', id);
+  return completeActive(tx, queue, active, finish, result, (value) => tx.text(value, "the job's result"));
+}
+
+function completeActive(
+  tx: Transaction,
+  queue: QueueState,
+  active: Job,
+  finish: Finish,
+  result: string,
+  toText: (value: string) => Text,
+): Taken | Promise<Taken> {
+  const { id, token } = finish;
   // The work is done, so a cancellation has come too late.
   const job = unlock(tx, active, token, active.details?.cancellation && { cancellation: undefined });
-  job.result = tx.text(result, "the job's result");
+  job.result = toText(result);
   onChildCompleted(tx, { queue, job }, job.result);
   job.attemptsMade += 1;
   retire(tx, queue, job, 'completed', finish);
@@ -92,6 +138,8 @@ export function fail(
   maxAttempts: number,
 ): Taken | Promise<Taken> {
   const { id, token } = finish;
+  const stored = completeIfStored(tx, queue, id, token, finish);
+  if (stored !== undefined) return stored;
   const failedReason = cut(tx, fields.failedReason ?? '');
   const details = failureDetails(tx, { ...fields, failedReason });
   const job = unlock(tx, requireJob(queue, id), token, { ...details, deferredFailure: undefined });
@@ -153,6 +201,12 @@ function afterFinish(
   { maxMetricPoints, next }: Finish,
 ): Taken | Promise<Taken> {
   if (maxMetricPoints !== undefined) countFinished(tx, queue, state, maxMetricPoints);
+  const { database } = tx;
+  if (database !== undefined) {
+    const taken = next === undefined ? {} : database.claim(queue, next);
+    database.checkDrained(queue, next !== undefined);
+    return taken;
+  }
   const claimed = next === undefined ? {} : claimNext(tx, queue, next);
   const { waiting, active, prioritized } = queue.lists;
   if (waiting.size + active.size + prioritized.size === 0 && claimed !== 'stopped' && Object.keys(claimed).length === 0)
@@ -174,6 +228,8 @@ export function delayActive(
   token: string,
   options: DelayOptions,
 ): Taken | Promise<Taken> {
+  const stored = completeIfStored(tx, queue, id, token, { next: options.next });
+  if (stored !== undefined) return stored;
   const details = failureDetails(tx, options);
   const job = unlock(tx, requireJob(queue, id), token, details);
   if (!endIfCancelled(tx, queue, job, details.failedReason)) {
@@ -195,6 +251,7 @@ export function retryActive(
   isLifo: boolean,
   fields: FailureFields,
 ): void {
+  if (completeIfStored(tx, queue, id, token) !== undefined) return;
   const details = failureDetails(tx, fields);
   const job = unlock(tx, requireJob(queue, id), token, details);
   if (endIfCancelled(tx, queue, job, details.failedReason)) return;
@@ -206,6 +263,7 @@ export function retryActive(
 
 /** Puts an active job back at the front, without counting an attempt. @returns the rest of the rate limit's window */
 export function returnActive(tx: Transaction, queue: QueueState, id: string, token: string): number {
+  if (completeIfStored(tx, queue, id, token) !== undefined) return 0;
   const job = unlock(tx, requireJob(queue, id), token);
   if (!endIfCancelled(tx, queue, job)) {
     enqueue(tx, queue, job, true);
@@ -225,13 +283,30 @@ export function waitForChildren(
   token: string,
   childKey?: string,
 ): boolean {
+  if (completeIfStored(tx, queue, id, token) !== undefined) return true;
   const active = requireJob(queue, id);
-  if (childCount(queue, id, 'failed') > 0) throw new RefusedError('failed-children', id);
-  const { byKey } = queue.table('pending', id);
-  if (childKey === undefined ? byKey.size === 0 : !byKey.has(childKey)) return false;
+  if (hasChildren(queue, id, 'failed')) throw new RefusedError('failed-children', id);
+  if (childKey === undefined ? !hasChildren(queue, id, 'pending') : !queue.note('pending', childKey, id)) return false;
   const job = unlock(tx, active, token);
   if (endIfCancelled(tx, queue, job)) return true;
   place(tx, queue, job, 'waiting-children', tx.now);
   tx.emit(queue, 'event', 'waiting-children', 'jobId', id, 'prev', 'active');
   return true;
+}
+
+/** The ids of the active jobs without a valid lock. */
+export function expiredJobs(tx: Transaction, queue: QueueState): string[] {
+  return queue.lists.active.filter(({ lock }) => !tx.isValid(lock), Infinity).map(({ key }) => key);
+}
+
+/** Ends the attempts of those jobs whose lock has expired. @returns the ids of the jobs that run again */
+export function recoverJobs(tx: Transaction, queue: QueueState, ids: readonly string[], maxStalls: number): string[] {
+  const isExpired = (job: Job | undefined): job is Job =>
+    job?.state === 'active' && !tx.isValid(job.lock) && tx.database?.isHeld(queue, job) !== true;
+  for (const id of ids) if (isExpired(queue.jobs.get(id))) void completeIfStored(tx, queue, id);
+  return returnStalled(tx, queue, ids.map((id) => queue.jobs.get(id)).filter(isExpired), maxStalls);
+}
+
+export function recoverStalled(tx: Transaction, queue: QueueState, maxStalls: number): string[] {
+  return recoverJobs(tx, queue, expiredJobs(tx, queue), maxStalls);
 }

@@ -30,6 +30,10 @@ export function childCount(queue: QueueState, id: string, state: ChildState): nu
   return queue.table(state, id).rows.size;
 }
 
+export function hasChildren(queue: QueueState, id: string, state: ChildState): boolean {
+  return queue.table(state, id).rows.sizeUpTo(1) > 0;
+}
+
 export function linkOf({ key, value }: MetadataRow<string>): Pick<ParentLink, 'queue' | 'id'> {
   return { queue: value, id: key.slice(value.length + 1) };
 }
@@ -67,14 +71,14 @@ function release(tx: Transaction, queue: QueueState, job: Job): void {
 /** Ends a parent's wait if no child is pending. */
 export function releaseIfReady(tx: Transaction, queue: QueueState, id: string): void {
   const job = queue.jobs.get(id);
-  if (job?.state === 'waiting-children' && childCount(queue, id, 'pending') === 0) release(tx, queue, job);
+  if (job?.state === 'waiting-children' && !hasChildren(queue, id, 'pending')) release(tx, queue, job);
 }
 
 /** Ends a parent's wait for a child. As on Redis, it is next after its last one, whatever its delay and priority. */
 export function dropChild(tx: Transaction, parent: Located, child: Located, isQuiet: boolean = false): void {
   const { queue, job } = parent;
   setChild(tx, parent, child);
-  if (job.state !== 'waiting-children' || childCount(queue, job.key, 'pending') > 0) return;
+  if (job.state !== 'waiting-children' || hasChildren(queue, job.key, 'pending')) return;
   place(tx, queue, job.copy(), 'waiting', 0, true);
   if (!isQuiet) emitWaiting(tx, queue, job, 'waiting-children');
 }

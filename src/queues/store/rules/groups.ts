@@ -50,7 +50,8 @@ export function getGroupLimits(_tx: Transaction, queue: QueueState): GroupLimits
 /** Call after a job has changed its state or gone. A group has a turn for as long as it has waiting jobs. */
 export function updateTurn(tx: Transaction, queue: QueueState, job: Job): void {
   const id = job.details?.group;
-  if (id === undefined) return;
+  // The database finds the groups among the rows that it writes.
+  if (id === undefined || tx.database !== undefined) return;
   const group = queue.groups?.byId.get(id);
   if (group?.next === undefined) tx.delete(queue, queue.note(TURNS, id));
   else if (group.turn === undefined) tx.putNote(queue, TURNS, id, { value: 0 });

@@ -11,7 +11,7 @@ import {
   onChildFailed,
   releaseIfReady,
 } from './flows.js';
-import { nextIds, raiseIds } from './job-ids.js';
+import { lastId as lastOwnId, raiseIds } from './job-ids.js';
 import { place } from './placement.js';
 import { removeMeta, setMeta } from './queue-settings.js';
 import { isScheduled, SCHEDULERS } from './scheduler-state.js';
@@ -81,7 +81,7 @@ export function beginImport(
   removeMeta(tx, queue, gone);
   setMeta(tx, queue, Object.fromEntries(Object.entries(settings).filter(([key, value]) => former?.[key] !== value)));
   tx.putNote(queue, IMPORT, SETTINGS, { value: settings });
-  if (former === undefined || nextIds(tx, queue, 0) <= lastId) raiseIds(tx, queue, lastId + ID_GAP);
+  if (former === undefined || lastOwnId(tx, queue) < lastId) raiseIds(tx, queue, lastId + ID_GAP);
   return true;
 }
 
@@ -182,7 +182,7 @@ export function importScheduler(tx: Transaction, queue: QueueState, given: Impor
   const seq = tx.nextSeq();
   const text = tx.text(data, "the job's data");
   tx.putNote(queue, SCHEDULERS, id, { score: nextAt, seq, value: { ...schedule, iterations, options }, text });
-  tx.putNote(queue, SCHEDULER_RECEIPTS, id, { value: seq });
+  tx.putNote(queue, SCHEDULER_RECEIPTS, id, { seq, value: seq });
   return true;
 }
 

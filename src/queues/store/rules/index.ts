@@ -1,4 +1,4 @@
-export { addFlow, addJobs, type NewJob } from './adding.js';
+export { addAsFailed, addFlow, addJobs, type NewJob } from './adding.js';
 export { type Attempt, type AttemptOutcome, getAttempts } from './attempts.js';
 export { cancel, type CancelOptions, type CancelResult, listCancelling } from './cancelling.js';
 export { getDeduplicated, removeDeduplication } from './deduplication-keys.js';
@@ -14,7 +14,9 @@ export {
   updateProgress,
 } from './editing.js';
 export {
+  eventBatchesOf,
   type EventId,
+  eventsByQueue,
   hasEventsAfter,
   lastEventId,
   publishEvent,
@@ -26,11 +28,15 @@ export { type Fed, type FedMessage, feedInOrder, feedUnordered, forgetFeed } fro
 export {
   complete,
   delayActive,
+  expiredJobs,
   fail,
   type FailureFields,
   type Finish,
+  recoverJobs,
+  recoverStalled,
   retryActive,
   returnActive,
+  type StoredCompletion,
   waitForChildren,
 } from './finishing.js';
 export { type ChildState, listChildren, removeChildDependency } from './flows.js';
@@ -50,9 +56,9 @@ export {
   listImported,
 } from './importing.js';
 export { skipLostIds } from './job-ids.js';
-export type { JobView } from './job-view.js';
+export { GONE, type JobView, viewOfLoaded } from './job-view.js';
 export { getMetrics } from './metrics.js';
-export { countActivity, type QueueSummary, summarize } from './overview.js';
+export { ACTIVITY, activityOf, countActivity, type QueueSummary, summarize } from './overview.js';
 export {
   getMeta,
   getRateLimitMs,
@@ -65,7 +71,7 @@ export {
 } from './queue-settings.js';
 export { count, countByPriority, getJobs, getLogs, getOutcome, getState, listIds, type ListName } from './reading.js';
 export { type Refusal, RefusedError } from './refused.error.js';
-export { clean, drain, obliterate, remove, removePendingChildren } from './removal.js';
+export { clean, type CleanProgress, cleanStep, drain, obliterate, remove, removePendingChildren } from './removal.js';
 export {
   advanceScheduler,
   getScheduler,
@@ -85,5 +91,5 @@ export {
   selectJobs,
   type Skipped,
 } from './search.js';
-export { handOverLocks, recoverFromCrash, recoverStalled } from './stalls.js';
-export { extendLocks, take, type Taken, takenOf, type Taker, workInMs } from './taking.js';
+export { handOverLocks, recoverFromCrash } from './stalls.js';
+export { extendLocks, reclaim, take, type Taken, takenOf, workInMs } from './taking.js';

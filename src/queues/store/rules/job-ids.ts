@@ -6,24 +6,31 @@ const DAMAGE = 'damage';
 /** More ids than the lost end of a log can have given out. */
 const SKIPPED_IDS = 100_000_000;
 
-/** Gives out the next numeric ids of a queue. @returns the first */
-export function nextIds(tx: Transaction, queue: QueueState, count: number): number {
-  const floor = tx.state.queues.get(STORE_QUEUE)?.note<number>(COUNTERS, DAMAGE)?.value ?? 0;
-  const last = Math.max(queue.note<number>(COUNTERS, ID)?.value ?? 0, floor);
+/** The queue's next numeric id is the one after this. */
+export function lastId(tx: Transaction, queue: QueueState): number {
+  if (tx.database !== undefined) return tx.database.lastId(queue);
+  const floor = tx.fullState.queues.get(STORE_QUEUE)?.note<number>(COUNTERS, DAMAGE)?.value ?? 0;
+  return Math.max(queue.note<number>(COUNTERS, ID)?.value ?? 0, floor);
+}
+
+/** Gives out the next numeric ids of a queue. @returns the id for each index */
+export function nextIds(tx: Transaction, queue: QueueState, count: number): (index: number) => string {
+  if (tx.database !== undefined) return tx.database.takeIds(queue, count);
+  const last = lastId(tx, queue);
   // No id may be above the store's `seq`.
   tx.state.seq += count;
   tx.putNote(queue, COUNTERS, ID, { value: last + count });
-  return last + 1;
+  return (index) => String(last + 1 + index);
 }
 
 export function nextId(tx: Transaction, queue: QueueState): string {
-  return String(nextIds(tx, queue, 1));
+  return nextIds(tx, queue, 1)(0);
 }
 
 /** Makes the queue's numeric ids continue above a number. */
 export function raiseIds(tx: Transaction, queue: QueueState, above: number): void {
-  const next = nextIds(tx, queue, 0);
-  if (next <= above) nextIds(tx, queue, above - next + 1);
+  const last = lastId(tx, queue);
+  if (last < above) nextIds(tx, queue, above - last);
 }
 
 /** Makes all queues continue above any id that a lost record may have given out. */

@@ -46,16 +46,22 @@ export function orUndefined(loaded: Loaded | undefined): string | undefined {
   return typeof loaded === 'string' ? loaded : undefined;
 }
 
+/** What stands for a text whose row another process has removed between two reads of one call. */
+export const GONE = { damage: 'it was removed while it was read' } as const;
+
+export function isGone({ deferredFailure }: JobView): boolean {
+  return deferredFailure?.endsWith(GONE.damage) === true;
+}
+
 /** Reads the texts of a job. A job whose data is lost gets a deferred failure, so no processor sees it. */
 export function withView<Result>(
   tx: Transaction,
   job: Job,
   finish: (view: JobView) => Result,
 ): Result | Promise<Result> {
-  const { details, result } = job;
-  if (!hasTexts(job.details) && result === undefined)
+  if (!hasTexts(job.details) && job.result === undefined)
     return tx.load([job.body], (loaded) => finish(viewOf(job, loaded)));
-  const texts = [job.body, details?.data, details?.progress, result, details?.failedReason, details?.stacktrace];
+  const texts = textsInView(job);
   return tx.load(
     texts.filter((text): text is Text => text !== undefined),
     (loaded) => {
@@ -68,6 +74,15 @@ export function withView<Result>(
       );
     },
   );
+}
+
+/** The view of a job whose row has all its texts. */
+export function viewOfLoaded(job: Job): JobView {
+  return viewOf(job, textsInView(job) as (string | undefined)[]);
+}
+
+function textsInView({ body, details, result }: Job): (Text | undefined)[] {
+  return [body, details?.data, details?.progress, result, details?.failedReason, details?.stacktrace];
 }
 
 function viewOf(job: Job, [body, data, progress, result, failedReason, stacktrace]: (Loaded | undefined)[]): JobView {

@@ -17,6 +17,7 @@ export interface Metrics {
 
 /** Counts a finished job. The first one of a minute closes the minutes before it. */
 export function countFinished(tx: Transaction, queue: QueueState, state: Finished, maxPoints: number): void {
+  if (tx.database !== undefined) return tx.database.countFinished(queue, state, maxPoints);
   const [count, pointAt, countAtPoint] = queue.note<Totals>(METRICS, state)?.value ?? [0, tx.now, 0];
   const minutes = Math.min(Math.floor(tx.now / MINUTE_MS) - Math.floor(pointAt / MINUTE_MS), maxPoints);
   const table = `${state}-${POINTS}`;

@@ -10,14 +10,14 @@ import {
 import { isPaused } from './queue-settings.js';
 import { SCHEDULERS } from './scheduler-state.js';
 
-const ACTIVITY = 'activity';
+export const ACTIVITY = 'activity';
 const MINUTE_MS = 60_000;
 const COUNTED_EVENTS = ['added', 'completed', 'failed'];
 /** Each costs a search of the list, and a queue can have two million. */
 const MAX_PRIORITIES = 8;
 
 type Counts = readonly [added: number, completed: number, failed: number];
-/** It is in the log, so every process and node reports the same rates. */
+/** It is stored, so every process and node reports the same rates. */
 type Activity = readonly [totals: Counts, minute: number, inMinute: Counts, inMinuteBefore: Counts];
 
 const NONE: Counts = [0, 0, 0];
@@ -47,8 +47,7 @@ function activityAt(queue: QueueState, nowMs: number): Activity {
   return [stored[0], minute, NONE, passed === 1 ? stored[2] : NONE];
 }
 
-/** Counts the events of one group, which costs one row for each of its queues and none for each job. */
-export function countActivity(tx: Transaction, events: ChangeSet['events']): void {
+export function activityOf(events: ChangeSet['events']): Map<string, Counts> {
   const byQueue = new Map<string, [number, number, number]>();
   for (const { queue, record } of events) {
     const index = COUNTED_EVENTS.indexOf(record[3] as string);
@@ -57,7 +56,12 @@ export function countActivity(tx: Transaction, events: ChangeSet['events']): voi
     if (counts === undefined) byQueue.set(queue, (counts = [0, 0, 0]));
     counts[index as 0] += 1;
   }
-  for (const [name, counts] of byQueue) {
+  return byQueue;
+}
+
+/** Counts the events of one group, which costs one row for each of its queues and none for each job. */
+export function countActivity(tx: Transaction, events: ChangeSet['events']): void {
+  for (const [name, counts] of activityOf(events)) {
     const queue = tx.queue(name);
     const [totals, minute, inMinute, before] = activityAt(queue, tx.now);
     const value: Activity = [plus(totals, counts), minute, plus(inMinute, counts), before];
@@ -67,21 +71,21 @@ export function countActivity(tx: Transaction, events: ChangeSet['events']): voi
 
 /** Within one score, jobs that were put at the front have a negative `seq`. The oldest is next to that boundary. */
 function oldestOf(list: QueueState['lists'][JobState], score: number): Job[] {
-  const boundary = list.countBefore(score, 0);
-  return list.slice(boundary - 1, boundary + 1);
+  const boundary = { score, seq: 0 };
+  return [...list.before(boundary, 1), ...list.after(boundary, 1)];
 }
 
 /** Looks at a few jobs, whatever the size of the queue. */
 function readySince({ lists: { waiting, prioritized, delayed } }: QueueState): number {
   const candidates = waiting.size === 0 ? [] : oldestOf(waiting, 0);
-  for (let next = prioritized.first, seen = 0; next !== undefined; seen += 1) {
+  for (let next = prioritized.size === 0 ? undefined : prioritized.first, seen = 0; next !== undefined; seen += 1) {
     candidates.push(...oldestOf(prioritized, next.score));
-    const end = prioritized.countBefore(next.score, Infinity);
+    [next] = prioritized.after({ score: next.score, seq: Infinity }, 1);
     // The lowest priority is the most likely to starve.
-    next = seen < MAX_PRIORITIES || end === prioritized.size ? prioritized.slice(end, end + 1)[0] : prioritized.last;
+    if (next !== undefined && seen >= MAX_PRIORITIES) next = prioritized.last;
   }
   // Only a worker moves a due job, so without one it stays among the delayed jobs.
-  const dueAt = delayed.first?.score ?? Infinity;
+  const dueAt = (delayed.size === 0 ? undefined : delayed.first?.score) ?? Infinity;
   return Math.min(dueAt, ...candidates.map((job) => job.details?.readyAt ?? job.timestamp));
 }
 
@@ -103,6 +107,6 @@ function summaryOf(queue: QueueState, nowMs: number): QueueSummary {
 
 /** The summary of the queue if it exists. On {@link STORE_QUEUE}, those of all queues. */
 export function summarize({ state, now }: Transaction, queue: QueueState): QueueSummary[] {
-  const queues = queue.name === STORE_QUEUE ? [...state.queues.values()] : [queue];
-  return queues.filter(({ name, isEmpty }) => name !== STORE_QUEUE && !isEmpty).map((each) => summaryOf(each, now));
+  const queues = queue.name === STORE_QUEUE ? state.allQueues() : [queue];
+  return queues.filter(({ isEmpty }) => !isEmpty).map((each) => summaryOf(each, now));
 }

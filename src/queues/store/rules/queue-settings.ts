@@ -1,13 +1,8 @@
-import type { QueueState, Transaction } from '../state/index.js';
+import type { QueueState, RateLimit, Transaction } from '../state/index.js';
 
 const META = 'meta';
 const LIMITER = 'limiter';
 const WINDOW = 'window';
-
-export interface RateLimit {
-  readonly max: number;
-  readonly duration: number;
-}
 
 /** The jobs started in the current window of the rate limit. The note's score is the window's end. */
 type Window = readonly [count: number, startedAt: number];

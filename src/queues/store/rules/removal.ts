@@ -3,20 +3,13 @@ import {
   JOB_STATES,
   type JobState,
   type KeepRule,
+  type Position,
   QUEUE_OWNER,
   type QueueState,
   type Transaction,
 } from '../state/index.js';
 import { releaseKeyOfRemoved } from './deduplication-keys.js';
-import {
-  CHILD_STATES,
-  childCount,
-  childrenOf,
-  type ChildState,
-  type Located,
-  dropChild,
-  waitingParentOf,
-} from './flows.js';
+import { CHILD_STATES, childrenOf, type ChildState, type Located, dropChild, waitingParentOf } from './flows.js';
 import { updateTurn } from './groups.js';
 import type { Finished } from './metrics.js';
 import { eventNameOf } from './placement.js';
@@ -48,7 +41,7 @@ function purge(tx: Transaction, queue: QueueState, first: Job): void {
   for (let job = queue.jobs.get(first.key); job !== undefined;) {
     releaseKeyOfRemoved(tx, queue, job);
     const parent = waitingParentOf(tx, { queue, job });
-    const isLast = parent?.queue === queue && childCount(queue, parent.job.key, 'pending') === 1;
+    const isLast = parent?.queue === queue && queue.table('pending', parent.job.key).rows.sizeUpTo(2) === 1;
     if (!isLast || parent.job.state !== 'waiting-children') return discard(tx, queue, job, true);
     erase(tx, queue, job);
     job = parent.job;
@@ -59,8 +52,12 @@ function purge(tx: Transaction, queue: QueueState, first: Job): void {
 export function applyKeepRule(tx: Transaction, queue: QueueState, state: Finished, keep: KeepRule, now: number): void {
   const list = queue.lists[state];
   const { age, count = -1, limit = DEFAULT_MAX_AGED } = keep;
-  if (age !== undefined) for (const job of list.upTo(now - age * 1000, limit)) discard(tx, queue, job);
-  if (count > 0) while (list.size > count) discard(tx, queue, list.first as Job);
+  if (age === undefined && !(count > 0)) return;
+  if (tx.database?.applyKeepRule(queue, state, { age, count, limit }, now) === true) return;
+  const maxCount = tx.database === undefined ? Infinity : DEFAULT_MAX_AGED;
+  if (age !== undefined)
+    for (const job of list.upTo(now - age * 1000, Math.min(limit, maxCount))) discard(tx, queue, job);
+  if (count > 0) for (const job of list.slice(0, Math.min(list.size - count, maxCount))) discard(tx, queue, job);
 }
 
 /** The job and its descendants, parents first. Adding a job again can make a cycle. */
@@ -135,20 +132,58 @@ export function clean(
   untilMs: number,
   maxCount: number,
 ): string[] {
-  const isFinished = state === 'completed' || state === 'failed';
-  const isOld = (job: Job): boolean =>
-    isFinished || ((job.processedOn ?? job.timestamp) <= untilMs && !tx.isValid(job.lock) && !isScheduled(queue, job));
   const list = state === undefined ? undefined : queue.lists[state];
-  const jobs = list?.filter(isOld, maxCount || Infinity, isFinished ? untilMs : Infinity) ?? [];
+  const isOld = (job: Job): boolean => mayClean(tx, queue, job, untilMs);
+  const ids = purgeAll(tx, queue, list?.filter(isOld, maxCount || Infinity, isFinished(state) ? untilMs : Infinity));
+  tx.emit(queue, 'event', 'cleaned', 'count', String(ids.length));
+  return ids;
+}
+
+export interface CleanProgress {
+  readonly ids: readonly string[];
+  /** The last job that was looked at. */
+  readonly position?: Position | undefined;
+  readonly isDone?: boolean | undefined;
+}
+
+/** A part of {@link clean} that looks at `maxRows` jobs at most. @param maxCount `Infinity` for no limit */
+export function cleanStep(
+  tx: Transaction,
+  queue: QueueState,
+  [state, untilMs, maxCount]: readonly [JobState, number, number],
+  earlier: CleanProgress,
+  maxRows: number,
+): CleanProgress {
+  const [list, left] = [queue.lists[state], maxCount - earlier.ids.length];
+  const rows = isFinished(state) ? list.upTo(untilMs, Math.min(left, maxRows)) : list.after(earlier.position, maxRows);
+  const old = rows.filter((job) => mayClean(tx, queue, job, untilMs)).slice(0, Math.ceil(left));
+  const ids = earlier.ids.concat(purgeAll(tx, queue, old));
+  const isDone = rows.length < maxRows || ids.length >= maxCount;
+  if (isDone) tx.emit(queue, 'event', 'cleaned', 'count', String(ids.length));
+  return { ids, position: rows.at(-1), isDone };
+}
+
+function isFinished(state: JobState | undefined): boolean {
+  return state === 'completed' || state === 'failed';
+}
+
+/** A finished job's time is its position, which the caller has checked. */
+function mayClean(tx: Transaction, queue: QueueState, job: Job, untilMs: number): boolean {
+  if (isFinished(job.state)) return true;
+  return (job.processedOn ?? job.timestamp) <= untilMs && !tx.isValid(job.lock) && !isScheduled(queue, job);
+}
+
+/** @param jobs of one state */
+function purgeAll(tx: Transaction, queue: QueueState, jobs: readonly Job[] = []): string[] {
+  const state = jobs[0]?.state;
   for (const job of state === 'waiting' || state === 'active' ? jobs.toReversed() : jobs) purge(tx, queue, job);
-  tx.emit(queue, 'event', 'cleaned', 'count', String(jobs.length));
   return jobs.map(({ key }) => key);
 }
 
 /** Removes up to `maxCount` jobs, and the queue itself after the last. @returns whether it is gone */
 export function obliterate(tx: Transaction, queue: QueueState, isForced: boolean, maxCount: number): boolean {
   if (!isPaused(queue)) throw new RefusedError('not-paused', queue.name);
-  if (queue.lists.active.size > 0 && !isForced) throw new RefusedError('active-jobs', queue.name);
+  if (!isForced && queue.lists.active.size > 0) throw new RefusedError('active-jobs', queue.name);
   let left = Math.max(1, maxCount);
   for (const state of JOB_STATES)
     for (const job of queue.lists[state].slice(0, left)) {
@@ -156,6 +191,7 @@ export function obliterate(tx: Transaction, queue: QueueState, isForced: boolean
       left -= 1;
     }
   if (queue.jobs.size > 0) return false;
-  for (const note of queue.notesOf(QUEUE_OWNER)) tx.delete(queue, note);
+  if (tx.database !== undefined) tx.database.clear(queue);
+  else for (const note of queue.notesOf(QUEUE_OWNER)) tx.delete(queue, note);
   return true;
 }

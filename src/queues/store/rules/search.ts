@@ -1,7 +1,7 @@
 import { type Job, JOB_STATES, type JobState, type QueueState, type Transaction } from '../state/index.js';
 import { cancel } from './cancelling.js';
 import { promote, retryFinished } from './editing.js';
-import { type JobView, withView } from './job-view.js';
+import { isGone, type JobView, withView } from './job-view.js';
 import { type Refusal, RefusedError, requireJob } from './refused.error.js';
 import { remove } from './removal.js';
 
@@ -42,12 +42,8 @@ export interface SearchStep<Item> {
 /** Finished jobs come newest first. */
 function rowsAfter(queue: QueueState, state: JobState, cursor: SearchCursor | undefined, count: number): Job[] {
   const list = queue.lists[state];
-  if (state === 'completed' || state === 'failed') {
-    const end = cursor === undefined ? list.size : list.countBefore(cursor[1], cursor[2]);
-    return list.slice(end - count, end).toReversed();
-  }
-  const start = cursor === undefined ? 0 : list.countBefore(cursor[1], cursor[2] + 1);
-  return list.slice(start, start + count);
+  const position = cursor && { score: cursor[1], seq: cursor[2] };
+  return state === 'completed' || state === 'failed' ? list.before(position, count) : list.after(position, count);
 }
 
 /** The next jobs that match as far as their rows can tell. */
@@ -58,7 +54,7 @@ function candidatesOf(
   cursor: SearchCursor | undefined,
   [maxJobs, maxBytes]: readonly [number, number],
 ): SearchStep<Job> {
-  const maxSeq = cursor?.[3] ?? tx.state.seq;
+  const maxSeq = cursor?.[3] ?? tx.state.positionOf(queue)[1];
   const items: Job[] = [];
   let [rows, bytes] = [0, 0];
   for (const [index, state] of JOB_STATES.entries()) {
@@ -104,7 +100,7 @@ async function matching<Item>(
   itemOf: (job: Job, view: JobView) => Item,
 ): Promise<Item[]> {
   const read = (job: Job): Promise<Item[]> =>
-    Promise.resolve(withView(tx, job, (view) => (matches(view, filter) ? [itemOf(job, view)] : [])));
+    Promise.resolve(withView(tx, job, (view) => (!isGone(view) && matches(view, filter) ? [itemOf(job, view)] : [])));
   return (await Promise.all(jobs.map(read))).flat();
 }
 
@@ -124,7 +120,7 @@ export async function searchJobs(
     return { items: await matching(tx, jobs, filter, previewOf), next: undefined };
   }
   const maxJobs = filter.name === undefined && filter.text === undefined ? Math.min(maxCount, STEP_JOBS) : STEP_JOBS;
-  const maxSeq = cursor?.[3] ?? tx.state.seq;
+  const maxSeq = cursor?.[3] ?? tx.state.positionOf(queue)[1];
   const { items: jobs, next } = candidatesOf(tx, queue, filter, cursor, [maxJobs, STEP_BYTES]);
   const found = await matching(tx, jobs, filter, (job, view) => ({ job, preview: previewOf(job, view) }));
   const last = found.length > maxCount ? found[maxCount - 1]?.job : undefined;

@@ -36,9 +36,9 @@ function lockedJobs({ queues }: StoreState): { queue: QueueState; job: Job; lock
  * processes could not renew their locks meanwhile, so they get the time to reconnect.
  */
 export function recoverFromCrash(tx: Transaction): void {
-  tx.state.suspectsTurnAt = tx.now;
+  tx.fullState.suspectsTurnAt = tx.now;
   // Only a lock that was read from the log has no running time.
-  const found = lockedJobs(tx.state).filter(({ lock }) => lock.expiresAtRunningMs === 0);
+  const found = lockedJobs(tx.fullState).filter(({ lock }) => lock.expiresAtRunningMs === 0);
   const isAlone = found.filter(({ lock }) => !lock.isRemote).length === 1;
   for (const { queue, job, lock } of found) {
     if (lock.isRemote) {
@@ -57,13 +57,13 @@ export function recoverFromCrash(tx: Transaction): void {
 
 /** Keeps the next store from ending the locks of this process, whose workers go on as its clients. */
 export function handOverLocks(tx: Transaction): void {
-  for (const { queue, job, lock } of lockedJobs(tx.state))
+  for (const { queue, job, lock } of lockedJobs(tx.fullState))
     if (!lock.isRemote) tx.put(queue, Object.assign(job.copy(), { lock: { ...lock, isRemote: true } }));
 }
 
 /** Gives the next waiting suspect its turn. Call when an attempt has ended without a crash. */
-export function endSuspicion({ state, now }: Transaction, job: Job): void {
-  if (crashesOf(job) > 1) state.suspectsTurnAt = now;
+export function endSuspicion(tx: Transaction, job: Job): void {
+  if (crashesOf(job) > 1 && tx.database === undefined) tx.fullState.suspectsTurnAt = tx.now;
 }
 
 /** The suspect for which all other jobs wait, and until when they do. */
@@ -88,14 +88,18 @@ export function apartUntil({ activeSuspects }: StoreState, now: number): { suspe
   return until;
 }
 
-/** Returns active jobs without a valid lock to the front of the queue. @returns their ids */
-export function recoverStalled(tx: Transaction, queue: QueueState, maxStalls: number): string[] {
-  const stalled = queue.lists.active.filter(({ lock }) => !tx.isValid(lock), Infinity);
+/** Returns active jobs to the front of the queue. @returns their ids */
+export function returnStalled(
+  tx: Transaction,
+  queue: QueueState,
+  stalled: readonly Job[],
+  maxStalls: number,
+): string[] {
   // The last one ends up first.
   for (const job of stalled.toReversed().toSorted((a, b) => crashesOf(a) - crashesOf(b))) {
     const { schedulerId, deferredFailure } = job.details ?? {};
     // A crash has been counted already.
-    const stalls = (job.details?.stalls ?? 0) + (job.lock === undefined ? 0 : 1);
+    const stalls = (job.details?.stalls ?? 0) + (job.lock === undefined || job.lock.isConverted === true ? 0 : 1);
     const isScheduled = schedulerId !== undefined && queue.note(SCHEDULERS, schedulerId) !== undefined;
     // As on Redis, a scheduler's job may stall any number of times. It may not kill the process for ever, though.
     const isKiller =

@@ -1,19 +1,11 @@
-import type { Job, JobDetails, QueueState, StoreState, Transaction } from '../state/index.js';
+import type { Job, JobDetails, QueueState, StoreState, Taker, Transaction } from '../state/index.js';
 import { endTurn, endWindows, firstInTurn, isGroupOpen, nextWindowEnd } from './groups.js';
 import { type JobView, withView } from './job-view.js';
 import { endDelay, place } from './placement.js';
-import { countStart, hasNoFreeSlot, isPaused, type RateLimit, rateLimitedMs, rateLimitOf } from './queue-settings.js';
+import { countStart, hasNoFreeSlot, isPaused, rateLimitedMs, rateLimitOf } from './queue-settings.js';
 import { apartUntil, firstSuspect } from './stalls.js';
 
 const MAX_PROMOTIONS = 1_000;
-
-/** The worker that asks for a job. */
-export interface Taker {
-  readonly token: string;
-  readonly lockMs: number;
-  readonly name?: string | undefined;
-  readonly rateLimit?: RateLimit | undefined;
-}
 
 /** A job, or why there is none. Empty if the queue is empty, paused or at its concurrency. */
 export interface Taken {
@@ -24,7 +16,6 @@ export interface Taken {
 
 export function promoteDue(tx: Transaction, queue: QueueState): void {
   const { delayed } = queue.lists;
-  if ((delayed.first?.score ?? Infinity) > tx.now) return;
   for (const job of delayed.upTo(tx.now, MAX_PROMOTIONS)) endDelay(tx, queue, job);
 }
 
@@ -69,7 +60,7 @@ export function claimNext(tx: Transaction, queue: QueueState, taker: Taker): Job
   const limitedMs = rateLimit === undefined ? 0 : rateLimitedMs(tx, queue, rateLimit.max);
   if (limitedMs > 0) return { rateLimitedMs: limitedMs };
   if (isPaused(queue) || hasNoFreeSlot(queue)) return 'stopped';
-  const waiting = pick(tx.state, queue, tx.now);
+  const waiting = pick(tx.fullState, queue, tx.now);
   if (waiting === undefined) {
     const nextDueAt = queue.lists.delayed.first?.score;
     return nextDueAt === undefined ? {} : { nextDueAt };
@@ -91,7 +82,21 @@ export function takenOf(tx: Transaction, claimed: ReturnType<typeof claimNext>):
 }
 
 export function take(tx: Transaction, queue: QueueState, taker: Taker): Taken | Promise<Taken> {
+  if (tx.database !== undefined) return tx.database.claim(queue, taker);
   return takenOf(tx, claimNext(tx, queue, taker));
+}
+
+/**
+ * Repeats a claim whose result was lost. The worker sees its job only now, so the lock starts again. If the job has
+ * stalled meanwhile, it gets none.
+ * @param seq the position that the claim gave the job
+ */
+export function reclaim(tx: Transaction, queue: QueueState, seq: number): Taken | Promise<Taken> {
+  const job = queue.lists.active.after({ score: 0, seq: seq - 1 }, 1)[0]?.copy();
+  if (job?.seq !== seq || job.lock === undefined) return {};
+  job.lock = tx.newLock(job.lock.token, job.lock.durationMs);
+  tx.put(queue, job);
+  return takenOf(tx, job);
 }
 
 /** @returns the ids of the jobs whose lock has expired or belongs to another token */

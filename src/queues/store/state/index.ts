@@ -7,7 +7,7 @@ export {
   TURNS,
   UNGROUPED,
 } from './group-index.js';
-export { assertWithin, DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from './limits.js';
+export { assertWithin, DEFAULT_LIMITS, DEFAULT_MAX_JOBS, HIGHEST_LIMITS, type QueueLimits } from './limits.js';
 export {
   type Cancellation,
   DETAIL_TEXTS,
@@ -24,20 +24,23 @@ export {
   logBytesOf,
   MetadataRow,
   type ParentLink,
+  type Position,
   QUEUE_OWNER,
   type Row,
+  type RowList,
   StoredText,
   type Text,
   textOf,
   UNWRITTEN,
 } from './rows.js';
-export { QueueState, StoreState } from './store-state.js';
+export type { DatabaseRules, Deferred, QueueState, RateLimit, RuleState, Taker } from './rule-state.js';
+export { FullQueue, STORE_QUEUE, StoreState } from './store-state.js';
 export {
   type Change,
   ChangeSet,
   type EventRecord,
   type Loaded,
+  type Locks,
   type OperationContext,
-  STORE_QUEUE,
   Transaction,
 } from './transaction.js';

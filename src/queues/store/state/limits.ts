@@ -7,7 +7,7 @@ export interface QueueLimits {
   readonly maxDataBytes: number;
   /**
    * The number of jobs in all queues and states, at most 16 million. Default ten million, or one per 700 bytes of the
-   * heap limit if that is fewer.
+   * heap limit if that is fewer. On PostgreSQL the heap does not matter, and the count may be a few seconds old.
    */
   readonly maxJobs: number;
   /** Default 10,000. */
@@ -23,9 +23,11 @@ export interface QueueLimits {
 /** Twice a job's row. A store that outgrew the heap could not be opened again. */
 const HEAP_BYTES_PER_JOB = 700;
 
+export const DEFAULT_MAX_JOBS = 10_000_000;
+
 export const DEFAULT_LIMITS: QueueLimits = {
   maxDataBytes: 8 * 1024 * 1024,
-  maxJobs: Math.min(10_000_000, Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_JOB)),
+  maxJobs: Math.min(DEFAULT_MAX_JOBS, Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_JOB)),
   maxQueues: 10_000,
   maxBulkJobs: 100_000,
   maxBulkBytes: 256 * 1024 * 1024,

@@ -56,6 +56,8 @@ export interface Lock {
   readonly expiresAtRunningMs: number;
   /** Whether the holder is in another process than the store, and so may outlive it. */
   readonly isRemote: boolean;
+  /** Set if the job was active when its log was converted to rows. The upgrade may have ended it, so it is no stall. */
+  readonly isConverted?: boolean | undefined;
 }
 
 /** Which finished jobs to keep. */
@@ -232,4 +234,32 @@ export function logBytesOf(row: Row): number {
   let bytes = 2 * row.inlineBytes;
   for (const text of row.storedTexts()) bytes += text.bytes;
   return bytes;
+}
+
+export interface Position {
+  readonly score: number;
+  readonly seq: number;
+}
+
+/** Rows in the order of their positions. */
+export interface RowList<Item extends Position> {
+  readonly size: number;
+  readonly first: Item | undefined;
+  readonly last: Item | undefined;
+  /** The size, but at most `maxCount`. Unlike the size, it rarely changes while other processes work on a long list. */
+  sizeUpTo(maxCount: number): number;
+  /** The number of rows before the position. */
+  countBefore(score: number, seq?: number): number;
+  /** The rows from index `from` up to, but not including, index `to`. */
+  slice(from?: number, to?: number): Item[];
+  /** The rows from `start` to `end` inclusive, counted from either end. A negative index counts from the other end. */
+  range(start: number, end: number, isAscending: boolean): Item[];
+  /** The next rows after a position, or from the start. */
+  after(position: Position | undefined, maxCount: number): Item[];
+  /** The next rows before a position, or from the end, in descending order. */
+  before(position: Position | undefined, maxCount: number): Item[];
+  /** The first rows that pass the test, at most `maxCount`. The search ends after `maxScore`. */
+  filter(test: (item: Item) => boolean, maxCount: number, maxScore?: number): Item[];
+  /** The first rows with a score of at most `maxScore`. */
+  upTo(maxScore: number, maxCount: number): Item[];
 }

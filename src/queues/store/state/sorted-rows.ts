@@ -1,7 +1,4 @@
-export interface Position {
-  readonly score: number;
-  readonly seq: number;
-}
+import type { Position, RowList } from './rows.js';
 
 const CHUNK_MAX_ROWS = 128;
 
@@ -21,7 +18,7 @@ function lowerBound(items: readonly Position[], position: Position): number {
 }
 
 /** Rows in the order of their positions. They are held in chunks, so a change costs the same at any size. */
-export class SortedRows<Item extends Position> {
+export class SortedRows<Item extends Position> implements RowList<Item> {
   /** No chunk is empty. */
   readonly #chunks: Item[][] = [];
   #size = 0;
@@ -70,7 +67,10 @@ export class SortedRows<Item extends Position> {
     this.#size -= 1;
   }
 
-  /** The number of rows before the position. */
+  sizeUpTo(maxCount: number): number {
+    return Math.min(this.#size, maxCount);
+  }
+
   countBefore(score: number, seq: number = -Infinity): number {
     const chunkIndex = this.#chunkIndexOf({ score, seq });
     let count = lowerBound(this.#chunks[chunkIndex] ?? [], { score, seq });
@@ -78,7 +78,6 @@ export class SortedRows<Item extends Position> {
     return count;
   }
 
-  /** The rows from index `from` up to, but not including, index `to`. */
   slice(from: number = 0, to: number = Infinity): Item[] {
     const found: Item[] = [];
     let start = 0;
@@ -91,14 +90,22 @@ export class SortedRows<Item extends Position> {
     return found;
   }
 
-  /** The rows from `start` to `end` inclusive, counted from either end. A negative index counts from the other end. */
   range(start: number, end: number, isAscending: boolean): Item[] {
     const from = start < 0 ? Math.max(0, this.#size + start) : start;
     const to = (end < 0 ? this.#size + end : end) + 1;
     return isAscending ? this.slice(from, to) : this.slice(this.#size - to, this.#size - from).toReversed();
   }
 
-  /** The first rows that pass the test, at most `maxCount`. The search ends after `maxScore`. */
+  after(position: Position | undefined, maxCount: number): Item[] {
+    const from = position === undefined ? 0 : this.countBefore(position.score, position.seq + 1);
+    return this.slice(from, from + maxCount);
+  }
+
+  before(position: Position | undefined, maxCount: number): Item[] {
+    const to = position === undefined ? this.#size : this.countBefore(position.score, position.seq);
+    return this.slice(to - maxCount, to).toReversed();
+  }
+
   filter(test: (item: Item) => boolean, maxCount: number, maxScore: number = Infinity): Item[] {
     const found: Item[] = [];
     for (const chunk of this.#chunks)
@@ -109,7 +116,6 @@ export class SortedRows<Item extends Position> {
     return found;
   }
 
-  /** The first rows with a score of at most `maxScore`. */
   upTo(maxScore: number, maxCount: number): Item[] {
     return this.filter(() => true, maxCount, maxScore);
   }

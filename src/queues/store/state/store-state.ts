@@ -10,7 +10,11 @@ import {
   QUEUE_OWNER,
   type Row,
 } from './rows.js';
+import type { QueueState, RuleState } from './rule-state.js';
 import { SortedRows } from './sorted-rows.js';
+
+/** Holds the notes of the store itself. The name of a real queue contains a colon. */
+export const STORE_QUEUE = '';
 
 export class Table<Value extends Json = Json> {
   readonly byKey = new Map<string, MetadataRow<Value>>();
@@ -22,25 +26,22 @@ export class Table<Value extends Json = Json> {
 
 const NO_TABLE = new Table();
 
-/** The jobs and notes of one queue. Only {@link StoreState.replace} changes them. */
-export class QueueState {
+/** All rows of one queue. Only {@link StoreState.replace} changes them. */
+export class FullQueue implements QueueState {
   readonly jobs = new Map<string, Job>();
   readonly lists = Object.fromEntries(JOB_STATES.map((state) => [state, new SortedRows<Job>()])) as Readonly<
     Record<JobState, SortedRows<Job>>
   >;
   /** By owner, then by name. No table is empty. */
   readonly tables = new Map<string, Map<string, Table>>();
-  /** Created for the first job with a group. */
   groups: GroupIndex | undefined = undefined;
 
-  /** @param name includes the prefix, as in `bull:mail` */
   constructor(readonly name: string) {}
 
   get isEmpty(): boolean {
     return this.jobs.size === 0 && this.tables.size === 0;
   }
 
-  /** A table that does not exist is empty. Ask again after a change. */
   table<Value extends Json = Json>(name: string, owner: string = QUEUE_OWNER): Table<Value> {
     return (this.tables.get(owner)?.get(name) ?? NO_TABLE) as Table<Value>;
   }
@@ -58,7 +59,6 @@ export class QueueState {
     return tables === undefined ? [] : [...tables.values()].flatMap((table) => table.rows.slice());
   }
 
-  /** The present version of a row. */
   current(row: Row): Row | undefined {
     return row instanceof JobRow ? this.jobs.get(row.key) : this.note(row.table, row.key, row.owner);
   }
@@ -71,8 +71,8 @@ export class QueueState {
 }
 
 /** All queues, as the log and the operations in flight have left them. It holds no rule about jobs. */
-export class StoreState {
-  readonly queues = new Map<string, QueueState>();
+export class StoreState implements RuleState {
+  readonly queues = new Map<string, FullQueue>();
   /** The active jobs that a crash has interrupted before. */
   readonly activeSuspects = new Set<Job>();
   /** The jobs that several crashes have interrupted, and that are about to run again. */
@@ -83,28 +83,37 @@ export class StoreState {
   lockCount = 0;
   /** The approximate size of the log after a complete compaction. */
   liveBytes = 0;
-  /** The last number given to a position or an event. It never decreases, not even in an undo. */
   seq = 0;
-  /** The time in the id of the last event. It never decreases. */
   eventMs = 0;
 
   get hasSuspects(): boolean {
     return this.activeSuspects.size > 0 || this.waitingSuspects.size > 0;
   }
 
-  /** Creates the queue if needed. Call {@link prune} afterwards. */
-  queue(name: string): QueueState {
+  queue(name: string): FullQueue {
     let queue = this.queues.get(name);
-    if (queue === undefined) this.queues.set(name, (queue = new QueueState(name)));
+    if (queue === undefined) this.queues.set(name, (queue = new FullQueue(name)));
     return queue;
   }
 
-  prune(queue: QueueState): void {
+  prune(queue: FullQueue): void {
     if (queue.isEmpty) this.queues.delete(queue.name);
   }
 
-  /** @param previous the present version of the row, if any */
-  replace(queue: QueueState, previous: Row | undefined, next: Row | undefined): void {
+  allQueues(): FullQueue[] {
+    return [...this.queues.values()].filter(({ name }) => name !== STORE_QUEUE);
+  }
+
+  queueCountWith(queue: FullQueue): number {
+    if (!queue.isEmpty || queue.name === STORE_QUEUE) return 0;
+    return this.queues.size - (this.queues.has(STORE_QUEUE) ? 1 : 0);
+  }
+
+  positionOf(): readonly [ms: number, seq: number] {
+    return [this.eventMs, this.seq];
+  }
+
+  replace(queue: FullQueue, previous: Row | undefined, next: Row | undefined): void {
     const bytes = (next === undefined ? 0 : logBytesOf(next)) - (previous === undefined ? 0 : logBytesOf(previous));
     this.liveBytes += bytes;
     if ((previous ?? next) instanceof JobRow)
@@ -112,7 +121,7 @@ export class StoreState {
     else replaceNote(queue, previous as MetadataRow | undefined, next as MetadataRow | undefined, bytes);
   }
 
-  #replaceJob(queue: QueueState, previous: Job | undefined, next: Job | undefined): void {
+  #replaceJob(queue: FullQueue, previous: Job | undefined, next: Job | undefined): void {
     if (next?.details?.group !== undefined) queue.groups ??= groupIndexOf(queue);
     queue.groups?.replaceJob(previous, next);
     if (previous !== undefined) {
@@ -138,13 +147,13 @@ export class StoreState {
   }
 }
 
-function groupIndexOf(queue: QueueState): GroupIndex {
+function groupIndexOf(queue: FullQueue): GroupIndex {
   const { waiting, prioritized } = queue.lists;
   return new GroupIndex((table, key) => queue.note(table, key), waiting.slice().concat(prioritized.slice()));
 }
 
 function replaceNote(
-  queue: QueueState,
+  queue: FullQueue,
   previous: MetadataRow | undefined,
   next: MetadataRow | undefined,
   bytes: number,

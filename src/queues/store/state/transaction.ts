@@ -1,7 +1,8 @@
 import { ErrorCode, InvalidValueError, MmmqError } from '../../../core/index.js';
 import { assertWithin, type QueueLimits } from './limits.js';
 import { type Json, type Lock, MetadataRow, QUEUE_OWNER, type Row, type Text, textOf } from './rows.js';
-import type { QueueState, StoreState } from './store-state.js';
+import type { DatabaseRules, QueueState, RuleState } from './rule-state.js';
+import { StoreState } from './store-state.js';
 
 /** Even with every character escaped, such a row fits in a log entry. */
 const ROW_MAX_LENGTH = 512 * 1024;
@@ -25,7 +26,7 @@ export class ChangeSet {
   }
 
   /** Takes back everything after the given numbers of changes and events. */
-  undo(state: StoreState, changeCount: number = 0, eventCount: number = 0): void {
+  undo(state: RuleState, changeCount: number = 0, eventCount: number = 0): void {
     this.events.length = eventCount;
     for (const { queue: name, previous, next } of this.changes.splice(changeCount).toReversed()) {
       const queue = state.queue(name);
@@ -38,15 +39,17 @@ export class ChangeSet {
 /** A text that was read, or why it is lost. */
 export type Loaded = string | { readonly damage: string };
 
+/** The clock of locks. */
+export interface Locks {
+  /** @param now the operation's time by this process's wall clock */
+  create(token: string, durationMs: number, now: number): Lock;
+  isValid(lock: Lock, now: number): boolean;
+}
+
 /** What an operation needs besides the state. */
 export interface OperationContext {
   readonly limits: QueueLimits;
-  /** See {@link Lock.isRemote}. */
-  readonly isRemote?: boolean | undefined;
-  /** The monotonic time against which locks run. See `LockClock`. */
-  runningMs(): number;
-  /** The wall clock of locks, if several machines share the log. Their own clocks may disagree. */
-  readonly sharedNowMs?: (() => number) | undefined;
+  readonly locks: Locks;
   /** @returns synchronously if all texts are cached */
   load(texts: readonly Text[]): Loaded[] | Promise<Loaded[]>;
 }
@@ -61,15 +64,25 @@ export interface NoteFields<Value extends Json> {
 
 /** One operation's access to the state. It runs synchronously, and may be undone and run again. */
 export class Transaction {
-  readonly now: number = Date.now();
   /** The queues that the operation has looked at. */
   readonly queues: QueueState[] = [];
 
   constructor(
-    readonly state: StoreState,
+    readonly state: RuleState,
     readonly changeSet: ChangeSet,
     private readonly context: OperationContext,
+    readonly now: number = Date.now(),
   ) {}
+
+  get database(): DatabaseRules | undefined {
+    return this.state.database;
+  }
+
+  /** For code that never runs on PostgreSQL, such as the twins of {@link DatabaseRules}. */
+  get fullState(): StoreState {
+    if (this.state instanceof StoreState) return this.state;
+    throw new TypeError('a rule that needs all rows has run on a partial state');
+  }
 
   get limits(): QueueLimits {
     return this.context.limits;
@@ -93,7 +106,8 @@ export class Transaction {
       );
     // It could be neither sorted nor stored as JSON.
     if (!Number.isFinite(row.score)) throw new InvalidValueError('a time or priority', row.score, 'must be finite');
-    if (queue.isEmpty) this.#admit(queue);
+    const { limits } = this;
+    assertWithin(limits, 'maxQueues', this.state.queueCountWith(queue, limits.maxQueues), 'the number of queues');
     this.#replace(queue, queue.current(row), row);
   }
 
@@ -139,25 +153,11 @@ export class Transaction {
   }
 
   newLock(token: string, durationMs: number): Lock {
-    const expiresAtRunningMs = this.context.runningMs() + durationMs;
-    const isRemote = this.context.isRemote === true;
-    return { token, durationMs, expiresAt: this.#lockNow + durationMs, expiresAtRunningMs, isRemote };
+    return this.context.locks.create(token, durationMs, this.now);
   }
 
-  /** A lock lasts until both clocks have passed it. A worker does not renew while the wall clock is set back. */
   isValid(lock: Lock | undefined): lock is Lock {
-    if (lock === undefined) return false;
-    return this.#lockNow < lock.expiresAt || this.context.runningMs() < lock.expiresAtRunningMs;
-  }
-
-  get #lockNow(): number {
-    return this.context.sharedNowMs?.() ?? this.now;
-  }
-
-  #admit(queue: QueueState): void {
-    if (queue.name === STORE_QUEUE) return;
-    const count = this.state.queues.size - (this.state.queues.has(STORE_QUEUE) ? 1 : 0);
-    assertWithin(this.limits, 'maxQueues', count, 'the number of queues');
+    return lock !== undefined && this.context.locks.isValid(lock, this.now);
   }
 
   #replace(queue: QueueState, previous: Row | undefined, next: Row | undefined): void {
@@ -165,6 +165,3 @@ export class Transaction {
     this.changeSet.changes.push({ queue: queue.name, previous, next });
   }
 }
-
-/** Holds the notes of the store itself. The name of a real queue contains a colon. */
-export const STORE_QUEUE = '';

@@ -4,56 +4,42 @@ import { isolatedClientClass } from '../../../common/postgres/index.js';
 import { clientConfigOf } from '../connection-pool.js';
 import type { PostgresOptions } from '../postgres.options.js';
 
-/** While notifications arrive, the poll only covers a connection that has died silently. */
-const POLL_WHILE_LISTENING_MS = 1_000;
 const RECONNECT_MS = 1_000;
+const CHECK_MS = 30_000;
 
-/** Tells when another node may have appended: by LISTEN, and by polling where that does not work. */
-export class AppendWatch {
-  private readonly polls: Loop;
+export interface NotificationListener {
+  onNotification(payload: string): void;
+  /** Notifications may have been missed before this. */
+  onListening(): void;
+}
+
+/** Receives the notifications of job queues on a connection of its own, if `LISTEN` works. */
+export class JobNotifications {
+  isListening = false;
   private readonly connects = new Loop(() => this.connect(), {
     clock: unreferencedClock,
     onFailure: () => RECONNECT_MS,
   });
   private client: Client | undefined;
-  private isListening = false;
   /** A pooler hands the listening session to other clients. */
   private isPooled = false;
-  private announced = 0;
 
-  /** @param check brings the node up to date, and does not reject */
   constructor(
     private readonly options: PostgresOptions,
-    private readonly knownEnd: () => number,
-    check: () => Promise<void>,
+    private readonly listener: NotificationListener,
   ) {
-    let pollAtMs = 0;
-    this.polls = new Loop(
-      async () => {
-        const intervalMs = this.isListening ? POLL_WHILE_LISTENING_MS : options.pollIntervalMs;
-        const { announced } = this;
-        this.announced = 0;
-        if (announced > knownEnd() || performance.now() >= pollAtMs) {
-          pollAtMs = performance.now() + intervalMs;
-          await check();
-        }
-        return Math.max(1, pollAtMs - performance.now());
-      },
-      { clock: unreferencedClock },
-    );
-    this.polls.start();
     this.connects.start();
   }
 
   async stop(): Promise<void> {
-    const stopped = Promise.all([this.polls.stop(), this.connects.stop()]);
+    const stopped = this.connects.stop();
     this.drop(this.client);
     await stopped;
   }
 
-  private announce(end: number): void {
-    this.announced = Math.max(this.announced, end);
-    if (end > this.knownEnd()) this.polls.wake();
+  /** Call it if the schema may have been created again, which changes the channel. */
+  check(): void {
+    this.connects.wake();
   }
 
   private async connect(): Promise<number> {
@@ -64,15 +50,16 @@ export class AppendWatch {
       if (!this.isListening) await client.connect();
       // The query also finds a dead connection, and a schema that was created again.
       const { rows } = await client.query<{ pid: string; channel: string }>(
-        "SELECT pg_backend_pid()::text AS pid, 'mmmq_queues_' || $1::regclass::oid AS channel",
-        [`"${this.options.schema}".queue_turn`],
+        "SELECT pg_backend_pid()::text AS pid, 'mmmq_jobs_' || $1::regclass::oid AS channel",
+        [`"${this.options.schema}".job_queues`],
       );
       this.isPooled = rows[0]?.pid !== String((client as Client & { processID: number }).processID);
       if (this.isPooled) this.drop(client);
       else await client.query(`LISTEN ${rows[0]?.channel}`);
-      if (!this.isListening) this.announce(Infinity);
+      const wasListening = this.isListening;
       this.isListening = this.client === client;
-      return 10 * RECONNECT_MS;
+      if (!wasListening) this.listener.onListening();
+      return CHECK_MS;
     } catch (error) {
       this.drop(client);
       throw error;
@@ -83,7 +70,7 @@ export class AppendWatch {
 
   private newClient(): Client {
     const client = new (isolatedClientClass())(clientConfigOf(this.options));
-    client.on('notification', ({ payload }) => this.announce(Number(payload) || 0));
+    client.on('notification', ({ payload }) => this.listener.onNotification(payload ?? ''));
     client.on('error', () => this.drop(client));
     return client;
   }

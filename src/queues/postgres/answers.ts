@@ -1,0 +1,137 @@
+import type { Row } from '../store/state/index.js';
+import { FIRST_JOB_TEXT, JOB_VERSION, type JobFields } from './row.codec.js';
+
+/** Of each generation. */
+const CACHE_MAX_BYTES = 4 * 1024 * 1024;
+/** The size up to which texts come with the rows that a write reads. */
+export const WRITE_INLINE_BYTES = 256;
+
+/** See `job_differences`. */
+export type QuestionKind =
+  | 'job'
+  | 'note'
+  | 'jobs'
+  | 'notes'
+  | 'notes-of'
+  | 'note-count'
+  | 'size'
+  | 'jobs-before'
+  | 'notes-before'
+  | 'exists'
+  | 'failed-children'
+  | 'position'
+  | 'last-id'
+  | 'activity'
+  | 'queues'
+  | 'queue-count'
+  | 'receipt'
+  | 'taken-in';
+
+export interface Answer {
+  /** For rows, a digest of their versions. Null for none. */
+  readonly value: string | null;
+  readonly fields: readonly (readonly unknown[])[];
+  /** The decoded fields. */
+  rows?: readonly Row[];
+}
+
+export interface Question {
+  readonly kind: QuestionKind;
+  readonly queue: string;
+  readonly args: readonly unknown[];
+  answer: Answer;
+  /** The last round trip that has confirmed the answer. With 0, the answer is a guess. */
+  round: number;
+}
+
+/** The index of a question, and its answer. */
+export type Difference = readonly [index: number, value: string | null, fields: Answer['fields'] | null];
+
+function idOf(kind: QuestionKind, queue: string, args: readonly unknown[]): string {
+  return JSON.stringify([kind, queue, args]);
+}
+
+/** The rows that a node's next writes are likely to read, such as its active jobs. They are only better guesses. */
+export class AnswerCache {
+  #young = new Map<string, Answer>();
+  #old = new Map<string, Answer>();
+  #youngBytes = 0;
+
+  get(id: string): Answer | undefined {
+    return this.#young.get(id) ?? this.#old.get(id);
+  }
+
+  /** @param answer undefined to forget it */
+  set(kind: QuestionKind, queue: string, args: readonly unknown[], answer: Answer | undefined): void {
+    const id = idOf(kind, queue, args);
+    if (answer === undefined || answer.value === null) {
+      this.#young.delete(id);
+      this.#old.delete(id);
+      return;
+    }
+    this.#young.set(id, answer);
+    this.#youngBytes += 600 + id.length;
+    for (const field of answer.fields[0] ?? []) if (typeof field === 'string') this.#youngBytes += field.length;
+    if (this.#youngBytes >= CACHE_MAX_BYTES) [this.#old, this.#young, this.#youngBytes] = [this.#young, new Map(), 0];
+  }
+
+  setJob(queue: string, fields: JobFields): void {
+    const isLongText = (field: unknown, index: number): field is string =>
+      index >= FIRST_JOB_TEXT && typeof field === 'string' && field.length > WRITE_INLINE_BYTES;
+    const small = fields.map((field, index) => (isLongText(field, index) ? field.length : field));
+    this.set('job', queue, [fields[0], WRITE_INLINE_BYTES], { value: String(fields[JOB_VERSION]), fields: [small] });
+  }
+
+  clear(): void {
+    [this.#old, this.#young, this.#youngBytes] = [new Map(), new Map(), 0];
+  }
+}
+
+/**
+ * What one batch has asked the database, and what it assumes or knows. A question without an answer gets a guess, so
+ * the rules always run to their end. The database then corrects the guesses, and the rules run again.
+ */
+export class Answers {
+  /** The questions of the current run. */
+  asked = new Set<Question>();
+  /** The number of round trips that have brought answers. */
+  round = 0;
+  readonly #questions = new Map<string, Question>();
+
+  constructor(private readonly cache: AnswerCache | undefined) {}
+
+  ask(kind: QuestionKind, queue: string, args: readonly unknown[], guess: string | null = null): Question {
+    const question = this.#questionOf(kind, queue, args, guess);
+    this.asked.add(question);
+    return question;
+  }
+
+  /** @returns whether an answer that the database had given has changed since */
+  learn(questions: readonly Question[], differences: readonly Difference[]): boolean {
+    const hasConflict = differences.some(([index]) => (questions[index] as Question).round > 0);
+    this.round += 1;
+    for (const question of questions) question.round = this.round;
+    for (const [index, value, fields] of differences) {
+      const question = questions[index] as Question;
+      const { kind, queue, args } = question;
+      question.answer = { value, fields: (kind === 'note' ? fields?.slice(0, 1) : fields) ?? [] };
+      if ((kind === 'job' || kind === 'note') && args.at(-1) === WRITE_INLINE_BYTES)
+        this.cache?.set(kind, queue, args, question.answer);
+      const holder = kind === 'note' ? (fields?.[1] as JobFields | undefined) : undefined;
+      if (holder === undefined) continue;
+      const answer = { value: String(holder[JOB_VERSION]), fields: [holder] };
+      Object.assign(this.#questionOf('job', queue, [holder[0], args.at(-1)], null), { answer, round: this.round });
+    }
+    return hasConflict;
+  }
+
+  #questionOf(kind: QuestionKind, queue: string, args: readonly unknown[], guess: string | null): Question {
+    const id = idOf(kind, queue, args);
+    let question = this.#questions.get(id);
+    if (question === undefined) {
+      const answer = this.cache?.get(id) ?? { value: guess, fields: [] };
+      this.#questions.set(id, (question = { kind, queue, args, answer, round: 0 }));
+    }
+    return question;
+  }
+}

@@ -1,0 +1,366 @@
+import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import { serverErrorOf } from '../../common/postgres/index.js';
+import { ErrorCode, type LogEntry, MmmqError, QUEUES_LOG, type ReadLimits } from '../../core/index.js';
+import { type Database, type EngineLogger, readEntries, type Statement } from '../../engines/postgres/queues/index.js';
+import { fieldsOf, GroupReader, type RecordChange, recordChanges, rowFrom, TextCache } from '../store/log/index.js';
+import type { ConnectedClient } from '../store/queue-access.js';
+import { clearTimeout, monotonicMs, setTimeout } from '../store/real-timers.js';
+import { parse, stringify } from '../store/remote/protocol.js';
+import { JobRow, type MetadataRow, type Row, STORE_QUEUE, type Text } from '../store/state/index.js';
+import { encodeJob, encodeNote, escaped, keyOf, noteKeyOf, TextBlob, textsOf } from './row.codec.js';
+import { planRows } from './step.js';
+
+const PAGE = { rows: 2_000, bytes: 8 * 1024 * 1024 };
+/** Extends the timeout of a step by a minute, and that of a step over all rows by an hour. */
+const STEP = { bytes: 60 * 1024 * 1024 };
+const WHOLE = { bytes: 3_600 * 1024 * 1024, isPatient: true };
+const OTHER_NODE_IS_AHEAD = 'MQ006';
+/** How long a call waits for the conversion before it is held. */
+const SLICE_MS = 1_000;
+const ASK_AGAIN_MS = 500;
+const REMIND_MS = 60_000;
+/** More ids than the lost part of a log can have given out. */
+const SKIPPED_IDS = 100_000_000;
+
+/** The jobs are still in the log. */
+export class NotReadyError extends MmmqError {
+  /** @param stage `after-older-nodes` is `converting` on a node that has seen older ones */
+  constructor(
+    message: string,
+    readonly stage: 'older-nodes' | 'after-older-nodes' | 'converting',
+  ) {
+    super(ErrorCode.NOT_STORED, message);
+  }
+}
+
+interface Progress {
+  readonly stage: string;
+  readonly cursor: string;
+}
+
+interface Log {
+  readonly id: number;
+  readonly firstOffset: number;
+  readonly nextOffset: number;
+  read(offset: number, limits: ReadLimits): Promise<LogEntry[]>;
+}
+
+/** A live row of the log, with its texts. */
+interface Staged {
+  readonly queue: string;
+  readonly row: Row;
+}
+
+/**
+ * Converts the log `@queues` to rows, once no older node uses it. Each step commits together with its progress, so any
+ * node can continue after a kill. Memory holds one page at a time. See docs/internals/job-nodes.md.
+ */
+export class Conversion {
+  #running: Promise<void> | undefined;
+  #refusal: { readonly error: NotReadyError; readonly atMs: number } | undefined;
+  #logged: { readonly line: string; readonly atMs: number } | undefined;
+  #hasSeenOlderNodes = false;
+  #isStopped = false;
+
+  constructor(
+    private readonly database: Database,
+    private readonly logger: EngineLogger,
+  ) {}
+
+  /** @throws {NotReadyError} if older nodes are running, or it takes longer than a moment. It then goes on. */
+  async untilDone(): Promise<void> {
+    if (this.#refusal !== undefined && monotonicMs() - this.#refusal.atMs < ASK_AGAIN_MS) throw this.#refusal.error;
+    const running = (this.#running ??= this.#run().finally(() => (this.#running = undefined)));
+    let timer: NodeJS.Timeout | undefined;
+    const isSlow = new Promise<true>((resolve) => (timer = setTimeout(resolve, SLICE_MS, true)));
+    if (await Promise.race([running, isSlow]).finally(() => clearTimeout(timer))) throw this.#converting();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running?.catch(() => undefined);
+  }
+
+  #converting(): NotReadyError {
+    return new NotReadyError(
+      'the job queues are being converted',
+      this.#hasSeenOlderNodes ? 'after-older-nodes' : 'converting',
+    );
+  }
+
+  async #run(): Promise<void> {
+    // The place at which another node was ahead. This one takes over only if that node has stopped there.
+    let watched: Progress | undefined;
+    while (!this.#isStopped) {
+      const [row] = await this.database.query('SELECT stage, stage_cursor FROM job_store WHERE is_only');
+      const at = { stage: row?.[0] as string, cursor: row?.[1] as string };
+      if (at.stage === 'rows') return;
+      if (watched !== undefined && !isDeepStrictEqual(watched, at)) {
+        watched = at;
+        await new Promise((resolve) => setTimeout(resolve, 100 + SLICE_MS * Math.random() * Number(at.cursor !== '')));
+        continue;
+      }
+      watched = undefined;
+      await this.#step(at).catch((error: unknown) => {
+        if (serverErrorOf(error).sqlState !== OTHER_NODE_IS_AHEAD) throw error;
+        watched = at;
+      });
+    }
+    throw new MmmqError(ErrorCode.CLOSED, 'the job queues are closed');
+  }
+
+  async #step(at: Progress): Promise<void> {
+    if (at.stage === 'log') return this.#begin();
+    const log = await this.#log();
+    if (log.nextOffset > log.firstOffset && at.stage === 'indexing')
+      this.logger.warn(`converting the stored jobs of ${this.database.name} to rows; calls wait until that is done`);
+    if (at.stage === 'indexing') return this.#index(at, log);
+    if (at.stage === 'emptying') return this.#empty(at, log);
+    const [page, cursor] = await this.#page(at, log);
+    if (at.stage === 'copying') return this.#copy(at, page, cursor);
+    if (cursor === undefined) return this.#switch(at);
+    await this.#compare(page);
+    await this.#advance(at, { stage: at.stage, cursor });
+  }
+
+  async #advance(at: Progress, next: Progress, statements: readonly Statement[] = [], options = STEP): Promise<void> {
+    const advance = {
+      text: 'SELECT job_advance($1, $2, $3, $4)',
+      values: [at.stage, at.cursor, next.stage, next.cursor],
+    };
+    await this.database.transaction([advance, ...statements], options);
+  }
+
+  /** Keeps older nodes out from now on, unless some are still running. */
+  async #begin(): Promise<void> {
+    const [row] = await this.database.query('SELECT job_begin_conversion(), (SELECT upgraded_at FROM job_store)');
+    const { olderNodes } = JSON.parse(row?.[0] as string) as { olderNodes?: string[] };
+    if (olderNodes === undefined) {
+      // Older nodes that poll have a few seconds to show themselves.
+      if (row?.[1] !== null) await new Promise((resolve) => setTimeout(resolve, 100));
+      return;
+    }
+    const addresses = olderNodes.flatMap((json) =>
+      (JSON.parse(json) as ConnectedClient[]).map(({ address }) => address),
+    );
+    const line =
+      `an older version of mmmq still uses the job queues in ${this.database.name} ` +
+      `(${[...new Set(addresses)].toSorted().join(', ') || 'a broker, or a process that has just stopped'}); until its ` +
+      'last process has stopped, new jobs are stored but wait, workers wait, and other calls are rejected; finish the rollout';
+    if (this.#logged?.line !== line || monotonicMs() - this.#logged.atMs > REMIND_MS) {
+      this.logger.warn(line);
+      this.#logged = { line, atMs: monotonicMs() };
+    }
+    this.#hasSeenOlderNodes = true;
+    this.#refusal = { error: new NotReadyError(line, 'older-nodes'), atMs: monotonicMs() };
+    throw this.#refusal.error;
+  }
+
+  async #log(): Promise<Log> {
+    const [row] = await this.database.query(
+      `SELECT topic_id, first_offset, next_offset FROM heads WHERE topic_id = (SELECT id FROM topics WHERE name = $1)
+      ORDER BY next_offset DESC LIMIT 1`,
+      [QUEUES_LOG],
+    );
+    const [id = 0, firstOffset = 0, nextOffset = 0] = row?.map(Number) ?? [];
+    const read = async (offset: number, limits: ReadLimits): Promise<LogEntry[]> => {
+      const entries = await readEntries(this.database, id, offset, nextOffset, limits);
+      return entries.length > 0 ? entries : [{ offset, corruption: 'its row is missing from the table messages' }];
+    };
+    return { id, firstOffset, nextOffset, read };
+  }
+
+  /** Finds the last version of each row. The cursor is the start of the last commit group, which is read again. */
+  async #index(from: Progress, log: Log): Promise<void> {
+    const reader = new GroupReader(
+      { ...log, firstOffset: Math.max(log.firstOffset, Number(from.cursor)) },
+      this.logger,
+    );
+    const changes = new Map<string, RecordChange>();
+    let [at, start, seq, eventMs] = [from, from.cursor, 0, 0];
+    const store = async (stage: string): Promise<void> => {
+      if (this.#isStopped) throw new MmmqError(ErrorCode.CLOSED, 'the job queues are closed');
+      const next = { stage, cursor: stage === 'indexing' ? start : '' };
+      const rows = [...changes].flatMap(([key, { queue, row }]) =>
+        row === undefined ? [] : [stagedFieldsOf(key, queue, row)],
+      );
+      await this.#advance(at, next, [
+        {
+          text: 'DELETE FROM job_conversion WHERE key = ANY (ARRAY(SELECT jsonb_array_elements_text($1)))',
+          values: [JSON.stringify([...changes.keys()])],
+        },
+        {
+          text: `INSERT INTO job_conversion
+            SELECT v ->> 0, v ->> 1, (v ->> 2)::bigint, v ->> 3 FROM jsonb_array_elements($1) v`,
+          values: [JSON.stringify(rows)],
+        },
+        {
+          // No id in the log is above its counter.
+          text: `UPDATE job_store SET seq = greatest(seq, $1), event_ms = greatest(event_ms, $2),
+            last_id = CASE WHEN $3 OR last_id > 0 THEN greatest(seq, $1) + ${SKIPPED_IDS} ELSE 0 END`,
+          values: [seq, eventMs, String(reader.lostAt !== undefined)],
+        },
+      ]);
+      changes.clear();
+      at = next;
+    };
+    await reader.readGroups(
+      (records) => {
+        for (const [payload, header] of records) {
+          for (const change of recordChanges(payload, header)) changes.set(stagedKeyOf(change), change);
+          [start, seq, eventMs] = [String(header.start), header.seq, header.eventMs];
+        }
+      },
+      async () => (changes.size >= PAGE.rows ? store('indexing') : undefined),
+    );
+    await store('copying');
+  }
+
+  /** @returns the rows after the cursor, and the next cursor unless there are none */
+  async #page({ cursor }: Progress, log: Log): Promise<[Staged[], string | undefined]> {
+    const found = await this.database.query(
+      `SELECT place, change FROM (
+        SELECT *, sum(bytes) OVER (ORDER BY place) - bytes AS earlier
+        FROM (SELECT * FROM job_conversion WHERE place > $1 ORDER BY place LIMIT ${PAGE.rows}) first_rows
+      ) sized WHERE earlier < ${PAGE.bytes} ORDER BY place`,
+      [cursor],
+      STEP,
+    );
+    const texts = new TextCache(log);
+    const page = found.map(async ([, change]): Promise<Staged> => {
+      const [queue, fields] = JSON.parse(change as string) as [string, Parameters<typeof rowFrom>[0]];
+      const row = rowFrom(fields);
+      const stored = row.storedTexts();
+      const loaded = await texts.load(stored);
+      return { queue, row: withTexts(row, new Map(stored.map((text, index) => [text, loaded[index]]))) };
+    });
+    return [await Promise.all(page), found.at(-1)?.[0] ?? undefined];
+  }
+
+  async #copy(at: Progress, page: readonly Staged[], cursor: string | undefined): Promise<void> {
+    const statements = [...byQueue(page)].flatMap(([queue, rows]): Statement[] => {
+      if (queue === STORE_QUEUE) return (rows as MetadataRow[]).flatMap(storeNoteStatements);
+      const blob = new TextBlob();
+      const changes = rows.map((current) => ({ stored: undefined, current }));
+      const plan = planRows(changes, { text: (text) => blob.add(text as string), seq: (seq) => seq });
+      const values = [keyOf(queue), JSON.stringify({ ...plan, name: JSON.stringify(queue) }), blob.toBuffer()];
+      return [{ text: 'SELECT job_copy_rows($1, $2, $3)', values }];
+    });
+    await this.#advance(at, cursor === undefined ? { stage: 'comparing', cursor: '' } : { ...at, cursor }, statements);
+  }
+
+  /** Reads the rows back, and compares every field and text with the log's. */
+  async #compare(page: readonly Staged[]): Promise<void> {
+    const field = (text: Text | undefined): string | null => (text === undefined ? null : escaped(text as string));
+    for (const [queue, rows] of byQueue(page)) {
+      if (queue === STORE_QUEUE) continue;
+      const found = await this.database.query(
+        `SELECT CASE jsonb_array_length(v)
+          WHEN 1 THEN (SELECT job_row_json(j, 2147483647) FROM job_rows j WHERE queue_id = q.id AND key = v ->> 0)
+          ELSE (SELECT job_note_json(n, 2147483647) FROM job_notes n
+            WHERE queue_id = q.id AND owner = v ->> 0 AND name = v ->> 1 AND key = v ->> 2) END
+        FROM (SELECT id, set_config('extra_float_digits', '1', true) FROM job_queues WHERE key = $1
+          ORDER BY revision DESC LIMIT 1) q, jsonb_array_elements($2) WITH ORDINALITY AS keys (v, at) ORDER BY at`,
+        [keyOf(queue), JSON.stringify(rows.map((row) => (row instanceof JobRow ? [keyOf(row.key)] : noteKeyOf(row))))],
+        STEP,
+      );
+      for (const [index, row] of rows.entries()) {
+        const expected =
+          row instanceof JobRow
+            ? encodeJob(row, row.seq, textsOf(row).map(field))
+            : encodeNote(row, row.seq, field(row.text));
+        if (JSON.stringify([...expected, 0]) !== JSON.stringify(JSON.parse(found[index]?.[0] ?? 'null')))
+          throw this.#mismatch(`the row ${JSON.stringify(row.key)} of ${queue} differs`);
+      }
+    }
+  }
+
+  #switch(at: Progress): Promise<void> {
+    const check = `SELECT CASE WHEN (SELECT count(*) FROM job_rows) + (SELECT count(*) FROM job_notes)
+      <> (SELECT count(*) FROM job_conversion WHERE change NOT LIKE '["",%') THEN fail($1) END`;
+    const statements = [
+      { text: check, values: [this.#mismatch('the number of rows differs').message] },
+      { text: 'SELECT job_finish_heads()' },
+      { text: 'DELETE FROM job_conversion' },
+    ];
+    return this.#advance(at, { stage: 'emptying', cursor: '' }, statements, WHOLE);
+  }
+
+  #empty(at: Progress, { id, firstOffset, nextOffset }: Log): Promise<void> {
+    if (firstOffset >= nextOffset) return this.#advance(at, { stage: 'rows', cursor: '' });
+    const trim = { text: 'SELECT trim_log($1, $2, 50000, $3)', values: [id, nextOffset, 8 * PAGE.bytes] };
+    return this.#advance(at, { ...at, cursor: String(firstOffset) }, [trim]);
+  }
+
+  #mismatch(problem: string): MmmqError {
+    return new MmmqError(
+      ErrorCode.CORRUPT,
+      `the converted jobs in ${this.database.name} are not those of ${QUEUES_LOG}: ${problem}; the log is unchanged, ` +
+        'but no version can use it; restore the backup, and report this',
+    );
+  }
+}
+
+function stagedKeyOf(change: RecordChange): string {
+  const { queue, row } = change;
+  const key = row === undefined ? change.key : row instanceof JobRow ? [row.key] : [row.owner, row.table, row.key];
+  return createHash('sha256')
+    .update(JSON.stringify([queue, ...key]))
+    .digest('base64url')
+    .slice(0, 27);
+}
+
+/** A row of `job_conversion`. */
+function stagedFieldsOf(key: string, queue: string, row: Row): unknown[] {
+  const texts = row.storedTexts();
+  const place = String(Math.min(row.offset, ...texts.map(({ offset }) => offset))).padStart(16, '0') + key;
+  return [
+    key,
+    place,
+    texts.reduce((sum, { bytes }) => sum + bytes, row.inlineBytes),
+    JSON.stringify([queue, fieldsOf(row)]),
+  ];
+}
+
+/** A text that is lost has the effect that it had in the log: a job without its data fails, and the rest is left out. */
+function withTexts(given: Row, loaded: ReadonlyMap<Text, unknown>): Row {
+  const lostOf = (text: Text | undefined): string | undefined =>
+    (text === undefined ? undefined : (loaded.get(text) as { damage?: string } | undefined))?.damage;
+  const row = given.mapTexts((text) => (lostOf(text) === undefined ? ((loaded.get(text) ?? text) as string) : 'null'));
+  if (!(row instanceof JobRow && given instanceof JobRow))
+    return lostOf((given as MetadataRow).text) === undefined ? row : withLostText(row as MetadataRow);
+  if (row.lock !== undefined) row.lock = { ...row.lock, isConverted: true };
+  const damage = lostOf(given.body) ?? lostOf(given.details?.data);
+  if (damage !== undefined) row.details = { ...row.details, deferredFailure: `the job's data is corrupt: ${damage}` };
+  if (lostOf(given.body) !== undefined)
+    [row.body, row.details] = ['["unreadable",{}]\n{}', { ...row.details, schedulerId: undefined }];
+  return row;
+}
+
+/** Batches of events and of receipts are arrays. */
+function withLostText(note: MetadataRow): MetadataRow {
+  return note.table === 'events' || note.table === 'receipts' ? note.mapTexts(() => '[]') : note;
+}
+
+function byQueue(page: readonly Staged[]): Map<string, Row[]> {
+  const queues = new Map<string, Row[]>();
+  for (const { queue, row } of page) if (queues.get(queue)?.push(row) === undefined) queues.set(queue, [row]);
+  return queues;
+}
+
+/** Of the store's own notes, only the floor of ids and the receipts of a broker's clients are still needed. */
+function storeNoteStatements({ owner, table, key, value, text }: MetadataRow): Statement[] {
+  if (table === 'counters' && key === 'damage')
+    return [{ text: 'UPDATE job_store SET last_id = greatest(last_id, $1)', values: [value as number] }];
+  if (table !== 'receipts') return [];
+  const index = value as readonly number[];
+  const receipts = (parse(text as string) as unknown[]).map((outcome, call) => {
+    const [number, claim] = index.slice(2 * call, 2 * call + 2);
+    return { number, outcome: stringify(outcome), result: claim === 0 ? undefined : { claim } };
+  });
+  const insert = `INSERT INTO job_receipts (client, number, floor, outcome, result)
+    SELECT $1, (v ->> 'number')::bigint, 0, v ->> 'outcome', v -> 'result' FROM jsonb_array_elements($2) v
+    ON CONFLICT DO NOTHING`;
+  return [{ text: insert, values: [keyOf(owner), JSON.stringify(receipts)] }];
+}

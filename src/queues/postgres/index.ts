@@ -1,0 +1,1 @@
+export { PostgresQueues } from './postgres-queues.js';

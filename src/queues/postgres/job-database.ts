@@ -1,0 +1,283 @@
+import { randomUUID } from 'node:crypto';
+import { serverErrorOf } from '../../common/postgres/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
+import {
+  Database,
+  type EngineLogger,
+  type PostgresOptions,
+  prepareQueues,
+  type Row,
+  standbyBarrier,
+  type Value,
+} from '../../engines/postgres/queues/index.js';
+import { clearTimeout, monotonicMs, setTimeout } from '../store/real-timers.js';
+import { AnswerCache, type Difference } from './answers.js';
+import { Conversion, NotReadyError } from './conversion.js';
+import { type JobFields, keyOf } from './row.codec.js';
+import { SharedLocks } from './shared-locks.js';
+import type { QuestionList, Step } from './step.js';
+
+/** The database was restarted or restored. */
+const REOPEN = 'MQ001';
+/** A schema, table or function is missing, as after a restore from before the first queue. */
+const UNPREPARED = ['3F000', '42P01', '42883'];
+/** After any other error of the server, the transaction has certainly not committed. */
+const MAY_HAVE_COMMITTED = /^(08|57|40003|EPIPE)/;
+/** The queues whose position a node remembers. */
+const MAX_SEEN = 10_000;
+const RECOUNT_MS = 10_000;
+/** Every so many counts, old receipts are deleted too. */
+const COUNTS_PER_SWEEP = 60;
+/** A thousand questions or rows extend the timeout by about a fifth of a second. */
+const BYTES_PER_QUESTION = 200;
+
+/** See `job_status`. */
+export type Status = readonly [
+  seq: number,
+  readyAt: number | null,
+  eventMs: number,
+  eventSeq: number,
+  exists: boolean,
+  hasIntake: boolean,
+];
+
+/** Each step of a client has a higher number. */
+export type StepId = readonly [client: string, number: number];
+
+export interface ActionResult {
+  readonly value?: unknown;
+  /** The position of the job that has become active. */
+  readonly claim?: number;
+}
+
+export interface Response {
+  readonly outcome: 'read' | 'reserved' | 'intake' | 'held' | 'conflict' | 'unchanged' | 'stored' | 'found' | 'lost';
+  /** One for each queue of the request. */
+  readonly statuses: readonly Status[];
+  readonly nowMs: number;
+  readonly hasStandby: boolean;
+  /** Null if they were too large to be sent under the lock. */
+  readonly answers?: readonly Difference[] | null;
+  /** Indexes of the step's ended attempts. */
+  readonly held?: readonly number[];
+  /** What the placeholders count from. */
+  readonly bases?: readonly number[];
+  /** By the number of the action. */
+  readonly results?: Readonly<Record<number, ActionResult>>;
+  readonly rows?: Readonly<Record<number, JobFields>>;
+}
+
+interface Opened {
+  readonly stage: string;
+  readonly incarnation: string;
+  readonly identity: string;
+  readonly hasLost: boolean;
+  readonly jobCount: number;
+  readonly nowMs: number;
+  readonly startedAtMs: number;
+}
+
+export interface DatabaseListener {
+  onStatus(queue: string, status: Status): void;
+  /** What the node has known of the queues may no longer be true. */
+  onReopened(): void;
+}
+
+export function mayHaveCommitted(error: unknown): boolean {
+  const { sqlState } = serverErrorOf(error);
+  return sqlState === undefined || MAY_HAVE_COMMITTED.test(sqlState);
+}
+
+/** Whether the call can be repeated once the node has checked the database again. */
+export function needsReopening(error: unknown): boolean {
+  return [REOPEN, ...UNPREPARED].includes(serverErrorOf(error).sqlState ?? '');
+}
+
+/** One node's calls of the SQL functions. Each names the incarnation of the database, so a restore is always noticed. */
+export class JobDatabase {
+  readonly database: Database;
+  readonly locks = new SharedLocks();
+  readonly cache = new AnswerCache();
+  readonly id: string = randomUUID();
+  /** The jobs of all queues at the last count, and this node's changes since. */
+  jobCount = 0;
+  readonly #conversion: Conversion;
+  readonly #barrier = standbyBarrier(this.id);
+  /** For each queue, the last `seq` that is known to be durable. It is negative if the queue does not exist. */
+  readonly #seen = new Map<string, number>();
+  #opened: Opened | undefined;
+  /** The incarnation that {@link #seen} describes. */
+  #former: string | undefined;
+  #opening: Promise<Opened> | undefined;
+  #isPrepared = false;
+  #recountTimer: NodeJS.Timeout | undefined;
+  #counts = 0;
+  #lastStep = 0;
+  #isClosed = false;
+
+  constructor(
+    options: PostgresOptions,
+    readonly logger: EngineLogger,
+    private readonly listener: DatabaseListener,
+  ) {
+    this.database = new Database(options, logger);
+    this.#conversion = new Conversion(this.database, logger);
+  }
+
+  /** Creates or migrates the schema if needed. @returns what tells this schema from a copy in another database */
+  async identity(): Promise<string> {
+    return (this.#opened ?? (await this.#open())).identity;
+  }
+
+  /**
+   * Must precede the other calls. Versions of rows can be used again in another incarnation.
+   * @returns the incarnation
+   * @throws {NotReadyError} while the jobs are still in the log
+   */
+  async ready(): Promise<string> {
+    const opened = this.#opened ?? (await this.#open());
+    if (opened.stage === 'rows') return opened.incarnation;
+    await this.#conversion.untilDone().catch((error: unknown) => {
+      if (!(error instanceof NotReadyError)) [this.#isPrepared, this.#opened] = [false, undefined];
+      throw error;
+    });
+    const converted = await this.#open();
+    if (converted.stage === 'rows') return converted.incarnation;
+    throw new NotReadyError('the job queues are being converted', 'converting');
+  }
+
+  /** Makes {@link ready} check the database again. */
+  reopen(): void {
+    this.#opened = undefined;
+  }
+
+  /** @param lane tells apart the steps that a node has in flight at the same time */
+  nextStepId(lane: string): StepId {
+    return [`${this.id} ${keyOf(lane)}`, (this.#lastStep += 1)];
+  }
+
+  exists(queue: string): boolean {
+    return (this.#seen.get(queue) ?? -1) > 0;
+  }
+
+  async read(incarnation: string, { queues, fields }: QuestionList, textBytes: number): Promise<Response> {
+    const bytes = textBytes + fields.length * BYTES_PER_QUESTION;
+    const values = [incarnation, keysOf(queues), JSON.stringify(fields)];
+    const [response, rest] = await this.#call('job_read($1, $2, $3)', values, queues, bytes);
+    return { ...response, answers: rest.map(([json]) => JSON.parse(json as string) as Difference) };
+  }
+
+  async step(incarnation: string, [client, number]: StepId, step: Step): Promise<Response> {
+    const { list, plan, blob, marker, extraBytes } = step;
+    const values = [incarnation, client, number, keysOf(list.queues), marker, plan, blob.toBuffer()];
+    const bytes = plan.length + blob.bytes + extraBytes;
+    const [response] = await this.#call('job_step($1, $2, $3, $4, $5, $6, $7)', values, list.queues, bytes);
+    if (!this.#isClosed)
+      this.#recountTimer ??= setTimeout(() => void this.recount().catch(() => undefined), RECOUNT_MS).unref();
+    return response;
+  }
+
+  async settle(id: StepId, queues: readonly string[]): Promise<Response> {
+    return (await this.#call('job_settle($1, $2, $3, $4)', [await this.ready(), ...id, keysOf(queues)], queues))[0];
+  }
+
+  /** @param watched the queues whose events are to be notified */
+  async poll(queues: readonly string[], watched: readonly string[]): Promise<void> {
+    await this.#call('job_poll($1, $2, $3)', [await this.ready(), keysOf(queues), keysOf(watched)], queues);
+  }
+
+  async recount(): Promise<void> {
+    clearTimeout(this.#recountTimer);
+    this.#recountTimer = undefined;
+    const [row] = await this.query('SELECT job_count_all($1)', [String((this.#counts += 1) % COUNTS_PER_SWEEP === 0)]);
+    this.jobCount = Number(row?.[0]);
+  }
+
+  async query(text: string, values: readonly Value[], bytes: number = 0): Promise<Row[]> {
+    try {
+      return await this.database.query(text, values, { bytes });
+    } catch (error) {
+      const { sqlState = '' } = serverErrorOf(error);
+      if (UNPREPARED.includes(sqlState)) this.#isPrepared = false;
+      if (needsReopening(error)) this.reopen();
+      else if (mayHaveCommitted(error)) this.locks.onOutage();
+      throw error;
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    clearTimeout(this.#recountTimer);
+    this.locks.stop();
+    await this.#conversion.stop();
+    await this.database.close();
+  }
+
+  /** @param values the first is the incarnation */
+  async #call(
+    call: string,
+    values: readonly Value[],
+    queues: readonly string[],
+    bytes = 0,
+  ): Promise<[Response, Row[]]> {
+    const sentAtMs = monotonicMs();
+    const [first, ...rest] = await this.query(`SELECT ${call}`, values, bytes);
+    const response = JSON.parse(first?.[0] as string) as Response;
+    this.locks.onResponse(response.nowMs, sentAtMs);
+    await this.#untilSafe(response, queues);
+    // A late response of the previous server must not change what the node has compared with the new one.
+    if (values[0] !== this.#former) throw new MmmqError(ErrorCode.IO, `${this.database.name} was restarted`);
+    for (const [index, status] of response.statuses.entries()) this.#see(queues[index] as string, status);
+    return [response, rest];
+  }
+
+  /** A commit is visible before it is safe if its wait for a standby was cancelled, or the server has restarted. */
+  async #untilSafe({ hasStandby, outcome, statuses }: Response, queues: readonly string[]): Promise<void> {
+    if (!hasStandby || outcome === 'stored') return;
+    const isNews = ([seq]: Status, index: number): boolean =>
+      seq > Math.abs(this.#seen.get(queues[index] as string) ?? 0);
+    if (outcome === 'found' || statuses.some(isNews)) await this.database.transaction(this.#barrier);
+  }
+
+  #see(queue: string, status: Status): void {
+    const [seq, , , , exists] = status;
+    const seen = this.#seen;
+    if (seq >= Math.abs(seen.get(queue) ?? 0)) seen.set(queue, exists ? seq : -seq);
+    if (seen.size > MAX_SEEN) seen.delete(seen.keys().next().value as string);
+    this.listener.onStatus(queue, status);
+  }
+
+  #open(): Promise<Opened> {
+    return (this.#opening ??= this.#check().finally(() => (this.#opening = undefined)));
+  }
+
+  async #check(): Promise<Opened> {
+    const { database, logger } = this;
+    if (!this.#isPrepared) await prepareQueues(database, logger);
+    this.#isPrepared = true;
+    const seen = Object.fromEntries([...this.#seen].map(([queue, seq]) => [keyOf(queue), Math.abs(seq)]));
+    const sentAtMs = monotonicMs();
+    const rows = await this.query('SELECT job_open($1, $2)', [this.#former ?? null, JSON.stringify(seen)]);
+    const opened = JSON.parse(rows[0]?.[0] as string) as Opened;
+    this.locks.onResponse(opened.nowMs, sentAtMs);
+    this.locks.onServerStart(opened.startedAtMs);
+    this.jobCount = opened.jobCount;
+    if (opened.hasLost)
+      logger.error(
+        `${database.name} has lost committed changes to jobs, as after a failover to an asynchronous standby or ` +
+          'a restore; the queues continue with what is left: later jobs are missing, and finished ones may run again',
+      );
+    if (opened.stage === 'rows' && opened.incarnation !== this.#former) {
+      // Versions can be used again after a loss.
+      this.cache.clear();
+      this.#seen.clear();
+      this.#former = opened.incarnation;
+      this.listener.onReopened();
+    }
+    return (this.#opened = opened);
+  }
+}
+
+function keysOf(queues: readonly string[]): string {
+  return `{${queues.map((queue) => `"${keyOf(queue).replaceAll(/["\\]/g, '\\$&')}"`).join()}}`;
+}

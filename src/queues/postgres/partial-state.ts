@@ -1,0 +1,228 @@
+import { randomUUID } from 'node:crypto';
+import { GONE } from '../store/rules/index.js';
+import {
+  type DatabaseRules,
+  type Deferred,
+  type Job,
+  JOB_STATES,
+  type JobState,
+  type KeepRule,
+  type Loaded,
+  type QueueState,
+  type Row,
+  type RuleState,
+  type Taker,
+  type Text,
+} from '../store/state/index.js';
+import type { Answers, Question, QuestionKind } from './answers.js';
+import { type Asker, PartialQueue } from './partial-queue.js';
+import { escaped, RowText, unescaped } from './row.codec.js';
+
+/** A run counts its numbers from here, so they sort after all stored ones. The database shifts them into place. */
+const RELATIVE_SEQ = 2 ** 52;
+const ALL_BYTES = 2 ** 31 - 1;
+
+/** A decision that the database makes at the commit. See `job_apply`. */
+export interface Action {
+  readonly queue: string;
+  readonly kind: 'claim' | 'drained' | 'keep' | 'metrics' | 'sweep' | 'trim' | 'event-id' | 'clear';
+  readonly args: readonly unknown[];
+}
+
+/** What the runs of one batch have in common. */
+export interface Assumptions {
+  readonly answers: Answers;
+  /** Separates the placeholders from the rest of a plan. No job can contain it by chance. */
+  readonly marker: string;
+  /** Whether ids are read and checked, because a placeholder could not stand for one. */
+  needsExactIds: boolean;
+  /** The active jobs that an open transaction is completing, by {@link heldKeyOf}. */
+  readonly held: Set<string>;
+}
+
+export function newAssumptions(answers: Answers): Assumptions {
+  return { answers, marker: `~${randomUUID().slice(-12)}~`, needsExactIds: false, held: new Set() };
+}
+
+export function heldKeyOf(queue: string, id: string): string {
+  return JSON.stringify([queue, id]);
+}
+
+/** What a call has added besides rows and events. */
+interface Mark {
+  readonly actions: number;
+  readonly ids: readonly number[];
+  readonly takenIn: number;
+}
+
+/** The state of one run of a batch. It starts empty, and asks for each row that a rule looks at. */
+export class PartialState implements RuleState, DatabaseRules, Asker {
+  seq: number = RELATIVE_SEQ;
+  eventMs = 0;
+  inlineBytes = 0;
+  /** In the order in which a step lists them. */
+  readonly queues = new Map<string, PartialQueue>();
+  readonly actions: Action[] = [];
+  /** The queues that have given out ids, and how many. A placeholder names its base by the index here. */
+  readonly ids: { readonly queue: string; count: number }[] = [];
+  /** The rows of `job_intake` that the step deletes. */
+  readonly takenIn: string[] = [];
+  /** The bytes of texts that the run has needed and not had. */
+  missingBytes = 0;
+
+  /** @param exists whether the queue is known to have been created */
+  constructor(
+    readonly assumptions: Assumptions,
+    public jobCount: number,
+    private readonly exists: (queue: string) => boolean,
+  ) {
+    assumptions.answers.asked = new Set();
+  }
+
+  get database(): DatabaseRules {
+    return this;
+  }
+
+  /** How many numbers the run has used. */
+  get seqCount(): number {
+    return this.seq - RELATIVE_SEQ;
+  }
+
+  mark(): Mark {
+    return { actions: this.actions.length, ids: this.ids.map(({ count }) => count), takenIn: this.takenIn.length };
+  }
+
+  undo(mark: Mark): void {
+    this.actions.length = mark.actions;
+    this.takenIn.length = mark.takenIn;
+    for (const [index, taken] of this.ids.entries()) taken.count = mark.ids[index] ?? 0;
+  }
+
+  /** A stored `seq`, or a placeholder for one of this run. */
+  seqField(seq: number): number | string {
+    if (Math.abs(seq) <= RELATIVE_SEQ) return seq;
+    const { marker } = this.assumptions;
+    return `${seq < 0 ? '-' : ''}${marker}0.${Math.abs(seq) - RELATIVE_SEQ}${marker}`;
+  }
+
+  ask(kind: QuestionKind, queue: string, args: readonly unknown[], guess?: string): Question {
+    return this.assumptions.answers.ask(kind, queue, args, guess);
+  }
+
+  isNew(id: string): boolean {
+    return id.startsWith(this.assumptions.marker) || id === String(this.seq);
+  }
+
+  load(text: Text): Loaded {
+    if (typeof text === 'string') return text;
+    if (!(text instanceof RowText)) return text.cached as string;
+    const { answer, round } = this.ask(text.rowKey.length === 1 ? 'job' : 'note', text.queue, [
+      ...text.rowKey,
+      ALL_BYTES,
+    ]);
+    if (round === 0) this.missingBytes += text.bytes;
+    const field = answer.fields[0]?.[text.column];
+    return typeof field === 'string' ? unescaped(field) : GONE;
+  }
+
+  queue(name: string): PartialQueue {
+    let queue = this.queues.get(name);
+    if (queue === undefined) this.queues.set(name, (queue = new PartialQueue(name, this)));
+    return queue;
+  }
+
+  prune(): void {}
+
+  allQueues(): PartialQueue[] {
+    const names = JSON.parse(this.ask('queues', '', []).answer.value ?? '[]') as string[];
+    return names.map((json) => this.queue(JSON.parse(json) as string));
+  }
+
+  queueCountWith({ name }: QueueState, maxQueues: number): number {
+    if (this.exists(name) || maxQueues >= Number.MAX_SAFE_INTEGER) return 0;
+    return Number(this.ask('queue-count', name, [maxQueues]).answer.value);
+  }
+
+  positionOf({ name }: QueueState): readonly [ms: number, seq: number] {
+    return JSON.parse(this.ask('position', name, [], '[0, 0]').answer.value as string) as [number, number];
+  }
+
+  replace(queue: QueueState, previous: Row | undefined, next: Row | undefined): void {
+    this.jobCount += (queue as PartialQueue).replace(previous, next);
+  }
+
+  takeIds(queue: QueueState, count: number): (index: number) => string {
+    const { marker, needsExactIds } = this.assumptions;
+    const last = needsExactIds ? this.lastId(queue) : undefined;
+    let at = this.ids.findIndex((each) => each.queue === queue.name);
+    if (at === -1) at = this.ids.push({ queue: queue.name, count: 0 }) - 1;
+    const taken = this.ids[at] as { count: number };
+    const first = (taken.count += count) - count + 1;
+    return (index) => (last === undefined ? `${marker}${at + 1}.${first + index}${marker}` : String(last + 1 + index));
+  }
+
+  lastId({ name }: QueueState): number {
+    const taken = this.ids.find(({ queue }) => queue === name)?.count ?? 0;
+    return Number(this.ask('last-id', name, [], '0').answer.value) + taken;
+  }
+
+  claim(queue: QueueState, { token, lockMs, name, rateLimit }: Taker): Deferred {
+    const worker = name === undefined || name === null ? null : escaped(String(name));
+    return this.#act(queue, 'claim', [
+      escaped(token),
+      lockMs,
+      worker,
+      Number(rateLimit?.max),
+      Number(rateLimit?.duration),
+    ]);
+  }
+
+  checkDrained(queue: QueueState, followsClaim: boolean): void {
+    this.#act(queue, 'drained', followsClaim);
+  }
+
+  applyKeepRule(queue: QueueState, state: JobState, { count = -1, age, limit }: KeepRule, now: number): boolean {
+    if (state === 'failed' && this.queue(queue.name).mayHaveFailedChildren) return false;
+    const untilMs = age === undefined ? NaN : now - age * 1000;
+    const until = Number.isNaN(untilMs) ? '-Infinity' : String(untilMs);
+    this.#act(queue, 'keep', JOB_STATES.indexOf(state), Number(count), until, Math.min(Number(limit) || 0, ALL_BYTES));
+    return true;
+  }
+
+  countFinished(queue: QueueState, state: JobState, maxPoints: number): void {
+    this.#act(queue, 'metrics', state, Math.min(Number(maxPoints) || 0, ALL_BYTES));
+  }
+
+  sweep(queue: QueueState, table: string, maxScore: number, maxCount: number): void {
+    const last = this.actions.at(-1);
+    // One sweep serves all keys of a bulk.
+    if (last?.kind === 'sweep' && last.queue === queue.name && last.args[0] === table)
+      this.actions[this.actions.length - 1] = { ...last, args: [table, maxScore, (last.args[2] as number) + maxCount] };
+    else this.#act(queue, 'sweep', table, maxScore, maxCount);
+  }
+
+  trimEvents(queue: QueueState, maxCount: number): Deferred {
+    return this.#act(queue, 'trim', String(Number(maxCount) || 0));
+  }
+
+  eventId(queue: QueueState): Deferred {
+    return this.#act(queue, 'event-id', this.seqField(this.seq));
+  }
+
+  clear(queue: QueueState): void {
+    this.#act(queue, 'clear');
+  }
+
+  isHeld({ name }: QueueState, { key }: Job): boolean {
+    return this.assumptions.held.has(heldKeyOf(name, key));
+  }
+
+  #act({ name }: QueueState, kind: Action['kind'], ...args: unknown[]): Deferred {
+    return new DeferredResult(this.actions.push({ queue: name, kind, args }) - 1) as Deferred;
+  }
+}
+
+/** What a rule returns in place of a result that an action gives. */
+export class DeferredResult {
+  constructor(readonly action: number) {}
+}

@@ -1,0 +1,253 @@
+import type { WaitSignal } from '../../common/async/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
+import { type EngineLogger, NodeRegistry, type PostgresOptions } from '../../engines/postgres/queues/index.js';
+import { endsAttempt, isRead, type Operation, type OperationName, OPERATIONS } from '../store/operations.js';
+import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from '../store/queue-access.js';
+import { assertMayUse } from '../store/queue-scope.js';
+import {
+  type CleanProgress,
+  cleanStep,
+  drain,
+  type EventId,
+  expiredJobs,
+  reclaim,
+  recoverJobs,
+  type Taken,
+  takenOf,
+} from '../store/rules/index.js';
+import type { JobState, QueueState, Transaction } from '../store/state/index.js';
+import { WRITE_INLINE_BYTES } from './answers.js';
+import { CallOrder } from './call-order.js';
+import { NotReadyError } from './conversion.js';
+import { DEFERRABLE, Intake } from './intake.js';
+import { JobDatabase } from './job-database.js';
+import { Lane } from './lane.js';
+import { QueueWatch } from './queue-watch.js';
+import { type Call, Replayed } from './run.js';
+
+/** The most jobs that one step of `drain` or `clean` looks at. */
+const STEP_JOBS = 1_000;
+const READ_INLINE_BYTES = 64 * 1024;
+const CLAIM_INLINE_BYTES = 1024 * 1024;
+/** The reads that need no texts, or those of few of their rows. */
+const INLINE_BYTES: Partial<Record<OperationName, number>> = {
+  getState: 0,
+  listIds: 0,
+  listCancelling: 0,
+  listImported: 0,
+  listSchedulers: 0,
+  inspectChildren: 0,
+  summarize: 0,
+  searchJobs: 1_024,
+  selectJobs: 1_024,
+};
+
+type Rule<Result> = (tx: Transaction, queue: QueueState) => Result;
+
+/** All job queues of one schema, as one process uses them. See docs/internals/job-nodes.md. */
+export class PostgresQueues implements QueueAccess {
+  readonly transactions: Intake;
+  readonly #database: JobDatabase;
+  readonly #watch: QueueWatch;
+  readonly #nodes: NodeRegistry;
+  readonly #lanes = new Map<string, Lane>();
+  readonly #clients = new Set<ConnectedClient>();
+  readonly #running = new Set<Promise<unknown>>();
+  #closing: Promise<void> | undefined;
+
+  private constructor(
+    options: PostgresOptions,
+    logger: EngineLogger,
+    private readonly inBackground: <Result>(work: () => Result) => Result,
+  ) {
+    const database = (this.#database = new JobDatabase(options, logger, {
+      onStatus: (queue, status) => {
+        this.#watch.onStatus(queue, status);
+        if (status[5]) this.transactions.runSoon(queue);
+      },
+      onReopened: () => this.#watch.onReopened(),
+    }));
+    this.#watch = new QueueWatch(database, inBackground);
+    this.#nodes = new NodeRegistry(database.database);
+    this.transactions = new Intake({ database, inBackground, submit: (call, lane) => this.#submit(call, lane, false) });
+  }
+
+  /**
+   * Creates or migrates the schema.
+   * @param inBackground runs work outside the asynchronous context of its caller, so no request is charged for it
+   * @throws {MmmqError} with the remedy
+   */
+  static async open(
+    options: PostgresOptions,
+    logger: EngineLogger,
+    inBackground: <Result>(work: () => Result) => Result = (work) => work(),
+  ): Promise<PostgresQueues> {
+    const queues = inBackground(() => new PostgresQueues(options, logger, inBackground));
+    try {
+      await queues.#database.identity();
+    } catch (error) {
+      await queues.close();
+      throw error;
+    }
+    return queues;
+  }
+
+  client(options: ClientOptions): QueueCall {
+    const order = new CallOrder();
+    options.storageRetry?.signal.addEventListener('abort', () => this.#lanes.forEach((lane) => lane.retryHeld()));
+    return (name, queue, ...args) => {
+      if (this.#closing !== undefined)
+        return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
+      const callId = options.callId?.();
+      const isInSteps = name === 'drain' || name === 'clean' || name === 'recoverStalled';
+      const result = order.run(isInSteps ? undefined : laneOf(queue, isRead(name)), (leave) => {
+        const call = { ...callOf(name, queue, options), callId: isRead(name) ? undefined : callId, onPostponed: leave };
+        return this.#execute(name, args, call, options);
+      });
+      const forget = (): void => void this.#running.delete(result);
+      this.#running.add(result);
+      result.then(forget, forget);
+      return result as Promise<never>;
+    };
+  }
+
+  waitForWork(queue: string, timeoutMs: number, signal: WaitSignal): Promise<void> {
+    return this.#watch.waitForWork(queue, timeoutMs, signal);
+  }
+
+  waitForEvents(queue: string, after: EventId, timeoutMs: number, signal: WaitSignal): Promise<void> {
+    return this.#watch.waitForEvents(queue, after, timeoutMs, signal);
+  }
+
+  async connect(client: ConnectedClient): Promise<void> {
+    this.#clients.add(client);
+    if (isListed(client)) await this.#nodes.announce([...this.#clients].filter(isListed));
+  }
+
+  async disconnect(client: ConnectedClient): Promise<void> {
+    if (this.#clients.delete(client) && isListed(client))
+      await this.#nodes.announce([...this.#clients].filter(isListed));
+  }
+
+  async clients(): Promise<ConnectedClient[]> {
+    return [...this.#clients, ...((await this.#nodes.others()) as ConnectedClient[])];
+  }
+
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    for (const lane of this.#lanes.values()) lane.close();
+    await Promise.allSettled(this.#running);
+    await this.transactions.close();
+    await Promise.all([this.#watch.stop(), this.#nodes.stop()]);
+    await this.#database.close();
+  }
+
+  async #execute(
+    name: OperationName,
+    args: unknown[],
+    call: Omit<Call, 'rule'>,
+    options: ClientOptions,
+  ): Promise<unknown> {
+    const { queue } = call;
+    const run = <Result>(rule: Rule<Result>, more?: Partial<Call>, isReading = isRead(name)): Promise<Result> => {
+      const checked = (tx: Transaction): Result => {
+        const result = rule(tx, tx.queue(queue));
+        if (options.mayUse !== undefined) assertMayUse(tx, name, queue, options.mayUse);
+        return result;
+      };
+      return this.#submit({ ...call, ...more, rule: checked }, laneOf(queue, isReading), isReading) as Promise<Result>;
+    };
+    const operation: Rule<unknown> = (tx, state) => (OPERATIONS[name][0] as Operation)(tx, state, ...args);
+
+    if (name === 'take') {
+      let taken = (await run(operation)) as Taken;
+      if (taken.job === undefined && this.#watch.hasIntake(queue)) {
+        await this.transactions.run(queue).catch(() => undefined);
+        taken = (await run(operation)) as Taken;
+      }
+      this.#watch.onTake(queue, taken.job !== undefined);
+      return taken;
+    }
+    if (name === 'recoverStalled') {
+      // Any other worker's call changes the list of active jobs, so the write checks only those that have expired.
+      const ids = await run(expiredJobs, { callId: undefined, inlineBytes: 0 }, true);
+      return ids.length === 0 ? [] : run((tx, state) => recoverJobs(tx, state, ids, args[0] as number));
+    }
+    if (name === 'drain' && args[1] === undefined) {
+      const finalResult = (hasMore: boolean): { value: false } | undefined => (hasMore ? undefined : { value: false });
+      while ((await run((tx, state) => drain(tx, state, args[0] as boolean, STEP_JOBS), { finalResult })) === true);
+      return false;
+    }
+    if (name === 'clean' && args[0] !== undefined && args[0] !== null) {
+      const given = [args[0] as JobState, args[1] as number, (args[2] as number) || Infinity] as const;
+      const finalResult = ({ isDone, ids }: CleanProgress): { value: unknown } | undefined =>
+        isDone === true ? { value: ids } : undefined;
+      for (let progress: CleanProgress = { ids: [] }; ;) {
+        const earlier = progress;
+        progress = await run((tx, state) => cleanStep(tx, state, given, earlier, STEP_JOBS), { finalResult });
+        if (progress instanceof Replayed) return progress.value;
+        if (progress.isDone === true) return progress.ids;
+      }
+    }
+    return run(operation).catch((error: unknown) => {
+      if (!(error instanceof NotReadyError && DEFERRABLE.has(name))) throw error;
+      return this.transactions.defer(name, queue, args, options, call.callId);
+    });
+  }
+
+  #submit(call: Call, name: string, isReading: boolean): Promise<unknown> {
+    let lane = this.#lanes.get(name);
+    if (lane === undefined) {
+      lane = new Lane(name, isReading, {
+        database: this.#database,
+        takeIn: (queue) => this.transactions.run(queue),
+        fetchClaimed: (claiming, seq, wasLost) => this.#fetchClaimed(claiming, seq, wasLost),
+        onIdle: () => this.#lanes.delete(name),
+      });
+      this.#lanes.set(name, lane);
+      if (this.#closing !== undefined) lane.close();
+    }
+    // A batch serves many callers.
+    return this.inBackground(() => lane.submit(call));
+  }
+
+  #fetchClaimed(call: Call, seq: number, wasLost: boolean): Promise<unknown> {
+    if (wasLost) return this.#followUp(call, false, (tx, queue) => reclaim(tx, queue, seq));
+    return this.#followUp(call, true, (tx, { lists }) => {
+      const [job] = lists.active.after({ score: 0, seq: seq - 1 }, 1);
+      return job?.seq === seq ? takenOf(tx, job) : {};
+    });
+  }
+
+  #followUp({ queue, limits, storageRetry }: Call, isReading: boolean, rule: Rule<unknown>): Promise<unknown> {
+    const inlineBytes = isReading ? CLAIM_INLINE_BYTES : WRITE_INLINE_BYTES;
+    const call: Call = {
+      queue,
+      limits,
+      storageRetry,
+      inlineBytes,
+      waitsForIntake: false,
+      rule: (tx) => rule(tx, tx.queue(queue)),
+    };
+    return this.#submit(call, laneOf(queue, isReading), isReading);
+  }
+}
+
+function laneOf(queue: string, isReading: boolean): string {
+  return `${isReading ? 'read' : 'write'} ${queue}`;
+}
+
+function callOf(name: OperationName, queue: string, { limits, storageRetry }: ClientOptions): Omit<Call, 'rule'> {
+  // A worker's calls are about jobs that it has already, or about the next one, whichever that is.
+  const isWork = name === 'take' || name === 'extendLocks' || name === 'recoverStalled' || endsAttempt(name);
+  const inlineBytes = isRead(name) ? (INLINE_BYTES[name] ?? READ_INLINE_BYTES) : WRITE_INLINE_BYTES;
+  return { queue, limits, storageRetry, inlineBytes, waitsForIntake: !isWork, isDeferrable: DEFERRABLE.has(name) };
+}
+
+/** A row in `job_nodes` needs renewals, which an idle producer should not cost. Nobody asks for its clients. */
+function isListed({ isWorker, name }: ConnectedClient): boolean {
+  return isWorker || name !== '';
+}

@@ -1,0 +1,169 @@
+import { Loop, unreferencedClock, type WaitSignal } from '../../common/async/index.js';
+import { JobNotifications } from '../../engines/postgres/queues/index.js';
+import { monotonicMs } from '../store/real-timers.js';
+import type { EventId } from '../store/rules/index.js';
+import { Waiters } from '../store/waiters.js';
+import { type JobDatabase, needsReopening, type Status } from './job-database.js';
+import { keyOf } from './row.codec.js';
+
+/** While notifications arrive, the poll finds the jobs of transactions, and covers a connection that died silently. */
+const POLL_WHILE_LISTENING_MS = 1_000;
+/** Another node may have taken the job that an older status shows. */
+const READY_MAX_AGE_MS = 50;
+/** A poll turns the notifications of a queue's events on for at least 30 seconds. */
+const WATCH_MAX_AGE_MS = 20_000;
+const MAX_STATUSES = 10_000;
+/** Each wake-up that finds no job doubles the pause before the next, so idle nodes do not all race for each job. */
+const FUTILE = { firstMs: 2, maxMs: 32, forgetAfterMs: 1_000 };
+
+interface Known {
+  status: Status;
+  atMs: number;
+}
+
+interface Watched {
+  waits: number;
+  eventWaits: number;
+}
+
+/** Tells waiting workers and event readers when a call is worth making. It starts with the first wait. */
+export class QueueWatch {
+  /** By key, as in a notification. */
+  readonly #known = new Map<string, Known>();
+  readonly #watched = new Map<string, Watched>();
+  readonly #eventsWatchedAtMs = new Map<string, number>();
+  readonly #futile = new Map<string, { readonly pauseMs: number; readonly atMs: number }>();
+  readonly #waiters = new Waiters();
+  readonly #polls = new Loop(() => this.#poll(), { clock: unreferencedClock });
+  #notifications: JobNotifications | undefined;
+  #pollAtMs = 0;
+
+  /** @param inBackground runs work outside the context of the caller */
+  constructor(
+    private readonly database: JobDatabase,
+    private readonly inBackground: (work: () => void) => void,
+  ) {}
+
+  onStatus(queue: string, status: Status): void {
+    this.#learn(keyOf(queue), status);
+  }
+
+  onReopened(): void {
+    this.#known.clear();
+    this.#eventsWatchedAtMs.clear();
+    this.#notifications?.check();
+    this.#pollNow();
+  }
+
+  /** Call it after each take. */
+  onTake(queue: string, hasJob: boolean): void {
+    const { pauseMs = 0, atMs = -Infinity } = this.#futile.get(queue) ?? {};
+    const nextMs = monotonicMs() - atMs > FUTILE.forgetAfterMs ? 0 : Math.max(FUTILE.firstMs, 2 * pauseMs);
+    if (hasJob) this.#futile.delete(queue);
+    else this.#futile.set(queue, { pauseMs: Math.min(FUTILE.maxMs, nextMs), atMs: monotonicMs() });
+    trim(this.#futile);
+  }
+
+  hasIntake(queue: string): boolean {
+    return this.#known.get(keyOf(queue))?.status[5] === true;
+  }
+
+  waitForWork(queue: string, timeoutMs: number, signal: WaitSignal): Promise<void> {
+    const [key, beganAtMs] = [keyOf(queue), monotonicMs()];
+    const readyInMs = (): number => {
+      const { status, atMs = 0 } = this.#known.get(key) ?? {};
+      const dueInMs = (status?.[1] ?? Infinity) - Date.now();
+      if (dueInMs <= 0 && atMs < beganAtMs - READY_MAX_AGE_MS && (status?.[1] ?? 0) === 0) return Infinity;
+      const futile = this.#futile.get(queue);
+      return Math.max(dueInMs, futile === undefined ? 0 : futile.atMs + futile.pauseMs - monotonicMs());
+    };
+    const known = this.#known.get(key);
+    const isStale = known === undefined || (known.status[1] === 0 && known.atMs < beganAtMs - READY_MAX_AGE_MS);
+    return this.#wait(queue, 0, isStale, () => this.#waiters.wait(key, readyInMs, timeoutMs, signal));
+  }
+
+  waitForEvents(queue: string, [afterMs, afterSeq]: EventId, timeoutMs: number, signal: WaitSignal): Promise<void> {
+    const key = keyOf(queue);
+    const readyInMs = (): number => {
+      const [, , ms = 0, seq = 0] = this.#known.get(key)?.status ?? [];
+      return ms > afterMs || (ms === afterMs && seq > afterSeq) ? 0 : Infinity;
+    };
+    const isStale = monotonicMs() - (this.#eventsWatchedAtMs.get(queue) ?? -Infinity) > WATCH_MAX_AGE_MS;
+    return this.#wait(queue, 1, isStale, () => this.#waiters.wait(key, readyInMs, timeoutMs, signal));
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#polls.stop(), this.#notifications?.stop()]);
+  }
+
+  async #wait(queue: string, eventWaits: number, isStale: boolean, wait: () => Promise<void>): Promise<void> {
+    const watched = this.#watched.get(queue) ?? { waits: 0, eventWaits: 0 };
+    this.#watched.set(queue, watched);
+    watched.waits += 1;
+    watched.eventWaits += eventWaits;
+    if (this.#notifications === undefined && !this.#polls.signal.aborted) this.inBackground(() => this.#start(isStale));
+    else if (isStale) this.#pollNow();
+    else if (this.#watched.size === 1) this.#polls.wake();
+    try {
+      await wait();
+    } finally {
+      watched.eventWaits -= eventWaits;
+      if ((watched.waits -= 1) === 0) this.#watched.delete(queue);
+    }
+  }
+
+  #start(isStale: boolean): void {
+    this.#notifications = new JobNotifications(this.database.database.options, {
+      onNotification: (payload) => this.#onNotification(payload),
+      onListening: () => this.#pollNow(),
+    });
+    this.#pollAtMs = isStale ? 0 : monotonicMs() + this.#intervalMs;
+    this.#polls.start();
+  }
+
+  #onNotification(payload: string): void {
+    try {
+      this.#learn(...(JSON.parse(payload) as [string, Status]));
+    } catch {
+      // Any user of the database can notify any channel.
+    }
+  }
+
+  #learn(key: string, status: Status): void {
+    if (status[0] < (this.#known.get(key)?.status[0] ?? 0)) return;
+    this.#known.set(key, { status, atMs: monotonicMs() });
+    trim(this.#known);
+    this.#waiters.onChange(key);
+  }
+
+  get #intervalMs(): number {
+    const { pollIntervalMs } = this.database.database.options;
+    return this.#notifications?.isListening === true ? POLL_WHILE_LISTENING_MS : pollIntervalMs;
+  }
+
+  #pollNow(): void {
+    this.#pollAtMs = 0;
+    this.#polls.wake();
+  }
+
+  /** Never rejects. @returns the pause */
+  async #poll(): Promise<number> {
+    if (this.#watched.size === 0) return 2 ** 30;
+    if (monotonicMs() >= this.#pollAtMs) {
+      this.#pollAtMs = monotonicMs() + this.#intervalMs;
+      const queues = [...this.#watched.keys()];
+      const withReaders = queues.filter((queue) => (this.#watched.get(queue) as Watched).eventWaits > 0);
+      for (const queue of withReaders) this.#eventsWatchedAtMs.set(queue, monotonicMs());
+      trim(this.#eventsWatchedAtMs);
+      await this.database.poll(queues, this.#notifications?.isListening === true ? withReaders : []).catch((error) => {
+        // A waiting call reports the failure.
+        if (!needsReopening(error)) this.#pollAtMs = monotonicMs() + Math.max(this.#intervalMs, 250);
+      });
+    }
+    return Math.max(1, this.#pollAtMs - monotonicMs());
+  }
+}
+
+function trim(map: Map<string, unknown>): void {
+  if (map.size > MAX_STATUSES) map.delete(map.keys().next().value as string);
+}

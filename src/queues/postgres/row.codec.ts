@@ -1,0 +1,222 @@
+import { createHash } from 'node:crypto';
+import {
+  type Job,
+  JOB_STATES,
+  type JobDetails,
+  JobRow,
+  type JobState,
+  type Json,
+  MetadataRow,
+  StoredText,
+  type Text,
+  UNWRITTEN,
+} from '../store/state/index.js';
+
+/* The rows of `job_rows` and `job_notes`, as the SQL functions read and return them. */
+
+/** Two such keys fit in one index entry. */
+export const KEY_MAX_LENGTH = 200;
+const ESCAPE = '\u0002';
+/** PostgreSQL rejects a zero character and a lone surrogate. */
+// oxlint-disable-next-line no-control-regex
+const NEEDS_ESCAPE = /^\u0002|\0|\p{Surrogate}/u;
+
+/** A text, or the size of one that was not sent. */
+type TextField = string | number | null;
+type Nullable<Value> = Value | null;
+
+export type JobFields = readonly [
+  key: string,
+  exactKey: Nullable<string>,
+  state: number,
+  score: number,
+  seq: number,
+  timestamp: number,
+  priority: Nullable<number>,
+  delay: Nullable<number>,
+  attemptsMade: Nullable<number>,
+  attemptsStarted: Nullable<number>,
+  processedOn: Nullable<number>,
+  readyAt: Nullable<number>,
+  worker: Nullable<string>,
+  isWorkerUnnamed: Nullable<true>,
+  lockToken: Nullable<string>,
+  lockMs: Nullable<number>,
+  lockUntil: Nullable<number>,
+  groupKey: Nullable<string>,
+  hasParent: Nullable<true>,
+  details: Nullable<string>,
+  ...textsAndVersion: TextField[],
+];
+export const FIRST_JOB_TEXT = 20;
+export const JOB_VERSION = 26;
+
+export type NoteFields = readonly [
+  ownerKey: string,
+  table: string,
+  key: string,
+  exactKey: Nullable<string>,
+  score: number,
+  seq: number,
+  value: string,
+  text: TextField,
+  version: number,
+];
+export const NOTE_TEXT = 7;
+
+/** A text that was too long to come with its row. */
+export class RowText extends StoredText {
+  /** @param column its index among the fields of the row */
+  constructor(
+    readonly queue: string,
+    readonly rowKey: readonly string[],
+    readonly column: number,
+    bytes: number,
+  ) {
+    super(UNWRITTEN, bytes, undefined);
+  }
+}
+
+/** What stands for an id in an index. */
+export function keyOf(id: string): string {
+  if (id.length <= KEY_MAX_LENGTH && !NEEDS_ESCAPE.test(id)) return id;
+  return ESCAPE + createHash('sha256').update(JSON.stringify(id)).digest('base64url');
+}
+
+function exactKeyOf(id: string, key: string): string | null {
+  return key === id ? null : JSON.stringify(id);
+}
+
+export function idOf(key: string, exactKey: string | null): string {
+  return exactKey === null ? key : (JSON.parse(exactKey) as string);
+}
+
+export function escaped(text: string): string {
+  return NEEDS_ESCAPE.test(text) ? ESCAPE + JSON.stringify(text) : text;
+}
+
+export function unescaped(text: string): string {
+  return text.startsWith(ESCAPE) ? (JSON.parse(text.slice(1)) as string) : text;
+}
+
+export function textsOf({ body, result, details }: Job): (Text | undefined)[] {
+  return [body, result, details?.data, details?.progress, details?.failedReason, details?.stacktrace];
+}
+
+/** @param seq the row's `seq`, or a placeholder for it @param texts the encoded results of {@link textsOf} */
+export function encodeJob(job: Job, seq: number | string, texts: readonly unknown[]): unknown[] {
+  const { details, lock } = job;
+  const key = keyOf(job.key);
+  return [
+    key,
+    exactKeyOf(job.key, key),
+    JOB_STATES.indexOf(job.state),
+    job.score,
+    seq,
+    job.timestamp,
+    job.priority,
+    job.delay,
+    job.attemptsMade,
+    job.attemptsStarted,
+    job.processedOn ?? null,
+    details?.readyAt ?? null,
+    details?.processedBy === undefined ? null : escaped(String(details.processedBy)),
+    details?.isWorkerUnnamed ?? null,
+    lock === undefined ? null : escaped(lock.token),
+    lock?.durationMs ?? null,
+    lock?.expiresAt ?? null,
+    details?.group === undefined ? null : keyOf(details.group),
+    details?.parent === undefined ? null : true,
+    otherDetailsOf(job),
+    ...texts,
+  ];
+}
+
+function otherDetailsOf({ details, lock }: Job): string | null {
+  if (details === undefined && lock?.isConverted !== true) return null;
+  const columns = { readyAt: undefined, processedBy: undefined, isWorkerUnnamed: undefined };
+  const texts = { data: undefined, progress: undefined, failedReason: undefined, stacktrace: undefined };
+  const json = JSON.stringify({ ...details, ...columns, ...texts, isConverted: lock?.isConverted });
+  return json === '{}' ? null : json;
+}
+
+export function decodeJob(queue: string, fields: JobFields): JobRow {
+  const text = (index: number): Text | undefined => textFrom(queue, [fields[0]], fields, FIRST_JOB_TEXT + index);
+  const job = new JobRow(idOf(fields[0], fields[1]), fields[5], text(0) as Text);
+  job.state = JOB_STATES[fields[2]] as JobState;
+  job.score = fields[3];
+  job.seq = fields[4];
+  job.priority = fields[6] ?? 0;
+  job.delay = fields[7] ?? 0;
+  job.attemptsMade = fields[8] ?? 0;
+  job.attemptsStarted = fields[9] ?? 0;
+  job.processedOn = fields[10] ?? undefined;
+  job.result = text(1);
+  const { isConverted, ...others } = JSON.parse(fields[19] ?? '{}') as JobDetails & { isConverted?: true };
+  const details: JobDetails = {
+    ...others,
+    readyAt: fields[11] ?? undefined,
+    processedBy: fields[12] === null ? undefined : unescaped(fields[12]),
+    isWorkerUnnamed: fields[13] ?? undefined,
+    data: text(2),
+    progress: text(3),
+    failedReason: text(4),
+    stacktrace: text(5),
+  };
+  if (Object.values(details).some((value) => value !== undefined)) job.details = details;
+  if (fields[14] !== null) {
+    const [token, durationMs, expiresAt] = [unescaped(fields[14]), fields[15] ?? 0, fields[16] ?? 0];
+    job.lock = { token, durationMs, expiresAt, expiresAtRunningMs: 0, isRemote: true, isConverted };
+  }
+  return job;
+}
+
+export function noteKeyOf({ owner, table, key }: Pick<MetadataRow, 'owner' | 'table' | 'key'>): string[] {
+  return [keyOf(owner), table, keyOf(key)];
+}
+
+/** A rule may use a new note's `seq` as its key or value. A placeholder for the `seq` then replaces those too. */
+export function encodeNote(note: MetadataRow, seq: number | string, text: unknown): unknown[] {
+  const id = note.key === String(note.seq) ? String(seq) : note.key;
+  const key = keyOf(id);
+  const value = note.value === note.seq ? String(seq) : JSON.stringify(note.value);
+  return [keyOf(note.owner), note.table, key, exactKeyOf(id, key), note.score, seq, value, text];
+}
+
+export function decodeNote(queue: string, owner: string, fields: NoteFields): MetadataRow {
+  const [ownerKey, table, key, exactKey, score, seq, value] = fields;
+  const text = textFrom(queue, [ownerKey, table, key], fields, NOTE_TEXT);
+  return new MetadataRow(owner, table, idOf(key, exactKey), score, seq, JSON.parse(value) as Json, text);
+}
+
+function textFrom(queue: string, rowKey: string[], fields: readonly unknown[], column: number): Text | undefined {
+  const field = fields[column] as TextField;
+  if (field === null) return undefined;
+  return typeof field === 'string' ? unescaped(field) : new RowText(queue, rowKey, column, field);
+}
+
+/** A longer text is sent apart from the plan, where it needs no escaping and no parsing. */
+const PLAN_TEXT_MAX_LENGTH = 100;
+
+/** The long texts of one call, in one binary value. */
+export class TextBlob {
+  readonly #texts: string[] = [];
+  bytes = 0;
+
+  /** @returns the argument of `job_text` */
+  add(given: string): string | [start: number, length: number] {
+    const text = escaped(given);
+    if (text.length <= PLAN_TEXT_MAX_LENGTH) return text;
+    const [start, length] = [this.bytes + 1, Buffer.byteLength(text)];
+    this.#texts.push(text);
+    this.bytes += length;
+    return [start, length];
+  }
+
+  toBuffer(): Buffer {
+    const buffer = Buffer.allocUnsafe(this.bytes);
+    let at = 0;
+    for (const text of this.#texts) at += buffer.write(text, at);
+    return buffer;
+  }
+}

@@ -1,0 +1,88 @@
+import type { GroupIndex } from './group-index.js';
+import type { Job, JobState, Json, KeepRule, MetadataRow, Row, RowList } from './rows.js';
+
+/*
+ * What the rules may ask of a state. A directory's store holds every row in memory. On PostgreSQL, each question is a
+ * query, and its answer is checked again at the commit. So a rule should ask for no more than it needs.
+ */
+
+/** The jobs and notes of one queue. */
+export interface QueueState {
+  /** Includes the prefix, as in `bull:mail`. */
+  readonly name: string;
+  readonly isEmpty: boolean;
+  readonly jobs: Pick<ReadonlyMap<string, Job>, 'get' | 'has' | 'size'>;
+  readonly lists: Readonly<Record<JobState, RowList<Job>>>;
+  /** Only in memory, and only once the queue has had a job with a group. */
+  readonly groups?: GroupIndex | undefined;
+  /** A table that does not exist is empty. Ask again after a change. */
+  table<Value extends Json = Json>(name: string, owner?: string): { readonly rows: RowList<MetadataRow<Value>> };
+  note<Value extends Json = Json>(table: string, key: string, owner?: string): MetadataRow<Value> | undefined;
+  notesOf(owner: string): MetadataRow[];
+  /** The present version of a row. */
+  current(row: Row): Row | undefined;
+}
+
+/** All queues. */
+export interface RuleState {
+  /** The last number given to a position or an event. It never decreases, not even in an undo. */
+  seq: number;
+  /** The time in the id of the last event. It never decreases. */
+  eventMs: number;
+  readonly jobCount: number;
+  /** Undefined if the state is in memory. */
+  readonly database?: DatabaseRules | undefined;
+  /** Creates the queue if needed. Call {@link prune} afterwards. */
+  queue(name: string): QueueState;
+  prune(queue: QueueState): void;
+  /** Some of them may be empty. */
+  allQueues(): QueueState[];
+  /** The number of queues once this one has a row, or 0 if that adds none or stays within `maxQueues`. */
+  queueCountWith(queue: QueueState, maxQueues: number): number;
+  /** An event id after every event of the queue so far, and before every later one. */
+  positionOf(queue: QueueState): readonly [ms: number, seq: number];
+  /** @param previous the present version of the row, if any */
+  replace(queue: QueueState, previous: Row | undefined, next: Row | undefined): void;
+}
+
+export interface RateLimit {
+  readonly max: number;
+  readonly duration: number;
+}
+
+/** The worker that asks for a job. */
+export interface Taker {
+  readonly token: string;
+  readonly lockMs: number;
+  readonly name?: string | undefined;
+  readonly rateLimit?: RateLimit | undefined;
+}
+
+/** Stands for a result that the database gives at the commit. The rule must return it as its own result. */
+export type Deferred = never;
+
+/**
+ * The decisions on which nearly all calls of a busy queue would conflict. PostgreSQL makes them under the queue's lock,
+ * after it has written the rows. Each has a twin among the rules, which a state in memory uses.
+ */
+export interface DatabaseRules {
+  /** @returns the id for each index. It may be a placeholder, which can be stored and returned but not parsed. */
+  takeIds(queue: QueueState, count: number): (index: number) => string;
+  /** The last numeric id. Any add of another process changes it. */
+  lastId(queue: QueueState): number;
+  claim(queue: QueueState, taker: Taker): Deferred;
+  /** Emits `drained` if the queue has no more work. @param followsClaim whether the call has just asked for a job */
+  checkDrained(queue: QueueState, followsClaim: boolean): void;
+  /** @returns false if the rule must do it, because removing a failed child can release its parent */
+  applyKeepRule(queue: QueueState, state: JobState, keep: KeepRule, now: number): boolean;
+  countFinished(queue: QueueState, state: JobState, maxPoints: number): void;
+  /** Deletes a table's first notes with a score of at most `maxScore`. */
+  sweep(queue: QueueState, table: string, maxScore: number, maxCount: number): void;
+  trimEvents(queue: QueueState, maxCount: number): Deferred;
+  /** The id of the event that was emitted last. */
+  eventId(queue: QueueState): Deferred;
+  /** Deletes all that is left of a queue without jobs. */
+  clear(queue: QueueState): void;
+  /** Whether an application's open transaction is completing this active job. */
+  isHeld(queue: QueueState, job: Job): boolean;
+}
