@@ -42,8 +42,8 @@ export async function getGroupLimits(queue: MmmqQueue): Promise<GroupLimits> {
   return backendOf(queue, 'getGroupLimits').getGroupLimits();
 }
 
-/** The backend may come from the other module format of this package, so `instanceof` would not do. */
-function backendOf(owner: MmmqQueue | undefined, name: string): MmmqBackend {
+/** The backend may come from the other module format of this package, so `instanceof` would not do. @internal */
+export function backendOf(owner: MmmqQueue | undefined, name: string): MmmqBackend {
   const backend = owner?.getBackend?.() as Partial<MmmqBackend> | undefined;
   if (typeof backend?.watchCancellations === 'function') return backend as MmmqBackend;
   throw new InvalidValueError(

@@ -18,6 +18,16 @@ export {
   type MmmqQueue,
   setGroupLimits,
 } from './extensions.js';
+export { completeInTransaction, inTransaction, type InTransaction } from './transactions.js';
+export {
+  drizzleTransaction,
+  knexTransaction,
+  mikroOrmTransaction,
+  type OutboxTransaction,
+  pgTransaction,
+  prismaTransaction,
+  typeOrmTransaction,
+} from '../common/postgres/outbox-transaction.js';
 
 declare module 'bullmq' {
   interface DefaultJobOptions {

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import type {
   FinishedStatus,
   IQueueBackend,
@@ -9,13 +10,18 @@ import type {
   RepeatableOptions,
   RetryOptions,
 } from 'bullmq';
-import type { Attempt, CancelResult, GroupLimits, Iteration, Json } from '../queues/store/index.js';
+import type { OutboxTransaction } from '../common/postgres/index.js';
+import type { Attempt, CancelResult, GroupLimits, Iteration, Json, QueueCall } from '../queues/store/index.js';
 import { delayOf, finite, groupOf, keepRuleOf, listNameOf, newJobOf, priorityOf } from './conversions.js';
 import { asBullmqError, codeOf } from './errors.js';
+import type { Session } from './session.js';
 import { WorkingBackend } from './working.backend.js';
 
 const ADD_ERROR = asBullmqError({ command: 'addJob' });
 const DEFAULT_BATCH = 1_000;
+
+/** BullMQ's own `add` runs in this context. The first add uses it up, so one in an event listener does not join it. */
+const transactionContext = new AsyncLocalStorage<{ readonly session: Session; call: QueueCall | undefined }>();
 
 /** BullMQ's backend on mmmq's log. This class adds, changes and removes jobs, and its base classes do the rest. */
 export class MmmqBackend extends WorkingBackend implements IQueueBackend {
@@ -23,9 +29,25 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
     return new MmmqBackend(this.session, false, queueName, prefix ?? this.prefix, this.options);
   }
 
+  /** Runs a method of BullMQ that adds jobs, and stores them in the transaction. */
+  async inTransaction<Result>(transaction: OutboxTransaction, add: () => Promise<Result>): Promise<Result> {
+    const { session } = this;
+    const transactions = await session.transactions();
+    if (transactions === undefined) return add();
+    return transactionContext.run({ session, call: transactions.client(transaction, session.limits) }, add);
+  }
+
+  #callForAdd(): QueueCall {
+    const context = transactionContext.getStore();
+    if (context?.session !== this.session || context.call === undefined) return this.call;
+    const { call } = context;
+    context.call = undefined;
+    return call;
+  }
+
   async addJob(job: JobJson, jobId: string, parentKeyOpts?: ParentKeyOpts): Promise<string> {
     const added = newJobOf(job, jobId, parentKeyOpts?.addToWaitingChildren);
-    return (await this.call('addJobs', this.qualifiedName, [added]).catch(ADD_ERROR))[0] as string;
+    return (await this.#callForAdd()('addJobs', this.qualifiedName, [added]).catch(ADD_ERROR))[0] as string;
   }
 
   /** Stores all jobs or none. */
@@ -36,7 +58,7 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
     const jobs = entries.map(({ job, jobId, parentKeyOpts }) =>
       newJobOf(job, jobId, parentKeyOpts?.addToWaitingChildren),
     );
-    const ids = await this.call('addJobs', this.qualifiedName, jobs).catch(ADD_ERROR);
+    const ids = await this.#callForAdd()('addJobs', this.qualifiedName, jobs).catch(ADD_ERROR);
     if (onJobAdded !== undefined) for (const [index, id] of ids.entries()) onJobAdded(index, id);
     return ids;
   }
@@ -46,7 +68,7 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
       queue: `${prefix}:${queueName}`,
       job: newJobOf(jobData, jobId, parentKeyOpts.addToWaitingChildren),
     }));
-    const results = await this.call('addFlow', this.qualifiedName, nodes);
+    const results = await this.#callForAdd()('addFlow', this.qualifiedName, nodes);
     return results.map((result) => [null, 'id' in result ? result.id : codeOf(result.refusal)]);
   }
 

@@ -1,13 +1,16 @@
 import { EventEmitter } from 'node:events';
 import { hostname } from 'node:os';
 import { backoffMs, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
 import { type Client, SharedConnection } from '../queues/connection/index.js';
 import {
   clearTimeout,
   type ConnectedClient,
   type EventId,
+  type JobTransactions,
   type QueueAccess,
   type QueueCall,
+  type QueueLimits,
   setTimeout,
 } from '../queues/store/index.js';
 import type { ConnectionSettings } from './connection.options.js';
@@ -119,6 +122,24 @@ export class Session extends EventEmitter {
   async clients(): Promise<ConnectedClient[]> {
     await this.ready();
     return (this.#store as QueueAccess).clients();
+  }
+
+  get limits(): QueueLimits {
+    return this.settings.limits;
+  }
+
+  /** @returns undefined for `{ memory }`, which ignores transactions */
+  async transactions(): Promise<JobTransactions | undefined> {
+    const { location } = this.settings;
+    if ('memory' in location) return undefined;
+    if (!('postgres' in location))
+      throw new MmmqError(
+        ErrorCode.INVALID_VALUE,
+        `a transaction needs the connection { postgres }, in its own database, but these jobs use ` +
+          `{ ${'dir' in location ? 'dir' : 'url'} }, so nothing was stored`,
+      );
+    if (this.closing !== undefined) throw closedError();
+    return (this.#store ?? ((await this.#open()) as QueueAccess)).transactions;
   }
 
   async rename(name: string): Promise<void> {

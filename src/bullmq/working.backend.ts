@@ -1,5 +1,6 @@
 import * as bullmq from 'bullmq';
 import type {
+  Job,
   KeepJobs,
   MinimalJob,
   MoveToDelayedOpts,
@@ -7,9 +8,11 @@ import type {
   RetryJobOpts,
   WorkerOptions,
 } from 'bullmq';
+import type { OutboxTransaction } from '../common/postgres/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import {
   afterPendingPromises,
+  assertWithin,
   type FailureFields,
   type Finish,
   type KeepRule,
@@ -49,6 +52,8 @@ export abstract class WorkingBackend extends ReadingBackend {
   #isWatching = false;
   /** The calls in flight that may bring a job. */
   readonly #claims = new Set<Promise<Taken>>();
+  /** The results that `completeInTransaction` has got on `{ memory }`, as JSON. */
+  readonly #results = new WeakMap<object, string>();
 
   /** @internal */
   constructor(
@@ -112,10 +117,26 @@ export abstract class WorkingBackend extends ReadingBackend {
   ): Finished {
     const finish = this.#finish(job, keepRuleOf(removal, this.options.removeOnComplete), token, fetchNext);
     const taken = await this.#claim(
-      this.call('complete', this.qualifiedName, finish, JSON.stringify(value) ?? 'null'),
+      this.call('complete', this.qualifiedName, finish, this.#results.get(job) ?? JSON.stringify(value) ?? 'null'),
       completionError,
     );
     return { result: nextJobOf(taken), finishedOn: finish.finishedOn };
+  }
+
+  async completeInTransaction(job: Job, transaction: OutboxTransaction, value: unknown): Promise<void> {
+    const result = JSON.stringify(value) ?? 'null';
+    assertWithin(
+      this.session.limits,
+      'maxDataBytes',
+      Buffer.byteLength(result),
+      "the size of the job's result in bytes",
+    );
+    const transactions = await this.session.transactions();
+    if (transactions === undefined) return void this.#results.set(job, result);
+    const removal = keepRuleOf(job.opts.removeOnComplete, this.options.removeOnComplete);
+    const { id, token, keep, maxMetricPoints } = this.#finish(job as MinimalJob, removal, job.token as string, false);
+    const attempt = { queue: this.qualifiedName, id, token, attemptsStarted: job.attemptsStarted };
+    await transactions.complete(transaction, attempt, { result, keep, maxMetricPoints });
   }
 
   async moveToFailed(
