@@ -11,10 +11,12 @@ const BATCH = 1000;
 /** What the Kafka publisher records: `topic-partition@offset`. */
 const REFERENCE = /^([A-Za-z0-9._-]+)-\d+@\d+$/;
 const DELIVERED = `d.authority_status = 'CURRENT' AND d.state = 'DELIVERY_RECORDED'`;
+/** A revision has no spaces, so this identifies the binding of the delivery `d`. */
+const BINDING = `d.logical_destination_id || ' ' || d.destination_binding_revision`;
 const SELECT = `SELECT event_id AS id, d.delivery_generation AS generation, d.provider_record_reference AS reference,
     e.envelope_sha256 AS hash, d.terminal_at::text AS at, (extract(epoch FROM d.terminal_at) * 1000)::float8 AS "atMs",
     coalesce(d.aggregate_sequence, 0)::float8 AS sequence, coalesce(d.aggregate_event_index, 0) AS index,
-    e.same_event_requeue_until <= clock_timestamp() AS "isPastHorizon"
+    ${BINDING} AS binding, e.same_event_requeue_until <= clock_timestamp() AS "isPastHorizon"
   FROM outbox_delivery d JOIN outbox_event e USING (event_id) WHERE ${DELIVERED}`;
 
 export interface RepublishContext {
@@ -45,6 +47,7 @@ interface Delivered {
   readonly id: string;
   readonly generation: number;
   readonly reference: string | null;
+  readonly binding: string;
   readonly hash: string;
   /** As text, to keep its microseconds. */
   readonly at: string;
@@ -67,8 +70,13 @@ export async function republish(context: RepublishContext, options: RepublishOpt
   const delivered = await deliveredSince(database, since);
   const earlier = await lastBefore(database, since);
   const absent = new Set<Delivered>();
-  for (const [topic, events] of byTopic([...delivered, ...earlier]))
-    for (const event of await absentFrom(context, topic, events)) absent.add(event);
+  const compared = [...delivered, ...earlier];
+  const bindings = bindingsOf(compared);
+  for (const [topic, events] of byTopic(compared)) {
+    const here = bindingsOf([...events.values()]);
+    const elsewhere = [...bindings].filter((binding) => !here.has(binding));
+    for (const event of await absentFrom(context, topic, events, elsewhere)) absent.add(event);
+  }
 
   const missing = delivered.filter((event) => absent.has(event));
   // In aggregate order, so that an interrupted run leaves no event to overtake its predecessor.
@@ -135,11 +143,19 @@ function byTopic(events: readonly Delivered[]): Map<string, Map<string, Delivere
   return topics;
 }
 
-/** A record proves an event only if its id and its envelope match. Proven events are removed from the map. */
+function bindingsOf(events: readonly Delivered[]): Set<string> {
+  return new Set(events.map(({ binding }) => binding));
+}
+
+/**
+ * A record proves an event only if its id and its envelope match. Proven events are removed from the map.
+ * @param elsewhere the bindings that are known to go to other topics
+ */
 async function absentFrom(
   { database, topics, signal }: RepublishContext,
   topic: string,
   events: Map<string, Delivered>,
+  elsewhere: readonly string[],
 ): Promise<Delivered[]> {
   let fromMs = Infinity;
   for (const { atMs } of events.values()) fromMs = Math.min(fromMs, atMs);
@@ -153,12 +169,20 @@ async function absentFrom(
     }
   });
   if (events.size > 0 && (await topics.layoutOf(topic)).cleanupPolicy.includes('compact'))
-    await dropReplaced(database, events);
+    await dropReplaced(database, topic, events, elsewhere);
   return [...events.values()];
 }
 
-/** The cleaner may have removed such a state. Published again, it could replace the newer one. */
-async function dropReplaced(queries: Queries, events: Map<string, Delivered>): Promise<void> {
+/**
+ * Drops the states that have a later one in the topic. The cleaner may have removed them, and published again they
+ * would replace it. An undelivered state has no recorded topic, and counts unless its binding goes elsewhere.
+ */
+async function dropReplaced(
+  queries: Queries,
+  topic: string,
+  events: Map<string, Delivered>,
+  elsewhere: readonly string[],
+): Promise<void> {
   const ids = [...events.keys()];
   for (let at = 0; at < ids.length; at += BATCH) {
     const replaced = await rows<{ id: string }>(
@@ -167,10 +191,15 @@ async function dropReplaced(queries: Queries, events: Map<string, Delivered>): P
          SELECT FROM outbox_event n JOIN outbox_delivery d USING (event_id)
          WHERE (n.tenant_scope, n.logical_destination_id, n.aggregate_type, n.aggregate_id)
              = (e.tenant_scope, e.logical_destination_id, e.aggregate_type, e.aggregate_id)
-           AND n.aggregate_sequence IS NOT NULL AND n.destination_binding_revision = e.destination_binding_revision
+           AND n.aggregate_sequence IS NOT NULL
+           AND CASE WHEN d.state = 'DELIVERY_RECORDED' THEN substring(d.provider_record_reference FROM $2::text) = $3
+             ELSE ${BINDING} <> ALL ($4::text[]) END
            AND (n.aggregate_sequence, n.aggregate_event_index) > (e.aggregate_sequence, e.aggregate_event_index)
            AND d.authority_status = 'CURRENT' AND d.state NOT IN ('SKIPPED', 'COMPENSATED'))`,
       ids.slice(at, at + BATCH),
+      REFERENCE.source,
+      topic,
+      elsewhere,
     );
     for (const { id } of replaced) events.delete(id);
   }

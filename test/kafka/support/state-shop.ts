@@ -73,14 +73,18 @@ export function stateShops() {
       delivered: () =>
         waitUntil(async () => (await column('SELECT 1 FROM outbox_delivery WHERE terminal_at IS NULL')).length === 0),
 
+      /** Changes the binding of the next start, and of the next topic that is created. */
+      rebind: (changes: Partial<typeof binding>) => void Object.assign(binding, changes),
+
       async createTopic({ bootstrapServers }: Servers, configs: Record<string, string> = {}) {
+        const name = binding.topic;
         const transport = await openTransport(bootstrapServers);
-        await createTopic(transport, { topic, partitions: 1, replicationFactor: 1, configs });
-        await waitUntil(async () => (await transport.topicConfig(topic).catch(() => undefined)) !== undefined);
+        await createTopic(transport, { topic: name, partitions: 1, replicationFactor: 1, configs });
+        await waitUntil(async () => (await transport.topicConfig(name).catch(() => undefined)) !== undefined);
         await transport.close();
       },
 
-      async start(kafka: Servers, more: object = {}) {
+      async start(kafka: Servers, more: object = {}, outbox: object = {}) {
         await stop();
         const oneNode = { partitions: 1, minimumReplicationFactor: 1, minimumInSyncReplicas: 1 };
         const imports = [
@@ -102,6 +106,7 @@ export function stateShops() {
               publisher,
               relay: { pollIntervalMs: 20 },
               operator: false as const,
+              ...outbox,
             }),
           }),
         ];
