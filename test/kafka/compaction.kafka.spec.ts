@@ -90,6 +90,14 @@ it('republish restores a last state unless a later one may go to the same topic 
   expect(await shop.column('SELECT event_id FROM outbox_disposition_audit ORDER BY 1')).toEqual(['e1', 'e2']);
 });
 
+it('startup names the option that the destination of a compacted topic lacks', async () => {
+  const shop = await newShop(COMPACTION);
+  await shop.createTopic(cluster, EAGER_CLEANER);
+  await expect(shop.start(cluster, { compaction: undefined })).rejects.toThrow(
+    /the destination has no compaction.*copy .* to the destination in KafkaModule/,
+  );
+});
+
 it("the guide's minimums are checked at startup and while running [L11]", async () => {
   const guide = await readFile(new URL('../../docs/guides/compaction.md', import.meta.url), 'utf8');
   const shop = await newShop(JSON.parse(/^```json\n(.*?)^```/ms.exec(guide)?.[1] ?? '').compaction);

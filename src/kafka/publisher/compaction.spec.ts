@@ -30,7 +30,7 @@ describe('compaction', () => {
       const table = new DestinationTable(settingsOf({ compaction: ofDestination }));
       return () => table.check([{ ...BINDING, compaction: ofContract, ...more }]);
     };
-    expect(check(compaction)).toThrow(/KafkaModule.*customers.*its contract has compaction/);
+    expect(check(compaction)).toThrow(/KafkaModule.*customers.*its contract has compaction; add .*LagMs":10/);
     expect(check(undefined, compaction)).toThrow(/KafkaModule.*customers.*contracts have no compaction/);
     expect(check(compaction, { ...compaction, minimumLagMs: 9 })).toThrow(/minimumLagMs 9.*contract needs 10/);
     expect(check(compaction, { ...compaction, minimumLagMs: 11 })).not.toThrow();

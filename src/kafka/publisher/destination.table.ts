@@ -64,7 +64,8 @@ export class DestinationTable {
 function compactionRule(contract: Compaction | undefined, destination: Compaction | undefined): string | undefined {
   if (contract === undefined)
     return destination && 'must be omitted, because its contracts have no compaction and Kafka would remove events';
-  if (destination === undefined) return 'is required, because its contract has compaction';
+  if (destination === undefined)
+    return `is required, because its contract has compaction; add compaction: ${JSON.stringify(contract)}`;
   const lower = (['minimumLagMs', 'minimumDeleteRetentionMs'] as const).find(
     (name) => destination[name] < contract[name],
   );

@@ -1,6 +1,6 @@
 import type { LoggerService } from '@nestjs/common';
 import type { SendFailure } from '../producer/index.js';
-import { DriftRule, KafkaTopologyError, type TopologyChange } from '../topology/index.js';
+import { DriftRule, KafkaTopologyError, remedyOf, type TopologyChange } from '../topology/index.js';
 import type { GenerationReason } from './kafka-publisher.observer.js';
 
 /**
@@ -23,8 +23,9 @@ export class KafkaLog {
       verdict.kind === 'ATTESTED'
         ? []
         : verdict.drifts.map(
-            ({ rule, expected, observed }) =>
-              `${destination.logicalDestinationId}: ${rule}, expected ${expected}, observed ${observed}`,
+            (drift) =>
+              `${destination.logicalDestinationId}: ${drift.rule}, expected ${drift.expected}, ` +
+              `observed ${drift.observed}${remedyOf(drift)}`,
           ),
     );
     const isUnreachable = unattested.every(

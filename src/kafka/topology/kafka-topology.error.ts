@@ -1,5 +1,5 @@
 import { ErrorCode, MmmqError } from '../../core/index.js';
-import type { DestinationVerdict } from './topic.verdict.js';
+import { remedyOf, type DestinationVerdict } from './topic.verdict.js';
 
 /** The topics or the cluster do not match the options. An operator must change one or the other. */
 export class KafkaTopologyError extends MmmqError {
@@ -16,8 +16,8 @@ function linesOf({ destination, verdict }: DestinationVerdict): string[] {
   if (verdict.kind === 'ATTESTED') return [];
   const { logicalDestinationId, bindingRevision, topic } = destination;
   return verdict.drifts.map(
-    ({ rule, expected, observed }) =>
-      `  ${logicalDestinationId} (${bindingRevision}), topic ${topic}: ${rule}: expected ${expected}, ` +
-      `observed ${observed}`,
+    (drift) =>
+      `  ${logicalDestinationId} (${bindingRevision}), topic ${topic}: ${drift.rule}: expected ${drift.expected}, ` +
+      `observed ${drift.observed}${remedyOf(drift)}`,
   );
 }

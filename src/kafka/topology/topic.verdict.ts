@@ -55,6 +55,15 @@ export interface Drift {
   readonly observed: string;
 }
 
+/** The remedy, as a suffix for a message, if the two values alone suggest a wrong one. Otherwise empty. */
+export function remedyOf({ rule, expected, observed }: Drift): string {
+  if (rule !== DriftRule.CLEANUP_POLICY || expected !== 'delete' || !observed.includes('compact')) return '';
+  return (
+    ' (the destination has no compaction: if its contract has that option, copy it to the destination in ' +
+    'KafkaModule; otherwise use a topic with cleanup.policy=delete)'
+  );
+}
+
 /** Observed state of a topic. */
 export interface TopicObservation extends TopicConfig {
   readonly topicId: string;
