@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { S3Client } from '@aws-sdk/client-s3';
 import { describe, expect, it } from '@jest/globals';
 import { Test } from '@nestjs/testing';
@@ -147,6 +148,19 @@ describe('a store that misbehaves', () => {
     const { claims } = await start({ ...WRITER, store: { ...store, get: async () => endless() } });
     await expect(claims.read(CLAIM)).rejects.toThrow("more than the claim's 1 bytes");
     expect(chunks).toBe(2);
+  });
+
+  it('that cannot tell who wrote an object is swept only of keys that stage can create', async () => {
+    const own = newKey('system', 2000);
+    const keys = [own, `video/${randomUUID()}.2000`, newKey('video', 264), newKey('video', 10 ** 12 - 1)];
+    const deleted: string[] = [];
+    const plain: ObjectStore = {
+      ...store,
+      list: async () => ({ objects: keys.map((key) => ({ key, ageMs: 10 ** 12 })), next: undefined }),
+      delete: async (key) => void deleted.push(key),
+    };
+    await (await start({ store: plain, retainMs: 1000 })).claims.sweep();
+    expect(deleted).toEqual([own]);
   });
 
   it('is swept to its last page although one object cannot be deleted [B8]', async () => {

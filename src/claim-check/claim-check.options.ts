@@ -1,5 +1,6 @@
 import { OptionRules } from '../common/options/index.js';
 import type { ContractCatalogue } from '../contracts/index.js';
+import { RETAIN_MS } from './claim.js';
 import type { ObjectStore } from './object-store.port.js';
 
 /** Options of `ClaimCheckModule.forRoot`. */
@@ -52,7 +53,6 @@ const INTEGERS = {
   maxBytes: { min: 1, max: 2 ** 30, byDefault: 2 ** 24 },
   timeoutMs: { min: 100, max: 3_600_000, byDefault: 10_000 },
 } as const;
-const RETAIN_MS = { min: 1000, max: 3653 * DAY_MS, byDefault: NaN };
 const SWEEP_INTERVAL_MS = { min: 100, max: DAY_MS, byDefault: 3_600_000 };
 const WRITER_OPTIONS = ['retainMs', 'sweepIntervalMs', 'contractIds'] as const;
 const STORE_METHODS = ['put', 'get', 'list', 'delete'] as const;
@@ -82,7 +82,7 @@ export function claimCheckSettings(options: ClaimCheckOptions): ClaimCheckSettin
     store,
     contractIds,
     ...rules.integers('', options, INTEGERS),
-    retainMs: readOnly ? undefined : rules.integer('retainMs', retainMs, RETAIN_MS),
+    retainMs: readOnly ? undefined : rules.integer('retainMs', retainMs, { ...RETAIN_MS, byDefault: NaN }),
     sweepIntervalMs: sweeps ? rules.integer('sweepIntervalMs', sweepIntervalMs, SWEEP_INTERVAL_MS) : undefined,
   };
 }

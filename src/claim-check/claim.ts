@@ -14,17 +14,27 @@ export interface Claim {
 
 /** `<tenant scope>/<UUID>.<retainMs>`. With the retention in the key, a process with a shorter one cannot cut it. */
 const KEY = /^([^/]+)\/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\.([1-9]\d{0,11})$/;
+/** The version and the variant of a UUIDv7, at the end of a key. */
+const UUID_V7 = /-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}\.\d+$/;
 const SHA256 = /^[0-9a-f]{64}$/;
+
+export const RETAIN_MS = { min: 1000, max: 3653 * 86_400_000 } as const;
 
 export function newKey(tenantScope: string, retainMs: number): string {
   return `${tenantScope}/${uuidv7()}.${retainMs}`;
 }
 
-/** @returns undefined unless {@link newKey} could have made the key */
+/** @returns undefined unless the key has the format of {@link newKey} */
 export function parseKey(key: unknown): { readonly tenantScope: string; readonly retainMs: number } | undefined {
   const [, tenantScope, retainMs] = (typeof key === 'string' && KEY.exec(key)) || [];
   if (tenantScope === undefined || tenantIdProblem(tenantScope) !== undefined) return undefined;
   return { tenantScope, retainMs: Number(retainMs) };
+}
+
+/** @returns the retention in the key, or undefined unless `stage` could have created the key */
+export function stagedRetentionOf(key: string): number | undefined {
+  const retainMs = parseKey(key)?.retainMs ?? 0;
+  return UUID_V7.test(key) && retainMs >= RETAIN_MS.min && retainMs <= RETAIN_MS.max ? retainMs : undefined;
 }
 
 /** Why the tenant may not read the claim. A claim comes from a message, so it can be any value. */

@@ -29,6 +29,12 @@ export interface ObjectStore {
   get(key: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined>;
   /** @param cursor `next` of the previous page, or undefined for the first */
   list(cursor: string | undefined, signal: AbortSignal): Promise<ObjectPage>;
+  /**
+   * Whether `put` wrote the object; false if it is missing. The sweep asks before it deletes a key that ends in another
+   * `retainMs` than its own. Without this method it trusts the key's format, so implement it if other programs write to
+   * the same place.
+   */
+  isOwn?(key: string, signal: AbortSignal): Promise<boolean>;
   /** Also succeeds if there is no such object. */
   delete(key: string, signal: AbortSignal): Promise<void>;
 }

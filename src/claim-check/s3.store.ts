@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream';
-import type { S3Client } from '@aws-sdk/client-s3';
+import type { HeadObjectOutput, S3Client } from '@aws-sdk/client-s3';
 import { missingPackage, OptionRules } from '../common/options/index.js';
 import { errorMessage } from '../core/index.js';
 import type { ObjectPage, ObjectStore } from './object-store.port.js';
@@ -24,6 +24,9 @@ export interface S3StoreOptions {
 const PREFIX = /^(?=.{0,500}$)(?:[\w-]+\/)*$/;
 /** S3 rounds the time of a write down to a second. */
 const TIME_PRECISION_MS = 1000;
+
+/** Marks the objects that `put` writes. */
+const METADATA = { mmmq: 'claim' } as const;
 
 const rules = new OptionRules('s3Store');
 
@@ -65,7 +68,13 @@ class S3Store implements ObjectStore {
   async put(key: string, bytes: Uint8Array, sha256: string, abortSignal: AbortSignal): Promise<boolean> {
     const { PutObjectCommand } = await this.load();
     const ChecksumSHA256 = Buffer.from(sha256, 'hex').toString('base64');
-    const command = new PutObjectCommand({ ...this.place(key), Body: bytes, ChecksumSHA256, IfNoneMatch: '*' });
+    const command = new PutObjectCommand({
+      ...this.place(key),
+      Body: bytes,
+      ChecksumSHA256,
+      Metadata: METADATA,
+      IfNoneMatch: '*',
+    });
     try {
       await this.client.send(command, { abortSignal });
       return true;
@@ -106,6 +115,17 @@ class S3Store implements ObjectStore {
     return { objects, next: NextContinuationToken || undefined };
   }
 
+  async isOwn(key: string, abortSignal: AbortSignal): Promise<boolean> {
+    const command = new (await this.load()).HeadObjectCommand({ ...this.place(key), ChecksumMode: 'ENABLED' });
+    try {
+      const head = await this.client.send(command, { abortSignal });
+      return head.Metadata?.['mmmq'] === METADATA.mmmq || isUnmarkedClaim(key, head);
+    } catch (error) {
+      if ((error as Error).name === 'NotFound') return false;
+      throw error;
+    }
+  }
+
   async delete(key: string, abortSignal: AbortSignal): Promise<void> {
     await this.client.send(new (await this.load()).DeleteObjectCommand(this.place(key)), { abortSignal });
   }
@@ -121,6 +141,17 @@ class S3Store implements ObjectStore {
       throw missingPackage('s3Store needs @aws-sdk/client-s3', 'npm install @aws-sdk/client-s3@3', error);
     }
   }
+}
+
+/**
+ * Earlier versions wrote untyped bytes without metadata, and with a SHA-256 checksum, which no SDK sends by default.
+ * If the server stores no checksums, the only sign that is left is a retention of whole seconds.
+ */
+function isUnmarkedClaim(key: string, head: HeadObjectOutput): boolean {
+  if (head.ContentType !== 'application/octet-stream' || Object.keys(head.Metadata ?? {}).length > 0) return false;
+  if (head.ChecksumSHA256 !== undefined) return true;
+  const otherChecksum = head.ChecksumCRC32 ?? head.ChecksumCRC32C ?? head.ChecksumCRC64NVME ?? head.ChecksumSHA1;
+  return otherChecksum === undefined && key.endsWith('000');
 }
 
 const FIRST_TO_SEE_THE_RESPONSE = { step: 'deserialize', priority: 'low' } as const;

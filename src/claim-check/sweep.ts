@@ -1,11 +1,11 @@
 import type { ClaimCheckSettings } from './claim-check.options.js';
-import { parseKey } from './claim.js';
+import { stagedRetentionOf } from './claim.js';
 import { storeRequest } from './store-request.js';
 
 const CONCURRENT_DELETES = 16;
 
 /**
- * Deletes by age alone, so an orphan needs no table and no lock. It leaves the keys that a claim check has not made.
+ * Deletes by age alone, so an orphan needs no table and no lock. It leaves what a claim check has not written.
  * @returns how many objects it deleted
  */
 export async function sweep(
@@ -13,6 +13,12 @@ export async function sweep(
   retainMs: number,
   signal: AbortSignal | undefined,
 ): Promise<number> {
+  const deleteIfOwn = async (key: string, limited: AbortSignal): Promise<boolean> => {
+    // Another program's key can also be a UUIDv7 and a number. Only this claim check's own number proves the writer.
+    if (retentionOf(key) !== retainMs && (await store.isOwn?.(key, limited)) === false) return false;
+    await store.delete(key, limited);
+    return true;
+  };
   let deleted = 0;
   let failure: unknown;
   let cursor: string | undefined;
@@ -22,10 +28,10 @@ export async function sweep(
     while (expired.length > 0) {
       const deletes = expired
         .splice(0, CONCURRENT_DELETES)
-        .map(({ key }) => storeRequest(timeoutMs, signal, (limited) => store.delete(key, limited)));
+        .map(({ key }) => storeRequest(timeoutMs, signal, (limited) => deleteIfOwn(key, limited)));
       // One locked object must not keep those after it.
       for (const result of await Promise.allSettled(deletes))
-        if (result.status === 'fulfilled') deleted += 1;
+        if (result.status === 'fulfilled') deleted += Number(result.value);
         else failure ??= result.reason;
     }
     cursor = page.next;
@@ -35,5 +41,5 @@ export async function sweep(
 }
 
 function retentionOf(key: string): number {
-  return parseKey(key)?.retainMs ?? Infinity;
+  return stagedRetentionOf(key) ?? Infinity;
 }

@@ -1,9 +1,10 @@
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash, randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, request, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { uuidv7 } from 'uuidv7';
 import { newKey } from '../../src/claim-check/claim.js';
 import { ObjectStoreError, Reject, s3Store, type ClaimCheckOptions } from '../../src/claim-check/index.js';
 import { claimApplications, MONTH_MS } from '../support/claim-applications.js';
@@ -175,6 +176,40 @@ describe('the sweep', () => {
     await claims.sweep();
     expect(await s3.keys(prefix)).toEqual([kept.key, 'system/report.pdf']);
     expect(await s3.keys('system/')).toHaveLength(1);
+  });
+
+  it("leaves other programs' objects whose keys look like its own [B26]", async () => {
+    const foreign = [`${randomUUID()}.264`, `${randomUUID()}.1000`, `${uuidv7()}.264`, `${uuidv7()}.1080`];
+    const keys = foreign.map((name) => `video/${name}`);
+    await Promise.all(keys.map((key) => s3.admin.putObject({ ...place(key), Body: SCAN })));
+    const [typed, described] = [newKey('video', 2000), newKey('video', 2000)];
+    await s3.admin.putObject({ ...place(typed), Body: SCAN, ContentType: 'video/h264' });
+    await s3.admin.putObject({ ...place(described), Body: SCAN, Metadata: { camera: '7' } });
+    await untilOlderThan(2000);
+    expect(await (await start({ retainMs: 1000 })).claims.sweep()).toBe(0);
+    expect(await s3.keys(prefix)).toEqual([...keys, typed, described].sort());
+  });
+
+  it('deletes objects with an earlier retainMs, also those without its metadata [B27]', async () => {
+    // The request of release 980e7da0.
+    const ChecksumSHA256 = createHash('sha256').update(SCAN).digest('base64');
+    for (const retainMs of [1001, 1002, 2000])
+      await s3.admin.putObject({ ...place(newKey('acme', retainMs)), Body: SCAN, ChecksumSHA256, IfNoneMatch: '*' });
+    await (await start({ retainMs: 1003 })).claims.stage(SCAN);
+    await untilOlderThan(2000);
+    // SeaweedFS stores no checksums, so the client adds what Amazon S3 would return.
+    const retentionsAfterSweep = async (checksum: object): Promise<unknown> => {
+      const client = s3.client('writer');
+      client.middlewareStack.add((next) => async (args) => {
+        const result = await next(args);
+        return { ...result, output: { ...result.output, ...checksum } };
+      });
+      await (await start({ store: storeOf(client), retainMs: 1001 })).claims.sweep();
+      return (await s3.keys(prefix)).map((key) => key.slice(-4));
+    };
+    expect(await retentionsAfterSweep({ ChecksumCRC32: 'AAAAAA==' })).toEqual(['1002', '2000']);
+    expect(await retentionsAfterSweep({})).toEqual(['1002']);
+    expect(await retentionsAfterSweep({ ChecksumSHA256 })).toEqual([]);
   });
 
   it('keeps old objects once retainMs is raised, or if only the local clock has jumped [B19]', async () => {
