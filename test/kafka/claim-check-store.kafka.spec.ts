@@ -146,6 +146,20 @@ describe('an outage', () => {
     expect(await errorOf(claims.stage(SCAN))).toEqual([ObjectStoreError, expect.stringContaining('AccessDenied')]);
   });
 
+  it('is not reported for a reader that may read only its tenant [B25]', async () => {
+    prefix = 'tenants/';
+    const acme = { tenantId: 'acme' };
+    const claim = await (await start()).claims.stage(SCAN, acme);
+    const { claims, health } = await start({ store: storeOf(s3.client('acme')), readOnly: true, retainMs: undefined });
+    expect(await claims.read(claim, acme)).toEqual(SCAN);
+    expect(await Promise.all([health.check(acme), health.check({ tenantId: 'other' }), health.check()])).toEqual([
+      { claimCheck: { status: 'up' } },
+      down('AccessDenied'),
+      down('check({ tenantId })'),
+    ]);
+    await expect(health.check({ tenantId: '../acme' })).rejects.toThrow('tenantId');
+  });
+
   it('includes a download that is cut off or stalls [B17]', async () => {
     const claim = await (await start()).claims.stage(SCAN);
     const cut = await proxied((body, response) => response.write(body.subarray(1), () => response.destroy()));

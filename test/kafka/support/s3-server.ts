@@ -21,6 +21,7 @@ const ACTIONS = {
   admin: ['Admin', 'Read', 'Write', 'List'],
   writer: ['Read', 'Write', 'List'],
   reader: ['Read', 'List'],
+  acme: ['Read:claims/tenants/acme/*', 'List:claims/tenants/acme/*'],
 };
 
 /** Without these, the SDK reads the user's AWS files, and may ask a metadata address for credentials or a region. */
