@@ -1,7 +1,7 @@
 import type { InboundMessage, Outcome } from '../consumer/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { GroupFencedError, type CommittedOffset } from '../kafka/group/index.js';
-import type { TopicRecord, TransactionalProducer } from '../kafka/transaction/index.js';
+import { isExpiredId, type TopicRecord, type TransactionalProducer } from '../kafka/transaction/index.js';
 import type { Ownership } from './partition-run.js';
 
 export interface TransactionDependencies {
@@ -112,9 +112,14 @@ export class PartitionTransaction implements Ownership {
     this.uncommittedBytes += succeeded.bytes;
   }
 
-  /** One attempt. Concurrent calls keep their order. */
+  /** One attempt, and a second if the id of an idle partition has expired. Concurrent calls keep their order. */
   commit(offset: CommittedOffset): Promise<void> {
-    const committing = this.lastCommit.then(() => this.transact(offset));
+    const committing = this.lastCommit.then(() =>
+      this.transact(offset).catch((error: unknown) => {
+        if (!isExpiredId(error)) throw error;
+        return this.transact(offset);
+      }),
+    );
     this.lastCommit = committing.catch(() => undefined);
     return committing;
   }

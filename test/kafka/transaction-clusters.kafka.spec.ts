@@ -2,6 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Producer } from '@platformatic/kafka';
 import { afterEach, expect, it } from '@jest/globals';
+import { KafkaReader } from '../../src/kafka/fetch/index.js';
 import { findCoordinatorRequest, GroupCoordinator } from '../../src/kafka/group/index.js';
 import { SecurityProfile } from '../../src/kafka-consumer/index.js';
 import { KafkaCluster } from '../kafka-cluster/index.js';
@@ -80,4 +81,40 @@ it('a missing ACL stops the partition with its reason until it is granted [X13]'
   await waitUntil(() => consumer.status.state === 'READY' && received.length === 10);
   await app.close();
   await expectOnceInOrder(cluster, 'prices', 10);
+});
+
+it('an idle partition replaces its expired transactional id without an error', async () => {
+  const overrides = {
+    'transactional.id.expiration.ms': '2000',
+    'transaction.remove.expired.transaction.cleanup.interval.ms': '200',
+    'producer.id.expiration.ms': '1000',
+    'producer.id.expiration.check.interval.ms': '200',
+  };
+  cluster = await KafkaCluster.start({ overrides });
+  await Promise.all(['orders', 'prices'].map((name) => cluster.createTopic({ name })));
+  const transport = await openTransport(cluster.bootstrapServers);
+  const [group, reader] = [new GroupCoordinator(transport, 'pricing'), new KafkaReader(transport)];
+  const consume = async (after: number): Promise<void> => {
+    await writeRecords(transport, 'orders', inputs(5, after));
+    await waitUntil(async () => (await group.committed().catch(() => []))[0]?.offset === after + 5);
+  };
+  try {
+    const { bootstrapServers } = cluster;
+    const options = { bootstrapServers, securityProfile: 'local-plaintext-v1', subscriptions: [SUBSCRIPTION] } as const;
+    const { app, log, received } = await start(options, pricing('prices'));
+    await consume(0);
+    // The coordinator writes a tombstone for an id that has expired.
+    await waitUntil(async () => {
+      const { records } = await reader.fetch({ topic: '__transaction_state', partition: 0, offset: 0 });
+      return records.at(-1)?.value === null;
+    });
+    log.length = 0;
+    await consume(5);
+    expect(log.filter((line) => !line.startsWith('log:'))).toEqual([]);
+    expect(received).toHaveLength(10);
+    await app.close();
+    await expectOnceInOrder(cluster, 'prices', 10);
+  } finally {
+    await transport.close();
+  }
 });

@@ -1,1 +1,1 @@
-export { TransactionalProducer, type TopicRecord } from './transactional.producer.js';
+export { isExpiredId, TransactionalProducer, type TopicRecord } from './transactional.producer.js';

@@ -8,6 +8,7 @@ import {
   brokerError,
   encodeBatch,
   KafkaCode,
+  kafkaCodeOf,
   partitionKey,
   type BrokerAddress,
   type ClusterMetadata,
@@ -63,12 +64,15 @@ const BUSY_CODES: ReadonlySet<number> = new Set([51, 88]);
 const BUSY_BACKOFF = { initialMs: 2, maxMs: 200 };
 /** Marks the partitions of a request that failed because of another one. */
 const OPERATION_NOT_ATTEMPTED = 55;
+const INVALID_PRODUCER_ID_MAPPING = 49;
 const FENCED = 'the transaction exceeded transaction.timeoutMs, or another process has taken the partition';
 const ADVICE: Readonly<Record<number, string>> = {
   [KafkaCode.UNKNOWN_TOPIC_OR_PARTITION]: 'create the topic',
   [KafkaCode.MESSAGE_TOO_LARGE]: "one event exceeds the topic's max.message.bytes; raise it",
   [KafkaCode.TOPIC_AUTHORIZATION_FAILED]: 'allow this client to write to the output topics and to read the input topic',
   47: FENCED,
+  [INVALID_PRODUCER_ID_MAPPING]:
+    "the id has expired and is renewed; if this repeats, raise the brokers' transactional.id.expiration.ms",
   50: "transaction.timeoutMs exceeds the brokers' transaction.max.timeout.ms; lower it",
   51: 'the previous transaction has not ended; check that its partitions have leaders',
   53: 'allow this client to write to the transactional id',
@@ -220,6 +224,11 @@ export class TransactionalProducer {
   private errorOf(action: string, code: number): Error {
     return brokerError(`${action} for the transactional id ${this.transactionalId}`, code, ADVICE[code]);
   }
+}
+
+/** Kafka forgets a transactional id that has had no transaction for `transactional.id.expiration.ms`. */
+export function isExpiredId(error: unknown): boolean {
+  return kafkaCodeOf(error) === INVALID_PRODUCER_ID_MAPPING;
 }
 
 function isOfPartition(result: Coded): result is Coded & TopicPartition {
