@@ -49,11 +49,15 @@ function holderAndRemedy(owner: string, isQueues: boolean, waitedMs: number | un
         : 'import LocalModule once, and no BrokerModule next to it') +
       '; an earlier application that was not closed also keeps the lock until the process exits'
     );
+  const holder = `another broker${named} or an offline tool${after}`;
+  if (waitedMs === undefined)
+    return (
+      `${holder}: stop it, or give this broker its own directory (--data-dir or mmmq.broker.storage.root-dir; ` +
+      'embedded: storage.rootDir of BrokerModule)'
+    );
   return (
-    `another broker${named} or an offline tool${after}: stop it` +
-    (orWait ||
-      ', or give this broker its own directory (--data-dir or mmmq.broker.storage.root-dir; embedded: ' +
-        'storage.rootDir of BrokerModule)')
+    `${holder}: only one process can use it, so stop the other. For several instances, as in pm2's cluster mode, ` +
+    "give LocalModule engine: 'postgres' or 'kafka'. A higher lockWaitMs helps only if the other is about to exit"
   );
 }
 
