@@ -1,5 +1,4 @@
-import type { Registry } from 'prom-client';
-import { loadPromClient, type MetricsRegistry } from '../common/telemetry/index.js';
+import { loadPromClient, sharedMetric, type MetricsRegistry } from '../common/telemetry/index.js';
 
 const SECONDS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60];
 
@@ -13,19 +12,17 @@ export interface InboxMetrics {
 
 export async function inboxMetrics(registry: MetricsRegistry): Promise<InboxMetrics> {
   const { Counter, Histogram } = await loadPromClient<typeof import('prom-client')>();
-  const registers = [registry as Registry];
   const counter = (name: string, help: string, labelNames: string[]): InstanceType<typeof Counter> =>
-    new Counter({ name, help, labelNames, registers });
+    sharedMetric(registry, Counter, { name, help, labelNames });
   const messages = counter('inbox_messages_total', 'Deliveries to inbox listeners by outcome', ['consumer', 'outcome']);
   const purged = counter('inbox_purged_total', 'Inbox rows deleted after the horizon', ['consumer']);
   const purgeFailures = counter('inbox_purge_failures_total', 'Purges that failed', []);
   const replayed = counter('inbox_replay_records_total', 'Replayed records by outcome', ['subscription', 'outcome']);
-  const duration = new Histogram({
+  const duration = sharedMetric(registry, Histogram, {
     name: 'inbox_transaction_seconds',
     help: 'Time from asking for a connection to the end of the transaction, with the listener',
     labelNames: ['consumer'],
     buckets: SECONDS,
-    registers,
   });
   return {
     handled(consumer, outcome, seconds) {

@@ -1,6 +1,14 @@
-import type { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import type { Counter, Histogram } from 'prom-client';
 import { FailureCode } from '../common/inbound/index.js';
-import { loadPromClient, type MetricsRegistry } from '../common/telemetry/index.js';
+import {
+  loadPromClient,
+  sharedGauge,
+  sharedMetric,
+  sum,
+  type Combine,
+  type GaugeSample,
+  type MetricsRegistry,
+} from '../common/telemetry/index.js';
 import { ConsumerState, type ConsumerStatus, type SubscriptionStatus } from './consumer-status.js';
 import type { KafkaConsumerObserver } from './kafka-consumer.observer.js';
 
@@ -19,54 +27,57 @@ export class KafkaConsumerMetrics implements KafkaConsumerObserver {
   private readonly assignments: Counter;
   private readonly throttles: Counter;
 
-  private constructor({ Counter, Gauge, Histogram }: PromClient, registry: Registry, statusOf: () => ConsumerStatus) {
+  private constructor(
+    { Counter, Gauge, Histogram }: PromClient,
+    registry: MetricsRegistry,
+    statusOf: () => ConsumerStatus,
+  ) {
     const common = (
       name: string,
       help: string,
       labels: readonly string[],
-    ): { name: string; help: string; labelNames: string[]; registers: Registry[] } => ({
+    ): { name: string; help: string; labelNames: string[] } => ({
       name: `${PREFIX}${name}`,
       help,
       labelNames: ['subscription', ...labels],
-      registers: [registry],
     });
+    const counter = (name: string, help: string, labels: readonly string[]): Counter =>
+      sharedMetric(registry, Counter, common(name, help, labels));
     const gauge = (
       name: string,
       help: string,
       labels: readonly string[],
-      fill: (into: Gauge, from: SubscriptionStatus) => void,
-    ): Gauge =>
-      new Gauge({
-        ...common(name, help, labels),
-        collect() {
-          this.reset();
-          for (const subscription of statusOf().subscriptions) fill(this, subscription);
-        },
+      combine: Combine,
+      samplesOf: (subscription: SubscriptionStatus) => GaugeSample[],
+    ): void =>
+      sharedGauge(registry, Gauge, common(name, help, labels), combine, {
+        read: () => statusOf().subscriptions.flatMap(samplesOf),
+        isClosed: () => statusOf().state === ConsumerState.CLOSED,
       });
-    this.records = new Counter(common('records_total', 'Records by result', ['result', 'code']));
-    this.listenerSeconds = new Histogram({
+    this.records = counter('records_total', 'Records by result', ['result', 'code']);
+    this.listenerSeconds = sharedMetric(registry, Histogram, {
       ...common('listener_seconds', 'Duration of listener calls', ['outcome']),
       buckets: SECONDS,
     });
-    this.commits = new Counter(common('commits_total', 'Offset commits by result', ['result']));
-    this.writes = new Counter(common('writes_total', 'Writes of dead letters and retry records', ['outcome']));
-    this.assignments = new Counter(common('assignments_total', 'Rebalances completed by this member', []));
-    this.throttles = new Counter(common('throttled_total', 'Fetches of a partition that a quota delayed', []));
-    gauge('ready', '1 if the subscription is READY or DEGRADED', [], (into, { id, state }) =>
-      into.set({ subscription: id }, state === ConsumerState.READY || state === ConsumerState.DEGRADED ? 1 : 0),
+    this.commits = counter('commits_total', 'Offset commits by result', ['result']);
+    this.writes = counter('writes_total', 'Writes of dead letters and retry records', ['outcome']);
+    this.assignments = counter('assignments_total', 'Rebalances completed by this member', []);
+    this.throttles = counter('throttled_total', 'Fetches of a partition that a quota delayed', []);
+    gauge('ready', '1 if the subscription is READY or DEGRADED', [], Math.min, ({ id, state }) => [
+      [state === ConsumerState.READY || state === ConsumerState.DEGRADED ? 1 : 0, { subscription: id }],
+    ]);
+    gauge('lag', 'Offsets that are not finished yet', ['topic', 'partition'], Math.max, ({ id, partitions }) =>
+      partitions.map(({ topic, partition, lag }) => [lag, { subscription: id, topic, partition }]),
     );
-    gauge('lag', 'Offsets that are not finished yet', ['topic', 'partition'], (into, { id, partitions }) => {
-      for (const { topic, partition, lag } of partitions)
-        if (lag !== undefined) into.set({ subscription: id, topic, partition }, lag);
-    });
     gauge(
       'problems',
       'Stopped or held partitions, and problems of the subscription',
       ['code'],
-      (into, { id, problem, partitions }) => {
-        for (const each of [problem, ...partitions.map((partition) => partition.problem)])
-          if (each !== undefined) into.inc({ subscription: id, code: each.code });
-      },
+      sum,
+      ({ id, problem, partitions }) =>
+        [problem, ...partitions.map((partition) => partition.problem)]
+          .filter((each) => each !== undefined)
+          .map(({ code }) => [1, { subscription: id, code }]),
     );
     // Prometheus sees no increase in a series that first appears with the value 1.
     for (const { id } of statusOf().subscriptions)
@@ -76,7 +87,7 @@ export class KafkaConsumerMetrics implements KafkaConsumerObserver {
   }
 
   static async open(registry: MetricsRegistry, statusOf: () => ConsumerStatus): Promise<KafkaConsumerMetrics> {
-    return new KafkaConsumerMetrics(await loadPromClient<PromClient>(), registry as Registry, statusOf);
+    return new KafkaConsumerMetrics(await loadPromClient<PromClient>(), registry, statusOf);
   }
 
   called({ subscription, outcome, durationMs }: EventOf<'called'>): void {

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { Test } from '@nestjs/testing';
 import { describe, expect, it } from '@jest/globals';
+import { Registry } from 'prom-client';
 import { recordingLogger } from '../../test/support/disk-queue.js';
 import { until } from '../../test/support/until.js';
 import { consumerStatusOf, subscriptionStatusOf, type ProblemCode } from './consumer-status.js';
@@ -100,6 +101,20 @@ describe('startup', () => {
     }).compile();
     await expect(app.init().finally(() => server.close())).rejects.toThrow('no start');
     expect(app.get(KafkaConsumer).status.state).toBe('CLOSED');
+  });
+
+  it('succeeds with the registry of another application, whose series end when it closes', async () => {
+    const registry = new Registry();
+    const compile = (id: string) =>
+      Test.createTestingModule({
+        imports: [KafkaConsumerModule.forRoot(optionsOf({ metrics: { registry } }, { id }))],
+      }).compile();
+    const subscriptions = async () => (await registry.metrics()).match(/(?<=_ready\{subscription=")\w+/g);
+    const [first, second] = [await compile('billing'), await compile('mail')];
+    expect(await subscriptions()).toEqual(['billing', 'mail']);
+    await first.close();
+    expect(await subscriptions()).toEqual(['mail']);
+    await second.close();
   });
 
   it('succeeds while Kafka is down, and readiness says why', async () => {

@@ -85,6 +85,21 @@ describe('KafkaModule', () => {
     expect(metrics).toContain('messaging_kafka_secrets_age_seconds 0');
   });
 
+  it('shares a registry with another application', async () => {
+    const options = { ...OPTIONS, metrics: { registry: new Registry() } };
+    const free = async () => Number(/^\w+_available_bytes (\d+)/m.exec(await options.metrics.registry.metrics())?.[1]);
+    const first = await start(
+      KafkaModule.forRoot({ ...options, producer: { ...OPTIONS.producer, bufferMaxBytes: 2 ** 23 } }),
+    );
+    try {
+      await start(KafkaModule.forRoot(options));
+      expect(await free()).toBe(2 ** 23);
+    } finally {
+      await first.close();
+    }
+    expect(await free()).toBeGreaterThan(2 ** 23);
+  });
+
   it('creates a span for a best-effort publish, like the outbox', async () => {
     const names: string[] = [];
     const startSpan = (name: string): ReturnType<typeof trace.wrapSpanContext> => {

@@ -27,8 +27,16 @@ const PANELS = [...PAGE.matchAll(/^\| [^|]+ \| (`.+`) \|$/gm)].flatMap(([, queri
 async function labelsBySeries(): Promise<ReadonlyMap<string, readonly string[]>> {
   const registry = new Registry();
   await KafkaMetrics.open(registry);
-  await OutboxMetrics.open(registry, () => undefined);
-  await registerCdcMetrics(registry, () => undefined);
+  await OutboxMetrics.open(
+    registry,
+    () => undefined,
+    () => false,
+  );
+  await registerCdcMetrics(
+    registry,
+    () => undefined,
+    () => false,
+  );
   const labels = new Map<string, readonly string[]>();
   for (const { name, type } of await registry.getMetricsAsJSON()) {
     const { labelNames } = registry.getSingleMetric(name) as unknown as { readonly labelNames: readonly string[] };

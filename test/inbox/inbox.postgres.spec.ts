@@ -238,6 +238,12 @@ describe('the horizon', () => {
       expect(await registry.metrics()).toContain(`inbox_messages_total{consumer="shop",outcome="${outcome}"} ${count}`);
   });
 
+  it('counts in the same registry as another application', async () => {
+    const metrics = { registry: new Registry() };
+    for (const id of ['first', 'second']) await deliver(await start(plain(), { metrics }), { id });
+    expect(await metrics.registry.metrics()).toContain('inbox_messages_total{consumer="shop",outcome="applied"} 2');
+  });
+
   it('does not count a long gap before startup, because the clock may be ahead', async () => {
     const first = await start(plain());
     for (const id of ['older', 'last']) await deliver(first, { id, timestamp: Date.now() - 400 * DAY_MS });

@@ -128,6 +128,20 @@ describe('an active outbox', () => {
     expect(text).not.toMatch(new RegExp(`${id}|order-77|c-1`));
   });
 
+  it('shares a registry with an earlier application, and reports only its own backlog', async () => {
+    const registry = new Registry();
+    const options = shop().options({ metrics: { registry }, relay: false, publisher: undefined, operator: undefined });
+    for (const sequence of [1, 2]) {
+      await shop().placeOrder(await shop().start(OutboxModule.forRoot(options)), 'o-1', sequence);
+      await shop().stop();
+    }
+    expect(await registry.metrics()).toContain('outbox_backlog_count 1\n');
+    await shop().pool.query(`UPDATE outbox_delivery SET state = 'SKIPPED', terminal_at = now(), eligible_at = NULL`);
+    await shop().start(OutboxModule.forRoot(options));
+    expect(await registry.metrics()).toMatch(/^outbox_append_total\{.*"appended"\} 2$/m);
+    expect(await registry.metrics()).toContain('outbox_backlog_count 0\n');
+  });
+
   it('counts throttled attempts and publisher generations [O155]', async () => {
     const registry = new Registry();
     const app = await shop().start(

@@ -3,3 +3,4 @@ export { inMessageSpan, isTraced, loadMessageTracing } from './message-tracing.j
 export { loadPromClient, type MetricsRegistry } from './metrics-registry.js';
 export { SafeLogger } from './safe.logger.js';
 export { SafeObserver } from './safe.observer.js';
+export { sharedGauge, sharedMetric, sum, type Combine, type GaugeSample } from './shared-metrics.js';

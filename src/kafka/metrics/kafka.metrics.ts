@@ -1,5 +1,12 @@
-import type { Counter, Gauge, Histogram, Registry } from 'prom-client';
-import { loadPromClient, type MetricsRegistry } from '../../common/telemetry/index.js';
+import type { Counter, Histogram } from 'prom-client';
+import {
+  loadPromClient,
+  sharedGauge,
+  sharedMetric,
+  sum,
+  type Combine,
+  type MetricsRegistry,
+} from '../../common/telemetry/index.js';
 import { PublisherReadiness, type PublicationOutcome } from '../../publication/index.js';
 import type { KafkaProducerObserver, RequestEvent } from '../producer/index.js';
 import type { GenerationReason, KafkaPublisher, KafkaPublisherObserver } from '../publisher/index.js';
@@ -28,24 +35,16 @@ export class KafkaMetrics implements KafkaPublisherObserver, KafkaProducerObserv
   private readonly generations: Counter;
   private publisher: PublisherState | undefined;
 
-  private constructor({ Counter, Gauge, Histogram }: PromClient, registry: Registry) {
-    const registers = [registry];
+  private constructor({ Counter, Gauge, Histogram }: PromClient, registry: MetricsRegistry) {
     const counter = (name: string, help: string, labelNames: string[] = []): Counter =>
-      new Counter({ name: `messaging_kafka_${name}`, help, labelNames, registers });
+      sharedMetric(registry, Counter, { name: `messaging_kafka_${name}`, help, labelNames });
     const histogram = (name: string, help: string, labelNames: string[] = []): Histogram =>
-      new Histogram({ name: `messaging_kafka_${name}`, help, labelNames, buckets: SECONDS, registers });
-    const gauge = (name: string, help: string, value: (of: PublisherState) => number): Gauge => {
-      const currentPublisher = (): PublisherState | undefined => this.publisher;
-      return new Gauge({
-        name: `messaging_kafka_${name}`,
-        help,
-        registers,
-        collect() {
-          const publisher = currentPublisher();
-          if (publisher !== undefined) this.set(value(publisher));
-        },
+      sharedMetric(registry, Histogram, { name: `messaging_kafka_${name}`, help, labelNames, buckets: SECONDS });
+    const gauge = (name: string, help: string, combine: Combine, value: (of: PublisherState) => number): void =>
+      sharedGauge(registry, Gauge, { name: `messaging_kafka_${name}`, help }, combine, {
+        read: () => [[this.publisher && value(this.publisher)]],
+        isClosed: () => this.publisher?.readiness === PublisherReadiness.CLOSED,
       });
-    };
     const destination = 'logical_destination_id';
     this.publishes = counter('publish_total', 'Publishes by outcome', [
       destination,
@@ -69,22 +68,28 @@ export class KafkaMetrics implements KafkaPublisherObserver, KafkaProducerObserv
       'Records acknowledged after an INDETERMINATE outcome',
     );
     this.generations = counter('generation_total', 'Producer generations activated', ['reason']);
-    gauge('inflight_count', 'Records without an outcome', ({ load }) => load.inFlight);
-    gauge('buffer_available_bytes', 'Free bytes in the record buffer', ({ load }) => load.bufferAvailableBytes);
-    gauge('generation', 'Number of the active producer generation', ({ load }) => load.generation);
+    gauge('inflight_count', 'Records without an outcome', sum, ({ load }) => load.inFlight);
+    gauge(
+      'buffer_available_bytes',
+      'Free bytes in the record buffer',
+      Math.min,
+      ({ load }) => load.bufferAvailableBytes,
+    );
+    gauge('generation', 'Number of the active producer generation', Math.max, ({ load }) => load.generation);
     gauge(
       'secrets_age_seconds',
       'Time since the active secrets were last read or replaced',
+      Math.max,
       ({ load }) => load.secretsAgeMs / 1000,
     );
-    gauge('ready', '1 if the publisher accepts events', ({ readiness }) =>
+    gauge('ready', '1 if the publisher accepts events', Math.min, ({ readiness }) =>
       Number(readiness === PublisherReadiness.ACTIVE_READY),
     );
   }
 
   /** @throws {MmmqError} when `prom-client` is not installed */
   static async open(registry: MetricsRegistry): Promise<KafkaMetrics> {
-    return new KafkaMetrics(await loadPromClient<PromClient>(), registry as Registry);
+    return new KafkaMetrics(await loadPromClient<PromClient>(), registry);
   }
 
   watch(publisher: PublisherState): void {

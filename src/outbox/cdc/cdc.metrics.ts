@@ -1,5 +1,4 @@
-import type { Registry } from 'prom-client';
-import { loadPromClient, type MetricsRegistry } from '../../common/telemetry/index.js';
+import { loadPromClient, sharedGauge, type MetricsRegistry } from '../../common/telemetry/index.js';
 import type { CdcStatus } from './cdc.status.js';
 
 type Value = (status: CdcStatus) => number | boolean | undefined;
@@ -30,24 +29,27 @@ const GAUGES: readonly (readonly [name: string, help: string, value: Value])[] =
   ],
 ];
 
+/** If applications share a registry, each gauge shows the worst value. For these, that is the lowest. */
+const LOWER_IS_WORSE: ReadonlySet<string> = new Set([
+  'outbox_cdc_ready',
+  'outbox_cdc_slot_active',
+  'outbox_cdc_wal_limit_bytes',
+]);
+
 /** Adds gauges that read the last status. An unknown value has no series. */
 export async function registerCdcMetrics(
   registry: MetricsRegistry,
   status: () => CdcStatus | undefined,
+  isClosed: () => boolean,
 ): Promise<void> {
   const { Gauge } = await loadPromClient<typeof import('prom-client')>();
   for (const [name, help, value] of GAUGES)
-    (registry as Registry).registerMetric(
-      new Gauge({
-        name,
-        help,
-        registers: [],
-        collect() {
-          const last = status();
-          const known = last === undefined ? undefined : value(last);
-          if (known === undefined) this.remove();
-          else this.set(Number(known));
-        },
-      }),
-    );
+    sharedGauge(registry, Gauge, { name, help }, LOWER_IS_WORSE.has(name) ? Math.min : Math.max, {
+      isClosed,
+      read: () => {
+        const last = status();
+        const known = last === undefined ? undefined : value(last);
+        return known === undefined ? [] : [[Number(known)]];
+      },
+    });
 }

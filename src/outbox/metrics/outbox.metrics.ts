@@ -1,5 +1,12 @@
-import type { Counter, Gauge, Histogram, Registry } from 'prom-client';
-import { loadPromClient, type MetricsRegistry } from '../../common/telemetry/index.js';
+import type { Counter, Gauge, Histogram } from 'prom-client';
+import {
+  loadPromClient,
+  sharedGauge,
+  sharedMetric,
+  sum,
+  type Combine,
+  type MetricsRegistry,
+} from '../../common/telemetry/index.js';
 import { ErrorCode } from '../../core/index.js';
 import { FailureClass, type PublicationOutcome, type BestEffortObserver } from '../../publication/index.js';
 import type { AppendObserver } from '../append/index.js';
@@ -54,28 +61,19 @@ export class OutboxMetrics implements AppendObserver, BestEffortObserver, RelayO
 
   private constructor(
     { Counter, Gauge, Histogram }: PromClient,
-    registry: Registry,
+    registry: MetricsRegistry,
     snapshot: () => BacklogSnapshot | undefined,
+    isClosed: () => boolean,
   ) {
-    const registers = [registry];
     const counter = (name: string, help: string, labelNames: string[] = []): Counter =>
-      new Counter({ name, help, labelNames, registers });
+      sharedMetric(registry, Counter, { name, help, labelNames });
     const histogram = (name: string, help: string): Histogram =>
-      new Histogram({ name, help, labelNames: ['logical_destination_id'], buckets: SECONDS, registers });
-    const gauge = (name: string, help: string, value: () => number | undefined): Gauge =>
-      new Gauge({
-        name,
-        help,
-        registers,
-        collect() {
-          const last = value();
-          // Unknown is not 0: remove the series until the value is known again.
-          if (last === undefined) this.remove();
-          else this.set(last);
-        },
-      });
-    const backlog = (name: string, help: string, value: (of: BacklogSnapshot) => number): Gauge =>
-      gauge(name, help, () => {
+      sharedMetric(registry, Histogram, { name, help, labelNames: ['logical_destination_id'], buckets: SECONDS });
+    const gauge = (name: string, help: string, combine: Combine, value: () => number | undefined): void =>
+      sharedGauge(registry, Gauge, { name, help }, combine, { read: () => [[value()]], isClosed });
+    // Two applications may sample the same tables, so a sum would count them twice.
+    const backlog = (name: string, help: string, value: (of: BacklogSnapshot) => number): void =>
+      gauge(name, help, Math.max, () => {
         const last = snapshot();
         return last === undefined ? undefined : value(last);
       });
@@ -103,12 +101,11 @@ export class OutboxMetrics implements AppendObserver, BestEffortObserver, RelayO
       destination,
     ]);
     this.throttles = counter('messaging_producer_throttle_total', 'Attempts throttled by the broker', [destination]);
-    this.generations = new Gauge({
+    this.generations = sharedMetric(registry, Gauge, {
       name: 'messaging_producer_generation',
       help:
         'Publisher generations that have acknowledged a record in this process; ' +
         'increases with each change of credentials or settings',
-      registers,
     });
     this.bestEffortOutcomes = counter('messaging_best_effort_outcome_total', 'Best-effort publishes by outcome', [
       'provider_id',
@@ -130,7 +127,9 @@ export class OutboxMetrics implements AppendObserver, BestEffortObserver, RelayO
     );
     this.databaseFailures = counter('outbox_database_failure_total', 'Failed relay statements');
     this.retained = counter('outbox_retention_deleted_total', 'Events deleted by retention');
-    gauge('messaging_producer_inflight_count', 'Records between claim and recorded outcome', () => this.inFlight?.());
+    gauge('messaging_producer_inflight_count', 'Records between claim and recorded outcome', sum, () =>
+      this.inFlight?.(),
+    );
     backlog('outbox_backlog_count', 'Unresolved deliveries', ({ count }) => count);
     backlog(
       'outbox_backlog_oldest_age_seconds',
@@ -153,8 +152,12 @@ export class OutboxMetrics implements AppendObserver, BestEffortObserver, RelayO
   }
 
   /** @throws {MmmqError} if `prom-client` is not installed */
-  static async open(registry: MetricsRegistry, snapshot: () => BacklogSnapshot | undefined): Promise<OutboxMetrics> {
-    return new OutboxMetrics(await loadPromClient<PromClient>(), registry as Registry, snapshot);
+  static async open(
+    registry: MetricsRegistry,
+    snapshot: () => BacklogSnapshot | undefined,
+    isClosed: () => boolean,
+  ): Promise<OutboxMetrics> {
+    return new OutboxMetrics(await loadPromClient<PromClient>(), registry, snapshot, isClosed);
   }
 
   appended(logicalDestinationId: string, contractId: string): void {

@@ -34,6 +34,7 @@ export class OutboxRuntime {
   private relay: Relay | undefined;
   private retention: Loop | undefined;
   private isStopped = false;
+  private isClosed = false;
   private readonly clock: Clock;
   private readonly requeueHorizonsMs: readonly number[];
   readonly outbox: Outbox;
@@ -117,6 +118,7 @@ export class OutboxRuntime {
       logger.warn(`an outbox database connection failed: ${error.message}`),
     );
     let publisher: MessagePublisher | undefined;
+    let runtime: OutboxRuntime | undefined;
     try {
       const resource = await whenAvailable(() => openResource(database), {
         waitMs: settings.startupWaitMs,
@@ -140,10 +142,12 @@ export class OutboxRuntime {
       const sampler = new BacklogSampler(database, admission, sampleIntervalMs, deps.clock, (error) =>
         logger.warn(`cannot sample the outbox backlog: ${String(error)}`),
       );
-      const metrics = options.metrics && (await OutboxMetrics.open(options.metrics.registry, () => sampler.snapshot));
-      if (options.metrics && cdc) await registerCdcMetrics(options.metrics.registry, () => cdc.status);
+      const registry = options.metrics?.registry;
+      const isClosed = (): boolean => runtime?.isClosed ?? false;
+      const metrics = registry && (await OutboxMetrics.open(registry, () => sampler.snapshot, isClosed));
+      if (registry && cdc) await registerCdcMetrics(registry, () => cdc.status, isClosed);
       const tracing = await EventTracing.open();
-      return new OutboxRuntime(
+      runtime = new OutboxRuntime(
         options,
         settings,
         database,
@@ -157,6 +161,7 @@ export class OutboxRuntime {
         admission,
         deps,
       );
+      return runtime;
     } catch (error) {
       await Promise.allSettled([publisher?.close(), database.close()]);
       throw error;
@@ -210,6 +215,7 @@ export class OutboxRuntime {
   }
 
   async close(): Promise<void> {
+    this.isClosed = true;
     await this.stop();
     await this.database.close();
   }
