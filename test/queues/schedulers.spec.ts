@@ -46,6 +46,24 @@ describe('a job scheduler', () => {
     expect(startsMs).toEqual([10_500, 11_000]);
   });
 
+  it.each([
+    [EACH_MINUTE, EACH_MINUTE, [150_000, 180_000, 240_000]],
+    [EACH_MINUTE, { ...EACH_MINUTE, limit: 9 }, [150_000, 180_000, 240_000]],
+    [{ every: 60_000, offset: 1 }, { every: 60_000, offset: 1 }, [150_000, 180_001, 240_001]],
+    [EACH_MINUTE, { pattern: '*/2 * * * *' }, [240_000]],
+    [EACH_MINUTE, { ...EACH_MINUTE, tz: 'Asia/Seoul' }, [180_000, 240_000]],
+    [EACH_MINUTE, { ...EACH_MINUTE, startDate: START_MS + 200_000 }, [240_000]],
+  ])('with %j that misses its time and is upserted as %j runs at %j', async (before, after, expectedMs) => {
+    const [queue, [processor, startsMs], versions] = [memory.queue(), timed(), new Set<number>()];
+    await queue.upsertJobScheduler('report', before, { data: 1 });
+    jest.setSystemTime(START_MS + 150_000);
+    // Each instance of the application upserts it.
+    for (const data of [2, 3]) await queue.upsertJobScheduler('report', after, { data });
+    memory.worker(({ data }) => (versions.add(data), processor()));
+    await pass(100_000);
+    expect([startsMs, [...versions]]).toEqual([expectedMs, [3]]);
+  });
+
   it.each([1, 2])('can be upserted after %i of its jobs were promoted, and keeps their history', async (count) => {
     const [queue, [processor, startsMs]] = [memory.queue(), timed()];
     await queue.upsertJobScheduler('report', EACH_MINUTE);

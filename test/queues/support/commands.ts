@@ -373,7 +373,11 @@ export const COMMANDS: Record<string, Command> = {
       const queue = s.queue();
       // Redis leaves the former job in a paused queue. mmmq replaces it, as in any other queue.
       if (await queue.isPaused()) return undefined;
-      const job = await queue.upsertJobScheduler(s.say(s.dice.pick(['s', 't'])), s.say(repeat), s.say(template));
+      const id = s.say(s.dice.pick(['s', 't']));
+      // Redis drops a missed run of a pattern. mmmq keeps it.
+      const { pattern, next = Infinity } = (await queue.getJobScheduler(id)) ?? {};
+      if (pattern !== undefined && pattern === repeat.pattern && next <= Date.now()) return undefined;
+      const job = await queue.upsertJobScheduler(id, s.say(repeat), s.say(template));
       return [job.id, job.delay];
     },
   ],

@@ -1,4 +1,11 @@
-import { assertWithin, type Json, type QueueState, type Text, type Transaction } from '../state/index.js';
+import {
+  assertWithin,
+  type Json,
+  type MetadataRow,
+  type QueueState,
+  type Text,
+  type Transaction,
+} from '../state/index.js';
 import { type NewJob, newRow } from './adding.js';
 import { nextId } from './job-ids.js';
 import { orUndefined } from './job-view.js';
@@ -93,6 +100,12 @@ export interface SchedulerTemplate {
   readonly options: Json;
 }
 
+/** Whether the client has skipped the time of the next job, although the pattern is the same and has begun. */
+function isMissed({ score, value }: MetadataRow<Scheduler>, given: Schedule, patternAt: number, now: number): boolean {
+  const { pattern, tz, startDate = 0 } = given;
+  return score < patternAt && value.pattern === pattern && value.tz === tz && startDate <= Math.max(score, now);
+}
+
 /** Creates or replaces a scheduler, and adds its next job. @param patternAt the next time of a pattern */
 export function upsertScheduler(
   tx: Transaction,
@@ -119,6 +132,11 @@ export function upsertScheduler(
   let atMs = patternAt;
   if (every !== undefined)
     atMs = wasWithdrawn && keptAt !== undefined ? keptAt : nextOfEvery(template.schedule, every, keptAt, tx.now);
+  else if (wasWithdrawn && isMissed(previous, template.schedule, patternAt, tx.now)) {
+    atMs = previous.score;
+    // A worker computes the following time from `prevMillis`, so the client's value would skip that run.
+    iteration = { ...iteration, options: { ...iteration.options, prevMillis: atMs } };
+  }
   if (queue.jobs.has(scheduledIdOf(id, atMs)) && !withdraw(tx, queue, scheduledIdOf(id, atMs))) {
     if (every !== undefined) {
       atMs += every;
