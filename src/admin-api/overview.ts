@@ -1,8 +1,9 @@
 import type { DispatcherView } from './dispatchers.js';
 
-/** Something that needs an operator. `topic`, `dispatcher` and `schedule` say where to look. */
+/** Something that needs an operator. `topic`, `dispatcher`, `schedule` and `queue` say where to look. */
 export interface OverviewProblem {
-  readonly kind: 'storage' | 'disk' | 'stuck' | 'absent' | 'dead-letters' | 'paused' | 'held' | 'conflict' | 'schedule';
+  readonly kind:
+    'storage' | 'disk' | 'stuck' | 'absent' | 'dead-letters' | 'paused' | 'held' | 'conflict' | 'schedule' | 'suspects';
   readonly severity: 'error' | 'warning';
   readonly message: string;
   /** What to change. */
@@ -10,6 +11,7 @@ export interface OverviewProblem {
   readonly topic?: string | undefined;
   readonly dispatcher?: string | undefined;
   readonly schedule?: string | undefined;
+  readonly queue?: string | undefined;
 }
 
 /** An internal log that takes storage in addition to the topics. */

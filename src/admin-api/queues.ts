@@ -76,6 +76,8 @@ export interface QueueView extends QueueNumbers {
   /** The connected workers. With the PostgreSQL engine, only those of the node that responds. */
   readonly workers: number;
   readonly schedulers: number;
+  /** The jobs that were active in several crashes in a row. The queue waits while each runs alone. Absent if none. */
+  readonly suspects?: number | undefined;
 }
 
 /** Sorted by name. */

@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from '@jest/globals';
 import { type Browser, chromium, type Locator } from 'playwright-core';
 import type { QueueDetail, QueueJobDetail } from '../../src/admin-api/index.js';
+import { leaveSuspectIn } from '../queues/support/suspect-directory.js';
 import { NodeProcess } from '../support/node-process.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { ESCAPES, ESCAPES_SHOWN, MARKUP } from './busy-broker.js';
 import { ConsoleBroker } from './console-broker.js';
@@ -12,6 +14,7 @@ import { findChromium } from './find-chromium.mjs';
 
 const ODD_QUEUE = `a/b?c=d&e#f 100% ${'long'.repeat(20)}`;
 
+const newDirectory = temporaryDirectories();
 let broker: ConsoleBroker;
 let browser: Browser;
 let application: NodeProcess;
@@ -227,4 +230,20 @@ describe('an operator who acts', () => {
     await tab.confirm('Remove 2 jobs');
     await tab.sawToast('Removed 1 job. Skipped 1');
   });
+});
+
+it('shows which queue waits for a suspected poison job', async () => {
+  const dir = await newDirectory();
+  await leaveSuspectIn(dir);
+  const crashed = await ConsoleBroker.create({ broker: { storage: { 'root-dir': dir } } });
+  try {
+    await crashed.start();
+    const other = await ConsoleTab.open(browser, crashed.origin);
+    await other.go('#/');
+    await other.page.getByRole('link', { name: /Suspected poison jobs.*Queue exports waits for 1 job/ }).click();
+    await other.sees('Several crashes in a row have interrupted 1 job');
+    await other.page.close();
+  } finally {
+    await crashed.remove();
+  }
 });

@@ -180,6 +180,24 @@ describe('a restarted application', () => {
   });
 });
 
+describe('jobs whose worker is closed by force', () => {
+  it.each([
+    [1, 'close'],
+    [3, 'close'],
+    [3, 'exit'],
+  ])('are no suspects, and do not fail: %i, and then %s', async (count, end) => {
+    const dir = await newDirectory();
+    const queue = queueOn(dir);
+    await queue.addBulk(Array.from({ length: count }, () => ({ name: 'export', data: end })));
+    await queue.close();
+    for (let deploy = 0; deploy < 3; deploy += 1) {
+      const program = run('deploy', dir);
+      expect(await program.ended()).toEqual({ code: 0, signal: null });
+      expect(program.output + program.errors).toBe(`${count} active\n`);
+    }
+  });
+});
+
 describe('a process with queues on a directory', () => {
   it('loads neither Nest nor ioredis', async () => {
     const program = run('packages', await newDirectory());

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeEach, describe, expect, it } from '@jest/globals';
+import { beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { FlowProducer, type Processor, Queue, Worker } from 'bullmq';
@@ -15,6 +15,7 @@ import { ScriptedCommand } from '../support/scripted-shell.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { directoryQueues } from './support/directory-queues.js';
+import { leaveSuspectIn } from './support/suspect-directory.js';
 
 const HOUR_MS = 3_600_000;
 const RAW_CONTROL = /(?!\n)[\p{Cc}\p{Bidi_Control}]/u;
@@ -263,4 +264,16 @@ describe('the metrics', () => {
       for (const series of expr.match(/mmmq_\w+(\{.*?\})?/g)) expect(text).toContain(`\n${series} `);
     }
   });
+});
+
+it('lists a suspected poison job among the problems until it has ended', async () => {
+  const warn = jest.spyOn(console, 'warn').mockReturnValue();
+  await leaveSuspectIn((dir = await newDirectory()));
+  await start();
+  const problems = async () => (await request(url).get('/admin/v1/overview').set(AUTHORIZED)).body.problems;
+  expect(await problems()).toContainEqual(expect.objectContaining({ kind: 'suspects', queue: 'exports' }));
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('"yearly" of bull:exports')]]);
+  warn.mockRestore();
+  keep(new Worker('exports', async () => undefined, { connection: mmmqConnection({ dir }) }));
+  await until(async () => (await problems()).every(({ kind }) => kind !== 'suspects'));
 });

@@ -4,10 +4,11 @@ import { finishOf, newJob, ScriptedLog, TestStore } from './support/store-fixtur
 
 /* Workers of two queues in simulated time. Some jobs are slow, and some end the process. */
 
-/** With the seeds 47 and 73, a neighbour meets several fatal jobs unless it gets to run alone. */
+/** With the seeds 47, 73 and 176, a neighbour meets several fatal jobs unless it waits for the other suspects. */
 const SEEDS = [
   47,
   73,
+  176,
   ...Array.from({ length: Number(process.env['MMMQ_QUEUE_RUNS'] ?? 10) }, (_, index) => index + 1),
 ];
 const QUEUES = ['bull:a', 'bull:b'];
@@ -29,6 +30,8 @@ let nowMs = 0;
 async function live({ work }: TestStore, failed: string[]): Promise<boolean> {
   const running: Running[] = [];
   for (const queue of QUEUES) await work('recoverStalled', queue, 1);
+  // Jobs may be held for a few seconds while none runs.
+  const heldUntilMs = nowMs + 3_000;
   for (;;) {
     // A failure or a take in one queue can let a job of the other start.
     for (const queue of [...QUEUES, ...QUEUES])
@@ -43,7 +46,11 @@ async function live({ work }: TestStore, failed: string[]): Promise<boolean> {
         await work('fail', queue, finishOf(job.id, true), { failedReason: job.deferredFailure }, 1);
       }
     const [next] = running.sort((a, b) => a.endsAt - b.endsAt);
-    if (next === undefined) return true;
+    if (next === undefined && nowMs >= heldUntilMs) return true;
+    if (next === undefined) {
+      nowMs = heldUntilMs;
+      continue;
+    }
     // A worker with a free slot looks again at least this often.
     nowMs = Math.min(next.endsAt, nowMs + 10_000);
     if (nowMs < next.endsAt) continue;
@@ -92,5 +99,48 @@ describe('jobs that kill the process', () => {
     nowMs += 10_000;
     expect(await store.work('take', QUEUES[1], TAKER)).toMatchObject({ job: { name: 'job' } });
     await store.close();
+  });
+});
+
+describe('long jobs that deploys have killed', () => {
+  const [EXPORTS, MAIL] = ['bull:exports', 'bull:mail'];
+
+  /** Each deploy interrupts three exports, and the last one a mail too. */
+  async function afterDeploys(count: number): Promise<TestStore> {
+    const log = new ScriptedLog();
+    nowMs = 1_800_000_000_000;
+    jest.spyOn(Date, 'now').mockImplementation(() => nowMs);
+    let store = await TestStore.open(log);
+    for (const queue of [EXPORTS, MAIL])
+      await store.call('addJobs', queue, [newJob('a', '0'), newJob('b', '0'), newJob('c', '0')]);
+    for (let deploy = 1; deploy <= count; deploy += 1) {
+      for (let started = 0; started < 3; nowMs += 10_000)
+        if ((await store.work('take', EXPORTS, TAKER)).job !== undefined) started += 1;
+      if (deploy === count) await store.work('take', MAIL, TAKER);
+      await store.close();
+      store = await TestStore.open(log);
+      for (const queue of [EXPORTS, MAIL]) await store.work('recoverStalled', queue, 1);
+    }
+    return store;
+  }
+
+  it.each([1, 2, 3, 4])('hold up another queue for three seconds at most, after %i deploys', async (count) => {
+    const store = await afterDeploys(count);
+    // The application takes a while to start its workers.
+    nowMs += 20_000;
+    await store.work('take', EXPORTS, TAKER);
+    nowMs += 3_000;
+    await store.work('take', EXPORTS, TAKER);
+    const mails = await Promise.all([1, 2, 3].map(() => store.work('take', MAIL, TAKER)));
+    await store.close();
+    expect(mails.map(({ job }) => job?.name)).toEqual(['a', 'b', 'c']);
+  });
+
+  it('are named in the log and counted in the summary', async () => {
+    const store = await afterDeploys(2);
+    const summaries = await store.call('summarize', '');
+    await store.close();
+    expect(summaries.map(({ name, suspects }) => `${name} ${suspects}`)).toEqual([`${EXPORTS} 3`, `${MAIL} 0`]);
+    expect(store.logged).toEqual([expect.stringMatching(/"1" of bull:exports.*other queues wait up to 3 s/)]);
   });
 });

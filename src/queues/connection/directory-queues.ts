@@ -109,9 +109,11 @@ export class DirectoryQueues implements QueueAccess {
     return this.#access.connect(client, signal);
   }
 
-  disconnect(client: ConnectedClient): Promise<void> {
+  async disconnect(client: ConnectedClient): Promise<void> {
     this.#clients.delete(client);
-    return this.#access.disconnect(client);
+    const { queue, isWorker } = client;
+    const wasLastWorker = isWorker && ![...this.#clients].some((each) => each.isWorker && each.queue === queue);
+    await Promise.all([this.#access.disconnect(client), wasLastWorker && this.store?.onWorkersClosed(queue)]);
   }
 
   clients(): Promise<ConnectedClient[]> {

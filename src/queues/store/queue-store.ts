@@ -22,9 +22,12 @@ import {
   type EventId,
   handOverLocks,
   hasEventsAfter,
+  localJobs,
+  markClosed,
   recoverFromCrash,
   skipLostIds,
   storeEvents,
+  suspectsNotice,
   workInMs,
 } from './rules/index.js';
 import {
@@ -40,6 +43,7 @@ import {
 import { Waiters } from './waiters.js';
 
 const DRAIN_STEP_JOBS = 500;
+const MARK_WAIT_MS = 2_000;
 const READ_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** The store's own changes never exceed a limit. */
 const NO_LIMITS: QueueLimits = { ...DEFAULT_LIMITS, maxQueues: Infinity };
@@ -107,6 +111,8 @@ export class QueueStore implements QueueAccess {
     }
     // On a full disk, the store still opens and can be read.
     await store.#submit({ run: () => undefined, reserveTier: 'remove', context: store.#own }).catch(() => undefined);
+    const notice = suspectsNotice(store.state);
+    if (notice !== undefined) options.logger.warn(notice);
     store.#compaction.consider();
     return store;
   }
@@ -160,6 +166,15 @@ export class QueueStore implements QueueAccess {
 
   async clients(): Promise<ConnectedClient[]> {
     return [...this.#clients];
+  }
+
+  /** See {@link markClosed}. It never rejects, and does not wait long for a disk that is stuck. */
+  async onWorkersClosed(name: string): Promise<void> {
+    const queue = this.state.queues.get(name);
+    if (this.#isClosed || queue === undefined || localJobs(queue).length === 0) return;
+    const run = (tx: Transaction): void => markClosed(tx, tx.queue(name));
+    const stored = this.#submit({ run, reserveTier: 'remove', context: this.#own }).catch(() => undefined);
+    await Promise.race([stored, new Promise((resolve) => setTimeout(resolve, MARK_WAIT_MS).unref())]);
   }
 
   /** Closes a store whose own workers go on as clients of the next one. Their locks stay valid. */

@@ -52,6 +52,19 @@ const SCENARIOS = {
     console.log('closed');
   },
 
+  /** Takes all jobs that may start, and closes their worker by force. Their data says how the process ends. */
+  async deploy() {
+    const connection = mmmqConnection({ dir });
+    const [queue, worker] = [new Queue('mail', { connection }), new Worker('mail', null, { connection })];
+    await worker.moveStalledJobsToWait();
+    const jobs = [];
+    for (let job; (job = await worker.getNextJob('token', { block: false }));) jobs.push(job);
+    console.log(jobs.filter(({ deferredFailure }) => !deferredFailure).length, 'active');
+    await worker.close(true);
+    if (jobs[0]?.data === 'exit') process.exit(0);
+    await queue.close();
+  },
+
   async unprivileged() {
     if (process.getuid() === 0) process.setuid(65_534);
     try {

@@ -38,8 +38,8 @@ export class OverviewService implements OnApplicationBootstrap {
     this.growth.bytesPerDay(systemClock.monotonicMs(), bytesOf([this.totals(), ...journals]));
   }
 
-  /** @param scheduleProblems passed in, because the schedules depend on this folder */
-  async get(scheduleProblems: readonly OverviewProblem[] = []): Promise<Overview> {
+  /** @param otherProblems passed in, because the schedules and the job queues depend on this folder */
+  async get(otherProblems: readonly OverviewProblem[] = []): Promise<Overview> {
     const [views, absent, storageProblems, freeBytes, nodes, rejections, journals] = await Promise.all([
       this.dispatchers.all(),
       this.dispatchers.absent(),
@@ -77,7 +77,7 @@ export class OverviewService implements OnApplicationBootstrap {
       })),
       ...[...open].flatMap(([dispatcher, count]) => (count > 0 ? [deadLetterProblem(dispatcher, count)] : [])),
       ...[...this.retention.heldByUnused].map(([topic, { name }]) => heldProblem(topic, name)),
-      ...scheduleProblems,
+      ...otherProblems,
     ];
     const isError = ({ severity }: OverviewProblem): number => Number(severity === 'error');
     return {

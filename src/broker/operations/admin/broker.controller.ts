@@ -19,7 +19,10 @@ export class BrokerController extends AdminController {
 
   @Get('overview')
   overview(@Res() response: PlatformResponse): Promise<void> {
-    return this.endpoint.json(response, 'read', () => this.services.overview.get(this.services.schedules.problems()));
+    const { overview, schedules, queues } = this.services;
+    return this.endpoint.json(response, 'read', async () =>
+      overview.get([...schedules.problems(), ...(await queues.problems())]),
+    );
   }
 
   @Get('history')

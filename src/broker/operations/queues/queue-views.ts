@@ -1,4 +1,5 @@
 import {
+  type OverviewProblem,
   QUEUE_JOB_STATES,
   type QueueActivity,
   type QueueJobState,
@@ -27,7 +28,18 @@ function activityOf([added, completed, failed]: QueueSummary['totals']): QueueAc
 export function queueViewOf(summary: QueueSummary, workers: number): QueueView {
   const { name, isPaused, schedulers, counts, totals, perMinute, oldestWaitingMs } = summary;
   const rates = { totals: activityOf(totals), perMinute: activityOf(perMinute) };
-  return { name: shownNameOf(name), isPaused, workers, schedulers, counts, ...rates, oldestWaitingMs };
+  const suspects = summary.suspects || undefined;
+  return { name: shownNameOf(name), isPaused, workers, schedulers, counts, ...rates, oldestWaitingMs, suspects };
+}
+
+export function suspectsProblemOf({ name, suspects }: QueueSummary): OverviewProblem[] {
+  if (suspects === 0) return [];
+  const [queue, jobs] = [shownNameOf(name), suspects === 1 ? '1 job that was' : `${suspects} jobs that were`];
+  const message = `Queue ${queue} waits for ${jobs} active in several crashes in a row`;
+  const advice =
+    'Each runs alone, so that only a job that kills the process fails. If deploys ended the process, close the ' +
+    'workers before it exits.';
+  return [{ kind: 'suspects', severity: 'warning', message, advice, queue }];
 }
 
 export function sumOf(queues: readonly QueueNumbers[]): QueueNumbers {

@@ -3,6 +3,7 @@ import {
   byName,
   DEFAULT_PAGE_LIMIT,
   MAX_PAGE_LIMIT,
+  type OverviewProblem,
   type Page,
   pageByName,
   type PageQuery,
@@ -14,11 +15,11 @@ import {
   type QueueView,
   type QueueWorkerView,
 } from '../../../admin-api/index.js';
-import { OperationError } from '../../../core/index.js';
+import { ENGINE, type Engine, OperationError } from '../../../core/index.js';
 import type { QueueAccess, QueueCall, QueueSummary } from '../../../queues/store/index.js';
 import { invalid } from '../../management/index.js';
 import { QueueHost } from '../../queue-host/index.js';
-import { queueViewOf, storedNameOf, sumOf } from './queue-views.js';
+import { queueViewOf, storedNameOf, sumOf, suspectsProblemOf } from './queue-views.js';
 
 /** Asks for the summaries of all queues. */
 const ALL_QUEUES = '';
@@ -35,7 +36,10 @@ export interface OpenQueue {
 export class QueuesService {
   private client: { readonly access: QueueAccess; readonly call: QueueCall } | undefined;
 
-  constructor(@Inject(QueueHost) private readonly host: QueueHost) {}
+  constructor(
+    @Inject(QueueHost) private readonly host: QueueHost,
+    @Inject(ENGINE) private readonly engine: Engine,
+  ) {}
 
   /** In the order of their first jobs, which is the same on every node. */
   async all(): Promise<QueueView[]> {
@@ -45,6 +49,13 @@ export class QueuesService {
     return summaries
       .toSorted((a, b) => a.rank - b.rank || (a.name < b.name ? -1 : 1))
       .map((summary) => queueViewOf(summary, workers.get(summary.name)?.length ?? 0));
+  }
+
+  /** Only a directory has suspects. Queues that cannot be read must not hide the broker's other problems. */
+  async problems(): Promise<OverviewProblem[]> {
+    if (this.engine.isShared === true) return [];
+    const summaries = this.connect().then((call) => call?.('summarize', ALL_QUEUES));
+    return (await summaries.catch(() => undefined))?.flatMap(suspectsProblemOf) ?? [];
   }
 
   async list({ search = '', ...page }: QueueListQuery): Promise<QueueList> {

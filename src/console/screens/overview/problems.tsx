@@ -20,13 +20,19 @@ const TITLES: Record<OverviewProblem['kind'], string> = {
   held: 'Retention held',
   conflict: 'Conflicting definitions',
   schedule: 'Schedule',
+  suspects: 'Suspected poison jobs',
 };
 
-function linkOf({ kind, topic, dispatcher }: OverviewProblem): string {
+function linkOf({ kind, topic, dispatcher, queue }: OverviewProblem): string {
+  if (queue !== undefined) return links.queue(queue);
   if (kind === 'schedule') return links.schedules;
   if (kind === 'dead-letters') return links.deadLetters(dispatcher);
   if (dispatcher !== undefined && kind !== 'held' && kind !== 'absent') return links.dispatcher(dispatcher);
   return topic === undefined ? links.topics : links.topic(topic);
+}
+
+function keyOf({ kind, dispatcher, topic, queue, schedule, message }: OverviewProblem): string {
+  return `${kind}/${dispatcher}/${topic}/${queue}/${schedule && message}`;
 }
 
 export function Problems({ problems }: { readonly problems: readonly OverviewProblem[] }): VNode {
@@ -47,7 +53,7 @@ export function Problems({ problems }: { readonly problems: readonly OverviewPro
     <Card title="Needs attention" actions={toggle}>
       <ul class="problems">
         {problems.slice(0, showsAll ? undefined : SHOWN_AT_FIRST).map((problem) => (
-          <li key={`${problem.kind}/${problem.dispatcher}/${problem.topic}/${problem.schedule && problem.message}`}>
+          <li key={keyOf(problem)}>
             <a class={problem.severity} href={linkOf(problem)}>
               <Icon name={problem.severity} />
               <strong>{TITLES[problem.kind]}</strong>

@@ -67,6 +67,12 @@ export function QueueScreen({ name, tab }: { readonly name: string; readonly tab
             {detail.isPaused && (
               <Notice kind="warning">No worker takes a job until you resume the queue. Active jobs continue.</Notice>
             )}
+            {detail.suspects !== undefined && (
+              <Notice kind="warning">
+                Several crashes in a row have interrupted {plural(detail.suspects, 'job')}. Each runs alone, so that
+                only a job that kills the process fails. The other jobs of this queue wait meanwhile.
+              </Notice>
+            )}
             <QueueStats numbers={detail} />
             <Tabs label="Queue" tabs={tabsOf(detail)} />
             <Card>

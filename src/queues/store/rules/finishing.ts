@@ -18,7 +18,7 @@ import { delay, emitWaiting, enqueue, eventNameOf, place, wait } from './placeme
 import { windowRestMs } from './queue-settings.js';
 import { RefusedError, requireJob } from './refused.error.js';
 import { applyKeepRule, discard } from './removal.js';
-import { endSuspicion, returnStalled } from './stalls.js';
+import { returnStalled } from './stalls.js';
 import { claimNext, promoteDue, take, type Taken, takenOf } from './taking.js';
 
 /** With this token, a caller moves an active job without holding its lock. */
@@ -80,7 +80,6 @@ function unlock(tx: Transaction, job: Job, token: string, details?: JobDetails):
     if (job.lock.token !== token) throw new RefusedError('wrong-lock', job.key);
   }
   if (job.state !== 'active') throw new RefusedError('wrong-state', job.key);
-  endSuspicion(tx, job);
   return job.copy(job.details?.crashes === undefined ? details : { ...details, crashes: undefined });
 }
 

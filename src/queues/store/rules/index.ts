@@ -91,5 +91,5 @@ export {
   selectJobs,
   type Skipped,
 } from './search.js';
-export { handOverLocks, recoverFromCrash } from './stalls.js';
+export { handOverLocks, localJobs, markClosed, recoverFromCrash, suspectsNotice } from './stalls.js';
 export { extendLocks, reclaim, take, type Taken, takenOf, workInMs } from './taking.js';

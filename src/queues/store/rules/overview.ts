@@ -9,6 +9,7 @@ import {
 } from '../state/index.js';
 import { isPaused } from './queue-settings.js';
 import { SCHEDULERS } from './scheduler-state.js';
+import { suspectsIn } from './stalls.js';
 
 export const ACTIVITY = 'activity';
 const MINUTE_MS = 60_000;
@@ -32,6 +33,8 @@ export interface QueueSummary {
   readonly totals: Counts;
   readonly perMinute: Counts;
   readonly oldestWaitingMs: number;
+  /** See {@link suspectsIn}. */
+  readonly suspects: number;
 }
 
 function plus(a: Counts, b: Counts, weight: number = 1): Counts {
@@ -89,7 +92,7 @@ function readySince({ lists: { waiting, prioritized, delayed } }: QueueState): n
   return Math.min(dueAt, ...candidates.map((job) => job.details?.readyAt ?? job.timestamp));
 }
 
-function summaryOf(queue: QueueState, nowMs: number): QueueSummary {
+function summaryOf(queue: QueueState, nowMs: number): Omit<QueueSummary, 'suspects'> {
   const [totals, minute, inMinute, before] = activityAt(queue, nowMs);
   const counts = {} as Record<JobState, number>;
   for (const state of JOB_STATES) counts[state] = queue.lists[state].size;
@@ -106,7 +109,10 @@ function summaryOf(queue: QueueState, nowMs: number): QueueSummary {
 }
 
 /** The summary of the queue if it exists. On {@link STORE_QUEUE}, those of all queues. */
-export function summarize({ state, now }: Transaction, queue: QueueState): QueueSummary[] {
-  const queues = queue.name === STORE_QUEUE ? state.allQueues() : [queue];
-  return queues.filter(({ isEmpty }) => !isEmpty).map((each) => summaryOf(each, now));
+export function summarize(tx: Transaction, queue: QueueState): QueueSummary[] {
+  const queues = queue.name === STORE_QUEUE ? tx.state.allQueues() : [queue];
+  const suspectsOf = (each: QueueState): number => (tx.database ? 0 : suspectsIn(tx.fullState, each).length);
+  return queues
+    .filter(({ isEmpty }) => !isEmpty)
+    .map((each) => ({ ...summaryOf(each, tx.now), suspects: suspectsOf(each) }));
 }

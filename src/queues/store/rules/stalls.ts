@@ -6,6 +6,11 @@ import { SCHEDULERS } from './scheduler-state.js';
 const STALLED_TOO_OFTEN = 'job stalled more than allowable limit';
 /** How long a job runs apart after one crash. Each further crash makes that ten times longer. */
 const APART_MS = 10_000;
+/** How long other queues wait for suspects, in total, after a store has opened. */
+const HOLD_MS = 3_000;
+/** After this many crashes in a row, a job waits for the suspects of all queues. */
+const PERSISTENT_CRASHES = 3;
+const MAX_LOGGED_SUSPECTS = 5;
 /** A job that was active in this many crashes in a row is blamed, even if it never ran alone. */
 const MAX_SHARED_CRASHES = 5;
 /** How long the locks of other processes last at least, after a store has opened. */
@@ -14,10 +19,13 @@ const RECONNECT_MS = 5_000;
 const MAX_OUTAGE_MS = 300_000;
 
 /*
- * A job that was active when its process ended is a suspect. Suspects run one at a time. After its second crash, a
- * suspect goes before all other jobs, and runs with none beside it. A crash counts as a stall only for a job that ran
- * alone, so the neighbours of a job that kills the process do not fail. The time apart is limited, since a job may be
- * slow or wait for another. So is the wait for a suspect to start, since its queue may have no worker.
+ * A job that was active when its process ended is a suspect. The suspects of a queue run one at a time. After its
+ * second crash, a suspect goes first, and its queue starts nothing beside it. A crash counts as a stall only for a job
+ * that ran alone, so the neighbours of a job that kills the process do not fail. The time apart is limited, since a job
+ * may be slow or wait for another.
+ *
+ * Other queues wait only during a short hold, so a slow suspect may never run alone. From its third crash on, it
+ * therefore waits for the suspects of all queues. If one of those is the cause, that one's count overtakes its own.
  */
 
 function crashesOf(job: Job): number {
@@ -36,10 +44,9 @@ function lockedJobs({ queues }: StoreState): { queue: QueueState; job: Job; lock
  * processes could not renew their locks meanwhile, so they get the time to reconnect.
  */
 export function recoverFromCrash(tx: Transaction): void {
-  tx.fullState.suspectsTurnAt = tx.now;
   // Only a lock that was read from the log has no running time.
   const found = lockedJobs(tx.fullState).filter(({ lock }) => lock.expiresAtRunningMs === 0);
-  const isAlone = found.filter(({ lock }) => !lock.isRemote).length === 1;
+  const isAlone = found.filter(({ job, lock }) => !lock.isRemote && !wasClosed(job)).length === 1;
   for (const { queue, job, lock } of found) {
     if (lock.isRemote) {
       if (tx.now > lock.expiresAt + MAX_OUTAGE_MS) continue;
@@ -49,7 +56,9 @@ export function recoverFromCrash(tx: Transaction): void {
     }
     const [crashes, stalls = 0] = [crashesOf(job) + 1, job.details?.stalls];
     const isBlamed = isAlone || crashes >= MAX_SHARED_CRASHES;
-    const next = job.copy({ crashes, stalls: isBlamed ? Math.max(stalls + 1, crashes) : job.details?.stalls });
+    const next = wasClosed(job)
+      ? job.copy({ crashes: undefined, closedAttemptAt: undefined })
+      : job.copy({ crashes, stalls: isBlamed ? Math.max(stalls + 1, crashes) : job.details?.stalls });
     next.lock = undefined;
     tx.put(queue, next);
   }
@@ -61,31 +70,89 @@ export function handOverLocks(tx: Transaction): void {
     if (!lock.isRemote) tx.put(queue, Object.assign(job.copy(), { lock: { ...lock, isRemote: true } }));
 }
 
-/** Gives the next waiting suspect its turn. Call when an attempt has ended without a crash. */
-export function endSuspicion(tx: Transaction, job: Job): void {
-  if (crashesOf(job) > 1 && tx.database === undefined) tx.fullState.suspectsTurnAt = tx.now;
+/** The active jobs of a queue that a worker in this process has taken. */
+export function localJobs(queue: QueueState): Job[] {
+  return queue.lists.active.filter(({ lock }) => lock?.isRemote === false, Infinity);
+}
+
+/**
+ * Call when the queue's last worker in this process has closed. The end of the process is then no crash for the jobs
+ * that it has left active. Their locks stay, because their processors may still be running.
+ */
+export function markClosed(tx: Transaction, queue: QueueState): void {
+  for (const job of localJobs(queue)) tx.put(queue, job.copy({ closedAttemptAt: job.processedOn }));
+}
+
+function wasClosed({ details, processedOn }: Job): boolean {
+  return details?.closedAttemptAt !== undefined && details.closedAttemptAt === processedOn;
+}
+
+/** The hold begins with the first take, because an application may open its store long before its workers start. */
+export function beginHold({ fullState, now }: Transaction): void {
+  fullState.suspectsTurnAt ||= now;
+}
+
+function holdEnd({ suspectsTurnAt }: StoreState, now: number): number {
+  // The clock has been set back.
+  return now < suspectsTurnAt ? 0 : (suspectsTurnAt || now) + HOLD_MS;
 }
 
 /** The suspect for which all other jobs wait, and until when they do. */
 export function firstSuspect(state: StoreState, now: number): { job: Job; untilMs: number } | undefined {
-  const { waitingSuspects, suspectsTurnAt } = state;
-  const untilMs = suspectsTurnAt + APART_MS;
-  if (waitingSuspects.size === 0 || now < suspectsTurnAt || now >= untilMs) return undefined;
-  return { job: [...waitingSuspects].reduce((a, b) => (crashesOf(b) > crashesOf(a) ? b : a)), untilMs };
+  const untilMs = holdEnd(state, now);
+  if (now >= untilMs) return undefined;
+  const waiting = [...state.waitingSuspects].toSorted((a, b) => crashesOf(a) - crashesOf(b));
+  // A job with more crashes has had its turn, so the jobs that its last crash has interrupted are tried before it.
+  const job = waiting.find((each) => crashesOf(each) === 2) ?? waiting[0];
+  return job === undefined || crashesOf(job) === 1 ? undefined : { job, untilMs };
 }
 
-/** The times from which a suspect, and any other job, may start. */
-export function apartUntil({ activeSuspects }: StoreState, now: number): { suspect: number; other: number } {
-  const until = { suspect: 0, other: 0 };
-  for (const job of activeSuspects) {
+/** The times from which a job of this queue may start: a suspect, one of three or more crashes, and any other job. */
+export function apartUntil(
+  state: StoreState,
+  queue: QueueState,
+  now: number,
+): { suspect: number; persistent: number; other: number } {
+  const heldUntil = holdEnd(state, now);
+  const hasLesser = [...state.waitingSuspects].some((job) => crashesOf(job) < PERSISTENT_CRASHES);
+  // The wait for a lesser suspect to start is limited, since its queue may have no worker.
+  const until = { suspect: 0, persistent: heldUntil + (hasLesser ? 10 * APART_MS : 0), other: 0 };
+  for (const job of state.activeSuspects) {
     const { processedOn = 0 } = job;
     // The clock has been set back.
     if (processedOn > now) continue;
-    const endMs = processedOn + APART_MS * 10 ** (crashesOf(job) - 1);
+    const endAfter = (crashes: number): number => processedOn + APART_MS * 10 ** (crashes - 1);
+    const endMs = queue.jobs.get(job.key) === job ? endAfter(crashesOf(job)) : heldUntil;
     until.suspect = Math.max(until.suspect, endMs);
+    until.persistent = Math.max(until.persistent, endAfter(Math.max(crashesOf(job), PERSISTENT_CRASHES)));
     if (crashesOf(job) > 1) until.other = Math.max(until.other, endMs);
   }
   return until;
+}
+
+/** The time from which a waiting job may start. */
+export function startOf(job: Job, { suspect, persistent, other }: ReturnType<typeof apartUntil>): number {
+  const crashes = crashesOf(job);
+  return crashes === 0 ? other : crashes < PERSISTENT_CRASHES ? suspect : persistent;
+}
+
+/** The jobs of a queue that several crashes in a row have interrupted, and for which its other jobs wait. */
+export function suspectsIn({ activeSuspects, waitingSuspects }: StoreState, queue: QueueState): Job[] {
+  return [...activeSuspects, ...waitingSuspects].filter((job) => crashesOf(job) > 1 && queue.jobs.get(job.key) === job);
+}
+
+/** What a store logs when it opens with such jobs. */
+export function suspectsNotice(state: StoreState): string | undefined {
+  const names = [...state.queues.values()].flatMap((queue) =>
+    suspectsIn(state, queue).map(({ key }) => `${JSON.stringify(key)} of ${queue.name}`),
+  );
+  if (names.length === 0) return undefined;
+  const more = names.length > MAX_LOGGED_SUSPECTS ? ` and ${names.length - MAX_LOGGED_SUSPECTS} more` : '';
+  return (
+    'recovery of the job queues: these jobs were active in several crashes in a row, and may kill the process: ' +
+    `${names.slice(0, MAX_LOGGED_SUSPECTS).join(', ')}${more}; each runs alone in its queue, and other queues wait ` +
+    `up to ${HOLD_MS / 1000} s; if deploys ended the process, close the workers before it exits`
+  );
 }
 
 /** Returns active jobs to the front of the queue. @returns their ids */
@@ -98,7 +165,7 @@ export function returnStalled(
   // The last one ends up first.
   for (const job of stalled.toReversed().toSorted((a, b) => crashesOf(a) - crashesOf(b))) {
     const { schedulerId, deferredFailure } = job.details ?? {};
-    // A crash has been counted already.
+    // A crash has been counted already, and a worker that was closed is not the job's fault.
     const stalls = (job.details?.stalls ?? 0) + (job.lock === undefined || job.lock.isConverted === true ? 0 : 1);
     const isScheduled = schedulerId !== undefined && queue.note(SCHEDULERS, schedulerId) !== undefined;
     // As on Redis, a scheduler's job may stall any number of times. It may not kill the process for ever, though.

@@ -3,7 +3,7 @@ import { endTurn, endWindows, firstInTurn, isGroupOpen, nextWindowEnd } from './
 import { type JobView, withView } from './job-view.js';
 import { endDelay, place } from './placement.js';
 import { countStart, hasNoFreeSlot, isPaused, rateLimitedMs, rateLimitOf } from './queue-settings.js';
-import { apartUntil, firstSuspect } from './stalls.js';
+import { apartUntil, beginHold, firstSuspect, startOf } from './stalls.js';
 
 const MAX_PROMOTIONS = 1_000;
 
@@ -24,12 +24,17 @@ function pick(state: StoreState, queue: QueueState, now: number): Job | undefine
   const { lists, jobs, groups } = queue;
   const { waiting, prioritized } = lists;
   if (!state.hasSuspects) return groups === undefined ? (waiting.first ?? prioritized.first) : groups.open.first?.next;
-  const until = apartUntil(state, now);
+  const until = apartUntil(state, queue, now);
   if (now < until.other) return undefined;
   const first = firstSuspect(state, now)?.job;
   if (first !== undefined)
-    return first.state === 'waiting' && jobs.get(first.key) === first && isGroupOpen(queue, first) ? first : undefined;
-  const mayStart = (job: Job): boolean => now >= until.suspect || job.details?.crashes === undefined;
+    return first.state === 'waiting' &&
+      now >= until.suspect &&
+      jobs.get(first.key) === first &&
+      isGroupOpen(queue, first)
+      ? first
+      : undefined;
+  const mayStart = (job: Job): boolean => now >= startOf(job, until);
   if (groups !== undefined) return firstInTurn(groups, (job) => job.state === 'prioritized' || mayStart(job));
   return waiting.filter(mayStart, 1)[0] ?? prioritized.first;
 }
@@ -41,7 +46,7 @@ export function workInMs(state: StoreState, name: string, now: number): number {
   const dueInMs = (queue.lists.delayed.first?.score ?? Infinity) - now;
   if (isPaused(queue) || hasNoFreeSlot(queue)) return dueInMs;
   if (pick(state, queue, now) !== undefined) return 0;
-  const apart = Object.values(apartUntil(state, now)).filter((untilMs) => untilMs > now);
+  const apart = state.hasSuspects ? Object.values(apartUntil(state, queue, now)).filter((ms) => ms > now) : [];
   const turnEndsInMs = (firstSuspect(state, now)?.untilMs ?? Infinity) - now;
   return Math.min(dueInMs, turnEndsInMs, nextWindowEnd(queue) - now, ...apart.map((untilMs) => untilMs - now));
 }
@@ -54,6 +59,7 @@ function workerDetails({ details }: Job, { name }: Taker): JobDetails | undefine
 
 /** Makes the next job active, or finds out why there is none. */
 export function claimNext(tx: Transaction, queue: QueueState, taker: Taker): Job | Omit<Taken, 'job'> | 'stopped' {
+  beginHold(tx);
   promoteDue(tx, queue);
   endWindows(tx, queue);
   const rateLimit = rateLimitOf(queue, taker.rateLimit);

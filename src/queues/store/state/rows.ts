@@ -93,6 +93,8 @@ export interface JobDetails {
   readonly stalls?: number | undefined;
   /** The number of consecutive attempts during which the process ended. */
   readonly crashes?: number | undefined;
+  /** The `processedOn` of an attempt whose worker was closed before it ended. */
+  readonly closedAttemptAt?: number | undefined;
   /** The reason with which the next worker fails the job, without running it. */
   readonly deferredFailure?: string | undefined;
   /** Replaces the data in the body. */

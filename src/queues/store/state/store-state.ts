@@ -75,9 +75,9 @@ export class StoreState implements RuleState {
   readonly queues = new Map<string, FullQueue>();
   /** The active jobs that a crash has interrupted before. */
   readonly activeSuspects = new Set<Job>();
-  /** The jobs that several crashes have interrupted, and that are about to run again. */
+  /** The jobs that a crash has interrupted, and that are about to run again. */
   readonly waitingSuspects = new Set<Job>();
-  /** When the store opened, or such a job last ended. It is not stored. */
+  /** The time of the first take since the store opened, or 0. It is not stored. */
   suspectsTurnAt = 0;
   jobCount = 0;
   lockCount = 0;
@@ -139,11 +139,9 @@ export class StoreState implements RuleState {
     this.jobCount += 1;
   }
 
-  #suspectsLike({ lock, state, details }: Job): Set<Job> | undefined {
+  #suspectsLike({ lock, state }: Job): Set<Job> | undefined {
     if (lock !== undefined) return this.activeSuspects;
-    return (details?.crashes ?? 0) > 1 && (state === 'active' || state === 'waiting')
-      ? this.waitingSuspects
-      : undefined;
+    return state === 'active' || state === 'waiting' ? this.waitingSuspects : undefined;
   }
 }
 
