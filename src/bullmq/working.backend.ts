@@ -15,6 +15,7 @@ import {
   assertWithin,
   type FailureFields,
   type Finish,
+  isTooLarge,
   type KeepRule,
   type Taken,
   type Taker,
@@ -22,6 +23,7 @@ import {
 import { type Abort, watchCancellations } from './cancel-watch.js';
 import { finite, keepRuleOf, nextJobOf } from './conversions.js';
 import { asBullmqError } from './errors.js';
+import { sendFailure } from './long-failures.js';
 import { ReadingBackend } from './reading.backend.js';
 import type { Session } from './session.js';
 
@@ -41,7 +43,7 @@ const NO_MESSAGE = 'the processor threw a value without a message; throw an Erro
 
 /** Another attempt would repeat the work, only to return a result that is too large again. */
 function completionError(error: unknown): never {
-  if (error instanceof MmmqError && error.code === ErrorCode.QUEUE_LIMIT)
+  if (isTooLarge(error) || (error instanceof MmmqError && error.code === ErrorCode.QUEUE_LIMIT))
     throw Object.assign(new bullmq.UnrecoverableError(error.message), { code: error.code });
   return FINISH_ERROR(error);
 }
@@ -152,7 +154,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     // The worker's `failed` listeners get this object.
     job.failedReason = failure.failedReason as string;
     const taken = await this.#claim(
-      this.call('fail', this.qualifiedName, finish, failure, job.opts.attempts ?? 0),
+      sendFailure(failure, (sent) => this.call('fail', this.qualifiedName, finish, sent, job.opts.attempts ?? 0)),
       FINISH_ERROR,
     );
     return { result: nextJobOf(taken), finishedOn: finish.finishedOn };
@@ -165,27 +167,24 @@ export abstract class WorkingBackend extends ReadingBackend {
     token: string = '0',
     { skipAttempt, fieldsToUpdate, fetchNext }: MoveToDelayedOpts = {},
   ): Promise<unknown[]> {
-    const delaying = this.call('delayActive', this.qualifiedName, jobId, token, {
-      ...failureOf(fieldsToUpdate),
+    const options = {
       fromMs: timestamp,
       // An exponential back-off can grow without limit, and the failure must still be stored.
       delayMs: Math.floor(Math.min(Number(delay) || 0, Number.MAX_SAFE_INTEGER - timestamp)),
       countsAsAttempt: skipAttempt !== true,
       next: this.#next(token, fetchNext),
-    });
+    };
+    const delaying = sendFailure(failureOf(fieldsToUpdate), (sent) =>
+      this.call('delayActive', this.qualifiedName, jobId, token, { ...sent, ...options }),
+    );
     const taken = await this.#claim(delaying, asBullmqError({ command: 'moveToDelayed', state: 'active' }));
     // As on Redis, the result does not say when the job is due. A waiting worker wakes up then anyway.
     return nextJobOf({ ...taken, nextDueAt: 0 });
   }
 
   retryJob(jobId: string, lifo: boolean, token: string = '0', opts: RetryJobOpts = {}): Promise<void> {
-    return this.call(
-      'retryActive',
-      this.qualifiedName,
-      jobId,
-      token,
-      Boolean(lifo),
-      failureOf(opts.fieldsToUpdate),
+    return sendFailure(failureOf(opts.fieldsToUpdate), (sent) =>
+      this.call('retryActive', this.qualifiedName, jobId, token, Boolean(lifo), sent),
     ).catch(asBullmqError({ command: 'retryJob', state: 'active' }));
   }
 

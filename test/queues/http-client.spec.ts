@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { afterEach, beforeEach, expect, it } from '@jest/globals';
-import { Queue, QueueEvents, Worker } from 'bullmq';
+import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { type JobsOptions, Queue, QueueEvents, Worker } from 'bullmq';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import { closeNextSocket } from '../support/closing-sockets.js';
@@ -17,7 +17,7 @@ const opened: { close(): Promise<void> }[] = [];
 let net: Loopback;
 let server: Server;
 let url: string;
-let intercept: (request: IncomingMessage) => number | undefined;
+let intercept: (request: IncomingMessage, body: string) => number | undefined;
 
 beforeEach(async () => {
   net = await Loopback.open();
@@ -26,7 +26,8 @@ beforeEach(async () => {
     const gone = new WaitEnd();
     response.on('close', () => gone.end());
     const respond = async (): Promise<unknown> => {
-      const [body, own] = [await text(request), intercept(request)];
+      const body = await text(request);
+      const own = intercept(request, body);
       const echo = JSON.stringify({ message: request.headers.authorization });
       if (own !== undefined) return response.writeHead(own, { 'retry-after': '0' }).end(echo);
       const answer = await net.handle(body, gone);
@@ -70,10 +71,68 @@ it.each([
   [404, 'serves no job queues there'],
 ])('explains the status %i without the token', async (status, remedy) => {
   intercept = () => status;
-  const queue = keep(new Queue('q', { connection: mmmqConnection({ url, token: TOKEN }) }));
+  const queue = keep(new Queue('q', { connection: mmmqConnection({ url, token: TOKEN, retryForMs: 30 }) }));
   const { message } = (await queue.add('job', {}).catch((error: unknown) => error)) as Error;
   expect(message).toContain(remedy);
+  expect(message).toContain('proxy');
   expect(message).not.toContain(TOKEN);
+});
+
+it.each([200, 302, 404, 405, 421])('repeats a call while a proxy responds with %i', async (status) => {
+  let responses = 0;
+  intercept = (_, body) => (body.includes('addJobs') && (responses += 1) <= 3 ? status : undefined);
+  const queue = keep(new Queue('q', { connection: mmmqConnection({ url }) }));
+  await queue.add('job', {});
+  expect([responses, await queue.count()]).toEqual([4, 1]);
+});
+
+it('moves to the next URL after a 404, and knows that the call did not run', async () => {
+  intercept = ({ url: path }) => (path === '/queues/calls' ? undefined : 404);
+  const lost = keep(new Queue('q', { connection: mmmqConnection({ url: `${url}/gone`, retryForMs: 30 }) }));
+  await expect(lost.add('job', {})).rejects.toMatchObject({ code: 'MMMQ_NOT_STORED' });
+  const queue = keep(new Queue('q', { connection: mmmqConnection({ url: [`${url}/gone`, url] }) }));
+  expect((await queue.add('job', {})).id).toBe('1');
+});
+
+describe("behind a proxy with nginx's default body limit", () => {
+  const LARGE = 'x'.repeat(2 << 20);
+  beforeEach(() => void (intercept = (_, body) => (body.length > 1 << 20 ? 413 : undefined)));
+
+  async function failedJob(options: JobsOptions, processor: () => unknown) {
+    const connection = mmmqConnection({ url });
+    const queue = keep(new Queue('q', { connection }));
+    const { id } = await queue.add('job', {}, options);
+    let runs = 0;
+    const timing = { lockDuration: 2_000, stalledInterval: 100 };
+    keep(new Worker('q', async () => ((runs += 1), processor()), { connection, ...timing }));
+    await until(async () => (await queue.getFailedCount()) === 1);
+    const { failedReason, stacktrace } = await queue.getJob(id);
+    return { runs, failedReason, stacktrace };
+  }
+
+  it("rejects a large job with the proxy's setting", async () => {
+    const queue = keep(new Queue('q', { connection: mmmqConnection({ url }) }));
+    await expect(queue.add('job', LARGE)).rejects.toThrow(/a proxy .*client_max_body_size/);
+  });
+
+  it('does not run a job again whose result is too large', async () => {
+    expect(await failedJob({ attempts: 5 }, () => LARGE)).toMatchObject({
+      runs: 1,
+      failedReason: expect.stringContaining('client_max_body_size'),
+    });
+  });
+
+  it.each([{ attempts: 1 }, { attempts: 2 }, { attempts: 2, backoff: 1 }])(
+    'stores the start of a long error: %j',
+    async (options) => {
+      const cut = expect.stringMatching(/no such user x+… \(truncated: .*client_max_body_size/);
+      expect(await failedJob(options, () => Promise.reject(new Error(`no such user ${LARGE}`)))).toEqual({
+        runs: options.attempts,
+        failedReason: cut,
+        stacktrace: [cut],
+      });
+    },
+  );
 });
 
 it('says that a call did not run if no connection was made', async () => {

@@ -19,6 +19,7 @@ export {
   setTimeout,
 } from './real-timers.js';
 export {
+  isTooLarge,
   type QueueResponse,
   type QueueTransport,
   type RequestContext,

@@ -2,7 +2,7 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import type { WaitSignal } from '../../../common/async/index.js';
 import { retryAfterMs, USER_AGENT } from '../../../common/http-client/index.js';
-import { ErrorCode } from '../../../core/index.js';
+import { Acknowledgement, ErrorCode } from '../../../core/index.js';
 import { RESPONSE_START } from './protocol.js';
 import { type FailureKind, NotSentError, type QueueTransport, TransportError } from './queue-transport.port.js';
 
@@ -19,6 +19,10 @@ const PROBLEMS: Readonly<Record<number, readonly [FailureKind, string]>> = {
   413: ['too-large', 'does not accept a request of this size; use smaller bulks, or raise its limit'],
   429: ['temporary', 'limits the rate of requests'],
 };
+/** What a proxy responds while it has no route to the broker, or shows a maintenance page. It has forwarded nothing. */
+const NO_ROUTE_STATUSES: ReadonlySet<number> = new Set([302, 303, 307, 404, 405, 421]);
+/** Every rejection of a broker that is not of the job protocol begins like this. */
+const NACK_START = `{"acknowledgement":"${Acknowledgement.NACK}"`;
 
 interface Answer {
   readonly status: number;
@@ -71,15 +75,16 @@ export class HttpQueueTransport implements QueueTransport {
       signal.removeEventListener('abort', onAbort);
     }
     const { status, retryAfter, body } = answer;
-    if (status >= 500) moveOn();
+    const isOwn = body.startsWith(RESPONSE_START) || body.startsWith(NACK_START);
+    const hasNoRoute = !isOwn && NO_ROUTE_STATUSES.has(status);
+    if (status >= 500 || hasNoRoute || (!isOwn && status < 300)) moveOn();
     const pauseMs = retryAfterMs(retryAfter, Date.now()) ?? 0;
     if (body.startsWith(RESPONSE_START) && status !== 429) return body;
-    const [kind, problem] = PROBLEMS[status] ?? [
-      status >= 500 ? 'temporary' : 'permanent',
-      status >= 500 ? 'is unavailable' : 'gave a response that is not of the job protocol; check the URL',
-    ];
+    const [kind, problem] = isOwn ? problemOf(status) : proxyProblemOf(status);
     const code = kind === 'temporary' ? ErrorCode.IO : ErrorCode.OPERATION_REJECTED;
-    const message = `the broker at ${url.href} ${problem} (status ${status}${this.#reasonOf(body)})`;
+    const subject = isOwn ? 'the broker' : 'a proxy or another server';
+    const message = `${subject} at ${url.href} ${problem} (status ${status}${this.#reasonOf(body)})`;
+    if (hasNoRoute) throw new NotSentError(message);
     // Another broker need not wait for this one.
     throw new TransportError(code, message, kind, this.#current === index ? pauseMs : 0);
   }
@@ -137,6 +142,23 @@ export class HttpQueueTransport implements QueueTransport {
       request.end(body);
     }).finally(() => signal.removeEventListener('abort', abort));
   }
+}
+
+function problemOf(status: number): readonly [FailureKind, string] {
+  if (status >= 500) return ['temporary', 'is unavailable'];
+  return PROBLEMS[status] ?? ['permanent', 'gave a response that is not of the job protocol; check the URL'];
+}
+
+/** For a response that is not the broker's. A deploy must not look like a wrong URL, so both are repeated. */
+function proxyProblemOf(status: number): readonly [FailureKind, string] {
+  const [kind, problem] = problemOf(status);
+  if (status < 300 || NO_ROUTE_STATUSES.has(status)) return ['temporary', problem];
+  if (status === 413)
+    return [
+      kind,
+      'does not accept a request of this size; raise its body limit, such as client_max_body_size of nginx',
+    ];
+  return [kind, status === 401 || status === 403 ? `${problem}, and check the proxy's access rules` : problem];
 }
 
 /** A name with several addresses fails with an error for each. */

@@ -33,7 +33,12 @@ export class TransportError extends MmmqError {
   }
 }
 
-/** No connection was made, so the request has reached no server. */
+/** Whether a call was rejected for the size of its request, by a proxy or by the server. */
+export function isTooLarge(error: unknown): error is TransportError {
+  return error instanceof TransportError && error.kind === 'too-large';
+}
+
+/** No connection was made, or a proxy had no route, so the request has reached no server. */
 export class NotSentError extends TransportError {
   constructor(message: string) {
     super(ErrorCode.IO, message, 'temporary');

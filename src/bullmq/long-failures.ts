@@ -1,0 +1,21 @@
+import { type FailureFields, isTooLarge } from '../queues/store/index.js';
+
+/** In characters. The reason and a stack trace then pass any usual body limit. */
+const KEPT_LENGTH = 2_000;
+
+/** Ends a failed attempt. If the request is too large, the error is cut, because the job would otherwise stall. */
+export function sendFailure<Result>(
+  failure: FailureFields,
+  send: (failure: FailureFields) => Promise<Result>,
+): Promise<Result> {
+  return send(failure).catch((error: unknown) => {
+    if (!isTooLarge(error)) throw error;
+    const cut = (text: string): string =>
+      text.length > KEPT_LENGTH ? `${text.slice(0, KEPT_LENGTH)}… (truncated: ${error.message})` : text;
+    const { failedReason, stacktrace } = failure;
+    return send({
+      failedReason: failedReason && cut(failedReason),
+      stacktrace: stacktrace && JSON.stringify((JSON.parse(stacktrace) as string[]).slice(-1).map(cut)),
+    });
+  });
+}
