@@ -103,6 +103,36 @@ describe('BullMQ on a standalone broker', () => {
     expect(await slow.count()).toBe(25);
   });
 
+  it('lets a token manage jobs whose parents are in another queue, but not remove the jobs there', async () => {
+    const tokens = [tokenSettings('mail', ['queue:mail']), tokenSettings('all', ['queue:**'])];
+    const config = JSON.stringify({ mmmq: { auth: { tokens } } });
+    const { url } = await brokers.start({ cwd: await newDirectory(), config });
+    const as = (name: string) => ({ connection: mmmqConnection({ url, token: `secret-of-${name}` }) });
+    const [mail, reports] = [kept(new Queue('mail', as('mail'))), kept(new Queue('reports', as('all')))];
+    const [flows, worker] = [kept(new FlowProducer(as('all'))), kept(new Worker('mail', null, as('mail')))];
+    const children = ['sent', 'failed', 'removed', 'drained'].map((name) => ({
+      name,
+      queueName: 'mail',
+      opts: { jobId: name },
+    }));
+    await flows.add({ name: 'report', queueName: 'reports', children });
+    await (await worker.getNextJob('token')).moveToCompleted(1, 'token', false);
+    const fail = async (): Promise<unknown> =>
+      (await worker.getNextJob('token')).moveToFailed(new Error('no such user'), 'token', false);
+    await fail();
+    expect(await mail.clean(0, 0, 'completed')).toEqual(['sent']);
+    expect(await mail.remove('removed')).toBe(1);
+    await mail.drain();
+    await mail.retryJobs();
+    await fail();
+    expect(await mail.clean(0, 0, 'failed')).toEqual(['failed']);
+    expect(await reports.getWaitingCount()).toBe(1);
+
+    const { job } = await flows.add({ name: 'x', queueName: 'mail', children: [{ name: 'y', queueName: 'reports' }] });
+    await expect(mail.remove(job.id)).rejects.toThrow('may not use the queue "bull:reports"');
+    expect(await reports.getWaitingCount()).toBe(2);
+  });
+
   it('says why a broker serves no queues', async () => {
     const { url } = await brokers.start({ cwd: await newDirectory(), env: { MMMQ_BROKER_QUEUES_SERVE: 'false' } });
     const queue = kept(new Queue('mail', { connection: mmmqConnection({ url }) }));

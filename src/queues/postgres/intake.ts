@@ -5,7 +5,6 @@ import { ErrorCode, errorMessage, InvalidValueError, MmmqError } from '../../cor
 import { writeFailure } from '../../engines/postgres/queues/index.js';
 import { type Operation, type OperationName, OPERATIONS } from '../store/operations.js';
 import type { AttemptId, CallId, ClientOptions, JobTransactions, QueueCall } from '../store/queue-access.js';
-import { assertMayUse } from '../store/queue-scope.js';
 import { clearTimeout, monotonicMs, setTimeout } from '../store/real-timers.js';
 import { parse, stringify } from '../store/remote/protocol.js';
 import { addAsFailed, addFlow, type NewJob, type StoredCompletion } from '../store/rules/index.js';
@@ -164,11 +163,9 @@ export class Intake implements JobTransactions {
     const keys = new Set(nodes.map((node) => `${node.queue}:${node.job.id}`));
     const withoutOutsideParent = ({ queue: own, job }: Node): Node => {
       if (job.parent === undefined || keys.has(`${job.parent.queue}:${job.parent.id}`)) return { queue: own, job };
-      tx.queue(job.parent.queue);
       return { queue: own, job: { ...job, parent: undefined } };
     };
     addFlow(tx, tx.queue(queue), nodes.map(withoutOutsideParent));
-    if (options.mayUse !== undefined) assertMayUse(tx, name, queue, options.mayUse);
     const queues = [...new Set(nodes.length === 0 ? [queue] : nodes.map((node) => node.queue))];
     const receipt = callId?.isRepeat === true ? { client: callId.client, seq: callId.seq } : undefined;
     const call: StoredCall = [token, 'addFlow', queues[0] as string, [nodes], receipt];

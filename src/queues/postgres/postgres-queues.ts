@@ -154,8 +154,9 @@ export class PostgresQueues implements QueueAccess {
     const { queue } = call;
     const run = <Result>(rule: Rule<Result>, more?: Partial<Call>, isReading = isRead(name)): Promise<Result> => {
       const checked = (tx: Transaction): Result => {
+        const firstChange = tx.changeSet.changes.length;
         const result = rule(tx, tx.queue(queue));
-        if (options.mayUse !== undefined) assertMayUse(tx, name, queue, options.mayUse);
+        if (options.mayUse !== undefined) assertMayUse(tx, name, firstChange, options.mayUse);
         return result;
       };
       return this.#submit({ ...call, ...more, rule: checked }, laneOf(queue, isReading), isReading) as Promise<Result>;

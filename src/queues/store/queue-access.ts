@@ -26,7 +26,7 @@ export interface ClientOptions {
   readonly isRemote?: boolean | undefined;
   /** Called once for each call, when the call is made. Only a store uses it. */
   readonly callId?: (() => CallId) | undefined;
-  /** Rejects a call that reaches another queue through a flow. Only a store uses it. */
+  /** Rejects a call that removes jobs of another queue through a flow. Only a store uses it. */
   readonly mayUse?: ((queue: string) => boolean) | undefined;
 }
 

@@ -1,16 +1,22 @@
-import { endsAttempt, isRead, type OperationName } from './operations.js';
+import type { OperationName } from './operations.js';
 import { forbidden } from './remote/protocol.js';
-import { STORE_QUEUE, type Transaction } from './state/index.js';
+import { JobRow, STORE_QUEUE, type Transaction } from './state/index.js';
 
-/** Checks the other queues that an operation has reached. The error undoes it. */
+/**
+ * Checks the queues in which an operation has removed jobs. The error undoes it. What happens to a job always reaches
+ * its parent, because whoever added the job was allowed to link them. An import creates such links, so it needs all
+ * queues that it has looked at.
+ * @param firstChange the index of the operation's first change in its commit group
+ */
 export function assertMayUse(
   tx: Transaction,
   name: OperationName,
-  queue: string,
+  firstChange: number,
   mayUse: (queue: string) => boolean,
 ): void {
-  // The end of an attempt always reaches the job's parent. Whoever added the job was allowed to link them.
-  if (endsAttempt(name) || isRead(name)) return;
-  for (const other of tx.queues)
-    if (other.name !== queue && other.name !== STORE_QUEUE && !mayUse(other.name)) throw forbidden(other.name);
+  const removals = tx.changeSet.changes
+    .slice(firstChange)
+    .filter(({ previous, next }) => previous instanceof JobRow && next === undefined);
+  const reached = name === 'importJobs' ? tx.queues.map((each) => each.name) : removals.map(({ queue }) => queue);
+  for (const queue of new Set(reached)) if (queue !== STORE_QUEUE && !mayUse(queue)) throw forbidden(queue);
 }

@@ -132,8 +132,9 @@ export class QueueStore implements QueueAccess {
       // What a processor writes, such as its progress, must not wait for more space than its result.
       const reserveTier = storageRetry !== undefined && given === 'add' ? 'work' : given;
       const apply = (tx: Transaction): unknown => {
+        const firstChange = tx.changeSet.changes.length;
         const result = operation(tx, tx.queue(queue), ...args);
-        if (mayUse !== undefined) assertMayUse(tx, name, queue, mayUse);
+        if (mayUse !== undefined) assertMayUse(tx, name, firstChange, mayUse);
         return result;
       };
       const callId = options.callId?.();
