@@ -19,6 +19,7 @@ describe('mmmq token create', () => {
       'publish:**,read',
       '--scope',
       'admin',
+      "queue:{bob's mail}",
     ]);
     const [, token = '', , yaml = '', , variable = ''] = output.split('\n\n');
     expect([code, output.split(token).length]).toEqual([0, 2]);
@@ -29,7 +30,7 @@ describe('mmmq token create', () => {
       const cwd = await newDirectory();
       await writeFile(join(cwd, file), text);
       const principal = new Authenticator(loadSettings({ cwd, env }).operations.auth).authenticate(`Bearer ${token}`);
-      expect(principal).toMatchObject({ name: '42', scopes: ['publish:**', 'read', 'admin'] });
+      expect(principal).toMatchObject({ name: '42', scopes: ['publish:**', 'read', 'admin', "queue:{bob's mail}"] });
     }
   });
 
@@ -46,6 +47,8 @@ describe('mmmq token create', () => {
   it.each([
     ['--name a', '--scope'],
     ['--name a --scope write', 'read, operate, admin, publish:<pattern> or queue:<pattern>'],
+    ['--name a --scope queue:', 'a pattern of queues must have 1 to'],
+    ['--name a --scope queue:{a**}', 'must be a whole word'],
     ["--name a'b --scope read", 'letters, digits'],
   ])('rejects %s', async (args, note) => {
     expect(await mmmq(['token', 'create', ...args.split(' ')])).toEqual({

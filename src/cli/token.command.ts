@@ -44,11 +44,11 @@ mmmq:
     tokens:
       - name: '${name}'
         sha256: '${sha256}'
-        scopes: [${scopes.map((scope) => `'${scope}'`).join(', ')}]
+        scopes: [${scopes.map((scope) => `'${scope.replaceAll("'", "''")}'`).join(', ')}]
 
 Or set this variable for the broker:
 
-MMMQ_AUTH_TOKENS='${JSON.stringify([{ name, sha256, scopes }])}'
+MMMQ_AUTH_TOKENS='${JSON.stringify([{ name, sha256, scopes }]).replaceAll("'", '\\u0027')}'
 `;
 }
 

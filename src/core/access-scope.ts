@@ -1,5 +1,6 @@
 import { InvalidValueError } from './mmmq.error.js';
-import { TopicPattern } from './topic-pattern.js';
+import { DEAD_LETTER_PREFIX, MAX_TOPIC_LENGTH } from './topic.js';
+import { matchesWords, TopicPattern, wordsProblem } from './topic-pattern.js';
 
 /** The scopes of the admin API. Each includes those before it. None allows publishing. */
 export const ADMIN_SCOPES = ['read', 'operate', 'admin'] as const;
@@ -30,7 +31,18 @@ export function scopeProblem(scope: string): string | undefined {
   const [prefix, name] = splitQueueName(scope.slice(QUEUE_SCOPE_PREFIX.length));
   if (prefix === '' || (prefix !== '*' && prefix?.includes('*')))
     return 'the prefix in queue:<prefix>:<pattern> must be a whole prefix, or * for all';
-  return patternProblem(name);
+  if (name === '' || name.length > MAX_TOPIC_LENGTH || name !== name.trim() || /\p{Cc}/u.test(name))
+    return `a pattern of queues must have 1 to ${MAX_TOPIC_LENGTH} printable characters, and no space at either end`;
+  return wordsProblem(name);
+}
+
+/** The pattern of a queue scope has the wildcards of a topic pattern, but a queue's name may have any character. */
+export function queueMatcher(pattern: string): (name: string) => boolean {
+  if (pattern === '**') return () => true;
+  const [words, allowsDeadLetters] = [pattern.split('.'), pattern.startsWith(DEAD_LETTER_PREFIX)];
+  return (name) =>
+    name === pattern ||
+    ((allowsDeadLetters || !name.startsWith(DEAD_LETTER_PREFIX)) && matchesWords(words, name.split('.')));
 }
 
 function patternProblem(pattern: string): string | undefined {

@@ -3,6 +3,7 @@ export {
   DEFAULT_QUEUE_PREFIX,
   PUBLISH_SCOPE_PREFIX,
   QUEUE_SCOPE_PREFIX,
+  queueMatcher,
   scopeProblem,
   splitQueueName,
   TOKEN_PREFIX,

@@ -55,6 +55,11 @@ function patternProblem(pattern: string): string | undefined {
     return `a pattern must have at most ${MAX_TOPIC_LENGTH} characters, but has ${pattern.length}`;
   if (OUTSIDE_ALPHABET.test(pattern))
     return 'a pattern may contain only topic characters (A-Z, a-z, 0-9, ".", "_", "-"), "*" and "?"';
+  return wordsProblem(pattern);
+}
+
+/** @returns the rule that the dots and wildcards of a pattern break, if any */
+export function wordsProblem(pattern: string): string | undefined {
   for (const word of pattern.split('.')) {
     if (word === '') return 'a pattern must not have an empty word: no leading, trailing or consecutive dots';
     if (word !== ANY_WORDS && word.includes('**')) return '"**" must be a whole word, as in "order.**"';
@@ -68,7 +73,7 @@ function patternProblem(pattern: string): string | undefined {
  * of pattern element and topic element is compared at most once.
  */
 
-function matchesWords(pattern: readonly string[], topic: readonly string[]): boolean {
+export function matchesWords(pattern: readonly string[], topic: readonly string[]): boolean {
   let p = 0;
   let t = 0;
   let afterWildcard = -1;

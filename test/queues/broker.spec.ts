@@ -133,6 +133,19 @@ describe('BullMQ on a standalone broker', () => {
     expect(await reports.getWaitingCount()).toBe(2);
   });
 
+  it('lets a token name any queue that BullMQ allows', async () => {
+    const scopes = ['queue:{email-queue}', 'queue:{tenant-*}', 'queue:메일 발송', 'queue:{app}:a/b'];
+    const config = JSON.stringify({ mmmq: { auth: { tokens: [tokenSettings('app', scopes)] } } });
+    const { url } = await brokers.start({ cwd: await newDirectory(), config });
+    const connection = mmmqConnection({ url, token: 'secret-of-app' });
+    const add = (name: string, prefix = 'bull') => kept(new Queue(name, { connection, prefix })).add('x', {});
+    await Promise.all([add('{email-queue}'), add('{tenant-7}'), add('메일 발송'), add('a/b', '{app}')]);
+    for (const name of ['email-queue', '{email-queue}2', 'tenant-7', 'a/b'])
+      await expect(add(name)).rejects.toThrow('may not use the queue');
+    const headers = { authorization: 'Bearer secret-of-app' };
+    expect((await fetch(`${url}/queues/{email-queue}/jobs/1`, { headers })).status).toBe(200);
+  });
+
   it('says why a broker serves no queues', async () => {
     const { url } = await brokers.start({ cwd: await newDirectory(), env: { MMMQ_BROKER_QUEUES_SERVE: 'false' } });
     const queue = kept(new Queue('mail', { connection: mmmqConnection({ url }) }));

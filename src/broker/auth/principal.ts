@@ -3,6 +3,7 @@ import {
   DEFAULT_QUEUE_PREFIX,
   PUBLISH_SCOPE_PREFIX,
   QUEUE_SCOPE_PREFIX,
+  queueMatcher,
   splitQueueName,
   TopicPattern,
   type AdminScope,
@@ -14,7 +15,7 @@ import type { TokenBucket } from './token-bucket.js';
 export class Principal {
   private readonly level: number;
   private readonly patterns: readonly TopicPattern[];
-  private readonly queuePatterns: readonly (readonly [prefix: string, names: TopicPattern])[];
+  private readonly queuePatterns: readonly (readonly [prefix: string, matches: (name: string) => boolean])[];
   /** Most publishes go to the same topic as the previous one. */
   private lastAllowedTopic: string | undefined;
 
@@ -31,16 +32,13 @@ export class Principal {
     this.queuePatterns = scopes
       .filter((scope) => scope.startsWith(QUEUE_SCOPE_PREFIX))
       .map((scope) => splitQueueName(scope.slice(QUEUE_SCOPE_PREFIX.length)))
-      .map(([prefix = DEFAULT_QUEUE_PREFIX, names]) => [prefix, TopicPattern.of(names)]);
+      .map(([prefix = DEFAULT_QUEUE_PREFIX, names]) => [prefix, queueMatcher(names)]);
   }
 
   /** @param queue with its prefix, as in `bull:mail` */
   mayUseQueue(queue: string): boolean {
     const [prefix, name] = splitQueueName(queue);
-    // As a topic pattern, `**` would leave out the names that start with `dlq.`.
-    return this.queuePatterns.some(
-      ([allowed, names]) => (allowed === '*' || allowed === prefix) && (names.pattern === '**' || names.matches(name)),
-    );
+    return this.queuePatterns.some(([allowed, matches]) => (allowed === '*' || allowed === prefix) && matches(name));
   }
 
   /**
