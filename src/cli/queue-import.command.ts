@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import type { QueueReport } from '../bullmq/import/index.js';
+import type { ImportReport, QueueReport } from '../bullmq/import/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
 import { CommandError, type Shell, tokenOf } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
@@ -50,7 +50,7 @@ export function addQueueImportCommand(
       if (options.dir !== undefined && (await fileSystem.list(options.dir).catch(() => [])).length === 0)
         terminal.note(`mmmq: importing into the new data directory ${escapeControls(resolve(options.dir))}`);
       const { importFromRedis } = await import('../bullmq/import/index.js');
-      const reports = await importFromRedis({
+      const report = await importFromRedis({
         redisUrl,
         prefix: options.prefix,
         names,
@@ -59,10 +59,9 @@ export function addQueueImportCommand(
         progress: progressOf(terminal, shell),
         warn: (message) => terminal.note(`mmmq: ${escapeControls(message)}`),
       }).finally(() => shell.bar.hide());
-      const isComplete = reports.every(({ problems }) => problems.length === 0);
-      const lines = [...reports.flatMap(linesOf), conclusionOf(isComplete, options.finish)];
-      await terminal.print(options.json ? formatJson({ isComplete, queues: reports }, 2) : formatLines(lines));
-      setExitCode(isComplete ? ExitCode.OK : ExitCode.FINDINGS);
+      const lines = [...report.queues.flatMap(linesOf), ...remarksOf(report), conclusionOf(report, options.finish)];
+      await terminal.print(options.json ? formatJson(report, 2) : formatLines(lines));
+      setExitCode(report.isComplete ? ExitCode.OK : ExitCode.FINDINGS);
     });
 }
 
@@ -90,7 +89,7 @@ function progressOf(terminal: Terminal, shell: Shell): (done: number, total: num
 }
 
 function linesOf(report: QueueReport): string[] {
-  const { name, copied, renamed, updated, kept, vanished, notCopied, schedulers, problems } = report;
+  const { name, copied, renamed, updated, kept, vanished, notCopied, schedulers } = report;
   const counts = [
     [renamed, 'copied as redis-<id> because their ids were taken'],
     [updated, 'updated'],
@@ -99,10 +98,19 @@ function linesOf(report: QueueReport): string[] {
     [notCopied, 'not copied'],
   ] as const;
   const others = counts.flatMap(([count, what]) => (count > 0 ? [`, ${count} ${what}`] : [])).join('');
-  return [`${name}: ${copied} copied${others}; schedulers: ${schedulers}`, ...problems.map((line) => `  ${line}`)];
+  return [
+    `${name}: ${copied} copied${others}; schedulers: ${schedulers}`,
+    ...remarksOf(report).map((line) => `  ${line}`),
+  ];
 }
 
-function conclusionOf(isComplete: boolean, isLast: boolean): string {
-  if (!isComplete) return 'The import is not complete. Solve the problems above, and run it again.';
-  return isLast ? 'The import is complete, and the queues are closed to imports.' : 'The import is complete.';
+function remarksOf({ problems, notes }: ImportReport | QueueReport): string[] {
+  return [...problems, ...notes.map((note) => `note: ${note}`)];
+}
+
+function conclusionOf(report: ImportReport, isLast: boolean): string {
+  if (!report.isComplete) return 'The import is not complete. Solve the problems above, and run it again.';
+  const hasNotes = [report, ...report.queues].some(({ notes }) => notes.length > 0);
+  const closed = isLast ? ', and the queues are closed to imports' : '';
+  return `The import is complete${closed}${hasNotes ? '; see the notes above' : ''}.`;
 }

@@ -1,12 +1,13 @@
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import { FlowProducer, type Job, type JobState, Queue, type QueueOptions, Worker } from 'bullmq';
-import { Redis } from 'ioredis';
+import { Cluster, Redis } from 'ioredis';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { runCommandLine } from '../../src/cli/command-line.js';
 import { NodeFileSystem } from '../../src/common/file-system/index.js';
 import { NO_PROGRESS } from '../../src/engines/file/offline/index.js';
 import { brokerProcesses } from '../support/broker-process.js';
+import { freePort } from '../support/free-port.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
@@ -28,8 +29,8 @@ beforeAll(async () => {
   redis = await startRedis();
   admin = new Redis(redis.connection);
   // Every import runs as a user who cannot write.
-  await admin.call('ACL', 'SETUSER', 'reader', 'on', `>${PASSWORD}`, '~*', '+@read', '+@connection', '+@transaction');
-  await admin.call('ACL', 'SETUSER', 'reader', '+info');
+  await admin.call('ACL', 'SETUSER', 'reader', 'on', `>${PASSWORD}`, '~*', '+@read', '+@connection');
+  await admin.call('ACL', 'SETUSER', 'only-reader', 'on', `>${PASSWORD}`, '~bull:*', '+@read');
 });
 afterAll(async () => {
   admin.disconnect();
@@ -41,6 +42,10 @@ beforeEach(async () => {
 });
 
 const urlOf = (password = PASSWORD) => `redis://reader:${password}@127.0.0.1:${redis.connection.port}`;
+const asOnlyReader = ({ connection } = redis) => [
+  '--redis',
+  `redis://only-reader:${PASSWORD}@127.0.0.1:${connection.port}`,
+];
 const onRedis = (): QueueOptions => ({ connection: redis.connection });
 const onMmmq = (): QueueOptions => ({ connection: mmmqConnection({ dir }) });
 const start = (...words: string[]) =>
@@ -188,7 +193,7 @@ describe('mmmq queues import', () => {
     expect(await imported()).toMatch(/1 copied, 1 updated, 3 left as they are in mmmq, 1 marked as failed/);
     expect(await work('mail', onMmmq(), 9)).toEqual(['open', 'late']);
     expect(await imported('--finish')).toContain('closed to imports');
-    expect(await imported()).toContain('skipped');
+    expect(await imported()).toMatch(/skipped[^]*see the notes/);
     expect(await work('mail', onMmmq(), 9)).toEqual([]);
   });
 
@@ -257,6 +262,121 @@ describe('mmmq queues import', () => {
     expect(code).toBe(1);
     const jobs = await using('mail', onMmmq(), (queue) => queue.getWaiting());
     expect(jobs.map(({ id, name }) => `${id} ${name}`)).toEqual(['1 own', 'redis-1 first', '3 last']);
+  });
+
+  it('works for a user who may only read, and says that it could not list the workers', async () => {
+    await (await keep(new Queue('mail', onRedis())).add('welcome', {})).log('one');
+    // A worker that has just stopped is no problem.
+    await using('mail', onRedis(), async () => {
+      const worker = new Worker('mail', null, { ...onRedis(), stalledInterval: 500 });
+      await worker.startStalledCheckTimer();
+      await until(async () => (await admin.exists('bull:mail:stalled-check')) === 1);
+      await worker.close();
+    });
+    expect(await imported(...asOnlyReader())).toMatch(/mail: 1 copied[^]*cannot list the workers[^]*see the notes/);
+    expect(await using('mail', onMmmq(), (queue) => queue.getJobLogs('1'))).toMatchObject({ logs: ['one'] });
+  });
+
+  it.each(['a user who may only read', 'a replica'])('finds an idle worker through %s', async (way) => {
+    await keep(new Queue('mail', onRedis())).add('later', {}, { delay: HOUR_MS });
+    keep(new Worker('mail', async () => undefined, { ...onRedis(), stalledInterval: 500 }));
+    await until(async () => (await admin.exists('bull:mail:stalled-check')) === 1);
+    let source = asOnlyReader();
+    if (way === 'a replica') {
+      await admin.config('SET', 'repl-diskless-sync-delay', '0');
+      const files = ['--dir', await newDirectory()];
+      const replica = await startRedis('--replicaof', '127.0.0.1', String(redis.connection.port), ...files);
+      keep({ close: () => replica.stop() });
+      await until(async () => /state=online,offset=[1-9]/.test(await admin.info('replication')));
+      source = ['--redis', `redis://127.0.0.1:${replica.connection.port}`];
+    }
+    const { code, text } = await command('--dir', dir, ...source);
+    expect(text).toMatch(/a worker is running on Redis[^]*not complete/);
+    expect(code).toBe(1);
+  });
+
+  it('does not convert a repeatable job of BullMQ 5, which would run next to its scheduler', async () => {
+    const [key, pattern] = ['0f3a9c4b5d6e7f8091a2b3c4d5e6f708', '0 3 * * *'];
+    // BullMQ 5 stores it like a scheduler, under a hash and without a count of iterations.
+    await keep(new Queue('mail', onRedis())).upsertJobScheduler(key, { pattern }, { name: 'digest' });
+    await admin.hdel(`bull:mail:repeat:${key}`, 'ic');
+    const { code, text } = await command('--dir', dir);
+    expect(text).toMatch(/repeatable job digest \(0 3 \* \* \*\).*not copied.*upsertJobScheduler/);
+    expect(code).toBe(1);
+    await using('mail', onMmmq(), (queue) => queue.upsertJobScheduler('daily', { pattern }, { name: 'digest' }));
+    expect(await imported()).toContain('the scheduler daily replaces it');
+    const { jobs, schedulers } = await using('mail', onMmmq(), contentOf);
+    expect([jobs.map(({ repeatJobKey }) => repeatJobKey), schedulers.length]).toEqual([['daily'], 1]);
+  });
+
+  it('reports the queues, prefixes and jobs that it leaves behind, also as JSON', async () => {
+    const mail = keep(new Queue('mail', onRedis()));
+    const deduplication = { id: 'digest', keepLastIfActive: true };
+    await mail.add('running', {}, { deduplication });
+    await work('mail', onRedis(), 1, async () => undefined);
+    await mail.add('held', {}, { deduplication });
+    await admin.lpush('bull:mail:wait', 'evicted');
+    await keep(new Queue('video', onRedis())).add('encode', {});
+    await keep(new Queue('mail', { ...onRedis(), prefix: '{shop}' })).add('welcome', {});
+    await admin.set('user:7:meta', 'of another program');
+    const { code, text } = await command('mail', '--dir', dir, '--json');
+    expect(JSON.parse(text.slice(0, text.lastIndexOf('\n}') + 2))).toMatchObject({
+      isComplete: false,
+      notes: [expect.stringMatching(/not imported: video$/), expect.stringMatching(/--prefix: \{shop\}$/)],
+      queues: [
+        {
+          copied: 1,
+          notCopied: 1,
+          problems: [expect.stringContaining('keepLastIfActive')],
+          notes: [expect.stringContaining('active in Redis (1)'), expect.stringContaining('no data in Redis (1)')],
+        },
+      ],
+    });
+    expect(code).toBe(1);
+  });
+
+  it('reads every node of a Redis Cluster, and is not complete without one', async () => {
+    const nodes: { server: LocalRedis; client: Redis; busPort: number }[] = [];
+    for (const slots of [
+      [0, 8_191],
+      [8_192, 16_383],
+    ]) {
+      const busPort = await freePort();
+      const options = ['--cluster-enabled', 'yes', '--cluster-port', String(busPort), '--dir', await newDirectory()];
+      const server = await startRedis(...options);
+      const client = new Redis(server.connection);
+      keep({ close: () => (client.disconnect(), server.stop()) });
+      await client.call('ACL', 'SETUSER', 'only-reader', 'on', `>${PASSWORD}`, '~bull:*', '+@read');
+      await client.call('CLUSTER', 'ADDSLOTSRANGE', ...slots);
+      nodes.push({ server, client, busPort });
+    }
+    const [first, second] = nodes;
+    await first.client.call('CLUSTER', 'MEET', '127.0.0.1', second.server.connection.port, second.busPort);
+    for (const { client } of nodes) await until(async () => (await client.cluster('INFO')).includes('state:ok'));
+    const cluster = new Cluster([first.server.connection]);
+    keep({ close: async () => cluster.disconnect() });
+    // The first node has {b} and {c}, and the second {a} and {d}.
+    const names = ['{a}', '{b}', '{c}', '{d}'];
+    for (const name of names)
+      await using(name, { connection: cluster }, (queue) => queue.add('job', {}, { deduplication: { id: 'open' } }));
+    const reader = asOnlyReader(first.server);
+
+    expect(await command('--dir', dir, ...reader)).toEqual({
+      code: 1,
+      text: expect.stringMatching(/\{c\}: 1 copied[^]*one node of a Redis Cluster.*cluster\|slots[^]*not complete/),
+    });
+    expect((await command('{b}', '--dir', dir, ...reader)).code).toBe(0);
+    expect((await command('{a}', '--dir', dir, ...reader)).text).toMatch(/no queue "\{a\}".*Redis Cluster/);
+    await first.client.call('ACL', 'SETUSER', 'only-reader', '+cluster|slots');
+    await second.client.call('ACL', 'SETUSER', 'only-reader', 'off');
+    expect(await command('--dir', dir, ...reader)).toEqual({
+      code: 1,
+      text: expect.stringContaining(`cannot connect to Redis at 127.0.0.1:${second.server.connection.port}`),
+    });
+    await second.client.call('ACL', 'SETUSER', 'only-reader', 'on');
+    await imported(...reader);
+    for (const name of names)
+      expect(await using(name, onMmmq(), contentOf)).toMatchObject({ jobs: [{ id: '1' }], keys: ['1', null] });
   });
 
   it.each<[() => string[], RegExp]>([

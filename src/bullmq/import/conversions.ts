@@ -43,7 +43,7 @@ export function importedJobOf(found: RedisJob, list: RedisList, score: number, p
   return { ...fields, digest: createHash('sha256').update(JSON.stringify(fields)).digest('base64url').slice(0, 11) };
 }
 
-/** @param nextData of its next job. A repeatable job of BullMQ 5 has its data only there. */
+/** @param nextData of its next job, for a scheduler that stores no data */
 export function importedSchedulerOf(
   id: string,
   nextAt: number,

@@ -4,6 +4,9 @@ import { Session } from '../session.js';
 import { type ImportObserver, QueueImport, type QueueReport } from './queue-import.js';
 import { RedisSource } from './redis.source.js';
 
+const MAX_NAMES = 20;
+const OTHER_PREFIXES = 'queues with other prefixes need a run with --prefix';
+
 export interface ImportOptions extends ImportObserver {
   readonly redisUrl: string;
   readonly prefix: string;
@@ -15,17 +18,39 @@ export interface ImportOptions extends ImportObserver {
   readonly isLast: boolean;
 }
 
-export async function importFromRedis(options: ImportOptions): Promise<QueueReport[]> {
+export interface ImportReport {
+  readonly isComplete: boolean;
+  /** Why Redis may have queues that the import could not see. */
+  readonly problems: readonly string[];
+  /** The queues that were left out. */
+  readonly notes: readonly string[];
+  readonly queues: readonly QueueReport[];
+}
+
+export async function importFromRedis(options: ImportOptions): Promise<ImportReport> {
   const settings = connectionSettings(options.connection, 'the target of the import');
   const source = await RedisSource.connect(options.redisUrl, options.prefix);
   let session: Session | undefined;
   try {
-    const names = chosen(options, await source.queueNames());
+    const found = await source.queueNames();
+    const prefixes = await source.otherPrefixes();
+    const names = chosen(options, found, prefixes, source.unseen);
     session = new Session(settings, { queue: `${options.prefix}:${names[0]}`, name: '', isWorker: false });
     const copy = new QueueImport(source, session.call, options);
-    const reports = await copy.run(names);
-    if (options.isLast && reports.every(({ problems }) => problems.length === 0)) await copy.end(names);
-    return reports;
+    const queues = await copy.run(names);
+    // The queues that were named have all been found.
+    const problems = options.names.length > 0 ? [] : source.unseen;
+    const isComplete = problems.length === 0 && queues.every((queue) => queue.problems.length === 0);
+    if (options.isLast && isComplete) await copy.end(names);
+    const notes = [
+      ...listed('queues that were skipped, because their import was ended with --finish', copy.ended),
+      ...listed(
+        'queues that were not named, and so not imported',
+        found.filter((name) => !names.includes(name)),
+      ),
+      ...listed(OTHER_PREFIXES, prefixes),
+    ];
+    return { isComplete, problems, notes, queues };
   } catch (error) {
     if (error instanceof MmmqError) throw error;
     throw new MmmqError(ErrorCode.IO, `the import stopped: ${errorMessage(error)}; run it again to continue`);
@@ -35,13 +60,23 @@ export async function importFromRedis(options: ImportOptions): Promise<QueueRepo
   }
 }
 
-function chosen({ names, prefix }: ImportOptions, found: readonly string[]): readonly string[] {
+function chosen(
+  { names, prefix }: ImportOptions,
+  found: readonly string[],
+  prefixes: readonly string[],
+  unseen: readonly string[],
+): readonly string[] {
   const unknown = names.find((name) => !found.includes(name));
   if (found.length > 0 && unknown === undefined) return names.length > 0 ? [...new Set(names)] : found;
-  throw new MmmqError(
-    ErrorCode.INVALID_VALUE,
+  const problem =
     found.length === 0
       ? `Redis has no queue with the prefix "${prefix}"; check --prefix and the database in the URL`
-      : `Redis has no queue "${unknown}"; it has ${found.slice(0, 20).join(', ')}`,
-  );
+      : `Redis has no queue "${unknown}"; it has ${found.slice(0, MAX_NAMES).join(', ')}`;
+  throw new MmmqError(ErrorCode.INVALID_VALUE, [problem, ...listed(OTHER_PREFIXES, prefixes), ...unseen].join('; '));
+}
+
+/** One line, or none if there are no names. */
+function listed(title: string, names: readonly string[]): string[] {
+  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : '';
+  return names.length === 0 ? [] : [`${title}: ${names.slice(0, MAX_NAMES).join(', ')}${more}`];
 }

@@ -1,7 +1,8 @@
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
-import type { ImportedJob, ImportOutcome, QueueCall } from '../../queues/store/index.js';
+import { type ImportedJob, type ImportOutcome, isTooLarge, type QueueCall } from '../../queues/store/index.js';
 import { importedJobOf, importedSchedulerOf } from './conversions.js';
 import type { RedisList, RedisQueue, RedisSource } from './redis.source.js';
+import { lastCheckOf, type StalledCheck, workerProblemOf } from './worker-check.js';
 
 /** An active job was at the front of its queue, and returns there. */
 const OTHER_LISTS: readonly RedisList[] = ['active', 'wait', 'paused', 'prioritized', 'delayed', 'failed', 'completed'];
@@ -10,7 +11,12 @@ const SETTINGS = ['paused', 'concurrency', 'max', 'duration', 'opts.maxLenEvents
 const PAGE_JOBS = 100;
 const CALL_CHARACTERS = 512 * 1024;
 const PAGE_RECEIPTS = 1_000;
-const MAX_PROBLEMS = 20;
+const WORKERS_UNLISTED =
+  'cannot list the workers, so one that is paused or has skipStalledCheck is not noticed; to list them, read the ' +
+  'primary as a user with +client|list';
+const HELD_BACK = 'keepLastIfActive holds it back; let the active job with that id finish on Redis';
+const MAX_LINES = 20;
+const MORE = 'there are more than these';
 
 export interface QueueReport extends Record<Exclude<ImportOutcome, 'conflict'>, number> {
   readonly name: string;
@@ -20,6 +26,8 @@ export interface QueueReport extends Record<Exclude<ImportOutcome, 'conflict'>, 
   schedulers: number;
   /** Why the import of this queue is not complete. */
   readonly problems: string[];
+  /** What was changed, left out or not visible, and need not be solved. */
+  readonly notes: string[];
 }
 
 export interface ImportObserver {
@@ -34,10 +42,18 @@ interface Run {
   readonly version: string;
   /** The next jobs of the schedulers that mmmq runs already. */
   readonly superseded: Set<string>;
+  /** The keys of BullMQ 5's repeatable jobs. */
+  readonly repeatables: Set<string>;
+  /** The ids that are in a list, but have no job. */
+  withoutData: number;
+  /** Set if the workers cannot be listed. */
+  unlisted?: { readonly first: StalledCheck | undefined };
 }
 
 /** Copies queues from Redis. The store decides what a repeat changes, so this class remembers nothing between runs. */
 export class QueueImport {
+  /** The queues whose import was ended by an earlier run. */
+  readonly ended: string[] = [];
   readonly #runs = new Map<string, Run>();
   #done = 0;
   #total = 0;
@@ -56,9 +72,14 @@ export class QueueImport {
       await this.#copySchedulers(run, queue);
       for (const list of OTHER_LISTS) await this.#copyList(run, queue, list);
       await this.#failVanished(run, queue);
+      if (run.withoutData > 0) addNote(run, `ids that have no data in Redis (${run.withoutData}) were left out`);
     });
     await this.#copyDeduplication();
     await this.#forEach(async (run, queue) => {
+      const onWait = (seconds: number): void =>
+        this.observer.warn(`queue ${run.report.name}: waiting up to ${seconds} s to see whether a worker is running`);
+      const problem = run.unlisted && (await workerProblemOf(queue, run.unlisted.first, onWait));
+      if (problem !== undefined) addProblem(run, problem);
       if ((await queue.version()) !== run.version)
         addProblem(run, 'it changed in Redis during the import; stop its producers and workers, and import again');
     });
@@ -79,40 +100,58 @@ export class QueueImport {
   }
 
   async #begin(name: string, queue: RedisQueue): Promise<void> {
-    const warn = (message: string): void => this.observer.warn(`queue ${name}: ${message}`);
     const [target, version] = [this.#targetOf(name), await queue.version()];
     const settings = Object.entries(await queue.settings()).filter(([field]) => SETTINGS.includes(field));
     if (!(await this.call('beginImport', target, Object.fromEntries(settings), await queue.lastId())))
-      return warn('skipped, because its import was ended with --finish');
+      return void this.ended.push(name);
     const counts = { copied: 0, renamed: 0, updated: 0, kept: 0, vanished: 0, notCopied: 0, schedulers: 0 };
-    const run = { target, version, superseded: new Set<string>(), report: { name, ...counts, problems: [] } };
+    const report = { name, ...counts, problems: [], notes: [] };
+    const run: Run = { target, version, superseded: new Set(), repeatables: new Set(), withoutData: 0, report };
     this.#runs.set(target, run);
     for (const list of ['waiting-children', ...OTHER_LISTS] as const) this.#total += await queue.count(list);
     const [workers, active] = [await queue.workerCount(), await queue.count('active')];
-    if (workers > 0)
+    if (workers === undefined) {
+      run.unlisted = { first: await lastCheckOf(queue) };
+      addNote(run, WORKERS_UNLISTED);
+    } else if (workers > 0)
       addProblem(
         run,
         `workers are connected to Redis (${workers}), so jobs may run twice; stop them, and import again`,
       );
-    for (const problem of run.report.problems) warn(problem);
-    if (active > 0) warn(`jobs are active in Redis (${active}); they are copied as waiting, and start again`);
-    if (settings.some(([field]) => field === 'paused')) warn('it is paused in Redis; resume it on mmmq');
+    for (const problem of run.report.problems) this.observer.warn(`queue ${name}: ${problem}`);
+    if (active > 0) addNote(run, `jobs are active in Redis (${active}); they are copied as waiting, and start again`);
+    if (settings.some(([field]) => field === 'paused')) addNote(run, 'it is paused in Redis; resume it on mmmq');
   }
 
   async #copySchedulers(run: Run, queue: RedisQueue): Promise<void> {
+    let successors: Map<string, string> | undefined;
     for await (const page of pagesOf(queue, 'repeat'))
       for (const [id, nextAt] of page) {
         const nextId = `repeat:${id}:${nextAt}`;
         const fields = await queue.scheduler(id);
-        if ((fields['pattern'] ?? fields['every']) === undefined) {
-          addProblem(run, `the repeatable job ${id} has an old format; replace it with upsertJobScheduler`);
+        // Only a job scheduler has a count of iterations or a template.
+        if ((fields['ic'] ?? fields['data'] ?? fields['opts']) === undefined) {
+          leaveOutRepeatable(run, id, fields, (successors ??= await this.#ownSchedulers(run, queue)));
           continue;
         }
         const [next, options] = [await queue.job(nextId), this.source.optionsOf(fields['opts'])];
         const scheduler = importedSchedulerOf(id, nextAt, fields, next?.json.data, options);
         if (await this.call('importScheduler', run.target, scheduler)) run.report.schedulers += 1;
-        else run.superseded.add(nextId);
+        else {
+          run.superseded.add(nextId);
+          addNote(run, `the scheduler ${id} stays as it is in mmmq, where it has run, changed or been removed`);
+        }
       }
+  }
+
+  /** The job names of the schedulers in mmmq that are no copies, by id. */
+  async #ownSchedulers({ target }: Run, queue: RedisQueue): Promise<Map<string, string>> {
+    const names = new Map<string, string>();
+    for (const [id] of await this.call('listSchedulers', target, 0, -1, true)) {
+      const [here, there] = await Promise.all([this.call('getScheduler', target, id), queue.scheduler(id)]);
+      if (here !== undefined && there['ic'] === undefined) names.set(id, here.name);
+    }
+    return names;
   }
 
   async #copyList(run: Run, queue: RedisQueue, list: RedisList): Promise<void> {
@@ -137,7 +176,11 @@ export class QueueImport {
     if (run.superseded.has(id)) return ((run.report.kept += 1), []);
     try {
       const found = await queue.job(id);
-      if (found === undefined) return [];
+      if (found === undefined) return ((run.withoutData += 1), []);
+      const { repeatJobKey = '', attemptsStarted, attemptsMade } = found.json;
+      // The next run of a repeatable job, which is reported already.
+      if (list === 'delayed' && !attemptsStarted && !attemptsMade && run.repeatables.has(repeatJobKey))
+        return ((run.report.notCopied += 1), []);
       const job = importedJobOf(found, list, score, this.source.prefix);
       const relatives = [job.job.parent, ...job.children.filter(({ state }) => state === 'pending')];
       const absent = relatives.find((link) => link !== undefined && !this.#runs.has(link.queue));
@@ -192,11 +235,13 @@ export class QueueImport {
   async #copyDeduplication(): Promise<void> {
     for await (const page of this.source.deduplicationKeys())
       for (const name of new Set(page.map(({ queue }) => queue))) {
-        if (!this.#runs.has(this.#targetOf(name))) continue;
-        const keys = page.flatMap(({ queue, key, jobId, ttlMs }) =>
-          queue === name ? [[key, jobId, ttlMs] as const] : [],
-        );
-        await this.call('importKeys', this.#targetOf(name), keys);
+        const run = this.#runs.get(this.#targetOf(name));
+        if (run === undefined) continue;
+        const keys: [string, string, number][] = [];
+        for (const { key, jobId, ttlMs } of page.filter(({ queue }) => queue === name))
+          if (jobId !== undefined) keys.push([key, jobId, ttlMs]);
+          else leaveOut(run, `with the deduplication id ${key}`, HELD_BACK);
+        await this.call('importKeys', run.target, keys);
       }
   }
 }
@@ -211,6 +256,7 @@ async function* pagesOf(queue: RedisQueue, list: RedisList | 'repeat'): AsyncGen
 
 /** The limit of all jobs would reject every later job too. */
 function isAboutOneJob(error: unknown): boolean {
+  if (isTooLarge(error)) return true;
   if (!(error instanceof MmmqError) || error.message.includes('maxJobs')) return false;
   return error.code === ErrorCode.QUEUE_LIMIT || error.code === ErrorCode.INVALID_VALUE;
 }
@@ -220,6 +266,37 @@ function leaveOut(run: Run, id: string, reason: string): void {
   addProblem(run, `job ${id} was not copied: ${reason}`);
 }
 
-function addProblem({ report: { problems } }: Run, problem: string): void {
-  if (problems.length < MAX_PROBLEMS && !problems.includes(problem)) problems.push(problem);
+/**
+ * BullMQ 6 has no repeatable jobs, so the application upserts a scheduler in the place of each. A copy would run next
+ * to that scheduler, because its id differs.
+ * @param successors each replaces one repeatable job, and is then deleted
+ */
+function leaveOutRepeatable(
+  run: Run,
+  key: string,
+  fields: Readonly<Record<string, string>>,
+  successors: Map<string, string>,
+): void {
+  run.repeatables.add(key);
+  // The oldest format has no fields. Its key is `name:id:endDate:tz:pattern`.
+  const { name = key.split(':')[0], pattern, every } = fields;
+  const schedule = pattern ?? (every === undefined ? key : `every ${every} ms`);
+  const fact = `the repeatable job ${name} (${schedule}) of BullMQ 5 was not copied`;
+  const successor = successors.has(key) ? key : [...successors].find(([, jobName]) => jobName === name)?.[0];
+  if (successor === undefined)
+    return addProblem(run, `${fact}; call upsertJobScheduler on mmmq with this job name, or remove it in Redis`);
+  successors.delete(successor);
+  addNote(run, `${fact}; the scheduler ${successor} replaces it`);
+}
+
+function addProblem({ report }: Run, problem: string): void {
+  addLine(report.problems, problem);
+}
+
+function addNote({ report }: Run, note: string): void {
+  addLine(report.notes, note);
+}
+
+function addLine(lines: string[], line: string): void {
+  if (lines.length <= MAX_LINES && !lines.includes(line)) lines.push(lines.length < MAX_LINES ? line : MORE);
 }

@@ -1,7 +1,8 @@
 import type { IQueueBackend, Job, JobJson, Queue } from 'bullmq';
 import type { Redis } from 'ioredis';
 import { missingPackage } from '../../common/options/index.js';
-import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
+import { connectNodes, type RedisNodes } from './redis-nodes.js';
 
 /** `paused` holds the waiting jobs of a queue that BullMQ 5 has paused. */
 export type RedisList =
@@ -24,15 +25,25 @@ const NO_CHILDREN: RedisJob['children'] = { pending: [], failed: [], processed: 
 const JOB_EXTRAS = ['logs', 'dependencies', 'unsuccessful', 'processed', 'failed'];
 const PLAIN_LISTS: readonly RedisList[] = ['active', 'wait', 'paused'];
 const SCAN_COUNT = 5_000;
-const TIMEOUT_MS = 60_000;
+
+/** A deduplication key. A `ttlMs` of 0 means none. Without a `jobId`, it holds a job of `keepLastIfActive`. */
+export interface RedisKey {
+  readonly queue: string;
+  readonly key: string;
+  readonly jobId?: string;
+  readonly ttlMs: number;
+}
 
 /**
  * Reads BullMQ's queues of one prefix, and never writes. BullMQ decodes the jobs. Plain commands read what its API
- * hides: the names of queues, due times, the id counter and deduplication keys.
+ * hides: the names of queues, due times, the id counter and deduplication keys. It needs only the ACL category `@read`.
  */
 export class RedisSource {
+  /** On a cluster, BullMQ needs a hash tag, so all keys of a queue are on one node. */
+  readonly #nodeOf = new Map<string, Redis>();
+
   private constructor(
-    private readonly redis: Redis,
+    private readonly nodes: RedisNodes,
     private readonly bullmq: { readonly Queue: typeof Queue; readonly Job: typeof Job },
     readonly prefix: string,
   ) {}
@@ -51,33 +62,46 @@ export class RedisSource {
     const bullmq = await import('bullmq').catch(missing('bullmq'));
     const ioredis = await import('ioredis').catch(missing('ioredis'));
     if (typeof bullmq.setDefaultBackendFactory !== 'function') missing('bullmq 6')(undefined);
-    const redis = new ioredis.Redis(url, { lazyConnect: true, retryStrategy: () => null, commandTimeout: TIMEOUT_MS });
-    // `connect` says only that the connection is closed, and ignores a database that does not exist.
-    let failure: unknown;
-    redis.on('error', (error) => (failure ??= error));
-    await redis.connect().catch((error: unknown) => (failure ??= error));
-    if (failure === undefined) return new RedisSource(redis, bullmq, prefix);
-    redis.disconnect();
-    throw new MmmqError(ErrorCode.IO, `cannot connect to Redis at ${new URL(url).host}: ${errorMessage(failure)}`);
+    return new RedisSource(await connectNodes(ioredis.Redis, new URL(url), prefix), bullmq, prefix);
+  }
+
+  /** Why there may be more queues than {@link queueNames} finds. */
+  get unseen(): readonly string[] {
+    return this.nodes.unseen;
   }
 
   async queueNames(): Promise<string[]> {
-    const names = new Set<string>();
     // A queue that only a FlowProducer has used may have no settings.
     for (const suffix of ['meta', 'id'])
-      for await (const keys of this.#scan(`*:${suffix}`))
-        for (const [name, ...rest] of keys) if (rest.length === 1) names.add(name as string);
-    return [...names].toSorted();
+      for await (const [redis, keys] of this.#scanPrefix(`*:${suffix}`))
+        for (const [name, ...rest] of keys) if (rest.length === 1) this.#nodeOf.set(name as string, redis);
+    return [...this.#nodeOf.keys()].toSorted();
   }
 
-  /** The keys of all queues, a page at a time. A `ttlMs` of 0 means none. */
-  async *deduplicationKeys(): AsyncGenerator<{ queue: string; key: string; jobId: string; ttlMs: number }[]> {
-    for await (const page of this.#scan('*:de:*')) {
-      const reads = page.map(async ([queue = '', kind, ...rest]) => {
+  /** The prefixes of the other queues that this user may read. */
+  async otherPrefixes(): Promise<string[]> {
+    const prefixes = new Set<string>();
+    for await (const [redis, keys] of this.#scan('*:*:meta')) {
+      const reads = keys.map(async (key) => {
+        const prefix = key.split(':').slice(0, -2).join(':');
+        if (prefix === this.prefix || prefixes.has(prefix)) return;
+        // The key of another program may have any type.
+        if ((await redis.hexists(key, 'opts.maxLenEvents').catch(() => 0)) === 1) prefixes.add(prefix);
+      });
+      await Promise.all(reads);
+    }
+    return [...prefixes].toSorted();
+  }
+
+  /** The keys of all queues, a page at a time. */
+  async *deduplicationKeys(): AsyncGenerator<RedisKey[]> {
+    for await (const [redis, page] of this.#scanPrefix('*:d[en]:*')) {
+      const reads = page.map(async ([queue = '', kind, ...rest]): Promise<RedisKey[]> => {
         const key = rest.join(':');
         const full = `${this.prefix}:${queue}:de:${key}`;
-        if (kind !== 'de' || (await this.redis.type(full)) !== 'string') return [];
-        const [jobId, ttlMs] = await Promise.all([this.redis.get(full), this.redis.pttl(full)]);
+        if (kind === 'dn') return [{ queue, key, ttlMs: 0 }];
+        if (kind !== 'de' || (await redis.type(full)) !== 'string') return [];
+        const [jobId, ttlMs] = await Promise.all([redis.get(full), redis.pttl(full)]);
         return jobId === null || ttlMs === -2 || ttlMs === 0 ? [] : [{ queue, key, jobId, ttlMs: Math.max(0, ttlMs) }];
       });
       yield (await Promise.all(reads)).flat();
@@ -89,29 +113,35 @@ export class RedisSource {
     return this.bullmq.Job.optsFromJSON(stored);
   }
 
-  /** Runs work with a queue open. */
+  /** Runs work with a queue open. @param name one of {@link queueNames} */
   async with<Result>(name: string, work: (queue: RedisQueue) => Promise<Result>): Promise<Result> {
+    const redis = this.#nodeOf.get(name) as Redis;
     // Otherwise the constructor writes the queue's settings.
-    const options = { connection: this.redis, prefix: this.prefix, skipMetasUpdate: true, skipVersionCheck: true };
+    const options = { connection: redis, prefix: this.prefix, skipMetasUpdate: true, skipVersionCheck: true };
     const queue = new this.bullmq.Queue(name, options);
     // A failed call rejects too.
     queue.on('error', () => undefined);
     try {
-      return await work(new RedisQueue(this.redis, queue));
+      return await work(new RedisQueue(redis, queue));
     } finally {
       await queue.close().catch(() => undefined);
     }
   }
 
   close(): void {
-    this.redis.disconnect();
+    for (const redis of this.nodes.connections) redis.disconnect();
   }
 
   /** Yields the parts of each key after the prefix. A queue's name has no colon. */
-  async *#scan(pattern: string): AsyncGenerator<string[][]> {
-    const match = `${this.prefix.replace(/[\\*?[\]]/g, '\\$&')}:${pattern}`;
-    for await (const keys of this.redis.scanStream({ match, count: SCAN_COUNT }) as AsyncIterable<string[]>)
-      yield keys.map((key) => key.slice(this.prefix.length + 1).split(':'));
+  async *#scanPrefix(pattern: string): AsyncGenerator<[Redis, string[][]]> {
+    for await (const [redis, keys] of this.#scan(`${this.prefix.replace(/[\\*?[\]]/g, '\\$&')}:${pattern}`))
+      yield [redis, keys.map((key) => key.slice(this.prefix.length + 1).split(':'))];
+  }
+
+  async *#scan(match: string): AsyncGenerator<[Redis, string[]]> {
+    for (const redis of this.nodes.connections)
+      for await (const keys of redis.scanStream({ match, count: SCAN_COUNT }) as AsyncIterable<string[]>)
+        yield [redis, keys];
   }
 }
 
@@ -139,10 +169,18 @@ export class RedisQueue {
     return newest?.[0] ?? '';
   }
 
-  /** 0 if Redis does not list its clients to this user. */
-  async workerCount(): Promise<number> {
-    const workers = await this.queue.getWorkers().catch(() => []);
-    return workers.filter((worker) => 'addr' in worker).length;
+  /** Undefined if Redis does not list its clients to this user, or is a replica, to which no worker connects. */
+  async workerCount(): Promise<number | undefined> {
+    const [clients] = await this.#backend.getClientList().catch(() => []);
+    if (clients === undefined || / flags=\w*M/.test(clients)) return undefined;
+    return (await this.queue.getWorkers()).length;
+  }
+
+  /** The last check for stalled jobs. It expires after `stalledInterval`, and a running worker then renews it. */
+  async stalledCheck(): Promise<{ at: string; ttlMs: number } | undefined> {
+    const key = this.queue.toKey('stalled-check');
+    const [at, ttlMs] = await Promise.all([this.redis.get(key), this.redis.pttl(key)]);
+    return at === null ? undefined : { at, ttlMs: Math.max(0, ttlMs) };
   }
 
   count(list: RedisList): Promise<number> {
@@ -169,7 +207,8 @@ export class RedisQueue {
     const [json, extras] = await Promise.all([backend.getJobData(id), this.redis.exists(extraKeys)]);
     if (json === undefined) return undefined;
     if (extras === 0) return { id, json, logs: [], children: NO_CHILDREN };
-    const { logs } = await backend.getJobLogs(id, 0, -1, true);
+    // BullMQ would read them in a transaction, which needs another permission.
+    const logs = await this.redis.lrange(this.queue.toKey(`${id}:logs`), 0, -1);
     const { unprocessed = [], failed = [], ignored = {} } = await backend.getDependencies(id, {});
     // Unparsed, and read last, so a child that finishes meanwhile is not missed.
     const processed = await backend.getProcessedChildrenValues(id);

@@ -10,9 +10,9 @@ export interface LocalRedis {
 }
 
 /** Starts a Redis on loopback that stores nothing on disk. */
-export async function startRedis(): Promise<LocalRedis> {
+export async function startRedis(...options: string[]): Promise<LocalRedis> {
   const port = await freePort();
-  const words = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', tmpdir()];
+  const words = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', tmpdir(), ...options];
   const child = spawn('redis-server', words, { stdio: ['ignore', 'pipe', 'inherit'] });
   await new Promise<void>((resolve, reject) => {
     let output = '';
