@@ -5,6 +5,7 @@ import { NO_PROGRESS, pluralize, type Progress } from '../engines/file/offline/i
 import type { FileSystem } from '../common/file-system/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson, formatLines } from './format-lines.js';
+import { censusLine, jobLines } from './job-damage.js';
 import type { Terminal } from './terminal.js';
 
 interface MigrateOptions {
@@ -50,7 +51,8 @@ export function addMigrateCommand(
         warn,
       });
       await terminal.print(json ? formatJson(report, 2) : formatLines([...linesOf(report), ...jobLinesOf(report)]));
-      setExitCode((report.moved?.corrupt ?? 0) > 0 ? ExitCode.FINDINGS : ExitCode.OK);
+      const isDamaged = (report.moved?.corrupt ?? 0) > 0 || report.jobDamage !== undefined;
+      setExitCode(isDamaged ? ExitCode.FINDINGS : ExitCode.OK);
     });
 }
 
@@ -69,11 +71,15 @@ function progressInLines(terminal: Terminal): Progress {
   };
 }
 
-function jobLinesOf({ source, jobs }: MigrationReport): string[] {
+function jobLinesOf({ source, jobs, queues, jobDamage }: MigrationReport): string[] {
   if (jobs === undefined) return [];
-  return jobs === 'copied'
-    ? ['The jobs were moved too. Replace { dir } in their connections with { postgres: { url, schema } }.']
-    : [`This engine cannot hold job queues. Keep ${source}: connections with { dir } go on using the jobs in it.`];
+  return [
+    jobs === 'copied'
+      ? 'The jobs were moved too. Replace { dir } in their connections with { postgres: { url, schema } }.'
+      : `This engine cannot hold job queues. Keep ${source}: connections with { dir } go on using the jobs in it.`,
+    ...(queues === undefined ? [] : [censusLine(queues)]),
+    ...(jobDamage === undefined ? [] : jobLines(jobDamage)),
+  ];
 }
 
 function linesOf({ source, target, moved }: MigrationReport): string[] {

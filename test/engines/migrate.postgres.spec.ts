@@ -79,6 +79,7 @@ describe('mmmq migrate', () => {
     const command = spawn(CLI, { cwd, env, arguments: ['migrate', 'data'] });
     expect((await command.ended()).code).toBe(0);
     expect(command.output).toContain('The jobs were moved too. Replace { dir }');
+    expect(command.output).toContain('9 jobs in 1 queue: 8 waiting, 1 completed');
     const connection = mmmqConnection({ postgres: { url, schema } });
     const queue = new Queue('a', { connection });
     const seen: string[] = [];

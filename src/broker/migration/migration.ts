@@ -13,6 +13,7 @@ import {
 import { CONTROL_LOG } from '../../engines/control/index.js';
 import { DirectoryNotes, MOVED_FILE_NAME, openFileEngine } from '../../engines/file/index.js';
 import { DataDirectory, type Progress } from '../../engines/file/offline/index.js';
+import { type JobReport, jobReportOf } from './job-report.js';
 import { LogCopy } from './log-copy.js';
 import { copyState } from './state-copy.js';
 
@@ -30,7 +31,7 @@ export interface MigrationOptions {
   readonly warn: (message: string) => void;
 }
 
-export interface MigrationReport {
+export interface MigrationReport extends JobReport {
   readonly source: string;
   readonly target: string;
   /** Undefined if an earlier run has already finished. */
@@ -66,10 +67,11 @@ export async function migrate(options: MigrationOptions): Promise<MigrationRepor
     if (isDone) return { ...report, moved: undefined };
     const source = await openFileEngine(fileSystem, rootDir, { log: () => undefined, warn, error: warn });
     try {
+      const jobReport = await jobReportOf(await source.internalLog(QUEUES_LOG));
       const moved = await copy(source, target, await idOf(notes), options);
       await notes.write(MOVED_FILE_NAME, target.description);
       await target.finish();
-      return { ...report, moved };
+      return { ...report, ...jobReport, moved };
     } finally {
       await source.close();
     }

@@ -1,0 +1,33 @@
+import { errorMessage, type LogEntry, MmmqError, type TopicLog } from '../../core/index.js';
+import type { JobCensus, JobDamage } from '../../queues/store/inspection/index.js';
+
+const BATCH = { maxCount: 4_000, maxBytes: 1024 * 1024 };
+
+/** The jobs of the directory, in the fields of `mmmq verify`. */
+export interface JobReport {
+  readonly queues?: JobCensus | { readonly unknown: string };
+  /** Present if corrupt entries have cost anything. */
+  readonly jobDamage?: JobDamage;
+}
+
+/** Replays the log of job queues, if there is one, and changes nothing. */
+export async function jobReportOf(log: TopicLog | undefined): Promise<JobReport> {
+  if (log === undefined) return {};
+  const { inspectJobs } = await import('../../queues/store/inspection/index.js');
+  try {
+    const { census, damage } = await inspectJobs(log.firstOffset, entriesOf(log));
+    const isDamaged = damage.affectedCount + damage.affectedQueues.length + damage.lostChangesAt.length > 0;
+    return { queues: census, ...(isDamaged && { jobDamage: damage }) };
+  } catch (error) {
+    if (!(error instanceof MmmqError)) throw error;
+    return { queues: { unknown: errorMessage(error) } };
+  }
+}
+
+async function* entriesOf(log: TopicLog): AsyncGenerator<LogEntry> {
+  for (let next = log.firstOffset; next < log.nextOffset;) {
+    const entries = await log.read(next, BATCH);
+    yield* entries;
+    next += entries.length;
+  }
+}
