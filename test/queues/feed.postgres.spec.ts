@@ -69,8 +69,8 @@ describe('jobs on PostgreSQL', () => {
       progress: () => undefined,
       warn: () => undefined,
     };
-    expect(await importFromRedis(options)).toMatchObject([{ copied: 2, problems: [] }]);
-    expect(await importFromRedis(options)).toMatchObject([{ copied: 0, kept: 2 }]);
+    expect(await importFromRedis(options)).toMatchObject({ queues: [{ copied: 2, problems: [] }] });
+    expect(await importFromRedis(options)).toMatchObject({ queues: [{ copied: 0, kept: 2 }] });
     expect(await dataOf(queueIn(url))).toEqual([1, 2]);
   });
 });
