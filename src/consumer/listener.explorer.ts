@@ -1,7 +1,7 @@
 import { type FactoryProvider, Inject, Injectable, type OnModuleInit, Optional } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import { STARTUP_CHECK } from '../common/options/index.js';
-import { dtoLibraries, isDto } from '../common/typed-topic/index.js';
+import { isDto, prepareDto } from '../common/typed-topic/index.js';
 import { type AnyContract, ContractCatalogue, Encoding, EventReader } from '../contracts/index.js';
 import { MmmqError, settingsError, TopicPattern } from '../core/index.js';
 import { INBOX, type InboxPort } from './inbox.port.js';
@@ -32,7 +32,7 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
   async onModuleInit(): Promise<void> {
     if (this.reader !== undefined) return;
     const listeners = this.explore();
-    if (listeners.some(({ schema }) => isDto(schema))) await dtoLibraries();
+    for (const { schema } of listeners) if (isDto(schema)) await prepareDto(schema);
     const reads = listeners.flatMap(({ contract }) => contract ?? []);
     if (reads.length === 0) return;
     for (const { name, contract } of listeners) {

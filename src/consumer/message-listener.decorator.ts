@@ -32,10 +32,10 @@ export interface MessageListenerOptions {
   readonly name?: string | undefined;
   /**
    * Converts the content to this class (class-transformer) and validates it (class-validator). Invalid content becomes
-   * a dead letter immediately, and the reason lists the invalid fields.
+   * a dead letter immediately, and the reason lists the invalid fields. A nestjs-zod class applies its schema.
    */
   readonly dto?: Type<object> | undefined;
-  /** With `dto`: strips fields that the class does not declare. Default false. */
+  /** With `dto`: strips fields that the class does not declare. A nestjs-zod class ignores it. Default false. */
   readonly whitelist?: boolean | undefined;
   /** Passes the exact bytes as a `Buffer`, because JSON.parse loses digits of large numbers. Not with `dto`. */
   readonly raw?: boolean | undefined;

@@ -3,6 +3,7 @@ import { Injectable, Logger, type Type } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { Type as Convert } from 'class-transformer';
 import { IsDate, IsInt } from 'class-validator';
+import { createZodDto } from 'nestjs-zod';
 import * as v from 'valibot';
 import { z } from 'zod';
 import { Gate } from '../../test/support/gate.js';
@@ -26,10 +27,13 @@ class Order {
   @IsDate() @Convert(() => Date) at: Date;
 }
 
+class ZodOrder extends createZodDto(z.object({ id: z.number(), at: z.coerce.date() })) {}
+
 const AT = new Date('2030-01-01T00:00:00Z');
 const toDate = v.transform((text: string) => new Date(text));
 const TOPICS: [string, TypedTopic][] = [
   ['a class', defineTopic('order', Order)],
+  ['a nestjs-zod class', defineTopic('order', ZodOrder)],
   ['Zod', defineTopic('order', z.object({ id: z.number(), at: z.coerce.date() }))],
   ['Valibot', defineTopic('order', v.object({ id: v.number(), at: v.pipe(v.string(), toDate) }))],
 ];
@@ -38,6 +42,7 @@ const open: { close(): Promise<void> }[] = [];
 Logger.overrideLogger(false);
 afterEach(async () => {
   jest.useRealTimers();
+  jest.restoreAllMocks();
   for (const each of open.splice(0).toReversed()) await each.close();
 });
 
@@ -112,6 +117,45 @@ describe.each(TOPICS)('a topic that is typed with %s', (_, topic) => {
       false,
     ]);
     expect(stored('order')).toEqual([{ id: 1, at: AT.toISOString() }, 3]);
+  });
+});
+
+describe('a nestjs-zod class', () => {
+  it('keeps its fields with whitelist, and arrives as an instance', async () => {
+    const [topic, received] = [defineTopic('order', ZodOrder), [] as unknown[]];
+    const app = await inOneApplication(listener(topic, received, { whitelist: true }));
+    await app.get(Producer).produce('order', { id: 7, at: AT, other: 1 });
+    await untilDelivered(app);
+    expect(received).toStrictEqual([Object.assign(new ZodOrder(), { id: 7, at: AT })]);
+  });
+
+  it('works with a schema that has only parse, as in old versions of Zod', async () => {
+    const schema = z.object({ id: z.number() });
+    class Old extends createZodDto({ parse: (content: unknown) => schema.parse(content) }) {}
+    const { producer, stored } = await brokerAndProducer();
+    await expect(producer.produce(defineTopic('old', Old), { id: 'seven' })).rejects.toThrow(/400: content: id: /);
+    await producer.produce(defineTopic('old', Old), { id: 7 });
+    expect(stored('old')).toEqual([{ id: 7 }]);
+  });
+});
+
+describe('a class that checks nothing', () => {
+  it('gets one warning at startup, unlike classes that check something', async () => {
+    class Unchecked {}
+    class Inheriting extends Order {}
+    class Checked extends ZodOrder {}
+    const warn = jest.spyOn(Logger.prototype, 'warn');
+    for (const dto of [Unchecked, Unchecked, Inheriting, Checked])
+      await inOneApplication(listener(defineTopic<object>('order', dto), []));
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(/^Unchecked validates nothing.*whitelist/)]]);
+  });
+
+  it('gets it at the first publish in an application without a listener', async () => {
+    class Unchecked {}
+    const warn = jest.spyOn(Logger.prototype, 'warn');
+    const { producer } = await brokerAndProducer();
+    for (const id of [1, 2]) await producer.produce(defineTopic('order', Unchecked), { id });
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('Unchecked validates nothing')]]);
   });
 });
 

@@ -16,6 +16,10 @@ const DECLARATIONS = `
   const dto = defineTopic('dto', Order);
   const zod = defineTopic('zod', z.object({ id: z.string().transform(Number), note: z.string().default('') }));
   const valibot = defineTopic('valibot', v.object({ id: v.number() }));
+  const counted = z.object({ id: z.string().transform(Number) });
+  declare const ZodDto: { new (): { id: number }; isZodDto: true; schema: typeof counted };
+  class ZodOrder extends ZodDto {}
+  const zodDto = defineTopic('zodDto', ZodOrder);
   declare const producer: Producer;
   declare const messages: ProduceMessage[];
   declare const options: ProduceOptions;`;
@@ -38,6 +42,8 @@ const VALID = [
   listener('zod', 'order: { id: number; note: string }'),
   listener("valibot, { name: 'a' }", 'order: ContentOf<typeof valibot>'),
   listener('plain', ''),
+  `await producer.produce(zodDto, { id: '7' });`,
+  listener('zodDto, { whitelist: true }', 'order: ZodOrder'),
   // Untyped calls.
   `const untyped: Receipt = await producer.produce('a', { anything: true }, options);`,
   `void (<T extends string, C>(topic: T, content: C) => producer.produce(topic, content, { delayMs: 1 }));`,
@@ -58,6 +64,7 @@ const INVALID = [
   `await producer.produce(plain, { di: 7 }, { delayMs: 1 });`,
   `await producer.produce(dto, { id: '7' });`,
   `await producer.produce(zod, { id: 7 });`,
+  `await producer.produce(zodDto, { id: 7 });`,
   `await producer.produce(valibot, { di: 7 });`,
   `await producer.produceBatch([{ topic: zod, content: { id: 7 } }, { topic: plain, content: { id: 7 } }]);`,
   `await producer.produceBatch([{ topic: 'a', content: 1 }, { topic: plain, content: {}, delayMs: 1 }]);`,

@@ -1,8 +1,10 @@
-import type { Type } from '@nestjs/common';
+import { Logger, type Type } from '@nestjs/common';
 import type { ValidationError } from 'class-validator';
-import { dtoLibraries } from './dto-libraries.js';
+import { SafeLogger } from '../telemetry/index.js';
+import { dtoLibraries, type DtoLibraries } from './dto-libraries.js';
 import { isStandardSchema, type StandardIssue, type StandardResult } from './standard-schema.js';
 import type { ContentSchema } from './typed-topic.js';
+import { zodSchemaOf } from './zod-dto.js';
 
 /** What a listener receives, or why the content is invalid. */
 export type CheckedContent =
@@ -12,9 +14,25 @@ export type CheckedContent =
 /** A long array can have an issue for each element. */
 const MAX_ISSUES = 20;
 
+const logger = new SafeLogger(new Logger('TypedTopic'));
+const preparedClasses = new WeakSet<Type<object>>();
+
+/** Loads what a class needs, and warns once if the class would accept any object. */
+export async function prepareDto(dto: Type<object>): Promise<DtoLibraries> {
+  const libraries = await dtoLibraries();
+  if (preparedClasses.has(dto)) return libraries;
+  preparedClasses.add(dto);
+  if (zodSchemaOf(dto) === undefined && !libraries.hasConstraints(dto))
+    logger.warn(
+      `${dto.name} validates nothing, because it has no class-validator decorators: any object passes, and whitelist ` +
+        'removes every field; add decorators such as @IsString(), or give defineTopic a Standard Schema',
+    );
+  return libraries;
+}
+
 /**
  * Validates parsed JSON. The result is a promise only if the schema is asynchronous, as a class always is.
- * @param whitelist strips the fields that a class does not declare
+ * @param whitelist strips the fields that a class-validator class does not declare
  * @throws whatever a validator throws
  */
 export function checkContent(
@@ -41,15 +59,35 @@ function problemOf({ message, path = [] }: StandardIssue): string {
 }
 
 async function instanceOf(dto: Type<object>, content: unknown, whitelist: boolean): Promise<CheckedContent> {
+  const zodSchema = zodSchemaOf(dto);
+  if (zodSchema !== undefined) return await zodInstanceOf(dto, await checkContent(zodSchema, content));
   if (typeof content !== 'object' || content === null || Array.isArray(content))
     return { problem: 'must be an object' };
-  const { toInstance, validate } = await dtoLibraries();
+  const { toInstance } = await prepareDto(dto);
   let instance: object;
   try {
     instance = toInstance(dto, content);
   } catch (error) {
     return { problem: `cannot be read as ${dto.name}`, options: { cause: error } };
   }
+  return await validated(instance, whitelist);
+}
+
+/** The schema decides which fields stay. The class may add methods and class-validator decorators. */
+async function zodInstanceOf(dto: Type<object>, checked: CheckedContent): Promise<CheckedContent> {
+  if (checked.problem !== undefined || !isPlainObject(checked.value)) return checked;
+  return await validated(Object.defineProperties(new dto(), Object.getOwnPropertyDescriptors(checked.value)), false);
+}
+
+/** It may come from another realm, as under Jest. */
+function isPlainObject(value: unknown): value is object {
+  return (
+    typeof value === 'object' && value !== null && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? {}) === null
+  );
+}
+
+async function validated(instance: object, whitelist: boolean): Promise<CheckedContent> {
+  const { validate } = await dtoLibraries();
   // As in Nest's ValidationPipe, a class without constraints accepts anything.
   const errors = await validate(instance, { whitelist, forbidUnknownValues: false });
   if (errors.length === 0) return { value: instance };

@@ -1,11 +1,19 @@
-import { ValidationPipe } from '@nestjs/common';
+import { type Type, ValidationPipe } from '@nestjs/common';
 import type { plainToInstance } from 'class-transformer';
-import type { validate } from 'class-validator';
+import type { getMetadataStorage, validate } from 'class-validator';
 import { installedRequire } from '../packaging/index.js';
 
 export interface DtoLibraries {
   readonly toInstance: typeof plainToInstance;
   readonly validate: typeof validate;
+  /** Whether the class, or one that it extends, has a class-validator decorator. */
+  hasConstraints(dto: Type<object>): boolean;
+}
+
+/** Early versions of class-validator do not export their metadata. */
+interface Validator {
+  readonly validate: typeof validate;
+  readonly getMetadataStorage?: typeof getMetadataStorage;
 }
 
 /** class-transformer has only `plainToClass` in early versions, and only `plainToInstance` in 0.5.0. */
@@ -17,7 +25,7 @@ interface Transformer {
 /** Protected methods of `ValidationPipe`. They return a promise in Nest 12 and the package itself before. */
 interface NestLoaders {
   loadTransformer(): Promise<Transformer>;
-  loadValidator(): Promise<{ validate: typeof validate }>;
+  loadValidator(): Promise<Validator>;
 }
 
 let loading: Promise<DtoLibraries> | undefined;
@@ -35,10 +43,13 @@ async function load(): Promise<DtoLibraries> {
   // Constructing a pipe would replace the packages that all of the application's pipes use.
   const nest = ValidationPipe.prototype as unknown as NestLoaders;
   const transformer: Transformer = isMissing('class-transformer') ? {} : await nest.loadTransformer();
+  const validator: Validator = await (isMissing('class-validator') ? import('class-validator') : nest.loadValidator());
   return {
     toInstance:
       transformer.plainToInstance ?? transformer.plainToClass ?? (await import('class-transformer')).plainToInstance,
-    validate: (await (isMissing('class-validator') ? import('class-validator') : nest.loadValidator())).validate,
+    validate: validator.validate,
+    hasConstraints: (dto) =>
+      validator.getMetadataStorage?.().getTargetValidationMetadatas(dto, '', false, false).length !== 0,
   };
 }
 

@@ -1,5 +1,4 @@
-export { checkContent, type CheckedContent } from './content-schema.js';
-export { dtoLibraries } from './dto-libraries.js';
+export { checkContent, type CheckedContent, prepareDto } from './content-schema.js';
 export type { StandardIssue, StandardResult, StandardSchema } from './standard-schema.js';
 export {
   defineTopic,

@@ -2,7 +2,7 @@ import type { Type } from '@nestjs/common';
 import { InvalidValueError, topicProblem } from '../../core/index.js';
 import { isStandardSchema, type StandardSchema } from './standard-schema.js';
 
-/** What validates a topic's content at run time: a class-validator class, or a Standard Schema. */
+/** What validates a topic's content at run time: a class-validator or nestjs-zod class, or a Standard Schema. */
 export type ContentSchema = Type<object> | StandardSchema;
 
 /**
@@ -42,6 +42,15 @@ export function defineTopic<Input, Output>(
   name: string,
   schema: StandardSchema<Input, Output>,
 ): TypedTopic<Input, Output>;
+/**
+ * Declares a topic whose content is validated by the schema of a nestjs-zod class. `produce` takes the schema's input,
+ * and a listener receives its output as an instance.
+ * @throws {InvalidValueError} if the name is invalid
+ */
+export function defineTopic<Input, Dto extends object>(
+  name: string,
+  dto: Type<Dto> & { readonly isZodDto: true; readonly schema: StandardSchema<Input, unknown> },
+): TypedTopic<Input, Dto>;
 /**
  * Declares a topic whose content is validated by a class-validator class. `produce` takes the class's fields, and a
  * listener receives an instance. Both validate the content as JSON.
