@@ -252,6 +252,19 @@ describe('a crash', () => {
     }
   });
 
+  it.each([0, 3_600_000])('counts no attempt while a record waited for a retry (down for %i ms)', async (downMs) => {
+    const crashed = partitionOf({ maxUncommitted: 100 });
+    crashed.listener = () => ERROR;
+    await crashed.start();
+    const partition = after(crashed, { maxUncommitted: 100 });
+    partition.clock.advance(downMs);
+    const attempts: number[] = [];
+    partition.listener = ({ context }) => (attempts.push(context.attempt), APPLIED);
+    await partition.start();
+    if (downMs === 0) await partition.pass();
+    expect(attempts).toEqual([2, 1, 1]);
+  });
+
   it('is not assumed after a call that a shutdown has cut short', async () => {
     let partition = partitionOf({ maxCrashes: 2 });
     const attempts: number[] = [];

@@ -98,8 +98,16 @@ export class RecordAttempts {
 
   /** Counts a crash of an earlier owner that may be this record's. */
   private recall(isSuspect: boolean): void {
-    if (this.context.position.note?.isRunning === true) this.countCrash(CRASHED);
-    else if (isSuspect && this.note.crashes === 0 && this.remainingMs === 0) this.countCrash(MAY_HAVE_CRASHED);
+    const { position } = this.context;
+    if (position.note?.isRunning === true) return this.countCrash(CRASHED);
+    if (!isSuspect || this.note.crashes > 0) return;
+    const hasFailed = this.note.calls > 0;
+    // The result of a record that has failed is committed before the next one starts.
+    if (hasFailed) position.suspects = 0;
+    if (this.remainingMs > 0) return;
+    // Nothing shows that a retry had begun, so it gets no attempt. It runs alone, in case that retry is fatal.
+    if (hasFailed || this.inbound.retryAtMs !== undefined) this.update({ crashes: 1 });
+    else this.countCrash(MAY_HAVE_CRASHED);
   }
 
   /** @returns undefined after a failure, which is then in the note */

@@ -4,6 +4,7 @@ import { expectKeyOrder } from '../support/key-order.js';
 import { nodeProcesses } from '../support/node-process.js';
 
 const PROGRAM = resolve('test/crash/listener-kill.program.mjs');
+const IDLE_PROGRAM = resolve('test/crash/idle-kill.program.mjs');
 const KINDS = ['slow', 'quick', 'hangs', 'quick', 'slow', 'fatal', 'quick', 'quick', 'quick', 'slow', 'quick', 'quick'];
 const FATAL = KINDS.indexOf('fatal');
 const HANGS = KINDS.indexOf('hangs');
@@ -25,6 +26,20 @@ interface Store {
 /** Runs a built application again and again, as a process manager would, until it ends by itself. */
 export function describeListenerKills(newStore: () => Promise<Store>): void {
   const run = nodeProcesses();
+
+  it('counts no attempt for messages that only waited for a retry when it was killed', async () => {
+    const [store, count] = [await newStore(), 150];
+    const life = async (isFirst: boolean): Promise<string> => {
+      const options = { ...store.options, delivery: { order: 'key', backoff: { maxMs: 3_600_000 } } };
+      const program = run(IDLE_PROGRAM, { cwd: '.', env: { SETTINGS: JSON.stringify({ options, count, isFirst }) } });
+      await program.ended();
+      expect(program.errors).toBe('');
+      await store.afterCrash?.();
+      return program.output;
+    };
+    await life(true);
+    expect(JSON.parse(await life(false))).toEqual(Array(count).fill(2));
+  });
 
   it.each(['key', 'topic'])('outlives listeners that are slow, hang and kill it, with order %s', async (order) => {
     const store = await newStore();

@@ -85,6 +85,8 @@ export class TopicDelivery {
     const [note] = due === undefined && retries.has(offset) ? await retries.read([offset]).catch(() => []) : [due];
     const failures = this.failuresOf(offset);
     const retry = failures.recall(note, due !== undefined);
+    // In topic order, no later message was running while this one waited or ran alone.
+    if (retry !== undefined && this.lane === undefined) retries.suspect(0, 0);
     this.sender.restoreAttempts(offset, failures.attempts);
     return retry;
   }

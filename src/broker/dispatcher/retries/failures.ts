@@ -56,6 +56,7 @@ export class Failures {
    */
   recall(note: RetryNote | undefined, isDue: boolean): Retry | undefined {
     const { claim, dispatcher, retries, runtime } = this.deps;
+    const wasBlocked = retries.followsItsKey(this.key);
     if (note !== undefined) this.restore(note);
     if (note?.isRunning === true && claim.followsCrash === true) {
       this.excused = 0;
@@ -73,10 +74,14 @@ export class Failures {
       else this.keep(retry);
       return retry;
     }
-    if (retries.takeSuspect(this.offset) && this.crashes === 0) {
+    if (!retries.takeSuspect(this.offset) || wasBlocked || this.crashes > 0) return undefined;
+    if (note === undefined) {
       this.attempts += 1;
       this.excused += 1;
       this.countCrash(false);
+    } else {
+      // Nothing shows that its retry had begun, so it gets no attempt. It runs alone, in case that retry is fatal.
+      this.crashes = 1;
     }
     return undefined;
   }

@@ -357,6 +357,67 @@ describe.each([
   });
 });
 
+describe.each([{ order: 'topic' }, { order: 'key', concurrency: 8 }, { order: 'none', concurrency: 8 }] as const)(
+  'a crash of a process with its own listeners, with %j',
+  (flow) => {
+    const options = { ...flow, ...HOURLY, isInProcess: true };
+    const busy: Script = () => REPLIES.busy;
+
+    it.each([0, 2 * HOUR])(
+      'counts no attempt for messages that waited for a retry (down for %i ms)',
+      async (downMs) => {
+        fixture.engine.withTopic('t', keyed(repeat(150, String)));
+        const failed = new Set((await fixture.start(options, busy)).offsets);
+        const nowMs = fixture.clock.now.bind(fixture.clock);
+        fixture.clock.now = () => nowMs() + downMs;
+        const restarted = await fixture.crash(options);
+        await restarted.drain();
+        expect(restarted.attempts).toHaveLength(150);
+        expect(restarted.attempts.filter(({ offset, attempt }) => attempt !== (failed.has(offset) ? 2 : 1))).toEqual(
+          [],
+        );
+      },
+    );
+
+    it('still finds a message that kills the process only when it is retried', async () => {
+      fixture.engine.withTopic('t', keyed(['a']));
+      await (await fixture.start(options, ({ attempt }) => (attempt === 1 ? REPLIES.busy : hang()))).settle();
+      const deadLetters = [];
+      for (let crashes = 0; crashes < 10; crashes += 1) {
+        const scripted = await fixture.crash(options, hang);
+        while (scripted.attempts.length === 0 && fixture.clock.advanceToNext()) await scripted.settle();
+        deadLetters.push(...scripted.deadLetters);
+        if (deadLetters.length > 0) break;
+      }
+      expect(deadLetters).toMatchObject([{ offset: 0, reason: expect.stringContaining('last 5 attempts') }]);
+    });
+  },
+);
+
+it.each([
+  ['waited for a retry', (): ReturnType<Script> => REPLIES.busy],
+  ['was running', hang],
+])("counts no attempt after a crash for a key's later messages, if its first %s", async (_, script) => {
+  const options = { order: 'key', concurrency: 8, ...HOURLY, isInProcess: true } as const;
+  fixture.engine.withTopic('t', keyed(['a', 'a', 'a']));
+  await fixture.start(options, script);
+  const restarted = await fixture.crash(options);
+  await restarted.drain();
+  expect(restarted.attempts.map(({ attempt }) => attempt)).toEqual([2, 1, 1]);
+});
+
+it('suspects no message of a batch that waited for a retry at a crash', async () => {
+  const options = { order: 'topic', batch: { maxMessages: 4 }, ...HOURLY, isInProcess: true } as const;
+  fixture.engine.withTopic('t', keyed(repeat(8, String)));
+  await fixture.start(options, () => REPLIES.busy);
+  const restarted = await fixture.crash(options, ({ count }) => ({
+    ...REPLIES.ack,
+    body: Buffer.from(`[${repeat(count, () => '{"acknowledgement":"ACK"}')}]`),
+  }));
+  await restarted.drain();
+  expect(restarted.attempts).toMatchObject([2, 1].map((attempt) => ({ attempt, count: 4 })));
+});
+
 it('counts an abandoned batch against its first message', async () => {
   fixture.engine.withTopic('t', keyed(['a', 'b']));
   const abandoned = { kind: 'failure', reason: FailureReason.abandoned(1) } as const;

@@ -8,6 +8,8 @@ export class TopicRetries {
   /** How many more messages below `suspectsEnd` are suspects. */
   private suspects = 0;
   private suspectsEnd = 0;
+  /** The keys that have had a message while there were suspects. */
+  private keys: Set<string> | undefined;
 
   /** @param journal without one, nothing is stored */
   constructor(
@@ -38,6 +40,7 @@ export class TopicRetries {
   suspect(count: number, end: number): void {
     this.suspects = count;
     this.suspectsEnd = end;
+    this.keys = undefined;
   }
 
   isSuspect(offset: number): boolean {
@@ -49,6 +52,14 @@ export class TopicRetries {
     if (!this.isSuspect(offset)) return false;
     this.suspects -= 1;
     return true;
+  }
+
+  /** Whether an earlier message of the key was unfinished at the crash too, so that this one had not been sent. */
+  followsItsKey(key: RetryNote['key']): boolean {
+    if (this.suspects === 0 || typeof key !== 'string') return false;
+    const isKnown = (this.keys ??= new Set()).has(key);
+    this.keys.add(key);
+    return isKnown;
   }
 
   has(offset: number): boolean {
