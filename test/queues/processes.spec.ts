@@ -323,6 +323,19 @@ describe('the socket of a directory', () => {
   });
 });
 
+describeAsRoot('a script that runs as root', () => {
+  it("leaves its jobs in files that the directory's owner can open", async () => {
+    const app = await application();
+    await mkdir(app.dir);
+    for (const path of [app.parent, app.dir, join(app.parent, 'history')]) await chown(path, NOBODY, NOBODY);
+    const script = queueOn(app.dir);
+    await script.add('job', 'from-root');
+    await script.close();
+    await app.start('worker', { works: true, uid: NOBODY });
+    await eventually(() => app.lines('ran').includes('from-root worker'));
+  });
+});
+
 describeAsRoot('the socket of a directory, with two users', () => {
   it('is not used by a process of another user, which says why', async () => {
     const app = await application();

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
-import { mkdir, readdir, readFile, rm, statfs, symlink, writeFile } from 'node:fs/promises';
+import { chmod, chown, link, mkdir, readdir, readFile, rm, stat, statfs, symlink, writeFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
@@ -341,5 +341,51 @@ describe('writeFully', () => {
   it('fails if a write makes no progress', async () => {
     const file = { path: 'x', write: () => Promise.resolve(0) } as unknown as File;
     await expect(writeFully(file, Buffer.from('x'), 0)).rejects.toMatchObject({ errno: 'no progress' });
+  });
+});
+
+(process.getuid?.() === 0 ? describe : describe.skip)('what root creates', () => {
+  const APP = 65_534;
+
+  async function directoryOf(uid: number, gid: number, mode: number): Promise<string> {
+    const dir = await newDirectory();
+    await chown(dir, uid, gid);
+    await chmod(dir, mode);
+    return dir;
+  }
+
+  async function createIn(dir: string) {
+    await fileSystem.makeDirectory(join(dir, 'topic'));
+    await (await fileSystem.open(join(dir, 'topic/segment'), OpenMode.NEW)).close();
+    await (await fileSystem.open(join(dir, 'lock'), OpenMode.EXISTING_OR_NEW)).close();
+    return await Promise.all(['topic', 'topic/segment', 'lock'].map((name) => stat(join(dir, name))));
+  }
+
+  it("belongs to the directory's owner", async () => {
+    const created = await createIn(await directoryOf(APP, APP, 0o755));
+    expect(created.map(({ uid, gid }) => [uid, gid])).toEqual([1, 2, 3].map(() => [APP, APP]));
+  });
+
+  it('is writable for the group that may write the directory, as with fsGroup in Kubernetes', async () => {
+    const created = await createIn(await directoryOf(0, APP, 0o2775));
+    expect(created.map(({ gid, mode }) => [gid, mode & 0o070])).toEqual(
+      [0o070, 0o060, 0o060].map((bits) => [APP, bits]),
+    );
+  });
+
+  it("stays root's in a directory that everyone may write", async () => {
+    const created = await createIn(await directoryOf(0, 0, 0o1777));
+    expect(created.map(({ uid, mode }) => [uid, mode & 0o020])).toEqual([1, 2, 3].map(() => [0, 0]));
+  });
+
+  it('does not include a file that has content or another name', async () => {
+    const dir = await directoryOf(APP, APP, 0o755);
+    await writeFile(join(dir, 'written'), 'a');
+    await writeFile(join(dir, 'empty'), '');
+    await link(join(dir, 'empty'), join(dir, 'linked'));
+    for (const path of [join(dir, 'written'), join(dir, 'linked')]) {
+      await (await fileSystem.open(path, OpenMode.EXISTING_OR_NEW)).close();
+      expect((await stat(path)).uid).toBe(0);
+    }
   });
 });

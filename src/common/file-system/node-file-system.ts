@@ -11,6 +11,7 @@ import {
 } from './file-system.port.js';
 import type { CachedWrites } from './cached-writes.js';
 import { FileError } from './file.error.js';
+import { keepDirectoryOwner } from './inherited-owner.js';
 import { InlineCalls } from './inline-calls.js';
 import { InlineWrites } from './inline-writes.js';
 
@@ -75,6 +76,7 @@ export class NodeFileSystem implements FileSystem {
           () => callSync('open', path, () => fs.openSync(path, OPEN_FLAGS[mode])),
           inThreadPool,
         );
+    if (CREATING_MODES.has(mode)) keepDirectoryOwner(path);
     const writesThrough = WRITES_THROUGH && mode === OpenMode.WRITE_THROUGH ? this.inlineWrites : undefined;
     return new NodeFile(path, fd, this.inlineCalls, writesThrough, this.cachedWrites, this.nowMs);
   }
@@ -95,6 +97,7 @@ export class NodeFileSystem implements FileSystem {
   async makeDirectory(path: string): Promise<boolean> {
     try {
       await call<void>('make directory', path, (done) => fs.mkdir(path, done));
+      keepDirectoryOwner(path);
       return true;
     } catch (error) {
       if (!(error instanceof FileError) || error.errno !== 'EEXIST') throw error;
