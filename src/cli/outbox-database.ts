@@ -1,4 +1,5 @@
 import { InvalidArgumentError, type Command } from 'commander';
+import { warnOfIgnoredSchema } from '../common/postgres/index.js';
 import type { OutboxDatabase, OutboxResource } from '../outbox/index.js';
 import type { ExitCode } from './exit-code.js';
 import { inputError } from './input.error.js';
@@ -24,9 +25,11 @@ export async function withDatabase(
   work: (database: OutboxDatabase, outbox: OutboxExports, resource: OutboxResource) => Promise<ExitCode>,
 ): Promise<ExitCode> {
   const outbox = await loadOutbox();
+  const connectionString = urlOf(target.database);
+  warnOfIgnoredSchema(connectionString, target.schema);
   const database = outbox.OutboxDatabase.open(
     {
-      connectionString: urlOf(target.database),
+      connectionString,
       schema: target.schema,
       maxConnections: 4,
       connectTimeoutMs: 5000,

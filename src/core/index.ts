@@ -93,8 +93,10 @@ export {
   BROKER_SCHEMA,
   BROKER_SCHEMA_RULE,
   brokerSchemaProblem,
+  ignoredSchemaWarning,
   postgresAddress,
   postgresUrlProblem,
+  withoutFinalLineBreak,
 } from './postgres-names.js';
 export {
   stagingOf,

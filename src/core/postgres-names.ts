@@ -9,7 +9,8 @@ export function brokerSchemaProblem(name: string): string | undefined {
 }
 
 /** The rule never quotes the URL, which may contain a password. */
-export function postgresUrlProblem(url: string): string | undefined {
+export function postgresUrlProblem(given: string): string | undefined {
+  const url = withoutFinalLineBreak(given);
   const afterHost = /^postgres(?:ql)?:\/\/[^/?#]*(.*)$/.exec(url)?.[1];
   if (afterHost === undefined) return 'must be a URL such as postgres://user:password@host:5432/database';
   // Otherwise a part of the password would be read as the host or the database, and appear in error messages.
@@ -22,6 +23,25 @@ export function postgresUrlProblem(url: string): string | undefined {
 export function postgresAddress(url: string): string {
   const { host, pathname, searchParams } = parsed(url) as URL;
   return `${searchParams.get('host') ?? (host || 'localhost')}${pathname}`;
+}
+
+/** A URL that comes from a file or a Kubernetes secret often ends in one. */
+export function withoutFinalLineBreak(url: string): string {
+  return url.replace(/\r?\n$/, '');
+}
+
+/**
+ * Prisma's URLs have the parameter `schema`. Following it would leave the stored data behind.
+ * @param option sets the schema that is used
+ * @returns undefined unless the URL names another schema
+ */
+export function ignoredSchemaWarning(url: string, schema: string, option: string): string | undefined {
+  const named = parsed(url)?.searchParams.get('schema') ?? schema;
+  if (named === schema) return undefined;
+  return (
+    `the parameter schema=${encodeURIComponent(named)} of the database URL is ignored, and the schema ${schema} is ` +
+    `used; to choose another, set ${option}, which moves no stored data`
+  );
 }
 
 /** The URL of a Unix socket may have a user and no host, which `URL` rejects. */

@@ -1,6 +1,8 @@
+import { execFile } from 'node:child_process';
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import type { Claim } from '../../src/core/index.js';
 import type { PostgresEngine, PostgresOptions } from '../../src/engines/postgres/index.js';
@@ -122,18 +124,27 @@ describe('the startup of the PostgreSQL engine', () => {
 describe('TLS to PostgreSQL', () => {
   const withParameters = (parameters: string): string => `${url}?${parameters.replace('~', directory)}`;
 
-  it.each(['sslmode=verify-full&sslrootcert=~/cert', 'sslmode=require&uselibpqcompat=true'])(
-    'encrypts every connection with %s',
-    async (parameters) => {
-      await expectWorking(await node({ url: withParameters(parameters) }));
-      const encrypted = `SELECT DISTINCT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)
+  it.each([
+    'sslmode=verify-full&sslrootcert=~/cert',
+    'sslmode=require&uselibpqcompat=true',
+    'sslmode=prefer&sslrootcert=~/cert',
+  ])('encrypts every connection with %s', async (parameters) => {
+    await expectWorking(await node({ url: withParameters(parameters) }));
+    const encrypted = `SELECT DISTINCT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)
         WHERE application_name = 'mmmq-broker'
         AND backend_start > (SELECT to_timestamp(started_at_ms / 1000.0) FROM ${schema}.nodes)`;
-      expect(await sql(url, encrypted)).toEqual([[true]]);
-    },
-  );
+    expect(await sql(url, encrypted)).toEqual([[true]]);
+  });
+
+  it("trusts Node's authorities with sslrootcert=system", async () => {
+    const command = ['dist/cli/main.js', 'outbox', 'migrate', '--database', withParameters('sslrootcert=system')];
+    const env = { ...process.env, NODE_EXTRA_CA_CERTS: join(directory, 'cert') };
+    expect((await promisify(execFile)(process.execPath, command, { env })).stdout).toContain('done ');
+  });
 
   it.each<[string, RegExp]>([
+    ['sslrootcert=system', /self.signed certificate; .*sslrootcert=/],
+    ['sslmode=require&uselibpqcompat=true&sslrootcert=system', /self.signed certificate/],
     ['sslmode=require', /self.signed certificate; .*sslrootcert=/],
     ['sslmode=verify-full&sslrootcert=~/other', /self.signed certificate; .*sslrootcert=/],
     ['sslmode=verify-full&sslrootcert=~/missing', /no such file .*missing'; check mmmq.broker.postgres.url/],

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { loadPg } from '../../common/postgres/index.js';
+import { loadPg, urlClientClass, warnOfIgnoredSchema } from '../../common/postgres/index.js';
 import { MmmqError } from '../../core/index.js';
 import type { InboxDatabase } from '../../inbox/index.js';
 import { CommandError, type Shell } from '../admin/index.js';
@@ -46,7 +46,14 @@ export class InboxCommandContext {
     return this.run(target, async (connectionString, inbox) => {
       const schema = inbox.checkedSchema(target.schema);
       const limits = { max: 1, connectionTimeoutMillis: 10_000, query_timeout: 60_000 };
-      const pool = new (loadPg('inbox').Pool)({ connectionString, application_name: 'mmmq-inbox-tool', ...limits });
+      warnOfIgnoredSchema(connectionString, schema);
+      const { Pool } = loadPg('inbox');
+      const pool = new Pool({
+        Client: urlClientClass(),
+        connectionString,
+        application_name: 'mmmq-inbox-tool',
+        ...limits,
+      });
       pool.on('error', () => undefined);
       try {
         const database = new inbox.InboxDatabase(inbox.pgTransactions(pool), schema);

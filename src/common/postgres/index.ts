@@ -27,3 +27,4 @@ export { CommitWatch, HAS_SYNCHRONOUS_STANDBY, safeCommitSettings } from './safe
 export { checkedSchemaName, quotedName } from './schema-name.js';
 export type { Statement } from './session.js';
 export { Standbys, STANDBYS_QUERY } from './standbys.js';
+export { urlClientClass, warnOfIgnoredSchema } from './url-client.js';

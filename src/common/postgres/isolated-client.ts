@@ -1,6 +1,6 @@
-import type { Client, ClientConfig } from 'pg';
-import { loadPg } from './pg.loader.js';
+import type { ClientConfig } from 'pg';
 import { COLUMN_TYPES } from './column-types.js';
+import { type ClientClass, urlClientClass } from './url-client.js';
 
 /** What the `pg` constructor resolves from the URL, the environment and `pg.defaults`. */
 interface Resolved {
@@ -15,9 +15,10 @@ export const URL_OPTIONS_ONLY = ' ';
 /**
  * A `pg` client that takes no timeouts, name or result format from the URL or from `pg.defaults`. It sends no timeouts
  * as startup parameters, because PgBouncer rejects them.
+ * @param requiresTls keeps `sslmode=prefer` from falling back to plaintext
  */
-export function isolatedClientClass(): new (config?: ClientConfig) => Client {
-  return class IsolatedClient extends loadPg().Client {
+export function isolatedClientClass(requiresTls: boolean = false): ClientClass {
+  return class IsolatedClient extends urlClientClass(requiresTls) {
     constructor(config: ClientConfig = {}) {
       super({ ...config, types: COLUMN_TYPES });
       const resolved = this as unknown as Resolved;

@@ -7,6 +7,7 @@ import { missingGrant } from './missing-grant.js';
 import { loadPg } from './pg.loader.js';
 import { checkedSchemaName, quotedName } from './schema-name.js';
 import { applyText, BEGIN, sessionSettings } from './session-settings.js';
+import { warnOfIgnoredSchema } from './url-client.js';
 
 /** Files that are not migrations. Migrations end in `.js`, or in `.ts` when run from source. */
 export const NON_MIGRATION_FILE = /\.(d\.ts|map)$|^index\.|\.spec\.ts$/;
@@ -40,6 +41,7 @@ export async function migrateSchema(
 ): Promise<readonly string[]> {
   const { subject } = set;
   checkedSchemaName(`the ${subject} schema`, schema);
+  warnOfIgnoredSchema(connectionString, schema);
   loadPg(subject);
   const PgClient = isolatedClientClass();
   const runner = await loadRunner(subject);

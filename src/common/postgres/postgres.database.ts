@@ -25,6 +25,8 @@ export interface DatabaseOptions {
    */
   readonly connectionString: string;
   readonly password?: DatabasePassword | undefined;
+  /** Keeps `sslmode=prefer` from falling back to plaintext. */
+  readonly requiresTls?: boolean | undefined;
   /** The schema that holds the tables. */
   readonly schema: string;
   readonly maxConnections: number;
@@ -65,7 +67,7 @@ export class PostgresDatabase implements Queries {
     const sockets = new Set<Socket>();
     const { Pool: PgPool } = loadPg();
     const pool = new PgPool({
-      Client: isolatedClientClass(),
+      Client: isolatedClientClass(options.requiresTls),
       connectionString: options.connectionString,
       password: options.password,
       options: URL_OPTIONS_ONLY,

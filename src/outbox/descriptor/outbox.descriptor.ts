@@ -79,7 +79,7 @@ export function describeOutbox({
     ...(cdc === undefined ? {} : { cdc }),
     settingsDigest: sha256(
       JSON.stringify([
-        { ...database, connectionString: undefined },
+        { ...database, connectionString: undefined, requiresTls: undefined },
         { ...relay, instanceId: undefined },
         retention,
         backlog,

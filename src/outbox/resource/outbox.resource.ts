@@ -82,8 +82,10 @@ async function appliedMigrations(database: PostgresDatabase): Promise<ReadonlySe
     return new Set((await database.run<{ name: string }>(migrationsStatement)).map(({ name }) => name));
   } catch (error) {
     if (serverErrorOf(error).sqlState === NO_TABLE) return new Set();
+    const reason = errorMessage(error);
+    const tls = reason.includes('does not support SSL') ? '; a remote host without TLS needs allowPlaintext' : '';
     throw new OutboxDatabaseError(
-      `cannot use the outbox database: ${errorMessage(error)}; check the URL (database.connectionString or ` +
+      `cannot use the outbox database: ${reason}${tls}; check the URL (database.connectionString or ` +
         '--database) and that the server is reachable; an application can wait for it with database.startupWaitMs',
       { cause: error },
     );

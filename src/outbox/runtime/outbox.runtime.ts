@@ -3,7 +3,7 @@ import type { Clock, Loop } from '../../common/async/index.js';
 import { PostgresDatabase, whenAvailable } from '../../common/postgres/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import type { ContractCatalogue, EventEncoder } from '../../contracts/index.js';
-import { ErrorCode, MmmqError } from '../../core/index.js';
+import { ErrorCode, ignoredSchemaWarning, MmmqError } from '../../core/index.js';
 import { type MessagePublisher, BestEffortPublisher, EventTracing } from '../../publication/index.js';
 import { Outbox, OutboxDisabledError } from '../append/index.js';
 import { BacklogSampler, WriteAdmission } from '../backlog/index.js';
@@ -114,6 +114,12 @@ export class OutboxRuntime {
     deps: RuntimeDependencies,
   ): Promise<OutboxRuntime> {
     const logger = new SafeLogger(new Logger('Outbox'));
+    const ignored = ignoredSchemaWarning(
+      settings.database.connectionString,
+      settings.database.schema,
+      'database.schema',
+    );
+    if (ignored !== undefined) logger.warn(ignored);
     const database = PostgresDatabase.open(settings.database, (error) =>
       logger.warn(`an outbox database connection failed: ${error.message}`),
     );

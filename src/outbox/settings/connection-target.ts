@@ -8,7 +8,7 @@ export interface ConnectionTarget {
 
 /** No host, a Unix socket directory (possibly percent-encoded), or loopback. */
 const LOCAL_HOST = /^(|(\/|%2f).*|localhost|127(\.\d+){3}|::1|\[::1\])$/i;
-/** The values of `PGSSLMODE` with which `pg` insists on TLS. It never falls back to plaintext. */
+/** The values of `PGSSLMODE` with which `pg` asks for TLS. With `requiresTls`, none falls back to plaintext. */
 const TLS_MODES: ReadonlySet<string> = new Set(['prefer', 'require', 'verify-ca', 'verify-full', 'no-verify']);
 const TLS_PARAMETERS = ['sslmode', 'sslcert', 'sslkey', 'sslrootcert'];
 

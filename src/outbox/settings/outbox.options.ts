@@ -20,7 +20,7 @@ export interface OutboxDatabaseOptions {
    * `postgresql://user:password@host:5432/database`, of the server or of a pooler such as PgBouncer. Any form that `pg`
    * accepts works. A remote host needs TLS through `sslmode` (use `verify-full`), `ssl` or `PGSSLMODE`. The module
    * overrides the string's timeouts and `application_name`. PgBouncer may be in session or transaction mode, and may
-   * reject the parameter `options`.
+   * reject the parameter `options`. With `sslmode=prefer`, a remote host without TLS needs `allowPlaintext`.
    */
   readonly connectionString: string;
   /** Returns the current password. Each new connection calls it. */

@@ -169,7 +169,8 @@ function databaseOf(database: OutboxDatabaseOptions | undefined): DatabaseOption
       numbers.statementTimeoutMs,
       `must be below queryTimeoutMs (${numbers.queryTimeoutMs})`,
     );
-  return { ...numbers, connectionString, ...(password && { password }), schema, applicationName: 'mmmq-outbox' };
+  const optional = { ...(password && { password }), ...(!target.isLocal && !allowPlaintext && { requiresTls: true }) };
+  return { ...numbers, connectionString, ...optional, schema, applicationName: 'mmmq-outbox' };
 }
 
 /** The error omits the value, which contains a password. */

@@ -1,4 +1,5 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { Logger } from '@nestjs/common';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -288,6 +289,35 @@ describe('the environment', () => {
       );
     },
   );
+
+  it.each([
+    ['MMMQ_BROKER_POSTGRES_URL', 'mmmq: { broker: { engine: postgres } }'],
+    ['DATABASE_URL', 'mmmq: { broker: { engine: postgres, postgres: { url: "${DATABASE_URL}" } } }'],
+  ])('rejects a URL in %s that an unquoted # cuts short', (name, file) => {
+    write('.env', `${name}=postgres://app:12#ab@db/shop\n`);
+    expect(errorLines(() => load(file))).toEqual([expect.stringMatching(new RegExp(`^${name}: .*"#".*quotes`))]);
+    expect(errorOf(() => load(file)).message).not.toMatch(/app:12|ab@/);
+    expect(load(file, { [name]: 'postgres://db/shop' }).broker.postgres?.url).toBe('postgres://db/shop');
+  });
+
+  it('accepts comments, and cut values that it does not use', () => {
+    write('.env', 'OTHER_URL=postgres://app:12#ab@db/shop\nSERVER_PORT=2#was@3\nSERVER_HOST="a"#b\n');
+    expect(load('').server).toMatchObject({ port: 2, host: 'a' });
+  });
+
+  it('warns about a secret that an unquoted # cuts short', () => {
+    const warn = jest.spyOn(Logger.prototype, 'warn').mockImplementation(() => undefined);
+    write('.env', 'HOOK_SECRET=hunter#2\n');
+    load('mmmq: { secrets: { hook: "env:HOOK_SECRET" } }');
+    const lines = warn.mock.calls.map(([line]) => line as string);
+    warn.mockRestore();
+    expect(lines).toEqual([expect.stringMatching(/^(?!.*hunter)HOOK_SECRET in .*"#".*quotes/)]);
+  });
+
+  it('accepts a database URL with a final line break', () => {
+    const env = { MMMQ_BROKER_ENGINE: 'postgres', MMMQ_BROKER_POSTGRES_URL: 'postgres://db/shop\r\n' };
+    expect(load('', env).broker.engine).toBe('postgres');
+  });
 
   it('rejects an empty variable', () => {
     write('.env', 'MMMQ_BROKER_STORAGE_ROOT_DIR=\n');

@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
-import { parse as parseEnv } from 'dotenv';
 import { suggestionFor } from '../../../common/options/index.js';
 import { isKafkaTarget } from '../../../core/index.js';
 import { accessOf } from '../endpoint-access.js';
+import { cutProblems, type Variable, variablesIn } from './env-file.js';
 import { addTokens, isServiceVariable, Placeholders } from './environment.js';
 import type { SettingProblem } from '../invalid-settings.error.js';
 import { FixedSchedules } from '../schedule.settings.js';
@@ -39,10 +39,6 @@ export interface SettingsSources {
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-interface Variable {
-  readonly value: string;
-  readonly origin: string;
-}
 type Variables = ReadonlyMap<string, Variable>;
 
 const ROOT_DIR = propertyPath('mmmq.broker.storage.root-dir');
@@ -71,11 +67,13 @@ export function loadSettings({ cwd, env }: SettingsSources): Settings {
   const { tree, unresolved } = interpret(written, cwd, placeholders, origin);
   const validation = new SettingsValidation(tree, { keyStyle: kebabCase, hiddenDepth: 0, origin });
   const references: unknown[] = Object.values(valueAt(tree, ['mmmq', 'secrets']) ?? {});
+  const isReferenced = (name: string): boolean => placeholders.used.has(name) || references.includes(`env:${name}`);
+  const used = [...variables].filter(([name]) => name.startsWith(VARIABLE_PREFIX) || isReferenced(name));
+  // These come alone, because the other rules would judge and quote a part of a password.
+  assertValid(used.flatMap(([name, variable]) => cutProblems(name, variable)));
   assertValid([
     ...problems,
-    ...unknownVariables(variables).filter(
-      ({ key }) => !placeholders.used.has(key) && !references.includes(`env:${key}`),
-    ),
+    ...unknownVariables(variables).filter(({ key }) => !isReferenced(key)),
     ...sourceProblems,
     ...unresolved,
     ...validation.problems.filter(({ key }) => !unresolved.some((problem) => problem.key === key)),
@@ -175,15 +173,12 @@ function accessProblems(
 
 /** Merges the environment over `.env`. */
 function readVariables(cwd: string, env: SettingsSources['env'], problems: SettingProblem[]): Variables {
-  const variables = new Map<string, Variable>();
   const path = resolve(cwd, '.env');
   const { text, failure } = readText(path);
   if (failure !== undefined && !failure.missing) {
     problems.push({ key: '.env', rule: `must be a file of variables in UTF-8; it ${failure.reason}`, origin: path });
   }
-  for (const [name, value] of Object.entries(parseEnv(text ?? ''))) {
-    variables.set(name, { value, origin: `${name} in ${path}` });
-  }
+  const variables = variablesIn(text ?? '', path);
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || isServiceVariable(name, env)) continue;
     variables.set(name, { value, origin: `environment variable ${name}` });
