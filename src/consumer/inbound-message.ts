@@ -13,6 +13,8 @@ export interface InboundMessage {
   readonly accompanying?: AccompanyingIdentity | undefined;
   /** A Kafka record without a value. `content` is then the envelope from its header, or empty. */
   readonly isTombstone?: boolean | undefined;
+  /** A Kafka record that names a registry's schema in a header, and was not decoded with it. */
+  readonly hasSchemaHeader?: boolean | undefined;
   /** The source of `context.signal`. It shows that signal's state without creating it. */
   readonly deadline?: Pick<CallDeadline, 'aborted' | 'abandoned'> | undefined;
   /** Set if `context.id` is a position, which another message gets after a truncation. This id tells them apart. */

@@ -1,3 +1,5 @@
+import type { RecordSchema } from '../contracts/index.js';
+
 /** Message metadata passed to a listener along with the content. */
 export interface MessageContext {
   /** `mmmq` for a dispatcher, over HTTP or in process. Optional only so that tests can omit it. */
@@ -24,6 +26,8 @@ export interface MessageContext {
   readonly timestamp: number | undefined;
   /** When a delayed message was due, in epoch milliseconds. Undefined without a delay, and from Kafka. */
   readonly deliverAt?: number | undefined;
+  /** For a Kafka record that the schema registry decoded. `typeName` tells a topic's kinds of records apart. */
+  readonly schema?: RecordSchema | undefined;
   /** W3C Trace Context, as the producer sent it. */
   readonly traceparent: string | undefined;
   readonly tracestate: string | undefined;

@@ -140,7 +140,10 @@ export class MessageExecutor {
     try {
       const claim = listener.inbox && inboxClaimOf(listener.inbox, context, message.content, event);
       const content =
-        event ?? (message.isTombstone ? null : await readContent(message.content, listener.options, listener.schema));
+        event ??
+        (message.isTombstone
+          ? null
+          : await readContent(message.content, listener.options, listener.schema, message.hasSchemaHeader));
       isRead = true;
       // This call may have waited a long time for another request with the same message.
       if (signal.aborted) throw context.signal.reason;

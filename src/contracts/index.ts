@@ -41,5 +41,11 @@ export { envelopeHashOf, partitionKeyOf, SYSTEM_TENANT_SCOPE, Tenancy, type Orde
 /** @internal */
 export { tenantIdProblem } from './identity.rules.js';
 export { InvalidContractError, problemLine, type ContractProblem } from './invalid-contract.error.js';
-export type { DecodedFrame, FrameDecoder, RegistryCredentials, SchemaRegistryOptions } from './registry/index.js';
+export type {
+  DecodedFrame,
+  FrameDecoder,
+  RecordSchema,
+  RegistryCredentials,
+  SchemaRegistryOptions,
+} from './registry/index.js';
 export { OrderingRequirement, type AggregateReference, type ValidatedEvent } from './validated-event.js';

@@ -5,6 +5,7 @@ import type { FailedAttempt } from '../message/index.js';
 import {
   BridgeHeader,
   FAILURE_HEADERS,
+  SCHEMA_ID_HEADER,
   isListed,
   sha256Of,
   type Defect,
@@ -40,7 +41,7 @@ const IDENTITY_HEADERS = [
   BridgeHeader.ID,
 ];
 /** A retry or a replay needs them, and those named `mmmq-…`, whatever the option `headers` lists. */
-const OWN_HEADERS: ReadonlySet<string> = new Set(Object.values(RecordHeader));
+const OWN_HEADERS: ReadonlySet<string> = new Set([...Object.values(RecordHeader), SCHEMA_ID_HEADER]);
 
 /** Matches the end of a name in lower case, so `proxy-authorization`, `set-cookie` and `accessToken` too. */
 const CREDENTIAL = new RegExp(

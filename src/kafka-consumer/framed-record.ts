@@ -1,7 +1,7 @@
 import { FailureCode } from '../common/inbound/index.js';
 import type { FrameDecoder } from '../contracts/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
-import type { InboundRecord } from './inbound-record.js';
+import { type InboundRecord, schemaHeaderOf } from './inbound-record.js';
 import type { SubscriptionSettings } from './kafka-consumer.settings.js';
 
 /** An event is decoded if it is a frame, whatever the format, because a contract can gain an encoding at any time. */
@@ -19,8 +19,11 @@ export async function decoded(
   decoder: FrameDecoder,
   signal: AbortSignal,
 ): Promise<InboundRecord> {
-  const result = await decoder.decode(inbound.record.value as Buffer, signal);
+  const { record, headers } = inbound;
+  // An event's frame always has its id. Its header may have been copied from another record.
+  const header = headers.has(RecordHeader.CONTRACT_ID) ? undefined : schemaHeaderOf(record);
+  const result = await decoder.decode(record.value as Buffer, signal, header);
   return 'json' in result
-    ? { ...inbound, json: result.json }
+    ? { ...inbound, json: result.json, schema: result.schema }
     : { ...inbound, defect: { code: FailureCode.INVALID, reason: result.problem } };
 }

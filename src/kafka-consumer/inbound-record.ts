@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { FailureCode, FailureHeader } from '../common/inbound/index.js';
 import type { CallDeadline, InboundMessage } from '../consumer/index.js';
-import { TOMBSTONE_HEADER } from '../contracts/index.js';
+import { type RecordSchema, TOMBSTONE_HEADER } from '../contracts/index.js';
 import { settingsError, sha256 } from '../core/index.js';
 import type { FetchedRecord, UnreadableBatch } from '../kafka/fetch/index.js';
 import { RecordHeader } from '../kafka/publisher/index.js';
@@ -40,6 +40,7 @@ export interface InboundRecord {
   readonly isBatch?: boolean;
   /** The value as JSON, if it is a frame of the schema registry. */
   readonly json?: Buffer;
+  readonly schema?: RecordSchema | undefined;
 }
 
 type ReadingSettings = Pick<
@@ -67,6 +68,9 @@ export const BridgeHeader = {
   REDRIVE: 'mmmq-redrive',
   REPLAY: 'mmmq-replay',
 } as const;
+
+/** Confluent's serializers can put the schema id here instead of before the value. */
+export const SCHEMA_ID_HEADER = '__value_schema_id';
 
 export const FAILURE_HEADERS: ReadonlySet<string> = new Set(Object.values(FailureHeader));
 const BRIDGE_HEADERS: ReadonlySet<string> = new Set(Object.values(BridgeHeader));
@@ -163,6 +167,7 @@ export function messageOf(
     key: key === bridgedTopic ? undefined : key,
     headers: ownHeaders,
     timestamp: timestampOf(inbound),
+    schema: inbound.schema,
     traceparent: trace?.traceparent,
     tracestate: trace?.tracestate,
     redrive: headers.get(BridgeHeader.REDRIVE),
@@ -196,7 +201,13 @@ export function messageOf(
       deadline,
     };
   const content = record.value ?? Buffer.from(headers.get(TOMBSTONE_HEADER) ?? '');
-  return { context, content, accompanying, alternativeId, isTombstone, deadline };
+  const hasSchemaHeader = schemaHeaderOf(record) !== undefined;
+  return { context, content, accompanying, alternativeId, isTombstone, hasSchemaHeader, deadline };
+}
+
+/** The header is binary. Of several, the last counts. */
+export function schemaHeaderOf({ headers }: FetchedRecord): Buffer | undefined {
+  return headers.findLast(([name]) => name === SCHEMA_ID_HEADER)?.[1] ?? undefined;
 }
 
 function ignoreExtension(): void {}

@@ -1,8 +1,8 @@
 import { execFile, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp } from 'node:fs/promises';
-import { request } from 'node:http';
-import { createServer, type Server } from 'node:https';
+import { createServer as createPlainServer, request, type Server } from 'node:http';
+import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -64,11 +64,32 @@ export class SchemaRegistryServer {
    * Puts a gateway with TLS in front of it. Apicurio itself would need an identity provider.
    * @returns the URL that accepts only this header `authorization`
    */
-  async secured(certificate: { readonly cert: string; readonly key: string }, authorization: string): Promise<string> {
+  secured(certificate: { readonly cert: string; readonly key: string }, authorization: string): Promise<string> {
+    return this.gateway(createServer(certificate), 'https', { authorization }, {});
+  }
+
+  /**
+   * Adds what Confluent Cloud has and Apicurio lacks: headers that each request needs, and schema GUIDs.
+   * @param ids by GUID
+   */
+  likeConfluentCloud(
+    headers: Readonly<Record<string, string>>,
+    ids: Readonly<Record<string, string>>,
+  ): Promise<string> {
+    return this.gateway(createPlainServer(), 'http', headers, ids);
+  }
+
+  private async gateway(
+    gateway: Server,
+    scheme: string,
+    required: Readonly<Record<string, string>>,
+    ids: Readonly<Record<string, string>>,
+  ): Promise<string> {
     const { origin, pathname } = new URL(this.url);
-    const gateway = createServer(certificate, (incoming, response) => {
-      const { url: path, method, headers } = incoming;
-      if (headers.authorization !== authorization)
+    gateway.on('request', (incoming, response) => {
+      const { method, headers } = incoming;
+      const path = incoming.url?.replace(/guids\/([\w-]+)/, (_, guid: string) => `ids/${ids[guid] ?? 99_999}`);
+      if (Object.entries(required).some(([name, value]) => headers[name] !== value))
         return void response.writeHead(401).end(JSON.stringify({ message: `refused ${headers.authorization}` }));
       const forwarded = request(origin, { path, method, headers, agent: false }, (reply) =>
         reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)),
@@ -77,7 +98,7 @@ export class SchemaRegistryServer {
     });
     this.gateways.push(gateway);
     await once(gateway.listen(0, '127.0.0.1'), 'listening');
-    return `https://127.0.0.1:${(gateway.address() as AddressInfo).port}${pathname}`;
+    return `${scheme}://127.0.0.1:${(gateway.address() as AddressInfo).port}${pathname}`;
   }
 
   async call(method: string, path: string, body?: object): Promise<Record<string, unknown>> {

@@ -1,5 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { REPLAY_SOURCE, type ReplaySource } from '../../src/common/inbound/index.js';
 import type { InboundMessage } from '../../src/consumer/index.js';
@@ -66,6 +67,7 @@ const createTopics = () => Promise.all([kafka.create(), kafka.create(kafka.deadL
 const write = (values: Buffer[], headers: [string, Buffer][] = []) =>
   kafka.write(values.map((value) => ({ key: null, value, headers })));
 
+const SCHEMA_HEADER = '__value_schema_id';
 const ORDER_HEADERS: [string, Buffer][] = [['contract-id', Buffer.from('order.placed')]];
 const reasons = async () => (await kafka.read(kafka.deadLetterTopic)).map(({ headers }) => headers['reason']);
 
@@ -184,6 +186,15 @@ describe('a schema registry', () => {
     const first = await registerFiles();
     expect(first).toMatchObject({ code: 0, output: expect.stringContaining('in shop-shop.OrderPlacedEnvelope') });
     expect(await registerFiles()).toEqual(first);
+    const cloud = [
+      'register',
+      '--registry',
+      await server.likeConfluentCloud({ a: 'b=c' }, {}),
+      '--topic',
+      'orders=shop',
+    ];
+    expect(await run(...cloud, '--header', 'a=b=c')).toEqual(first);
+    expect(await run(...cloud)).toMatchObject({ notes: expect.stringContaining('HTTP 401') });
     expect(await server.call('GET', '/config/shop-shop.OrderPlacedEnvelope')).toEqual({
       compatibilityLevel: 'BACKWARD_TRANSITIVE',
     });
@@ -274,14 +285,98 @@ describe('a schema registry', () => {
     expect([application.received.map(({ content }) => content), await reasons()]).toEqual([[1], []]);
   });
 
-  it('tells a schema with references from an invalid one [S19]', async () => {
-    await foreignId('AVRO', avroRecord([], 'Part'), 'part');
-    const references = [{ name: 'shop.Part', subject: `${kafka.topic}-part`, version: 1 }];
-    const referring = await foreignId('AVRO', avroRecord([{ name: 'a', type: 'shop.Part' }]), 'whole', { references });
+  it('resolves references, and names the cause of an unusable schema [S19]', async () => {
+    const to = (name: string, subject: string) => ({ name, subject: `${kafka.topic}-${subject}`, version: 1 });
+    const record = (name: string, ...types: string[]) =>
+      avroRecord(
+        types.map((type, at) => ({ name: `f${at}`, type })),
+        name,
+      );
+    await foreignId('AVRO', record('Leaf', 'int'), 'leaf');
+    await foreignId('AVRO', record('Part', 'shop.Leaf'), 'part', { references: [to('shop.Leaf', 'leaf')] });
+    const references = [to('shop.Part', 'part'), to('shop.Leaf', 'leaf')];
+    const avro = await foreignId('AVRO', record('Whole', 'shop.Part', 'Leaf'), 'whole', { references });
+    await foreignId('PROTOBUF', 'syntax = "proto3"; package shop; message Part { int32 a = 1; }', 'file');
+    const proto = await foreignId(
+      'PROTOBUF',
+      'syntax = "proto3"; package shop; import "part.proto"; message Whole { Part part = 1; }',
+      'importing',
+      { references: [to('part.proto', 'file')] },
+    );
     const invalid = await foreignId('PROTOBUF', protoFile('Missing a = 1;'));
+    const options = { references: [to('options.proto', 'PROTOBUF')] };
+    const withOptions = 'syntax = "proto3"; import "options.proto"; message A { int32 a = 1; }';
+    const independent = await foreignId('PROTOBUF', withOptions, 'independent', options);
     const decode = await decoderOf();
-    expect(await decode(referring, '')).toMatch(/schema references are not supported: .*shop\.Part/);
+    expect(await decode(independent, '000801')).toBe('{"a":1}');
+    expect(await decode(avro, '0204')).toBe('{"f0":{"f0":{"f0":1}},"f1":{"f0":2}}');
+    expect(await decode(proto, '000a020801')).toBe('{"part":{"a":1}}');
     expect(await decode(invalid, '00')).toMatch(/it is not valid PROTOBUF: .*Missing/);
+    await server.call('DELETE', `/subjects/${kafka.topic}-file`);
+    expect(await (await decoderOf())(proto, '00')).toMatch(/has no schema/);
+  });
+
+  it("gives the listener each record's type name and schema id [S22]", async () => {
+    const events = ['Paid', 'Cancelled'].map((name) => avroRecord([{ name: 'id', type: 'string' }], name));
+    const avro = await foreignId('AVRO', `[${events.join()}]`);
+    const proto = await foreignId('PROTOBUF', `${protoFile('string id = 1;')}message Cancelled { string id = 1; }`);
+    await createTopics();
+    await write([frame(avro, '000237'), frame(avro, '020237'), frame(proto, '000a0137'), frame(proto, '02020a0137')]);
+    const { received } = await start(kafka.options({ format: 'REGISTRY' }), { imports: imports() });
+    await kafka.untilCommitted(4);
+    expect(received.map(({ content, context }) => [content, context.schema])).toEqual(
+      [
+        [avro, 'shop.Paid'],
+        [avro, 'shop.Cancelled'],
+        [proto, 'shop.OrderPlaced'],
+        [proto, 'shop.Cancelled'],
+      ].map(([id, typeName]) => [{ id: '7' }, { id: Number(id), typeName }]),
+    );
+  });
+
+  it('takes the schema from the header __value_schema_id, and sends extra headers [S23]', async () => {
+    const other = await foreignId('AVRO', '"int"', 'other');
+    const bytes = await foreignId('AVRO', '"bytes"');
+    const proto = await foreignId('PROTOBUF', `${protoFile('')}message Second { int32 a = 1; }`);
+    const guid = '0f1e2d3c-4b5a-6978-8796-a5b4c3d2e1f0';
+    const byGuid = (hex: string) => Buffer.from(`01${guid.replaceAll('-', '')}${hex}`, 'hex');
+    const headers = { 'target-sr-cluster': 'lsrc-1' };
+    const url = await server.likeConfluentCloud(headers, { [guid]: proto });
+    const lookalike = frame(other, '02');
+    await createTopics();
+    await write([lookalike], [[SCHEMA_HEADER, frame(bytes, '')]]);
+    await write([Buffer.of(8, 1)], [[SCHEMA_HEADER, byGuid('0202')]]);
+    await write([byGuid('02020802')]);
+    await write([lookalike], [[SCHEMA_HEADER, Buffer.from('7')]]);
+    await write([lookalike], [[SCHEMA_HEADER, Buffer.alloc(17, 1)]]);
+    const { received } = await start(kafka.options({ format: 'REGISTRY', headers: [] }), {
+      imports: imports({ url, headers }),
+    });
+    await kafka.untilCommitted(5);
+    expect(received.map(({ content, context }) => [content, context.schema])).toEqual([
+      [lookalike.toString('base64'), { id: Number(bytes), typeName: 'bytes' }],
+      ...[1, 2].map((a) => [{ a }, { guid, typeName: 'shop.Second' }]),
+    ]);
+    expect(await reasons()).toEqual([
+      expect.stringContaining(`the header ${SCHEMA_HEADER} is not`),
+      expect.stringContaining('has no schema 01010101-'),
+    ]);
+    // A replay needs the header, although the option `headers` does not list it.
+    const [deadLetter] = await readWithJava(kafka.cluster, kafka.deadLetterTopic, 'read_committed');
+    expect(inspect(deadLetter?.headers)).toContain(SCHEMA_HEADER);
+  });
+
+  it('does not stop a partition for a GUID if it has none [S24]', async () => {
+    const { registry } = await ContractCatalogue.compile({ registry: { url: server.url } });
+    expect(await registry?.decode(Buffer.alloc(18, 1))).toEqual({ problem: expect.stringContaining('has no schema') });
+  });
+
+  it('is named in the dead letter of a record with a schema header, if the format is missing [S25]', async () => {
+    await createTopics();
+    await write([Buffer.of(2)], [[SCHEMA_HEADER, frame(1, '')]]);
+    await start(kafka.options(), { imports: imports() });
+    await kafka.untilCommitted(1);
+    expect(await reasons()).toEqual([expect.stringContaining("set format: 'REGISTRY'")]);
   });
 
   it('is asked again by a replay after a failure [S20]', async () => {

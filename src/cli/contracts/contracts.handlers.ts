@@ -29,6 +29,7 @@ export interface OutputOptions {
 export interface RegisterOptions extends OutputOptions {
   readonly registry: string;
   readonly topic: readonly string[];
+  readonly header: readonly string[];
 }
 
 /** Reports all problems in the contract files. */
@@ -150,7 +151,7 @@ export async function newContract(
 export async function registerContracts(
   directory: ContractDirectory,
   terminal: Terminal,
-  { registry: url, topic, json }: RegisterOptions,
+  { registry: url, topic, header, json }: RegisterOptions,
 ): Promise<ExitCode> {
   const files = await directory.read();
   const problems = [...(await checkContractFiles(files)).problems];
@@ -166,7 +167,8 @@ export async function registerContracts(
     topics.set(destination, name);
   }
   const topicOf = (destination: string): string => topics.get(destination) ?? destination;
-  const registered = await registerSchemas({ url, credentials: credentialsOf() }, contracts, topicOf, problems);
+  const registry = { url, credentials: credentialsOf(), headers: Object.fromEntries(header.map(headerOf)) };
+  const registered = await registerSchemas(registry, contracts, topicOf, problems);
   const lines = registered.map(
     ({ contractId, payloadVersion, subject, id }) => `${contractId} v${payloadVersion}: id ${id} in ${subject}`,
   );
@@ -174,6 +176,12 @@ export async function registerContracts(
     json ? jsonOf({ registered, problems }) : `${[...lines, ...problems.map(problemLine)].join('\n')}\n`,
   );
   return problems.length === 0 ? ExitCode.OK : ExitCode.FINDINGS;
+}
+
+function headerOf(text: string): [name: string, value: string] {
+  const end = text.indexOf('=');
+  if (end < 1) throw inputError('--header must be <name>=<value>, as in target-sr-cluster=lsrc-1');
+  return [text.slice(0, end), text.slice(end + 1)];
 }
 
 /** They come from the environment, because other users of the machine can see arguments. */

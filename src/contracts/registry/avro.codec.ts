@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Schema, Type, types } from 'avsc';
 import { missingPackage } from '../../common/options/index.js';
+import { AvroSchemas, type AvroField, type AvroType } from './avro.schema.js';
 import {
   checkKnown,
   Decoding,
@@ -13,6 +14,7 @@ import {
   Scalar,
   within,
   type Codec,
+  type DecodedBody,
   type Fields,
 } from './codec.js';
 
@@ -56,16 +58,12 @@ export async function avroCodec(): Promise<Codec> {
         checkPayload: (value) => void toAvro(payloadType, value),
       };
     },
-    readerOf(schema) {
-      let type: Type;
-      try {
-        type = typeOf(JSON.parse(schema));
-      } catch {
-        // Java accepts defaults that the specification does not, and the writer's defaults never affect a record.
-        type = typeOf(JSON.parse(schema, (name, value: unknown) => (name === 'default' ? undefined : value)));
-      }
-      const isEvent = isEnvelope((type as Partial<types.RecordType>).fields?.map(({ name }) => name) ?? []);
-      return (body) => Buffer.from(JSON.stringify(new AvroReader(body, new Decoding(isEvent)).document(type)));
+    readerOf(schema, references = []) {
+      const schemas = new AvroSchemas();
+      for (const reference of references) schemas.parse(reference.schema);
+      const type = schemas.parse(schema);
+      const isEvent = type.kind === 'record' && isEnvelope(type.fields.map(({ name }) => name));
+      return (body) => new AvroReader(body, new Decoding(isEvent)).document(type);
     },
   };
 }
@@ -182,42 +180,43 @@ class AvroReader {
     private readonly decoding: Decoding,
   ) {}
 
-  document(type: Type): unknown {
-    const value = this.value(type, 0);
+  /** A topic with several kinds of events has a union at the top, and only the branch tells them apart. */
+  document(schema: AvroType): DecodedBody {
+    const type = schema.kind === 'union' ? this.choice(schema.branches) : schema;
+    // Confluent's serializers write no length for a schema that is only `bytes`.
+    const value = schema.kind === 'bytes' ? this.bytes(this.body.length).toString('base64') : this.value(type, 0);
     if (this.position < this.body.length) throw invalid('must have no bytes after its last field');
-    return value;
+    return { json: Buffer.from(JSON.stringify(value)), typeName: type.name };
   }
 
-  private value(type: Type, depth: number): unknown {
+  private value(type: AvroType, depth: number): unknown {
     const { decoding } = this;
-    if (type.typeName === 'union:wrapped')
-      return this.value(this.choice((type as types.WrappedUnionType).types), depth);
+    if (type.kind === 'union') return this.value(this.choice(type.branches), depth);
     decoding.count(depth);
-    switch (type.typeName) {
+    switch (type.kind) {
       case 'record':
-      case 'error':
-        return this.record(type as types.RecordType, depth + 1);
+        return this.record(type.fields, depth + 1);
       case 'array': {
         const items: unknown[] = [];
-        this.blocks(() => items.push(this.value((type as types.ArrayType).itemsType, depth + 1)));
+        this.blocks(() => items.push(this.value(type.items, depth + 1)));
         return items;
       }
       case 'map': {
         const map = noFields();
-        this.blocks(() => (map[this.string()] = this.value((type as types.MapType).valuesType as Type, depth + 1)));
+        this.blocks(() => (map[this.string()] = this.value(type.items, depth + 1)));
         return map;
       }
       case 'enum':
-        return decoding.name(this.choice((type as types.EnumType).symbols));
+        return decoding.name(this.choice(type.symbols));
       case 'fixed':
-        return this.bytes((type as types.FixedType).size).toString('base64');
+        return this.bytes(type.size).toString('base64');
       case 'bytes':
         return this.bytes(this.int()).toString('base64');
       case 'string':
         return this.string();
       case 'int':
         return this.int();
-      case LONG:
+      case 'long':
         return decoding.long(this.long());
       case 'float':
         return decoding.float(this.bytes(4).readFloatLE());
@@ -230,12 +229,11 @@ class AvroReader {
     }
   }
 
-  private record({ fields }: types.RecordType, depth: number): Fields {
+  private record(fields: readonly AvroField[], depth: number): Fields {
     const record = noFields();
     for (const field of fields) {
       const value = this.value(field.type, depth);
-      if (value !== null || !this.decoding.isEvent || !isOptional(field))
-        record[this.decoding.name(field.name)] = value;
+      if (value !== null || !this.decoding.isEvent || !field.isOptional) record[this.decoding.name(field.name)] = value;
     }
     return record;
   }

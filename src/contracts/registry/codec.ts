@@ -9,8 +9,17 @@ export interface Codec {
    * @throws {Error} if the schema is invalid
    */
   wrap(payloadSchema: string, contractId: string): EnvelopeSchema;
-  /** @throws {Error} if the schema is invalid or refers to another one */
-  readerOf(schema: string): BodyReader;
+  /**
+   * @param references each comes after those that it refers to
+   * @throws {Error} if the schema is invalid
+   */
+  readerOf(schema: string, references?: readonly ReferencedSchema[]): BodyReader;
+}
+
+export interface ReferencedSchema {
+  /** A type's name in Avro, and a file's name in Protobuf. */
+  readonly name: string;
+  readonly schema: string;
 }
 
 export interface EnvelopeSchema {
@@ -26,9 +35,15 @@ export interface EnvelopeSchema {
 
 /**
  * Converts a body to JSON.
+ * @param indexes what follows the schema id in a header. In Protobuf it replaces the start of the body.
  * @throws {DocumentError} if the body does not match its schema or exceeds a limit
  */
-export type BodyReader = (body: Buffer) => Buffer;
+export type BodyReader = (body: Buffer, indexes?: Buffer) => DecodedBody;
+
+export interface DecodedBody {
+  readonly json: Buffer;
+  readonly typeName: string | undefined;
+}
 
 export type Fields = Record<string, unknown>;
 

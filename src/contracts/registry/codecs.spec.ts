@@ -4,6 +4,7 @@ import { ORDERS_BINDING } from '../../../test/support/order-contract.js';
 import { ContractCatalogue } from '../contract.catalogue.js';
 import type { Encoding } from '../contract.js';
 import { codecOf } from './codecs.js';
+import { KNOWN_FILES } from './protobuf.known-files.js';
 import { registrySettings } from './registry.options.js';
 
 const HEAD = {
@@ -45,7 +46,7 @@ describe.each(['AVRO', 'PROTOBUF'] as const)('the %s codec', (encoding) => {
   it('reads what it wrote [S9]', async () => {
     const { write, read } = await open();
     for (const payload of [FULL, EMPTY])
-      expect(JSON.parse(read(write(payload)).toString())).toEqual({ ...HEAD, payload });
+      expect(JSON.parse(read(write(payload)).json.toString())).toEqual({ ...HEAD, payload });
   });
 
   it('refuses a payload that a reader would get changed [S10]', async () => {
@@ -89,7 +90,130 @@ describe('decoding', () => {
   });
 });
 
+describe("other producers' schemas", () => {
+  const imports = (...files: string[]): string =>
+    `syntax = "proto3"; ${files.map((file) => `import "${file}.proto";`).join(' ')}`;
+  const entry = (fields: string): string =>
+    `message Entry { option map_entry = true; ${fields} } repeated Entry a = 1;`;
+
+  it.each<[string, Encoding, string, string, unknown, string | undefined]>([
+    [
+      'a namespace with a hyphen',
+      'AVRO',
+      '{"type":"record","name":"Value","namespace":"my-db.public.orders","fields":[{"name":"id","type":"int"}]}',
+      '02',
+      { id: 1 },
+      'my-db.public.orders.Value',
+    ],
+    [
+      'names outside ASCII',
+      'AVRO',
+      avroRecord(
+        [
+          { name: 'größe', type: { type: 'enum', name: '상태', symbols: ['열림'] } },
+          { name: '다음', type: ['null', '상태'], default: '열림' },
+        ],
+        '주문',
+      ),
+      '000200',
+      { größe: '열림', 다음: '열림' },
+      'shop.주문',
+    ],
+    ['top-level bytes, which have no length', 'AVRO', '"bytes"', '026869', 'Amhp', 'bytes'],
+    ['top-level bytes with a logical type', 'AVRO', '{"type":"bytes","logicalType":"decimal"}', '', '', 'bytes'],
+    [
+      'google.type.Money',
+      'PROTOBUF',
+      `${imports('google/type/money')} message Invoice { google.type.Money total = 1; }`,
+      '000a070a034555521005',
+      { total: { currencyCode: 'EUR', units: '5', nanos: 0 } },
+      'Invoice',
+    ],
+    [
+      'a Google type that imports another',
+      'PROTOBUF',
+      `${imports('google/type/interval', 'google/protobuf/timestamp')} message A { google.type.Interval a = 1; }`,
+      '000a040a020801',
+      { a: { startTime: { seconds: '1', nanos: 0 } } },
+      'A',
+    ],
+    [
+      'confluent.type.Decimal',
+      'PROTOBUF',
+      `${imports('confluent/meta', 'confluent/type/decimal')} message A {
+        confluent.type.Decimal a = 1 [(confluent.field_meta) = { params: [{ key: "scale", value: "2" }] }]; }`,
+      '000a070a017b10031802',
+      { a: { value: 'ew==', precision: 3, scale: 2 } },
+      'A',
+    ],
+    [
+      'a custom option',
+      'PROTOBUF',
+      `${imports('google/protobuf/descriptor')} extend google.protobuf.FieldOptions { bool pii = 50000; }
+        message A { int32 a = 1 [(pii) = true]; }`,
+      '000801',
+      { a: 1 },
+      'A',
+    ],
+    [
+      "Protobuf's own descriptions",
+      'PROTOBUF',
+      `${imports('google/protobuf/descriptor', 'google/protobuf/api', 'google/protobuf/type')} message A {
+        google.protobuf.FieldDescriptorProto.Type a = 1; google.protobuf.Api b = 2; google.protobuf.Field c = 3; }`,
+      '000801',
+      { a: 'TYPE_DOUBLE' },
+      'A',
+    ],
+    [
+      'a map in its entry form',
+      'PROTOBUF',
+      protoFile(entry('string key = 1; int32 value = 2;')),
+      '000a050a016b10010a00',
+      { a: { k: 1, '': 0 } },
+      'shop.OrderPlaced',
+    ],
+    [
+      'such a map with 64-bit keys and a missing message',
+      'PROTOBUF',
+      protoFile(`message B { int32 b = 1; } ${entry('int64 key = 1; B value = 2;')}`),
+      '000a020807',
+      { a: { 7: { b: 0 } } },
+      'shop.OrderPlaced',
+    ],
+    ['a JSON Schema with a title', 'JSON', '{"title":"Paid"}', '31', 1, 'Paid'],
+  ])('may have %s', async (_what, encoding, schema, hex, value, name) => {
+    const { json, typeName } = (await codecOf(encoding)).readerOf(schema)(Buffer.from(hex, 'hex'));
+    expect([JSON.parse(json.toString()), typeName]).toEqual([value, name]);
+  });
+
+  it('may import each file that Confluent registers without a reference', async () => {
+    const codec = await codecOf('PROTOBUF');
+    const read = codec.readerOf(`${imports(...[...KNOWN_FILES.keys()].map((file) => file.slice(0, -6)))} message A {}`);
+    expect(read(Buffer.of(0)).json.toString()).toBe('{}');
+  });
+
+  it('do not change an event whose own schema has a map in its entry form', async () => {
+    const codec = await codecOf('PROTOBUF');
+    const schema = codec.wrap(protoFile(entry('string key = 1; int32 value = 2;')), 'order.placed');
+    const payload = { a: [{ key: 'k', value: 1 }] };
+    const { json } = codec.readerOf(schema.text)(Buffer.from(schema.write({ ...HEAD, payload })));
+    expect(JSON.parse(json.toString())).toMatchObject({ payload });
+  });
+});
+
 describe('the registry options', () => {
+  it.each([
+    { Authorization: 'secret' },
+    { host: 'secret' },
+    { 'a b': 'secret' },
+    { a: 'secret\n' },
+    { a: 1 },
+    'secret',
+  ])('reject the headers %j without quoting a value', (headers) => {
+    const options = { url: 'https://schemas.invalid', headers: headers as never };
+    expect(() => registrySettings(options)).toThrow(/^(?!.*secret).*headers/);
+  });
+
   it('keep credentials out of plaintext and out of messages [S12]', () => {
     const credentials = { username: 'shop', password: 'secret' };
     expect(() => registrySettings({ url: 'http://schemas.invalid', credentials })).toThrow(/credentials.*plaintext/);

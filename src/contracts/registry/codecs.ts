@@ -1,3 +1,4 @@
+import { parseJson } from '../../common/json/index.js';
 import { errorMessage } from '../../core/index.js';
 import type { AnyContract, Encoding } from '../contract.js';
 import { ENVELOPE_V1_SCHEMA, FRAMED_ENVELOPE_VERSION } from '../envelope/envelope.js';
@@ -29,7 +30,10 @@ const JSON_CODEC: Codec = {
       checkPayload: () => undefined,
     };
   },
-  readerOf: () => (body) => body,
+  readerOf(schema) {
+    const title = (parseJson(schema) as Fields | null | undefined)?.['title'];
+    return (json) => ({ json, typeName: typeof title === 'string' ? title : undefined });
+  },
 };
 
 const LOADERS: Readonly<Record<Encoding, () => Promise<Codec>>> = {

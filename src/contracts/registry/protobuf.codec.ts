@@ -1,4 +1,4 @@
-import type { Enum, Field, MapField, Namespace, Reader, Type } from 'protobufjs';
+import type { Enum, Field, MapField, Reader, Type } from 'protobufjs';
 import { missingPackage } from '../../common/options/index.js';
 import { errorMessage } from '../../core/index.js';
 import { DocumentError } from '../document/document.limits.js';
@@ -16,8 +16,9 @@ import {
   type Codec,
   type Fields,
 } from './codec.js';
+import { type Library, messagesOf, nestedMessages } from './protobuf.schema.js';
 
-type Library = typeof import('protobufjs');
+const FIRST_MESSAGE = Buffer.of(0);
 
 const SCALARS: Readonly<Record<string, (value: unknown) => unknown>> = {
   bool: Scalar.boolean,
@@ -65,17 +66,17 @@ export async function protobufCodec(): Promise<Codec> {
         checkPayload: (value) => void messageOf(payload, value),
       };
     },
-    readerOf(schema) {
-      const messages = messagesOf(protobuf, schema);
-      return (body) => {
+    readerOf(schema, references) {
+      const messages = messagesOf(protobuf, schema, references);
+      return (body, indexes) => {
         try {
           const reader = protobuf.Reader.create(body);
-          const type = typeAt(reader, messages);
+          const path = indexes && protobuf.Reader.create(indexes.length === 0 ? FIRST_MESSAGE : indexes);
+          const type = typeAt(path ?? reader, messages);
           const isEvent = isEnvelope(type.fieldsArray.map(({ jsonName }) => jsonName));
           const message = type.decode(counting(reader)) as unknown as Fields;
-          return Buffer.from(
-            JSON.stringify(new ProtobufReader(protobuf, new Decoding(isEvent)).message(type, message, 0)),
-          );
+          const fields = new ProtobufReader(protobuf, new Decoding(isEvent)).message(type, message, 0);
+          return { json: Buffer.from(JSON.stringify(fields)), typeName: type.fullName.slice(1) };
         } catch (error) {
           // The library's messages have positions and field names, but no values.
           throw error instanceof DocumentError ? error : invalid(`must match its schema: ${errorMessage(error)}`);
@@ -114,19 +115,6 @@ function envelopeOf(name: string): string {
   ${name} payload = 11;
 }
 `;
-}
-
-/** The top-level messages in their order. Only Google's well-known types can be imported, and no file is read. */
-function messagesOf(protobuf: Library, schema: string): Type[] {
-  const { root, package: name, imports = [] } = protobuf.parse(schema, { keepCase: true });
-  const messages = nestedMessages(name === undefined ? root : root.define(name));
-  for (const file of imports) root.addJSON(protobuf.common.get(file)?.nested ?? {});
-  root.resolveAll();
-  return messages;
-}
-
-function nestedMessages({ nestedArray }: Namespace): Type[] {
-  return nestedArray.filter((nested): nested is Type => 'fieldsById' in nested);
 }
 
 function typeAt(reader: Reader, messages: readonly Type[]): Type {
@@ -216,6 +204,9 @@ class ProtobufReader {
   private field(field: Field, value: unknown, depth: number): unknown {
     if (!field.repeated && !field.map) return this.single(field, value, depth);
     this.decoding.count(depth);
+    // An event's entries were written from an array, which its JSON Schema expects back.
+    if (field.repeated && field.resolvedType?.getOption('map_entry') === true && !this.decoding.isEvent)
+      return this.entries(field.resolvedType as Type, value as Fields[], depth + 1);
     if (field.repeated) return (value as unknown[]).map((item) => this.single(field, item, depth + 1));
     const { keyType } = field as unknown as MapField;
     const map = noFields();
@@ -223,6 +214,17 @@ class ProtobufReader {
       // The library stores a 64-bit key as its eight bytes.
       const name = keyType.endsWith('64') ? this.protobuf.util.longFromHash(key, /^[uf]/.test(keyType)) : key;
       map[(name as string).toString()] = this.single(field, item, depth + 1);
+    }
+    return map;
+  }
+
+  /** Confluent's serializers register a map in the form that `protoc` expands it to. */
+  private entries({ fieldsById }: Type, entries: readonly Fields[], depth: number): Fields {
+    const [key, value] = [fieldsById[1], fieldsById[2]] as [Field, Field];
+    const map = noFields();
+    for (const entry of entries) {
+      const item = entry[value.name] ?? value.typeDefault ?? (value.resolvedType as Type).create();
+      map[String(entry[key.name] ?? key.typeDefault)] = this.single(value, item, depth);
     }
     return map;
   }

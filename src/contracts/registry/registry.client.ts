@@ -13,6 +13,7 @@ const MAX_QUOTED_CHARACTERS = 500;
 const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json';
 /** Values of `error_code`. A 404 without one comes from a wrong URL or a proxy, and says nothing about a schema. */
 const SUBJECT_NOT_FOUND = 40_401;
+const VERSION_NOT_FOUND = 40_402;
 const SCHEMA_NOT_FOUND = 40_403;
 
 interface Reply {
@@ -23,22 +24,44 @@ interface Reply {
 export interface StoredSchema {
   readonly schema: string;
   readonly schemaType: string;
-  readonly hasReferences: boolean;
+  readonly references: readonly SchemaReference[];
+}
+
+export interface SchemaReference {
+  readonly name: string;
+  readonly subject: string;
+  /** -1 is the latest. */
+  readonly version: number;
 }
 
 /** The calls of Confluent's REST API that mmmq needs. Each throws an `MmmqError` with the code SCHEMA_REGISTRY. */
 export class RegistryClient {
   constructor(private readonly settings: RegistrySettings) {}
 
-  /** @returns undefined only if the registry states that it has no such schema */
-  async schemaOf(id: number, signal?: AbortSignal): Promise<StoredSchema | undefined> {
-    const what = `fetch schema ${id}`;
-    const reply = await this.call(what, 'GET', `/schemas/ids/${id}`, undefined, signal);
-    if (isMissing(reply, SCHEMA_NOT_FOUND)) return undefined;
-    const { schema, schemaType, references } = reply.body;
-    if (reply.status !== 200 || typeof schema !== 'string') throw this.unexpected(what, reply);
-    const hasReferences = Array.isArray(references) && references.length > 0;
-    return { schema, schemaType: typeof schemaType === 'string' ? schemaType : 'AVRO', hasReferences };
+  /**
+   * @param id an integer or a GUID
+   * @returns undefined only if the registry states that it has no such schema
+   */
+  async schemaOf(id: number | string, signal?: AbortSignal): Promise<StoredSchema | undefined> {
+    const [what, isGuid] = [`fetch schema ${id}`, typeof id === 'string'];
+    const reply = await this.call(what, 'GET', `/schemas/${isGuid ? 'guids' : 'ids'}/${id}`, undefined, signal);
+    // Apicurio reports a reference that is gone as a missing version.
+    if (isMissing(reply, SCHEMA_NOT_FOUND, VERSION_NOT_FOUND)) return undefined;
+    if (!isGuid || reply.status !== 404) return this.schemaIn(what, reply);
+    // An older registry has no GUIDs. This call throws if the URL is wrong instead.
+    await this.schemaOf(MAX_SCHEMA_ID, signal);
+    return undefined;
+  }
+
+  /** @returns undefined only if the registry states that it has no such version */
+  async referenced({ subject, version }: SchemaReference, signal?: AbortSignal): Promise<StoredSchema | undefined> {
+    const what = `fetch version ${version} of the subject ${subject}`;
+    const path = `/subjects/${encodeURIComponent(subject)}/versions/${version === -1 ? 'latest' : version}`;
+    // Records outlive the soft deletion of their schema.
+    const reply = await this.call(what, 'GET', version === -1 ? path : `${path}?deleted=true`, undefined, signal);
+    return isMissing(reply, SUBJECT_NOT_FOUND, VERSION_NOT_FOUND, SCHEMA_NOT_FOUND)
+      ? undefined
+      : this.schemaIn(what, reply);
   }
 
   /** @returns undefined if the subject does not have this schema */
@@ -72,14 +95,33 @@ export class RegistryClient {
     throw this.unexpected(what, reply);
   }
 
+  private schemaIn(what: string, reply: Reply): StoredSchema {
+    const { schema, schemaType } = reply.body;
+    const references = reply.body['references'] ?? [];
+    if (
+      reply.status !== 200 ||
+      typeof schema !== 'string' ||
+      !Array.isArray(references) ||
+      !references.every(isReference)
+    )
+      throw this.unexpected(what, reply);
+    return { schema, schemaType: typeof schemaType === 'string' ? schemaType : 'AVRO', references };
+  }
+
   private async call(what: string, method: string, path: string, body?: object, given?: AbortSignal): Promise<Reply> {
-    const { url, tls, timeoutMs } = this.settings;
+    const { url, headers: extra, tls, timeoutMs } = this.settings;
     const timeout = AbortSignal.timeout(timeoutMs);
     const signal = given === undefined ? timeout : AbortSignal.any([timeout, given]);
     try {
       const authorization = await untilAborted(this.authorization(), signal);
       signal.throwIfAborted();
-      const headers = { accept: MEDIA_TYPE, 'content-type': MEDIA_TYPE, 'user-agent': USER_AGENT, ...authorization };
+      const headers = {
+        accept: MEDIA_TYPE,
+        'content-type': MEDIA_TYPE,
+        'user-agent': USER_AGENT,
+        ...extra,
+        ...authorization,
+      };
       const request = url.startsWith('https:') ? httpsRequest : httpRequest;
       // Requests are rare, so no connection is kept and there is nothing to close.
       const options = { ...tls, method, headers, signal, agent: false, rejectUnauthorized: true };
@@ -121,6 +163,11 @@ export class RegistryClient {
 
 function bodyOf({ text, encoding }: EnvelopeSchema): object {
   return { schema: text, schemaType: encoding };
+}
+
+function isReference(reference: unknown): reference is SchemaReference {
+  const { name, subject, version } = { ...(reference as Fields) };
+  return typeof name === 'string' && typeof subject === 'string' && Number.isInteger(version);
 }
 
 function isMissing({ status, body }: Reply, ...codes: number[]): boolean {

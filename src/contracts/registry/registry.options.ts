@@ -1,4 +1,4 @@
-import { OptionRules } from '../../common/options/index.js';
+import { isObject, OptionRules } from '../../common/options/index.js';
 
 /** A schema registry with Confluent's REST API. */
 export interface SchemaRegistryOptions {
@@ -9,6 +9,11 @@ export interface SchemaRegistryOptions {
    * URL, unless the host is a loopback address.
    */
   readonly credentials?: RegistryCredentials | (() => RegistryCredentials | Promise<RegistryCredentials>) | undefined;
+  /**
+   * Sent with each request too. With OAuth, Confluent Cloud needs `target-sr-cluster` and `Confluent-Identity-Pool-Id`.
+   * Use `credentials` for `Authorization`.
+   */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
   /** PEM texts. `ca` replaces Node's built-in CAs. `cert` and `key` are a client certificate. */
   readonly tls?:
     | { readonly ca?: string | undefined; readonly cert?: string | undefined; readonly key?: string | undefined }
@@ -29,6 +34,8 @@ export interface RegistrySettings extends SchemaRegistryOptions {
 
 const rules = new OptionRules('the schema registry');
 const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/;
+const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
+const OWN_HEADER = /^(?:accept|authorization|connection|content-.*|host|transfer-encoding)$/i;
 const INTEGERS = {
   timeoutMs: { min: 100, max: 300_000, byDefault: 10_000 },
   maxCachedSchemas: { min: 1, max: 100_000, byDefault: 1000 },
@@ -36,8 +43,8 @@ const INTEGERS = {
 
 /** @throws {InvalidValueError} if an option is invalid */
 export function registrySettings(options: SchemaRegistryOptions): RegistrySettings {
-  rules.object('', options, ['url', 'credentials', 'tls', ...Object.keys(INTEGERS)]);
-  const { credentials, tls } = options;
+  rules.object('', options, ['url', 'credentials', 'headers', 'tls', ...Object.keys(INTEGERS)]);
+  const { credentials, headers, tls } = options;
   const url = URL.canParse(options.url) ? new URL(options.url) : undefined;
   if (
     url === undefined ||
@@ -49,6 +56,7 @@ export function registrySettings(options: SchemaRegistryOptions): RegistrySettin
   if (credentials !== undefined && typeof credentials !== 'function') authorizationOf(credentials);
   if (credentials !== undefined && isPlain && !LOOPBACK.test(url.hostname))
     throw rules.invalid('credentials', undefined, 'would be sent in plaintext; give url an https address');
+  if (headers !== undefined) checkHeaders(headers);
   if (tls !== undefined) {
     rules.object('tls', tls, ['ca', 'cert', 'key']);
     if (isPlain) throw rules.invalid('tls', undefined, 'has no effect, because url is not an https address');
@@ -58,6 +66,18 @@ export function registrySettings(options: SchemaRegistryOptions): RegistrySettin
       throw rules.invalid('tls', undefined, 'must have both cert and key, or neither');
   }
   return { ...options, url: url.href.replace(/\/+$/, ''), ...rules.integers('', options, INTEGERS) };
+}
+
+/** The errors quote no value, because it may be a secret. */
+function checkHeaders(headers: unknown): void {
+  if (!isObject(headers) || !Object.keys(headers).every((name) => HEADER_NAME.test(name)))
+    throw rules.invalid('headers', undefined, 'must be an object whose keys are HTTP header names');
+  for (const [name, value] of Object.entries(headers)) {
+    if (OWN_HEADER.test(name))
+      throw rules.invalid(`headers.${name}`, undefined, 'is set by the client; for Authorization, use credentials');
+    if (typeof value !== 'string' || !/^[ -~]*$/.test(value))
+      throw rules.invalid(`headers.${name}`, undefined, 'must be a string of printable ASCII characters');
+  }
 }
 
 /** @throws {InvalidValueError} without the secret, if the credentials have another form */
