@@ -141,3 +141,11 @@ it("names the missing option for a schema registry's frame", async () => {
     reason: expect.stringContaining("set format: 'REGISTRY'"),
   });
 });
+
+it("names the missing option for a frame that reaches a contract's listener", async () => {
+  await start([listener('typed', MessageListener(placed))]);
+  expect(await execute(Buffer.of(0, 0, 0, 0, 1, 2), { transport: 'kafka' })).toMatchObject({
+    kind: 'invalid',
+    reason: expect.stringMatching(/option registry.*format: 'REGISTRY'/),
+  });
+});

@@ -134,7 +134,8 @@ function binarySchemaProblem(
   // A reader gets the writer's schema from the registry.
   if (typeof schema === 'string' || (schema === undefined && !isProduced)) return undefined;
   const file = `v${payloadVersion}.${encoding === Encoding.AVRO ? 'avsc' : 'proto'}`;
-  return `must be the text of ${file}; put that file next to its JSON Schema, and run mmmq contracts generate`;
+  const cause = schema === undefined ? `is missing: the encoding ${encoding} needs` : 'must be the text of';
+  return `${cause} ${file}; put that file next to v${payloadVersion}.schema.json, and run mmmq contracts generate`;
 }
 
 function isAscending(versions: readonly number[]): boolean {

@@ -122,7 +122,8 @@ export class EventReader {
         undefined,
         'MALFORMED',
         '',
-        'must be JSON; a frame needs the option registry of ContractsModule',
+        'must be JSON; a frame needs the option registry of ContractsModule, and without the header contract-id also ' +
+          "format: 'REGISTRY' in its subscription",
       );
     let document: unknown;
     try {

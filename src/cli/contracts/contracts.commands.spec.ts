@@ -305,5 +305,6 @@ it.each([
 ])('names the missing file of the encoding %s', async (encoding, file) => {
   const { dir, run } = await contracts();
   await change(join(dir, 'order.placed/contract.json'), (contract) => Object.assign(contract, { encoding }));
-  expect(await run('generate')).toMatchObject({ code: 1, output: expect.stringContaining(`${file}; put that file`) });
+  const output = expect.stringContaining(`is missing: the encoding ${encoding} needs ${file}; put that file next to`);
+  for (const command of ['generate', 'check']) expect(await run(command)).toMatchObject({ code: 1, output });
 });
