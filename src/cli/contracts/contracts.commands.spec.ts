@@ -308,3 +308,90 @@ it.each([
   const output = expect.stringContaining(`is missing: the encoding ${encoding} needs ${file}; put that file next to`);
   for (const command of ['generate', 'check']) expect(await run(command)).toMatchObject({ code: 1, output });
 });
+
+describe('contracts check compares a JSON Schema with its binary schema', () => {
+  const TEXT = { type: 'string', maxLength: 9 };
+  const object = (properties: object, required: string[] = []) => ({
+    type: 'object',
+    additionalProperties: false,
+    properties,
+    required,
+  });
+  const record = (fields: object[], name = 'Part') => ({ type: 'record', name, fields });
+  const optional = (type: unknown, name = 'x') => ({ name, type: ['null', type], default: null });
+
+  /** The golden payload has only `id`. @returns the findings about the field `x` */
+  async function findings(x: object, binary: object | string | undefined): Promise<string[]> {
+    const { dir, run } = await contracts();
+    const folder = join(dir, 'order.placed');
+    const encoding = typeof binary === 'string' ? 'PROTOBUF' : 'AVRO';
+    await change(join(folder, 'contract.json'), (contract: object) => Object.assign(contract, { encoding }));
+    await change<Schema>(join(folder, 'v1.schema.json'), (schema) =>
+      Object.assign(schema, { properties: { ...schema.properties, x }, $defs: { part: object({ a: TEXT }) } }),
+    );
+    if (typeof binary === 'string')
+      await writeFile(join(folder, 'v1.proto'), `syntax = "proto3";\nmessage Order { string id = 1; ${binary} }`);
+    else {
+      const fields = [{ name: 'id', type: 'string' }, ...(binary ? [binary] : [])];
+      await writeFile(join(folder, 'v1.avsc'), JSON.stringify(record(fields, 'Order')));
+    }
+    expect(await run('generate', '--replace', 'order.placed@1')).toMatchObject({ code: 0 });
+    const { code, output } = await run('check');
+    const lines = output.split('\n').filter((line) => line.startsWith('- '));
+    expect(code).toBe(lines.length === 0 ? 0 : 1);
+    return lines;
+  }
+
+  it.each<[string, object, object | string | undefined, RegExp]>([
+    ['an optional field that the .avsc lacks', TEXT, undefined, /v1\.avsc at \/x: lacks this field of v1\.schema/],
+    ['an optional field that the .proto lacks', TEXT, '', /v1\.proto at \/x: lacks this field/],
+    ['a field of a definition', { $ref: '#/$defs/part' }, optional(record([])), /at \/x\/a: lacks/],
+    [
+      'a field of an element',
+      { type: 'array', maxItems: 1, items: object({ a: TEXT }) },
+      optional({ type: 'array', items: record([]) }),
+      /at \/x\/0\/a: lacks/,
+    ],
+    [
+      'a field of a branch',
+      { oneOf: [object({ a: TEXT }, ['a']), object({ b: TEXT }, ['b'])] },
+      'message Part { optional string a = 1; } Part x = 2;',
+      /at \/x\/b: lacks/,
+    ],
+    ['a field that only one requires', object({ a: TEXT }), optional(record([{ name: 'a', type: 'string' }])), /\/a/],
+    ['a field that only one has', object({}), 'message Part { string a = 1; } Part x = 2;', /\/x\/a: .*required/],
+    ['an enum value', { enum: ['A', 'B'] }, optional({ type: 'enum', name: 'E', symbols: ['A'] }), /cannot hold "B"/],
+    ['a null', { ...TEXT, type: ['string', 'null'] }, optional('string'), /cannot hold null/],
+    ['a range', { type: 'integer', minimum: 0, maximum: 2 ** 31 }, optional('int'), /cannot hold 2147483648/],
+    ['a fraction', { type: 'number', minimum: 0, maximum: 9 }, 'optional int32 x = 2;', /cannot hold 0.5/],
+    ['another type', TEXT, 'optional bool x = 2;', /cannot hold a string/],
+  ])('and reports %s', async (_, x, binary, finding) => {
+    expect(await findings(x, binary)).toEqual([expect.stringMatching(finding)]);
+  });
+
+  it.each<[string, object, object | string]>([
+    ['a map', object({ a: TEXT }), optional({ type: 'map', values: 'string' })],
+    ['a string for an enum', { ...TEXT, pattern: '^A$' }, optional({ type: 'enum', name: 'E', symbols: ['A'] })],
+    ['a JSON name', object({ aB: TEXT }, ['aB']), 'message Part { bytes a_b = 1; } Part x = 2;'],
+    [
+      'a narrowed range',
+      {
+        allOf: [
+          { type: 'integer', minimum: 0, maximum: 2 ** 40 },
+          { type: 'integer', minimum: 0, exclusiveMaximum: 2 ** 31 },
+        ],
+      },
+      optional('int'),
+    ],
+    [
+      'a union of records',
+      { oneOf: [object({ a: TEXT }, ['a']), object({ b: TEXT }, ['b'])] },
+      {
+        ...optional('null'),
+        type: ['null', record([{ name: 'a', type: 'string' }], 'A'), record([{ name: 'b', type: 'string' }], 'B')],
+      },
+    ],
+  ])('and accepts %s', async (_, x, binary) => {
+    expect(await findings(x, binary)).toEqual([]);
+  });
+});

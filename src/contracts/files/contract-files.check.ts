@@ -19,6 +19,7 @@ import {
 } from './contract-files.js';
 import { contractSource } from './contract-source.js';
 import { changedSchemas, currentSums, manifestSums, manifestText } from './manifest.js';
+import { binarySchemaProblems } from './schema-comparison.js';
 
 /** What was checked, and the problems found. */
 export interface ContractFilesReport {
@@ -42,7 +43,8 @@ export async function checkContractFiles(files: ContractFiles): Promise<Contract
   const catalogue = await compiledFolders(folders, problems);
   if (catalogue !== undefined) {
     const encoded = await versionSchemas(folders.map(contractOf), []);
-    for (const folder of folders) problems.push(...goldenProblems(folder, catalogue, encoded));
+    for (const folder of folders)
+      problems.push(...goldenProblems(folder, catalogue, encoded), ...encodingProblems(folder, encoded));
     // Generated files can be compared only if the contracts compile.
     for (const folder of folders) problems.push(...(await sourceProblems(folder, files)));
     if (!isChanged && files.get(MANIFEST)?.toString('utf8') !== manifestText(known, current))
@@ -100,6 +102,19 @@ export function contractOf({ descriptor, schemas }: ContractFolder): AnyContract
     ...(binary && { binarySchema: binary.bytes.toString('utf8') }),
   }));
   return { ...descriptor, versions };
+}
+
+/** Only versions that are emitted, because a published schema cannot be fixed. */
+function encodingProblems(
+  { contractId, descriptor, schemas }: ContractFolder,
+  encoded: readonly VersionSchema[],
+): ContractProblem[] {
+  return schemas.flatMap((file) => {
+    const { payloadVersion } = file;
+    const { payload } =
+      encoded.find((each) => each.contractId === contractId && each.payloadVersion === payloadVersion) ?? {};
+    return payload && descriptor.producerVersions.includes(payloadVersion) ? binarySchemaProblems(file, payload) : [];
+  });
 }
 
 function goldenProblems(

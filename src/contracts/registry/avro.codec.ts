@@ -16,6 +16,8 @@ import {
   type Codec,
   type DecodedBody,
   type Fields,
+  type ObjectSlot,
+  type Slot,
 } from './codec.js';
 
 const LONG = 'abstract:long';
@@ -56,6 +58,7 @@ export async function avroCodec(): Promise<Codec> {
         text,
         write: (value) => type.toBuffer(toAvro(type, value)),
         checkPayload: (value) => void toAvro(payloadType, value),
+        payload: slotOf(payloadType),
       };
     },
     readerOf(schema, references = []) {
@@ -169,6 +172,25 @@ function branchOf({ types: branches }: types.WrappedUnionType, value: unknown): 
     }
   }
   throw failure ?? invalid('must have a type of its Avro union');
+}
+
+/** @param field undefined for the payload, an item or a map's value */
+function slotOf(type: Type, field?: types.Field): Slot {
+  const branches = type.typeName === 'union:wrapped' ? (type as types.WrappedUnionType).types : [type];
+  const having = (...names: string[]): Type[] => branches.filter(({ typeName }) => names.includes(typeName));
+  return {
+    check: (value) => void (field === undefined ? toAvro(type, value) : fieldOf(field, value)),
+    holdsStrings: having('string', 'bytes', 'enum', 'fixed').length > 0,
+    objects: () => having('record', 'error', 'map').map(objectSlotOf),
+    items: () => having('array').map((array) => slotOf((array as types.ArrayType).itemsType)),
+  };
+}
+
+function objectSlotOf(type: Type): ObjectSlot {
+  if (type.typeName === 'map') return { names: [], field: () => slotOf((type as types.MapType).valuesType as Type) };
+  const { fields } = type as types.RecordType;
+  const slots = new Map(fields.map((field) => [field.name, slotOf(field.type, field)]));
+  return { names: [...slots.keys()], field: (name) => slots.get(name) };
 }
 
 /** Reads one body. avsc's own reader has no limits, rounds 64-bit integers and accepts malformed strings. */

@@ -31,6 +31,27 @@ export interface EnvelopeSchema {
   write(envelope: object): Uint8Array;
   /** @throws {DocumentError} if {@link write} would reject this payload */
   checkPayload(payload: unknown): void;
+  /** Undefined if the format holds any JSON. */
+  readonly payload?: Slot;
+}
+
+/** A place for one value in a binary schema. A union has several objects or arrays, and a scalar has none. */
+export interface Slot {
+  /**
+   * @param value a scalar, or undefined for a field that is omitted
+   * @throws {DocumentError} if it cannot be written here
+   */
+  check(value: unknown): void;
+  /** Whether some string can be written here. */
+  readonly holdsStrings: boolean;
+  objects(): readonly ObjectSlot[];
+  items(): readonly Slot[];
+}
+
+/** A record, a message, or a map, which has no `names` and a slot for any name. */
+export interface ObjectSlot {
+  readonly names: readonly string[];
+  field(name: string): Slot | undefined;
 }
 
 /**

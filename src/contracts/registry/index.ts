@@ -1,3 +1,4 @@
+export type { Slot } from './codec.js';
 export { versionSchemas, type VersionSchema } from './codecs.js';
 export { registerSchemas } from './registration.js';
 export type { RegistryCredentials, SchemaRegistryOptions } from './registry.options.js';

@@ -15,10 +15,14 @@ import {
   within,
   type Codec,
   type Fields,
+  type ObjectSlot,
+  type Slot,
 } from './codec.js';
 import { type Library, messagesOf, nestedMessages } from './protobuf.schema.js';
 
 const FIRST_MESSAGE = Buffer.of(0);
+const NOT_OPTIONAL = 'is required, because its Protobuf field is not optional';
+const EMPTY_SLOT: Slot = { check: fieldsOf, holdsStrings: false, objects: () => [], items: () => [] };
 
 const SCALARS: Readonly<Record<string, (value: unknown) => unknown>> = {
   bool: Scalar.boolean,
@@ -64,6 +68,7 @@ export async function protobufCodec(): Promise<Codec> {
         text,
         write,
         checkPayload: (value) => void messageOf(payload, value),
+        payload: { ...EMPTY_SLOT, objects: () => [objectSlotOf(payload)] },
       };
     },
     readerOf(schema, references) {
@@ -156,8 +161,7 @@ function messageOf(type: Type, value: unknown): Fields {
   for (const field of type.fieldsArray) {
     const { name, jsonName } = field;
     if (Object.hasOwn(given, jsonName)) message[name] = within(jsonName, fieldOf, field, given[jsonName]);
-    else if (!isOptional(field))
-      throw invalid('is required, because its Protobuf field is not optional', `/${jsonName}`);
+    else if (!isOptional(field)) throw invalid(NOT_OPTIONAL, `/${jsonName}`);
   }
   for (const { name, oneof } of type.oneofsArray)
     if (oneof.length > 1 && oneof.filter((member) => member in message).length > 1)
@@ -181,6 +185,29 @@ function singleOf(field: Field, value: unknown): unknown {
   return values[
     expected(value as string, typeof value === 'string' && Object.hasOwn(values, value), `a value of ${name}`)
   ];
+}
+
+function objectSlotOf({ fieldsArray }: Type): ObjectSlot {
+  const slots = new Map(fieldsArray.map((field) => [field.jsonName, slotOf(field)]));
+  return { names: [...slots.keys()], field: (name) => slots.get(name) };
+}
+
+function slotOf(field: Field): Slot {
+  const isMessage = field.resolvedType !== null && enumOf(field) === undefined;
+  const single: Slot = {
+    ...EMPTY_SLOT,
+    check: (value) => void singleOf(field, value),
+    holdsStrings: field.type === 'string' || field.type === 'bytes' || enumOf(field) !== undefined,
+    objects: () => (isMessage ? [objectSlotOf(field.resolvedType as Type)] : []),
+  };
+  const check = (value: unknown): void => {
+    if (value !== undefined) fieldOf(field, value);
+    else if (!isOptional(field)) throw invalid(NOT_OPTIONAL);
+  };
+  if (field.repeated) return { ...EMPTY_SLOT, check, items: () => [single] };
+  return field.map
+    ? { ...EMPTY_SLOT, check, objects: () => [{ names: [], field: () => single }] }
+    : { ...single, check };
 }
 
 /** Converts a decoded message to JSON values, with the default of each field that cannot be missing. */
