@@ -52,6 +52,7 @@ const COMPILED = [
   guide('web-and-workers'),
   guide('outbox'),
   guide('events-to-jobs'),
+  guide('job-transactions'),
 ];
 /** Its command is run by test/queues/import.spec.ts. */
 const NEEDS_REDIS = guide('import-from-redis');
@@ -161,11 +162,11 @@ describe('the first example of a page', () => {
     }
   });
 
-  it('adds a job for the commit and none for the rollback in the guide from events to jobs', async () => {
+  it.each(['events-to-jobs', 'job-transactions'])('runs the job of a commit in the guide %s', async (name) => {
     const server = await PostgresServer.start();
     try {
       const env = { DATABASE_URL: await server.createDatabase() };
-      const program = start(programOf(guide('events-to-jobs')), { cwd: await newDirectory(), env });
+      const program = start(programOf(guide(name)), { cwd: await newDirectory(), env });
       await program.printed(/^receipt for order 7$/m);
       await program.end('SIGKILL');
       expect(program.output.match(/^receipt for .*/gm)).toEqual(['receipt for order 7']);
