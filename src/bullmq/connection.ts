@@ -39,7 +39,8 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   const isWorker = kind.withBlockingConnection === true;
   const clientName = isWorker ? clientNameOf(prefix, name, owner.name ? `:w:${owner.name}` : '') : '';
   const client = { queue: `${prefix}:${name}`, name: clientName, isWorker };
-  const session = new Session({ ...settings, location }, client, () => isOpenWorker(this));
+  const isRunning = (): boolean => (this as Partial<bullmq.Worker> | undefined)?.isRunning?.() === true;
+  const session = new Session({ ...settings, location }, client, () => isOpenWorker(this), isRunning);
   return new MmmqBackend(session, true, name, prefix, owner);
 };
 

@@ -62,11 +62,13 @@ export class Session extends EventEmitter {
   /**
    * @param owner a storage error does not reject a worker's calls: they wait until the storage works again
    * @param isOnlyPaused whether a worker that has stopped fetching is known not to be closing
+   * @param isRunning whether a worker fetches its jobs itself
    */
   constructor(
     private readonly settings: ConnectionSettings,
     owner: Pick<ConnectedClient, 'queue' | 'name' | 'isWorker'>,
     private readonly isOnlyPaused: () => boolean = () => false,
+    private readonly isRunning: () => boolean = () => false,
   ) {
     super();
     this.isWorker = owner.isWorker;
@@ -203,6 +205,7 @@ export class Session extends EventEmitter {
     };
     return (scope.call ??= store.client({
       limits: this.settings.limits,
+      waitsForWork: this.isRunning,
       storageRetry: this.isWorker ? { signal: scope.end, onError } : undefined,
     }));
   }

@@ -164,6 +164,8 @@ export class PostgresQueues implements QueueAccess {
     const operation: Rule<unknown> = (tx, state) => (OPERATIONS[name][0] as Operation)(tx, state, ...args);
 
     if (name === 'take') {
+      // A worker asks again right after each job, and the response with that job has shown whether there is another.
+      if (options.waitsForWork?.() === true && this.#watch.hasJustRunOut(queue)) return {};
       let taken = (await run(operation)) as Taken;
       if (taken.job === undefined && this.#watch.hasIntake(queue)) {
         await this.transactions.run(queue).catch(() => undefined);

@@ -12,6 +12,7 @@ const POLL_WHILE_LISTENING_MS = 1_000;
 const READY_MAX_AGE_MS = 50;
 /** A poll turns the notifications of a queue's events on for at least 30 seconds. */
 const WATCH_MAX_AGE_MS = 20_000;
+const JUST_NOW_MS = 5;
 const MAX_STATUSES = 10_000;
 /** Each wake-up that finds no job doubles the pause before the next, so idle nodes do not all race for each job. */
 const FUTILE = { firstMs: 2, maxMs: 32, forgetAfterMs: 1_000 };
@@ -62,6 +63,11 @@ export class QueueWatch {
     if (hasJob) this.#futile.delete(queue);
     else this.#futile.set(queue, { pauseMs: Math.min(FUTILE.maxMs, nextMs), atMs: monotonicMs() });
     trim(this.#futile);
+  }
+
+  hasJustRunOut(queue: string): boolean {
+    const { status, atMs = -Infinity } = this.#known.get(keyOf(queue)) ?? {};
+    return monotonicMs() - atMs < JUST_NOW_MS && (status?.[1] ?? Infinity) > Date.now() && status?.[5] === false;
   }
 
   hasIntake(queue: string): boolean {

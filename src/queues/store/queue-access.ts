@@ -22,6 +22,8 @@ export interface ClientOptions {
   readonly limits: QueueLimits;
   /** Set for a worker. */
   readonly storageRetry?: StorageRetry | undefined;
+  /** Whether a wait for work follows a take without a job. The take may then miss a job that is just arriving. */
+  readonly waitsForWork?: (() => boolean) | undefined;
   /** Whether the client may outlive the store's process. Its locks then survive a restart of the store. */
   readonly isRemote?: boolean | undefined;
   /** Called once for each call, when the call is made. Only a store uses it. */
