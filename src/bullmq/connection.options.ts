@@ -126,7 +126,10 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
   const { limits = {} } = options;
   rules.object('limits', limits, Object.keys(LIMIT_RULES));
   // Jobs on PostgreSQL take no heap.
-  const maxJobs = { ...LIMIT_RULES.maxJobs, ...(kind === 'postgres' && { byDefault: DEFAULT_MAX_JOBS }) };
+  const maxJobs = {
+    ...LIMIT_RULES.maxJobs,
+    ...(kind === 'postgres' && { byDefault: DEFAULT_MAX_JOBS, max: Number.MAX_SAFE_INTEGER }),
+  };
   return {
     location: locationOf(options, rules),
     limits: rules.integers('limits', limits, { ...LIMIT_RULES, maxJobs }),

@@ -7,7 +7,7 @@ export interface QueueLimits {
   readonly maxDataBytes: number;
   /**
    * The number of jobs in all queues and states, at most 16 million. Default ten million, or one per 700 bytes of the
-   * heap limit if that is fewer. On PostgreSQL the heap does not matter, and the count may be a few seconds old.
+   * heap limit if that is fewer. With `{ postgres }` the heap does not matter, and it may be any number.
    */
   readonly maxJobs: number;
   /** Default 10,000. */
