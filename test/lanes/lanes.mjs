@@ -267,6 +267,8 @@ export const LANES = {
       'outbox/append',
       'outbox/relay',
       'queues/nodes.postgres',
+      'queues/transactions.postgres',
+      'queues/twins.postgres',
       'e2e/delivery',
     ),
     covers: [

@@ -131,7 +131,8 @@ describe('nodes on one schema', () => {
     await addMany(a, 1, { delay: DAY_MS });
     const [end, after] = [new WaitEnd(), await b.call('lastEventId', QUEUE)];
     const waits = [b.store.waitForWork(QUEUE, DAY_MS, end), b.store.waitForEvents(QUEUE, after, DAY_MS, end)];
-    const isWatched = `SELECT events_watched_until > extract(epoch FROM now()) * 1000 + 10000 FROM ${schema}.job_queues`;
+    const isWatched = `SELECT events_watched_until > extract(epoch FROM now()) * 1000 + 10000
+      FROM ${schema}.job_queues`;
     await untilTrue(async () => (await sql(url, isWatched))[0]?.[0] === true);
     watch('job_poll', () => Promise.reject(LOST));
     await add(a, 'one');
@@ -324,6 +325,19 @@ describe('the cost of a process', () => {
       await a.work('complete', QUEUE, finishOf('1', true), '1');
     });
     expect(cost.trips).toBe(10);
+  });
+
+  it('is one round trip for each child but the first and the last', async () => {
+    const a = await open();
+    await a.call('addJobs', 'bull:parents', [newJob('parent', '0', { id: 'p', waitsForChildren: true })]);
+    await addMany(a, 6, { parent: { queue: 'bull:parents', id: 'p' } });
+    await a.work('take', QUEUE, TAKER);
+    const complete = (id: string) => a.work('complete', QUEUE, finishOf(id, false, TAKER), '1');
+    await complete('1');
+    const cost = await costOf(async () => {
+      for (const id of ['2', '3', '4', '5']) await complete(id);
+    });
+    expect(cost.trips).toBe(4);
   });
 
   it('is nothing for an idle producer, and no write for an idle worker', async () => {

@@ -1,5 +1,6 @@
-import type { Row } from '../store/state/index.js';
-import { FIRST_JOB_TEXT, JOB_VERSION, type JobFields } from './row.codec.js';
+import { childKeyOf } from '../store/rules/index.js';
+import type { ParentLink, Row } from '../store/state/index.js';
+import { FIRST_JOB_TEXT, JOB_VERSION, type JobFields, keyOf, type NoteFields } from './row.codec.js';
 
 /** Of each generation. */
 const CACHE_MAX_BYTES = 4 * 1024 * 1024;
@@ -80,6 +81,14 @@ export class AnswerCache {
       index >= FIRST_JOB_TEXT && typeof field === 'string' && field.length > WRITE_INLINE_BYTES;
     const small = fields.map((field, index) => (isLongText(field, index) ? field.length : field));
     this.set('job', queue, [fields[0], WRITE_INLINE_BYTES], { value: String(fields[JOB_VERSION]), fields: [small] });
+  }
+
+  /** A child that starts is nearly always pending, and its end needs only to know that. */
+  setPending(queue: string, id: string, parent: ParentLink): void {
+    const childKey = childKeyOf(queue, id);
+    const [owner, key] = [keyOf(parent.id), keyOf(childKey)];
+    const fields: NoteFields = [owner, 'pending', key, JSON.stringify(childKey), 0, 0, JSON.stringify(queue), null, 0];
+    this.set('note', parent.queue, [owner, 'pending', key, WRITE_INLINE_BYTES], { value: '*', fields: [fields] });
   }
 
   clear(): void {

@@ -245,6 +245,7 @@ export class Batch {
     if (fields === undefined) return fetchClaimed(call, claim, outcome === 'found');
     const job = decodeJob(call.queue, fields);
     database.cache.setJob(call.queue, fields);
+    if (job.details?.parent !== undefined) database.cache.setPending(call.queue, job.key, job.details.parent);
     database.locks.onStored(undefined, job.lock);
     if (job.storedTexts().length > 0) return fetchClaimed(call, claim, false);
     return { job: viewOfLoaded(job) };

@@ -141,13 +141,12 @@ export class Conversion {
       if (row?.[1] !== null) await new Promise((resolve) => setTimeout(resolve, 100));
       return;
     }
-    const addresses = olderNodes.flatMap((json) =>
-      (JSON.parse(json) as ConnectedClient[]).map(({ address }) => address),
-    );
+    const clients = olderNodes.flatMap((json) => JSON.parse(json) as ConnectedClient[]);
+    const addresses = [...new Set(clients.map(({ address }) => address))].toSorted().join(', ');
     const line =
       `an older version of mmmq still uses the job queues in ${this.database.name} ` +
-      `(${[...new Set(addresses)].toSorted().join(', ') || 'a broker, or a process that has just stopped'}); until its ` +
-      'last process has stopped, new jobs are stored but wait, workers wait, and other calls are rejected; finish the rollout';
+      `(${addresses || 'a broker, or a process that has just stopped'}); until its last process has stopped, ` +
+      'new jobs are stored but wait, workers wait, and other calls are rejected; finish the rollout';
     if (this.#logged?.line !== line || monotonicMs() - this.#logged.atMs > REMIND_MS) {
       this.logger.warn(line);
       this.#logged = { line, atMs: monotonicMs() };
@@ -323,7 +322,7 @@ function stagedFieldsOf(key: string, queue: string, row: Row): unknown[] {
   ];
 }
 
-/** A text that is lost has the effect that it had in the log: a job without its data fails, and the rest is left out. */
+/** A lost text has the effect that it had in the log. A job without its data fails, and any other becomes null. */
 function withTexts(given: Row, loaded: ReadonlyMap<Text, unknown>): Row {
   const lostOf = (text: Text | undefined): string | undefined =>
     (text === undefined ? undefined : (loaded.get(text) as { damage?: string } | undefined))?.damage;

@@ -93,7 +93,7 @@ export function needsReopening(error: unknown): boolean {
   return [REOPEN, ...UNPREPARED].includes(serverErrorOf(error).sqlState ?? '');
 }
 
-/** One node's calls of the SQL functions. Each names the incarnation of the database, so a restore is always noticed. */
+/** One node's calls of the SQL functions. Each names the database's incarnation, so a restore is noticed. */
 export class JobDatabase {
   readonly database: Database;
   readonly locks = new SharedLocks();

@@ -10,8 +10,8 @@ function idOf({ token, expiresAt }: Lock): string {
 }
 
 /**
- * The locks of jobs on PostgreSQL. The nodes' clocks differ, so a lock expires by the database's. It lasts longer if its
- * worker may have had no chance to renew it.
+ * The locks of jobs on PostgreSQL. The nodes' clocks differ, so a lock expires by the database's. It lasts longer if
+ * its worker may have had no chance to renew it.
  */
 export class SharedLocks implements Locks {
   /** When each lock of this node ends by {@link #clock}, oldest first. */

@@ -1,11 +1,11 @@
 // A worker whose jobs each insert one row. Its locks are short, and it pauses at every point of the transaction.
 import { setTimeout } from 'node:timers/promises';
 import { Worker } from 'bullmq';
-import pg from 'pg';
+import { Pool } from 'pg';
 import { completeInTransaction, mmmqConnection, pgTransaction } from '../../../dist/bullmq/index.js';
 
 const { URL: url, SCHEMA: schema } = process.env;
-const pool = new pg.Pool({ connectionString: url });
+const pool = new Pool({ connectionString: url });
 const pause = () => setTimeout(Math.random() * 40);
 
 async function work(job) {

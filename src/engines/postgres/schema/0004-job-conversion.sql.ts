@@ -71,7 +71,8 @@ END $f$;
 CREATE FUNCTION job_advance(p_stage text, p_cursor text, p_next_stage text, p_next_cursor text)
 RETURNS void LANGUAGE plpgsql AS $f$
 BEGIN
-  UPDATE job_store SET stage = p_next_stage, stage_cursor = p_next_cursor WHERE stage = p_stage AND stage_cursor = p_cursor;
+  UPDATE job_store SET stage = p_next_stage, stage_cursor = p_next_cursor
+  WHERE stage = p_stage AND stage_cursor = p_cursor;
   IF NOT FOUND THEN RAISE SQLSTATE 'MQ006' USING MESSAGE = 'another node has done this step of the conversion'; END IF;
 END $f$;
 
@@ -96,7 +97,8 @@ DECLARE
 BEGIN
   FOREACH h IN ARRAY v_heads LOOP
     SELECT jsonb_object_agg(name, jsonb_build_array(seq, value::jsonb)) INTO v_notes FROM job_notes
-    WHERE queue_id = h.id AND owner = '' AND (name, key) IN (('counters', 'id'), ('activity', 'activity'), ('turns', ''));
+    WHERE queue_id = h.id AND owner = ''
+      AND (name, key) IN (('counters', 'id'), ('activity', 'activity'), ('turns', ''));
     h.last_id := coalesce((v_notes #>> '{counters,1}')::bigint, 0);
     h.ungrouped_turn := coalesce((v_notes #>> '{turns,0}')::bigint, 0);
     h.rank := v_notes #>> '{activity,0}';
@@ -106,19 +108,22 @@ BEGIN
     IF h.rank IS NULL THEN h.activity := NULL; END IF;
     SELECT coalesce(sum(value::bigint), 0), coalesce(sum(octet_length(content)), 0), coalesce(max(seq), 0),
       coalesce(max(score), h.event_ms)
-    INTO h.event_count, h.event_bytes, h.event_seq, h.event_ms FROM job_notes WHERE list = job_note_list(h.id, '', 'events');
+    INTO h.event_count, h.event_bytes, h.event_seq, h.event_ms
+    FROM job_notes WHERE list = job_note_list(h.id, '', 'events');
     h := job_read_settings(h);
     INSERT INTO job_groups (queue_id, key, turn, window_end, window_starts, is_open)
     SELECT h.id, key, max(seq) FILTER (WHERE name = 'turns'), max(score) FILTER (WHERE name <> 'turns'),
       max(value::bigint), false
-    FROM job_notes WHERE queue_id = h.id AND owner = '' AND name IN ('turns', 'group-windows') AND key <> '' GROUP BY key;
+    FROM job_notes WHERE queue_id = h.id AND owner = '' AND name IN ('turns', 'group-windows') AND key <> ''
+    GROUP BY key;
     FOR g IN SELECT group_key AS key, min(abs(seq)) AS turn FROM job_rows
       WHERE queue_id = h.id AND group_key IS NOT NULL AND state < 5 GROUP BY group_key
     LOOP
       h.has_groups := true;
       PERFORM job_refresh_group(h, g.key, g.turn);
     END LOOP;
-    DELETE FROM job_notes WHERE queue_id = h.id AND owner = '' AND name IN ('counters', 'activity', 'turns', 'group-windows');
+    DELETE FROM job_notes
+    WHERE queue_id = h.id AND owner = '' AND name IN ('counters', 'activity', 'turns', 'group-windows');
     PERFORM job_save_head(job_find_ready_at(job_find_next_due(h)));
   END LOOP;
 END $f$;

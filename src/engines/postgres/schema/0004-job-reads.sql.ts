@@ -46,7 +46,9 @@ BEGIN
   SELECT * INTO v_store FROM job_store WHERE is_only AND incarnation = p_incarnation
     AND p_incarnation = job_incarnation() || '/' || (SELECT xmin FROM broker_version WHERE version = 1);
   IF NOT FOUND THEN RAISE SQLSTATE 'MQ001' USING MESSAGE = 'the database was restarted or restored'; END IF;
-  IF current_setting('extra_float_digits')::integer < 1 THEN PERFORM set_config('extra_float_digits', '1', true); END IF;
+  IF current_setting('extra_float_digits')::integer < 1 THEN
+    PERFORM set_config('extra_float_digits', '1', true);
+  END IF;
   FOREACH v_key IN ARRAY p_keys LOOP v_heads := v_heads || job_head(v_store, v_key); END LOOP;
   RETURN v_heads;
 END $f$;
@@ -102,7 +104,8 @@ BEGIN
 END $f$;
 
 -- A range is [isDescending, score, seq, maxScore, offset, limit], and begins after that position.
-CREATE FUNCTION job_range(p_queue bigint, p_state integer, r jsonb) RETURNS SETOF job_rows LANGUAGE plpgsql STABLE AS $f$
+CREATE FUNCTION job_range(p_queue bigint, p_state integer, r jsonb)
+RETURNS SETOF job_rows LANGUAGE plpgsql STABLE AS $f$
 DECLARE
   v_score float8 := r ->> 1;
   v_seq bigint := r ->> 2;
@@ -172,6 +175,8 @@ BEGIN
     WHEN 'note' THEN
       SELECT version INTO v_answer FROM job_notes
       WHERE queue_id = h.id AND owner = v_owner AND name = v_name AND key = v_key;
+      -- The node has assumed only that it exists.
+      IF FOUND AND q ->> 2 = '*' THEN v_answer := '*'; END IF;
     WHEN 'note-count' THEN
       SELECT count(*) INTO v_answer FROM (
         SELECT FROM job_notes WHERE queue_id = h.id AND owner = v_owner AND name = v_name LIMIT v_key::bigint) found;

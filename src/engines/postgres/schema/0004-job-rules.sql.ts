@@ -128,7 +128,8 @@ BEGIN
   LOOP
     v_state := (j.priority <> 0)::integer;
     h.seq := h.seq + 1;
-    UPDATE job_rows SET state = v_state, score = j.priority, seq = h.seq, delay = 0, ready_at = j.score, version = p_version
+    UPDATE job_rows
+    SET state = v_state, score = j.priority, seq = h.seq, delay = 0, ready_at = j.score, version = p_version
     WHERE queue_id = h.id AND key = j.key;
     h.counts[3] := h.counts[3] - 1;
     h.counts[v_state + 1] := h.counts[v_state + 1] + 1;

@@ -62,7 +62,8 @@ BEGIN
       job_text(n -> 7, p_blob, NULL)
     FROM jsonb_array_elements(p -> 'notes') n
     ON CONFLICT (queue_id, owner, name, key) DO UPDATE
-    SET version = p_version, score = excluded.score, seq = excluded.seq, value = excluded.value, content = excluded.content;
+    SET version = p_version, score = excluded.score, seq = excluded.seq, value = excluded.value,
+      content = excluded.content;
   END IF;
   -- Each is [state, change of its count, score, seq], with the first position that was written.
   v_list := coalesce(p -> 'states', '[]');
@@ -164,7 +165,8 @@ BEGIN
         o_results := o_results || jsonb_build_object(v ->> 1, v_row);
         CONTINUE;
       END IF;
-      v_events := v_events || ('6,"event","active","jobId",' || job_id_json(v_job.key, v_job.exact_key) || ',"prev","waiting"');
+      v_events := v_events
+        || ('6,"event","active","jobId",' || job_id_json(v_job.key, v_job.exact_key) || ',"prev","waiting"');
       o_results := o_results || jsonb_build_object(v ->> 1, jsonb_build_object('claim', v_job.seq));
       -- A response that a frozen node's socket cannot take would hold the lock. The node reads the rest afterwards.
       IF v_budget > 0 THEN
@@ -238,7 +240,8 @@ BEGIN
   IF h.ready_at < coalesce(v_before.ready_at, 'Infinity')
     OR h.event_seq <> v_before.event_seq AND h.events_watched_until > v_clock
   THEN
-    PERFORM pg_notify('mmmq_jobs_' || 'job_queues'::regclass::oid, jsonb_build_array(h.key, job_status(h, false))::text);
+    PERFORM pg_notify('mmmq_jobs_' || 'job_queues'::regclass::oid,
+      jsonb_build_array(h.key, job_status(h, false))::text);
   END IF;
 END $f$;
 
@@ -302,7 +305,9 @@ BEGIN
     h := v_heads[(v ->> 0)::integer];
     PERFORM FROM job_rows WHERE queue_id = h.id AND key = v ->> 1 FOR UPDATE SKIP LOCKED;
     CONTINUE WHEN FOUND;
-    IF EXISTS (SELECT FROM job_rows WHERE queue_id = h.id AND key = v ->> 1) THEN v_found := v_found || to_jsonb(i); END IF;
+    IF EXISTS (SELECT FROM job_rows WHERE queue_id = h.id AND key = v ->> 1) THEN
+      v_found := v_found || to_jsonb(i);
+    END IF;
   END LOOP;
   IF cardinality(v_found) > 0 THEN
     SET LOCAL synchronous_commit = off;
@@ -409,7 +414,8 @@ BEGIN
     IF v_store.incarnation <> v_now THEN
       INSERT INTO job_restarts (incarnation, seqs, seq_of_others)
       SELECT v_store.incarnation, coalesce(jsonb_object_agg(key, seq), '{}'), v_store.seq FROM job_all_heads();
-      DELETE FROM job_restarts WHERE number <= (SELECT number FROM job_restarts ORDER BY number DESC OFFSET 100 LIMIT 1);
+      DELETE FROM job_restarts
+      WHERE number <= (SELECT number FROM job_restarts ORDER BY number DESC OFFSET 100 LIMIT 1);
     END IF;
     UPDATE job_store SET incarnation = v_now WHERE is_only;
   END IF;

@@ -83,7 +83,9 @@ CREATE TABLE job_queues (
 
 -- Waiting jobs with a group have lists of their own, so the next job without one is found directly.
 CREATE FUNCTION job_list(p_queue bigint, p_state integer, p_has_group boolean DEFAULT false) RETURNS bigint
-LANGUAGE sql IMMUTABLE AS $f$ SELECT p_queue * 16 + p_state + CASE WHEN p_has_group AND p_state < 2 THEN 8 ELSE 0 END $f$;
+LANGUAGE sql IMMUTABLE AS $f$
+  SELECT p_queue * 16 + p_state + CASE WHEN p_has_group AND p_state < 2 THEN 8 ELSE 0 END
+$f$;
 
 CREATE FUNCTION job_group_list(p_queue bigint, p_group text, p_kind text) RETURNS text
 LANGUAGE sql IMMUTABLE AS $f$ SELECT p_queue::text || ' ' || p_kind || ' ' || p_group $f$;
@@ -205,7 +207,8 @@ CREATE VIEW queue_jobs AS SELECT
   coalesce(job_json(q.name) #>> '{}', q.name) AS queue,
   coalesce(job_json(j.exact_key) #>> '{}', j.exact_key, j.key) AS id,
   job_json(split_part(j.body, chr(10), 1)) ->> 0 AS name,
-  (ARRAY['waiting', 'prioritized', 'delayed', 'waiting-children', 'active', 'completed', 'failed'])[j.state + 1] AS state,
+  (ARRAY['waiting', 'prioritized', 'delayed', 'waiting-children', 'active', 'completed', 'failed'])[j.state + 1]
+    AS state,
   job_json(coalesce(j.data, substr(j.body, strpos(j.body, chr(10)) + 1))) AS data,
   job_json(split_part(j.body, chr(10), 1)) -> 1 AS options,
   j.priority,
