@@ -1,13 +1,6 @@
 import { join } from 'node:path';
 import { BENCHMARKS, DEFAULT_BENCHMARKS } from './benchmarks/index.js';
-import {
-  benchOptions,
-  positiveInteger,
-  runMain,
-  stopOnSignals,
-  writeResults,
-  type OwnOptions,
-} from './harness/command-line.js';
+import { benchOptions, integerOption, runMain, stopOnSignals, writeResults } from './harness/command-line.js';
 import { warningsAbout, machineWith } from './harness/machine.js';
 import { measure, type Measured } from './harness/measured.js';
 import { printHeader, printMeasured } from './harness/report.js';
@@ -22,30 +15,16 @@ import { Workbench } from './harness/workbench.js';
 /** bench/data, relative to bench/dist. */
 const DEFAULT_DIR = join(import.meta.dirname, '../data');
 
-const SOAK_OPTIONS: OwnOptions<number | undefined> = {
-  benchmark: 'soak',
-  flags: { 'soak-seconds': { type: 'string' } },
-  usage: ['--soak-seconds <n>  duration of soak (default: 600)'],
-  parse: ({ 'soak-seconds': seconds }) =>
-    typeof seconds === 'string' ? positiveInteger('soak-seconds', seconds) * 1_000 : undefined,
-};
-
 async function main(): Promise<void> {
-  const {
-    benchmarks,
-    dir,
-    json,
-    isTiny,
-    own: soakMs,
-  } = benchOptions(
+  const { benchmarks, dir, json, isTiny, own } = benchOptions(
     'npm run bench',
     BENCHMARKS.map(({ name }) => name),
     DEFAULT_DIR,
-    SOAK_OPTIONS,
+    { soakSeconds: integerOption('soak', 'soak-seconds', 'duration of soak (default: 600)') },
     DEFAULT_BENCHMARKS.map(({ name }) => name),
   );
   const preset = isTiny ? TINY : FULL;
-  const scale = { ...preset, soakMs: soakMs ?? preset.soakMs };
+  const scale = { ...preset, soakMs: own.soakSeconds === undefined ? preset.soakMs : own.soakSeconds * 1_000 };
   const machine = machineWith(dir);
   const warnings = warningsAbout(machine);
   printHeader(machine, scale, warnings);

@@ -32,21 +32,23 @@ class UsageError extends Error {}
 /**
  * @param script the command for the usage text: `npm run …`
  * @param benchmarks the names of all benchmarks
+ * @param own the options of single benchmarks. Their values are returned under the same keys.
  * @param defaults the benchmarks that run if none is named
  */
 export function benchOptions<Own>(
   script: string,
   benchmarks: readonly string[],
   defaultDir: string,
-  own: OwnOptions<Own>,
+  own: { readonly [Key in keyof Own]: OwnOptions<Own[Key]> },
   defaults = benchmarks,
 ): BenchOptions<Own> {
+  const groups = Object.entries<OwnOptions<unknown>>(own);
   try {
     const { values, positionals } = parseArgs({
       args: process.argv.slice(2),
       allowPositionals: true,
       options: {
-        ...own.flags,
+        ...Object.fromEntries(groups.flatMap(([, { flags }]) => Object.entries(flags))),
         dir: { type: 'string', default: defaultDir },
         json: { type: 'string' },
         tiny: { type: 'boolean', default: false },
@@ -55,12 +57,15 @@ export function benchOptions<Own>(
     const unknown = positionals.filter((name) => !benchmarks.includes(name));
     if (unknown.length > 0) throw new Error(`unknown benchmark ${unknown.join(', ')}`);
     const wanted = positionals.length === 0 ? defaults : benchmarks.filter((name) => positionals.includes(name));
-    const ownFlag = Object.keys(own.flags).find((flag) => flag in values);
-    if (ownFlag !== undefined && !wanted.includes(own.benchmark))
-      throw new Error(`--${ownFlag} applies only to the benchmark ${own.benchmark}`);
-    return { benchmarks: wanted, dir: values.dir, json: values.json, isTiny: values.tiny, own: own.parse(values) };
+    for (const [, { benchmark, flags }] of groups) {
+      const ownFlag = Object.keys(flags).find((flag) => flag in values);
+      if (ownFlag !== undefined && !wanted.includes(benchmark))
+        throw new Error(`--${ownFlag} applies only to the benchmark ${benchmark}`);
+    }
+    const parsed = Object.fromEntries(groups.map(([key, group]) => [key, group.parse(values)])) as Own;
+    return { benchmarks: wanted, dir: values.dir, json: values.json, isTiny: values.tiny, own: parsed };
   } catch (error) {
-    const usage = [usageOf(script, benchmarks, defaults), ...own.usage].join('\n  ');
+    const usage = [usageOf(script, benchmarks, defaults), ...groups.flatMap(([, group]) => group.usage)].join('\n  ');
     throw new UsageError(`${error instanceof Error ? error.message : String(error)}\n${usage}`);
   }
 }
@@ -68,6 +73,16 @@ export function benchOptions<Own>(
 export function positiveInteger(flag: string, text: string): number {
   if (!/^[1-9]\d*$/.test(text)) throw new Error(`--${flag} must be a positive integer`);
   return Number(text);
+}
+
+/** A benchmark's only option, whose value is a positive integer. */
+export function integerOption(benchmark: string, flag: string, help: string): OwnOptions<number | undefined> {
+  return {
+    benchmark,
+    flags: { [flag]: { type: 'string' } },
+    usage: [`--${flag} <n>  ${help}`],
+    parse: ({ [flag]: text }) => (typeof text === 'string' ? positiveInteger(flag, text) : undefined),
+  };
 }
 
 function usageOf(script: string, benchmarks: readonly string[], defaults: readonly string[]): string {

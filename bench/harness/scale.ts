@@ -31,6 +31,20 @@ export interface Scale {
   readonly outbox: OutboxSizes;
   readonly jobs: JobSizes;
   readonly fleet: FleetTimes;
+  readonly postgresJobs: PostgresJobSizes;
+}
+
+/** The sizes of the benchmarks that run only on `{ postgres }`. */
+export interface PostgresJobSizes {
+  /** A workload of `job-contention` ends after this many jobs, or after `contendedMs`. */
+  readonly contended: number;
+  readonly contendedMs: number;
+  /** Waiting jobs in the two stores of `job-rows`. */
+  readonly fewStored: number;
+  readonly manyStored: number;
+  /** Transactions per round of `job-commit`. */
+  readonly commits: number;
+  readonly soakSeconds: number;
 }
 
 /** The durations of the `fleet` benchmark: one warm-up, and then `measureMs` per round. */
@@ -93,6 +107,14 @@ export const FULL: Scale = {
   outbox: { events: 4_000, eventsForOneWorker: 300, scopes: 1_000, resolved: 1_000_000, hot: 100_000, blocked: 10_000 },
   jobs: { warmUp: 5_000, empty: 20_000, slow: 4_800, idle: 400, waiting: 1_000_000, calls: 1_000 },
   fleet: { warmUpMs: 4_000, measureMs: 2_500, blockMs: 2_000 },
+  postgresJobs: {
+    contended: 10_000,
+    contendedMs: 3_000,
+    fewStored: 100_000,
+    manyStored: 10_000_000,
+    commits: 100,
+    soakSeconds: 1_800,
+  },
 };
 
 /** For a smoke test. The figures are meaningless. */
@@ -112,4 +134,5 @@ export const TINY: Scale = {
   outbox: { events: 300, eventsForOneWorker: 300, scopes: 100, resolved: 1_000, hot: 500, blocked: 100 },
   jobs: { warmUp: 100, empty: 1_500, slow: 320, idle: 10, waiting: 2_000, calls: 10 },
   fleet: { warmUpMs: 200, measureMs: 500, blockMs: 200 },
+  postgresJobs: { contended: 2_000, contendedMs: 500, fewStored: 200, manyStored: 2_000, commits: 5, soakSeconds: 6 },
 };

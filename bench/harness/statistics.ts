@@ -8,6 +8,15 @@ export function median(series: Series): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
 }
 
+/** By nearest rank. NaN if there are no values. */
+export function percentile(values: readonly number[], percent: number): number {
+  return values.toSorted((a, b) => a - b)[Math.ceil((values.length * percent) / 100) - 1] ?? Number.NaN;
+}
+
+export function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
 /** Extracts one figure from every round. Undefined if any round lacks it. */
 export function seriesOf<Result>(
   results: readonly Result[],

@@ -6,9 +6,9 @@ import { measure, type Measured } from '../harness/measured.js';
 import { printHeader, printMeasured, tableText } from '../harness/report.js';
 import { FULL, TINY, type Scale } from '../harness/scale.js';
 import { Workbench } from '../harness/workbench.js';
-import { BENCHMARKS, NEEDED_PEERS } from './benchmarks/index.js';
+import { BENCHMARKS, DEFAULT_BENCHMARKS, NEEDED_PEERS } from './benchmarks/index.js';
 import { clientTable } from './clients/descriptions.js';
-import { FLEET_OPTIONS } from './jobs/fleet-options.js';
+import { PEER_OPTIONS, type PeerOptions } from './options.js';
 import { startPeers } from './servers/start-peers.js';
 import { nameOf, PEERS, type Missing, type Subject } from './servers/subject.js';
 
@@ -34,11 +34,12 @@ function printPeers(subjects: readonly Subject[], missing: readonly Missing[]): 
 }
 
 async function main(): Promise<void> {
-  const { benchmarks, dir, json, isTiny, own } = benchOptions(
+  const { benchmarks, dir, json, isTiny, own } = benchOptions<PeerOptions>(
     'npm run bench:peers',
     Object.keys(BENCHMARKS),
     DEFAULT_DIR,
-    FLEET_OPTIONS,
+    PEER_OPTIONS,
+    DEFAULT_BENCHMARKS,
   );
   const scale = isTiny ? TINY : PEERS_FULL;
   const machine = machineWith(dir);

@@ -120,7 +120,7 @@ function storesOf(bench: Workbench, subjects: readonly Subject[]): Record<System
   };
 }
 
-function withPort(url: string, port: number): string {
+export function withPort(url: string, port: number): string {
   return Object.assign(new URL(url), { port: String(port) }).href;
 }
 

@@ -1,5 +1,5 @@
 import type { Benchmark } from '../../harness/benchmark.js';
-import type { FleetOptions } from '../jobs/fleet-options.js';
+import type { PeerOptions } from '../options.js';
 import type { PeerName, Subject } from '../servers/subject.js';
 import { batch } from './batch.benchmark.js';
 import { besideKafka } from './beside-kafka.benchmark.js';
@@ -8,6 +8,11 @@ import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { encodings } from './encodings.benchmark.js';
 import { fleet } from './fleet.benchmark.js';
+import { jobCommit } from './job-commit.benchmark.js';
+import { jobContention } from './job-contention.benchmark.js';
+import { jobProducers } from './job-producers.benchmark.js';
+import { jobRows } from './job-rows.benchmark.js';
+import { jobSoak } from './job-soak.benchmark.js';
 import { jobWorkers } from './job-workers.benchmark.js';
 import { jobs } from './jobs.benchmark.js';
 import { kafkaConsumer } from './kafka-consumer.benchmark.js';
@@ -20,27 +25,33 @@ import { relay } from './relay.benchmark.js';
 import { single } from './single.benchmark.js';
 
 /** Keyed by command-line name, in the order in which they run. */
-export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], options: FleetOptions) => Benchmark>> =
-  {
-    single,
-    'beside-kafka': besideKafka,
-    batch,
-    delivery,
-    concurrent,
-    jobs,
-    'many-jobs': manyJobs,
-    'job-workers': jobWorkers,
-    fleet,
-    'postgres-publish': postgresPublish,
-    'postgres-delivery': postgresDelivery,
-    relay,
-    kafka,
-    'kafka-consumer': kafkaConsumer,
-    'kafka-transactions': kafkaTransactions,
-    'kafka-engine': kafkaEngine,
-    cdc,
-    encodings,
-  };
+export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], options: PeerOptions) => Benchmark>> = {
+  single,
+  'beside-kafka': besideKafka,
+  batch,
+  delivery,
+  concurrent,
+  jobs,
+  'many-jobs': manyJobs,
+  'job-workers': jobWorkers,
+  fleet: (subjects, options) => fleet(subjects, options.fleet),
+  'job-producers': jobProducers,
+  'job-contention': jobContention,
+  'job-rows': jobRows,
+  'job-commit': jobCommit,
+  'job-soak': jobSoak,
+  'postgres-publish': postgresPublish,
+  'postgres-delivery': postgresDelivery,
+  relay,
+  kafka,
+  'kafka-consumer': kafkaConsumer,
+  'kafka-transactions': kafkaTransactions,
+  'kafka-engine': kafkaEngine,
+  cdc,
+  encodings,
+};
+
+export const DEFAULT_BENCHMARKS: readonly string[] = Object.keys(BENCHMARKS).filter((name) => name !== 'job-soak');
 
 /** The benchmarks that need only some peers. The others get every installed one. */
 export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
@@ -51,6 +62,11 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'many-jobs': ['BullMQ'],
   'job-workers': ['BullMQ', 'PostgreSQL'],
   fleet: ['BullMQ', 'PostgreSQL'],
+  'job-producers': ['PostgreSQL'],
+  'job-contention': ['PostgreSQL'],
+  'job-rows': ['PostgreSQL'],
+  'job-commit': ['PostgreSQL'],
+  'job-soak': ['PostgreSQL'],
   'kafka-consumer': ['Kafka'],
   'kafka-transactions': ['Kafka'],
   'kafka-engine': ['Kafka'],

@@ -1,17 +1,14 @@
-import { setTimeout } from 'node:timers/promises';
 import type { Benchmark, Results } from '../../harness/benchmark.js';
 import { startBroker } from '../../harness/broker.js';
-import { PROGRAM_TIMEOUT_MS } from '../../harness/program.js';
 import { interleaved } from '../../harness/rounds.js';
 import { ratioOf, type Series } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import { flushAll, withRedis } from '../clients/redis-connection.js';
-import { type JobSystem, machineMs, type Member, startMember } from '../jobs/member.js';
+import { completionOf, type JobSystem, machineMs, type Member, startMember } from '../jobs/member.js';
 import type { PeerName, Subject } from '../servers/subject.js';
 import { syncDisks } from './comparison.js';
 import { inNewDatabase } from './jobs.benchmark.js';
 
-const POLL_MS = 20;
 /** BullMQ's PostgreSQL backend would otherwise take most of the run. */
 const POSTGRESQL_SHARE = 1 / 5;
 
@@ -96,16 +93,6 @@ async function perSecond(bench: Workbench, system: JobSystem, processes: number,
   const endMs = await completionOf(workers, warmUp + count);
   await Promise.all([...others, producer].map((member) => member.stop()));
   return (count / (endMs - startMs)) * 1_000;
-}
-
-/** Returns the time at which the workers had together completed `total` jobs. */
-async function completionOf(workers: readonly Member[], total: number): Promise<number> {
-  for (const deadlineMs = machineMs() + PROGRAM_TIMEOUT_MS; machineMs() < deadlineMs; await setTimeout(POLL_MS)) {
-    const all = await Promise.all(workers.map((worker) => worker.call('progress')));
-    if (all.reduce((sum, { completed }) => sum + completed, 0) >= total)
-      return Math.max(...all.map(({ lastMs }) => lastMs));
-  }
-  throw new Error(`the workers did not complete ${total} jobs in ${PROGRAM_TIMEOUT_MS} ms`);
 }
 
 /** From killing the owner of a directory with waiting jobs until both other processes have added a job. */

@@ -4,7 +4,13 @@ import { interleaved } from '../../harness/rounds.js';
 import { ratioOf, seriesOf, type Series } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import { waitUntilIdle, withRedis } from '../clients/redis-connection.js';
-import { startApplication, stopApplication, type Application, type CallTimes } from '../jobs/application.js';
+import {
+  startApplication,
+  stopApplication,
+  type Application,
+  type ApplicationInput,
+  type CallTimes,
+} from '../jobs/application.js';
 import { freePort } from '../servers/free-port.js';
 import { startRedisIn } from '../servers/redis.server.js';
 import type { Subject } from '../servers/subject.js';
@@ -32,11 +38,14 @@ interface Running {
 
 type Start = (bench: Workbench, dir: string) => Promise<Running>;
 
-interface Figures extends CallTimes {
-  /** The same in every round, because the store is filled once. */
-  readonly filledMb: number | undefined;
+export interface Restarted extends CallTimes {
   readonly restartedMb: number | undefined;
   readonly restartMs: number;
+}
+
+interface Figures extends Restarted {
+  /** The same in every round, because the store is filled once. */
+  readonly filledMb: number | undefined;
 }
 
 type Figure = (figures: Figures) => number | undefined;
@@ -67,8 +76,12 @@ function nameOf(subject: string, count: number): string {
   return `${subject}, ${count.toLocaleString('en')} jobs`;
 }
 
-async function startOnMmmq(bench: Workbench, dir: string): Promise<Running> {
-  const application = await startApplication(bench, { store: { kind: 'mmmq', options: { dir } }, jobBytes: JOB_BYTES });
+function startOnMmmq(bench: Workbench, dir: string): Promise<Running> {
+  return openApplication(bench, { store: { kind: 'mmmq', options: { dir } }, jobBytes: JOB_BYTES });
+}
+
+export async function openApplication(bench: Workbench, input: ApplicationInput): Promise<Running> {
+  const application = await startApplication(bench, input);
   const startedAtMs = performance.now();
   await application.call('open');
   return {
@@ -107,23 +120,26 @@ async function filled(bench: Workbench, start: Start, count: number): Promise<()
   const filledMb = await filling.memoryMb();
   await filling.stop();
 
-  return async () => {
-    await syncDisks();
-    const running = await start(bench, dir);
-    const { application } = running;
-    // The first count belongs to the restart, in case a store loads its jobs on demand.
-    const countedAtMs = performance.now();
-    const found = await application.call('waitingCount');
-    const restartMs = running.startMs + performance.now() - countedAtMs;
-    if (found !== count) throw new Error(`${count} jobs were waiting before the restart, and ${found} after it`);
-    const restartedMb = await running.memoryMb();
-    const { calls } = bench.scale.jobs;
-    // The warm-up.
-    await application.call('callTimes', calls);
-    const times = await application.call('callTimes', calls);
-    await running.stop();
-    return { ...times, filledMb, restartedMb, restartMs };
-  };
+  return async () => ({ ...(await afterRestart(bench, () => start(bench, dir), count)), filledMb });
+}
+
+/** Starts a store that has `count` waiting jobs, measures it, and stops it. */
+export async function afterRestart(bench: Workbench, start: () => Promise<Running>, count: number): Promise<Restarted> {
+  await syncDisks();
+  const running = await start();
+  const { application } = running;
+  // The first count belongs to the restart, in case a store loads its jobs on demand.
+  const countedAtMs = performance.now();
+  const found = await application.call('waitingCount');
+  const restartMs = running.startMs + performance.now() - countedAtMs;
+  if (found !== count) throw new Error(`${count} jobs were waiting before the restart, and ${found} after it`);
+  const restartedMb = await running.memoryMb();
+  const { calls } = bench.scale.jobs;
+  // The warm-up.
+  await application.call('callTimes', calls);
+  const times = await application.call('callTimes', calls);
+  await running.stop();
+  return { ...times, restartedMb, restartMs };
 }
 
 function resultsOf(rounds: Readonly<Record<string, readonly Figures[]>>, many: number): Results {

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { CalledProgram } from '../../harness/called-program.js';
 import { cpuMsBetween, cpuMsOf } from '../../harness/process-usage.js';
+import { sum } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import { cpuMsOfTree } from '../generator/process-tree.js';
 import { type JobSystem, machineMs } from './member.js';
@@ -121,8 +122,4 @@ async function checkNoneLost(web: FleetProcess, workers: readonly FleetProcess[]
 function totalCpuMs(members: readonly FleetProcess[], serverPid: number | undefined): number | undefined {
   const times = [serverPid === undefined ? 0 : cpuMsOfTree(serverPid), ...members.map(({ pid }) => cpuMsOf(pid))];
   return times.every((ms) => ms !== undefined) ? sum(times) : undefined;
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
 }

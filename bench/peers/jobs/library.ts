@@ -5,7 +5,7 @@ import type { JobSystem } from './member.js';
 
 const NAME = 'bench';
 /** 250 bytes as JSON. */
-const DATA = { text: 'x'.repeat(239) };
+export const DATA = { text: 'x'.repeat(239) };
 const BOSS_IDLE_MS = 5;
 
 export interface Work {
@@ -37,7 +37,7 @@ export function openLibrary(system: JobSystem): Promise<Library> {
   }
 }
 
-function exitWith(error: unknown): never {
+export function exitWith(error: unknown): never {
   console.error(error);
   process.exit(1);
 }

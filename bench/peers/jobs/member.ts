@@ -1,7 +1,12 @@
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { CalledProgram } from '../../harness/called-program.js';
+import { PROGRAM_TIMEOUT_MS } from '../../harness/program.js';
+import { sum } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import type { JobStore } from './job-store.js';
+
+const POLL_MS = 20;
 
 /** BullMQ on a store, or another job library on a PostgreSQL database. Passed to the program as JSON. */
 export type JobSystem = JobStore | { readonly kind: 'pg-boss' | 'graphile-worker'; readonly url: string };
@@ -25,6 +30,31 @@ export type Member = CalledProgram<MemberCalls>;
 
 export function startMember(bench: Workbench, system: JobSystem): Promise<Member> {
   return CalledProgram.start(bench, join(import.meta.dirname, 'member.program.js'), system);
+}
+
+interface WorkerProcess {
+  call(name: 'progress'): Promise<Progress>;
+}
+
+/** Returns the workers' combined progress once they have completed `total` jobs, or after `timeoutMs`. */
+export async function progressOf(
+  workers: readonly WorkerProcess[],
+  total: number,
+  timeoutMs: number,
+): Promise<Progress> {
+  for (const deadlineMs = machineMs() + timeoutMs; ; await setTimeout(POLL_MS)) {
+    const all = await Promise.all(workers.map((worker) => worker.call('progress')));
+    const completed = sum(all.map((one) => one.completed));
+    if (completed >= total || machineMs() >= deadlineMs)
+      return { completed, lastMs: Math.max(...all.map(({ lastMs }) => lastMs)) };
+  }
+}
+
+/** Returns the time at which the workers had together completed `total` jobs. */
+export async function completionOf(workers: readonly WorkerProcess[], total: number): Promise<number> {
+  const { completed, lastMs } = await progressOf(workers, total, PROGRAM_TIMEOUT_MS);
+  if (completed < total) throw new Error(`the workers did not complete ${total} jobs in ${PROGRAM_TIMEOUT_MS} ms`);
+  return lastMs;
 }
 
 /** A monotonic clock that all processes of the machine share. */

@@ -1,0 +1,30 @@
+import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { integerOption, type OwnOptions } from '../harness/command-line.js';
+import { FLEET_OPTIONS, type FleetOptions } from './jobs/fleet-options.js';
+
+/** The options of single benchmarks. */
+export interface PeerOptions {
+  /** The absolute path of another build's `dist/bullmq/index.js`. */
+  readonly baseline: string | undefined;
+  readonly storedJobs: number | undefined;
+  readonly soakSeconds: number | undefined;
+  readonly fleet: FleetOptions;
+}
+
+export const PEER_OPTIONS: { readonly [Key in keyof PeerOptions]: OwnOptions<PeerOptions[Key]> } = {
+  baseline: {
+    benchmark: 'job-contention',
+    flags: { baseline: { type: 'string' } },
+    usage: ["--baseline <file>  another build's dist/bullmq/index.js, which job-contention measures too"],
+    parse({ baseline }) {
+      if (typeof baseline !== 'string') return undefined;
+      if (statSync(baseline, { throwIfNoEntry: false })?.isFile() !== true)
+        throw new Error(`--baseline ${baseline} is not a file; pass another build's dist/bullmq/index.js`);
+      return resolve(baseline);
+    },
+  },
+  storedJobs: integerOption('job-rows', 'stored-jobs', 'jobs in the larger store of job-rows (default: 10000000)'),
+  soakSeconds: integerOption('job-soak', 'soak-seconds', 'duration of job-soak (default: 1800)'),
+  fleet: FLEET_OPTIONS,
+};
