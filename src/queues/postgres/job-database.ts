@@ -60,6 +60,8 @@ export interface Response {
   readonly answers?: readonly Difference[] | null;
   /** Indexes of the step's ended attempts. */
   readonly held?: readonly number[];
+  /** How long the step has waited for its locks. */
+  readonly waitedMs?: number;
   /** What the placeholders count from. */
   readonly bases?: readonly number[];
   /** By the number of the action. */
@@ -78,7 +80,7 @@ interface Opened {
 }
 
 export interface DatabaseListener {
-  onStatus(queue: string, status: Status): void;
+  onStatus(queue: string, status: Status, waitedMs: number | undefined): void;
   /** What the node has known of the queues may no longer be true. */
   onReopened(): void;
 }
@@ -227,7 +229,7 @@ export class JobDatabase {
     await this.#untilSafe(response, queues);
     // A late response of the previous server must not change what the node has compared with the new one.
     if (values[0] !== this.#former) throw new MmmqError(ErrorCode.IO, `${this.database.name} was restarted`);
-    for (const [index, status] of response.statuses.entries()) this.#see(queues[index] as string, status);
+    for (const [index, status] of response.statuses.entries()) this.#see(queues[index] as string, status, response);
     return [response, rest];
   }
 
@@ -239,12 +241,12 @@ export class JobDatabase {
     if (outcome === 'found' || statuses.some(isNews)) await this.database.transaction(this.#barrier);
   }
 
-  #see(queue: string, status: Status): void {
+  #see(queue: string, status: Status, { waitedMs }: Response): void {
     const [seq, , , , exists] = status;
     const seen = this.#seen;
     if (seq >= Math.abs(seen.get(queue) ?? 0)) seen.set(queue, exists ? seq : -seq);
     if (seen.size > MAX_SEEN) seen.delete(seen.keys().next().value as string);
-    this.listener.onStatus(queue, status);
+    this.listener.onStatus(queue, status, waitedMs);
   }
 
   #open(): Promise<Opened> {

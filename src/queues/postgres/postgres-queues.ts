@@ -61,8 +61,8 @@ export class PostgresQueues implements QueueAccess {
     private readonly inBackground: <Result>(work: () => Result) => Result,
   ) {
     const database = (this.#database = new JobDatabase(options, logger, {
-      onStatus: (queue, status) => {
-        this.#watch.onStatus(queue, status);
+      onStatus: (queue, status, waitedMs) => {
+        this.#watch.onStatus(queue, status, waitedMs);
         if (status[5]) this.transactions.runSoon(queue);
       },
       onReopened: () => this.#watch.onReopened(),
@@ -166,13 +166,10 @@ export class PostgresQueues implements QueueAccess {
     if (name === 'take') {
       // A worker asks again right after each job, and the response with that job has shown whether there is another.
       if (options.waitsForWork?.() === true && this.#watch.hasJustRunOut(queue)) return {};
-      let taken = (await run(operation)) as Taken;
-      if (taken.job === undefined && this.#watch.hasIntake(queue)) {
-        await this.transactions.run(queue).catch(() => undefined);
-        taken = (await run(operation)) as Taken;
-      }
-      this.#watch.onTake(queue, taken.job !== undefined);
-      return taken;
+      const taken = (await run(operation)) as Taken;
+      if (taken.job !== undefined || !this.#watch.hasIntake(queue)) return taken;
+      await this.transactions.run(queue).catch(() => undefined);
+      return run(operation);
     }
     if (name === 'recoverStalled') {
       // Any other worker's call changes the list of active jobs, so the write checks only those that have expired.

@@ -14,8 +14,11 @@ const READY_MAX_AGE_MS = 50;
 const WATCH_MAX_AGE_MS = 20_000;
 const JUST_NOW_MS = 5;
 const MAX_STATUSES = 10_000;
-/** Each wake-up that finds no job doubles the pause before the next, so idle nodes do not all race for each job. */
-const FUTILE = { firstMs: 2, maxMs: 32, forgetAfterMs: 1_000 };
+/**
+ * If a queue runs empty while its steps wait for each other, it has more nodes than it needs, and each stores tiny
+ * batches. A node then rests for a multiple of that wait before it asks for work again.
+ */
+const REST = { timesWaited: 20, maxMs: 250 };
 
 interface Known {
   status: Status;
@@ -33,7 +36,7 @@ export class QueueWatch {
   readonly #known = new Map<string, Known>();
   readonly #watched = new Map<string, Watched>();
   readonly #eventsWatchedAtMs = new Map<string, number>();
-  readonly #futile = new Map<string, { readonly pauseMs: number; readonly atMs: number }>();
+  readonly #restsUntilMs = new Map<string, number>();
   readonly #waiters = new Waiters();
   readonly #polls = new Loop(() => this.#poll(), { clock: unreferencedClock });
   #notifications: JobNotifications | undefined;
@@ -45,7 +48,12 @@ export class QueueWatch {
     private readonly inBackground: (work: () => void) => void,
   ) {}
 
-  onStatus(queue: string, status: Status): void {
+  onStatus(queue: string, status: Status, waitedMs: number = 0): void {
+    if (status[1] !== 0 && waitedMs > 1) {
+      const restMs = Math.min(REST.maxMs, REST.timesWaited * waitedMs) * (0.5 + Math.random() / 2);
+      this.#restsUntilMs.set(queue, monotonicMs() + restMs);
+      trim(this.#restsUntilMs);
+    }
     this.#learn(keyOf(queue), status);
   }
 
@@ -54,15 +62,6 @@ export class QueueWatch {
     this.#eventsWatchedAtMs.clear();
     this.#notifications?.check();
     this.#pollNow();
-  }
-
-  /** Call it after each take. */
-  onTake(queue: string, hasJob: boolean): void {
-    const { pauseMs = 0, atMs = -Infinity } = this.#futile.get(queue) ?? {};
-    const nextMs = monotonicMs() - atMs > FUTILE.forgetAfterMs ? 0 : Math.max(FUTILE.firstMs, 2 * pauseMs);
-    if (hasJob) this.#futile.delete(queue);
-    else this.#futile.set(queue, { pauseMs: Math.min(FUTILE.maxMs, nextMs), atMs: monotonicMs() });
-    trim(this.#futile);
   }
 
   hasJustRunOut(queue: string): boolean {
@@ -80,8 +79,7 @@ export class QueueWatch {
       const { status, atMs = 0 } = this.#known.get(key) ?? {};
       const dueInMs = (status?.[1] ?? Infinity) - Date.now();
       if (dueInMs <= 0 && atMs < beganAtMs - READY_MAX_AGE_MS && (status?.[1] ?? 0) === 0) return Infinity;
-      const futile = this.#futile.get(queue);
-      return Math.max(dueInMs, futile === undefined ? 0 : futile.atMs + futile.pauseMs - monotonicMs());
+      return Math.max(dueInMs, (this.#restsUntilMs.get(queue) ?? 0) - monotonicMs());
     };
     const known = this.#known.get(key);
     const isStale = known === undefined || (known.status[1] === 0 && known.atMs < beganAtMs - READY_MAX_AGE_MS);

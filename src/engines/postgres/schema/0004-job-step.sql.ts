@@ -262,7 +262,8 @@ CREATE FUNCTION job_step(
 DECLARE
   v_heads job_queues[];
   v_bases bigint[] := '{0}';
-  v_clock bigint;
+  v_clock bigint := clock_us() / 1000;
+  v_waited bigint;
   v_plan jsonb;
   v_list jsonb;
   v_found jsonb[] := '{}';
@@ -280,7 +281,8 @@ BEGIN
   IF EXISTS (SELECT FROM job_receipts WHERE client = p_client AND number >= p_number) THEN
     RAISE EXCEPTION 'the node has given up this step';
   END IF;
-  v_clock := clock_us() / 1000;
+  v_waited := clock_us() / 1000 - v_clock;
+  v_clock := v_clock + v_waited;
   FOREACH h IN ARRAY v_heads LOOP
     -- No reservation lasts five seconds. One that ends later began while the clock was ahead.
     IF h.reserved_by <> p_client AND h.reserved_until - v_clock BETWEEN 0 AND 5000 THEN
@@ -354,7 +356,7 @@ BEGIN
     END LOOP;
   END IF;
   RETURN job_response(CASE WHEN v_has_changed THEN 'stored' ELSE 'unchanged' END, v_heads, v_statuses)
-    || v || jsonb_build_object('rows', v_rows);
+    || v || jsonb_build_object('rows', v_rows, 'waitedMs', v_waited);
 END $f$;
 
 -- Returns the results of a step whose response was lost. If it has none, it can no longer be stored.
