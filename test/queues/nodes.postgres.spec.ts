@@ -285,6 +285,29 @@ describe('nodes on one schema', () => {
     expect(await sql(url, `SELECT key FROM ${schema}.job_rows`)).toEqual([]);
   });
 
+  it('clean, drain and retry a queue that others keep working on', async () => {
+    const [a, b, c] = [await open(), await open(), await open()];
+    await addMany(a, 5_000, { timestamp: 1 });
+    const over = new WaitEnd();
+    const load = [b, c].map(async (node) => {
+      while (!over.aborted) {
+        await add(node, 'young');
+        const { job } = await node.work('take', QUEUE, TAKER);
+        if (job !== undefined) await node.work('fail', QUEUE, finishOf(job.id, true), { failedReason: 'no' }, 1);
+      }
+    });
+    try {
+      expect(await a.call('clean', QUEUE, 'waiting', 2, 1_500)).toHaveLength(1_500);
+      await a.call('moveToWaiting', QUEUE, 'failed', Infinity, 1_000);
+      await a.call('drain', QUEUE, true);
+    } finally {
+      over.end();
+      await Promise.all(load);
+    }
+    const old = `SELECT id FROM ${schema}.queue_jobs WHERE state = 'waiting' AND name = 'many'`;
+    expect([await sql(url, old), b.heldBy, c.heldBy]).toEqual([[], [], []]);
+  });
+
   it('reject only the call whose data the database cannot store', async () => {
     const a = await open();
     await sql(url, `ALTER TABLE ${schema}.job_rows ADD CHECK (body NOT LIKE '%poison%')`);

@@ -2,18 +2,20 @@ import { serverErrorOf } from '../../common/postgres/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import { monotonicMs, setTimeout } from '../store/real-timers.js';
 import { viewOfLoaded } from '../store/rules/index.js';
-import { JobRow, type StoredText } from '../store/state/index.js';
-import { Answers, type Question, WRITE_INLINE_BYTES } from './answers.js';
+import { Answers, type Question } from './answers.js';
 import { type JobDatabase, mayHaveCommitted, type Response, type StepId } from './job-database.js';
 import { type Assumptions, DeferredResult, heldKeyOf, newAssumptions, PartialState } from './partial-state.js';
-import { decodeJob, encodeJob, type JobFields, keyOf, noteKeyOf, textsOf } from './row.codec.js';
+import { decodeJob } from './row.codec.js';
 import { type Call, Run } from './run.js';
 import { QuestionList, Step } from './step.js';
+import { remember, withIds } from './stored-step.js';
 
 /** After so many conflicts, and so much time, a batch reserves its queues. Until then, some node always wins. */
 const RESERVE_AFTER = { conflicts: 3, ms: 100 };
 /** A reservation lasts this many times as long as the last round. A node that dies with one delays the others once. */
 const RESERVE = { headroom: 3, minMs: 100, maxMs: 3_000 };
+const CONFLICT_PAUSE_MS = 40;
+const REFUSED_PAUSE_MS = 15;
 const MAX_RESERVED_CONFLICTS = 10;
 const MAX_REFUSED_MS = 30_000;
 /** From this round on, a read keeps the answers that it has, so that it ends on a busy queue too. */
@@ -118,7 +120,7 @@ export class Batch {
 
       const { outcome } = response;
       if (outcome === 'stored' || outcome === 'unchanged') return this.#finish(run, response);
-      mustRead = response.answers === null;
+      [roundMs, mustRead] = [monotonicMs() - roundAtMs, response.answers === null];
       if (outcome === 'held')
         for (const index of response.held ?? []) {
           const [queue, { key }] = (step as Step).endedAttempts[index] as Step['endedAttempts'][number];
@@ -128,8 +130,7 @@ export class Batch {
       if (differences?.some(([index]) => this.#hasPlaceholder(list.questions[index] as Question, run)) === true)
         assumptions.needsExactIds = true;
       else if (differences !== undefined && answers.learn(list.questions, differences) && !this.isRead)
-        this.#onConflict();
-      roundMs = monotonicMs() - roundAtMs;
+        await this.#onConflict();
       // What was read before the intake has run is out of date.
       if (await this.#takeIn(list, response)) return this.run(onDoubt);
     }
@@ -162,9 +163,13 @@ export class Batch {
     return this.#conflicts >= RESERVE_AFTER.conflicts && monotonicMs() - this.#beganAtMs >= RESERVE_AFTER.ms;
   }
 
-  #onConflict(): void {
-    if (this.#isStarving && (this.#reservedConflicts += 1) > MAX_RESERVED_CONFLICTS) throw starvedError();
+  async #onConflict(): Promise<void> {
+    const isStarving = this.#isStarving;
+    if (isStarving && (this.#reservedConflicts += 1) > MAX_RESERVED_CONFLICTS) throw starvedError();
     this.#conflicts += 1;
+    // Only one of the nodes that read the same row wins, so the others would only keep the database busy. The round
+    // after a pause just fetches new answers, and the one after that uses them.
+    if (!isStarving && this.#conflicts % 2 === 1) await pause(CONFLICT_PAUSE_MS);
   }
 
   #waitsForIntake(queue: string): boolean {
@@ -185,7 +190,8 @@ export class Batch {
 
   #stepOf({ state, changeSet, receipts, mustWrite }: Run<Pending>, roundMs: number): Step {
     const { headroom, minMs, maxMs } = RESERVE;
-    const reserveMs = Math.ceil(Math.min(maxMs, Math.max(minMs, headroom * roundMs)));
+    // A call that needs several rounds under its reservation gets a longer one each time.
+    const reserveMs = Math.ceil(Math.min(maxMs, Math.max(minMs, headroom * roundMs) * 2 ** this.#reservedConflicts));
     return new Step(state, changeSet, {
       now: Date.now(),
       receipts,
@@ -219,14 +225,13 @@ export class Batch {
     }
     if (monotonicMs() - this.#beganAtMs > MAX_REFUSED_MS) throw starvedError();
     // It waits here, where it holds no connection of a pooler.
-    await new Promise((resolve) => setTimeout(resolve, 2 + 10 * Math.random()));
+    await pause(REFUSED_PAUSE_MS);
     return undefined;
   }
 
   #finish(run: Run<Pending>, response: Response | undefined): void {
-    const { bases = [] } = response ?? {};
-    const { marker } = run.state.assumptions;
-    if (response?.outcome === 'stored') this.#remember(run.state, bases[0] as number);
+    const [{ marker }, bases] = [run.state.assumptions, response?.bases ?? []];
+    if (response?.outcome === 'stored') remember(this.dependencies.database, run.state, (bases[0] as number) + 1);
     this.calls = [];
     for (const { call, isPostponed, hasThrown, outcome } of run.ran) {
       if (call.isDone) continue;
@@ -250,48 +255,10 @@ export class Batch {
     if (job.storedTexts().length > 0) return fetchClaimed(call, claim, false);
     return { job: viewOfLoaded(job) };
   }
-
-  /** Keeps what the next calls are likely to read, and forgets what this step has changed. */
-  #remember(state: PartialState, seqBase: number): void {
-    const { database } = this.dependencies;
-    const { cache, locks } = database;
-    for (const { name, changes } of state.queues.values())
-      for (const { stored, current } of changes) {
-        const row = current ?? stored;
-        if (!(row instanceof JobRow)) {
-          if (stored !== undefined)
-            cache.set('note', name, [...noteKeyOf(stored as never), WRITE_INLINE_BYTES], undefined);
-          continue;
-        }
-        database.jobCount += Number(current !== undefined) - Number(stored !== undefined);
-        if (stored === undefined) continue;
-        locks.onStored((stored as JobRow).lock, (current as JobRow | undefined)?.lock);
-        if (current?.seq !== stored.seq || row.state !== 'active')
-          cache.set('job', name, [keyOf(row.key), WRITE_INLINE_BYTES], undefined);
-        else {
-          const sizes = textsOf(row).map((text) => (text === undefined ? null : (text as StoredText).bytes || 1));
-          cache.setJob(name, encodeJob(row, row.seq, [...sizes, seqBase + 1]) as unknown as JobFields);
-        }
-      }
-    // A job's next log line needs the number of its lines.
-    for (const { kind, queue, args } of state.assumptions.answers.asked) {
-      const [owner, table, maxCount] = args as [string, string, number];
-      if (kind !== 'note-count' || maxCount !== Number.MAX_SAFE_INTEGER || keyOf(owner) !== owner) continue;
-      cache.set(kind, queue, args, { value: String(state.queue(queue).table(table, owner).rows.size), fields: [] });
-    }
-  }
 }
 
-/** Replaces the placeholders in a result. */
-function withIds(value: unknown, marker: string, bases: readonly number[]): unknown {
-  if (typeof value === 'string') {
-    if (!value.startsWith(marker)) return value;
-    const [base, offset] = value.slice(marker.length, -marker.length).split('.').map(Number) as [number, number];
-    return String((bases[base] as number) + offset);
-  }
-  if (Array.isArray(value)) return value.map((each) => withIds(each, marker, bases));
-  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, withIds(each, marker, bases)]));
+function pause(aboutMs: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, aboutMs * (0.5 + Math.random())));
 }
 
 function starvedError(): MmmqError {
