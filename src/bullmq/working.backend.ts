@@ -138,7 +138,9 @@ export abstract class WorkingBackend extends ReadingBackend {
     const removal = keepRuleOf(job.opts.removeOnComplete, this.options.removeOnComplete);
     const { id, token, keep, maxMetricPoints } = this.#finish(job as MinimalJob, removal, job.token as string, false);
     const attempt = { queue: this.qualifiedName, id, token, attemptsStarted: job.attemptsStarted };
-    await transactions.complete(transaction, attempt, { result, keep, maxMetricPoints });
+    // JSON has no infinite number.
+    const finiteKeep = Object.fromEntries(Object.entries(keep).filter(([, limit]) => Number.isFinite(Number(limit))));
+    await transactions.complete(transaction, attempt, { result, keep: finiteKeep, maxMetricPoints });
   }
 
   async moveToFailed(

@@ -170,7 +170,7 @@ export class PartialState implements RuleState, DatabaseRules, Asker {
     const worker = name === undefined || name === null ? null : escaped(String(name));
     return this.#act(queue, 'claim', [
       escaped(token),
-      lockMs,
+      Math.min(lockMs, Number.MAX_SAFE_INTEGER),
       worker,
       Number(rateLimit?.max),
       Number(rateLimit?.duration),

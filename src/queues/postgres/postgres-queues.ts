@@ -242,7 +242,7 @@ function laneOf(queue: string, isReading: boolean): string {
 
 function callOf(name: OperationName, queue: string, { limits, storageRetry }: ClientOptions): Omit<Call, 'rule'> {
   // A worker's calls are about jobs that it has already, or about the next one, whichever that is.
-  const isWork = name === 'take' || name === 'extendLocks' || name === 'recoverStalled' || endsAttempt(name);
+  const isWork = name === 'take' || endsAttempt(name) || (storageRetry !== undefined && !isRead(name));
   const inlineBytes = isRead(name) ? (INLINE_BYTES[name] ?? READ_INLINE_BYTES) : WRITE_INLINE_BYTES;
   return { queue, limits, storageRetry, inlineBytes, waitsForIntake: !isWork, isDeferrable: DEFERRABLE.has(name) };
 }
