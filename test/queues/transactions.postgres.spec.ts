@@ -140,6 +140,17 @@ describe('inTransaction', () => {
     expect(events[0][1]).toHaveLength(1_200);
   });
 
+  it('finds its jobs after a restore into a server whose transactions have lower numbers', async () => {
+    const [queue, { tx, end }] = [newQueue(), await begin()];
+    await queue.add('before', {});
+    // The rewrite begins a new incarnation, as a restore does.
+    await sql(url, `UPDATE ${schema}.job_queues SET intake_from = '999999999999'`);
+    await sql(url, `VACUUM FULL ${schema}.job_store`);
+    await inTransaction(queue, tx).add('after', {});
+    await end('COMMIT');
+    expect(await namesOf(queue)).toEqual(['before', 'after']);
+  });
+
   it('deduplicates after the commit, and stores a job whose parent is missing as failed', async () => {
     const [queue, { tx, end }] = [newQueue(), await begin()];
     for (const name of ['first', 'second'])

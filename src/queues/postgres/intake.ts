@@ -30,11 +30,15 @@ const PAGE = { rows: 500, bytes: 8 * 1024 * 1024 };
 /** After this time, only the polls of workers look for a transaction's jobs. */
 const LOOK = { firstMs: 3, growth: 1.4, maxMs: 200, forMs: 5_000 };
 
-const pageOf = (condition: string): string => `SELECT id, call, bytes FROM (
-    SELECT id, call, sum(octet_length(call)) OVER (ORDER BY id) AS bytes
-    FROM (SELECT DISTINCT id FROM job_intake WHERE ${condition} ORDER BY id LIMIT ${PAGE.rows}) first_ids,
-      LATERAL (SELECT call FROM job_intake whole WHERE whole.id = first_ids.id AND call IS NOT NULL LIMIT 1) whole
-  ) sized WHERE bytes - octet_length(call) < ${PAGE.bytes} ORDER BY id`;
+const pageOf = (firstRows: string): string => `SELECT id, call, bytes FROM (
+    SELECT first_rows.*, call, sum(octet_length(call)) OVER (ORDER BY xid, id) AS bytes
+    FROM (${firstRows} LIMIT ${PAGE.rows}) first_rows,
+      LATERAL (SELECT call FROM job_intake whole WHERE whole.id = first_rows.id AND call IS NOT NULL LIMIT 1) whole
+  ) sized WHERE bytes - octet_length(call) < ${PAGE.bytes} ORDER BY xid, id`;
+const PAGE_OF_ALL = pageOf('SELECT id, xid FROM job_intake WHERE call IS NOT NULL ORDER BY id');
+const PAGE_OF_QUEUE = pageOf(`SELECT id, xid FROM job_intake
+  WHERE queue_key = $1 AND xid >= (SELECT (job_head(store, $1)).intake_from FROM job_store store WHERE is_only)
+  ORDER BY xid, id`);
 /** The receipt makes the insert safe to repeat. */
 const DEFER = `WITH first_time AS (
     INSERT INTO job_receipts (client, number, floor) VALUES ($1, 0, 0) ON CONFLICT DO NOTHING RETURNING 1)
@@ -217,7 +221,7 @@ export class Intake implements JobTransactions {
     const { database, submit } = this.dependencies;
     await database.ready();
     for (let isFull = true; isFull;) {
-      const [text, values] = queue === '' ? [pageOf('true'), []] : [pageOf('queue_key = $1'), [keyOf(queue)]];
+      const [text, values] = queue === '' ? [PAGE_OF_ALL, []] : [PAGE_OF_QUEUE, [keyOf(queue)]];
       const rows = await database.query(text, values, PAGE.bytes);
       isFull = rows.length === PAGE.rows || Number(rows.at(-1)?.[2]) >= PAGE.bytes;
       const calls = rows.map(async ([id, json]) => {

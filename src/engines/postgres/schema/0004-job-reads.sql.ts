@@ -33,6 +33,10 @@ BEGIN
       h.ungrouped_turn, h.intake_offered_at, h.is_paused, h.has_groups, h.counts, h.low_scores, h.low_seqs;
   END IF;
   h.last_id := greatest(h.last_id, p_store.last_id);
+  IF (h.intake_incarnation = p_store.incarnation) IS NOT TRUE THEN
+    h.intake_from := '0';
+    h.intake_incarnation := p_store.incarnation;
+  END IF;
   RETURN h;
 END $f$;
 
@@ -53,11 +57,11 @@ BEGIN
   RETURN v_heads;
 END $f$;
 
-CREATE FUNCTION job_has_intake(p_key text) RETURNS boolean LANGUAGE plpgsql STABLE AS $f$
+CREATE FUNCTION job_has_intake(h job_queues) RETURNS boolean LANGUAGE plpgsql STABLE AS $f$
 BEGIN
   -- The empty key stands for all queues.
-  IF p_key = '' THEN RETURN EXISTS (SELECT FROM job_intake ORDER BY id); END IF;
-  RETURN EXISTS (SELECT FROM job_intake WHERE queue_key = p_key);
+  IF h.key = '' THEN RETURN EXISTS (SELECT FROM job_intake); END IF;
+  RETURN EXISTS (SELECT FROM job_intake WHERE queue_key = h.key AND xid >= h.intake_from);
 END $f$;
 
 CREATE FUNCTION job_status(h job_queues, p_has_intake boolean) RETURNS jsonb LANGUAGE plpgsql STABLE AS $f$
@@ -76,7 +80,7 @@ BEGIN
   IF p_statuses IS NULL THEN
     p_statuses := '[]';
     FOREACH h IN ARRAY p_heads LOOP
-      p_statuses := p_statuses || jsonb_build_array(job_status(h, job_has_intake(h.key)));
+      p_statuses := p_statuses || jsonb_build_array(job_status(h, job_has_intake(h)));
     END LOOP;
   END IF;
   RETURN jsonb_build_object('outcome', p_outcome, 'statuses', p_statuses, 'nowMs', clock_us() / 1000,

@@ -221,7 +221,11 @@ BEGIN
     o_has_changed := true;
   END IF;
 
-  v_has_intake := job_has_intake(h.key);
+  SELECT first.xid IS NOT NULL, least(first.xid, pg_snapshot_xmin(pg_current_snapshot()))
+  INTO v_has_intake, h.intake_from
+  FROM (
+    SELECT (SELECT xid FROM job_intake WHERE queue_key = h.key AND xid >= h.intake_from ORDER BY xid LIMIT 1)
+  ) first (xid);
   IF NOT o_has_changed THEN
     o_status := job_status(v_before, v_has_intake);
     RETURN;
@@ -298,7 +302,7 @@ BEGIN
 
   v_list := v_plan -> 'afterIntake';
   FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
-    IF job_has_intake(p_keys[(v_list ->> i)::integer]) THEN RETURN job_response('intake', v_heads); END IF;
+    IF job_has_intake(v_heads[(v_list ->> i)::integer]) THEN RETURN job_response('intake', v_heads); END IF;
   END LOOP;
   -- These locks come before the checks, which then see a completion that has just committed.
   v_list := v_plan -> 'endedAttempts';
