@@ -246,7 +246,7 @@ export class Batch {
     const { database, fetchClaimed } = this.dependencies;
     const { claim, value } = results?.[action] ?? {};
     if (claim === undefined) return value;
-    const fields = rows?.[action];
+    const fields = rows?.find(([number]) => number === action)?.[1];
     if (fields === undefined) return fetchClaimed(call, claim, outcome === 'found');
     const job = decodeJob(call.queue, fields);
     database.cache.setJob(call.queue, fields);

@@ -66,7 +66,7 @@ export interface Response {
   readonly bases?: readonly number[];
   /** By the number of the action. */
   readonly results?: Readonly<Record<number, ActionResult>>;
-  readonly rows?: Readonly<Record<number, JobFields>>;
+  readonly rows?: readonly (readonly [action: number, fields: JobFields])[];
 }
 
 interface Opened {

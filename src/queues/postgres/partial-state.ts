@@ -168,13 +168,8 @@ export class PartialState implements RuleState, DatabaseRules, Asker {
 
   claim(queue: QueueState, { token, lockMs, name, rateLimit }: Taker): Deferred {
     const worker = name === undefined || name === null ? null : escaped(String(name));
-    return this.#act(queue, 'claim', [
-      escaped(token),
-      Math.min(lockMs, Number.MAX_SAFE_INTEGER),
-      worker,
-      Number(rateLimit?.max),
-      Number(rateLimit?.duration),
-    ]);
+    const rate = [Number(rateLimit?.max), Number(rateLimit?.duration)];
+    return this.#act(queue, 'claim', rate, escaped(token), Math.min(lockMs, Number.MAX_SAFE_INTEGER), worker);
   }
 
   checkDrained(queue: QueueState, followsClaim: boolean): void {

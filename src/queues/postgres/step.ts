@@ -10,7 +10,7 @@ import {
   type Text,
 } from '../store/state/index.js';
 import type { Question } from './answers.js';
-import type { PartialState } from './partial-state.js';
+import type { Action, PartialState } from './partial-state.js';
 import { encodeJob, encodeNote, KEY_MAX_LENGTH, keyOf, noteKeyOf, TextBlob, textsOf } from './row.codec.js';
 
 /** The heads have copies of these tables. */
@@ -102,6 +102,30 @@ export function planRows(changes: readonly RowChange[], { text, seq }: RowEncodi
       first && seq(first.seq),
     ]);
   return plan;
+}
+
+/** The actions of each queue. Claims that follow each other become one action, with a list of takers. */
+function planActions(actions: readonly Action[]): Map<string, unknown[]> {
+  const plans = new Map<string, unknown[]>();
+  // The database sees the queue after all calls, so only the last of them can have drained it.
+  const lastDrained = new Map(actions.flatMap(({ queue, kind }, at) => (kind === 'drained' ? [[queue, at]] : [])));
+  let claim: { readonly key: string; readonly takers: unknown[] } | undefined;
+  for (const [number, { queue, kind, args }] of actions.entries()) {
+    if (kind === 'drained' && lastDrained.get(queue) !== number) continue;
+    const plan = plans.get(queue) ?? [];
+    plans.set(queue, plan);
+    if (kind !== 'claim') {
+      // These two concern only finished jobs, so a later claim may come before them.
+      if (kind !== 'keep' && kind !== 'metrics') claim = undefined;
+      plan.push([kind, number, ...args]);
+      continue;
+    }
+    const [rate, ...taker] = args;
+    const key = `${String(rate)} ${queue}`;
+    if (claim?.key !== key) plan.push([kind, number, rate, (claim = { key, takers: [] }).takers]);
+    claim.takers.push([number, ...taker]);
+  }
+  return plans;
 }
 
 /** Questions for `job_differences`, and the queues that they name by position. */
@@ -204,13 +228,7 @@ export class Step {
         text.includes(marker) ? text : this.blob.add(text),
       ]);
     }
-    // The database sees the queue after all calls, so only the last of them can have drained it.
-    const lastDrained = new Map(
-      state.actions.flatMap(({ queue, kind }, at) => (kind === 'drained' ? [[queue, at]] : [])),
-    );
-    for (const [number, { queue, kind, args }] of state.actions.entries())
-      if (kind !== 'drained' || lastDrained.get(queue) === number)
-        (planOf(queue, false).actions ??= []).push([kind, number, ...args]);
+    for (const [queue, actions] of planActions(state.actions)) planOf(queue, false).actions = actions;
 
     const first = [...state.ids.map(({ queue }) => queue), ...plans.keys()];
     const list = (this.list = new QuestionList([...answers.asked], first));

@@ -140,24 +140,27 @@ BEGIN
   h := job_find_next_due(h);
 END $f$;
 
--- claimNext, after the promotion. The taker is [token, lockMs, name, rateMax, rateMs].
+-- claimNext, after the promotion, for up to p_most takers from p_first on. One UPDATE claims them, because preparing
+-- it costs more than a row does. A taker is [number, token, lockMs, name], and p_rate is [max, ms].
 CREATE FUNCTION job_claim(
-  INOUT h job_queues, p_taker jsonb, p_now float8, p_version bigint, OUT o_job job_rows, OUT o_reason jsonb
+  INOUT h job_queues, INOUT p_budget integer, p_takers jsonb, p_first integer, p_most integer, p_rate jsonb,
+  p_now float8, p_version bigint, OUT o_ids text[], OUT o_rows jsonb, OUT o_reason jsonb
 ) LANGUAGE plpgsql AS $f$
 DECLARE
-  v_max float8 := coalesce(h.rate_max, (p_taker ->> 3)::float8);
-  v_duration float8 := coalesce((p_taker ->> 4)::float8, h.rate_ms);
-  v_token text := p_taker ->> 0;
-  v_lock_ms float8 := p_taker ->> 1;
-  v_worker text := p_taker ->> 2;
+  v_max float8 := coalesce(h.rate_max, (p_rate ->> 0)::float8);
+  v_duration float8 := coalesce((p_rate ->> 1)::float8, h.rate_ms);
+  v_base bigint := h.seq;
+  v_clock bigint := clock_us() / 1000;
   v_window jsonb;
   v_window_end float8;
   v_group text;
   v_turn bigint;
-  v_key text;
+  v_tids tid[];
   v_state integer;
-  v_score float8;
-  v_seq bigint;
+  v_rows jsonb[] := '{}';
+  v_row jsonb;
+  v_job job_rows;
+  j record;
 BEGIN
   IF v_max + v_duration IS NOT NULL THEN
     SELECT value, score INTO v_window, v_window_end FROM job_notes
@@ -167,53 +170,72 @@ BEGIN
       o_reason := jsonb_build_object('rateLimitedMs', v_window_end - p_now);
       RETURN;
     END IF;
+    p_most := greatest(1, least(p_most, ceil(v_max - coalesce((v_window ->> 0)::float8, 0))));
   END IF;
   IF h.is_paused OR h.counts[5] >= h.concurrency THEN
     o_reason := '"stopped"';
     RETURN;
   END IF;
+  p_most := least(p_most, ceil(h.concurrency - h.counts[5]));
   FOR i IN 1 .. 2 LOOP
     CONTINUE WHEN h.counts[i] = 0;
-    SELECT key, state, score, seq INTO v_key, v_state, v_score, v_seq FROM job_rows
-    WHERE list = job_list(h.id, i - 1) AND (score, seq) >= (h.low_scores[i], h.low_seqs[i]) ORDER BY score, seq LIMIT 1;
-    CONTINUE WHEN NOT FOUND;
-    h.low_scores[i] := v_score;
-    h.low_seqs[i] := v_seq;
+    FOR j IN SELECT ctid, score, seq FROM job_rows
+      WHERE list = job_list(h.id, i - 1) AND (score, seq) >= (h.low_scores[i], h.low_seqs[i])
+      ORDER BY score, seq LIMIT p_most
+    LOOP
+      v_tids := v_tids || j.ctid;
+    END LOOP;
+    CONTINUE WHEN v_tids IS NULL;
+    v_state := i - 1;
+    h.low_scores[i] := j.score;
+    h.low_seqs[i] := j.seq;
     EXIT;
   END LOOP;
   IF h.has_groups THEN
     SELECT key, turn INTO v_group, v_turn FROM job_groups WHERE turn_list = h.id * 2 + 1 ORDER BY turn LIMIT 1;
-    IF FOUND AND (v_key IS NULL OR v_turn < h.ungrouped_turn) THEN
-      SELECT key, state INTO v_key, v_state FROM job_rows
+    IF FOUND AND (v_tids IS NULL OR v_turn < h.ungrouped_turn) THEN
+      SELECT ARRAY[ctid], state INTO v_tids, v_state FROM job_rows
       WHERE group_list = job_group_list(h.id, v_group, 'resumed') ORDER BY score, seq LIMIT 1;
       IF NOT FOUND THEN
-        SELECT key, state INTO STRICT v_key, v_state FROM job_rows
+        SELECT ARRAY[ctid], state INTO STRICT v_tids, v_state FROM job_rows
         WHERE group_list = job_group_list(h.id, v_group, 'fresh') ORDER BY score, seq LIMIT 1;
       END IF;
     END IF;
   END IF;
-  IF v_key IS NULL THEN
+  IF v_tids IS NULL THEN
     o_reason := CASE WHEN h.counts[3] > 0 THEN jsonb_build_object('nextDueAt', h.low_scores[3]) ELSE '{}' END;
     RETURN;
   END IF;
 
-  h.seq := h.seq + 1;
+  p_most := cardinality(v_tids);
+  h.seq := h.seq + p_most;
   IF v_max + v_duration IS NOT NULL THEN
     INSERT INTO job_notes (queue_id, owner, name, key, score, seq, version, value)
     VALUES (h.id, '', 'limiter', 'window', coalesce(v_window_end, p_now + floor(abs(v_duration))), h.seq, p_version,
-      jsonb_build_array(coalesce((v_window ->> 0)::float8, 0) + 1, coalesce((v_window ->> 1)::float8, p_now)))
+      jsonb_build_array(coalesce((v_window ->> 0)::float8, 0) + p_most, coalesce((v_window ->> 1)::float8, p_now)))
     ON CONFLICT (queue_id, owner, name, key)
     DO UPDATE SET score = excluded.score, version = p_version, value = excluded.value;
   END IF;
-  UPDATE job_rows SET state = 4, score = 0, seq = h.seq, version = p_version, processed_on = p_now,
-    attempts_started = attempts_started + 1, worker = coalesce(v_worker, worker),
-    is_worker_unnamed = CASE WHEN v_worker IS NULL AND worker IS NOT NULL THEN true END,
-    lock_token = v_token, lock_ms = v_lock_ms, lock_until = clock_us() / 1000 + v_lock_ms
-  WHERE queue_id = h.id AND key = v_key RETURNING * INTO o_job;
-  h.counts[v_state + 1] := h.counts[v_state + 1] - 1;
-  h.counts[5] := h.counts[5] + 1;
-  IF o_job.group_key IS NOT NULL THEN
-    PERFORM job_refresh_group(h, o_job.group_key, h.seq, p_now);
+  FOR v_job IN
+    UPDATE job_rows SET state = 4, score = 0, version = p_version, processed_on = p_now,
+      attempts_started = attempts_started + 1, (seq, worker, is_worker_unnamed, lock_token, lock_ms, lock_until) = (
+        SELECT v_base + n, coalesce(t ->> 3, worker), CASE WHEN t ->> 3 IS NULL AND worker IS NOT NULL THEN true END,
+          t ->> 1, (t ->> 2)::float8, v_clock + (t ->> 2)::float8
+        FROM (SELECT n, p_takers -> p_first + n - 1 FROM array_position(v_tids, ctid) n OFFSET 0) taker (n, t))
+    WHERE ctid = ANY (v_tids) RETURNING *
+  LOOP
+    o_ids[v_job.seq - v_base] := job_id_json(v_job.key, v_job.exact_key);
+    -- A response that a frozen node's socket cannot take would hold the lock. The node reads the rest afterwards.
+    CONTINUE WHEN p_budget <= 0;
+    v_row := job_row_json(v_job, p_budget / 2);
+    p_budget := p_budget - pg_column_size(v_row);
+    v_rows := v_rows || jsonb_build_array(p_takers -> (p_first + v_job.seq - v_base - 1)::integer -> 0, v_row);
+  END LOOP;
+  o_rows := to_jsonb(v_rows);
+  h.counts[v_state + 1] := h.counts[v_state + 1] - p_most;
+  h.counts[5] := h.counts[5] + p_most;
+  IF v_job.group_key IS NOT NULL THEN
+    PERFORM job_refresh_group(h, v_job.group_key, h.seq, p_now);
   ELSIF h.has_groups THEN
     IF v_group IS NOT NULL OR EXISTS (SELECT FROM job_groups WHERE turn_list = h.id * 2) THEN
       h.ungrouped_turn := h.seq;

@@ -19,26 +19,30 @@ $f$;
 CREATE FUNCTION job_write_rows(INOUT h job_queues, p jsonb, p_blob bytea, p_version bigint) LANGUAGE plpgsql AS $f$
 DECLARE
   v_list jsonb;
+  v_tids tid[];
   v jsonb;
 BEGIN
-  v_list := coalesce(p -> 'deletedJobs', '[]');
-  FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
-    DELETE FROM job_rows WHERE queue_id = h.id AND key = v_list ->> i;
-  END LOOP;
-  v_list := coalesce(p -> 'changedJobs', '[]');
-  FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
-    v := v_list -> i;
-    UPDATE job_rows SET version = p_version, state = (v ->> 2)::integer, score = (v ->> 3)::float8,
-      seq = (v ->> 4)::bigint, created_at = (v ->> 5)::float8, priority = (v ->> 6)::float8, delay = (v ->> 7)::float8,
-      attempts_made = (v ->> 8)::float8, attempts_started = (v ->> 9)::float8, processed_on = (v ->> 10)::float8,
-      ready_at = (v ->> 11)::float8, worker = v ->> 12, is_worker_unnamed = (v ->> 13)::boolean, lock_token = v ->> 14,
-      lock_ms = (v ->> 15)::float8, lock_until = (v ->> 16)::float8, group_key = v ->> 17,
-      has_parent = (v ->> 18)::boolean, details = v ->> 19, body = job_text(v -> 20, p_blob, body),
-      result = job_text(v -> 21, p_blob, result), data = job_text(v -> 22, p_blob, data),
-      progress = job_text(v -> 23, p_blob, progress), failed_reason = job_text(v -> 24, p_blob, failed_reason),
-      stacktrace = job_text(v -> 25, p_blob, stacktrace)
-    WHERE queue_id = h.id AND key = v ->> 0;
-  END LOOP;
+  -- Each row is found by a subquery of its own. A join could be planned as a scan of the queue while that is empty.
+  IF p ? 'deletedJobs' THEN
+    DELETE FROM job_rows WHERE ctid = ANY (ARRAY(
+      SELECT (SELECT ctid FROM job_rows WHERE queue_id = h.id AND key = k)
+      FROM jsonb_array_elements_text(p -> 'deletedJobs') k));
+  END IF;
+  IF p ? 'changedJobs' THEN
+    SELECT jsonb_object_agg(j ->> 0, j), array_agg((SELECT ctid FROM job_rows WHERE queue_id = h.id AND key = j ->> 0))
+    INTO v_list, v_tids FROM jsonb_array_elements(p -> 'changedJobs') j;
+    UPDATE job_rows SET version = p_version, (state, score, seq, created_at, priority, delay, attempts_made,
+      attempts_started, processed_on, ready_at, worker, is_worker_unnamed, lock_token, lock_ms, lock_until, group_key,
+      has_parent, details, body, result, data, progress, failed_reason, stacktrace) = (
+      SELECT (j ->> 2)::integer, (j ->> 3)::float8, (j ->> 4)::bigint, (j ->> 5)::float8, (j ->> 6)::float8,
+        (j ->> 7)::float8, (j ->> 8)::float8, (j ->> 9)::float8, (j ->> 10)::float8, (j ->> 11)::float8, j ->> 12,
+        (j ->> 13)::boolean, j ->> 14, (j ->> 15)::float8, (j ->> 16)::float8, j ->> 17, (j ->> 18)::boolean, j ->> 19,
+        job_text(j -> 20, p_blob, body), job_text(j -> 21, p_blob, result), job_text(j -> 22, p_blob, data),
+        job_text(j -> 23, p_blob, progress), job_text(j -> 24, p_blob, failed_reason),
+        job_text(j -> 25, p_blob, stacktrace)
+      FROM (SELECT v_list -> key OFFSET 0) changed (j))
+    WHERE ctid = ANY (v_tids);
+  END IF;
   IF p ? 'newJobs' THEN
     INSERT INTO job_rows (queue_id, version, key, exact_key, state, score, seq, created_at, priority, delay,
       attempts_made, attempts_started, processed_on, ready_at, worker, is_worker_unnamed, lock_token, lock_ms,
@@ -110,12 +114,12 @@ DECLARE
   v_budget integer := 48000;
   v_count bigint;
   v_out record;
-  v_job job_rows;
+  v_claims text[];
   v_row jsonb;
   v jsonb;
 BEGIN
   o_results := '{}';
-  o_rows := '{}';
+  o_rows := '[]';
   o_has_changed := p ? 'name';
   h.seq := p_seq;
   IF o_has_changed THEN
@@ -146,34 +150,40 @@ BEGIN
     v := v_list -> i;
     CASE v ->> 0
     WHEN 'claim' THEN
-      IF h.counts[3] > 0 AND h.low_scores[3] <= p_now THEN
-        v_out := job_promote(h, p_now, p_version);
-        h := v_out.h;
-        v_events := v_events || v_out.o_events;
-      END IF;
-      IF h.first_window_end IS NOT NULL THEN o_has_changed := job_end_windows(h, p_now) OR o_has_changed; END IF;
       DECLARE
-        v_claim record := job_claim(h, v -> 2, p_now, p_version);
+        v_takers jsonb := v -> 3;
+        v_at integer := 0;
+        v_claim record;
       BEGIN
-        h := v_claim.h;
-        v_job := v_claim.o_job;
-        v_row := v_claim.o_reason;
+        WHILE v_at < jsonb_array_length(v_takers) LOOP
+          IF h.counts[3] > 0 AND h.low_scores[3] <= p_now THEN
+            v_out := job_promote(h, p_now, p_version);
+            h := v_out.h;
+            v_events := v_events || v_out.o_events;
+          END IF;
+          IF h.first_window_end IS NOT NULL THEN o_has_changed := job_end_windows(h, p_now) OR o_has_changed; END IF;
+          -- A group's turn, or the promotion of more due jobs, changes which job is next.
+          v_claim := job_claim(h, v_budget, v_takers, v_at, CASE
+            WHEN h.has_groups OR h.counts[3] > 0 AND h.low_scores[3] <= p_now THEN 1
+            ELSE jsonb_array_length(v_takers) - v_at END, v -> 2, p_now, p_version);
+          h := v_claim.h;
+          v_budget := v_claim.p_budget;
+          v_is_empty := coalesce(v_claim.o_reason = '{}', false);
+          IF v_claim.o_reason IS NOT NULL THEN
+            v_row := CASE WHEN v_claim.o_reason = '"stopped"' THEN '{}' ELSE v_claim.o_reason END;
+            v_claims := v_claims || format('"%s":{"value":%s}', v_takers -> v_at -> 0, v_row);
+            v_at := v_at + 1;
+            CONTINUE;
+          END IF;
+          o_rows := o_rows || v_claim.o_rows;
+          v_count := cardinality(v_claim.o_ids);
+          FOR n IN 1 .. v_count LOOP
+            v_events := v_events || ('6,"event","active","jobId",' || v_claim.o_ids[n] || ',"prev","waiting"');
+            v_claims := v_claims || format('"%s":{"claim":%s}', v_takers -> v_at -> 0, h.seq - v_count + n);
+            v_at := v_at + 1;
+          END LOOP;
+        END LOOP;
       END;
-      v_is_empty := coalesce(v_row = '{}', false);
-      IF v_row IS NOT NULL THEN
-        v_row := jsonb_build_object('value', CASE WHEN v_row = '"stopped"' THEN '{}' ELSE v_row END);
-        o_results := o_results || jsonb_build_object(v ->> 1, v_row);
-        CONTINUE;
-      END IF;
-      v_events := v_events
-        || ('6,"event","active","jobId",' || job_id_json(v_job.key, v_job.exact_key) || ',"prev","waiting"');
-      o_results := o_results || jsonb_build_object(v ->> 1, jsonb_build_object('claim', v_job.seq));
-      -- A response that a frozen node's socket cannot take would hold the lock. The node reads the rest afterwards.
-      IF v_budget > 0 THEN
-        v_row := job_row_json(v_job, v_budget / 2);
-        v_budget := v_budget - pg_column_size(v_row);
-        o_rows := o_rows || jsonb_build_object(v ->> 1, v_row);
-      END IF;
     WHEN 'drained' THEN
       IF h.counts[1] + h.counts[2] + h.counts[5] = 0 AND (v_is_empty OR NOT (v ->> 2)::boolean) THEN
         v_events := v_events || '2,"event","drained"'::text;
@@ -207,6 +217,7 @@ BEGIN
       RETURN;
     END CASE;
   END LOOP;
+  IF v_claims IS NOT NULL THEN o_results := o_results || ('{' || array_to_string(v_claims, ',') || '}')::jsonb; END IF;
 
   v_list := coalesce(p -> 'events', '[]');
   FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
@@ -265,6 +276,7 @@ CREATE FUNCTION job_step(
 ) RETURNS jsonb LANGUAGE plpgsql AS $f$
 DECLARE
   v_heads job_queues[];
+  v_ids bigint[] := '{}';
   v_bases bigint[] := '{0}';
   v_clock bigint := clock_us() / 1000;
   v_waited bigint;
@@ -273,7 +285,7 @@ DECLARE
   v_found jsonb[] := '{}';
   v_statuses jsonb := '[]';
   v_results jsonb := '{}';
-  v_rows jsonb := '{}';
+  v_rows jsonb := '[]';
   v_has_changed boolean;
   v_out record;
   h job_queues;
@@ -294,6 +306,7 @@ BEGIN
     END IF;
     v_bases[1] := greatest(v_bases[1], h.seq);
     v_bases := v_bases || h.last_id;
+    v_ids := v_ids || h.id;
   END LOOP;
   -- Every second part is a placeholder: the index of a base, a dot, and what to add to it.
   SELECT string_agg(CASE WHEN n % 2 = 1 THEN part
@@ -305,16 +318,13 @@ BEGIN
     IF job_has_intake(v_heads[(v_list ->> i)::integer]) THEN RETURN job_response('intake', v_heads); END IF;
   END LOOP;
   -- These locks come before the checks, which then see a completion that has just committed.
-  v_list := v_plan -> 'endedAttempts';
-  FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
-    v := v_list -> i;
-    h := v_heads[(v ->> 0)::integer];
-    PERFORM FROM job_rows WHERE queue_id = h.id AND key = v ->> 1 FOR UPDATE SKIP LOCKED;
-    CONTINUE WHEN FOUND;
-    IF EXISTS (SELECT FROM job_rows WHERE queue_id = h.id AND key = v ->> 1) THEN
-      v_found := v_found || to_jsonb(i);
-    END IF;
-  END LOOP;
+  IF v_plan -> 'endedAttempts' <> '[]' THEN
+    SELECT array_agg(to_jsonb(n - 1)) INTO v_found
+    FROM jsonb_array_elements(v_plan -> 'endedAttempts') WITH ORDINALITY ended (e, n)
+    WHERE coalesce(
+      (SELECT false FROM job_rows WHERE queue_id = v_ids[(e ->> 0)::integer] AND key = e ->> 1 FOR UPDATE SKIP LOCKED),
+      (SELECT true FROM job_rows WHERE queue_id = v_ids[(e ->> 0)::integer] AND key = e ->> 1));
+  END IF;
   IF cardinality(v_found) > 0 THEN
     SET LOCAL synchronous_commit = off;
     RETURN job_response('held', v_heads) || jsonb_build_object('held', v_found);
