@@ -8,6 +8,7 @@ import { newSchemaName, sql } from '../support/postgres-engine.js';
 import { PostgresServer } from '../support/postgres-server.js';
 import { postgresNodes } from './support/postgres-nodes.js';
 import { type Caller, outcomeOf, QUEUES, RandomCalls, stateOf } from './support/random-calls.js';
+import { newJob } from './support/store-fixture.js';
 
 /** `MMMQ_CRASH_SEED` sets the first seed, and `MMMQ_QUEUE_RUNS` the number of seeds. */
 const FIRST_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
@@ -60,6 +61,36 @@ async function positionsOf(caller: Caller): Promise<Map<string, unknown>> {
 describe('the rules on rows that are read on demand, and their twins in SQL', () => {
   it('are tried with every operation', () => {
     expect(Object.keys(new RandomCalls(1, false).arguments).toSorted()).toEqual(Object.keys(OPERATIONS).toSorted());
+  });
+
+  it.each([
+    ['no limit', {}, {}],
+    ['a concurrency', { concurrency: '7' }, {}],
+    ['a rate limit', { max: '9', duration: '1000' }, {}],
+    ['job groups', {}, { group: 'even' }],
+  ])('give the takes of one batch what they get in turn, with %s', async (_, meta, ofEven) => {
+    const [node, model, [queue]] = [await openNode(url, newSchemaName()), new Model(), QUEUES];
+    jest.spyOn(Date, 'now').mockReturnValue(1_800_000_000_000);
+    const jobs = Array.from({ length: 20 }, (__, n) =>
+      newJob(`job ${n}`, '0', { priority: n % 3, delay: n % 5 ? 0 : 1, timestamp: 1, ...(n % 2 ? {} : ofEven) }),
+    );
+    const takerOf = (n: number) => ({
+      token: `token ${n}`,
+      lockMs: 1_000 + n,
+      name: n % 4 ? `worker ${n}` : undefined,
+    });
+    const resultsOf = async (call: Caller) => {
+      await call('setMeta', queue, meta);
+      await call('addJobs', queue, jobs);
+      const positions = await positionsOf(call);
+      const taken = await Promise.all(
+        Array.from({ length: 24 }, (__, n) => outcomeOf(call, ['take', queue, takerOf(n)])),
+      );
+      const state = await stateOf(call, positions, true);
+      const locks = jobs.map((__, n) => [String(n + 1), takerOf(3).token]);
+      return { taken, state, notRenewed: await call('extendLocks', queue, locks, 1_000) };
+    };
+    expect(await resultsOf(node.call as Caller)).toEqual(await resultsOf(model.call));
   });
 
   it.each(SEEDS)(
