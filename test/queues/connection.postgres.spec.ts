@@ -121,20 +121,18 @@ describe('the connection { postgres }', () => {
 
   it('says what to grant, and works once that is done', async () => {
     const [schema, role] = [newSchemaName(), await server.createRole(url)];
-    const grant = (): Promise<unknown> =>
-      sql(
-        url,
-        `GRANT USAGE ON SCHEMA ${schema} TO ${role.name}; GRANT ALL ON ALL TABLES IN SCHEMA ${schema} TO ${role.name};
-        GRANT ALL ON ALL SEQUENCES IN SCHEMA ${schema} TO ${role.name}`,
-      );
+    const grant = async (denied: Queue): Promise<unknown> =>
+      sql(url, await denied.count().then(String, (error: Error) => error.message.split('run: ')[1] as string));
     const queue = keep(new Queue('mail', machine(role.url, schema, 'web'))).on('error', () => undefined);
     await expect(queue.add('job', {})).rejects.toThrow('GRANT CREATE ON DATABASE');
     await keep(postgresEngine(postgresOptions(url, schema))).open();
-    await grant();
+    await grant(queue);
     await expect(queue.add('job', {})).rejects.toThrow("open a queue once as the schema's owner");
     await keep(new Queue('mail', machine(url, schema, 'owner'))).count();
-    await grant();
-    expect((await queue.add('job', {})).id).toBe('1');
+    const late = await server.createRole(url);
+    const other = keep(new Queue('mail', machine(late.url, schema, 'late'))).on('error', () => undefined);
+    for (const denied of [queue, other]) await grant(denied);
+    expect([(await queue.add('job', {})).id, (await other.add('job', {})).id]).toEqual(['1', '2']);
   });
 
   it.each([

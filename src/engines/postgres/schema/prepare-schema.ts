@@ -46,9 +46,10 @@ const hasVersionTable = (schema: string): string => `EXISTS (
 
 /**
  * Checks the server, and creates or migrates the schema. A current schema needs no right to create anything.
+ * @returns the user's name, quoted for SQL
  * @throws {MmmqError} with the remedy
  */
-export async function prepareSchema(database: Database, logger: EngineLogger, isForQueues = false): Promise<void> {
+export async function prepareSchema(database: Database, logger: EngineLogger, isForQueues = false): Promise<string> {
   const { schema, startupWaitMs = 0 } = database.options;
   // A connection of job queues has options, and no settings.
   const nameOf = (key: 'url' | 'schema'): string => (isForQueues ? `postgres.${key}` : settingName(key));
@@ -79,12 +80,8 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
     hasSchema === 't'
       ? `GRANT USAGE, CREATE ON SCHEMA "${schema}" TO ${user}`
       : `GRANT CREATE ON DATABASE ${name} TO ${user}, or CREATE SCHEMA "${schema}" AUTHORIZATION ${user}`;
-  const use =
-    `GRANT USAGE ON SCHEMA "${schema}" TO ${user}; GRANT ALL ON ALL TABLES IN SCHEMA "${schema}" TO ${user}; ` +
-    `GRANT USAGE ON ALL SEQUENCES IN SCHEMA "${schema}" TO ${user}; ` +
-    `GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA "${schema}" TO ${user}`;
-  const denied = (grant: string): MmmqError =>
-    unusable(database, `denies ${user} a permission for schema ${schema}; as an administrator, run: ${grant}`);
+  const use = grantsOf(schema, user as string);
+  const denied = (grant: string): MmmqError => deniedError(database, user as string, grant);
   try {
     if (exists !== 't' || (await versionOf(database)) < VERSION) await migrate(database, [...REQUIRED, ...OPTIONAL]);
     const found = await versionOf(database);
@@ -100,6 +97,7 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
     throw unusable(database, `has other objects in schema ${schema}; set ${nameOf('schema')} to an unused name`);
   }
   await migrateOptional(database, logger);
+  return user as string;
 }
 
 /**
@@ -108,17 +106,20 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
  */
 export async function prepareQueues(database: Database, logger: EngineLogger): Promise<void> {
   const { schema } = database.options;
-  await prepareSchema(database, logger, true);
+  const user = await prepareSchema(database, logger, true);
+  let hasTables = false;
   try {
-    const applied = await database.query('SELECT 1 FROM broker_version WHERE version = -4');
-    if (applied.length === 0) await migrate(database, FOR_QUEUES);
+    hasTables = (await database.query('SELECT 1 FROM broker_version WHERE version = -4')).length > 0;
+    if (!hasTables) await migrate(database, FOR_QUEUES);
+    hasTables = true;
     await database.query('SELECT FROM job_store, job_queues, job_rows, job_notes, queue_last_read LIMIT 0');
   } catch (error) {
     if (serverErrorOf(error).sqlState !== INSUFFICIENT_PRIVILEGE) throw error;
+    if (hasTables) throw deniedError(database, user, grantsOf(schema, user));
     throw unusable(
       database,
-      `denies this user a permission for the job queues in schema ${schema}; open a queue once as the schema's ` +
-        'owner, then GRANT ALL on all its tables and sequences, and EXECUTE on its functions, to this user',
+      `lacks this version's tables for job queues in schema ${schema}, and ${user} may not create them; ` +
+        "open a queue once as the schema's owner",
     );
   }
   // The log shows a broker that the schema has job queues, and a migration cannot start once it exists.
@@ -146,6 +147,17 @@ async function migrateOptional(database: Database, logger: EngineLogger): Promis
 
 export function unusable(database: Database, problem: string): MmmqError {
   return settingsError(`${database.name} ${problem}`);
+}
+
+function grantsOf(schema: string, user: string): string {
+  return ['USAGE ON', 'ALL ON ALL TABLES IN', 'ALL ON ALL SEQUENCES IN', 'EXECUTE ON ALL FUNCTIONS IN']
+    .map((what) => `GRANT ${what} SCHEMA "${schema}" TO ${user}`)
+    .join('; ');
+}
+
+function deniedError(database: Database, user: string, grant: string): MmmqError {
+  const { schema } = database.options;
+  return unusable(database, `denies ${user} a permission for schema ${schema}; as an administrator, run: ${grant}`);
 }
 
 function connectionRemedy(reason: string, url: string, canWait: boolean): string {
