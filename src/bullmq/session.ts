@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { hostname } from 'node:os';
 import { backoffMs, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../core/index.js';
 import { type Client, SharedConnection } from '../queues/connection/index.js';
 import {
   clearTimeout,
@@ -37,6 +37,11 @@ function newScope(): CallScope {
   return { end: new WaitEnd(closedError()) };
 }
 
+function hasTimedOut(error: unknown): boolean {
+  const { code, cause } = error as { code?: unknown; cause?: unknown };
+  return code === 'ETIMEDOUT' || (cause !== undefined && cause !== null && hasTimedOut(cause));
+}
+
 /** One BullMQ object's use of a store. It emits `ready`, `error` and `close`. */
 export class Session extends EventEmitter {
   static #lastId = 0;
@@ -50,6 +55,7 @@ export class Session extends EventEmitter {
   #opening: Promise<QueueAccess> | undefined;
   #connecting: Promise<void> | undefined;
   #lastError: unknown;
+  #transactionError: Error | undefined;
   readonly #end = new WaitEnd(closedError());
   #main: CallScope = newScope();
   /** A worker's search for jobs, which also ends when it pauses or begins to close. */
@@ -141,7 +147,33 @@ export class Session extends EventEmitter {
           `{ ${'dir' in location ? 'dir' : 'url'} }, so nothing was stored`,
       );
     if (this.closing !== undefined) throw closedError();
-    return (this.#store ?? ((await this.#open()) as QueueAccess)).transactions;
+    return (this.#store ?? (await this.#openInTransaction())).transactions;
+  }
+
+  /**
+   * Transactions that wait here may hold all connections of a pooler. After one timeout, they are therefore rejected
+   * at once, until the next attempt to open has ended.
+   */
+  async #openInTransaction(): Promise<QueueAccess> {
+    if (this.#transactionError !== undefined) throw this.#transactionError;
+    try {
+      return (await this.#open()) as QueueAccess;
+    } catch (cause) {
+      if (!hasTimedOut(cause)) throw cause;
+      const remedy =
+        'behind a pooler, transactions may hold all connections, so await waitUntilReady() before the first';
+      const error = new MmmqError(ErrorCode.IO, `the queue is not open yet; ${remedy}: ${errorMessage(cause)}`, {
+        cause,
+      });
+      if (this.#transactionError === undefined) {
+        this.#transactionError = error;
+        const forget = (): void => (this.#transactionError = undefined);
+        const retry = (): Promise<void> => this.ready();
+        // The attempt that has just failed may not have been forgotten yet.
+        void retry().catch(retry).then(forget, forget);
+      }
+      throw error;
+    }
   }
 
   async rename(name: string): Promise<void> {

@@ -129,6 +129,25 @@ describe('inTransaction', () => {
     await untilTrue(async () => (await sql(url, `SELECT id FROM ${schema}.queue_jobs`)).length === 1);
   });
 
+  it('opens its queue although the first transactions hold the only connection of a pooler', async () => {
+    const pooler = await LocalPgBouncer.start(url, 'transaction', 1);
+    opened.push({ close: () => pooler.stop() });
+    const first = await begin('', pooler.url);
+    const connection = mmmqConnection({ postgres: { url: pooler.url, schema, timeoutMs: 1_000 } });
+    const queue = keep(new Queue('mail', { connection })).on('error', () => undefined);
+    await expect(inTransaction(queue, first.tx).add('job', {})).rejects.toThrow('await waitUntilReady()');
+    await first.end('ROLLBACK');
+    await untilTrue(async () => {
+      const { tx, end } = await begin('', pooler.url);
+      const job = await inTransaction(queue, tx)
+        .add('job', {})
+        .catch(() => undefined);
+      await end('COMMIT');
+      return job !== undefined;
+    });
+    expect(await queue.count()).toBe(1);
+  });
+
   it('adds each job once while several processes take them in', async () => {
     const queues = ['a', 'b', 'c'].map((name) => newQueue(name));
     const { tx, end } = await begin();

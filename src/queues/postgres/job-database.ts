@@ -108,6 +108,7 @@ export class JobDatabase {
   /** For each queue, the last `seq` that is known to be durable. It is negative if the queue does not exist. */
   readonly #seen = new Map<string, number>();
   #opened: Opened | undefined;
+  #identity: string | undefined;
   /** The incarnation that {@link #seen} describes. */
   #former: string | undefined;
   #opening: Promise<Opened> | undefined;
@@ -128,7 +129,8 @@ export class JobDatabase {
 
   /** Creates or migrates the schema if needed. @returns what tells this schema from a copy in another database */
   async identity(): Promise<string> {
-    return (this.#opened ?? (await this.#open())).identity;
+    // It outlasts a restart, after which the application's transactions may hold all connections of a pooler.
+    return this.#identity ?? (await this.#open()).identity;
   }
 
   /**
@@ -148,9 +150,9 @@ export class JobDatabase {
     throw new NotReadyError('the job queues are being converted', 'converting');
   }
 
-  /** Makes {@link ready} check the database again. */
+  /** Makes {@link ready} and {@link identity} check the database again. */
   reopen(): void {
-    this.#opened = undefined;
+    this.#opened = this.#identity = undefined;
   }
 
   /** @param lane tells apart the steps that a node has in flight at the same time */
@@ -200,8 +202,8 @@ export class JobDatabase {
       return await this.database.query(text, values, { bytes });
     } catch (error) {
       const { sqlState = '' } = serverErrorOf(error);
-      if (UNPREPARED.includes(sqlState)) this.#isPrepared = false;
-      if (needsReopening(error)) this.reopen();
+      if (UNPREPARED.includes(sqlState)) [this.#isPrepared, this.#identity] = [false, undefined];
+      if (needsReopening(error)) this.#opened = undefined;
       else if (mayHaveCommitted(error)) this.locks.onOutage();
       throw error;
     }
@@ -276,6 +278,7 @@ export class JobDatabase {
       this.#former = opened.incarnation;
       this.listener.onReopened();
     }
+    this.#identity = opened.identity;
     return (this.#opened = opened);
   }
 }
