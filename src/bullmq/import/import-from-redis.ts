@@ -53,7 +53,9 @@ export async function importFromRedis(options: ImportOptions): Promise<ImportRep
     return { isComplete, problems, notes, queues };
   } catch (error) {
     if (error instanceof MmmqError) throw error;
-    throw new MmmqError(ErrorCode.IO, `the import stopped: ${errorMessage(error)}; run it again to continue`);
+    const reason = errorMessage(error);
+    const remedy = reason.includes('NOPERM') ? 'give the Redis user "+@read ~*", and run it again' : 'run it again';
+    throw new MmmqError(ErrorCode.IO, `the import stopped: ${reason}; ${remedy} to continue`);
   } finally {
     source.close();
     await session?.close();
