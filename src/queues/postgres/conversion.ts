@@ -61,6 +61,7 @@ export class Conversion {
   #refusal: { readonly error: NotReadyError; readonly atMs: number } | undefined;
   #logged: { readonly line: string; readonly atMs: number } | undefined;
   #hasSeenOlderNodes = false;
+  #hasLoggedStart = false;
   #isStopped = false;
 
   constructor(
@@ -95,7 +96,11 @@ export class Conversion {
     while (!this.#isStopped) {
       const [row] = await this.database.query('SELECT stage, stage_cursor FROM job_store WHERE is_only');
       const at = { stage: row?.[0] as string, cursor: row?.[1] as string };
-      if (at.stage === 'rows') return;
+      if (at.stage === 'rows') {
+        if (this.#hasLoggedStart) this.logger.warn(`the stored jobs of ${this.database.name} have been converted`);
+        this.#hasLoggedStart = false;
+        return;
+      }
       if (watched !== undefined && !isDeepStrictEqual(watched, at)) {
         watched = at;
         await new Promise((resolve) => setTimeout(resolve, 100 + SLICE_MS * Math.random() * Number(at.cursor !== '')));
@@ -113,8 +118,10 @@ export class Conversion {
   async #step(at: Progress): Promise<void> {
     if (at.stage === 'log') return this.#begin();
     const log = await this.#log();
-    if (log.nextOffset > log.firstOffset && at.stage === 'indexing')
+    if (log.nextOffset > log.firstOffset && !this.#hasLoggedStart) {
       this.logger.warn(`converting the stored jobs of ${this.database.name} to rows; calls wait until that is done`);
+      this.#hasLoggedStart = true;
+    }
     if (at.stage === 'indexing') return this.#index(at, log);
     if (at.stage === 'emptying') return this.#empty(at, log);
     const [page, cursor] = await this.#page(at, log);
@@ -145,7 +152,7 @@ export class Conversion {
     const addresses = [...new Set(clients.map(({ address }) => address))].toSorted().join(', ');
     const line =
       `an older version of mmmq still uses the job queues in ${this.database.name} ` +
-      `(${addresses || 'a broker, or a process that has just stopped'}); until its last process has stopped, ` +
+      `(${addresses ? `host and process id: ${addresses}` : 'a broker, or a process that has just stopped'}); until its last process has stopped, ` +
       'new jobs are stored but wait, workers wait, and other calls are rejected; finish the rollout';
     if (this.#logged?.line !== line || monotonicMs() - this.#logged.atMs > REMIND_MS) {
       this.logger.warn(line);
