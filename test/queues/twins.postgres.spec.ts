@@ -65,7 +65,7 @@ describe('the rules on rows that are read on demand, and their twins in SQL', ()
 
   it.each([
     ['no limit', {}, {}],
-    ['a concurrency', { concurrency: '7' }, {}],
+    ['a concurrency', { concurrency: '5' }, {}],
     ['a rate limit', { max: '9', duration: '1000' }, {}],
     ['job groups', {}, { group: 'even' }],
   ])('give the takes of one batch what they get in turn, with %s', async (_, meta, ofEven) => {
