@@ -27,7 +27,7 @@ it.each([
   const schema = codec.wrap(schemaOf(type), HEAD.contractId);
   for (const size of [0, 2 ** 30]) {
     const claim = { key: newKey('acme', 1000), size, sha256: 'f'.repeat(64) };
-    const json = codec.readerOf(schema.text)(Buffer.from(schema.write({ ...HEAD, payload: claim })));
+    const { json } = codec.readerOf(schema.text)(Buffer.from(schema.write({ ...HEAD, payload: claim })));
     const { payload } = JSON.parse(json.toString());
     expect([payload, claimProblem(payload, 'acme', 2 ** 30)]).toEqual([claim, undefined]);
   }
