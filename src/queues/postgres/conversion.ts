@@ -150,9 +150,10 @@ export class Conversion {
     }
     const clients = olderNodes.flatMap((json) => JSON.parse(json) as ConnectedClient[]);
     const addresses = [...new Set(clients.map(({ address }) => address))].toSorted().join(', ');
+    const who = addresses ? `host and process id: ${addresses}` : 'a broker, or a process that has just stopped';
     const line =
       `an older version of mmmq still uses the job queues in ${this.database.name} ` +
-      `(${addresses ? `host and process id: ${addresses}` : 'a broker, or a process that has just stopped'}); until its last process has stopped, ` +
+      `(${who}); until its last process has stopped, ` +
       'new jobs are stored but wait, workers wait, and other calls are rejected; finish the rollout';
     if (this.#logged?.line !== line || monotonicMs() - this.#logged.atMs > REMIND_MS) {
       this.logger.warn(line);
