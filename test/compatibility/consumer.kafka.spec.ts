@@ -91,10 +91,10 @@ describe('the commit metadata of release 980e7da0', () => {
     expect(calls).toEqual([2, 3]);
     const [letter] = await letters();
     const headers = Object.fromEntries(letter?.headers.map(([name, value]) => [name, String(value)]) ?? []);
-    // The commit is not that of an orderly release, so a third call may have ended with the process.
-    expect(headers['mmmq-failure-attempts']).toBe('4');
+    // The record only waited for its retry, so the end of the process costs it no attempt.
+    expect(headers['mmmq-failure-attempts']).toBe('3');
     expect(JSON.parse(String(headers['mmmq-failure-history']))).toMatchObject(
-      ['failure 1', 'failure 2', 'process ended', 'failure today'].map((error, index) => ({
+      ['failure 1', 'failure 2', 'failure today'].map((error, index) => ({
         attempt: index + 1,
         error: expect.stringContaining(error),
       })),
