@@ -18,7 +18,7 @@ export {
   type MmmqQueue,
   setGroupLimits,
 } from './extensions.js';
-export { completeInTransaction, inTransaction, type InTransaction } from './transactions.js';
+export { completeInTransaction, inTransaction, type InTransaction, type JobProducer } from './transactions.js';
 export {
   drizzleTransaction,
   knexTransaction,

@@ -4,9 +4,10 @@ import { InvalidValueError } from '../core/index.js';
 import { backendOf, type MmmqQueue } from './extensions.js';
 
 /** The methods of a `Queue` or a `FlowProducer` that add jobs. */
-export type InTransaction<Producer extends Adding> = Pick<Producer, 'add' | 'addBulk'>;
+export type InTransaction<Producer extends JobProducer> = Pick<Producer, 'add' | 'addBulk'>;
 
-interface Adding extends MmmqQueue {
+/** A `Queue` or a `FlowProducer`. */
+export interface JobProducer extends MmmqQueue {
   add(...args: never[]): Promise<unknown>;
   addBulk(...args: never[]): Promise<unknown>;
 }
@@ -21,7 +22,7 @@ interface Adding extends MmmqQueue {
  * @param producer a `Queue` or a `FlowProducer`
  * @param transaction from an adapter such as `pgTransaction` or `prismaTransaction`
  */
-export function inTransaction<Producer extends Adding>(
+export function inTransaction<Producer extends JobProducer>(
   producer: Producer,
   transaction: OutboxTransaction,
 ): InTransaction<Producer> {
