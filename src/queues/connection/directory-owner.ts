@@ -3,9 +3,8 @@ import { WaitEnd, type WaitSignal } from '../../common/async/index.js';
 import { type PrivateListener, PrivateSockets } from '../../common/file-system/index.js';
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
-import { clearTimeout, QueueServer, QueueStore, setTimeout } from '../store/index.js';
+import { clearTimeout, QueueServer, QueueStore, serveSocket, setTimeout } from '../store/index.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
-import { PING, readFrames, writeFrame } from './frames.js';
 
 const CHECK_MS = 200;
 
@@ -102,33 +101,9 @@ export class DirectoryOwner {
 
   #serve(socket: Socket): void {
     if (this.end.aborted) return void socket.destroy();
-    const open = new Map<number, WaitEnd>();
-    const respond = (id: number, text: string): void => {
-      // A closing store rejects calls that the next owner will accept.
-      if (this.end.aborted) return;
-      writeFrame(socket, id, text);
-      // A client that does not read must not fill this process's memory.
-      if (socket.writableNeedDrain) socket.pause();
-    };
-    const handle = async (id: number, request: string): Promise<void> => {
-      const signal = new WaitEnd();
-      open.set(id, signal);
-      const { body } = await (this.#server as QueueServer).handle(request, { signal, connection: socket });
-      if (open.delete(id) && !signal.aborted) respond(id, body);
-    };
     this.#connections.add(socket);
-    readFrames(socket, (id, text) => {
-      if (id === PING) respond(PING, String(process.pid));
-      else if (text === '') open.get(id)?.end();
-      else if (!this.end.aborted) handle(id, text).catch(() => socket.destroy());
-    });
-    socket.on('drain', () => socket.resume());
-    socket.once('close', () => {
-      this.#connections.delete(socket);
-      for (const signal of open.values()) signal.end();
-      if (!this.end.aborted) this.#server?.onGone(socket);
-    });
-    respond(PING, String(process.pid));
+    socket.once('close', () => this.#connections.delete(socket));
+    serveSocket(socket, () => this.#server, this.end);
     if (this.#server === undefined) socket.pause();
   }
 

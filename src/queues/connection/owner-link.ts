@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net';
 import type { WaitSignal } from '../../common/async/index.js';
-import { clearInterval, setInterval } from '../store/index.js';
-import { PING, readFrames, writeFrame } from './frames.js';
+import { clearInterval, PING, readFrames, setInterval, writeFrame } from '../store/index.js';
 
 const PING_MS = 1_000;
 /** Counted in pings, so that time in which this process could not run is not blamed on the owner. */

@@ -25,6 +25,8 @@ export {
   type RequestContext,
   TransportError,
 } from './remote/queue-transport.port.js';
+export { serveSocket } from './remote/frame-server.js';
+export { PING, readFrames, writeFrame } from './remote/frames.js';
 export { HttpQueueTransport } from './remote/http.transport.js';
 export { QueueServer, type QueueServerOptions } from './remote/queue-server.js';
 export { RemoteQueues, type RemoteQueuesOptions } from './remote/remote-queues.js';
