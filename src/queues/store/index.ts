@@ -12,6 +12,7 @@ export type {
 export { QueueStore } from './queue-store.js';
 export {
   afterPendingPromises,
+  areTimersFake,
   clearInterval,
   clearTimeout,
   monotonicMs,

@@ -52,6 +52,10 @@ export interface QueueStoreOptions {
   readonly logger: QueueLogger;
   /** Whether time during which this process could not run counts against a lock. */
   readonly hasStrictLocks?: boolean;
+  /** For a store in a thread: whether the process's workers cannot run. That time does not count against their locks. */
+  readonly isHostBlocked?: (() => boolean) | undefined;
+  /** The result of {@link QueueStore.handOver}, if the store has moved within its process. */
+  readonly ownLocks?: readonly string[] | undefined;
 }
 
 /** All job queues of one log. See docs/internals/job-queues.md. */
@@ -61,6 +65,8 @@ export class QueueStore implements QueueAccess {
   readonly #compaction: QueueCompaction;
   /** Measures the time during which a worker could have renewed its locks. A failing or stuck disk pauses it. */
   readonly #lockClock: RunningClock | undefined;
+  /** The same for the locks of the store's own process. */
+  readonly #ownLockClock: RunningClock | undefined;
   readonly #workers = new Waiters();
   readonly #eventReaders = new Waiters();
   readonly #receipts = new Receipts();
@@ -76,11 +82,12 @@ export class QueueStore implements QueueAccess {
 
   private constructor(
     private readonly log: QueueLog,
-    { logger, hasStrictLocks = false }: QueueStoreOptions,
+    { logger, hasStrictLocks = false, isHostBlocked }: QueueStoreOptions,
   ) {
     const texts = (this.#texts = new TextCache(log));
     const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
     this.#lockClock = hasStrictLocks ? undefined : new RunningClock(() => this.state.lockCount > 0, isPaused);
+    this.#ownLockClock = isHostBlocked ? this.#lockClock?.alsoPausedBy(isHostBlocked) : this.#lockClock;
     this.#own = this.#contextOf({ limits: NO_LIMITS });
     this.#commit = new GroupCommit({
       log,
@@ -103,7 +110,7 @@ export class QueueStore implements QueueAccess {
       const lostAt = await store.#commit.open();
       store.#recovery = (tx) => {
         if (lostAt !== undefined) skipLostIds(tx, lostAt);
-        recoverFromCrash(tx);
+        recoverFromCrash(tx, options.ownLocks);
       };
     } catch (error) {
       await store.close();
@@ -178,11 +185,17 @@ export class QueueStore implements QueueAccess {
     await Promise.race([stored, new Promise((resolve) => setTimeout(resolve, MARK_WAIT_MS).unref())]);
   }
 
-  /** Closes a store whose own workers go on as clients of the next one. Their locks stay valid. */
-  async handOver(): Promise<void> {
+  /**
+   * Closes a store whose own workers go on as clients of the next one. Their locks stay valid.
+   * @returns the names of those locks, also if the disk had no space to mark them
+   */
+  async handOver(): Promise<string[]> {
     this.#isClosed = true;
-    await this.#submit({ run: handOverLocks, reserveTier: 'remove', context: this.#own }).catch(() => undefined);
+    let ownLocks: string[] = [];
+    const run = (tx: Transaction): void => void (ownLocks = handOverLocks(tx));
+    await this.#submit({ run, reserveTier: 'remove', context: this.#own }).catch(() => undefined);
     await this.close();
+    return ownLocks;
   }
 
   /** Gives all the space of removed jobs back now. Otherwise that happens when it is worthwhile. */
@@ -196,6 +209,7 @@ export class QueueStore implements QueueAccess {
     await this.#run(() => undefined, 'copy').catch(() => undefined);
     await this.#texts.settled();
     this.#lockClock?.stop();
+    this.#ownLockClock?.stop();
     await this.log.close();
   }
 
@@ -233,23 +247,24 @@ export class QueueStore implements QueueAccess {
     return this.#commit.submit({ run, reserveTier, context: this.#own });
   }
 
-  #contextOf({ limits, storageRetry, isRemote = false }: ClientOptions): OperationContext {
+  #contextOf({ limits, storageRetry, isRemote: isRemoteClient = false }: ClientOptions): OperationContext {
     // The global clock, so that an application's fake timers can expire a lock.
-    const runningMs = (): number => this.#lockClock?.now() ?? performance.now();
+    const runningMs = (isRemote: boolean): number =>
+      (isRemote ? this.#lockClock : this.#ownLockClock)?.now() ?? performance.now();
     return {
       limits,
       locks: {
-        create: (token, durationMs, now) => {
+        create: (token, durationMs, now, isRemote = isRemoteClient) => {
           return {
             token,
             durationMs,
             expiresAt: now + durationMs,
-            expiresAtRunningMs: runningMs() + durationMs,
+            expiresAtRunningMs: runningMs(isRemote) + durationMs,
             isRemote,
           };
         },
         // A lock lasts until both clocks have passed it. A worker does not renew while the wall clock is set back.
-        isValid: (lock, now) => now < lock.expiresAt || runningMs() < lock.expiresAtRunningMs,
+        isValid: (lock, now) => now < lock.expiresAt || runningMs(lock.isRemote) < lock.expiresAtRunningMs,
       },
       load: (texts) => {
         const loaded = this.#texts.load(texts);

@@ -26,6 +26,11 @@ export class RunningClock {
     return this.#advance();
   }
 
+  /** A second clock, which has one more reason to pause. */
+  alsoPausedBy(isPaused: () => boolean): RunningClock {
+    return new RunningClock(this.isNeeded, () => isPaused() || this.isPaused(), this.maxGapMs);
+  }
+
   stop(): void {
     clearInterval(this.#timer);
     this.#timer = undefined;

@@ -13,6 +13,8 @@ export interface QueueTransport {
    * @throws {TransportError} or any other error, which counts as temporary
    */
   send(request: string, signal: WaitSignal): Promise<string>;
+  /** Whether a live server is still reading its store. That time does not count against `retryForMs`. */
+  isServerOpening?(): boolean;
   /** Called once, when the client has closed. */
   close(): void | Promise<void>;
 }

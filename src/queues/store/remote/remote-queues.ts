@@ -24,7 +24,7 @@ export class RemoteQueues implements QueueAccess {
   readonly #link: Link;
   readonly #timing: Timing;
   readonly #busyCallQueues = new Set<Promise<void>>();
-  readonly #clock = new RunningClock(() => this.#busyCallQueues.size + this.#retryingCount > 0, undefined, FROZEN_MS);
+  readonly #clock: RunningClock;
   readonly #clients = new Set<ConnectedClient>();
   readonly #heartbeat: NodeJS.Timeout;
   /** The servers that have got the list of clients since the last heartbeat or failure. */
@@ -38,6 +38,8 @@ export class RemoteQueues implements QueueAccess {
   #closing: Promise<void> | undefined;
 
   constructor(transport: QueueTransport, options: RemoteQueuesOptions = {}) {
+    const isNeeded = (): boolean => this.#busyCallQueues.size + this.#retryingCount > 0;
+    this.#clock = new RunningClock(isNeeded, () => transport.isServerOpening?.() === true, FROZEN_MS);
     const given = Object.entries(options).filter(([, value]) => value !== undefined);
     this.#timing = { ...TIMING, ...Object.fromEntries(given) };
     this.#link = new Link(transport, (server) => this.#onContact(server));

@@ -32,25 +32,40 @@ function crashesOf(job: Job): number {
   return job.details?.crashes ?? 0;
 }
 
+interface LockedJob {
+  readonly queue: QueueState;
+  readonly job: Job;
+  readonly lock: Lock;
+}
+
 /** The active jobs that have a lock. */
-function lockedJobs({ queues }: StoreState): { queue: QueueState; job: Job; lock: Lock }[] {
+function lockedJobs({ queues }: StoreState): LockedJob[] {
   return [...queues.values()].flatMap((queue) =>
     queue.lists.active.slice().flatMap((job) => (job.lock === undefined ? [] : [{ queue, job, lock: job.lock }])),
   );
 }
 
+/** Names a lock from one store to the next. */
+function lockNameOf({ queue, job, lock }: LockedJob): string {
+  return JSON.stringify([queue.name, job.key, lock.token]);
+}
+
 /**
  * Ends the locks of the process that had the store before. Their jobs stall at the next check. Workers of other
  * processes could not renew their locks meanwhile, so they get the time to reconnect.
+ * @param ownLocks from {@link handOverLocks}, if the store has only moved within its process. They are local again.
  */
-export function recoverFromCrash(tx: Transaction): void {
+export function recoverFromCrash(tx: Transaction, ownLocks: readonly string[] = []): void {
+  const own = new Set(ownLocks);
+  for (const { queue, job, lock } of lockedJobs(tx.fullState).filter((each) => own.has(lockNameOf(each))))
+    tx.put(queue, Object.assign(job.copy(), { lock: tx.newLock(lock.token, lock.durationMs, false) }));
   // Only a lock that was read from the log has no running time.
   const found = lockedJobs(tx.fullState).filter(({ lock }) => lock.expiresAtRunningMs === 0);
   const isAlone = found.filter(({ job, lock }) => !lock.isRemote && !wasClosed(job)).length === 1;
   for (const { queue, job, lock } of found) {
     if (lock.isRemote) {
       if (tx.now > lock.expiresAt + MAX_OUTAGE_MS) continue;
-      const { expiresAtRunningMs } = tx.newLock(lock.token, Math.min(lock.durationMs, RECONNECT_MS));
+      const { expiresAtRunningMs } = tx.newLock(lock.token, Math.min(lock.durationMs, RECONNECT_MS), true);
       tx.put(queue, Object.assign(job.copy(), { lock: { ...lock, expiresAtRunningMs } }));
       continue;
     }
@@ -64,10 +79,15 @@ export function recoverFromCrash(tx: Transaction): void {
   }
 }
 
-/** Keeps the next store from ending the locks of this process, whose workers go on as its clients. */
-export function handOverLocks(tx: Transaction): void {
-  for (const { queue, job, lock } of lockedJobs(tx.fullState))
-    if (!lock.isRemote) tx.put(queue, Object.assign(job.copy(), { lock: { ...lock, isRemote: true } }));
+/**
+ * Keeps the next store from ending the locks of this process, whose workers go on as its clients.
+ * @returns the names of those locks
+ */
+export function handOverLocks(tx: Transaction): string[] {
+  const own = lockedJobs(tx.fullState).filter(({ lock }) => !lock.isRemote);
+  for (const { queue, job, lock } of own)
+    tx.put(queue, Object.assign(job.copy(), { lock: { ...lock, isRemote: true } }));
+  return own.map(lockNameOf);
 }
 
 /** The active jobs of a queue that a worker in this process has taken. */

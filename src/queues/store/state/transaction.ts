@@ -41,8 +41,11 @@ export type Loaded = string | { readonly damage: string };
 
 /** The clock of locks. */
 export interface Locks {
-  /** @param now the operation's time by this process's wall clock */
-  create(token: string, durationMs: number, now: number): Lock;
+  /**
+   * @param now the operation's time by this process's wall clock
+   * @param isRemote by default, whether the operation's client is
+   */
+  create(token: string, durationMs: number, now: number, isRemote?: boolean): Lock;
   isValid(lock: Lock, now: number): boolean;
 }
 
@@ -152,8 +155,8 @@ export class Transaction {
     return Array.isArray(loaded) ? finish(loaded) : loaded.then(finish);
   }
 
-  newLock(token: string, durationMs: number): Lock {
-    return this.context.locks.create(token, durationMs, this.now);
+  newLock(token: string, durationMs: number, isRemote?: boolean): Lock {
+    return this.context.locks.create(token, durationMs, this.now, isRemote);
   }
 
   isValid(lock: Lock | undefined): lock is Lock {
