@@ -2,6 +2,7 @@ import { errorMessage, type QueueLog, type QueueLogger, QUEUES_LOG } from '../..
 import type { Settled } from './group-commit.js';
 import { type OldPart, OldParts, oldPartsOf, type TextCache } from './log/index.js';
 import { clearTimeout, setTimeout } from './real-timers.js';
+import { withoutReplacedData } from './replaced-data.js';
 import {
   type Change,
   type Loaded,
@@ -212,7 +213,7 @@ export class QueueCompaction {
           copies.set(offset, pass.copies.get(offset) ?? copyOf(text, value));
         }
         const copy = row.mapTexts((each) => (typeof each === 'string' ? each : (copies.get(each.offset) ?? each)));
-        tx.put(tx.queue(part.queue), copy);
+        tx.put(tx.queue(part.queue), withoutReplacedData(copy, row, loaded));
         changes += 1;
       }
       return { copies, unread, changes };
