@@ -3,6 +3,7 @@ import {
   DataDirectory,
   planRepair,
   pluralize,
+  removeJobsIndex,
   RepairExecutor,
   verify,
   type RepairStep,
@@ -41,6 +42,9 @@ export async function repairCommand(
     const isFullyRepairable = plans.every(({ unresolved }) => unresolved.length === 0);
     const hasNoSteps = plans.every(({ steps }) => steps.length === 0);
     await terminal.print(formatPlans(rootDir, plans, options.write));
+    // It may describe entries that the steps change, or be the damage that the operator suspects.
+    if (options.write && topics.includes(QUEUES_LOG) && (await removeJobsIndex(fileSystem, rootDir)))
+      await terminal.print('Removed the index of the job queues. The next startup rebuilds it.\n');
     if (hasNoSteps) {
       if (isFullyRepairable) await terminal.print('Nothing to repair.\n');
       return isFullyRepairable ? ExitCode.OK : ExitCode.FINDINGS;

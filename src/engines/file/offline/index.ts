@@ -7,3 +7,4 @@ export { planRepair, type RepairStep, type TopicPlan } from './repair-plan.js';
 export { RepairExecutor } from './repair-executor.js';
 export { readTopic } from './topic-messages.js';
 export { hasFindings, verify, type TopicReport, type VerificationReport } from './verification.js';
+export { removeJobsIndex } from '../jobs-index.js';
