@@ -45,7 +45,7 @@ async function backupCommand(
   const report = await DataDirectory.read(fileSystem, targetDir, (copy) => withJobs(copy, verified));
   if (!hasKeptAccess) {
     terminal.note(
-      'mmmq: the copies did not get the owner and permissions of the originals. Restrict access to the backup, and ' +
+      'mmmq: the copies did not get the owner of the originals. Check who can read the backup, and ' +
         'assign it to the user of the broker when you restore it.',
     );
   }

@@ -24,7 +24,7 @@ const TEMPLATE = 'config/mmmq.yaml';
 export async function initCommand(fileSystem: FileSystem, terminal: Terminal, target: string): Promise<ExitCode> {
   const path = resolve(target);
   const template = await withFile(fileSystem, packageFile(TEMPLATE), OpenMode.READING, readAll);
-  await ensureDirectory(fileSystem, dirname(path));
+  await ensureDirectory(fileSystem, dirname(path), 'shared');
   const file = await create(fileSystem, path);
   try {
     await writeFully(file, template, 0).finally(() => file.close());
@@ -45,7 +45,7 @@ async function readAll(file: File): Promise<Buffer> {
 
 async function create(fileSystem: FileSystem, path: string): Promise<File> {
   try {
-    return await fileSystem.open(path, OpenMode.NEW);
+    return await fileSystem.open(path, OpenMode.NEW, 'shared');
   } catch (error) {
     if (!(error instanceof FileError) || error.errno !== 'EEXIST') throw error;
     throw inputError(`${path} already exists and was not changed: edit it, or name another file with --config`, {

@@ -35,7 +35,7 @@ export class QueueDirectory {
    * @throws {DiskQueueLockedError} another process holds it, or this process already has the queue open
    */
   static async acquire(fileSystem: FileSystem, dir: string, queue: string): Promise<QueueDirectory> {
-    await ensureDirectory(fileSystem, dir);
+    await ensureDirectory(fileSystem, dir, 'private');
     const claim = await claimOf(fileSystem, dir);
     if (claim.queues.has(queue)) throw new DiskQueueLockedError(dir, queue, String(process.pid));
     claim.queues.add(queue);

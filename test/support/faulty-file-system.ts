@@ -1,4 +1,5 @@
 import {
+  type Access,
   type DirectoryEntry,
   type File,
   type FileSystem,
@@ -46,9 +47,9 @@ export class FaultyFileSystem implements FileSystem {
     };
   }
 
-  async open(path: string, mode: OpenMode): Promise<File> {
+  async open(path: string, mode: OpenMode, access?: Access): Promise<File> {
     this.strike('open', path);
-    const file = await this.real.open(path, mode);
+    const file = await this.real.open(path, mode, access);
     this.opened.push(nameOf(path));
     return this.wrap(file);
   }
@@ -57,9 +58,9 @@ export class FaultyFileSystem implements FileSystem {
     return this.real.list(path);
   }
 
-  async makeDirectory(path: string): Promise<boolean> {
+  async makeDirectory(path: string, access?: Access): Promise<boolean> {
     this.strike('makeDirectory', path);
-    return this.real.makeDirectory(path);
+    return this.real.makeDirectory(path, access);
   }
 
   async syncDirectory(path: string): Promise<void> {
@@ -77,8 +78,8 @@ export class FaultyFileSystem implements FileSystem {
     await this.real.rename(from, to);
   }
 
-  takeAccessOf(path: string, model: string): Promise<void> {
-    return this.real.takeAccessOf(path, model);
+  takeAccessOf(path: string, model: string, isOwnerOnly?: boolean): Promise<void> {
+    return this.real.takeAccessOf(path, model, isOwnerOnly);
   }
 
   async room(path: string): Promise<Room> {

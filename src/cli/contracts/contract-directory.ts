@@ -1,6 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import { dirname, join } from 'node:path';
-import { OpenMode, readFully, withFile, writeFully, type FileSystem } from '../../common/file-system/index.js';
+import {
+  OpenMode,
+  readFully,
+  withFile,
+  writeFully,
+  type File,
+  type FileSystem,
+} from '../../common/file-system/index.js';
 import { asPublished, type ContractFiles } from '../../contracts/files/index.js';
 import { inputError } from '../input.error.js';
 
@@ -49,10 +56,11 @@ export class ContractDirectory {
       const target = join(this.path, path);
       await this.createDirectories(dirname(target));
       const bytes = Buffer.from(text);
-      await withFile(this.fileSystem, `${target}.new`, OpenMode.EXISTING_OR_NEW, async (file) => {
+      const write = async (file: File): Promise<void> => {
         await writeFully(file, bytes, 0);
         await file.truncate(bytes.length);
-      });
+      };
+      await withFile(this.fileSystem, `${target}.new`, OpenMode.EXISTING_OR_NEW, write, 'shared');
       await this.fileSystem.rename(`${target}.new`, target);
     }
   }
@@ -85,11 +93,11 @@ export class ContractDirectory {
   private async createDirectories(path: string): Promise<void> {
     if (path === '.' || path === dirname(path)) return;
     try {
-      await this.fileSystem.makeDirectory(path);
+      await this.fileSystem.makeDirectory(path, 'shared');
     } catch (error) {
       if (!isMissing(error)) throw error;
       await this.createDirectories(dirname(path));
-      await this.fileSystem.makeDirectory(path);
+      await this.fileSystem.makeDirectory(path, 'shared');
     }
   }
 }

@@ -1,18 +1,19 @@
 import { dirname } from 'node:path';
-import type { FileSystem } from './file-system.port.js';
+import type { Access, FileSystem } from './file-system.port.js';
 import { FileError } from './file.error.js';
 
 /**
  * Creates missing directories on the path and syncs each new name. An existing one may be a symlink to a directory. Its
  * name is synced too, because an interrupted startup may have created it.
+ * @param access that of `dir` if it is created. Its parents may hold other things, so they are never closed.
  */
-export async function ensureDirectory(fileSystem: FileSystem, dir: string): Promise<void> {
+export async function ensureDirectory(fileSystem: FileSystem, dir: string, access: Access): Promise<void> {
   try {
     await fileSystem.list(dir);
   } catch (error) {
     if (!(error instanceof FileError) || !error.isMissing || dirname(dir) === dir) throw error;
-    await ensureDirectory(fileSystem, dirname(dir));
-    await fileSystem.makeDirectory(dir);
+    await ensureDirectory(fileSystem, dirname(dir), 'shared');
+    await fileSystem.makeDirectory(dir, access);
     await fileSystem.syncDirectory(dirname(dir));
     return;
   }

@@ -6,21 +6,24 @@
  */
 export interface FileSystem {
   /** Opens a file. A symlink is an error (ELOOP). */
-  open(path: string, mode: OpenMode): Promise<File>;
+  open(path: string, mode: OpenMode, access?: Access): Promise<File>;
   /** Lists a directory, sorted by name. Symlinks have kind `other` and are never followed. */
   list(path: string): Promise<readonly DirectoryEntry[]>;
   /**
    * Creates one directory.
    * @returns false if it already existed
    */
-  makeDirectory(path: string): Promise<boolean>;
+  makeDirectory(path: string, access?: Access): Promise<boolean>;
   /** Makes the entries of a directory durable. A new file or directory survives a crash only after this. */
   syncDirectory(path: string): Promise<void>;
   remove(path: string): Promise<void>;
   /** Atomically renames a file within its directory, replacing any existing file. */
   rename(from: string, to: string): Promise<void>;
-  /** Copies the owner and permissions of `model` to `path`, which must not be a symlink. Requires root or the owner. */
-  takeAccessOf(path: string, model: string): Promise<void>;
+  /**
+   * Copies the owner and permissions of `model` to `path`, which must not be a symlink. Requires root or the owner.
+   * @param isOwnerOnly leaves the permissions as they are
+   */
+  takeAccessOf(path: string, model: string, isOwnerOnly?: boolean): Promise<void>;
   /** The free space that unprivileged users have on the file system of `path`. */
   room(path: string): Promise<Room>;
   /** The change stamp of a file or directory, or undefined if the platform has none. Symlinks are not followed. */
@@ -28,6 +31,12 @@ export interface FileSystem {
   /** Runs startup or shutdown work. No client is waiting then, so calls may block the main thread if that is faster. */
   inStart<T>(work: () => Promise<T>): Promise<T>;
 }
+
+/**
+ * Who may use a new file or directory: only its owner, or everyone that the umask allows. By default it is private if
+ * its directory is.
+ */
+export type Access = 'private' | 'shared';
 
 export const OpenMode = {
   /** An existing file, for reading and writing. Never truncates, never creates. */

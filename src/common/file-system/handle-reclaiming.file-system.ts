@@ -1,4 +1,4 @@
-import type { DirectoryEntry, File, FileSystem, OpenMode, Room, Stamp } from './file-system.port.js';
+import type { Access, DirectoryEntry, File, FileSystem, OpenMode, Room, Stamp } from './file-system.port.js';
 import { FileError } from './file.error.js';
 
 /** Error codes for a process or system that is out of file handles. */
@@ -12,16 +12,16 @@ export class HandleReclaimingFileSystem implements FileSystem {
     private readonly freeHandles: () => Promise<boolean>,
   ) {}
 
-  open(path: string, mode: OpenMode): Promise<File> {
-    return this.withHandle(() => this.fileSystem.open(path, mode));
+  open(path: string, mode: OpenMode, access?: Access): Promise<File> {
+    return this.withHandle(() => this.fileSystem.open(path, mode, access));
   }
 
   list(path: string): Promise<readonly DirectoryEntry[]> {
     return this.withHandle(() => this.fileSystem.list(path));
   }
 
-  makeDirectory(path: string): Promise<boolean> {
-    return this.fileSystem.makeDirectory(path);
+  makeDirectory(path: string, access?: Access): Promise<boolean> {
+    return this.fileSystem.makeDirectory(path, access);
   }
 
   syncDirectory(path: string): Promise<void> {
@@ -36,8 +36,8 @@ export class HandleReclaimingFileSystem implements FileSystem {
     return this.fileSystem.rename(from, to);
   }
 
-  takeAccessOf(path: string, model: string): Promise<void> {
-    return this.withHandle(() => this.fileSystem.takeAccessOf(path, model));
+  takeAccessOf(path: string, model: string, isOwnerOnly?: boolean): Promise<void> {
+    return this.withHandle(() => this.fileSystem.takeAccessOf(path, model, isOwnerOnly));
   }
 
   room(path: string): Promise<Room> {

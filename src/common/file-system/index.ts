@@ -4,6 +4,7 @@ export { ensureDirectory } from './ensure-directory.js';
 export { FileStore } from './file-store.js';
 export {
   OpenMode,
+  type Access,
   type DirectoryEntry,
   type File,
   type FileSystem,

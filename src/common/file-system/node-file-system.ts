@@ -1,8 +1,10 @@
 import * as fs from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { FileLock } from './file-lock.js';
 import {
   OpenMode,
+  type Access,
   type DirectoryEntry,
   type File,
   type FileSystem,
@@ -67,9 +69,10 @@ export class NodeFileSystem implements FileSystem {
     private readonly cachedWrites?: CachedWrites,
   ) {}
 
-  async open(path: string, mode: OpenMode): Promise<File> {
+  async open(path: string, mode: OpenMode, access?: Access): Promise<File> {
+    const permissions = CREATING_MODES.has(mode) && isPrivate(path, access) ? 0o600 : 0o644;
     const inThreadPool = (): Promise<number> =>
-      call('open', path, (done) => fs.open(path, OPEN_FLAGS[mode], 0o644, done));
+      call('open', path, (done) => fs.open(path, OPEN_FLAGS[mode], permissions, done));
     const fd = CREATING_MODES.has(mode)
       ? await inThreadPool()
       : await this.inlineCalls.run(
@@ -94,9 +97,9 @@ export class NodeFileSystem implements FileSystem {
       .sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  async makeDirectory(path: string): Promise<boolean> {
+  async makeDirectory(path: string, access?: Access): Promise<boolean> {
     try {
-      await call<void>('make directory', path, (done) => fs.mkdir(path, done));
+      await call<void>('make directory', path, (done) => fs.mkdir(path, isPrivate(path, access) ? 0o700 : 0o777, done));
       keepDirectoryOwner(path);
       return true;
     } catch (error) {
@@ -130,7 +133,7 @@ export class NodeFileSystem implements FileSystem {
     return call('rename', from, (done) => fs.rename(from, to, done));
   }
 
-  async takeAccessOf(path: string, model: string): Promise<void> {
+  async takeAccessOf(path: string, model: string, isOwnerOnly: boolean = false): Promise<void> {
     // Windows has no owner ID or mode bits. A new file inherits the access rules of its directory.
     if (isWindows()) return;
     const { uid, gid, mode } = await call<fs.Stats>('stat', model, (done) => fs.stat(model, done));
@@ -141,6 +144,7 @@ export class NodeFileSystem implements FileSystem {
       const own = callSync('stat', path, () => fs.fstatSync(fd));
       if (own.uid !== uid || own.gid !== gid)
         await call<void>('change owner', path, (done) => fs.fchown(fd, uid, gid, done));
+      if (isOwnerOnly) return;
       const permissions = mode & (own.isDirectory() ? 0o777 : 0o666);
       await call<void>('change permissions', path, (done) => fs.fchmod(fd, permissions, done));
     } finally {
@@ -308,6 +312,17 @@ class NodeFile implements File {
 
   private stat(): fs.Stats {
     return callSync('stat', this.path, () => fs.fstatSync(this.fd));
+  }
+}
+
+/** A directory that others can use keeps getting files that they can read, as a backup program may rely on that. */
+function isPrivate(path: string, access: Access | undefined): boolean {
+  if (access !== undefined) return access === 'private';
+  try {
+    return (fs.statSync(dirname(path)).mode & 0o077) === 0;
+  } catch {
+    // The creation fails too, and reports why.
+    return true;
   }
 }
 

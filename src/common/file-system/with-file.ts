@@ -1,4 +1,4 @@
-import type { File, FileSystem, OpenMode } from './file-system.port.js';
+import type { Access, File, FileSystem, OpenMode } from './file-system.port.js';
 
 /** Opens a file, runs `work`, and closes the file even if `work` fails. */
 export async function withFile<T>(
@@ -6,7 +6,8 @@ export async function withFile<T>(
   path: string,
   mode: OpenMode,
   work: (file: File) => Promise<T>,
+  access?: Access,
 ): Promise<T> {
-  const file = await fileSystem.open(path, mode);
+  const file = await fileSystem.open(path, mode, access);
   return work(file).finally(() => file.close());
 }

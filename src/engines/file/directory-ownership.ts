@@ -141,7 +141,7 @@ export class DirectoryOwnership {
 
   private async ensureRootDirectory(): Promise<void> {
     try {
-      await ensureDirectory(this.deps.fileSystem, this.rootDir);
+      await ensureDirectory(this.deps.fileSystem, this.rootDir, 'private');
     } catch (error) {
       if (!(error instanceof FileError)) throw error;
       throw new MmmqError(

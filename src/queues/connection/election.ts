@@ -72,7 +72,7 @@ export function pause(ms: number): Promise<void> {
 async function attempt(options: ElectionOptions, endMs: number): Promise<DirectoryOwner | OwnerLink | Obstacle> {
   const { dir } = options;
   const [fileSystem, sockets] = [new NodeFileSystem(), new PrivateSockets(dir)];
-  await (options.isFirst ? ensureDirectory(fileSystem, dir) : fileSystem.list(dir));
+  await (options.isFirst ? ensureDirectory(fileSystem, dir, 'private') : fileSystem.list(dir));
   await sockets.request();
   const reached = PrivateSockets.areSupported ? await reach(sockets, options, endMs) : undefined;
   if (reached instanceof OwnerLink) return reached;

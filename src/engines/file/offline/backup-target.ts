@@ -4,7 +4,6 @@ import {
   FileError,
   LOCK_FILE_NAME,
   OpenMode,
-  withFile,
   writeFully,
   type FileSystem,
 } from '../../../common/file-system/index.js';
@@ -20,7 +19,7 @@ const NO_OWNERSHIP_ERRNOS: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'E
  * Names are relative to the data directory.
  */
 export class BackupTarget {
-  /** False if some copy did not get the owner and permissions of its original. */
+  /** False if some copy did not get the owner of its original. */
   hasKeptAccess = true;
 
   private constructor(
@@ -31,16 +30,16 @@ export class BackupTarget {
 
   /** @throws {MmmqError} INVALID_VALUE if the directory is not empty; nothing was changed */
   static async begin(fileSystem: FileSystem, sourceDir: string, dir: string): Promise<BackupTarget> {
-    await ensureDirectory(fileSystem, dir);
+    await ensureDirectory(fileSystem, dir, 'private');
     if ((await fileSystem.list(dir)).some(({ name }) => name !== LOST_AND_FOUND))
       throw new MmmqError(ErrorCode.INVALID_VALUE, `${dir} is not empty: a backup needs a new or empty directory`);
-    await (await fileSystem.open(join(dir, INCOMPLETE_BACKUP_FILE_NAME), OpenMode.NEW)).close();
+    await (await fileSystem.open(join(dir, INCOMPLETE_BACKUP_FILE_NAME), OpenMode.NEW, 'private')).close();
     await fileSystem.syncDirectory(dir);
     return new BackupTarget(fileSystem, sourceDir, dir);
   }
 
   async makeDirectory(name: string): Promise<void> {
-    await this.fileSystem.makeDirectory(join(this.dir, name));
+    await this.fileSystem.makeDirectory(join(this.dir, name), 'private');
     await this.takeAccess(name);
   }
 
@@ -49,8 +48,9 @@ export class BackupTarget {
   }
 
   /** Creates a file and syncs it. */
-  write(name: string, chunks: AsyncIterable<Buffer> | Iterable<Buffer>): Promise<void> {
-    return withFile(this.fileSystem, join(this.dir, name), OpenMode.NEW, async (file) => {
+  async write(name: string, chunks: AsyncIterable<Buffer> | Iterable<Buffer>): Promise<void> {
+    const file = await this.fileSystem.open(join(this.dir, name), OpenMode.NEW, 'private');
+    try {
       await this.takeAccess(name);
       let position = 0;
       for await (const chunk of chunks) {
@@ -58,7 +58,9 @@ export class BackupTarget {
         position += chunk.length;
       }
       await file.sync();
-    });
+    } finally {
+      await file.close();
+    }
   }
 
   /** Declares the backup whole. Every directory below the target must be synced. */
@@ -71,13 +73,13 @@ export class BackupTarget {
   }
 
   /**
-   * The copy must not be readable by anyone who cannot read the original, and the broker must be able to write it. If
-   * the original was trimmed meanwhile, the broker's lock file stands in for it.
+   * The copy is closed to all but its owner, so it gets the owner of the original. If the original was trimmed
+   * meanwhile, the broker's lock file stands in for it.
    */
   async takeAccess(name: string): Promise<void> {
     for (const model of [name, LOCK_FILE_NAME]) {
       try {
-        return await this.fileSystem.takeAccessOf(join(this.dir, name), join(this.sourceDir, model));
+        return await this.fileSystem.takeAccessOf(join(this.dir, name), join(this.sourceDir, model), true);
       } catch (error) {
         if (!(error instanceof FileError) || !(error.isMissing || NO_OWNERSHIP_ERRNOS.has(error.errno))) throw error;
         if (error.isMissing) continue;

@@ -29,7 +29,7 @@ const DEFAULT_OPEN_FILE_LIMIT = 10_240;
 export interface BackupResult {
   /** The verification of the copy. */
   readonly report: VerificationReport;
-  /** False if some copy did not get the owner and permissions of its original. */
+  /** False if some copy did not get the owner of its original. */
   readonly hasKeptAccess: boolean;
 }
 

@@ -146,8 +146,8 @@ export class RepairExecutor {
     const dir = `${this.rootDir}.repair-${this.startedAt.toISOString().replaceAll(/[-:.]/g, '')}`;
     for (let attempt = 1; ; attempt += 1) {
       const candidate = attempt === 1 ? dir : `${dir}-${attempt}`;
-      if (!(await this.fileSystem.makeDirectory(candidate))) continue;
-      await this.fileSystem.takeAccessOf(candidate, this.rootDir);
+      if (!(await this.fileSystem.makeDirectory(candidate, 'private'))) continue;
+      await this.fileSystem.takeAccessOf(candidate, this.rootDir, true);
       return candidate;
     }
   }
