@@ -95,7 +95,11 @@ function createProgram(
     .argument('<dir>', 'the data directory')
     .option('--write', 'apply the repairs, after backing up the affected files to <dir>.repair-<time>', false)
     .option('--topic <topic>', 'repair only this topic')
-    .option('--accept-loss', 'give up the missing oldest segments of a topic, and any of job queues', false)
+    .option(
+      '--accept-loss',
+      'give up the missing oldest segments of a topic, the missing end of an internal log, and any of job queues',
+      false,
+    )
     .action(async (dir: string, options: RepairOptions) =>
       setExitCode(await repairCommand(fileSystem, terminal, dir, options)),
     );

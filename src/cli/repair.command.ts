@@ -112,6 +112,8 @@ function describeStep(step: RepairStep, file: string): string {
     case 'create':
     case 'remove':
       return `${step.kind} ${file}`;
+    case 'set-extent':
+      return `update ${file}`;
     case 'set-checkpoint':
       return `set ${file} to offset ${step.offset}`;
   }

@@ -64,6 +64,7 @@ export function formatVerification(report: ReportWithJobs): string {
     if (report.jobs !== undefined) lines.push(...jobLines(report.jobs));
     if (report.queues !== undefined) lines.push(censusLine(report.queues));
   }
+  for (const { name, reason } of report.missingLogs ?? []) lines.push(`${name}:`, `  incomplete: ${reason}`);
   for (const obstacle of report.obstacles) lines.push(blockingEntryLine(obstacle, rootDir));
   for (const path of report.leftovers) lines.push(`  leftover: ${relative(rootDir, path)} is not a broker file`);
   lines.push(conclusion(report));
@@ -81,6 +82,7 @@ function topicLines(topic: TopicReport, rootDir: string): string[] {
   ];
   for (const { file, position, reason } of topic.refusals)
     lines.push(`  prevents startup: ${name(file)}, byte ${position}: ${reason}`);
+  if (topic.missing !== undefined) lines.push(`  incomplete: ${topic.missing}`);
   for (const { offset, file, position, reason } of topic.corrupt) {
     lines.push(
       `  corrupt: offset ${offset} (${name(file)}${position === undefined ? '' : `, byte ${position}`}): ${reason}`,

@@ -10,6 +10,9 @@ import {
   assertNoIncompleteBackup,
   assertNotMoved,
   assertQueuesNotMoved,
+  CorruptLogError,
+  type FoundExtent,
+  type LogExtent,
   NOTHING_SYNCED,
   StartRefusedError,
   TopicInspection,
@@ -72,7 +75,11 @@ export class DirectoryRecovery {
         const findings = await this.inspection(dir).inspect();
         for (const warning of findings.warnings) logger.warn(warning);
         // An empty directory is an interrupted topic creation, or does not belong to the broker.
-        return findings.segments.length > 0 || findings.hasCheckpointsDirectory ? [{ topic, dir, findings }] : [];
+        if (findings.segments.length === 0 && !findings.hasCheckpointsDirectory) return [];
+        const shortfall = this.logDeps.extents.shortfallOf(topic, extentOf(findings));
+        if (shortfall?.isFatal === true) throw new CorruptLogError(dir, 0, shortfall.reason);
+        if (shortfall !== undefined) logger.warn(`${dir}: ${shortfall.reason}; starting with what is left`);
+        return [{ topic, dir, findings }];
       } catch (error) {
         if (!(error instanceof MmmqError)) throw error;
         errors.push(error);
@@ -119,8 +126,35 @@ export class DirectoryRecovery {
     });
   }
 
+  /** Reports the logs that are gone, and records that they and the shortened ones were accepted as they are. */
+  async acceptLosses(logs: readonly FileTopicLog[], hasOnlyQueues: boolean): Promise<void> {
+    const { extents, logger } = this.logDeps;
+    const lowered = new Map<string, LogExtent | undefined>();
+    for (const { name, reason } of extents.missingLogs(logs.map(({ topic }) => topic))) {
+      if (hasOnlyQueues && name !== QUEUES_LOG) continue;
+      logger.warn(`${join(this.rootDir, name)}: ${reason}; starting without it`);
+      lowered.set(name, undefined);
+    }
+    for (const log of logs)
+      if (log.nextOffset < (extents.all.get(log.topic)?.nextOffset ?? 0))
+        lowered.set(log.topic, log.nextOffset === 0 ? undefined : log.extent);
+    await extents.lower(lowered).catch((error: unknown) => {
+      // A full disk must not block reads. The next startup reports the loss again.
+      if (!(error instanceof FileError) || !error.isDiskFull) throw error;
+    });
+  }
+
   private inspection(dir: string): TopicInspection {
     const { fileSystem, segments, offsetIndexes, checkpoints } = this.deps;
     return new TopicInspection(fileSystem, { segments, offsetIndexes }, checkpoints, dir, this.synced);
   }
+}
+
+function extentOf({ segments }: TopicFindings): FoundExtent {
+  const last = segments.at(-1);
+  return {
+    firstOffset: segments[0]?.baseOffset ?? 0,
+    nextOffset: last === undefined ? 0 : last.baseOffset + last.count,
+    hasSegments: last !== undefined,
+  };
 }

@@ -9,6 +9,7 @@ import {
   isInternalLog,
   JOURNAL_LOGS,
   MmmqError,
+  QUEUES_LOG,
   topicProblem,
   type Claim,
   type Engine,
@@ -27,7 +28,7 @@ import { DiskReserve, mayUseReserve } from './disk-reserve.js';
 import type { FileTopicLog, FileTopicLogDependencies } from './file-topic-log.js';
 import { forEachTopic } from './for-each-topic.js';
 import { LocalClaims } from './local-claims.js';
-import { SyncedTopics } from './recovery/index.js';
+import { LogExtents, SyncedTopics } from './recovery/index.js';
 
 export interface FileEngineOptions {
   /** The parent of the topic directories. Created if missing. */
@@ -61,6 +62,7 @@ export class FileEngine implements Engine {
   private readonly rootDir: string;
   private readonly reserve: DiskReserve;
   private readonly synced: SyncedTopics;
+  private readonly extents: LogExtents;
   private readonly ownership: DirectoryOwnership;
   private readonly recovery: DirectoryRecovery;
   /** Topics and internal logs. */
@@ -92,6 +94,7 @@ export class FileEngine implements Engine {
       options.hasOnlyQueues,
     );
     this.synced = new SyncedTopics(fileSystem, logger, this.rootDir);
+    this.extents = new LogExtents(fileSystem, this.rootDir);
     this.control = new LogControlStore({ logs: this, logger, location: join(this.rootDir, CONTROL_LOG) });
     this.topicListeners = new Listeners((error) => logger.error(`a topic listener failed: ${errorMessage(error)}`));
     this.claims = new LocalClaims(logger);
@@ -100,6 +103,7 @@ export class FileEngine implements Engine {
       stores: { segments, offsetIndexes },
       checkpoints,
       reserve: this.reserve,
+      extents: this.extents,
       logger,
       clock,
       assertOwned: () => this.ownership.assertOwned(),
@@ -142,12 +146,16 @@ export class FileEngine implements Engine {
 
   private async recover(): Promise<void> {
     await this.synced.read();
-    const topics = await this.recovery.inspectTopics(this.options.hasOnlyQueues === true);
+    await this.extents.read();
+    const hasOnlyQueues = this.options.hasOnlyQueues === true;
+    const topics = await this.recovery.inspectTopics(hasOnlyQueues);
     await this.deps.fileSystem.syncDirectory(this.rootDir);
     const logs = await forEachTopic(topics, (topic) => this.recovery.recoverTopic(topic));
     for (const log of logs) this.logs.set(log.topic, log);
     await this.control.open();
+    await this.recovery.acceptLosses(logs, hasOnlyQueues);
     await this.reserve.prepare();
+    await this.recordExtents(logs);
     await this.recordSynced(this.allLogs.filter(({ topic }) => !this.synced.isUnchanged(topic)));
     this.synced.endStartup();
   }
@@ -277,8 +285,16 @@ export class FileEngine implements Engine {
     await Promise.all(this.allLogs.map((log) => log.close()));
     await this.deps.files.closeAll();
     await this.ownership.release(() =>
-      this.deps.fileSystem.inStart(() => this.recordSynced(this.allLogs.filter((log) => log.hasChanged))),
+      this.deps.fileSystem.inStart(async () => {
+        await this.recordExtents(this.allLogs.filter(({ topic }) => topic === QUEUES_LOG));
+        await this.recordSynced(this.allLogs.filter((log) => log.hasChanged));
+      }),
     );
+  }
+
+  private recordExtents(logs: readonly FileTopicLog[]): Promise<void> {
+    const durable = logs.filter((log) => log.isSynced && log.nextOffset > 0);
+    return this.extents.raise(durable.map((log) => [log.topic, log.extent]));
   }
 
   /** Records synced topics for the next startup. Skipped on a full disk, where other writes need the space. */

@@ -11,6 +11,7 @@ import {
   isInternalLog,
   JOURNAL_LOGS,
   MmmqError,
+  QUEUES_LOG,
   shellWord,
   type AppendOptions,
   type AppendOutcome,
@@ -24,7 +25,14 @@ import {
 import { offsetAt } from '../../message/index.js';
 import { TopicCheckpoints, type CheckpointedLog, type CheckpointStore } from './checkpoint/index.js';
 import { mayUseReserve, type DiskReserve } from './disk-reserve.js';
-import { CorruptLogError, TopicInspection, type RecordedTopic, type TopicFindings } from './recovery/index.js';
+import {
+  CorruptLogError,
+  type LogExtent,
+  type LogExtents,
+  TopicInspection,
+  type RecordedTopic,
+  type TopicFindings,
+} from './recovery/index.js';
 import { LogUntrustedError, SegmentChain, type SegmentStores } from './segment/index.js';
 
 /** The states of a topic log after recovery. Reads and commits work in every state except CLOSED. */
@@ -55,6 +63,7 @@ export interface FileTopicLogDependencies {
   readonly stores: SegmentStores;
   readonly checkpoints: CheckpointStore;
   readonly reserve: DiskReserve;
+  readonly extents: LogExtents;
   /** @throws {MmmqError} LOCKED if another broker may own the data directory by now */
   readonly assertOwned: () => Promise<void>;
   readonly clock: Clock;
@@ -93,6 +102,8 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   private changesStarted = 0;
   private changesSynced = 0;
   private readonly isJournal: boolean;
+  /** The chain's `lastSegmentOffset` when the extent was last recorded. */
+  private recordedSegmentOffset: number;
 
   constructor(
     private readonly deps: FileTopicLogDependencies,
@@ -105,6 +116,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     const segmentMaxBytes = Math.min(deps.segmentMaxBytes, this.isJournal ? reserve.journalSegmentBytes : Infinity);
     this.chain = SegmentChain.of(fileSystem, stores, { topicDir, segmentMaxBytes }, found.segments);
     this.checkpoints = new TopicCheckpoints(deps, this, topicDir, found);
+    this.recordedSegmentOffset = this.chain.lastSegmentOffset;
     // Counts as an unfinished change.
     if (!found.isSynced) this.changesStarted = 1;
   }
@@ -146,6 +158,24 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     const last = this.chain.extents.at(-1);
     const extent = { count: last?.count ?? 0, endPosition: last?.endPosition ?? 0 };
     return { dir: this.topicDir, lastBaseOffset: last?.baseOffset, extent };
+  }
+
+  /**
+   * What a copy of this log must hold. A topic's line changes only with its segments, so that a shutdown need not write
+   * one for each topic.
+   */
+  get extent(): LogExtent {
+    const { firstOffset, nextOffset } = this;
+    const known = this.deps.extents.all.get(this.topic);
+    const isTrimmed = firstOffset !== (known?.firstOffset ?? 0);
+    const required = isTrimmed ? nextOffset : Math.max(known?.requiredOffset ?? 0, this.chain.lastSegmentOffset);
+    const requiredOffset = Math.min(required, nextOffset);
+    return { firstOffset, requiredOffset, nextOffset: this.topic === QUEUES_LOG ? nextOffset : requiredOffset };
+  }
+
+  private recordExtent(): Promise<void> {
+    this.recordedSegmentOffset = this.chain.lastSegmentOffset;
+    return this.deps.extents.raise([[this.topic, this.extent]]);
   }
 
   /** Why appends are rejected or expected to fail, or undefined if the log is healthy. */
@@ -192,6 +222,7 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
         await this.withoutReserve(() => this.chain.append(payloads));
       }
       this.diskFullMessage = undefined;
+      if (this.chain.lastSegmentOffset !== this.recordedSegmentOffset) await this.recordExtent();
     } catch (error) {
       failure = this.handleFailure(error);
     }
@@ -265,7 +296,17 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   /** Needs no append permit and no healthy last segment, so it also works while the topic rejects appends. */
   private async removeSegments(offset: number): Promise<number> {
     if (!this.chain.canTrim(offset)) return 0;
-    return this.withCheckpointPermit(() => this.trackChange(() => this.chain.trim(offset)));
+    const bytes = await this.withCheckpointPermit(() => this.trackChange(() => this.chain.trim(offset)));
+    await this.recordExtent();
+    return bytes;
+  }
+
+  /** Ends the last segment, so that a trim can remove every entry so far while later ones stay. */
+  endSegment(): Promise<void> {
+    const end = this.nextOffset;
+    return this.maintain(async () => {
+      if (this.chain.isInLastSegment(end)) await this.roll(end);
+    });
   }
 
   /** Starts a new segment between two appends, unless an append has done so. */

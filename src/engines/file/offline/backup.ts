@@ -10,6 +10,7 @@ import {
 import { ErrorCode, isDeadLetterTopic, JOURNAL_LOGS, MmmqError } from '../../../core/index.js';
 import { CHECKPOINTS_DIRECTORY, decodeCheckpoint, parseCheckpointFileName } from '../checkpoint/index.js';
 import { CONTROL_LOG } from '../../control/index.js';
+import { extentLine, EXTENTS_FILE_NAME, type LogExtents, wholeExtent } from '../recovery/index.js';
 import { markerFileName } from '../segment/index.js';
 import { BackupTarget } from './backup-target.js';
 import { DataDirectory } from './data-directory.js';
@@ -57,9 +58,13 @@ export async function backUp(
   const work = async (source: DataDirectory): Promise<BackupResult> => {
     const target = await BackupTarget.begin(fileSystem, sourceDir, targetDir);
     try {
+      const extents = await source.readExtents();
       await new DirectoryCopy(source, target, progress).run();
-      const report = await DataDirectory.read(fileSystem, targetDir, (copy) => verify(copy, { live: false, progress }));
+      const report = await DataDirectory.read(fileSystem, targetDir, (copy) =>
+        verify(copy, { live: false, progress, extents }),
+      );
       assertStartable(report);
+      await target.write(EXTENTS_FILE_NAME, [extentsOfCopy(extents, report)]);
       await target.complete();
       return { report, hasKeptAccess: target.hasKeptAccess };
     } catch (error) {
@@ -69,6 +74,15 @@ export async function backUp(
     }
   };
   return DataDirectory.readLive(fileSystem, sourceDir, work, maxOpenFiles);
+}
+
+/** A copy of the backup must hold all of it. What the original lacks stays on record. */
+function extentsOfCopy(original: LogExtents, { topics }: VerificationReport): Buffer {
+  const extents = new Map(original.all);
+  for (const { topic, firstOffset = 0, messages, missing } of topics)
+    if (missing === undefined && firstOffset + messages > 0)
+      extents.set(topic, wholeExtent(firstOffset, firstOffset + messages));
+  return Buffer.from([...extents].map(([name, extent]) => extentLine(name, extent)).join(''));
 }
 
 function assertStartable({ topics }: VerificationReport): void {

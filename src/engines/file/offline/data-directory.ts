@@ -13,7 +13,7 @@ import { ErrorCode, isInternalLog, MmmqError, shellWord, topicProblem } from '..
 import { CheckpointStore } from '../checkpoint/index.js';
 import { RESERVE_FILE_NAME } from '../disk-reserve.js';
 import { problemInPlaceOfTopic } from '../in-place-of-topic.js';
-import { assertNoIncompleteBackup, SYNCED_FILE_NAME } from '../recovery/index.js';
+import { assertNoIncompleteBackup, EXTENTS_FILE_NAME, LogExtents, SYNCED_FILE_NAME } from '../recovery/index.js';
 import { OffsetIndexStore, SegmentStore, type SegmentStores } from '../segment/index.js';
 import { moveAwayCommand, type BlockingEntry } from './blocking-entry.js';
 import { findTopicFiles } from './topic-files.js';
@@ -22,6 +22,7 @@ import { findTopicFiles } from './topic-files.js';
 const OPTIONAL_FILES: ReadonlyMap<string, string> = new Map([
   [RESERVE_FILE_NAME, 'the broker reserves no disk space for dead letters and checkpoints'],
   [SYNCED_FILE_NAME, 'every startup syncs all topics and takes longer'],
+  [EXTENTS_FILE_NAME, 'a copy that lacks the end of a log is not noticed'],
 ]);
 
 /** Any of these files marks a data directory, even one without topics. */
@@ -100,6 +101,11 @@ export class DataDirectory {
     } finally {
       await lock.withdraw();
     }
+  }
+
+  /** How far the logs have reached. Read this before the logs. */
+  readExtents(): Promise<LogExtents> {
+    return new LogExtents(this.fileSystem, this.rootDir).read();
   }
 
   /** Classifies the root entries: possible topics and internal logs, blocking entries, and unknown paths. */

@@ -11,6 +11,7 @@ import {
 } from '../../../common/file-system/index.js';
 import { MmmqError } from '../../../core/index.js';
 import { CheckpointStore } from '../checkpoint/index.js';
+import { LogExtents } from '../recovery/index.js';
 import {
   encodeLength,
   encodePlaceholders,
@@ -43,6 +44,7 @@ const RECORDS_PER_WRITE = 8192;
  * - fill-gap: writes the index, then the segment file. A crash leaves a shorter gap, which the next repair fills.
  * - truncate: an index is truncated before its segment file, so it never points at missing data.
  * - create, remove: durable once the directory is synced.
+ * - set-extent: overwrites one line. A torn line counts as none.
  * - set-checkpoint: writes eight bytes in place, so the file holds either the old or the new offset.
  */
 export class RepairExecutor {
@@ -220,6 +222,9 @@ export class RepairExecutor {
       case 'remove':
         await this.fileSystem.remove(step.path);
         await this.fileSystem.syncDirectory(dirname(step.path));
+        return;
+      case 'set-extent':
+        await (await new LogExtents(this.fileSystem, this.rootDir).read()).lower([[step.topic, step.extent]]);
         return;
       case 'set-checkpoint':
         // An invalid checkpoint file may be too long, so reset it rather than overwrite it.

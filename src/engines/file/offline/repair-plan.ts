@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { ENTRY_HEADER_BYTES, GROUP_COMMIT_MAX_BYTES, QUEUES_LOG, shellWord } from '../../../core/index.js';
 import { furthestOffset } from '../checkpoint/index.js';
 import { CONTROL_LOG } from '../../control/index.js';
-import { CorruptLogError, TopicInspection } from '../recovery/index.js';
+import { CorruptLogError, type LogExtent, type LogExtents, TopicInspection, wholeExtent } from '../recovery/index.js';
 import {
   entryBytesAt,
   INDEX_RECORD_BYTES,
@@ -48,6 +48,14 @@ export type RepairStep =
   /** Creates an empty file. */
   | { readonly kind: 'create'; readonly path: string; readonly reason: string }
   | { readonly kind: 'remove'; readonly path: string; readonly reason: string }
+  /** Records that a log ends earlier than it did. Without an extent, it is empty. */
+  | {
+      readonly kind: 'set-extent';
+      readonly path: string;
+      readonly topic: string;
+      readonly extent: LogExtent | undefined;
+      readonly reason: string;
+    }
   | { readonly kind: 'set-checkpoint'; readonly path: string; readonly offset: number; readonly reason: string };
 
 /** A problem that cannot be repaired automatically without losing data, and what the operator can do about it. */
@@ -96,11 +104,12 @@ export async function planRepair(
   acceptsLoss = false,
 ): Promise<TopicPlan[]> {
   const plans: TopicPlan[] = [];
+  const extents = await directory.readExtents();
   progress.begin(await sizeOfTopics(directory, topics));
   try {
     for (const topic of topics) {
       const files = await findTopicFiles(directory.fileSystem, directory.rootDir, topic);
-      plans.push(await new TopicPlanner(directory, files, progress, acceptsLoss).plan());
+      plans.push(await new TopicPlanner(directory, files, extents, progress, acceptsLoss).plan());
     }
     return plans;
   } finally {
@@ -114,6 +123,7 @@ class TopicPlanner {
   constructor(
     private readonly directory: DataDirectory,
     private readonly files: TopicFiles,
+    private readonly extents: LogExtents,
     private readonly progress: Progress,
     private readonly acceptsLoss: boolean,
   ) {}
@@ -168,6 +178,13 @@ class TopicPlanner {
       if (plan.tolerated !== undefined) tolerated.push(plan.tolerated);
       end = plan.unresolved !== undefined && next !== undefined ? next.baseOffset : pair.baseOffset + plan.count;
     }
+    const found = { firstOffset: start, nextOffset: end, hasSegments: pairs.length > 0 };
+    const isJudged = unresolved.length === 0 && this.files.isTopic;
+    const shortfall = isJudged ? this.extents.shortfallOf(topic, found) : undefined;
+    // The loss of a damaged last segment needs no consent, and the plan already names it.
+    if (shortfall?.isFatal === true && !this.acceptsLoss && losses.length === 0)
+      unresolved.push(this.missingEnd(shortfall.reason));
+    else if (shortfall !== undefined) losses.push({ isCertain: true, description: shortfall.reason });
     if (unresolved.length > 0) return { topic, steps: [], losses, unresolved: [...unresolved, ...tolerated] };
     // Records may only seem damaged until the files are repaired, so they are judged by the next repair.
     const isControlLog = topic === CONTROL_LOG && steps.length === 0;
@@ -183,11 +200,27 @@ class TopicPlanner {
         steps.push({ kind: 'remove', path: state, reason: 'it belongs to a checkpoint that is replaced' });
       steps.push(...moves);
     }
+    if (shortfall !== undefined) steps.push(this.extentStep(start, end));
     // Never report a topic as healthy if startup rejects it for a reason the planner does not know.
     const startupError = steps.length === 0 ? await this.findStartupError() : undefined;
     if (startupError !== undefined)
       return { topic, steps, losses, unresolved: [this.noRemedy(startupError.message), ...tolerated] };
     return { topic, steps: [...steps, ...this.planRemovals(steps)], losses, unresolved: tolerated };
+  }
+
+  private missingEnd(reason: string): UnresolvedProblem {
+    return {
+      reason: `${this.files.dir}: ${reason}`,
+      remedy:
+        'copy the directory again with "npx mmmq backup" or while nothing uses it, or restore a backup; ' +
+        `or give up what is missing: ${this.acceptLossCommand}`,
+    };
+  }
+
+  private extentStep(start: number, end: number): RepairStep {
+    const extent = end === 0 ? undefined : wholeExtent(start, end);
+    const { topic } = this.files;
+    return { kind: 'set-extent', path: this.extents.path, topic, extent, reason: `${topic} ends at offset ${end}` };
   }
 
   /** All jobs share one log, so a gap in it must not cost the jobs before or after it. */

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { FileError } from '../../../common/file-system/index.js';
 import { furthestOffset } from '../checkpoint/index.js';
 import { CONTROL_LOG } from '../../control/index.js';
-import { CorruptLogError, TopicInspection } from '../recovery/index.js';
+import { CorruptLogError, type LogExtents, TopicInspection } from '../recovery/index.js';
 import { markerFileName, SegmentReader } from '../segment/index.js';
 import { sizeOfTopics } from './segment-sizes.js';
 import { readCheckpoints, type CheckpointOffset } from './checkpoint-offsets.js';
@@ -73,6 +73,8 @@ export interface TopicReport {
   /** The first {@link MAX_LISTED_ENTRIES} corrupt messages. */
   readonly corrupt: readonly CorruptEntry[];
   readonly refusals: readonly StartupFailure[];
+  /** Present if the log has lost its end, and startup accepts that. */
+  readonly missing?: string;
   readonly remnants: readonly CrashRemnant[];
   readonly damagedIndexes: readonly DamagedIndex[];
   readonly checkpoints: readonly CheckpointReport[];
@@ -94,9 +96,13 @@ export interface VerificationReport {
   /** Entries that block files in the root directory. */
   readonly obstacles: readonly BlockingEntry[];
   readonly leftovers: readonly string[];
+  /** Present if whole logs are gone. */
+  readonly missingLogs?: readonly { readonly name: string; readonly reason: string }[];
 }
 
 export interface VerificationOptions {
+  /** What the logs must hold. By default, what the directory itself has recorded. */
+  readonly extents?: LogExtents;
   readonly live: boolean;
   readonly topics?: readonly string[];
   readonly progress: Progress;
@@ -104,13 +110,14 @@ export interface VerificationOptions {
 
 /** Reads a whole data directory. Holds only one topic's file list, one segment buffer and one index chunk at a time. */
 export async function verify(directory: DataDirectory, options: VerificationOptions): Promise<VerificationReport> {
+  const extents = options.extents ?? (await directory.readExtents());
   const { topics, obstacles, leftovers } = await directory.list();
   const selected = options.topics ?? topics;
   options.progress.begin(await sizeOfTopics(directory, selected));
   try {
     const reports: TopicReport[] = [];
     for (const topic of selected) {
-      const verification = new TopicVerification(directory, options);
+      const verification = new TopicVerification(directory, options, extents);
       const report = await verification.report(topic);
       if (report === undefined) continue;
       if ('paths' in report) leftovers.push(...report.paths);
@@ -118,20 +125,28 @@ export async function verify(directory: DataDirectory, options: VerificationOpti
     }
     const { rootDir } = directory;
     const rootFindings = options.topics === undefined ? { obstacles, leftovers } : { obstacles: [], leftovers: [] };
-    return { rootDir, live: options.live, topics: reports, ...rootFindings };
+    const missingLogs = options.topics === undefined ? extents.missingLogs(reports.map(({ topic }) => topic)) : [];
+    const missing = missingLogs.length > 0 ? { missingLogs } : {};
+    return { rootDir, live: options.live, topics: reports, ...rootFindings, ...missing };
   } finally {
     options.progress.end();
   }
 }
 
 export function hasFindings(report: VerificationReport): boolean {
-  return report.obstacles.length > 0 || report.leftovers.length > 0 || report.topics.some(hasTopicFindings);
+  return (
+    report.missingLogs !== undefined ||
+    report.obstacles.length > 0 ||
+    report.leftovers.length > 0 ||
+    report.topics.some(hasTopicFindings)
+  );
 }
 
 function hasTopicFindings(topic: TopicReport): boolean {
   return (
     topic.corruptMessages > 0 ||
     topic.refusals.length > 0 ||
+    topic.missing !== undefined ||
     topic.remnants.length > 0 ||
     topic.damagedIndexes.length > 0 ||
     topic.obstacles.length > 0 ||
@@ -152,10 +167,12 @@ class TopicVerification {
   private readonly damagedIndexes: DamagedIndex[] = [];
   private checkpoints: CheckpointReport[] = [];
   private files: TopicFiles | undefined;
+  private missing: string | undefined;
 
   constructor(
     private readonly directory: DataDirectory,
     private readonly options: VerificationOptions,
+    private readonly extents: LogExtents,
   ) {}
 
   /** @returns the report; the paths in the directory if it is not a topic; undefined if it is empty */
@@ -182,6 +199,7 @@ class TopicVerification {
       corruptMessages: this.corruptMessages,
       corrupt: this.corrupt,
       refusals: this.refusals,
+      ...(this.missing === undefined ? {} : { missing: this.missing }),
       // A failed startup repairs nothing.
       remnants: this.refusals.length > 0 ? [] : this.remnants,
       damagedIndexes: this.damagedIndexes,
@@ -221,6 +239,7 @@ class TopicVerification {
       }
     }
     if (!this.options.live) await this.runStartupInspection(files);
+    if (expectedOffset !== undefined) this.checkEnd(files, expectedOffset);
     if (files.topic === CONTROL_LOG) await this.checkControlLog(files);
     // The end of the topic is unknown if the last segment cannot be trusted.
     const end = expectedOffset ?? Number.POSITIVE_INFINITY;
@@ -228,6 +247,12 @@ class TopicVerification {
       if (offset === undefined) return { dispatcher, offset, problem: 'unreadable' };
       return offset > end ? { dispatcher, offset, problem: 'beyond the end' } : { dispatcher, offset };
     });
+  }
+
+  private checkEnd({ topic, dir, firstOffset, pairs }: TopicFiles, nextOffset: number): void {
+    const shortfall = this.extents.shortfallOf(topic, { firstOffset, nextOffset, hasSegments: pairs.length > 0 });
+    if (shortfall?.isFatal === true) this.addStartupFailure(new CorruptLogError(dir, 0, shortfall.reason));
+    else this.missing = shortfall?.reason;
   }
 
   /** @returns the offset after the segment, or undefined if it is unknown */

@@ -23,7 +23,8 @@ export class CorruptLogError extends MmmqError {
   static gapBefore(segment: string, baseOffset: number, expectedOffset: number): CorruptLogError {
     const reason =
       `offsets are not contiguous: the preceding messages end at offset ${expectedOffset}, ` +
-      `but this segment begins at ${baseOffset}`;
+      `but this segment begins at ${baseOffset}` +
+      (baseOffset > expectedOffset ? `, so offsets ${expectedOffset} to ${baseOffset - 1} are missing` : '');
     return new CorruptLogError(segment, 0, reason);
   }
 

@@ -1,5 +1,13 @@
 export { CorruptLogError, StartRefusedError } from './corrupt-log.error.js';
 export { assertNoIncompleteBackup, INCOMPLETE_BACKUP_FILE_NAME } from './incomplete-backup.js';
+export {
+  extentLine,
+  EXTENTS_FILE_NAME,
+  type FoundExtent,
+  type LogExtent,
+  LogExtents,
+  wholeExtent,
+} from './log-extents.js';
 export { SegmentInspection } from './segment.inspection.js';
 export { NOTHING_SYNCED, SYNCED_FILE_NAME, syncedLine, SyncedTopics, type RecordedTopic } from './synced-topics.js';
 export type { Repair, TopicFindings } from './topic-findings.js';

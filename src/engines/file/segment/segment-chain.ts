@@ -70,6 +70,12 @@ export class SegmentChain {
     return this.last?.nextOffset ?? 0;
   }
 
+  /** A log that ends before this offset lacks a whole segment. */
+  get lastSegmentOffset(): number {
+    const { last } = this;
+    return last === undefined ? 0 : last.baseOffset + Math.min(1, last.count);
+  }
+
   get extents(): readonly ChainedSegment[] {
     return this.segments.map(({ baseOffset, count, endPosition }) => ({ baseOffset, count, endPosition }));
   }
