@@ -101,10 +101,10 @@ mmmq:
       # Maximum size of a job's data, result or progress in bytes.
       # Must be an integer from 1 to 134217728. Set by MMMQ_BROKER_QUEUES_MAX_DATA_BYTES.
       max-data-bytes: 8388608
-      # Maximum jobs in all queues and states; the default is lowered to what fits in the heap.
-      # Must be an integer from 1 to 16000000. Set by MMMQ_BROKER_QUEUES_MAX_JOBS.
+      # Maximum jobs in all queues and states.
+      # Must be an integer from 1 to 2000000000. Set by MMMQ_BROKER_QUEUES_MAX_JOBS.
       max-jobs: 10000000
-      # Maximum number of job queues.
+      # Maximum number of queues that hold jobs.
       # Must be an integer from 1 to 10000000. Set by MMMQ_BROKER_QUEUES_MAX_QUEUES.
       max-queues: 10000
       # Maximum jobs in one bulk or flow.

@@ -2,7 +2,7 @@ import { directoryProblem, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { BROKER_SCHEMA, brokerSchemaProblem, postgresUrlProblem } from '../core/index.js';
 import type { Location } from '../queues/connection/index.js';
-import { DEFAULT_LIMITS, DEFAULT_MAX_JOBS, HIGHEST_LIMITS, type QueueLimits } from '../queues/store/index.js';
+import { DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from '../queues/store/index.js';
 
 export interface CommonConnectionOptions {
   /** Raises or lowers the limits for the calls of this connection. */
@@ -125,14 +125,9 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
   const options = given as MmmqConnectionOptions;
   const { limits = {} } = options;
   rules.object('limits', limits, Object.keys(LIMIT_RULES));
-  // Jobs on PostgreSQL take no heap.
-  const maxJobs = {
-    ...LIMIT_RULES.maxJobs,
-    ...(kind === 'postgres' && { byDefault: DEFAULT_MAX_JOBS, max: Number.MAX_SAFE_INTEGER }),
-  };
   return {
     location: locationOf(options, rules),
-    limits: rules.integers('limits', limits, { ...LIMIT_RULES, maxJobs }),
+    limits: rules.integers('limits', limits, LIMIT_RULES),
   };
 }
 

@@ -254,6 +254,13 @@ export const LANES = {
     ],
     builds: ['package'],
   },
+  index: {
+    include: ['test/job-index/'],
+    gate: 'all',
+    covers: ['src/queues/', 'src/bullmq/', 'src/cli/', 'test/crash/', 'test/job-index/', 'test/queues/'],
+    builds: ['package'],
+    needs: ['sqlite'],
+  },
   postgres: {
     include: ['test/outbox/', 'test/postgres/', POSTGRES_SPECS],
     gate: specs(

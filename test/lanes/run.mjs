@@ -22,7 +22,7 @@ async function runJest(name, workers, env, jestArguments) {
   rmSync(resultsFile, { force: true });
   const hasWorkers = jestArguments.some((argument) => /^(-i|-w|--runInBand|--maxWorkers)/.test(argument));
   const jest = spawn(
-    process.execPath,
+    env.MMMQ_TEST_LANE_NODE ?? process.execPath,
     [
       '--experimental-vm-modules',
       'node_modules/jest/bin/jest.js',

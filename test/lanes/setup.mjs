@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
 export const ROOT = join(import.meta.dirname, '../..');
@@ -45,6 +45,16 @@ const NEEDS = {
     const { findPgBouncer } = await import('../postgres/dist/postgres/local-pgbouncer.js');
     await findPgBouncer();
     return {};
+  },
+
+  /** Runs the lane on a Node that has `node:sqlite`. */
+  async sqlite() {
+    const second = process.env.MMMQ_TEST_SECOND_NODE;
+    const hasSqlite = (node) => spawnSync(node, ['-e', 'require("node:sqlite")']).status === 0;
+    const node = [process.execPath, ...(second ? [second] : [])].find(hasSqlite);
+    if (node === undefined)
+      throw new Error('this lane needs Node 24: run it there, or set MMMQ_TEST_SECOND_NODE to it');
+    return { env: { MMMQ_TEST_LANE_NODE: node } };
   },
 
   async chromium() {

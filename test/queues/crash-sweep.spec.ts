@@ -6,7 +6,8 @@ import { ROOT_DIR } from '../crash/simulated-broker.js';
 import { SimulatedDisk } from '../crash/simulated-disk.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { type Ledger, RandomClients } from './support/job-ledger.js';
-import { newJob, QUEUE, TestStore } from './support/store-fixture.js';
+import { dump, newJob, QUEUE, replayOf, TestStore } from './support/store-fixture.js';
+import { damaged, type IndexImage, TinyIndex } from './support/tiny-index.js';
 
 /*
  * Adds, runs, removes and compacts jobs on a simulated disk. At every call that changes the disk, the process is
@@ -19,13 +20,13 @@ const IS_COMPLETE = process.env['MMMQ_CRASH_ALL'] === '1';
 const IMAGES = { combinationsUpTo: 4, randomCount: 2, isTornEverywhere: false };
 const LIMIT_MS = 3_600_000;
 
-function openOn(disk: SimulatedDisk, clock = new ManualClock()): Promise<TestStore> {
-  return TestStore.onFiles(ROOT_DIR, { fileSystem: disk, clock, segmentMaxBytes: 3_000 });
+function openOn(disk: SimulatedDisk, index: TinyIndex | undefined, clock = new ManualClock()): Promise<TestStore> {
+  return TestStore.onFiles(ROOT_DIR, { fileSystem: disk, clock, segmentMaxBytes: 3_000 }, index?.options);
 }
 
 async function workload(store: TestStore, clients: RandomClients): Promise<void> {
   // Little free space makes a compaction take several steps.
-  store.log.freeBytes = async () => 16_000;
+  store.log.freeBytes = async () => (TinyIndex.isEnabled ? 40_000 : 16_000);
   for (let step = 1; step <= 6; step += 1) {
     const compaction = step % 3 === 0 ? store.store.compact().catch(() => undefined) : undefined;
     await clients.step(store, 7);
@@ -33,15 +34,19 @@ async function workload(store: TestStore, clients: RandomClients): Promise<void>
   }
 }
 
-async function checkAfterRestart(state: DiskState, ledger: Ledger): Promise<void> {
-  const store = await openOn(SimulatedDisk.of(state, SEED));
+/** @param image of the index, which is on the real disk */
+async function checkAfterRestart(state: DiskState, ledger: Ledger, image: IndexImage | undefined): Promise<void> {
+  const index = image && Object.assign(new TinyIndex(50), { image });
+  const store = await openOn(SimulatedDisk.of(state, SEED), index);
   try {
+    if (index !== undefined) expect(dump(store.store.state)).toEqual(dump(await replayOf(store.log)));
     await ledger.check(store.log);
     const [id] = await store.call('addJobs', QUEUE, [newJob('new', '{}')]);
     expect([...ledger.keys.values()]).not.toContain(`${QUEUE}:${id}`);
-    expect(store.logged).toEqual([]);
+    expect(store.logged.filter((line) => !line.startsWith('rebuilding the index'))).toEqual([]);
   } finally {
     await store.close();
+    index?.remove();
   }
 }
 
@@ -51,20 +56,29 @@ describe('job queues', () => {
     async () => {
       const [disk, random] = [SimulatedDisk.empty(SEED), seededRandom(SEED)];
       const clients = new RandomClients(random, 0, false);
-      const moments: { state: DiskState; ledger: Ledger }[] = [];
-      const note = (): void => void moments.push({ state: disk.state, ledger: clients.ledger.copy() });
+      const moments: { state: DiskState; ledger: Ledger; image: IndexImage | undefined }[] = [];
+      const index = TinyIndex.isEnabled ? new TinyIndex(20) : undefined;
+      const note = () => void moments.push({ state: disk.state, ledger: clients.ledger.copy(), image: index?.image });
       disk.onStep = clients.onAnswer = note;
-      const store = await openOn(disk);
+      const store = await openOn(disk, index);
       await workload(store, clients);
       expect([store.log.firstOffset, clients.ledger.finished.size]).not.toContain(0);
+      expect(store.store.state.index !== undefined).toBe(TinyIndex.isEnabled);
       await store.close();
 
-      for (const moment of moments) {
+      for (const [at, moment] of moments.entries()) {
         const images = [...crashImages(moment.state, random, IMAGES)];
         // The first image has lost all that was not synced.
         const sample = new Set(IS_COMPLETE ? images : [images[0], images[below(random, images.length)]]);
-        for (const { state } of moment.state.pending.length === 0 ? [moment] : [moment, ...sample])
-          await checkAfterRestart(state, moment.ledger);
+        await checkAfterRestart(moment.state, moment.ledger, moment.image);
+        // After a power failure, the index may be older or damaged.
+        const older = moments[below(random, at + 1)].image;
+        for (const { state } of moment.state.pending.length === 0 ? [] : sample)
+          await checkAfterRestart(
+            state,
+            moment.ledger,
+            older && (random() < 0.5 ? older : damaged(moment.image, older, random)),
+          );
       }
     },
     LIMIT_MS,
@@ -77,18 +91,20 @@ describe('job queues', () => {
       let strikes = 0;
       for (let call = SEED % stride, hasStruck = true; hasStruck; call += stride, strikes += 1) {
         const [disk, clock] = [SimulatedDisk.empty(SEED), new ManualClock()];
-        const store = await openOn(disk, clock);
+        const index = TinyIndex.isEnabled ? new TinyIndex(20) : undefined;
+        const store = await openOn(disk, index, clock);
         const clients = new RandomClients(seededRandom(SEED), 0, false);
         disk.fail({ call: disk.calls.length + call, error: call % 2 === 0 ? 'EIO' : 'ENOSPC', times: 1 });
         // After a failed sync, the engine pauses before it reopens the log.
         const ticks = setInterval(() => clock.advance(2_000), 1);
         await workload(store, clients).finally(() => clearInterval(ticks));
-        const { state } = disk;
+        const [{ state }, image] = [disk, index?.image];
         ({ hasStruck } = disk);
         await store.close();
         await checkAfterRestart(
           powerCut(state, () => 'lost'),
           clients.ledger,
+          image,
         );
       }
       expect(strikes).toBeGreaterThan(10);

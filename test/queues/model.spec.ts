@@ -6,6 +6,7 @@ import { SortedRows } from '../../src/queues/store/state/sorted-rows.js';
 import { below, type Random, seededRandom } from '../crash/seeded-random.js';
 import { RandomClients, textFor } from './support/job-ledger.js';
 import { dump, finishOf, newJob, QUEUE, replayOf, ScriptedLog, TAKER, TestStore } from './support/store-fixture.js';
+import { damaged, TinyIndex } from './support/tiny-index.js';
 
 /** `MMMQ_CRASH_SEED` sets the first seed, and `MMMQ_QUEUE_RUNS` the number of seeds. */
 const FIRST_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
@@ -34,8 +35,9 @@ async function atRest({ store, call }: TestStore, log: ScriptedLog): Promise<[st
   for (;;) {
     await call('count', QUEUE, []);
     const [rows, copy, { appendCount }] = [dump(store.state), log.copy(), log];
+    const isIntact = store.state.index?.damage === undefined;
     await call('count', QUEUE, []);
-    if (log.appendCount === appendCount && log.nextOffset === copy.nextOffset) return [rows, copy];
+    if (isIntact && log.appendCount === appendCount && log.nextOffset === copy.nextOffset) return [rows, copy];
   }
 }
 
@@ -72,6 +74,16 @@ function checkGroups(state: StoreState): void {
   }
 }
 
+/** Makes a later read of the index by key fail, in the middle of whatever needs it. */
+function failLater({ index }: StoreState, reads: number): void {
+  if (index === undefined) return;
+  const { get } = index;
+  index.get = (...args) => {
+    if ((reads -= 1) < 0) index.reportDamage('a read has failed');
+    return get.apply(index, args);
+  };
+}
+
 afterEach(() => void jest.restoreAllMocks());
 
 describe('the store of job queues', () => {
@@ -82,7 +94,9 @@ describe('the store of job queues', () => {
     const log = unreliableLog(random, () => isFaulty);
     const hasGroups = seed % 2 === 0;
     const clients = new RandomClients(random, 0.03, true, hasGroups);
-    let store = await TestStore.open(log, true);
+    const index = TinyIndex.ifEnabled();
+    const open = () => TestStore.open(log, true, { index: index?.options });
+    let [store, olderImage, evicted] = [await open(), new Map(), 0];
     try {
       for (const [queue, limits] of hasGroups ? Object.entries(GROUP_LIMITS) : [])
         await store.call('setGroupLimits', queue, limits);
@@ -90,9 +104,16 @@ describe('the store of job queues', () => {
         // The long steps end the time in which interrupted jobs run apart.
         nowMs += random() < 0.2 ? 200_000 : below(random, 50) - 10;
         const dice = random();
-        if (dice < 0.06) {
+        if (dice < 0.06 || (index !== undefined && dice > 0.8)) {
+          const killed = index?.image;
           await store.close();
-          store = await TestStore.open(log, true);
+          if (index !== undefined) {
+            const closed = index.image;
+            const images = [closed, killed, olderImage, damaged(closed, olderImage, random)];
+            index.image = images[below(random, 5)] ?? damaged(killed, olderImage, random);
+            olderImage = closed;
+          }
+          store = await open();
         } else if (dice < 0.1) {
           // The first store learns of this writer through a conflict.
           const { segmentStart } = log;
@@ -104,6 +125,7 @@ describe('the store of job queues', () => {
           await store.call('publishEvent', QUEUE, ['event', 'sync'], 1_000);
         }
         isFaulty = true;
+        if (index !== undefined && step % 9 === 0) failLater(store.store.state, below(random, 40));
         // Little free space makes a compaction take many steps.
         log.free = [2_000, 20_000, undefined][below(random, 3)];
         const compaction = random() < 0.3 ? store.store.compact().catch((error: MmmqError) => error) : undefined;
@@ -115,8 +137,10 @@ describe('the store of job queues', () => {
         expect(dump(replayed)).toEqual(rows);
         for (const state of [store.store.state, replayed]) checkGroups(state);
         await clients.ledger.check(copy);
+        for (const { jobs } of store.store.state.queues.values()) evicted += jobs.evictedCount;
       }
       expect([log.firstOffset, clients.ledger.finished.size]).not.toContain(0);
+      expect(evicted > STEPS).toBe(index !== undefined);
     } finally {
       isFaulty = false;
       await store.close();
@@ -166,7 +190,7 @@ describe('the store of job queues', () => {
     await store.close();
     expect(new Set(moments.map(({ firstOffset }) => firstOffset)).size).toBeGreaterThan(names.length);
     for (const moment of moments)
-      expect([...((await replayOf(moment)).queues.get(QUEUE)?.jobs.keys() ?? [])].toSorted()).toEqual(ids);
+      expect([...((await replayOf(moment)).queues.get(QUEUE)?.jobs.inMemory.keys() ?? [])].toSorted()).toEqual(ids);
   });
 
   it('keeps the order of event ids when all queues are gone and the clock is set back', async () => {

@@ -5,7 +5,7 @@ import { realPathOf } from '../../common/file-system/index.js';
 import { ENGINE, type Engine, ErrorCode, MmmqError, QUEUES_LOG, settingsError } from '../../core/index.js';
 import type { Client, Location, SharedConnection } from '../../queues/connection/index.js';
 import type { QueueAccess, QueueLimits } from '../../queues/store/index.js';
-import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA, SETTINGS } from '../settings/index.js';
+import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA } from '../settings/index.js';
 import { SharingFileEngine } from '../storage/index.js';
 
 interface Joined {
@@ -42,12 +42,8 @@ export class QueueHost implements BeforeApplicationShutdown {
 
   /** The limits of the broker's settings, for `client()`. */
   async limits(): Promise<QueueLimits> {
-    const { DEFAULT_LIMITS } = await import('../../queues/store/index.js');
     const { maxDataBytes, maxJobs, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth } = this.settings.queues;
-    // Jobs on PostgreSQL take no heap.
-    const isByHeap = maxJobs === SETTINGS['mmmq.broker.queues.max-jobs'].default && this.settings.engine !== 'postgres';
-    const limits = { maxDataBytes, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth };
-    return { ...DEFAULT_LIMITS, ...limits, maxJobs: isByHeap ? DEFAULT_LIMITS.maxJobs : maxJobs };
+    return { maxDataBytes, maxJobs, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth };
   }
 
   /** Why this engine cannot have job queues. */

@@ -154,14 +154,14 @@ export const BROKER_ROWS = {
   },
   'mmmq.broker.queues.max-jobs': {
     default: 10_000_000,
-    rule: integer(1, 16_000_000),
-    meaning: 'Maximum jobs in all queues and states; the default is lowered to what fits in the heap',
+    rule: integer(1, 2_000_000_000),
+    meaning: 'Maximum jobs in all queues and states',
     variables: ['MMMQ_BROKER_QUEUES_MAX_JOBS'],
   },
   'mmmq.broker.queues.max-queues': {
     default: 10_000,
     rule: integer(1, 10_000_000),
-    meaning: 'Maximum number of job queues',
+    meaning: 'Maximum number of queues that hold jobs',
     variables: ['MMMQ_BROKER_QUEUES_MAX_QUEUES'],
   },
   'mmmq.broker.queues.max-bulk-jobs': {

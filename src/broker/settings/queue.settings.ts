@@ -14,11 +14,11 @@ export class QueueSettings {
   @Checked('mmmq.broker.queues.max-data-bytes')
   readonly maxDataBytes: number = SETTINGS['mmmq.broker.queues.max-data-bytes'].default;
 
-  /** Maximum jobs in all queues and states; the default is lowered to what fits in the heap. Default ten million. */
+  /** Maximum jobs in all queues and states. Default ten million. */
   @Checked('mmmq.broker.queues.max-jobs')
   readonly maxJobs: number = SETTINGS['mmmq.broker.queues.max-jobs'].default;
 
-  /** Maximum number of job queues. Default 10,000. */
+  /** Maximum number of queues that hold jobs. Default 10,000. */
   @Checked('mmmq.broker.queues.max-queues')
   readonly maxQueues: number = SETTINGS['mmmq.broker.queues.max-queues'].default;
 

@@ -12,6 +12,7 @@ export {
   type Stamp,
 } from './file-system.port.js';
 export { FileError, ignoreMissing } from './file.error.js';
+export { keepDirectoryOwner } from './inherited-owner.js';
 export { NodeFileSystem } from './node-file-system.js';
 export { openFileLimit } from './open-file-limit.js';
 export { MAX_IDLE_OPEN_FILES, maxIdleFilesUnder, OpenFiles } from './open-files.js';

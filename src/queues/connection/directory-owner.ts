@@ -1,8 +1,9 @@
 import type { Socket } from 'node:net';
+import { join } from 'node:path';
 import { WaitEnd, type WaitSignal } from '../../common/async/index.js';
 import { type PrivateListener, PrivateSockets } from '../../common/file-system/index.js';
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
-import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
+import { BrokerPriority, JOBS_INDEX_DIRECTORY, SharedDirectory } from '../../engines/file/index.js';
 import { clearTimeout, QueueServer, QueueStore, serveSocket, setTimeout } from '../store/index.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
 
@@ -43,7 +44,8 @@ export class DirectoryOwner {
     const { logger } = options;
     await owner.#listen();
     try {
-      owner.store = await QueueStore.open(await DirectoryQueueLog.open(directory, logger), { logger });
+      const index = { directory: join(directory.path, JOBS_INDEX_DIRECTORY) };
+      owner.store = await QueueStore.open(await DirectoryQueueLog.open(directory, logger), { logger, index });
     } catch (error) {
       await owner.#stopServing();
       throw error;

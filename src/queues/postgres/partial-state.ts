@@ -138,6 +138,7 @@ export class PartialState implements RuleState, DatabaseRules, Asker {
     return names.map((json) => this.queue(JSON.parse(json) as string));
   }
 
+  /** Only a new queue is checked, since the count visits every queue. */
   queueCountWith({ name }: QueueState, maxQueues: number): number {
     if (this.exists(name) || maxQueues >= Number.MAX_SAFE_INTEGER) return 0;
     return Number(this.ask('queue-count', name, [maxQueues]).answer.value);

@@ -1,14 +1,15 @@
 import { backoffMs, type WaitSignal } from '../../common/async/index.js';
 import {
   type AppendOptions,
+  conflictError,
   ErrorCode,
   isConflict,
-  isTrimmed,
   MmmqError,
   type QueueLog,
   type QueueLogger,
+  QUEUES_LOG,
 } from '../../core/index.js';
-import { encodeGroup, Replay, type TextCache } from './log/index.js';
+import { encodeGroup, type IndexOptions, StateKeeper, type TextCache } from './log/index.js';
 import { areTimersFake, clearTimeout, monotonicMs, setImmediate, setTimeout } from './real-timers.js';
 import { type Change, ChangeSet, type OperationContext, type StoreState, Transaction } from './state/index.js';
 
@@ -66,6 +67,8 @@ export interface GroupCommitOptions {
   readonly log: QueueLog;
   readonly texts: TextCache;
   readonly logger: QueueLogger;
+  readonly index: IndexOptions | undefined;
+  readonly heapBytes: number | undefined;
   /** Adds the last changes to a group before it is encoded. */
   seal(changeSet: ChangeSet): void;
   /** Called with each run of a call that has changed something. The change is not durable yet. */
@@ -87,12 +90,13 @@ export interface GroupCommitOptions {
  *
  * - Running: a call runs immediately, in the open group.
  * - Catching up: calls wait in the backlog while the state reads the log. A failed group begins it. It ends when the
- *   whole backlog has run.
+ *   whole backlog has run. The state then equals the log, so this is also when rows move to the index, and when a
+ *   damaged index is rebuilt.
  * - Splitting: catching up, but only part of the backlog runs in each group. A full disk begins it. A group that does
  *   not fit halves the part, and one that fits doubles it. It ends with the backlog, or when an add is stored.
  */
 export class GroupCommit {
-  #replay: Replay;
+  readonly keeper: StateKeeper;
   #open = new Group();
   #isFlushing = false;
   /** The calls that wait while the state catches up with the log. Undefined when calls run. */
@@ -100,21 +104,20 @@ export class GroupCommit {
   #held: Pending[] = [];
   #retryTimer: NodeJS.Timeout | undefined;
   #failures = 0;
+  #hasCatchUpFailed = false;
   #groupsThisTurn = 0;
   #groupBeganAtMs = 0;
+  /** Those who wait for the end of a round of saving. */
+  readonly #awaitingSave: (() => void)[] = [];
   /** While splitting: the most calls of the backlog that share a group. */
   #maxCalls: number | undefined;
 
   constructor(private readonly options: GroupCommitOptions) {
-    this.#replay = new Replay(options.log, options.logger);
+    this.keeper = new StateKeeper({ ...options, onDamage: () => this.#startFlush() });
   }
 
   get state(): StoreState {
-    return this.#replay.state;
-  }
-
-  get appliedOffset(): number {
-    return this.#replay.nextOffset;
+    return this.keeper.state;
   }
 
   /** Whether calls of workers wait for the storage. */
@@ -125,8 +128,16 @@ export class GroupCommit {
 
   /** Reads the log. @returns the offset of the last damage that may have cost changes */
   async open(): Promise<number | undefined> {
-    await this.#replay.readOn();
-    return this.#replay.lostAt;
+    await this.keeper.open();
+    return this.keeper.replay.lostAt;
+  }
+
+  /** Brings the index up to date with all that is durable now, unless the disk has no room. Never rejects. */
+  saveIndex(): Promise<void> {
+    this.keeper.beginRound();
+    if (!this.keeper.isInRound) return Promise.resolve();
+    this.#startFlush();
+    return new Promise((resolve) => this.#awaitingSave.push(resolve));
   }
 
   submit<Result>({ run, reserveTier, context, storageRetry }: Call<Result>): Promise<Result> {
@@ -158,6 +169,10 @@ export class GroupCommit {
   #run(call: Pending): void {
     if (this.#backlog === undefined) this.#runInOpenGroup(call);
     else this.#backlog.push(call);
+    this.#startFlush();
+  }
+
+  #startFlush(): void {
     if (this.#isFlushing) return;
     this.#isFlushing = true;
     void this.#flush();
@@ -190,11 +205,19 @@ export class GroupCommit {
       if (this.#backlog !== undefined && (await this.#catchUp())) this.#runBacklog();
       const group = this.#open;
       this.#open = new Group();
-      const failure = group.size > 0 ? await this.#store(group) : undefined;
+      if (this.keeper.isSaveDue) this.#backlog ??= [];
+      const failure = group.size > 0 || this.keeper.isDamaged ? await this.#store(group) : undefined;
       if (failure !== undefined) this.#fail(group, failure);
       else for (const call of group.calls) release(call);
-    } while (this.#open.calls.length > 0 || (this.#backlog?.length ?? 0) > 0);
+      if (!this.keeper.isInRound) for (const resolve of this.#awaitingSave.splice(0)) resolve();
+    } while (this.#open.calls.length > 0 || (this.#backlog?.length ?? 0) > 0 || this.#hasOwnWork);
     this.#isFlushing = false;
+    for (const resolve of this.#awaitingSave.splice(0)) resolve();
+  }
+
+  /** Without a call, the log is not read again after it has failed. */
+  get #hasOwnWork(): boolean {
+    return !this.#hasCatchUpFailed && (this.keeper.isSaveDue || this.keeper.isDamaged);
   }
 
   /** Lets the callers that were just released, and the workers that were just woken, join the group. */
@@ -210,18 +233,20 @@ export class GroupCommit {
   /** Never throws. */
   async #store(group: Group): Promise<Error | undefined> {
     const { log, texts } = this.options;
-    const replay = this.#replay;
+    const { replay } = this.keeper;
     const reserveTier = reserveTierOf(group);
     try {
       this.options.seal(group);
       const at = replay.nextOffset;
       const encoded = encodeGroup(replay.state, group.changes, replay.group + 1, at);
+      // Any result of the group may rest on a read that has failed. As after a conflict, all calls run again.
+      if (this.keeper.isDamaged) return conflictError(QUEUES_LOG);
       const { offsets, failure } = await log.appendAt(at, encoded.payloads, RESERVE_TIERS[reserveTier]);
       if (failure !== undefined && offsets.length < encoded.requiredCount) return failure;
       replay.pass(encoded, at + offsets.length);
       texts.keep(encoded.texts);
     } catch (error) {
-      return error as Error;
+      return this.keeper.isDamaged ? conflictError(QUEUES_LOG) : (error as Error);
     }
     if (this.#held.length === 0) this.#failures = 0;
     this.#relaxSplitting(reserveTier);
@@ -265,21 +290,19 @@ export class GroupCommit {
 
   /** Applies what the failed append, or another writer, has left in the log. @returns whether that worked */
   async #catchUp(): Promise<boolean> {
-    const { log, logger, onRead, onSettled } = this.options;
-    const [replay, { group }] = [this.#replay, this.#replay];
+    const [{ keeper }, { onRead, onSettled }] = [this, this.options];
+    const [replay, { group }] = [keeper.replay, keeper.replay];
     try {
-      await replay.readOn(onRead).catch(async (error: unknown) => {
-        if (!isTrimmed(error)) throw error;
-        const rebuilt = new Replay(log, logger);
-        await rebuilt.readOn();
-        this.#replay = rebuilt;
-      });
+      await keeper.catchUp(onRead);
+      await keeper.save();
+      this.#hasCatchUpFailed = false;
       return true;
     } catch (error) {
       for (const call of this.#backlog?.splice(0) ?? []) this.#rejectOrHold(call, error as Error);
+      this.#hasCatchUpFailed = true;
       return false;
     } finally {
-      if (this.#replay !== replay) onSettled('rebuilt');
+      if (keeper.replay !== replay) onSettled('rebuilt');
       else if (replay.group !== group) onSettled('followed');
     }
   }

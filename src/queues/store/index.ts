@@ -9,7 +9,7 @@ export type {
   QueueAccess,
   QueueCall,
 } from './queue-access.js';
-export { QueueStore } from './queue-store.js';
+export { QueueStore, type QueueStoreOptions } from './queue-store.js';
 export {
   afterPendingPromises,
   areTimersFake,
@@ -64,7 +64,6 @@ export {
 export {
   assertWithin,
   DEFAULT_LIMITS,
-  DEFAULT_MAX_JOBS,
   HIGHEST_LIMITS,
   type FailurePolicy,
   type GroupLimits,

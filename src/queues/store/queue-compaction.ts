@@ -1,6 +1,6 @@
 import { errorMessage, type QueueLog, type QueueLogger, QUEUES_LOG } from '../../core/index.js';
 import type { Settled } from './group-commit.js';
-import { type OldPart, OldParts, oldPartsOf, type TextCache } from './log/index.js';
+import { type OldPart, OldParts, oldPartsOf, type StateKeeper, type TextCache } from './log/index.js';
 import { clearTimeout, setTimeout } from './real-timers.js';
 import { withoutReplacedData } from './replaced-data.js';
 import {
@@ -29,9 +29,9 @@ export interface QueueCompactionOptions {
   readonly log: QueueLog;
   readonly texts: TextCache;
   readonly logger: QueueLogger;
-  state(): StoreState;
-  /** The state includes the log up to this offset. */
-  appliedOffset(): number;
+  readonly keeper: StateKeeper;
+  /** Brings the index up to date, if there is one. */
+  saveIndex(): Promise<void>;
   /** Runs an operation that may take the last of the disk. */
   run<Result>(operation: (tx: Transaction) => Result): Promise<Result>;
 }
@@ -132,7 +132,7 @@ export class QueueCompaction {
 
   /** The garbage as a multiple of what makes a pass worthwhile. */
   get #need(): number {
-    const [logBytes, { liveBytes }] = [this.options.log.usage.bytes, this.options.state()];
+    const [logBytes, { liveBytes }] = [this.options.log.usage.bytes, this.options.keeper.state];
     const clean = this.#clean;
     const atMost =
       clean === undefined ? Infinity : logBytes - clean.logBytes + Math.max(0, clean.liveBytes - liveBytes);
@@ -165,27 +165,38 @@ export class QueueCompaction {
   }
 
   async #compact(isEnough: () => boolean): Promise<void> {
-    const { log, texts, run } = this.options;
+    const { log, texts, run, keeper, saveIndex } = this.options;
+    const isStopped = (): boolean => this.#isStopped;
     this.#clean = undefined;
+    // A row that the index has lost would lose its entries in the log. After damage, the next run has a new index.
+    if (keeper.state.index !== undefined) await keeper.check(isStopped);
+    if (this.#isStopped && keeper.state.index !== undefined) return;
     const [pass, parts] = await run((tx) => {
-      // The last record holds the position of the last event, so one must remain.
-      if (tx.fullState.queues.size === 0) tx.putNote(tx.queue(STORE_QUEUE), 'log', 'end', { value: 0 });
-      this.#pass = { end: this.options.appliedOffset(), late: [], copies: new Map(), otherChanges: 0 };
+      // The last record holds the position of the last event, and identifies the index, so one must remain.
+      const { queues, index } = tx.fullState;
+      if (queues.size === 0 || index !== undefined) tx.putNote(tx.queue(STORE_QUEUE), 'log', 'end', { value: 0 });
+      this.#pass = { end: keeper.replay.nextOffset, late: [], copies: new Map(), otherChanges: 0 };
       return [this.#pass, new OldParts(tx.fullState, this.#pass.end)] as const;
     });
     const { end } = pass;
     const oldest = (): number => pass.late.reduce((min, { offset }) => Math.min(min, offset), parts.oldest);
     for (;;) {
+      if (keeper.savedOffset < oldest()) await saveIndex();
       await texts.settled();
-      if (this.#pass !== pass) return;
-      if (oldest() > log.firstOffset) await log.trim(oldest());
+      const trimTo = oldest();
+      if (this.#pass !== pass || keeper.isDamaged) return this.#compact(isEnough);
+      if (trimTo > log.firstOffset) await log.trim(trimTo);
       const freeBytes = (await log.freeBytes()) ?? Infinity;
       if (oldest() >= end && freeBytes >= AMPLE_FREE_BYTES) this.#isDiskFull = false;
-      if (oldest() >= end) break;
+      if (trimTo >= end) break;
       if (this.#isStopped || isEnough()) return;
+      // A copy brings its row into memory, which only a write of the index frees.
+      if (keeper.state.isOutOfMemory && keeper.state.index !== undefined) throw new Error('the heap has no room');
       await this.#copy(pass, [...pass.late.splice(0), ...parts.take(Math.min(STEP_MAX_BYTES, freeBytes / 8))]);
     }
-    if (pass.otherChanges === 0) this.#clean = { logBytes: log.usage.bytes, liveBytes: this.options.state().liveBytes };
+    if (pass.otherChanges === 0) this.#clean = { logBytes: log.usage.bytes, liveBytes: keeper.state.liveBytes };
+    await saveIndex();
+    await keeper.shrink(isStopped);
   }
 
   async #copy(pass: Pass, parts: readonly OldPart[]): Promise<void> {
@@ -194,7 +205,7 @@ export class QueueCompaction {
       const row = state.queues.get(part.queue)?.current(part.row);
       return row !== undefined && needs(row, part) ? row : undefined;
     };
-    const old = parts.flatMap((part) => (rowOf(this.options.state(), part) && part.text) ?? []);
+    const old = parts.flatMap((part) => (rowOf(this.options.keeper.state, part) && part.text) ?? []);
     const values = await texts.load(old);
     const loaded = new Map(old.map((text, index) => [text.offset, values[index] as Loaded]));
     const step = await run((tx) => {

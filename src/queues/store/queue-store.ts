@@ -8,7 +8,8 @@ import {
   type Settled,
   type StorageRetry,
 } from './group-commit.js';
-import { TextCache } from './log/index.js';
+import { type IndexOptions, TextCache } from './log/index.js';
+import { MemoryGuard } from './memory-guard.js';
 import { isRead, type Operation, OPERATIONS } from './operations.js';
 import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from './queue-access.js';
 import { QueueCompaction } from './queue-compaction.js';
@@ -18,7 +19,6 @@ import { Receipts } from './remote/receipts.js';
 import { RunningClock } from './running-clock.js';
 import {
   countActivity,
-  drain,
   type EventId,
   handOverLocks,
   hasEventsAfter,
@@ -40,9 +40,9 @@ import {
   type Text,
   Transaction,
 } from './state/index.js';
+import { firstStepOf, runSteps } from './stepped-calls.js';
 import { Waiters } from './waiters.js';
 
-const DRAIN_STEP_JOBS = 500;
 const MARK_WAIT_MS = 2_000;
 const READ_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** The store's own changes never exceed a limit. */
@@ -52,6 +52,10 @@ export interface QueueStoreOptions {
   readonly logger: QueueLogger;
   /** Whether time during which this process could not run counts against a lock. */
   readonly hasStrictLocks?: boolean;
+  /** Where rows go that memory should not hold. */
+  readonly index?: IndexOptions | undefined;
+  /** By default, the size of this process's heap. */
+  readonly heapBytes?: number | undefined;
   /** For a store in a thread: whether the process's workers cannot run. That time does not count against their locks. */
   readonly isHostBlocked?: (() => boolean) | undefined;
   /** The result of {@link QueueStore.handOver}, if the store has moved within its process. */
@@ -63,6 +67,7 @@ export class QueueStore implements QueueAccess {
   readonly #texts: TextCache;
   readonly #commit: GroupCommit;
   readonly #compaction: QueueCompaction;
+  readonly #memory: MemoryGuard;
   /** Measures the time during which a worker could have renewed its locks. A failing or stuck disk pauses it. */
   readonly #lockClock: RunningClock | undefined;
   /** The same for the locks of the store's own process. */
@@ -82,28 +87,34 @@ export class QueueStore implements QueueAccess {
 
   private constructor(
     private readonly log: QueueLog,
-    { logger, hasStrictLocks = false, isHostBlocked }: QueueStoreOptions,
+    { logger, hasStrictLocks = false, isHostBlocked, index, heapBytes }: QueueStoreOptions,
   ) {
     const texts = (this.#texts = new TextCache(log));
     const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
     this.#lockClock = hasStrictLocks ? undefined : new RunningClock(() => this.state.lockCount > 0, isPaused);
     this.#ownLockClock = isHostBlocked ? this.#lockClock?.alsoPausedBy(isHostBlocked) : this.#lockClock;
     this.#own = this.#contextOf({ limits: NO_LIMITS });
+    this.#memory = new MemoryGuard(logger, heapBytes);
     this.#commit = new GroupCommit({
       log,
       texts,
       logger,
+      index,
+      heapBytes,
       seal: (changeSet) => this.#seal(changeSet),
       onChange: (tx) => this.#onChange(tx),
       onRead: (change) => this.#compaction.observeRead(change),
       onSettled: (outcome) => this.#onSettled(outcome),
     });
     const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> => this.#run(operation, 'copy');
-    const appliedOffset = (): number => this.#commit.appliedOffset;
-    this.#compaction = new QueueCompaction({ log, texts, logger, state: () => this.state, appliedOffset, run });
+    const saveIndex = (): Promise<void> => this.#commit.saveIndex();
+    this.#compaction = new QueueCompaction({ log, texts, logger, keeper: this.#commit.keeper, saveIndex, run });
   }
 
-  /** Reads the log. The store owns it from now on, and closes it if this fails. */
+  /**
+   * Reads the log. The store owns it from now on, and closes it if this fails.
+   * @throws {MmmqError} QUEUE_LIMIT if the rows do not fit this process's heap
+   */
   static async open(log: QueueLog, options: QueueStoreOptions): Promise<QueueStore> {
     const store = new QueueStore(log, options);
     try {
@@ -116,6 +127,7 @@ export class QueueStore implements QueueAccess {
       await store.close();
       throw error;
     }
+    store.#memory.update(store.state);
     // On a full disk, the store still opens and can be read.
     await store.#submit({ run: () => undefined, reserveTier: 'remove', context: store.#own }).catch(() => undefined);
     const notice = suspectsNotice(store.state);
@@ -131,27 +143,30 @@ export class QueueStore implements QueueAccess {
 
   client(options: ClientOptions): QueueCall {
     const { storageRetry, mayUse } = options;
-    const context = this.#contextOf(options);
+    const [context, isWorker] = [this.#contextOf(options), storageRetry !== undefined];
     storageRetry?.signal.addEventListener('abort', () => this.#commit.retryHeld());
     return (name, queue, ...args) => {
-      if (this.#isClosed) return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
-      const [operation, given] = OPERATIONS[name] as readonly [Operation, ReserveTier];
+      const [whole, given] = OPERATIONS[name] as readonly [Operation, ReserveTier];
       // What a processor writes, such as its progress, must not wait for more space than its result.
-      const reserveTier = storageRetry !== undefined && given === 'add' ? 'work' : given;
-      const apply = (tx: Transaction): unknown => {
-        const firstChange = tx.changeSet.changes.length;
-        const result = operation(tx, tx.queue(queue), ...args);
-        if (mayUse !== undefined) assertMayUse(tx, name, firstChange, mayUse);
-        return result;
+      const reserveTier = isWorker && given === 'add' ? 'work' : given;
+      const callId = this.#isClosed ? undefined : options.callId?.();
+      const submit = (operation: Operation): Promise<unknown> => {
+        if (this.#isClosed) return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
+        const apply = (tx: Transaction): unknown => {
+          const firstChange = tx.changeSet.changes.length;
+          const result = this.#memory.run(tx, tx.queue(queue), name, operation, args, isWorker);
+          if (mayUse !== undefined) assertMayUse(tx, name, firstChange, mayUse);
+          return result;
+        };
+        const run =
+          callId === undefined || isRead(name)
+            ? apply
+            : (tx: Transaction) => this.#receipts.once(tx, queue, callId, apply);
+        const call = { run, reserveTier, context, storageRetry };
+        return reserveTier === 'remove' ? this.#remove(call) : this.#submit(call);
       };
-      const callId = options.callId?.();
-      const run =
-        callId === undefined || isRead(name)
-          ? apply
-          : (tx: Transaction) => this.#receipts.once(tx, queue, callId, apply);
-      const call = { run, reserveTier, context, storageRetry };
-      if (name === 'drain') return this.#drain(call, queue, args[0] as boolean) as Promise<never>;
-      return (reserveTier === 'remove' ? this.#remove(call) : this.#submit(call)) as Promise<never>;
+      const firstStep = firstStepOf(name, args);
+      return (firstStep === undefined ? submit(whole) : runSteps(firstStep, submit)) as Promise<never>;
     };
   }
 
@@ -207,6 +222,8 @@ export class QueueStore implements QueueAccess {
     this.#isClosed = true;
     await this.#compaction.stop();
     await this.#run(() => undefined, 'copy').catch(() => undefined);
+    await this.#commit.saveIndex();
+    this.#commit.keeper.close();
     await this.#texts.settled();
     this.#lockClock?.stop();
     this.#ownLockClock?.stop();
@@ -229,18 +246,6 @@ export class QueueStore implements QueueAccess {
       if (this.#isClosed) throw error;
       return this.#submit(call);
     });
-  }
-
-  /** A full disk may have no space for all deletions at once. */
-  async #drain(call: Call, queue: string, withDelayed: boolean): Promise<unknown> {
-    try {
-      return await this.#submit(call);
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-    }
-    const run = (tx: Transaction): boolean => drain(tx, tx.queue(queue), withDelayed, DRAIN_STEP_JOBS);
-    while ((await this.#remove({ ...call, run })) === true);
-    return false;
   }
 
   #run<Result>(run: (tx: Transaction) => Result, reserveTier: ReserveTier): Promise<Result> {
@@ -305,6 +310,7 @@ export class QueueStore implements QueueAccess {
   }
 
   #onSettled(outcome: Settled): void {
+    this.#memory.update(this.state);
     this.#compaction.onSettled(outcome);
     if (outcome !== 'undone') return;
     this.#workers.onChangeOfAll();

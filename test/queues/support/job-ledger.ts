@@ -47,7 +47,7 @@ export class Ledger {
     const wrong: string[] = [];
     const demand = (isRight: boolean, what: string): void => void (isRight || wrong.push(what));
     const readJobs = [...state.queues.values()].flatMap((queue) =>
-      [...queue.jobs.values()].map(async (job) => {
+      [...queue.jobs.inMemory.values()].map(async (job) => {
         const key = `${queue.name}:${job.key}`;
         const body = await read(job.body);
         assert(typeof body === 'string', `the body of ${key} cannot be read`);

@@ -18,10 +18,11 @@ import {
   type NewJob,
   type QueueCall,
   QueueStore,
+  type QueueStoreOptions,
   type Taker,
 } from '../../../src/queues/store/index.js';
-import { Replay } from '../../../src/queues/store/log/index.js';
-import type { StoreState } from '../../../src/queues/store/state/index.js';
+import { type IndexOptions, Replay } from '../../../src/queues/store/log/index.js';
+import { MetadataRow, type StoreState } from '../../../src/queues/store/state/index.js';
 import { fileEngine, type TestEngineOptions } from '../../support/file-engine.js';
 
 export const QUEUE = 'bull:a';
@@ -69,38 +70,47 @@ export class TestStore {
   }
 
   /** @param isHasty whether a held call is repeated once without a pause */
-  static async open(log: QueueLog, isHasty = false): Promise<TestStore> {
+  static async open(log: QueueLog, isHasty = false, options: Partial<QueueStoreOptions> = {}): Promise<TestStore> {
     const logged: string[] = [];
     const note = (message: string): void => void logged.push(message);
-    return new TestStore(await QueueStore.open(log, { logger: { warn: note, error: note } }), log, logged, isHasty);
+    return new TestStore(
+      await QueueStore.open(log, { logger: { warn: note, error: note }, ...options }),
+      log,
+      logged,
+      isHasty,
+    );
   }
 
-  static async onFiles(rootDir: string, options: TestEngineOptions): Promise<TestStore> {
+  static async onFiles(rootDir: string, options: TestEngineOptions, index?: IndexOptions): Promise<TestStore> {
     const { engine } = fileEngine(rootDir, options);
     await engine.open();
     const log = await engine.create(QUEUES_LOG).catch(async (error: unknown) => {
       await engine.close();
       throw error;
     });
-    return TestStore.open({
-      get firstOffset() {
-        return log.firstOffset;
+    return TestStore.open(
+      {
+        get firstOffset() {
+          return log.firstOffset;
+        },
+        get nextOffset() {
+          return log.nextOffset;
+        },
+        get usage() {
+          return log.usage;
+        },
+        appendAt: async (offset, payloads, appendOptions) =>
+          offset === log.nextOffset
+            ? log.append(payloads, undefined, appendOptions)
+            : { offsets: [], failure: conflictError(QUEUES_LOG) },
+        read: (offset, limits) => log.read(offset, limits),
+        trim: (offset) => log.trim(offset),
+        freeBytes: () => engine.freeBytes(),
+        close: () => engine.close(),
       },
-      get nextOffset() {
-        return log.nextOffset;
-      },
-      get usage() {
-        return log.usage;
-      },
-      appendAt: async (offset, payloads, appendOptions) =>
-        offset === log.nextOffset
-          ? log.append(payloads, undefined, appendOptions)
-          : { offsets: [], failure: conflictError(QUEUES_LOG) },
-      read: (offset, limits) => log.read(offset, limits),
-      trim: (offset) => log.trim(offset),
-      freeBytes: () => engine.freeBytes(),
-      close: () => engine.close(),
-    });
+      false,
+      { index },
+    );
   }
 
   close(): Promise<void> {
@@ -183,13 +193,20 @@ export function dump(state: StoreState): string[] {
   const stored = (key: string, value: unknown): unknown =>
     key === 'cached' || key === 'expiresAtRunningMs' ? undefined : value;
   const queues = [...state.queues.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const tablesOf = new Map(queues.map((queue) => [queue, new Set<string>()]));
+  state.forEachRow((queue, row) => {
+    if (row instanceof MetadataRow) tablesOf.get(queue).add(JSON.stringify([row.table, row.owner]));
+  });
   const rows = queues.flatMap((queue) => {
-    const tables = [...queue.tables].flatMap(([owner, byName]) => [...byName.keys()].map((name) => [name, owner]));
+    const tables = [...tablesOf.get(queue)].map((names) => JSON.parse(names));
     const lists = [
       ...Object.values(queue.lists).map((list) => list.slice()),
       ...tables.toSorted().map(([name, owner]) => queue.table(name, owner).rows.slice()),
     ];
-    return [`${queue.name} has ${queue.jobs.size}`, ...lists.flat().map((row) => JSON.stringify(row, stored))];
+    return [
+      `${queue.name} has ${queue.jobs.size} and ${queue.noteCount}`,
+      ...lists.flat().map((row) => JSON.stringify(row, stored)),
+    ];
   });
   return [...rows, [state.jobCount, state.lockCount, state.liveBytes, state.activeSuspects.size].join()];
 }

@@ -221,8 +221,8 @@ BEGIN
     WHEN 'queues' THEN
       SELECT jsonb_agg(name ORDER BY id) INTO v_answer FROM job_all_heads();
     WHEN 'queue-count' THEN
-      SELECT CASE WHEN count(*) >= v_owner::float8 THEN count(*) + 1 END INTO v_answer FROM job_all_heads()
-      WHERE h.id IS NULL;
+      SELECT CASE WHEN count(*) >= v_owner::float8 THEN count(*) + 1 END INTO v_answer FROM job_all_heads() AS other
+      WHERE h.id IS NULL AND 0 < ANY (other.counts);
     WHEN 'taken-in' THEN
       v_answer := CASE WHEN NOT EXISTS (SELECT FROM job_intake WHERE id = v_owner::bigint) THEN 'true' END;
     END CASE;

@@ -1,6 +1,9 @@
-import type { LogEntry } from '../../../core/index.js';
-import { offsetsOf, Replay } from '../log/index.js';
-import { JOB_STATES, JobRow, type JobState, type Row, STORE_QUEUE, type StoredText } from '../state/index.js';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { ErrorCode, type LogEntry, MmmqError } from '../../../core/index.js';
+import { offsetsOf, StateKeeper } from '../log/index.js';
+import { JOB_STATES, JobRow, type JobState, type Row, type StoredText, type StoreState } from '../state/index.js';
 
 const MAX_LISTED_JOBS = 1000;
 
@@ -34,9 +37,9 @@ export interface JobCensus {
 }
 
 /**
- * Replays the log as a store would, and changes nothing.
+ * Replays the log as a store would, and changes nothing. A large state gets a temporary index.
  * @param entries all of them, in order; the payloads must stay valid
- * @throws {MmmqError} CORRUPT if a newer version has written the log
+ * @throws {MmmqError} CORRUPT if a newer version has written the log; QUEUE_LIMIT if it does not fit the heap
  */
 export async function inspectJobs(
   firstOffset: number,
@@ -44,51 +47,74 @@ export async function inspectJobs(
 ): Promise<{ readonly census: JobCensus; readonly damage: JobDamage }> {
   const corrupt = new Set<number>();
   const lostChangesAt: number[] = [];
-  let next = await entries.next();
+  let [next, readTo] = [await entries.next(), 0];
   const log = {
     firstOffset,
     nextOffset: firstOffset + (next.done === true ? 0 : 1),
-    read: async (): Promise<LogEntry[]> => {
+    read: async (from: number): Promise<LogEntry[]> => {
+      // The entries can be read only once, and a state whose index has failed is replayed again.
+      if (from < readTo) throw temporaryIndexError();
       const entry = next.value as LogEntry;
+      readTo = from + 1;
       if (entry.payload === undefined) corrupt.add(entry.offset);
       next = await entries.next();
       if (next.done !== true) log.nextOffset += 1;
       return [entry];
     },
+    freeBytes: async (): Promise<undefined> => undefined,
   };
-  const onLoss = (): void => void lostChangesAt.push(replay.lostAt as number);
-  const replay: Replay = new Replay(log, { warn: () => undefined, error: onLoss });
-  await replay.readOn();
-
   const isLost = (text: StoredText): boolean =>
     offsetsOf(text).some((offset) => corrupt.has(offset) || offset < firstOffset || offset >= log.nextOffset);
-  const affected: AffectedJob[] = [];
-  const affectedQueues = new Set<string>();
-  let [jobCount, affectedCount] = [0, 0];
-  for (const queue of replay.state.queues.values()) {
-    const lostOfJobs = new Map<JobRow, Set<AffectedJob['lost'][number]>>();
-    queue.forEachRow((row) => {
-      for (const text of row.storedTexts().filter(isLost)) {
-        const job = row instanceof JobRow ? row : (queue.jobs.get(row.owner) as JobRow | undefined);
-        if (job === undefined) affectedQueues.add(queue.name);
-        else lostOfJobs.set(job, (lostOfJobs.get(job) ?? new Set()).add(partOf(row, text)));
-      }
-    });
-    jobCount += queue.jobs.size;
-    affectedCount += lostOfJobs.size;
-    for (const [{ key, state }, lost] of lostOfJobs)
-      if (affected.length < MAX_LISTED_JOBS) affected.push({ queue: queue.name, id: key, state, lost: [...lost] });
+  const temporary = await mkdtemp(join(tmpdir(), 'mmmq-jobs-')).catch(() => undefined);
+  const keeper: StateKeeper = new StateKeeper({
+    log,
+    logger: { warn: () => undefined, error: () => void lostChangesAt.push(keeper.loading?.lostAt as number) },
+    index: temporary === undefined ? undefined : { directory: join(temporary, 'index') },
+  });
+  try {
+    await keeper.open();
+    const { state } = keeper;
+    const damage = { ...damageOf(state, isLost), lostChangesAt };
+    if (keeper.isDamaged) throw temporaryIndexError();
+    const queues = state.allQueues();
+    const counts = JOB_STATES.map((name) => [name, queues.reduce((sum, { lists }) => sum + lists[name].size, 0)]);
+    return { census: { queueCount: queues.length, counts: Object.fromEntries(counts) as JobCensus['counts'] }, damage };
+  } finally {
+    keeper.close();
+    if (temporary !== undefined) await rm(temporary, { recursive: true, force: true });
   }
-  const queues = [...replay.state.queues.values()].filter(({ name }) => name !== STORE_QUEUE);
-  const counts = JOB_STATES.map((state) => [state, queues.reduce((sum, { lists }) => sum + lists[state].size, 0)]);
-  return {
-    census: { queueCount: queues.length, counts: Object.fromEntries(counts) as JobCensus['counts'] },
-    damage: { jobCount, affectedCount, affected, affectedQueues: [...affectedQueues], lostChangesAt },
-  };
+}
+
+function damageOf(state: StoreState, isLost: (text: StoredText) => boolean): Omit<JobDamage, 'lostChangesAt'> {
+  const affected = new Map<string, Omit<AffectedJob, 'lost'> & { lost: AffectedJob['lost'][number][] }>();
+  const [affectedKeys, affectedQueues] = [new Set<string>(), new Set<string>()];
+  state.forEachRow((queue, row) => {
+    for (const text of row.storedTexts().filter(isLost)) {
+      const job = row instanceof JobRow ? row : queue.jobs.get(row.owner);
+      if (job === undefined) {
+        affectedQueues.add(queue.name);
+        continue;
+      }
+      const key = JSON.stringify([queue.name, job.key]);
+      if (!affectedKeys.has(key) && affectedKeys.add(key).size <= MAX_LISTED_JOBS)
+        affected.set(key, { queue: queue.name, id: job.key, state: job.state, lost: [] });
+      const [lost, part] = [affected.get(key)?.lost, partOf(row, text)];
+      if (lost?.includes(part) === false) lost.push(part);
+    }
+  });
+  const [{ jobCount }, affectedCount] = [state, affectedKeys.size];
+  return { jobCount, affectedCount, affected: [...affected.values()], affectedQueues: [...affectedQueues] };
 }
 
 function partOf(row: Row, text: StoredText): AffectedJob['lost'][number] {
   if (!(row instanceof JobRow)) return 'details';
   if (text === row.body || text === row.details?.data) return 'data';
   return text === row.result ? 'result' : 'details';
+}
+
+function temporaryIndexError(): MmmqError {
+  return new MmmqError(
+    ErrorCode.IO,
+    `cannot use a temporary index of the jobs in ${tmpdir()}; set TMPDIR to another disk`,
+  );
 }

@@ -1,4 +1,4 @@
-import { type Row, type StoredText, type StoreState, UNWRITTEN } from '../state/index.js';
+import { type Row, type RowIndex, type StoredText, type StoreState, UNWRITTEN } from '../state/index.js';
 
 /** Parts are sorted only within such a range of offsets, when a step reaches it. */
 const BUCKET_OFFSETS = 1024;
@@ -25,8 +25,57 @@ interface Bucket {
   readonly rows: Row[];
 }
 
-/** What all rows need below `end`, oldest first. */
+/** What all rows need below `end`, oldest first. A part may come twice, or for a row that has gone. */
 export class OldParts {
+  readonly #held: HeldParts;
+  readonly #index: RowIndex | undefined;
+  /** The index's rows that need an entry before this offset have been read. */
+  #from = 0;
+  /** The parts of each of those rows that has not been taken, newest row first. */
+  #evicted: OldPart[][] = [];
+
+  constructor(
+    state: StoreState,
+    private readonly end: number,
+  ) {
+    this.#held = new HeldParts(state, end);
+    this.#index = state.index;
+  }
+
+  /** The offset of the next part, or `end`. */
+  get oldest(): number {
+    return Math.min(this.#held.oldest, this.#oldestEvicted);
+  }
+
+  /** At least one part, unless none remains. A large text is taken alone, since it may need all the free space. */
+  take(maxBytes: number): OldPart[] {
+    const taken: OldPart[] = [];
+    for (let bytes = 0; this.oldest < this.end;) {
+      // The index lists a row only once, so all its parts are taken together.
+      const isEvicted = this.#oldestEvicted < this.#held.oldest;
+      const parts = isEvicted ? (this.#evicted.at(-1) as OldPart[]) : [this.#held.next];
+      for (const { row, text } of parts) bytes += 2 * row.inlineBytes + (text?.bytes ?? 0);
+      if (bytes > maxBytes && taken.length > 0) break;
+      taken.push(...parts);
+      if (isEvicted) this.#evicted.pop();
+      else this.#held.pop();
+    }
+    return taken;
+  }
+
+  get #oldestEvicted(): number {
+    while (this.#evicted.length === 0) {
+      if (this.#index === undefined || this.#from >= this.end) return this.end;
+      const { rows, next } = this.#index.byAge(this.#from, this.end);
+      this.#evicted = rows.map(([queue, row]) => oldPartsOf(queue, row, this.end)).toReversed();
+      this.#from = next;
+    }
+    return Math.min(...(this.#evicted.at(-1) as OldPart[]).map(({ offset }) => offset));
+  }
+}
+
+/** The parts of the rows that are in memory now. */
+class HeldParts {
   /** Newest first. */
   readonly #buckets: Bucket[];
   /** The rest of the current bucket, newest first. */
@@ -38,7 +87,7 @@ export class OldParts {
   ) {
     const buckets = new Map<number, Bucket>();
     for (const queue of state.queues.values())
-      queue.forEachRow((row) => {
+      queue.forEachInMemory((row) => {
         for (const { offset } of oldPartsOf(queue.name, row, end)) {
           const index = bucketOf(offset);
           let bucket = buckets.get(index);
@@ -64,16 +113,13 @@ export class OldParts {
     return (this.#next.at(-1) as OldPart).offset;
   }
 
-  /** At least one part, unless none remains. A large text is taken alone, since it may need all the free space. */
-  take(maxBytes: number): OldPart[] {
-    const taken: OldPart[] = [];
-    for (let bytes = 0; this.oldest < this.end;) {
-      const { row, text } = this.#next.at(-1) as OldPart;
-      bytes += 2 * row.inlineBytes + (text?.bytes ?? 0);
-      if (bytes > maxBytes && taken.length > 0) break;
-      taken.push(this.#next.pop() as OldPart);
-    }
-    return taken;
+  /** Valid if {@link oldest} has just been below `end`. */
+  get next(): OldPart {
+    return this.#next.at(-1) as OldPart;
+  }
+
+  pop(): void {
+    this.#next.pop();
   }
 }
 

@@ -13,7 +13,18 @@ interface PartialGroup {
 
 /** The records of one commit group, in order. */
 type Records = readonly (readonly [payload: Buffer, header: RecordHeader])[];
-type ReadableLog = Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'read'>;
+export type ReadableLog = Pick<TopicLog, 'firstOffset' | 'nextOffset' | 'read'>;
+
+/** The end of a commit group, from which another reader can continue. */
+export interface ReaderMark {
+  readonly group: number;
+  readonly start: number;
+  /** The first copy of its last record. */
+  readonly recordOffset: number;
+  /** The offset after both copies. */
+  readonly end: number;
+  readonly lostAt?: number | undefined;
+}
 
 /** Finds the complete commit groups of a log, and the damage that may have cost some. */
 export class GroupReader {
@@ -23,6 +34,8 @@ export class GroupReader {
   group = 0;
   /** The offset of the last damage that may have cost changes. */
   lostAt: number | undefined;
+  /** The last record of the last group. */
+  lastRecord: { readonly offset: number; readonly payload: Buffer } | undefined;
   readonly #firstOffset: number;
   /** The start of the last group that was applied. */
   #appliedStart = -1;
@@ -37,29 +50,44 @@ export class GroupReader {
   constructor(
     private readonly log: ReadableLog,
     private readonly logger: QueueLogger,
+    from?: ReaderMark,
   ) {
     this.nextOffset = this.#firstOffset = log.firstOffset;
+    if (from === undefined) return;
+    [this.nextOffset, this.group, this.lostAt] = [from.recordOffset + 1, from.group, from.lostAt];
+    [this.#appliedStart, this.#appliedEnd] = [from.start, from.end];
+  }
+
+  /** Undefined until this reader has passed a group. */
+  get mark(): ReaderMark | undefined {
+    const { group, lostAt, lastRecord } = this;
+    const recordOffset = lastRecord?.offset;
+    return recordOffset === undefined
+      ? undefined
+      : { group, start: this.#appliedStart, recordOffset, end: this.#appliedEnd, lostAt };
   }
 
   /**
-   * Reads up to the end of the log.
+   * Reads up to the end of the log, unless `afterRead` returns false.
    * @throws {MmmqError} IO, which can be retried; TRIMMED, which needs a new reader; CORRUPT for an unknown format
    */
-  async readGroups(onGroup: (records: Records) => void, afterRead?: () => Promise<void>): Promise<void> {
+  async readGroups(onGroup: (records: Records) => void, afterRead?: () => Promise<boolean | void>): Promise<void> {
     const { log } = this;
     while (this.nextOffset < log.nextOffset) {
       for (const entry of await log.read(this.nextOffset, READ_LIMITS)) {
         this.#read(entry, onGroup);
         this.nextOffset += 1;
       }
-      await afterRead?.();
+      if ((await afterRead?.()) === false) return;
     }
     if (this.#corruptAt !== undefined) this.#reportLoss();
   }
 
   /** Passes a group that this process has applied and then stored, up to the offset. */
-  pass({ start }: EncodedGroup, nextOffset: number): void {
+  pass({ start, payloads, requiredCount }: EncodedGroup, nextOffset: number): void {
     this.group += 1;
+    this.lastRecord = { offset: start + requiredCount - 1, payload: payloads[requiredCount - 1] as Buffer };
+    this.#appliedEnd = nextOffset;
     this.#appliedStart = start;
     this.#partial = undefined;
     this.nextOffset = nextOffset;
@@ -88,7 +116,9 @@ export class GroupReader {
     onGroup(records);
     this.group = header.group;
     this.#appliedStart = header.start;
-    this.#appliedEnd = (records.at(-1)?.[1].offset ?? 0) + (header.count === 1 ? 2 : 3);
+    const [last, { offset: lastOffset }] = records.at(-1) as Records[number];
+    this.lastRecord = { offset: lastOffset, payload: last };
+    this.#appliedEnd = lastOffset + (header.count === 1 ? 2 : 3);
     this.#partial = this.#corruptAt = undefined;
     this.#secondCorruptAt = Infinity;
   }
@@ -117,9 +147,9 @@ export class Replay extends GroupReader {
    * Applies the log up to its end. The state must hold no change that is not in the log.
    * @param onPut sees each new version of a row before it is applied
    */
-  readOn(onPut?: (change: Change) => void): Promise<void> {
+  readOn(onPut?: (change: Change) => void, afterRead?: () => Promise<boolean>): Promise<void> {
     return this.readGroups((records) => {
       for (const record of records) applyRecord(this.state, ...record, onPut);
-    });
+    }, afterRead);
   }
 }

@@ -11,6 +11,7 @@ import {
   textOf,
   type Transaction,
 } from '../state/index.js';
+import { Unfinished } from '../stepped-calls.js';
 import { DONE, errorFrom, FAILED, type Outcome, parse, stringify, wireErrorOf } from './protocol.js';
 
 /** One note per client. Its score is the time of its last receipt, and its value the size of its receipts. */
@@ -74,6 +75,7 @@ export class Receipts {
     // A call without changes needs a receipt too. Its repeat would otherwise see the changes of the calls after it.
     try {
       const result = run(tx);
+      if (result instanceof Unfinished) return result;
       const claim = claimOf(changeSet, changeCount, eventCount);
       open.receipts.set(seq, { claim, outcome: claim === 0 ? [DONE, result] : [DONE] });
       open.hasChanges ||= changeSet.size > size;

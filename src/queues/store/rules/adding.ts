@@ -173,7 +173,7 @@ function addAgain(tx: Transaction, child: Located, link: ParentLink | undefined,
   const { queue, job } = child;
   const former = find(tx, job.details?.parent);
   if (link !== undefined && parent !== undefined) {
-    if (former !== undefined && former.job !== parent.job)
+    if (former !== undefined && (former.queue !== parent.queue || former.job.key !== parent.job.key))
       throw new RefusedError('other-parent', keyOf(link.queue, link.id));
     if (job.state === 'completed') setChild(tx, parent, child, 'processed', job.result);
     else setChild(tx, parent, child, 'pending');

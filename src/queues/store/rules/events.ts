@@ -19,6 +19,10 @@ const MAX_BYTES = 64 * 1024 * 1024;
 const BATCH_MAX_EVENTS = 500;
 const BATCH_MAX_LENGTH = 1024 * 1024;
 const READ_MAX_BATCHES = 1_000;
+const MERGED_BATCHES = 32;
+/** Events are trimmed by whole batches. */
+const MERGED_MAX_EVENTS = 200;
+const MERGED_MAX_LENGTH = 32 * 1024;
 
 /** Both parts never decrease, so an id keeps its place across restarts. */
 export type EventId = readonly [ms: number, seq: number];
@@ -94,7 +98,31 @@ export function storeEvents(tx: Transaction, events: ChangeSet['events']): void 
     trimEvents(tx, queue, metaNumber(queue, 'opts.maxLenEvents') ?? DEFAULT_MAX_EVENTS);
     for (const { last, count, text } of eventBatchesOf(records))
       tx.putNote(queue, EVENTS, String(last[1]), { score: last[0], seq: last[1], value: count, text: textOf(text) });
+    mergeBatches(tx, queue);
   }
+}
+
+/** The batches that each queue has stored since its last merge. A wrong count only moves the next merge. */
+const unmerged = new WeakMap<QueueState, number>();
+
+/** A queue that is not busy stores one batch per event or two. Their rows would take far more memory than they do. */
+function mergeBatches(tx: Transaction, queue: QueueState): void {
+  const count = (unmerged.get(queue) ?? 0) + 1;
+  unmerged.set(queue, count % MERGED_BATCHES);
+  if (count < MERGED_BATCHES) return;
+  const maxEvents = Math.min(MERGED_MAX_EVENTS, (metaNumber(queue, 'opts.maxLenEvents') ?? Infinity) / 10);
+  const batches: [MetadataRow<number>, string][] = [];
+  let [events, length] = [0, 0];
+  for (const note of queue.table<number>(EVENTS).rows.before(undefined, MERGED_BATCHES)) {
+    const text = typeof note.text === 'object' ? note.text.cached : note.text;
+    if (text === undefined || (events += note.value) > maxEvents || (length += text.length) > MERGED_MAX_LENGTH) break;
+    batches.unshift([note, text]);
+  }
+  if (batches.length < MERGED_BATCHES / 4) return;
+  const records = batches.flatMap(([note, text]) => decodeBatch(text, note));
+  const [{ key, score, seq }] = batches.at(-1) as [MetadataRow, string];
+  for (const [note] of batches) tx.delete(queue, note);
+  tx.putNote(queue, EVENTS, key, { score, seq, value: records.length, text: textOf(encodeBatch(records, score, seq)) });
 }
 
 /**

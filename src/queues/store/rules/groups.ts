@@ -97,9 +97,9 @@ export function isGroupOpen({ groups }: QueueState, job: Job): boolean {
 
 /** The first job in the order of turns that passes the test. A group that keeps its order offers only its next job. */
 export function firstInTurn({ open, limits }: GroupIndex, test: (job: Job) => boolean): Job | undefined {
-  const offerOf = ({ id, next, resumed, fresh }: JobGroup): Job | undefined => {
-    if (id !== UNGROUPED && limits.concurrency === 1) return test(next as Job) ? next : undefined;
-    return resumed?.filter(test, 1)[0] ?? fresh.filter(test, 1)[0];
+  const offerOf = (group: JobGroup): Job | undefined => {
+    if (group.id === UNGROUPED || limits.concurrency !== 1) return group.find(test);
+    return test(group.next as Job) ? group.next : undefined;
   };
   const [group] = open.filter((each) => offerOf(each) !== undefined, 1);
   return group && offerOf(group);

@@ -7,6 +7,7 @@ export {
   changeDelay,
   changePriority,
   clearLogs,
+  LOG,
   moveToWaiting,
   promote,
   retryFinished,

@@ -1,4 +1,5 @@
 import {
+  type FullQueue,
   type Job,
   JOB_STATES,
   type JobState,
@@ -9,7 +10,7 @@ import {
   type Transaction,
 } from '../state/index.js';
 import { releaseKeyOfRemoved } from './deduplication-keys.js';
-import { CHILD_STATES, childrenOf, type ChildState, type Located, dropChild, waitingParentOf } from './flows.js';
+import { CHILD_STATES, childrenOf, type ChildState, type Located, dropChild, keyOf, waitingParentOf } from './flows.js';
 import { updateTurn } from './groups.js';
 import type { Finished } from './metrics.js';
 import { eventNameOf } from './placement.js';
@@ -18,6 +19,7 @@ import { RefusedError } from './refused.error.js';
 import { isScheduled } from './scheduler-state.js';
 
 const DEFAULT_MAX_AGED = 1_000;
+const MAX_CLEARED_NOTES = 1_000;
 
 /** Deletes a job and its notes, and nothing else. */
 export function erase(tx: Transaction, queue: QueueState, job: Job): void {
@@ -54,7 +56,7 @@ export function applyKeepRule(tx: Transaction, queue: QueueState, state: Finishe
   const { age, count = -1, limit = DEFAULT_MAX_AGED } = keep;
   if (age === undefined && !(count > 0)) return;
   if (tx.database?.applyKeepRule(queue, state, { age, count, limit }, now) === true) return;
-  const maxCount = tx.database === undefined ? Infinity : DEFAULT_MAX_AGED;
+  const maxCount = tx.database === undefined && tx.fullState.index === undefined ? Infinity : DEFAULT_MAX_AGED;
   if (age !== undefined)
     for (const job of list.upTo(now - age * 1000, Math.min(limit, maxCount))) discard(tx, queue, job);
   if (count > 0) for (const job of list.slice(0, Math.min(list.size - count, maxCount))) discard(tx, queue, job);
@@ -68,13 +70,14 @@ function treeOf(
   includes: (child: Located) => boolean = () => true,
 ): Located[] {
   const tree = [root];
-  const seen = new Set([root.job]);
+  const seen = new Set([keyOf(root.queue.name, root.job.key)]);
   for (const parent of tree)
-    for (const child of childrenOf(tx, parent, states))
-      if (!seen.has(child.job) && includes(child)) {
-        tree.push(child);
-        seen.add(child.job);
-      }
+    for (const child of childrenOf(tx, parent, states)) {
+      const key = keyOf(child.queue.name, child.job.key);
+      if (seen.has(key) || !includes(child)) continue;
+      tree.push(child);
+      seen.add(key);
+    }
   return tree;
 }
 
@@ -108,12 +111,22 @@ export function removePendingChildren(tx: Transaction, queue: QueueState, id: st
   removeTree(tx, treeOf(tx, { queue, job }, ['pending'], isUnprocessed).slice(1));
 }
 
-/** @returns whether `maxCount` has left jobs behind */
-export function drain(tx: Transaction, queue: QueueState, withDelayed: boolean, maxCount: number = Infinity): boolean {
+/**
+ * @param maxSeq a job that was placed later stays
+ * @returns whether `maxCount` has left jobs behind
+ */
+export function drain(
+  tx: Transaction,
+  queue: QueueState,
+  withDelayed: boolean,
+  maxCount: number = Infinity,
+  maxSeq: number = Infinity,
+): boolean {
+  const isDrained = (job: Job): boolean => Math.abs(job.seq) <= maxSeq && !isScheduled(queue, job);
   const states: JobState[] = withDelayed ? ['waiting', 'delayed', 'prioritized'] : ['waiting', 'prioritized'];
   let left = maxCount;
   for (const state of states) {
-    const jobs = queue.lists[state].filter((each) => !isScheduled(queue, each), left);
+    const jobs = queue.lists[state].filter(isDrained, left);
     // The order decides which of their parents runs first. Redis removes the last waiting job first.
     for (const job of state === 'waiting' ? jobs.toReversed() : jobs) purge(tx, queue, job);
     left -= jobs.length;
@@ -191,7 +204,18 @@ export function obliterate(tx: Transaction, queue: QueueState, isForced: boolean
       left -= 1;
     }
   if (queue.jobs.size > 0) return false;
-  if (tx.database !== undefined) tx.database.clear(queue);
-  else for (const note of queue.notesOf(QUEUE_OWNER)) tx.delete(queue, note);
+  if (tx.database === undefined) return clearNotes(tx, tx.fullState.queue(queue.name));
+  tx.database.clear(queue);
+  return true;
+}
+
+/** The notes that have left memory go in steps, and first: the next step needs the queue's pause. */
+function clearNotes(tx: Transaction, queue: FullQueue): boolean {
+  for (const { rows, evictedCount } of queue.tables.get(QUEUE_OWNER)?.values() ?? []) {
+    if (evictedCount <= MAX_CLEARED_NOTES) continue;
+    for (const note of rows.slice(0, MAX_CLEARED_NOTES)) tx.delete(queue, note);
+    return false;
+  }
+  for (const note of queue.notesOf(QUEUE_OWNER)) tx.delete(queue, note);
   return true;
 }

@@ -121,7 +121,10 @@ function holdEnd({ suspectsTurnAt }: StoreState, now: number): number {
 export function firstSuspect(state: StoreState, now: number): { job: Job; untilMs: number } | undefined {
   const untilMs = holdEnd(state, now);
   if (now >= untilMs) return undefined;
-  const waiting = [...state.waitingSuspects].toSorted((a, b) => crashesOf(a) - crashesOf(b));
+  // The order of the set depends on how the state was loaded.
+  const waiting = [...state.waitingSuspects].toSorted(
+    (a, b) => crashesOf(a) - crashesOf(b) || Math.abs(a.seq) - Math.abs(b.seq),
+  );
   // A job with more crashes has had its turn, so the jobs that its last crash has interrupted are tried before it.
   const job = waiting.find((each) => crashesOf(each) === 2) ?? waiting[0];
   return job === undefined || crashesOf(job) === 1 ? undefined : { job, untilMs };
@@ -170,7 +173,7 @@ export function suspectsNotice(state: StoreState): string | undefined {
   const more = names.length > MAX_LOGGED_SUSPECTS ? ` and ${names.length - MAX_LOGGED_SUSPECTS} more` : '';
   return (
     'recovery of the job queues: these jobs were active in several crashes in a row, and may kill the process: ' +
-    `${names.slice(0, MAX_LOGGED_SUSPECTS).join(', ')}${more}; each runs alone in its queue, and other queues wait ` +
+    `${names.toSorted().slice(0, MAX_LOGGED_SUSPECTS).join(', ')}${more}; each runs alone in its queue, and other queues wait ` +
     `up to ${HOLD_MS / 1000} s; if deploys ended the process, close the workers before it exits`
   );
 }

@@ -23,6 +23,7 @@ export function promoteDue(tx: Transaction, queue: QueueState): void {
 function pick(state: StoreState, queue: QueueState, now: number): Job | undefined {
   const { lists, jobs, groups } = queue;
   const { waiting, prioritized } = lists;
+  if (state.isOutOfMemory) return undefined;
   if (!state.hasSuspects) return groups === undefined ? (waiting.first ?? prioritized.first) : groups.open.first?.next;
   const until = apartUntil(state, queue, now);
   if (now < until.other) return undefined;

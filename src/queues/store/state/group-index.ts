@@ -1,5 +1,5 @@
 import type { Job, MetadataRow } from './rows.js';
-import { SortedRows } from './sorted-rows.js';
+import { earlier, SortedRows } from './sorted-rows.js';
 
 /** One note, whose key is empty and whose value is the {@link GroupLimits}. */
 export const GROUP_LIMITS = 'group-limits';
@@ -39,10 +39,19 @@ export class JobGroup {
     readonly id: string,
     public turn: number | undefined,
     public startCount: number,
+    /** Only jobs without a group leave memory while they wait. `fresh` lacks them. */
+    private readonly firstEvicted?: () => Job | undefined,
   ) {}
 
   get next(): Job | undefined {
-    return this.resumed?.first ?? this.fresh.first;
+    return this.resumed?.first ?? earlier(this.fresh.first, this.firstEvicted?.());
+  }
+
+  /** @param test must treat all evicted jobs alike */
+  find(test: (job: Job) => boolean): Job | undefined {
+    const evicted = this.firstEvicted?.();
+    const fresh = earlier(this.fresh.filter(test, 1)[0], evicted !== undefined && test(evicted) ? evicted : undefined);
+    return this.resumed?.filter(test, 1)[0] ?? fresh;
   }
 }
 
@@ -58,13 +67,19 @@ export class GroupIndex {
   /** The waiting jobs that have a group. */
   waitingCount = 0;
 
-  /** @param ungrouped the jobs that are waiting already */
+  /** @param ungrouped the jobs in memory that are waiting already */
   constructor(
     private readonly noteOf: NoteOf,
     ungrouped: readonly Job[],
+    private readonly firstEvicted: () => Job | undefined,
   ) {
     this.limits = this.#storedLimits();
     for (const job of ungrouped) this.replaceJob(undefined, job);
+    this.onEvictedChange();
+  }
+
+  onEvictedChange(): void {
+    this.#refresh(this.byId.get(UNGROUPED) ?? this.#add(UNGROUPED));
   }
 
   replaceJob(previous: Job | undefined, next: Job | undefined): void {
@@ -112,7 +127,8 @@ export class GroupIndex {
   }
 
   #add(id: string): JobGroup {
-    const group = new JobGroup(id, this.noteOf(TURNS, id)?.seq, Number(this.noteOf(GROUP_WINDOWS, id)?.value ?? 0));
+    const [turn, startCount] = [this.noteOf(TURNS, id)?.seq, Number(this.noteOf(GROUP_WINDOWS, id)?.value ?? 0)];
+    const group = new JobGroup(id, turn, startCount, id === UNGROUPED ? this.firstEvicted : undefined);
     this.byId.set(id, group);
     return group;
   }

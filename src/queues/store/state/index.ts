@@ -7,7 +7,7 @@ export {
   TURNS,
   UNGROUPED,
 } from './group-index.js';
-export { assertWithin, DEFAULT_LIMITS, DEFAULT_MAX_JOBS, HIGHEST_LIMITS, type QueueLimits } from './limits.js';
+export { assertWithin, DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from './limits.js';
 export {
   type Cancellation,
   DETAIL_TEXTS,
@@ -23,6 +23,7 @@ export {
   type Lock,
   logBytesOf,
   MetadataRow,
+  numberOf,
   type ParentLink,
   type Position,
   QUEUE_OWNER,
@@ -34,7 +35,19 @@ export {
   UNWRITTEN,
 } from './rows.js';
 export type { DatabaseRules, Deferred, QueueState, RateLimit, RuleState, Taker } from './rule-state.js';
-export { FullQueue, STORE_QUEUE, StoreState } from './store-state.js';
+export { FullQueue } from './full-queue.js';
+export { HEAP_BYTES } from './heap.js';
+export {
+  type IndexChange,
+  type Listed,
+  type ListSize,
+  NOTES_OF_JOBS,
+  RESIDENT,
+  type RowIndex,
+  type SetId,
+  textOfSetId,
+} from './row-index.port.js';
+export { STORE_QUEUE, StoreState } from './store-state.js';
 export {
   type Change,
   ChangeSet,

@@ -1,16 +1,12 @@
-import { getHeapStatistics } from 'node:v8';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 
 /** Past a limit, a call is rejected and stores nothing. */
 export interface QueueLimits {
   /** The size of a job's data, result or progress, or of a log line, in bytes. Default 8 MiB, at most 128 MiB. */
   readonly maxDataBytes: number;
-  /**
-   * The number of jobs in all queues and states, at most 16 million. Default ten million, or one per 700 bytes of the
-   * heap limit if that is fewer. With `{ postgres }` the heap does not matter, and it may be any number.
-   */
+  /** The number of jobs in all queues and states. Default ten million. */
   readonly maxJobs: number;
-  /** Default 10,000. */
+  /** The number of queues that hold jobs. Default 10,000. */
   readonly maxQueues: number;
   /** The number of jobs in one bulk or flow. Default 100,000. */
   readonly maxBulkJobs: number;
@@ -20,14 +16,9 @@ export interface QueueLimits {
   readonly maxFlowDepth: number;
 }
 
-/** Twice a job's row. A store that outgrew the heap could not be opened again. */
-const HEAP_BYTES_PER_JOB = 700;
-
-export const DEFAULT_MAX_JOBS = 10_000_000;
-
 export const DEFAULT_LIMITS: QueueLimits = {
   maxDataBytes: 8 * 1024 * 1024,
-  maxJobs: Math.min(DEFAULT_MAX_JOBS, Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_JOB)),
+  maxJobs: 10_000_000,
   maxQueues: 10_000,
   maxBulkJobs: 100_000,
   maxBulkBytes: 256 * 1024 * 1024,
@@ -38,8 +29,7 @@ export const DEFAULT_LIMITS: QueueLimits = {
 export const HIGHEST_LIMITS: QueueLimits = {
   // The longest string in Node.js is twice as long, and a text is copied into others.
   maxDataBytes: 128 * 1024 * 1024,
-  // The capacity of a `Map`.
-  maxJobs: 16_000_000,
+  maxJobs: Number.MAX_SAFE_INTEGER,
   maxQueues: Number.MAX_SAFE_INTEGER,
   maxBulkJobs: Number.MAX_SAFE_INTEGER,
   maxBulkBytes: Number.MAX_SAFE_INTEGER,

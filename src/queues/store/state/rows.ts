@@ -238,6 +238,11 @@ export function logBytesOf(row: Row): number {
   return bytes;
 }
 
+/** What a note adds to its table's total. */
+export function numberOf(row: Row | undefined): number {
+  return row instanceof MetadataRow && typeof row.value === 'number' ? row.value : 0;
+}
+
 export interface Position {
   readonly score: number;
   readonly seq: number;

@@ -2,11 +2,12 @@ import type { GroupIndex } from './group-index.js';
 import type { Job, JobState, Json, KeepRule, MetadataRow, Row, RowList } from './rows.js';
 
 /*
- * What the rules may ask of a state. A directory's store holds every row in memory. On PostgreSQL, each question is a
- * query, and its answer is checked again at the commit. So a rule should ask for no more than it needs.
+ * What the rules may ask of a state. A directory's store has every row in memory or in its index. On PostgreSQL, each
+ * question is a query, and its answer is checked again at the commit.
+ * So a rule should ask for no more than it needs.
  */
 
-/** The jobs and notes of one queue. */
+/** The jobs and notes of one queue. Two reads of a row may return different objects, so compare rows by their keys. */
 export interface QueueState {
   /** Includes the prefix, as in `bull:mail`. */
   readonly name: string;
@@ -37,8 +38,8 @@ export interface RuleState {
   prune(queue: QueueState): void;
   /** Some of them may be empty. */
   allQueues(): QueueState[];
-  /** The number of queues once this one has a row, or 0 if that adds none or stays within `maxQueues`. */
-  queueCountWith(queue: QueueState, maxQueues: number): number;
+  /** The number of queues with jobs once this one has a new row, or 0 if that adds none or stays within `maxQueues`. */
+  queueCountWith(queue: QueueState, maxQueues: number, row: Row): number;
   /** An event id after every event of the queue so far, and before every later one. */
   positionOf(queue: QueueState): readonly [ms: number, seq: number];
   /** @param previous the present version of the row, if any */

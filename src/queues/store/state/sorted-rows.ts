@@ -2,8 +2,12 @@ import type { Position, RowList } from './rows.js';
 
 const CHUNK_MAX_ROWS = 128;
 
-function isBefore(a: Position, b: Position): boolean {
+export function isBefore(a: Position, b: Position): boolean {
   return a.score < b.score || (a.score === b.score && a.seq < b.seq);
+}
+
+export function earlier<Item extends Position>(a: Item | undefined, b: Item | undefined): Item | undefined {
+  return a === undefined || (b !== undefined && isBefore(b, a)) ? b : a;
 }
 
 /** The index of the first item that is not before the position. */

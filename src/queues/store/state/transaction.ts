@@ -110,8 +110,12 @@ export class Transaction {
     // It could be neither sorted nor stored as JSON.
     if (!Number.isFinite(row.score)) throw new InvalidValueError('a time or priority', row.score, 'must be finite');
     const { limits } = this;
-    assertWithin(limits, 'maxQueues', this.state.queueCountWith(queue, limits.maxQueues), 'the number of queues');
-    this.#replace(queue, queue.current(row), row);
+    const previous = queue.current(row);
+    if (previous === undefined) {
+      const count = this.state.queueCountWith(queue, limits.maxQueues, row);
+      assertWithin(limits, 'maxQueues', count, 'the number of queues with jobs');
+    }
+    this.#replace(queue, previous, row);
   }
 
   /** Does nothing if the row is gone. */

@@ -1,0 +1,75 @@
+import { closeSync, existsSync, mkdirSync, openSync, rmSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { keepDirectoryOwner } from '../../../common/file-system/index.js';
+
+const FILE_NAME = 'index.db';
+const CACHE_KIB = 16 * 1024;
+
+type Value = string | number;
+
+/** The part of `node:sqlite` that the index uses. The types of Node 20 lack the module. */
+export interface Statement {
+  get(...values: Value[]): unknown;
+  all(...values: Value[]): unknown[];
+  iterate(...values: Value[]): Iterable<unknown>;
+  run(...values: Value[]): unknown;
+}
+
+export interface Database {
+  exec(sql: string): void;
+  prepare(sql: string): Statement;
+  close(): void;
+}
+
+type Sqlite = { readonly DatabaseSync: new (path: string) => Database };
+
+/** Some versions of Node warn that the module is experimental. An application could do nothing about that. */
+function loadSqlite(): Sqlite | undefined {
+  const { emitWarning } = process;
+  process.emitWarning = (): void => undefined;
+  try {
+    return (process.getBuiltinModule as ((id: string) => unknown) | undefined)?.('node:sqlite') as Sqlite | undefined;
+  } finally {
+    process.emitWarning = emitWarning;
+  }
+}
+
+export function hasSqlite(): boolean {
+  return loadSqlite() !== undefined;
+}
+
+export function indexFileExists(directory: string): boolean {
+  return existsSync(join(directory, FILE_NAME));
+}
+
+export function removeIndexFile(directory: string): void {
+  rmSync(directory, { recursive: true, force: true });
+}
+
+/** Creates the directory and the file if needed, but not the data directory: that may have been removed. */
+export function openIndexFile(directory: string): Database {
+  const path = join(directory, FILE_NAME);
+  const isNew = !existsSync(path);
+  if (isNew) {
+    // As open as the data directory, but never to all users. SQLite gives its WAL the file's mode and owner.
+    const mode = statSync(dirname(directory)).mode & 0o770;
+    removeIndexFile(directory);
+    mkdirSync(directory, { mode });
+    keepDirectoryOwner(directory);
+    closeSync(openSync(path, 'wx', mode & 0o660));
+    keepDirectoryOwner(path);
+  }
+  const database = new (loadSqlite() as Sqlite).DatabaseSync(path);
+  try {
+    // The exclusive mode comes first, so that the WAL needs no shared memory.
+    database.exec('PRAGMA locking_mode = EXCLUSIVE');
+    if (isNew) database.exec('PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL');
+    // A power failure may take back the last transactions, which the log has too.
+    database.exec(`PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON; PRAGMA cache_size = -${CACHE_KIB};
+      PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON; PRAGMA journal_size_limit = ${16 * 1024 * 1024}`);
+    return database;
+  } catch (error) {
+    database.close();
+    throw error;
+  }
+}

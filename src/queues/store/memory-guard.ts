@@ -1,0 +1,90 @@
+import { ErrorCode, MmmqError, type QueueLogger } from '../../core/index.js';
+import { hasSqlite } from './log/index.js';
+import { type Operation, type OperationName, OPERATIONS } from './operations.js';
+import { LOG } from './rules/index.js';
+import { HEAP_BYTES, type QueueState, type StoreState, type Transaction } from './state/index.js';
+
+/**
+ * The shares of the heap at which the rows get each answer. A job grows when it runs, so the jobs that were accepted
+ * need room beyond the limit for adds. The last share is below the one at which a store is not opened.
+ */
+const SHARES = { warn: 0.4, refuseAdds: 0.5, dropLogLines: 0.58, stopTakes: 0.66 } as const;
+type Level = keyof typeof SHARES;
+/** A warning comes again only after the rows have shrunk to this part of its level. */
+const REARM = 0.9;
+
+const EFFECTS: Record<Level, string> = {
+  warn: `adds will be refused at ${SHARES.refuseAdds * 100}%`,
+  refuseAdds: 'adds are refused',
+  dropLogLines: 'adds are refused, and the lines of job.log() are dropped',
+  stopTakes: 'adds are refused, and no job starts',
+};
+
+/** Keeps the rows in memory from filling the heap. They live in the application's own process. */
+export class MemoryGuard {
+  readonly #reported = new Set<Level>();
+
+  constructor(
+    private readonly logger: QueueLogger,
+    private readonly heapBytes: number = HEAP_BYTES,
+  ) {}
+
+  /**
+   * Runs a client's operation, unless the heap has no room for it.
+   * @param isWorker what a processor writes is not refused, because that would fail its job
+   */
+  run(
+    tx: Transaction,
+    queue: QueueState,
+    name: OperationName,
+    operation: Operation,
+    args: readonly unknown[],
+    isWorker: boolean,
+  ): unknown {
+    const state = tx.fullState;
+    const before = state.heapBytes;
+    if (name === 'addLog' && isWorker && this.#exceeds(before, 'dropLogLines'))
+      return queue.table(LOG, args[0] as string).rows.size;
+    // BullMQ creates a queue with `setMeta`.
+    const isAdding = name === 'setMeta' ? queue.isEmpty : OPERATIONS[name][1] === 'add' && !isWorker;
+    const result = operation(tx, queue, ...args);
+    if (!isAdding || state.heapBytes <= before || !this.#exceeds(state.heapBytes, 'refuseAdds')) return result;
+    throw new MmmqError(
+      ErrorCode.QUEUE_LIMIT,
+      `the job queues would take more than ${SHARES.refuseAdds * 100}% of ${this.#heap}, so nothing was stored; ${remedy()}`,
+    );
+  }
+
+  /** Call when the size of the state has changed. */
+  update(state: StoreState): void {
+    const { heapBytes } = state;
+    state.isOutOfMemory = this.#exceeds(heapBytes, 'stopTakes');
+    if (this.#reported.size === 0 && !this.#exceeds(heapBytes, 'warn')) return;
+    let reached: Level | undefined;
+    for (const level of Object.keys(SHARES) as Level[]) {
+      if (!this.#exceeds(heapBytes / REARM, level)) this.#reported.delete(level);
+      else if (this.#exceeds(heapBytes, level) && !this.#reported.has(level)) this.#reported.add((reached = level));
+    }
+    if (reached === undefined) return;
+    const share = Math.round((100 * heapBytes) / this.heapBytes);
+    this.logger.warn(
+      `the job queues take ${share}% of ${this.#heap}, with ${state.jobCount} jobs; ${EFFECTS[reached]}; ${remedy()}`,
+    );
+  }
+
+  get #heap(): string {
+    return `the heap of ${Math.round(this.heapBytes / 1024 / 1024)} MB of the process that holds them`;
+  }
+
+  #exceeds(bytes: number, level: Level): boolean {
+    return bytes > SHARES[level] * this.heapBytes;
+  }
+}
+
+function remedy(): string {
+  const onDisk = hasSqlite() ? '' : ', or use Node 24, which keeps most jobs of a directory on disk';
+  return (
+    'remove finished jobs with queue.clean() and the option removeOnComplete, remove unused queues with ' +
+    `queue.obliterate(), or raise that process's --max-old-space-size${onDisk}`
+  );
+}

@@ -1,0 +1,128 @@
+import { GroupIndex } from './group-index.js';
+import { type RowIndex, textOfSetId } from './row-index.port.js';
+import { JobSet, Table } from './row-set.js';
+import { type Job, JobRow, type Json, type MetadataRow, QUEUE_OWNER, type Row } from './rows.js';
+import type { QueueState } from './rule-state.js';
+import { assertReadable } from './tiered-rows.js';
+
+/** Counting a job's larger table in the index again would take too long. */
+const MAX_RECOUNTED_ROWS = 1_000;
+const NO_TABLE = new Table({ name: '', index: undefined }, QUEUE_OWNER, '');
+
+/** What all queues of a state share. */
+export interface QueueHome {
+  readonly index: RowIndex | undefined;
+  tableCount: number;
+}
+
+/** All rows of one queue, in memory or in the index. Only its `StoreState` changes them. */
+export class FullQueue implements QueueState {
+  readonly jobs: JobSet = new JobSet(this);
+  readonly lists: JobSet['byState'] = this.jobs.byState;
+  /** By owner, then by name. It lacks the small tables of jobs that are wholly in the index. */
+  readonly tables = new Map<string, Map<string, Table>>();
+  groups: GroupIndex | undefined = undefined;
+  noteCount = 0;
+  evictedNotesOfJobs = 0;
+
+  constructor(
+    readonly name: string,
+    private readonly home: QueueHome,
+  ) {}
+
+  get index(): RowIndex | undefined {
+    return this.home.index;
+  }
+
+  get isEmpty(): boolean {
+    return this.jobs.size === 0 && this.noteCount === 0;
+  }
+
+  table<Value extends Json = Json>(name: string, owner: string = QUEUE_OWNER): Table<Value> {
+    return (this.tables.get(owner)?.get(name) ?? this.#evictedTable(name, owner) ?? NO_TABLE) as Table<Value>;
+  }
+
+  note<Value extends Json = Json>(
+    table: string,
+    key: string,
+    owner: string = QUEUE_OWNER,
+  ): MetadataRow<Value> | undefined {
+    const held = this.tables.get(owner)?.get(table);
+    if (held !== undefined || !this.#mayHaveEvicted(owner)) return held?.get(key) as MetadataRow<Value> | undefined;
+    return this.index?.get(textOfSetId([this.name, owner, table]), key) as MetadataRow<Value> | undefined;
+  }
+
+  notesOf(owner: string): MetadataRow[] {
+    const tables = this.tables.get(owner);
+    const notes = tables === undefined ? [] : [...tables.values()].flatMap((table) => table.rows.slice());
+    if (!this.#mayHaveEvicted(owner)) return notes;
+    for (const note of (this.index as RowIndex).notesOf(this.name, owner) as Iterable<MetadataRow>)
+      if (tables?.has(note.table) !== true) assertReadable(notes.push(note));
+    return notes;
+  }
+
+  current(row: Row): Row | undefined {
+    return row instanceof JobRow ? this.jobs.get(row.key) : this.note(row.table, row.key, row.owner);
+  }
+
+  /** Whether a row that the index has is the present version, and not in memory too. */
+  isEvicted(row: Row): boolean {
+    const set = row instanceof JobRow ? this.jobs : this.tables.get(row.owner)?.get(row.table);
+    if (set === undefined) return this.#mayHaveEvicted((row as MetadataRow).owner);
+    return set.evictedCount > 0 && !set.inMemory.has(row.key) && set.unsaved?.has(row.key) !== true;
+  }
+
+  forEachInMemory(visit: (row: Row) => void): void {
+    for (const job of this.jobs.inMemory.values()) visit(job);
+    for (const tables of this.tables.values())
+      for (const table of tables.values()) for (const note of table.inMemory.values()) visit(note);
+  }
+
+  /** Creates the table if needed. Call {@link release} after the change. */
+  tableToChange(name: string, owner: string): Table {
+    let tables = this.tables.get(owner);
+    if (tables === undefined) this.tables.set(owner, (tables = new Map()));
+    let table = tables.get(name);
+    if (table !== undefined) return table;
+    tables.set(name, (table = this.#evictedTable(name, owner) ?? new Table(this, owner, name)));
+    this.home.tableCount += 1;
+    return table;
+  }
+
+  /** Drops a table from memory unless it knows something that the index does not. */
+  release(table: Table): void {
+    const { owner, name } = table;
+    if (table.inMemory.size > 0 || table.unsaved !== undefined) return;
+    if (table.size > (owner === QUEUE_OWNER ? 0 : MAX_RECOUNTED_ROWS)) return;
+    const tables = this.tables.get(owner) as Map<string, Table>;
+    tables.delete(name);
+    if (tables.size === 0) this.tables.delete(owner);
+    this.home.tableCount -= 1;
+  }
+
+  /** Call before the queue's first job with a group is put. */
+  indexGroups(): void {
+    const { jobs } = this;
+    const ready = (['waiting', 'prioritized'] as const).flatMap((state) =>
+      jobs.held(jobs.listOf({ state } as Job)).slice(),
+    );
+    this.groups = new GroupIndex(
+      (table, key) => this.note(table, key),
+      ready,
+      () => jobs.firstEvictedReady,
+    );
+  }
+
+  #mayHaveEvicted(owner: string): boolean {
+    return this.evictedNotesOfJobs > 0 && owner !== QUEUE_OWNER;
+  }
+
+  #evictedTable(name: string, owner: string): Table | undefined {
+    if (!this.#mayHaveEvicted(owner)) return undefined;
+    const size = (this.index as RowIndex).sizeOfTable(textOfSetId([this.name, owner, name]));
+    if (size === 0) return undefined;
+    const table = new Table(this, owner, name);
+    table.addEvicted(0, size);
+    return table;
+  }
+}

@@ -1,0 +1,62 @@
+import type { Position, Row } from './rows.js';
+
+/** The list of the rows that stay in memory although the index has them. No query of a list returns them. */
+export const RESIDENT = -1;
+/** Stands for all notes of a queue's jobs in a {@link ListSize}. */
+export const NOTES_OF_JOBS = -2;
+
+/** The jobs of a queue, or one of its tables. */
+export type SetId = readonly [queue: string] | readonly [queue: string, owner: string, table: string];
+
+/** Written parts begin with a quote and end at the next, so an owner's id is a prefix of only its own tables' ids. */
+export function textOfSetId(id: readonly string[]): string {
+  let text = '';
+  for (const part of id) text += JSON.stringify(part);
+  return text;
+}
+
+/** A version of a row, and the list that has it: a job's state as a number, 0 for a note, or {@link RESIDENT}. */
+export interface Listed {
+  readonly row: Row;
+  readonly list: number;
+}
+
+/** Replaces the version that the index has. At least one is set. */
+export interface IndexChange {
+  readonly set: SetId;
+  readonly stored: Listed | undefined;
+  readonly next: Listed | undefined;
+}
+
+/** What the index holds of a list. */
+export interface ListSize {
+  readonly set: SetId;
+  readonly list: number;
+  size: number;
+  /** The sum of the values that are numbers. */
+  total: number;
+  logBytes: number;
+}
+
+/**
+ * Reads the rows that have left memory. No read throws, because it may be part of an undo. A read that fails returns
+ * nothing and sets `damage`. All that was derived from the state since must then be dropped.
+ */
+export interface RowIndex {
+  readonly damage: string | undefined;
+  reportDamage(damage: string): void;
+  get(set: string, key: string): Row | undefined;
+  /** The rows of a list from a position on, including it. */
+  scan(set: string, list: number, from: Position, isAscending: boolean): Iterable<Row>;
+  /** The row that this many precede in the given direction. */
+  at(set: string, list: number, count: number, isAscending: boolean): Row | undefined;
+  countBefore(set: string, list: number, position: Position): number;
+  /** The notes in all tables of an owner, except resident ones. */
+  notesOf(queue: string, owner: string): Iterable<Row>;
+  sizeOfTable(set: string): number;
+  /**
+   * The next rows by the oldest log entry that each needs, with all that need the same as the last.
+   * @returns no rows if none needs an entry from `from` up to, but not including, `end`
+   */
+  byAge(from: number, end: number): { readonly rows: (readonly [queue: string, row: Row])[]; readonly next: number };
+}
