@@ -50,7 +50,7 @@ async function withEngine<T>(rootDir: string, work: (engine: FileEngine) => Prom
 describe('backup of a stopped broker', () => {
   beforeEach(() => createDataDirectory(source));
 
-  it('copies every topic with its permissions, shows its progress and changes nothing', async () => {
+  it('copies every topic closed to other users, shows its progress and changes nothing', async () => {
     await withEngine(source, async (engine) => {
       const { checkpoints } = await engine.create(TOPIC);
       await checkpoints.commit('mailer', { nextOffset: 1, state: Buffer.from('state') });
@@ -64,7 +64,7 @@ describe('backup of a stopped broker', () => {
     expect(JSON.parse(output)).toMatchObject({ source, rootDir: target, topics: [{ topic: TOPIC, messages: 5 }] });
     expect(progress.parts).toEqual(['85 of 85 bytes', '85 of 85 bytes']);
     expect(await snapshot(source)).toEqual(before);
-    expect(await snapshot(target)).toEqual({ ...before, '.mmmq.lock': '' });
+    expect(await snapshot(target)).toEqual({ ...before, '.mmmq.lock': '', '.mmmq.extents': expect.any(String) });
     expect((await stat(target)).mode & 0o777).toBe(0o700);
     expect((await stat(join(target, mmm(LAST)))).mode & 0o777).toBe(0o600);
   });
@@ -144,7 +144,7 @@ it('a power failure at any step of a backup leaves a target that is empty, marke
       (image) => copyOf(image.state),
     );
   const whole = copyOf(disk.state);
-  expect(whole).toHaveLength(7);
+  expect(whole).toHaveLength(8);
   for (const copy of imagesOf(disk.state)) expect(copy).toEqual(whole);
   const unmarked = states
     .flatMap(imagesOf)

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { SYNCED_FILE_NAME, syncedLine } from '../../src/engines/file/recovery/index.js';
+import { EXTENTS_FILE_NAME, SYNCED_FILE_NAME, syncedLine } from '../../src/engines/file/recovery/index.js';
 import { parseSegmentName } from '../../src/engines/file/segment/index.js';
 
 /*
@@ -262,6 +262,19 @@ export function withoutPendingOf(state: DiskState, path: string): DiskState {
   return pending.length === state.pending.length ? state : { ...state, pending };
 }
 
+/** Returns the state with the file's pending changes made durable. */
+export function withPendingKept(state: DiskState, path: string): DiskState {
+  const rest = withoutPendingOf(state, path);
+  if (rest === state) return state;
+  const kept = state.pending.filter((change) => !rest.pending.includes(change));
+  const inodes = new Map(state.inodes);
+  for (const id of new Set(kept.map(({ inode }) => inode))) {
+    const changes = kept.filter(({ inode }) => inode === id);
+    inodes.set(id, settled(inodes.get(id) as Inode, changes));
+  }
+  return { ...rest, inodes };
+}
+
 function findInode(state: DiskState, path: string): number | undefined {
   let inode: number | undefined = ROOT_INODE;
   for (const name of path.split('/'))
@@ -324,7 +337,7 @@ function syncedTopics(state: DiskState, rootDir: number): string {
  * @param lock a file name to ignore
  */
 export function fingerprint(state: DiskState, lock: string): string {
-  const ignored: ReadonlySet<string> = new Set([lock, SYNCED_FILE_NAME]);
+  const ignored: ReadonlySet<string> = new Set([lock, SYNCED_FILE_NAME, EXTENTS_FILE_NAME]);
   let synced = '';
   // Inodes are numbered in traversal order, so their creation order does not matter.
   const numbers = new Map<number, number>();

@@ -1,7 +1,7 @@
-import { SYNCED_FILE_NAME } from '../../src/engines/file/recovery/index.js';
+import { EXTENTS_FILE_NAME, SYNCED_FILE_NAME } from '../../src/engines/file/recovery/index.js';
 import { ErrorCode, isDeadLetterTopic, MmmqError } from '../../src/core/index.js';
 import { crashImages, type CrashImageOptions } from './crash-images.js';
-import { fingerprint, hasDroppedData, powerCut, withoutPendingOf, type DiskState } from './disk-state.js';
+import { fingerprint, hasDroppedData, powerCut, withoutPendingOf, withPendingKept, type DiskState } from './disk-state.js';
 import { Oracle, Violation } from './oracle.js';
 import { below, seededRandom, type Random } from './seeded-random.js';
 import { ROOT_DIR, SimulatedBroker, SimulatedClock } from './simulated-broker.js';
@@ -76,6 +76,7 @@ const MAX_VIOLATIONS = 10;
 const LOCK_FILE_NAME = '.mmmq.lock';
 const LOCK_FILE = `${ROOT_DIR}/${LOCK_FILE_NAME}`;
 const SYNCED_FILE = `${ROOT_DIR}/${SYNCED_FILE_NAME}`;
+const EXTENTS_FILE = `${ROOT_DIR}/${EXTENTS_FILE_NAME}`;
 
 export class Sweep {
   readonly report: SweepReport = { images: 0, repeats: 0, errors: 0, violations: [] };
@@ -349,11 +350,13 @@ export class Sweep {
         broker.clock,
         broker.open().then(() => (served = disk.state)),
       );
-      return served;
     } catch (error) {
       const isUnchanged = sameFiles(withoutOwnFiles(this.newDisk(before)), withoutOwnFiles(disk));
       throw new Violation(`startup failed${isUnchanged ? '' : ' and changed files'}: ${String(error)}`);
     }
+    const alarm = broker.log.find((line) => line.includes('incomplete copy'));
+    if (alarm !== undefined) throw new Violation(`a crash looks like an incomplete copy: ${alarm}`);
+    return served;
   }
 
   private async verify(broker: SimulatedBroker, disk: SimulatedDisk): Promise<void> {
@@ -551,9 +554,12 @@ function faultsOf(calls: readonly Call[]): PossibleFault[] {
   });
 }
 
-/** Drops the pending changes of files that are irrelevant after a power cut, so they produce no images. */
+/**
+ * Drops the pending changes of files that are irrelevant after a power cut, so they produce no images. The logs'
+ * extents are kept, because only a line that is ahead of its log can do harm.
+ */
 function withoutOwnPending(state: DiskState): DiskState {
-  return withoutPendingOf(withoutPendingOf(state, LOCK_FILE), SYNCED_FILE);
+  return withPendingKept(withoutPendingOf(withoutPendingOf(state, LOCK_FILE), SYNCED_FILE), EXTENTS_FILE);
 }
 
 /** Whether a process can see data that a power cut could lose. */
@@ -565,6 +571,7 @@ function withoutOwnFiles(disk: SimulatedDisk): Map<string, Buffer> {
   const files = disk.files();
   files.delete(LOCK_FILE);
   files.delete(SYNCED_FILE);
+  files.delete(EXTENTS_FILE);
   return files;
 }
 

@@ -33,6 +33,7 @@ describe('golden data directory', () => {
     expect(log.filter((line) => line.startsWith('warn'))).toEqual([]);
     const after = await snapshot(rootDir);
     delete after['.mmmq.lock'];
+    delete after['.mmmq.extents'];
     expect(after).toEqual(before);
   });
 
@@ -53,6 +54,7 @@ describe('golden data directory', () => {
     await engine.close();
     const written = await snapshot(rootDir);
     delete written['.mmmq.lock'];
+    delete written['.mmmq.extents'];
     expect(written).toEqual(await snapshot(join(GOLDEN, 'data')));
   });
 });

@@ -351,7 +351,9 @@ export const DAMAGES: readonly Damage[] = [
   },
 ];
 
+/** Leaves the directory as it was before its last segment was created. */
 export async function removeLast(dir: string): Promise<void> {
   await rm(join(dir, mmm(LAST)));
   await rm(join(dir, idx(LAST)));
+  await rm(join(dir, '.mmmq.extents'));
 }

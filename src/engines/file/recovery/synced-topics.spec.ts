@@ -472,7 +472,7 @@ describeStamped('syncing at startup', () => {
   it('removes the lines of deleted topics', async () => {
     const rootDir = await dataDirectory();
     await rm(join(rootDir, 'a'), { recursive: true });
-    expect(await syncsOfStart(rootDir)).toEqual([]);
+    expect(await syncsOfStart(rootDir)).toEqual(['.mmmq.extents']);
     expect(await readFile(join(rootDir, '.mmmq.synced'), 'latin1')).toMatch(/^b \S{27} \S{27}\n$/);
   });
 });

@@ -101,6 +101,7 @@ describe('a segment chain', () => {
       `sync ${mmm(1)}`,
       `write ${idx(1)}`,
       `sync ${idx(1)}`,
+      'write .mmmq.extents',
     ]);
     await engine.close();
   });
