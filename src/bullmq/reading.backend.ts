@@ -1,7 +1,8 @@
 import type { DependenciesOpts, IQueueBackend, JobJson, JobState, JobType } from 'bullmq';
-import type { ChildState } from '../queues/store/index.js';
+import type { ChildPage, ChildState, ListName } from '../queues/store/index.js';
 import { BaseBackend } from './base.backend.js';
 import { jobJsonOf, listNameOf, schedulerFieldsOf } from './conversions.js';
+import { boundsOf, readInPages, wholeOrInParts } from './paged-reads.js';
 
 type ResultOf<Method extends 'getDependencies' | 'paginate'> = Awaited<ReturnType<IQueueBackend[Method]>>;
 
@@ -51,7 +52,13 @@ export abstract class ReadingBackend extends BaseBackend {
   }
 
   getJobLogs(jobId: string, start: number, end: number, asc: boolean): Promise<{ logs: string[]; count: number }> {
-    return this.call('getLogs', this.qualifiedName, String(jobId), Number(start), Number(end), asc);
+    const read = (first: number, last: number): Promise<{ logs: string[]; count: number }> =>
+      this.call('getLogs', this.qualifiedName, String(jobId), first, last, asc);
+    return wholeOrInParts(read(Number(start), Number(end)), async () => {
+      const { count } = await read(1, 0);
+      const bounds = boundsOf(Number(start), Number(end), count);
+      return { logs: await readInPages(bounds, async (from, to) => (await read(from, to - 1)).logs), count };
+    });
   }
 
   getRateLimitTtl(maxJobs?: number): Promise<number> {
@@ -68,7 +75,7 @@ export abstract class ReadingBackend extends BaseBackend {
 
   async getRanges(types: JobType[], start: number = 0, end: number = 1, asc: boolean = false): Promise<[string][]> {
     const names = types.map(listNameOf);
-    const lists = await this.call('listIds', this.qualifiedName, names, Number(start), Number(end), asc);
+    const lists = await this.#listIds(names, Number(start), Number(end), asc);
     // BullMQ reverses the ascending ranges of the states that are lists on Redis. It finds them by their index among
     // the types that it knows.
     const known = names.filter((name) => name !== 'none');
@@ -151,14 +158,7 @@ export abstract class ReadingBackend extends BaseBackend {
     const parts = (paged.length > 0 ? paged : CHILD_TYPES).map(async (type) => {
       const { cursor = 0, count = paged.length > 0 ? DEFAULT_PAGE_SIZE : undefined } = opts[type] ?? {};
       const to = count === undefined ? undefined : cursor + count;
-      const { total, children } = await this.call(
-        'listChildren',
-        this.qualifiedName,
-        jobId,
-        CHILD_STATES[type],
-        cursor,
-        to,
-      );
+      const { total, children } = await this.#listChildren(jobId, CHILD_STATES[type], cursor, to);
       const valueOf = (text: string | undefined): unknown => (type === 'processed' ? JSON.parse(text ?? 'null') : text);
       const value =
         type === 'unprocessed' || type === 'failed'
@@ -178,7 +178,7 @@ export abstract class ReadingBackend extends BaseBackend {
     const id = key.slice(this.qualifiedName.length + 1, typeAt);
     const state = key.slice(typeAt + 1) === 'processed' ? 'processed' : 'pending';
     const to = opts.end < 0 ? undefined : opts.end + 1;
-    const { total, children } = await this.call('listChildren', this.qualifiedName, id, state, opts.start, to);
+    const { total, children } = await this.#listChildren(id, state, opts.start, to);
     const fetched =
       opts.fetchJobs === true ? children.map((child) => this.call('getJobs', child.queue, [child.id])) : [];
     return {
@@ -191,8 +191,31 @@ export abstract class ReadingBackend extends BaseBackend {
     };
   }
 
+  #listIds(names: readonly ListName[], start: number, end: number, asc: boolean): Promise<string[][]> {
+    const queue = this.qualifiedName;
+    return wholeOrInParts(this.call('listIds', queue, names, start, end, asc), async () => {
+      const sizes = await this.call('count', queue, names);
+      const lists = names.map((name, index) =>
+        readInPages(boundsOf(start, end, sizes[index] ?? 0), async (from, to) =>
+          (await this.call('listIds', queue, [name], from, to - 1, asc)).flat(),
+        ),
+      );
+      return Promise.all(lists);
+    });
+  }
+
+  #listChildren(jobId: string, state: ChildState, start: number = 0, end?: number): Promise<ChildPage> {
+    const read = (from: number, to: number | undefined): Promise<ChildPage> =>
+      this.call('listChildren', this.qualifiedName, jobId, state, from, to);
+    return wholeOrInParts(read(start, end), async () => {
+      const { total } = await read(0, 0);
+      const bounds = [Math.max(0, start), Math.min(total, end ?? total)] as const;
+      return { total, children: await readInPages(bounds, async (from, to) => (await read(from, to)).children) };
+    });
+  }
+
   async #textsOfChildren(jobId: string, state: ChildState): Promise<Record<string, string>> {
-    const { children } = await this.call('listChildren', this.qualifiedName, jobId, state);
+    const { children } = await this.#listChildren(jobId, state);
     return Object.fromEntries(children.map(({ key, text = 'null' }) => [key, text]));
   }
 }

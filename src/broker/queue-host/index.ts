@@ -1,1 +1,2 @@
-export { QueueHost, QueueHostModule } from './queue-host.js';
+export { holdUntilSent } from './hold-until-sent.js';
+export { QueueHost, QueueHostModule, type StoreCode } from './queue-host.js';

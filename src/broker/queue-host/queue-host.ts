@@ -8,6 +8,8 @@ import type { QueueAccess, QueueLimits } from '../../queues/store/index.js';
 import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA } from '../settings/index.js';
 import { SharingFileEngine } from '../storage/index.js';
 
+export type StoreCode = typeof import('../../queues/store/index.js');
+
 interface Joined {
   readonly connection: SharedConnection;
   readonly client: Client;
@@ -19,6 +21,7 @@ interface Joined {
 export class QueueHost implements BeforeApplicationShutdown {
   readonly #end = new WaitEnd(new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later'));
   #joined: Promise<Joined> | undefined;
+  #code: Promise<StoreCode> | undefined;
   #isOpen = false;
 
   constructor(
@@ -38,6 +41,11 @@ export class QueueHost implements BeforeApplicationShutdown {
     const queues = await connection.store(location, this.#end);
     this.#isOpen = true;
     return queues;
+  }
+
+  /** An `import()` for each request would cost more than the request. */
+  code(): Promise<StoreCode> {
+    return (this.#code ??= import('../../queues/store/index.js'));
   }
 
   /** The limits of the broker's settings, for `client()`. */

@@ -2,7 +2,14 @@ import { randomUUID } from 'node:crypto';
 import type { WaitSignal } from '../../common/async/index.js';
 import { type HttpAnswer, rejectionResponse } from '../../common/http/index.js';
 import { errorMessage, type QueueLogger } from '../../core/index.js';
-import { type Finish, type JobView, type KeepRule, type QueueCall, RefusedError } from '../../queues/store/index.js';
+import {
+  type Finish,
+  type JobView,
+  type KeepRule,
+  NoRoomError,
+  type QueueCall,
+  RefusedError,
+} from '../../queues/store/index.js';
 import type { Principal } from '../auth/index.js';
 import { CronTimes } from '../settings/index.js';
 import { BODIES, bodyOf, invalid, jobText, newJobOf, rawField } from './plain-bodies.js';
@@ -70,7 +77,13 @@ export class PlainJobs {
     while (!signal.aborted) {
       if (this.#isCheckDue(queue)) await call('recoverStalled', queue, maxStalledCount);
       const token = randomUUID();
-      const { job, rateLimitedMs } = await call('take', queue, { token, lockMs, name: worker });
+      const { job, rateLimitedMs } = await call('take', queue, { token, lockMs, name: worker }).catch(
+        async (error: unknown) => {
+          const claimed = error instanceof NoRoomError ? error.claimed : undefined;
+          if (claimed !== undefined) await call('returnActive', queue, claimed.id, token);
+          throw error;
+        },
+      );
       if (job === undefined) {
         const restMs = endMs - performance.now();
         if (restMs <= 0) break;

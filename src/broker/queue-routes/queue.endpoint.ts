@@ -19,10 +19,10 @@ import {
 } from '../../common/http/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { DEFAULT_QUEUE_PREFIX, ErrorCode, errorStack, InvalidValueError, MmmqError } from '../../core/index.js';
-import type { QueueAccess, QueueServer } from '../../queues/store/index.js';
+import type { QueueAccess, QueueServer, Reservation } from '../../queues/store/index.js';
 import { AuthError, type Principal } from '../auth/index.js';
 import { authResponse, PublishBodyReader } from '../publish/index.js';
-import { QueueHost } from '../queue-host/index.js';
+import { holdUntilSent, QueueHost, type StoreCode } from '../queue-host/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import type { PlainAction, PlainJobs } from './plain-jobs.js';
 
@@ -37,7 +37,9 @@ const FAILURES: Partial<Record<ErrorCode, readonly [status: number, reason: stri
 /** An authenticated request whose body has arrived. */
 interface Exchange {
   readonly principal: Principal;
-  readonly text: string;
+  readonly bytes: Buffer;
+  readonly store: StoreCode;
+  readonly memory: Reservation;
   /** Aborts when the client leaves or the broker stops. */
   readonly signal: WaitEnd;
   /** Returns the body's share of the budget. A request that waits must not keep others out. */
@@ -82,7 +84,7 @@ export class QueueEndpoint implements OnModuleDestroy {
 
   /** The protocol of `mmmq/bullmq`. */
   calls(request: PlatformRequest, response: PlatformResponse): Promise<void> {
-    return this.#serve(request, response, async ({ principal, text, signal }) => {
+    return this.#serve(request, response, async ({ principal, bytes, memory, signal }) => {
       const server = await this.#serverOf(await this.host.queues());
       let denied: AuthError | undefined;
       const admit = (newJobs: number): void => {
@@ -92,7 +94,8 @@ export class QueueEndpoint implements OnModuleDestroy {
           throw (denied = error as AuthError);
         }
       };
-      const answer = await server.handle(text, { signal, admit, mayUse: (queue) => principal.mayUseQueue(queue) });
+      const mayUse = (queue: string): boolean => principal.mayUseQueue(queue);
+      const answer = await server.handle(bytes, { signal, memory, admit, mayUse });
       if (denied !== undefined) return authResponse(denied);
       return answer.status === 429 ? { ...answer, headers: { 'retry-after': '1' } } : answer;
     });
@@ -104,28 +107,40 @@ export class QueueEndpoint implements OnModuleDestroy {
     response: PlatformResponse,
     names: { readonly queue: string; readonly id?: string },
   ): Promise<void> {
-    return this.#serve(request, response, async ({ principal, text, signal, release }) => {
+    return this.#serve(request, response, async ({ principal, bytes, store, memory, signal, release }) => {
       const queue = qualifiedName(names.queue, requestOf(request).url ?? '');
       principal.assertMayUseQueue(queue);
       const jobs = await (this.#plain ??= import('./plain-jobs.js').then(
         ({ PlainJobs }) => new PlainJobs(this.#logger),
       ));
       // Only a take waits, and padding must not let it hold memory outside the budget.
-      if (action === 'take' && text.length > MAX_TAKE_LENGTH)
+      if (action === 'take' && bytes.length > MAX_TAKE_LENGTH)
         return rejectionResponse({
           status: 413,
-          reason: `the body of a take is longer than ${MAX_TAKE_LENGTH} characters`,
+          reason: `the body of a take is longer than ${MAX_TAKE_LENGTH} bytes`,
         });
       const queues = await this.host.queues();
       // A plain worker outlives the broker, so its locks must survive a restart.
-      const call = queues.client({ limits: await this.host.limits(), isRemote: true });
+      const allowance = store.allowancesOf(memory);
+      const client = queues.client({ limits: await this.host.limits(), isRemote: true, allowance });
+      // A take that began again would lose its job.
+      const call = action === 'take' ? store.waitingForRoom(client, memory, signal) : client;
       const wait = (timeoutMs: number, endsWithWork: boolean): Promise<void> => {
         release();
+        memory.set(0);
         return this.#longPoll(() =>
           endsWithWork ? queues.waitForWork(queue, timeoutMs, signal) : systemClock.sleep(timeoutMs, signal),
         );
       };
-      return jobs[action]({ call, queue, id: names.id ?? '', text, principal, signal, wait });
+      const run = (): Promise<HttpAnswer> =>
+        jobs[action]({ call, queue, id: names.id ?? '', text: bytes.toString(), principal, signal, wait });
+      try {
+        return await (action === 'take' ? run() : store.runWithin(memory, bytes, signal, run));
+      } catch (error) {
+        if (error instanceof store.RequestError) return rejectionResponse({ status: 413, reason: error.message });
+        if (!(error instanceof store.NoRoomError) || error.isFinal) throw error;
+        return rejectionResponse({ status: 429, reason: error.message });
+      }
     });
   }
 
@@ -139,7 +154,7 @@ export class QueueEndpoint implements OnModuleDestroy {
   #serverOf(queues: QueueAccess): Promise<QueueServer> {
     const { maxRequestBytes, maxLongPolls } = this.settings.queues;
     if (this.#isStopping) throw new MmmqError(ErrorCode.CLOSED, 'stopping');
-    return (this.#server ??= Promise.all([import('../../queues/store/index.js'), this.host.limits()]).then(
+    return (this.#server ??= Promise.all([this.host.code(), this.host.limits()]).then(
       ([{ QueueServer }, limits]) => new QueueServer(queues, { limits, maxRequestBytes, maxLongPolls }),
     ));
   }
@@ -179,17 +194,20 @@ export class QueueEndpoint implements OnModuleDestroy {
     const unwatch = onClose(request.socket, () => signal.end());
     if (request.socket.destroyed) signal.end();
     this.#inFlight.add(signal);
+    let memory: Reservation | undefined;
     try {
       const bytes = body?.received.bytes ?? Buffer.alloc(0);
-      const answer =
-        this.#rejectionOf(bytes) ??
-        (await handle({ principal, text: bytes.toString(), signal, release }).catch((error: unknown) =>
-          this.#failureOf(error),
-        ));
+      const run = async (): Promise<HttpAnswer> => {
+        const store = await this.host.code();
+        memory = new store.Reservation();
+        return handle({ principal, bytes, store, memory, signal, release });
+      };
+      const answer = this.#rejectionOf(bytes) ?? (await run().catch((error: unknown) => this.#failureOf(error)));
       // An idle connection would delay the shutdown.
       if (this.#isStopping && !response.headersSent) response.setHeader('connection', 'close');
       respond(response, answer);
     } finally {
+      if (memory !== undefined) holdUntilSent(memory, response);
       this.#inFlight.delete(signal);
       unwatch();
       release();

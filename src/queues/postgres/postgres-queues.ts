@@ -29,6 +29,8 @@ import { type Call, Replayed } from './run.js';
 const STEP_JOBS = 1_000;
 const READ_INLINE_BYTES = 64 * 1024;
 const CLAIM_INLINE_BYTES = 1024 * 1024;
+/** For a call with an allowance, which must know the size of a longer text before it is read. */
+const BOUNDED_INLINE_BYTES = 2_048;
 /** The reads that need no texts, or those of few of their rows. */
 const INLINE_BYTES: Partial<Record<OperationName, number>> = {
   getState: 0,
@@ -99,9 +101,10 @@ export class PostgresQueues implements QueueAccess {
       if (this.#closing !== undefined)
         return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
       const callId = options.callId?.();
+      const base = callOf(name, queue, options);
       const isInSteps = name === 'drain' || name === 'clean' || name === 'recoverStalled';
       const result = order.run(isInSteps ? undefined : laneOf(queue, isRead(name)), (leave) => {
-        const call = { ...callOf(name, queue, options), callId: isRead(name) ? undefined : callId, onPostponed: leave };
+        const call = { ...base, callId: isRead(name) ? undefined : callId, onPostponed: leave };
         return this.#execute(name, args, call, options);
       });
       const forget = (): void => void this.#running.delete(result);
@@ -222,11 +225,16 @@ export class PostgresQueues implements QueueAccess {
     });
   }
 
-  #followUp({ queue, limits, storageRetry }: Call, isReading: boolean, rule: Rule<unknown>): Promise<unknown> {
-    const inlineBytes = isReading ? CLAIM_INLINE_BYTES : WRITE_INLINE_BYTES;
+  #followUp(
+    { queue, limits, allowance, storageRetry }: Call,
+    isReading: boolean,
+    rule: Rule<unknown>,
+  ): Promise<unknown> {
+    const inlineBytes = isReading ? (allowance ? BOUNDED_INLINE_BYTES : CLAIM_INLINE_BYTES) : WRITE_INLINE_BYTES;
     const call: Call = {
       queue,
       limits,
+      allowance,
       storageRetry,
       inlineBytes,
       waitsForIntake: false,
@@ -240,11 +248,21 @@ function laneOf(queue: string, isReading: boolean): string {
   return `${isReading ? 'read' : 'write'} ${queue}`;
 }
 
-function callOf(name: OperationName, queue: string, { limits, storageRetry }: ClientOptions): Omit<Call, 'rule'> {
+function callOf(name: OperationName, queue: string, options: ClientOptions): Omit<Call, 'rule'> {
+  const [{ limits, storageRetry }, allowance] = [options, options.allowance?.()];
   // A worker's calls are about jobs that it has already, or about the next one, whichever that is.
   const isWork = name === 'take' || endsAttempt(name) || (storageRetry !== undefined && !isRead(name));
-  const inlineBytes = isRead(name) ? (INLINE_BYTES[name] ?? READ_INLINE_BYTES) : WRITE_INLINE_BYTES;
-  return { queue, limits, storageRetry, inlineBytes, waitsForIntake: !isWork, isDeferrable: DEFERRABLE.has(name) };
+  const readBytes = allowance === undefined ? READ_INLINE_BYTES : BOUNDED_INLINE_BYTES;
+  const inlineBytes = isRead(name) ? (INLINE_BYTES[name] ?? readBytes) : WRITE_INLINE_BYTES;
+  return {
+    queue,
+    limits,
+    allowance,
+    storageRetry,
+    inlineBytes,
+    waitsForIntake: !isWork,
+    isDeferrable: DEFERRABLE.has(name),
+  };
 }
 
 /** A row in `job_nodes` needs renewals, which an idle producer should not cost. Nobody asks for its clients. */

@@ -4,6 +4,7 @@ import { DONE, FAILED, type Outcome, parse, stringify, wireErrorOf } from '../st
 import { givenUpError, replay } from '../store/remote/receipts.js';
 import { reclaim } from '../store/rules/index.js';
 import {
+  type Allowance,
   type Change,
   ChangeSet,
   type Locks,
@@ -26,6 +27,7 @@ export interface Call {
   /** May run several times, also on wrong guesses. Only the last run counts. */
   readonly rule: (tx: Transaction, state: PartialState) => unknown;
   readonly limits: QueueLimits;
+  readonly allowance?: Allowance | undefined;
   /** The size up to which texts come with the rows that it reads. */
   readonly inlineBytes: number;
   /** Whether it must see the jobs of all transactions that have committed. */
@@ -95,7 +97,12 @@ export class Run<Pending extends Call> {
     const [changeCount, eventCount, mark] = [changeSet.changes.length, changeSet.events.length, state.mark()];
     const undo = (): void => (changeSet.undo(state, changeCount, eventCount), state.undo(mark));
     const load: OperationContext['load'] = (texts) => texts.map((text) => state.load(text));
-    const tx = new Transaction(state, changeSet, { limits: call.limits, locks, load }, this.now);
+    const tx = new Transaction(
+      state,
+      changeSet,
+      { limits: call.limits, locks, allowance: call.allowance, load },
+      this.now,
+    );
     const { callId, queue } = call;
     const stored = callId && state.ask('receipt', queue, [keyOf(callId.client), callId.seq]).answer.value;
     let [outcome, hasThrown]: [unknown, boolean] = [undefined, false];

@@ -26,6 +26,9 @@ export {
   type RequestContext,
   TransportError,
 } from './remote/queue-transport.port.js';
+export { allowancesOf, runWithin, waitingForRoom } from './remote/budgeted-calls.js';
+export { Reservation } from './remote/memory-budget.js';
+export { RequestError } from './remote/protocol.js';
 export { serveSocket } from './remote/frame-server.js';
 export { PING, readFrames, writeFrame } from './remote/frames.js';
 export { HttpQueueTransport } from './remote/http.transport.js';
@@ -36,6 +39,7 @@ export {
   type AttemptOutcome,
   type CancelOptions,
   type CancelResult,
+  type ChildPage,
   type ChildState,
   type EventId,
   type FailureFields,
@@ -71,6 +75,7 @@ export {
   type JobState,
   type Json,
   type KeepRule,
+  NoRoomError,
   type ParentLink,
   type QueueLimits,
   type Taker,

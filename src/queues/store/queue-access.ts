@@ -3,7 +3,7 @@ import type { OutboxTransaction } from '../../common/postgres/index.js';
 import type { StorageRetry } from './group-commit.js';
 import type { ArgumentsOf, OperationName, ResultOf } from './operations.js';
 import type { EventId, StoredCompletion } from './rules/index.js';
-import type { QueueLimits } from './state/index.js';
+import type { Allowance, QueueLimits } from './state/index.js';
 
 /** Identifies a call, so that its repeat gets the first result. */
 export interface CallId {
@@ -28,6 +28,8 @@ export interface ClientOptions {
   readonly isRemote?: boolean | undefined;
   /** Called once for each call, when the call is made. Only a store uses it. */
   readonly callId?: (() => CallId) | undefined;
+  /** Called once for each call, like `callId`. It bounds the memory of the call's result. */
+  readonly allowance?: (() => Allowance) | undefined;
   /** Rejects a call that removes jobs of another queue through a flow. Only a store uses it. */
   readonly mayUse?: ((queue: string) => boolean) | undefined;
 }

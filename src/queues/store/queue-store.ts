@@ -150,6 +150,7 @@ export class QueueStore implements QueueAccess {
       // What a processor writes, such as its progress, must not wait for more space than its result.
       const reserveTier = isWorker && given === 'add' ? 'work' : given;
       const callId = this.#isClosed ? undefined : options.callId?.();
+      const allowance = options.allowance?.();
       const submit = (operation: Operation): Promise<unknown> => {
         if (this.#isClosed) return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
         const apply = (tx: Transaction): unknown => {
@@ -162,7 +163,7 @@ export class QueueStore implements QueueAccess {
           callId === undefined || isRead(name)
             ? apply
             : (tx: Transaction) => this.#receipts.once(tx, queue, callId, apply);
-        const call = { run, reserveTier, context, storageRetry };
+        const call = { run, reserveTier, context: allowance ? { ...context, allowance } : context, storageRetry };
         return reserveTier === 'remove' ? this.#remove(call) : this.#submit(call);
       };
       const firstStep = firstStepOf(name, args);

@@ -12,7 +12,7 @@ import {
   type QueuePageQuery,
   type QueueQuery,
 } from '../../../admin-api/index.js';
-import type { PlatformResponse } from '../../../common/http/index.js';
+import { type PlatformResponse, responseOf } from '../../../common/http/index.js';
 import { fromDigits, integer, list, object, oneOf, optional, text, time } from '../../management/index.js';
 import { AdminController } from './admin.controller.js';
 import { ADMIN_PATH } from './admin.services.js';
@@ -73,7 +73,9 @@ export class QueuesController extends AdminController {
 
   @Get('job')
   job(@Res() response: PlatformResponse): Promise<void> {
-    return this.endpoint.json(response, 'read', (exchange) => this.services.queueJobs.get(exchange.query(JOB_QUERY)));
+    return this.endpoint.json(response, 'read', (exchange) =>
+      this.services.queueJobs.get(exchange.query(JOB_QUERY), responseOf(response)),
+    );
   }
 
   @Get('logs')

@@ -1,3 +1,4 @@
+import type { ServerResponse } from 'node:http';
 import { Inject, Injectable } from '@nestjs/common';
 import {
   DEFAULT_PAGE_LIMIT,
@@ -59,13 +60,15 @@ export class QueueJobsService {
     return { items, next };
   }
 
-  async get({ queue, id }: QueueJobQuery): Promise<QueueJobDetail> {
-    const { call, name } = await this.queues.open(queue);
-    const [job, attempts, logs] = await Promise.all([
-      call('inspectJob', name, id),
-      call('getAttempts', name, id),
-      call('getLogs', name, id, 1, 0, true),
-    ]);
+  async get({ queue, id }: QueueJobQuery, response?: ServerResponse): Promise<QueueJobDetail> {
+    const { call, name } = await this.queues.open(queue, response);
+    const logs = await call('getLogs', name, id, 1, 0, true);
+    const attempts = (await call('getAttempts', name, id)).flatMap(
+      ({ worker, startedAt, durationMs, outcome, error }) =>
+        durationMs === undefined ? [] : [{ worker, startedAt, durationMs, outcome, error: error && cut(error) }],
+    );
+    // Last, so that nothing waits for memory while this result holds some.
+    const job = await call('inspectJob', name, id);
     if (job === undefined) throw missingJob(queue, id);
     const { options, progress, result, stacktrace = '[]', processedBy, schedulerId, parent } = job.view;
     const traces = parseJson(stacktrace);
@@ -78,9 +81,7 @@ export class QueueJobsService {
       stacktrace: Array.isArray(traces) ? traces.map(String) : [],
       worker: processedBy,
       schedulerId,
-      attempts: attempts.flatMap(({ worker, startedAt, durationMs, outcome, error }) =>
-        durationMs === undefined ? [] : [{ worker, startedAt, durationMs, outcome, error: error && cut(error) }],
-      ),
+      attempts,
       logs: logs.count,
       parent: parent && { queue: shownNameOf(parent.queue), id: parent.id },
       children: job.children,
@@ -177,8 +178,9 @@ function parseCursor(cursor: string | undefined): SearchCursor | undefined {
   throw invalid('cursor', 'must be the "next" of the previous response');
 }
 
+/** It copies, because a slice would keep the whole text alive. */
 function cut(line: string): string {
-  return line.length > MAX_LINE_LENGTH ? `${line.slice(0, MAX_LINE_LENGTH)}…` : line;
+  return line.length > MAX_LINE_LENGTH ? `${Buffer.from(line.slice(0, MAX_LINE_LENGTH)).toString()}…` : line;
 }
 
 function missingJob(queue: string, id: string): OperationError {

@@ -1,3 +1,4 @@
+import type { ServerResponse } from 'node:http';
 import { Inject, Injectable } from '@nestjs/common';
 import {
   byName,
@@ -17,8 +18,9 @@ import {
 } from '../../../admin-api/index.js';
 import { ENGINE, type Engine, OperationError } from '../../../core/index.js';
 import type { QueueAccess, QueueCall, QueueSummary } from '../../../queues/store/index.js';
+import { AuthError } from '../../auth/index.js';
 import { invalid } from '../../management/index.js';
-import { QueueHost } from '../../queue-host/index.js';
+import { holdUntilSent, QueueHost } from '../../queue-host/index.js';
 import { queueViewOf, storedNameOf, sumOf, suspectsProblemOf } from './queue-views.js';
 
 /** Asks for the summaries of all queues. */
@@ -34,7 +36,7 @@ export interface OpenQueue {
 /** The job queues as operators see them. It imports only their types, so a broker without queues loads none of them. */
 @Injectable()
 export class QueuesService {
-  private client: { readonly access: QueueAccess; readonly call: QueueCall } | undefined;
+  private access: QueueAccess | undefined;
 
   constructor(
     @Inject(QueueHost) private readonly host: QueueHost,
@@ -100,28 +102,45 @@ export class QueuesService {
     return { items: (await Promise.all(ids.map(read))).flat(), next: to < summary.schedulers ? String(to) : null };
   }
 
-  /** @throws {OperationError} 404, so that a mistyped name creates no queue, or 501 */
-  async open(queue: string): Promise<OpenQueue> {
+  /**
+   * @param response set if it will show a whole job, whose memory is then held until it has been sent
+   * @throws {OperationError} 404, so that a mistyped name creates no queue, or 501
+   */
+  async open(queue: string, response?: ServerResponse): Promise<OpenQueue> {
     if (this.host.unavailable !== undefined) throw new OperationError(501, this.host.unavailable);
-    const [call, name] = [await this.connect(), storedNameOf(queue)];
+    const [call, name] = [await this.connect(response), storedNameOf(queue)];
     const [summary] = (await call?.('summarize', name)) ?? [];
     if (call !== undefined && summary !== undefined) return { call, name, summary };
     throw new OperationError(404, `there is no queue ${JSON.stringify(queue)}`, 'queue');
   }
 
   /** @returns undefined if the engine stores no queues */
-  private async connect(): Promise<QueueCall | undefined> {
+  private async connect(response?: ServerResponse): Promise<QueueCall | undefined> {
     if (!(await this.host.hasQueues())) return undefined;
-    const access = await this.host.queues();
-    if (this.client?.access === access) return this.client.call;
-    this.client = { access, call: access.client({ limits: await this.host.limits() }) };
-    return this.client.call;
+    const access = (this.access = await this.host.queues());
+    const [limits, { allowancesOf, NoRoomError, Reservation, waitingForRoom }] = await Promise.all([
+      this.host.limits(),
+      this.host.code(),
+    ]);
+    return async (name, queue, ...args): Promise<never> => {
+      const memory = new Reservation();
+      const call = waitingForRoom(access.client({ limits, allowance: allowancesOf(memory) }), memory);
+      try {
+        return (await call(name, queue, ...args)) as never;
+      } catch (error) {
+        if (!(error instanceof NoRoomError)) throw error;
+        throw error.isFinal ? new OperationError(422, error.message) : AuthError.later(429, error.message, 0);
+      } finally {
+        if (response === undefined || name !== 'inspectJob') memory.release();
+        else holdUntilSent(memory, response);
+      }
+    };
   }
 
   /** By queue. */
   private async workers(): Promise<ReadonlyMap<string, readonly QueueWorkerView[]>> {
     const byQueue = new Map<string, QueueWorkerView[]>();
-    for (const { isWorker, queue, name, address, connectedAtMs } of (await this.client?.access.clients()) ?? []) {
+    for (const { isWorker, queue, name, address, connectedAtMs } of (await this.access?.clients()) ?? []) {
       if (!isWorker) continue;
       // BullMQ names a client by its queue, and appends the worker's name.
       const worker = { name: /:w:(.*)/s.exec(name)?.[1], address, connectedAt: connectedAtMs };

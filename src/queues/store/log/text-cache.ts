@@ -1,8 +1,9 @@
 import { entriesAt, isTrimmed, type LogEntry, type QueueLog, QUEUES_LOG } from '../../../core/index.js';
-import type { Loaded, StoredText, Text } from '../state/index.js';
+import { HEAP_BYTES, type Loaded, type StoredText, type Text } from '../state/index.js';
 import { TEXT_ENTRY_MAX_BYTES, textBytesOf } from './record.codec.js';
 
-const CACHE_MAX_BYTES = 16 * 1024 * 1024;
+/** A text can take two bytes per character. */
+const CACHE_MAX_BYTES = Math.min(16 * 1024 * 1024, HEAP_BYTES / 32);
 
 interface Batch {
   readonly texts: Set<StoredText>;
@@ -23,6 +24,11 @@ export class TextCache {
   /** Lets the cache drop texts that are now in the log. */
   keep(texts: Iterable<StoredText>): void {
     for (const text of texts) {
+      // Each generation could otherwise end with a text of any size.
+      if (text.bytes > CACHE_MAX_BYTES / 4) {
+        text.cached = undefined;
+        continue;
+      }
       this.#young.push(text);
       this.#youngBytes += text.bytes;
       if (this.#youngBytes < CACHE_MAX_BYTES / 2) continue;

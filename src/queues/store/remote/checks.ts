@@ -1,3 +1,5 @@
+import { isJson } from '../../../common/json/index.js';
+import { REQUEST_MEMORY } from './memory-budget.js';
 import { assertDepth, shown } from './protocol.js';
 
 /** Returns the value in the form that the rules expect. @throws {Mismatch} */
@@ -29,7 +31,11 @@ export function textWhere(test: (text: string) => boolean, rule: string): Check<
   return (value) => (test(text(value)) ? (value as string) : mismatch(rule));
 }
 
+/** Parsing can take twenty times the length of a text, so a longer one is only scanned. */
+const MAX_PARSED_LENGTH = REQUEST_MEMORY.maxBytes / 64;
+
 export const json: Check<string> = textWhere((value) => {
+  if (value.length > MAX_PARSED_LENGTH) return isJson(Buffer.from(value));
   try {
     JSON.parse(value);
     return true;

@@ -1,5 +1,5 @@
 import { constants } from 'node:buffer';
-import type { Socket } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
 
 /*
  * A frame is the length of its text (4 bytes), an id (4 bytes) and the text in UTF-8. The client numbers its requests
@@ -9,39 +9,62 @@ import type { Socket } from 'node:net';
 export const PING = 0;
 
 const HEADER_BYTES = 8;
-/** Below this size, one buffer and one write are cheaper than two. */
-const SMALL_BYTES = 64 * 1024;
+/** A longer frame arrives in several chunks. */
+export const LONG_FRAME_BYTES = 64 * 1024;
 
-export function writeFrame(socket: Socket, id: number, text: string): void {
-  if (!socket.writable) return;
+/**
+ * @param onWritten called when the frame has left this process, or the connection has failed
+ * @returns the length of the text in bytes
+ */
+export function writeFrame(output: Writable, id: number, text: string, onWritten?: () => void): number {
+  if (output.writableEnded || output.destroyed) return (onWritten?.(), 0);
   const length = Buffer.byteLength(text);
-  const isSmall = length < SMALL_BYTES;
-  const frame = Buffer.allocUnsafe(HEADER_BYTES + (isSmall ? length : 0));
+  const frame = Buffer.allocUnsafe(HEADER_BYTES + length);
   frame.writeUInt32BE(length, 0);
   frame.writeUInt32BE(id, 4);
-  if (isSmall) frame.write(text, HEADER_BYTES);
-  socket.write(frame);
-  if (!isSmall) socket.write(text);
+  frame.write(text, HEADER_BYTES);
+  output.write(frame, onWritten);
+  return length;
 }
 
-/** Closes the connection if a frame is longer than any string. */
-export function readFrames(socket: Socket, onFrame: (id: number, text: string) => void): void {
-  let chunks: Buffer[] = [];
-  let [buffered, needed] = [0, HEADER_BYTES];
-  socket.on('data', (chunk: Buffer) => {
-    chunks.push(chunk);
-    if ((buffered += chunk.length) < needed) return;
-    const bytes = chunks.length === 1 ? chunk : Buffer.concat(chunks, buffered);
-    let at = 0;
-    for (needed = HEADER_BYTES; bytes.length - at >= HEADER_BYTES && !socket.destroyed; needed = HEADER_BYTES) {
-      const length = bytes.readUInt32BE(at);
-      if (length > constants.MAX_STRING_LENGTH) return void socket.destroy();
-      needed = HEADER_BYTES + length;
-      if (bytes.length - at < needed) break;
-      onFrame(bytes.readUInt32BE(at + 4), bytes.toString('utf8', at + HEADER_BYTES, at + needed));
-      at += needed;
+export function readFrames(input: Readable, onFrame: (id: number, text: string) => void): void {
+  readFrameBytes(input, (id, bytes) => onFrame(id, bytes.toString()));
+}
+
+/**
+ * Closes the connection if a frame is longer than any string.
+ * @param wants is asked when a long frame begins. If it returns false, the frame is skipped without being kept.
+ */
+export function readFrameBytes(
+  input: Readable,
+  onFrame: (id: number, bytes: Buffer) => void,
+  wants: (id: number, length: number) => boolean = () => true,
+): void {
+  /** The start of a header. */
+  let rest: Buffer | undefined;
+  let frame: { readonly id: number; readonly length: number; readonly isWanted: boolean } | undefined;
+  let collected: Buffer | undefined;
+  let filled = 0;
+  input.on('data', (given: Buffer) => {
+    const chunk = rest === undefined ? given : Buffer.concat([rest, given]);
+    rest = undefined;
+    for (let at = 0; at < chunk.length && !input.destroyed;) {
+      if (frame === undefined) {
+        if (chunk.length - at < HEADER_BYTES) return void (rest = chunk.subarray(at));
+        const [length, id] = [chunk.readUInt32BE(at), chunk.readUInt32BE(at + 4)];
+        at += HEADER_BYTES;
+        const isWanted = length <= LONG_FRAME_BYTES || wants(id, length);
+        if (isWanted && length > constants.MAX_STRING_LENGTH) return void input.destroy();
+        frame = { id, length, isWanted };
+      }
+      const { id, length, isWanted } = frame;
+      const part = chunk.subarray(at, (at += length - filled));
+      // The pages of a new buffer take no memory until they are written.
+      if (isWanted && part.length < length) part.copy((collected ??= Buffer.allocUnsafe(length)), filled);
+      if ((filled += part.length) < length) return;
+      const bytes = collected ?? part;
+      [frame, collected, filled] = [undefined, undefined, 0];
+      if (isWanted) onFrame(id, bytes);
     }
-    buffered = bytes.length - at;
-    chunks = buffered === 0 ? [] : [bytes.subarray(at)];
   });
 }

@@ -85,8 +85,9 @@ export class RequestError extends MmmqError {
     readonly status: number,
     message: string,
     readonly rejected?: WireResponse['rejected'],
+    code: ErrorCode = status === 400 ? ErrorCode.INVALID_VALUE : ErrorCode.OPERATION_REJECTED,
   ) {
-    super(status === 400 ? ErrorCode.INVALID_VALUE : ErrorCode.OPERATION_REJECTED, message);
+    super(code, message);
   }
 }
 

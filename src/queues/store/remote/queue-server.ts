@@ -4,7 +4,16 @@ import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { isRead, type OperationName } from '../operations.js';
 import type { QueueAccess } from '../queue-access.js';
 import { clearTimeout, setTimeout } from '../real-timers.js';
-import { DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from '../state/index.js';
+import {
+  DEFAULT_LIMITS,
+  HEAP_BYTES_PER_TEXT_BYTE,
+  heapBytesOfJson,
+  HIGHEST_LIMITS,
+  NoRoomError,
+  type QueueLimits,
+} from '../state/index.js';
+import { allowancesOf, type AnyCall, heapBytesOfRequest, tooLargeForHeap, whenThereIsRoom } from './budgeted-calls.js';
+import { REQUEST_MEMORY, Reservation } from './memory-budget.js';
 import { Presence } from './presence.js';
 import {
   AGAIN,
@@ -18,6 +27,7 @@ import {
   RESPONSE_START,
   stringify,
   type WaitRequest,
+  type WireCall,
   wireErrorOf,
 } from './protocol.js';
 import type { QueueResponse, RequestContext } from './queue-transport.port.js';
@@ -27,16 +37,14 @@ import { readRequest } from './request.reader.js';
 const HOLD_MS = 1_000;
 const HELD = new Error('the call has waited for the storage');
 /** The reads that exceed this in one response are sent again. */
-const RESPONSE_LENGTH = 16 * 1024 * 1024;
-/** The requests whose calls are running. A larger request runs alone. */
-const MAX_RUNNING_LENGTH = 256 * 1024 * 1024;
-/** What a running request costs besides its text. */
-const REQUEST_OVERHEAD = 4_096;
+const RESPONSE_LENGTH = Math.min(16 * 1024 * 1024, REQUEST_MEMORY.maxBytes / 12);
+/** The same as memory. The texts of further calls are not even read. */
+const PAGE_BYTES = RESPONSE_LENGTH * HEAP_BYTES_PER_TEXT_BYTE;
 
 export interface QueueServerOptions {
   /** Caps the limits of all clients. By default, each client has its own. */
   readonly limits?: QueueLimits | undefined;
-  /** Default 384 MiB. A transport should stop reading at this size. */
+  /** Default 384 MiB. A small heap allows less. */
   readonly maxRequestBytes?: number | undefined;
   /** Default 10,000. */
   readonly maxLongPolls?: number | undefined;
@@ -44,13 +52,12 @@ export interface QueueServerOptions {
 
 /** Serves the job protocol for one store, over any transport. See docs/internals/job-protocol.md. */
 export class QueueServer {
-  readonly maxRequestBytes: number;
+  readonly #maxRequestBytes: number;
   readonly #start = `${RESPONSE_START}${PROTOCOL_VERSION},"server":"${randomUUID()}"`;
   readonly #presence: Presence;
   /** Each with its connection. */
   readonly #polls = new Map<WaitEnd, object | undefined>();
   readonly #holds = new Set<WaitEnd>();
-  #runningLength = 0;
   #isClosed = false;
 
   /** @param queues a `QueueStore`, or what passes the options of each client on to one */
@@ -58,19 +65,25 @@ export class QueueServer {
     private readonly queues: QueueAccess,
     private readonly options: QueueServerOptions = {},
   ) {
-    this.maxRequestBytes = options.maxRequestBytes ?? 384 * 1024 * 1024;
+    this.#maxRequestBytes = options.maxRequestBytes ?? 384 * 1024 * 1024;
     this.#presence = new Presence(queues);
   }
 
   /** Never rejects. After a status of 4xx, nothing has changed. */
-  async handle(body: string, context: RequestContext): Promise<QueueResponse> {
+  async handle(given: string | Buffer, context: RequestContext): Promise<QueueResponse> {
+    const memory = context.memory ?? new Reservation();
     try {
       if (this.#isClosed) throw closedError();
-      if (body.length > this.maxRequestBytes / 3 && Buffer.byteLength(body) > this.maxRequestBytes)
-        return this.tooLarge();
+      const body = typeof given === 'string' ? Buffer.from(given) : given;
+      const refusal = this.refusalOf(body.length);
+      if (refusal !== undefined) return refusal;
+      const bytes = heapBytesOfRequest(body);
+      if (!memory.tryUse(bytes)) await this.#admit(memory, bytes, context);
       const request = readRequest(body, context);
       const mayUse = context.mayUse ?? ((): boolean => true);
-      if (request.kind === 'calls') return await this.#call(request, body.length + REQUEST_OVERHEAD, context);
+      if (request.kind === 'calls') return await this.#call(request, memory, context);
+      // Long polls have a limit of their own.
+      if (request.kind === 'wait') memory.set(body.length);
       if (request.kind === 'wait') await this.#wait(request, context);
       else if (request.kind === 'presence') {
         const clients = request.clients.filter(({ queue }) => mayUse(queue));
@@ -82,12 +95,17 @@ export class QueueServer {
       return this.#response(200, '');
     } catch (error) {
       return this.#failure(error);
+    } finally {
+      if (context.memory === undefined) memory.release();
     }
   }
 
-  /** The response for a request that the transport has not read because of its size. */
-  tooLarge(): QueueResponse {
-    const message = `the request is larger than the server's limit of ${this.maxRequestBytes} bytes; use smaller bulks`;
+  /** The response to a request of this many bytes, if it need not be read. */
+  refusalOf(length: number): QueueResponse | undefined {
+    const heapBytes = length * HEAP_BYTES_PER_TEXT_BYTE;
+    if (heapBytes > REQUEST_MEMORY.maxBytes) return this.#failure(tooLargeForHeap(length, heapBytes));
+    if (length <= this.#maxRequestBytes) return undefined;
+    const message = `the request is larger than the server's limit of ${this.#maxRequestBytes} bytes; use smaller bulks`;
     return this.#failure(new RequestError(413, message));
   }
 
@@ -104,9 +122,15 @@ export class QueueServer {
     this.#presence.clear();
   }
 
-  async #call(request: CallsRequest, length: number, context: RequestContext): Promise<QueueResponse> {
-    if (this.#runningLength > 0 && this.#runningLength + length > MAX_RUNNING_LENGTH)
-      throw new RequestError(429, 'the server has too many calls that wait for the storage; retry later');
+  async #admit(memory: Reservation, bytes: number, { signal }: RequestContext): Promise<void> {
+    const isAdmitted = (await memory.reserve(bytes, signal)) && memory.tryUse(bytes);
+    if (this.#isClosed) throw closedError();
+    if (isAdmitted) return;
+    const { message, code } = new NoRoomError(bytes, memory.maxBytes);
+    throw new RequestError(429, message, undefined, code);
+  }
+
+  async #call(request: CallsRequest, memory: Reservation, context: RequestContext): Promise<QueueResponse> {
     context.admit?.(newJobsOf(request));
     const hold = new WaitEnd(HELD);
     let timer: NodeJS.Timeout | undefined;
@@ -118,26 +142,39 @@ export class QueueServer {
     const { client, calls, isWorker, isRepeat } = request;
     const floor = calls[0]?.[0] ?? 0;
     let seq = floor;
-    const call = this.queues.client({
-      limits: this.#limitsOf(request),
-      storageRetry: isWorker ? { signal: hold, onError } : undefined,
-      isRemote: context.isLocal !== true,
-      callId: () => ({ client, seq, floor, isRepeat }),
-      mayUse: context.mayUse,
-    }) as (name: string, queue: string, ...args: unknown[]) => Promise<unknown>;
+    const newCall = (): AnyCall =>
+      this.queues.client({
+        limits: this.#limitsOf(request),
+        storageRetry: isWorker ? { signal: hold, onError } : undefined,
+        isRemote: context.isLocal !== true,
+        callId: () => ({ client, seq, floor, isRepeat }),
+        allowance: allowancesOf(memory, PAGE_BYTES),
+        mayUse: context.mayUse,
+      }) as AnyCall;
 
-    this.#runningLength += length;
+    const call = newCall();
     this.#holds.add(hold);
     const settled = await Promise.allSettled(
       calls.map(async ([number, name, queue, args]) => ((seq = number), call(name, queue, ...args))),
     );
-    this.#runningLength -= length;
+    // If no call has an outcome, the client would send the same request again at once.
+    if (settled.length > 0 && settled.every(lacksRoom)) {
+      const { reason } = settled[0] as { reason: NoRoomError };
+      const [, name, queue, args] = calls[0] as WireCall;
+      // A large result may be followed by a large job, which needs its memory.
+      for (const each of calls.slice(reason.claimed === undefined ? 1 : 0)) (each[3] as unknown[]).length = 0;
+      memory.set(heapBytesOfJson(Buffer.from(stringify(args))));
+      seq = floor;
+      const result = whenThereIsRoom(reason, [name, queue, args], newCall, memory, context.signal);
+      settled.splice(0, 1, ...(await Promise.allSettled([result])));
+    }
     this.#holds.delete(hold);
     clearTimeout(timer);
 
     let [status, responseLength] = [200, 0];
     const outcomes = settled.map((result, index) => {
-      if (responseLength > RESPONSE_LENGTH && isRead(calls[index]?.[1] as OperationName)) return `[${AGAIN}]`;
+      const isLate = responseLength > RESPONSE_LENGTH && isRead(calls[index]?.[1] as OperationName);
+      if (isLate || lacksRoom(result)) return `[${AGAIN}]`;
       let outcome: Outcome;
       if (result.status === 'fulfilled') outcome = result.value === undefined ? [DONE] : [DONE, result.value];
       else if (result.reason !== HELD) outcome = this.#outcomeOf(result.reason);
@@ -153,7 +190,8 @@ export class QueueServer {
   #outcomeOf(error: unknown): Outcome {
     const wire = wireErrorOf(error);
     if (wire.code === ErrorCode.CLOSED) throw error;
-    const isCapped = wire.code === ErrorCode.QUEUE_LIMIT && this.options.limits !== undefined;
+    const isCapped =
+      wire.code === ErrorCode.QUEUE_LIMIT && !(error instanceof NoRoomError) && this.options.limits !== undefined;
     return [FAILED, isCapped ? { ...wire, message: `${wire.message} (the broker's own limits apply too)` } : wire];
   }
 
@@ -193,6 +231,11 @@ export class QueueServer {
   #response(status: number, fields: string): QueueResponse {
     return { status, body: `${this.#start}${fields}}` };
   }
+}
+
+/** The client sends such a call again. If it has claimed a job, its receipt gives it the same one. */
+function lacksRoom(result: PromiseSettledResult<unknown>): boolean {
+  return result.status === 'rejected' && result.reason instanceof NoRoomError && !result.reason.isFinal;
 }
 
 function newJobsOf({ calls }: CallsRequest): number {

@@ -1,5 +1,6 @@
 import type { WaitSignal } from '../../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
+import type { Reservation } from './memory-budget.js';
 
 /** The client's side of a connection to a `QueueServer`. Several requests may be in flight, in any order. */
 export interface QueueTransport {
@@ -51,6 +52,8 @@ export class NotSentError extends TransportError {
 export interface RequestContext {
   /** Aborts when the response can no longer be delivered. It ends a long poll. */
   readonly signal: WaitSignal;
+  /** The request's memory, which the transport releases once it has sent the response. */
+  readonly memory?: Reservation | undefined;
   /** The access check. The name includes the prefix, as in `bull:mail`. By default all queues are allowed. */
   readonly mayUse?: ((queue: string) => boolean) | undefined;
   /** Gets the number of jobs that a request adds, before any of its calls runs. If it throws, none does. */

@@ -87,8 +87,8 @@ const ARGUMENTS = new Map(
 );
 
 /** @throws {RequestError} unless the whole request is valid and allowed */
-export function readRequest(body: string, context: RequestContext): WireRequest {
-  const given = checked('the request is not valid JSON', (value) => parse(value as string), body);
+export function readRequest(body: Buffer, context: RequestContext): WireRequest {
+  const given = checked('the request is not valid JSON', (value) => parse(String(value)), body);
   assertVersion((given as { protocol?: unknown } | null | undefined)?.protocol);
   const request = checked<WireRequest>('request', (value) => REQUESTS[kind(value).kind](value), given);
   if (request.kind === 'wait' && context.mayUse?.(request.queue) === false) throw forbidden(request.queue);

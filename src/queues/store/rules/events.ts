@@ -1,6 +1,7 @@
 import {
   type ChangeSet,
   type EventRecord,
+  heapBytesOfTexts,
   type MetadataRow,
   type QueueState,
   textOf,
@@ -23,6 +24,9 @@ const MERGED_BATCHES = 32;
 /** Events are trimmed by whole batches. */
 const MERGED_MAX_EVENTS = 200;
 const MERGED_MAX_LENGTH = 32 * 1024;
+/** The memory at which a server ends a page of events, and what one decoded event takes of it. */
+const PAGE_BYTES = 8 * 1024 * 1024;
+const EVENT_BYTES = 200;
 
 /** Both parts never decrease, so an id keeps its place across restarts. */
 export type EventId = readonly [ms: number, seq: number];
@@ -168,9 +172,21 @@ export interface EventPage {
   readonly next: EventId;
 }
 
+/** A batch that is too large for the server's heap counts as lost, or its readers would never get past it. */
+function pageOf(tx: Transaction, batches: readonly MetadataRow<number>[]): [MetadataRow[], MetadataRow | undefined] {
+  const bytesOf = ({ value, text = '' }: MetadataRow<number>): number => value * EVENT_BYTES + heapBytesOfTexts([text]);
+  const [first] = batches;
+  if (first !== undefined && bytesOf(first) > tx.roomBytes) return [[], first];
+  let bytes = 0;
+  const maxBytes = Math.min(PAGE_BYTES, tx.roomBytes);
+  const page = batches.filter((batch) => (bytes += bytesOf(batch)) <= maxBytes || batch === first);
+  tx.charge(page.reduce((count, { value }) => count + value, 0) * EVENT_BYTES);
+  return [page, page.at(-1)];
+}
+
 export function readEvents(tx: Transaction, queue: QueueState, after: EventId): EventPage | Promise<EventPage> {
-  const batches = queue.table(EVENTS).rows.after({ score: after[0], seq: after[1] }, READ_MAX_BATCHES);
-  const last = batches.at(-1);
+  const found = queue.table<number>(EVENTS).rows.after({ score: after[0], seq: after[1] }, READ_MAX_BATCHES);
+  const [batches, last] = tx.roomBytes === Infinity ? [found, found.at(-1)] : pageOf(tx, found);
   return tx.load(
     batches.map(({ text }) => text ?? '[]'),
     (loaded) => ({

@@ -1,6 +1,7 @@
 import type { Job, MetadataRow, ParentLink, QueueState, Text, Transaction } from '../state/index.js';
 import { orUndefined } from './job-view.js';
 import { delay, emitWaiting, place, wait } from './placement.js';
+import { sliceWithin } from './ranges.js';
 import { RefusedError, requireJob } from './refused.error.js';
 
 /*
@@ -143,7 +144,7 @@ export function listChildren(
   to: number = Infinity,
 ): ChildPage | Promise<ChildPage> {
   const { rows } = queue.table<string>(state, id);
-  const [notes, total] = [rows.slice(from, to), rows.size];
+  const [notes, total] = [sliceWithin(tx, rows, from, to), rows.size];
   return tx.load(
     notes.map(({ text }) => text ?? ''),
     (loaded) => ({

@@ -13,6 +13,7 @@ import {
 } from './flows.js';
 import { lastId as lastOwnId, raiseIds } from './job-ids.js';
 import { place } from './placement.js';
+import { sliceWithin } from './ranges.js';
 import { removeMeta, setMeta } from './queue-settings.js';
 import { isScheduled, SCHEDULERS } from './scheduler-state.js';
 import type { SchedulerTemplate } from './schedulers.js';
@@ -206,13 +207,15 @@ function isOpen(job: Job | undefined): job is Job {
 
 /** Among `count` receipts from an index on, the source's ids of the copies that are still to run. */
 export function listImported(
-  _tx: Transaction,
+  tx: Transaction,
   queue: QueueState,
   from: number,
   count: number,
 ): { ids: string[]; total: number } {
   const { rows } = queue.table<JobReceipt>(JOB_RECEIPTS);
-  const open = rows.slice(from, from + count).filter(({ key, value }) => value[2] && isOpen(unstartedCopy(queue, key)));
+  const open = sliceWithin(tx, rows, from, from + count).filter(
+    ({ key, value }) => value[2] && isOpen(unstartedCopy(queue, key)),
+  );
   return { ids: open.map(({ key }) => key), total: rows.size };
 }
 

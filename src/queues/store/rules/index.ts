@@ -40,7 +40,7 @@ export {
   type StoredCompletion,
   waitForChildren,
 } from './finishing.js';
-export { type ChildState, keyOf as childKeyOf, listChildren, removeChildDependency } from './flows.js';
+export { type ChildPage, type ChildState, keyOf as childKeyOf, listChildren, removeChildDependency } from './flows.js';
 export { getGroupLimits, setGroupLimits } from './groups.js';
 export { inspectChildren, inspectJob, inspectLogs } from './inspecting.js';
 export {

@@ -1,7 +1,7 @@
 import type { JobState, QueueState, Transaction } from '../state/index.js';
 import { LOG } from './editing.js';
 import { CHILD_STATES, childCount, type ChildState, find, linkOf } from './flows.js';
-import { withView } from './job-view.js';
+import { withViewOrStandIn } from './job-view.js';
 import { getLogs, type Logs } from './reading.js';
 import { dueAtOf, type FoundJob } from './search.js';
 
@@ -26,7 +26,7 @@ export function inspectJob(
   const job = queue.jobs.get(id);
   const counts = CHILD_STATES.map((state) => [state, childCount(queue, id, state)]);
   const children = Object.fromEntries(counts) as InspectedJob['children'];
-  return job && withView(tx, job, (view) => ({ view, dueAt: dueAtOf(job), children }));
+  return job && withViewOrStandIn(tx, job, (view) => ({ view, dueAt: dueAtOf(job), children }));
 }
 
 /** Returns fewer lines if they are large. */

@@ -1,8 +1,12 @@
 import {
   hasTexts,
+  HEAP_REMEDY,
+  heapBytesOfJson,
+  heapBytesOfTexts,
   type Job,
   type JobState,
   type Loaded,
+  NoRoomError,
   type ParentLink,
   type Text,
   type Transaction,
@@ -53,27 +57,57 @@ export function isGone({ deferredFailure }: JobView): boolean {
   return deferredFailure?.endsWith(GONE.damage) === true;
 }
 
+/** Longer options are measured before they are parsed. */
+const SHORT_OPTIONS_LENGTH = 4_096;
+
 /** Reads the texts of a job. A job whose data is lost gets a deferred failure, so no processor sees it. */
 export function withView<Result>(
   tx: Transaction,
   job: Job,
   finish: (view: JobView) => Result,
 ): Result | Promise<Result> {
-  if (!hasTexts(job.details) && job.result === undefined)
-    return tx.load([job.body], (loaded) => finish(viewOf(job, loaded)));
+  const show = (loaded: (Loaded | undefined)[]): Result | Promise<Result> => {
+    const [body] = loaded;
+    const optionsLength = typeof body === 'string' && tx.roomBytes !== Infinity ? body.indexOf('\n') : 0;
+    try {
+      if (optionsLength > SHORT_OPTIONS_LENGTH) {
+        const options = (body as string).slice(0, optionsLength);
+        tx.charge(heapBytesOfJson(Buffer.from(options)) - heapBytesOfTexts([options]));
+      }
+    } catch (error) {
+      return Promise.reject(error as Error);
+    }
+    return finish(viewOf(job, loaded));
+  };
+  if (!hasTexts(job.details) && job.result === undefined) return tx.load([job.body], show) as Result | Promise<Result>;
   const texts = textsInView(job);
   return tx.load(
     texts.filter((text): text is Text => text !== undefined),
     (loaded) => {
       let next = 0;
-      return finish(
-        viewOf(
-          job,
-          texts.map((text) => (text === undefined ? undefined : loaded[next++])),
-        ),
-      );
+      return show(texts.map((text) => (text === undefined ? undefined : loaded[next++])));
     },
-  );
+  ) as Result | Promise<Result>;
+}
+
+/**
+ * Like {@link withView}, but a job that is too large for the server's heap comes without its texts, and with a deferred
+ * failure. So it blocks neither its queue nor a list. It keeps its data, and can be retried on a larger server.
+ */
+export function withViewOrStandIn<Result>(
+  tx: Transaction,
+  job: Job,
+  finish: (view: JobView) => Result,
+): Result | Promise<Result> {
+  const result = withView(tx, job, finish);
+  if (tx.roomBytes === Infinity || !(result instanceof Promise)) return result;
+  return result.catch((error: unknown) => {
+    if (!(error instanceof NoRoomError && error.isFinal)) throw error;
+    const bytes = job.storedTexts().reduce((sum, text) => sum + text.bytes, 0);
+    const reason = `the job has ${bytes} bytes, which is too large for its server's memory; ${HEAP_REMEDY}, and retry it`;
+    const failedReason = job.state === 'failed' ? reason : undefined;
+    return finish({ ...viewOf(job, [{ damage: reason }]), name: 'too large', deferredFailure: reason, failedReason });
+  });
 }
 
 /** The view of a job whose row has all its texts. */

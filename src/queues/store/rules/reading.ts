@@ -1,6 +1,14 @@
-import type { JobState, QueueState, Transaction } from '../state/index.js';
+import {
+  heapBytesOfTexts,
+  type JobState,
+  type QueueState,
+  type Row,
+  type RowList,
+  type Transaction,
+} from '../state/index.js';
 import { LOG } from './editing.js';
 import { type JobView, orUndefined, withView } from './job-view.js';
+import { chargeRows, rangeWithin } from './ranges.js';
 import { SCHEDULERS } from './scheduler-state.js';
 
 /** A state, the schedulers, or a list that is always empty. */
@@ -15,12 +23,11 @@ function listOf(
 }
 
 export function getJobs(tx: Transaction, queue: QueueState, ids: readonly string[]): Promise<(JobView | undefined)[]> {
-  return Promise.all(
-    ids.map((id) => {
-      const job = queue.jobs.get(id);
-      return Promise.resolve(job === undefined ? undefined : withView(tx, job, (view) => view));
-    }),
-  );
+  chargeRows(tx, ids.length);
+  const jobs = ids.map((id) => queue.jobs.get(id));
+  // All or none, so that no text is read in vain.
+  if (jobs.length > 1) tx.assertRoom(heapBytesOfTexts(jobs.flatMap((job) => job?.storedTexts() ?? [])));
+  return Promise.all(jobs.map((job) => Promise.resolve(job && withView(tx, job, (view) => view))));
 }
 
 export function getState(_tx: Transaction, queue: QueueState, id: string): JobState | undefined {
@@ -55,7 +62,7 @@ export function getLogs(
   const { rows } = queue.table(LOG, id);
   const { size } = rows;
   return tx.load(
-    rows.range(start, end, isAscending).map(({ text }) => text ?? ''),
+    rangeWithin(tx, rows, start, end, isAscending).map(({ text }) => text ?? ''),
     (lines) => ({ logs: lines.map((line) => (typeof line === 'string' ? line : line.damage)), count: size }),
   );
 }
@@ -77,7 +84,7 @@ export function countByPriority(_tx: Transaction, { lists }: QueueState, priorit
 }
 
 export function listIds(
-  _tx: Transaction,
+  tx: Transaction,
   queue: QueueState,
   names: readonly ListName[],
   start: number,
@@ -85,8 +92,6 @@ export function listIds(
   isAscending: boolean,
 ): string[][] {
   return names.map((name) =>
-    listOf(queue, name)
-      .range(start, end, isAscending)
-      .map(({ key }) => key),
+    rangeWithin(tx, listOf(queue, name) as RowList<Row>, start, end, isAscending).map(({ key }) => key),
   );
 }

@@ -10,6 +10,7 @@ import { type NewJob, newRow } from './adding.js';
 import { nextId } from './job-ids.js';
 import { orUndefined } from './job-view.js';
 import { placeNew } from './placement.js';
+import { rangeWithin } from './ranges.js';
 import { RefusedError } from './refused.error.js';
 import { erase } from './removal.js';
 import { nextJobIdOf, scheduledIdOf, SCHEDULERS } from './scheduler-state.js';
@@ -196,12 +197,12 @@ export function getScheduler(
 }
 
 export function listSchedulers(
-  _tx: Transaction,
+  tx: Transaction,
   queue: QueueState,
   start: number,
   end: number,
   isAscending: boolean,
 ): [id: string, nextAt: number][] {
-  const notes = queue.table(SCHEDULERS).rows.range(start, end, isAscending);
+  const notes = rangeWithin(tx, queue.table(SCHEDULERS).rows, start, end, isAscending);
   return notes.map(({ key, score }) => [key, score]);
 }

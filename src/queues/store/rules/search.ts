@@ -1,7 +1,7 @@
 import { type Job, JOB_STATES, type JobState, type QueueState, type Transaction } from '../state/index.js';
 import { cancel } from './cancelling.js';
 import { promote, retryFinished } from './editing.js';
-import { isGone, type JobView, withView } from './job-view.js';
+import { isGone, type JobView, withViewOrStandIn } from './job-view.js';
 import { type Refusal, RefusedError, requireJob } from './refused.error.js';
 import { remove } from './removal.js';
 
@@ -100,7 +100,9 @@ async function matching<Item>(
   itemOf: (job: Job, view: JobView) => Item,
 ): Promise<Item[]> {
   const read = (job: Job): Promise<Item[]> =>
-    Promise.resolve(withView(tx, job, (view) => (!isGone(view) && matches(view, filter) ? [itemOf(job, view)] : [])));
+    Promise.resolve(
+      withViewOrStandIn(tx, job, (view) => (!isGone(view) && matches(view, filter) ? [itemOf(job, view)] : [])),
+    );
   return (await Promise.all(jobs.map(read))).flat();
 }
 

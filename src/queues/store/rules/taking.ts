@@ -1,6 +1,14 @@
-import type { Job, JobDetails, QueueState, StoreState, Taker, Transaction } from '../state/index.js';
+import {
+  type Job,
+  type JobDetails,
+  NoRoomError,
+  type QueueState,
+  type StoreState,
+  type Taker,
+  type Transaction,
+} from '../state/index.js';
 import { endTurn, endWindows, firstInTurn, isGroupOpen, nextWindowEnd } from './groups.js';
-import { type JobView, withView } from './job-view.js';
+import { type JobView, withViewOrStandIn } from './job-view.js';
 import { endDelay, place } from './placement.js';
 import { countStart, hasNoFreeSlot, isPaused, rateLimitedMs, rateLimitOf } from './queue-settings.js';
 import { apartUntil, beginHold, firstSuspect, startOf } from './stalls.js';
@@ -85,7 +93,13 @@ export function claimNext(tx: Transaction, queue: QueueState, taker: Taker): Job
 
 export function takenOf(tx: Transaction, claimed: ReturnType<typeof claimNext>): Taken | Promise<Taken> {
   if (claimed === 'stopped') return {};
-  return 'key' in claimed ? withView(tx, claimed, (job) => ({ job })) : claimed;
+  if (!('key' in claimed)) return claimed;
+  const taken = withViewOrStandIn(tx, claimed, (job) => ({ job }));
+  if (tx.roomBytes === Infinity || !(taken instanceof Promise)) return taken;
+  return taken.catch((error: unknown) => {
+    if (error instanceof NoRoomError) error.claimed = { id: claimed.key, attemptsStarted: claimed.attemptsStarted };
+    throw error;
+  });
 }
 
 export function take(tx: Transaction, queue: QueueState, taker: Taker): Taken | Promise<Taken> {

@@ -1,4 +1,12 @@
 export {
+  type Allowance,
+  HEAP_BYTES_PER_TEXT_BYTE,
+  HEAP_REMEDY,
+  heapBytesOfJson,
+  heapBytesOfTexts,
+  NoRoomError,
+} from './allowance.js';
+export {
   GROUP_LIMITS,
   GROUP_WINDOWS,
   type GroupIndex,

@@ -1,4 +1,5 @@
 import { ErrorCode, InvalidValueError, MmmqError } from '../../../core/index.js';
+import { type Allowance, heapBytesOfTexts, NoRoomError } from './allowance.js';
 import { assertWithin, type QueueLimits } from './limits.js';
 import { type Json, type Lock, MetadataRow, QUEUE_OWNER, type Row, type Text, textOf } from './rows.js';
 import type { DatabaseRules, QueueState, RuleState } from './rule-state.js';
@@ -53,6 +54,7 @@ export interface Locks {
 export interface OperationContext {
   readonly limits: QueueLimits;
   readonly locks: Locks;
+  readonly allowance?: Allowance | undefined;
   /** @returns synchronously if all texts are cached */
   load(texts: readonly Text[]): Loaded[] | Promise<Loaded[]>;
 }
@@ -69,6 +71,7 @@ export interface NoteFields<Value extends Json> {
 export class Transaction {
   /** The queues that the operation has looked at. */
   readonly queues: QueueState[] = [];
+  #chargedBytes = 0;
 
   constructor(
     readonly state: RuleState,
@@ -153,8 +156,32 @@ export class Transaction {
     assertWithin(this.limits, 'maxDataBytes', bytes, `the size of ${what} in bytes`);
   }
 
+  /** How much more memory the operation's result could ever get. */
+  get roomBytes(): number {
+    return (this.context.allowance?.maxBytes ?? Infinity) - this.#chargedBytes;
+  }
+
+  /** Makes sure that later charges of so many bytes succeed. @throws {NoRoomError} */
+  assertRoom(bytes: number): void {
+    const [{ allowance }, total] = [this.context, this.#chargedBytes + bytes];
+    if (allowance !== undefined && (total > allowance.maxBytes || !allowance.cover(total)))
+      throw new NoRoomError(total, allowance.maxBytes);
+  }
+
+  /** Counts memory that the operation's result takes. @throws {NoRoomError} */
+  charge(bytes: number): void {
+    this.assertRoom(bytes);
+    this.#chargedBytes += bytes;
+  }
+
   /** Reads texts for the operation's result. `finish` must not use the state, because it may run later. */
   load<Result>(texts: readonly Text[], finish: (loaded: Loaded[]) => Result): Result | Promise<Result> {
+    try {
+      if (this.context.allowance !== undefined) this.charge(heapBytesOfTexts(texts));
+    } catch (error) {
+      // A throw would undo the operation, and be stored as its outcome.
+      return Promise.reject(error as Error);
+    }
     const loaded = this.context.load(texts);
     return Array.isArray(loaded) ? finish(loaded) : loaded.then(finish);
   }

@@ -1,0 +1,41 @@
+import type { Row, RowList, Transaction } from '../state/index.js';
+
+/** What a row takes while it is read. PostgreSQL sends it as JSON, with its short texts. */
+const ROW_BYTES = { local: 400, database: 4_096 };
+/** A range up to this length is charged without a look at the list's size, which would cost a round trip. */
+const SHORT_RANGE = 100;
+
+export function chargeRows(tx: Transaction, count: number): void {
+  tx.charge(count * (tx.database === undefined ? ROW_BYTES.local : ROW_BYTES.database));
+}
+
+/**
+ * `RowList.range`, within the call's allowance.
+ * @throws {NoRoomError} before it reads a row
+ */
+export function rangeWithin<Item extends Row>(
+  tx: Transaction,
+  rows: RowList<Item>,
+  start: number,
+  end: number,
+  isAscending: boolean,
+): Item[] {
+  if (tx.roomBytes === Infinity) return rows.range(start, end, isAscending);
+  let count = end + 1 - start;
+  if (start < 0 || end < 0 || !(count <= SHORT_RANGE)) {
+    const { size } = rows;
+    count = Math.min(size, (end < 0 ? size + end : end) + 1) - (start < 0 ? Math.max(0, size + start) : start);
+  }
+  // On PostgreSQL the first size is a guess of 0. The rows must not be asked for until the size is known.
+  if (count <= 0) return [];
+  chargeRows(tx, count || 0);
+  const found = rows.range(start, end, isAscending);
+  tx.charge(found.reduce((bytes, { key }) => bytes + 2 * key.length, 0));
+  return found;
+}
+
+/** The same for `RowList.slice`. */
+export function sliceWithin<Item extends Row>(tx: Transaction, rows: RowList<Item>, from: number, to: number): Item[] {
+  if (tx.roomBytes === Infinity) return rows.slice(from, to);
+  return to <= 0 ? [] : rangeWithin(tx, rows, Math.max(0, from), to === Infinity ? -1 : to - 1, true);
+}

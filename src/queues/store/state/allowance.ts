@@ -1,0 +1,72 @@
+import { ErrorCode, MmmqError } from '../../../core/index.js';
+import type { Text } from './rows.js';
+
+/** A text and its copy in a response, each with two bytes per character. */
+export const HEAP_BYTES_PER_TEXT_BYTE = 4;
+export const HEAP_REMEDY = 'give the server a larger heap with --max-old-space-size';
+
+/** The memory that a server grants to the result of one call. A call of the store's own process has none. */
+export interface Allowance {
+  /** No call ever gets more. */
+  readonly maxBytes: number;
+  /** @param bytes all that this run of the call needs. A call that runs again is not charged twice. */
+  cover(bytes: number): boolean;
+}
+
+/** The attempt that a call has begun. */
+export interface Claimed {
+  readonly id: string;
+  readonly attemptsStarted: number;
+}
+
+/** A result was not read, because its allowance did not cover it. What the call has changed is stored all the same. */
+export class NoRoomError extends MmmqError {
+  /** Whether waiting cannot help. */
+  readonly isFinal: boolean;
+  claimed: Claimed | undefined;
+
+  constructor(
+    readonly bytes: number,
+    maxBytes: number,
+  ) {
+    super(
+      ErrorCode.QUEUE_LIMIT,
+      bytes > maxBytes
+        ? `the result needs about ${bytes} bytes of the server's memory, and one request may use ${maxBytes}; ` +
+            `read a smaller range, or ${HEAP_REMEDY}`
+        : `other requests are using the server's memory; retry later, or ${HEAP_REMEDY}`,
+    );
+    this.isFinal = bytes > maxBytes;
+  }
+}
+
+/** What it costs to read the texts and to send them. */
+export function heapBytesOfTexts(texts: readonly Text[]): number {
+  let bytes = 0;
+  for (const text of texts) bytes += typeof text === 'string' ? text.length : text.bytes;
+  return bytes * HEAP_BYTES_PER_TEXT_BYTE;
+}
+
+/** An empty object and the reference to it. No other value costs more per bracket or comma. */
+const HEAP_BYTES_PER_TOKEN = 64;
+const [QUOTE, BACKSLASH, COMMA, BRACKET, BRACE, LETTER_U] = [0x22, 0x5c, 0x2c, 0x5b, 0x7b, 0x75];
+/** From this first byte on, a character does not fit in one byte, and V8 stores its whole string with two. */
+const FIRST_WIDE_BYTE = 0xc4;
+
+/**
+ * What it costs to parse JSON and to store its strings. The size alone does not tell: `[{},{}]` takes twenty times its
+ * length. It is never less than what reading those strings back costs, so a server can hand out what it has accepted.
+ */
+export function heapBytesOfJson(json: Uint8Array): number {
+  let [tokens, continuations, isWide, isInString] = [0, 0, false, false];
+  for (let at = 0; at < json.length; at += 1) {
+    const byte = json[at] as number;
+    if (byte === QUOTE) isInString = !isInString;
+    else if (!isInString) tokens += byte === COMMA || byte === BRACKET || byte === BRACE ? 1 : 0;
+    else if (byte === BACKSLASH) isWide = json[(at += 1)] === LETTER_U || isWide;
+    else if (byte >= FIRST_WIDE_BYTE) isWide = true;
+    else if (byte >= 0x80 && byte < 0xc0) continuations += 1;
+  }
+  const wideBytes = isWide ? 5 * (json.length - continuations) : 0;
+  return Math.max(json.length * HEAP_BYTES_PER_TEXT_BYTE, wideBytes) + tokens * HEAP_BYTES_PER_TOKEN;
+}
