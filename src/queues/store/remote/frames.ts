@@ -62,7 +62,7 @@ export function readFrameBytes(
       // The pages of a new buffer take no memory until they are written.
       if (isWanted && part.length < length) part.copy((collected ??= Buffer.allocUnsafe(length)), filled);
       if ((filled += part.length) < length) return;
-      const bytes = collected ?? part;
+      const bytes = part.length === length ? part : (collected as Buffer);
       [frame, collected, filled] = [undefined, undefined, 0];
       if (isWanted) onFrame(id, bytes);
     }
