@@ -48,6 +48,7 @@ export const SLOW_SPECS = specs(
   'crash/sweep',
   'deploy/image',
   'inbox/transfers.postgres',
+  'job-index/small-heap',
   'kafka/cdc.kafka',
   'kafka/consumer-transfers.kafka',
   'kafka/producer-chaos.kafka',
@@ -256,7 +257,7 @@ export const LANES = {
   },
   index: {
     include: ['test/job-index/'],
-    gate: 'all',
+    gate: specs('job-index/model', 'job-index/crash-sweep', 'job-index/twins', 'job-index/index'),
     covers: ['src/queues/', 'src/bullmq/', 'src/cli/', 'test/crash/', 'test/job-index/', 'test/queues/'],
     builds: ['package'],
     needs: ['sqlite'],

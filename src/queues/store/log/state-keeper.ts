@@ -121,7 +121,7 @@ export class StateKeeper {
   }
 
   get isInRound(): boolean {
-    return this.#round !== undefined && this.isSaveDue;
+    return (this.#round !== undefined || this.#index === undefined) && this.isSaveDue;
   }
 
   /**

@@ -4,6 +4,8 @@ import { TEXT_ENTRY_MAX_BYTES, textBytesOf } from './record.codec.js';
 
 /** A text can take two bytes per character. */
 const CACHE_MAX_BYTES = Math.min(16 * 1024 * 1024, HEAP_BYTES / 32);
+/** What the cache keeps of a text besides its characters, even after its row has gone. */
+const TEXT_OVERHEAD_BYTES = 100;
 
 interface Batch {
   readonly texts: Set<StoredText>;
@@ -30,7 +32,7 @@ export class TextCache {
         continue;
       }
       this.#young.push(text);
-      this.#youngBytes += text.bytes;
+      this.#youngBytes += text.bytes + TEXT_OVERHEAD_BYTES;
       if (this.#youngBytes < CACHE_MAX_BYTES / 2) continue;
       for (const old of this.#old) old.cached = undefined;
       [this.#old, this.#young, this.#youngBytes] = [this.#young, [], 0];

@@ -1,0 +1,217 @@
+import { chmodSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterEach, describe, expect, it } from '@jest/globals';
+import type { NewJob } from '../../src/queues/store/index.js';
+import {
+  dump,
+  finishOf,
+  newJob,
+  QUEUE,
+  replayOf,
+  ScriptedLog,
+  TAKER,
+  TestStore,
+} from '../queues/support/store-fixture.js';
+import { TinyIndex } from '../queues/support/tiny-index.js';
+import { until } from '../support/until.js';
+
+const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
+const stores: TestStore[] = [];
+afterEach(async () => {
+  for (const store of stores.splice(0)) await store.close();
+});
+
+async function open(log: ScriptedLog, index?: TinyIndex, more = {}): Promise<TestStore> {
+  const store = await TestStore.open(log, false, { index: index && { ...index.options, ...more } });
+  stores.push(store);
+  return store;
+}
+
+const add = ({ call }: TestStore, count: number, more = (_n: number): Partial<NewJob> => ({})) =>
+  call(
+    'addJobs',
+    QUEUE,
+    Array.from({ length: count }, (_, n) => newJob('job', `"the data of the job number ${n}"`, more(n))),
+  );
+const jobsOf = ({ store }: TestStore) => store.state.queue(QUEUE).jobs;
+const waitingIn = async ({ call }: TestStore) => (await call('count', QUEUE, ['waiting']))[0];
+
+/** A closed store whose jobs are all in its index. */
+async function filled(count: number): Promise<[ScriptedLog, TinyIndex]> {
+  const [log, index] = [new ScriptedLog(), new TinyIndex(500)];
+  const store = await open(log, index);
+  await add(store, count);
+  await store.close();
+  return [log, index];
+}
+
+function edit({ options }: TinyIndex, sql: string): void {
+  const database = new DatabaseSync(join(options.directory, 'index.db'));
+  database.exec(sql);
+  database.close();
+}
+
+async function expectRebuilt(store: TestStore, cause: string): Promise<void> {
+  expect(store.logged).toEqual([expect.stringMatching(new RegExp(`^rebuilding the index .*${cause}`))]);
+  await waitingIn(store);
+  expect(dump(store.store.state)).toEqual(dump(await replayOf(store.log)));
+}
+
+describe('the index of job queues', () => {
+  it('does not exist while the rows are few', async () => {
+    const index = new TinyIndex();
+    await add(await open(new ScriptedLog(), index, { startBytes: 1_000_000 }), 100);
+    expect(index.image.size).toBe(0);
+  });
+
+  it('lets a start read only the end of the log, and hold no job in memory', async () => {
+    const [log, index] = await filled(5_000);
+    const read: number[] = [];
+    const { read: readEntries } = log;
+    log.read = (offset, limits) => (read.push(offset), readEntries.call(log, offset, limits));
+    const store = await open(log, index);
+    expect([Math.min(...read) > log.nextOffset - 5, jobsOf(store).inMemory.size, store.logged]).toEqual([true, 0, []]);
+    expect(await store.call('listIds', QUEUE, ['waiting'], 2_500, 2_501, true)).toEqual([['2501', '2502']]);
+    expect((await store.work('take', QUEUE, TAKER)).job).toMatchObject({
+      id: '1',
+      data: '"the data of the job number 0"',
+    });
+  });
+
+  it('stays valid through a compaction and a kill', async () => {
+    const [log, index] = await filled(2_000);
+    const store = await open(Object.assign(log, { free: 1_000_000 }), index);
+    const kills = [];
+    log.before = (operation) => void (operation === 'append' && kills.push([log.copy(), index.image]));
+    await store.store.compact();
+    expect(kills.length).toBeGreaterThan(3);
+    for (const [copy, image] of kills) {
+      const next = await open(copy, Object.assign(new TinyIndex(500), { image }));
+      expect([await waitingIn(next), next.logged]).toEqual([2_000, []]);
+    }
+  });
+
+  it('is rebuilt after the log was restored from a backup, even once that has grown as long', async () => {
+    const [log, index] = await filled(100);
+    const backup = log.copy();
+    const store = await open(log, index);
+    await add(store, 50);
+    await store.close();
+    const withoutIndex = await open(backup);
+    await add(withoutIndex, 50, () => ({ priority: 1 }));
+    await withoutIndex.close();
+    expect(backup.nextOffset).toBe(log.nextOffset);
+    await expectRebuilt(await open(backup, index), 'another state of the log');
+  });
+
+  it('is rebuilt after an owner without it has removed jobs and compacted the log', async () => {
+    const [log, index] = await filled(100);
+    const older = await open(log);
+    await older.call('remove', QUEUE, '7', true);
+    await older.store.compact();
+    await older.close();
+    await expectRebuilt(await open(log, index), 'compacted without it');
+  });
+
+  it.each([
+    ['lost', `DELETE FROM entries WHERE key = '"15000"'`],
+    ['changed', `UPDATE entries SET value = replace(value, '"15000"', '"15001"') WHERE key = '"15000"'`],
+  ])('never lets a compaction drop a job that it has %s', async (_, sql) => {
+    const [log, index] = await filled(20_000);
+    edit(index, sql);
+    const store = await open(log, index);
+    expect(store.logged).toEqual([]);
+    await store.store.compact();
+    expect(log.firstOffset).toBeGreaterThan(20_000);
+    await expectRebuilt(store, '(corrupt|checksum)');
+    expect(await store.call('getJobs', QUEUE, ['15000'])).toMatchObject([
+      { data: '"the data of the job number 14999"' },
+    ]);
+  });
+
+  it('is checked in the background if it is large, and a rebuild keeps the locks', async () => {
+    const [log, index] = await filled(20_000);
+    edit(index, `DELETE FROM entries WHERE key = '"19000"'`);
+    const store = await open(log, index);
+    await store.work('take', QUEUE, TAKER);
+    const { expiresAtRunningMs } = jobsOf(store).get('1').lock;
+    await until(() => store.logged.length > 0);
+    await expectRebuilt(store, 'checksum');
+    expect([jobsOf(store).get('1').lock.expiresAtRunningMs, jobsOf(store).has('19000')]).toEqual([
+      expiresAtRunningMs,
+      true,
+    ]);
+  });
+
+  it('does not grow on a nearly full disk, which a compaction still frees', async () => {
+    const [log, index] = await filled(1_000);
+    log.free = 100_000;
+    const store = await open(log, index, { minFreeBytes: 200_000 });
+    const sizeOf = (): number => statSync(join(index.options.directory, 'index.db')).size;
+    const size = sizeOf();
+    await add(store, 1_000);
+    const end = log.nextOffset;
+    await store.store.compact();
+    expect([jobsOf(store).inMemory.size, log.firstOffset >= end, store.logged]).toEqual([2_000, true, []]);
+    expect(sizeOf()).toBeLessThanOrEqual(size);
+    log.free = undefined;
+    await until(async () => (await waitingIn(store)) === 2_000 && jobsOf(store).inMemory.size === 0);
+  });
+
+  it('is left out with a warning if it cannot be created', async () => {
+    const index = new TinyIndex();
+    const file = join(dirname(index.options.directory), 'file');
+    writeFileSync(file, '');
+    const store = await open(new ScriptedLog(), index, { directory: join(file, 'index') });
+    await add(store, 100);
+    expect([await waitingIn(store), await waitingIn(store)]).toEqual([100, 100]);
+    expect(store.logged).toEqual([expect.stringContaining('cannot use an index')]);
+  });
+
+  it('keeps nothing of removed jobs after a compaction, and gives their space back', async () => {
+    const [log, index] = [new ScriptedLog(), new TinyIndex(500)];
+    const store = await open(log, index);
+    // In no order, so that pages split and merge.
+    const idOf = (n: number): string => `${(n * 7_919) % 6_000}-${n % 10 === 0 ? 'kept' : 'secret'}`;
+    const ids = await add(store, 6_000, (n) => ({ id: idOf(n) }));
+    const bytes = (): Buffer => Buffer.concat([...index.image.values()]);
+    await until(() => jobsOf(store).inMemory.size === 0);
+    const before = bytes();
+    await Promise.all(ids.filter((id) => id.endsWith('secret')).map((id) => store.call('remove', QUEUE, id, true)));
+    await store.store.compact();
+    expect([before.includes('secret'), bytes().includes('secret'), bytes().includes('kept')]).toEqual([
+      true,
+      false,
+      true,
+    ]);
+    expect(bytes().length).toBeLessThan(before.length / 3);
+  });
+
+  it('is as closed to other users as the data directory, or more', async () => {
+    const index = new TinyIndex();
+    const dir = join(dirname(index.options.directory), 'data');
+    mkdirSync(dir);
+    chmodSync(dir, 0o755);
+    const directory = join(dir, 'index');
+    const store = await open(new ScriptedLog(), index, { directory });
+    await add(store, 100);
+    await until(() => jobsOf(store).inMemory.size === 0);
+    const modes = ['', ...readdirSync(directory)].map((name) => statSync(join(directory, name)).mode & 0o777);
+    expect(modes).toEqual([0o750, 0o640, 0o640]);
+  });
+
+  it('lets a keep rule and obliterate work through any number of rows in steps', async () => {
+    const store = await open(new ScriptedLog(), new TinyIndex(500));
+    await add(store, 2_500, (n) => ({ deduplication: { id: `key-${n}`, ttl: 3_600_000 } }));
+    const run = async (keep: object) => {
+      const { job } = await store.work('take', QUEUE, TAKER);
+      await store.work('complete', QUEUE, { ...finishOf(job.id, true), keep }, 'null');
+    };
+    await Promise.all(Array.from({ length: 1_500 }, () => run({})));
+    await run({ count: 10 });
+    expect(await store.call('count', QUEUE, ['completed'])).toEqual([501]);
+    await store.call('pause', QUEUE, true);
+    while (!(await store.call('obliterate', QUEUE, true, 1_000)));
+    expect([store.store.state.queues.has(QUEUE), store.logged]).toEqual([false, []]);
+  });
+});
