@@ -1,6 +1,7 @@
 import { ErrorCode, MmmqError, type QueueLogger } from '../../core/index.js';
 import { hasSqlite } from './log/index.js';
 import { type Operation, type OperationName, OPERATIONS } from './operations.js';
+import { REQUEST_MEMORY, Reservation } from './remote/memory-budget.js';
 import { LOG } from './rules/index.js';
 import { HEAP_BYTES, type QueueState, type StoreState, type Transaction } from './state/index.js';
 
@@ -23,6 +24,8 @@ const EFFECTS: Record<Level, string> = {
 /** Keeps the rows in memory from filling the heap. They live in the application's own process. */
 export class MemoryGuard {
   readonly #reported = new Set<Level>();
+  /** Rows and requests cannot both have their most. Small requests, such as a removal, must still run. */
+  readonly #takenFromRequests = new Reservation();
 
   constructor(
     private readonly logger: QueueLogger,
@@ -59,6 +62,8 @@ export class MemoryGuard {
   update(state: StoreState): void {
     const { heapBytes } = state;
     state.isOutOfMemory = this.#exceeds(heapBytes, 'stopTakes');
+    const excess = Math.max(0, heapBytes - SHARES.refuseAdds * this.heapBytes);
+    this.#takenFromRequests.set(Math.min(excess, 0.75 * REQUEST_MEMORY.maxBytes));
     if (this.#reported.size === 0 && !this.#exceeds(heapBytes, 'warn')) return;
     let reached: Level | undefined;
     for (const level of Object.keys(SHARES) as Level[]) {
@@ -70,6 +75,10 @@ export class MemoryGuard {
     this.logger.warn(
       `the job queues take ${share}% of ${this.#heap}, with ${state.jobCount} jobs; ${EFFECTS[reached]}; ${remedy()}`,
     );
+  }
+
+  close(): void {
+    this.#takenFromRequests.release();
   }
 
   get #heap(): string {

@@ -225,6 +225,7 @@ export class QueueStore implements QueueAccess {
     await this.#run(() => undefined, 'copy').catch(() => undefined);
     await this.#commit.saveIndex();
     this.#commit.keeper.close();
+    this.#memory.close();
     await this.#texts.settled();
     this.#lockClock?.stop();
     this.#ownLockClock?.stop();
