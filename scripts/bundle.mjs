@@ -5,6 +5,8 @@ import { dirname, isAbsolute, join, posix, relative } from 'node:path';
 import { rolldown } from 'rolldown';
 
 const PROGRAMS = ['main.js', 'cli/main.js'];
+/** A worker thread loads this by path. */
+const THREAD = 'queues/connection/owner-thread.program.js';
 /** The Nest CLI and node-pg-migrate load these folders by path. They import no other folder, and stay as they are. */
 const NOT_BUNDLED = /^(schematics|\w+\/migrations)\//;
 
@@ -86,6 +88,7 @@ export async function bundle(root) {
     comments: false,
   });
   await build.close();
+  await bundleThread(dist);
 
   for (const file of modules) rmSync(join(dist, file));
   for (const { fileName, code } of output) {
@@ -93,6 +96,23 @@ export async function bundle(root) {
     writeFileSync(join(dist, fileName), code);
   }
   return [...reachedFrom(library, output), ...compiled.filter((file) => NOT_BUNDLED.test(file))];
+}
+
+/**
+ * A thread shares no module with its process. As an entry of the main build, it would split the chunks that every
+ * process loads. One CommonJS file serves both builds, and starts fastest.
+ */
+async function bundleThread(dist) {
+  const build = await rolldown({
+    cwd: dist,
+    input: `./${THREAD}`,
+    platform: 'node',
+    external: (id) => id.endsWith('.cjs') || !(id.startsWith('.') || isAbsolute(id)),
+    onLog: (level, log, handle) => handle(level === 'warn' ? 'error' : level, log),
+  });
+  const file = join(dist, THREAD.replace(/\.js$/, '.cjs'));
+  await build.write({ file, format: 'cjs', strict: true, codeSplitting: false, keepNames: true, comments: false });
+  await build.close();
 }
 
 function subpathFiles(root) {

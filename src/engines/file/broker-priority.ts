@@ -55,7 +55,7 @@ export class BrokerPriority {
         if (error.isQueues) signedAtMs = nowMs;
         else if (!(await this.#sockets.isRequested())) throw error;
         if (nowMs - beganAtMs > HANDOVER_MS || nowMs - signedAtMs > UNSIGNED_MS) throw error;
-        if (!(await this.#announce()) && !(await this.#sockets.isRequested())) throw error;
+        if (!(await this.announce()) && !(await this.#sockets.isRequested())) throw error;
       }
     }
   }
@@ -67,7 +67,7 @@ export class BrokerPriority {
   }
 
   /** @returns whether the queues can see the request */
-  async #announce(): Promise<boolean> {
+  async announce(): Promise<boolean> {
     if (await this.#listener?.exists()) return true;
     await this.end();
     this.#listener = await this.#sockets.listen('broker', (socket) => socket.end('!')).catch(() => undefined);

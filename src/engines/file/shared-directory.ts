@@ -7,7 +7,7 @@ import {
   PrivateSockets,
   realPathOf,
 } from '../../common/file-system/index.js';
-import { errorMessage } from '../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { BrokerPriority } from './broker-priority.js';
 import type { HeldLock } from './directory-ownership.js';
 import { FileEngine, type FileEngineDependencies, type FileEngineOptions } from './file-engine.js';
@@ -18,6 +18,8 @@ const { setTimeout, clearTimeout } = timers;
 /** How often a broker checks whether another process wants its job queues. */
 const REQUEST_POLL_MS = 250;
 const SERVE_RETRY_MS = 5_000;
+/** Each attempt to open a store that does not fit the heap reads its log. */
+const REFUSED_RETRY_MS = 60_000;
 
 type User = 'broker' | 'queues';
 
@@ -177,7 +179,7 @@ export class SharingFileEngine extends FileEngine {
       const problem = `cannot serve the job queues in ${path} to other processes: ${errorMessage(error)}`;
       if (problem !== this.#lastProblem) this.#deps.logger.error(problem);
       this.#lastProblem = problem;
-      return SERVE_RETRY_MS;
+      return error instanceof MmmqError && error.code === ErrorCode.QUEUE_LIMIT ? REFUSED_RETRY_MS : SERVE_RETRY_MS;
     }
   }
 

@@ -4,10 +4,32 @@ import { WaitEnd, type WaitSignal } from '../../common/async/index.js';
 import { type PrivateListener, PrivateSockets } from '../../common/file-system/index.js';
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import { BrokerPriority, JOBS_INDEX_DIRECTORY, SharedDirectory } from '../../engines/file/index.js';
-import { clearTimeout, QueueServer, QueueStore, serveSocket, setTimeout } from '../store/index.js';
+import {
+  clearTimeout,
+  type ClientOptions,
+  type QueueCall,
+  QueueServer,
+  QueueStore,
+  serveSocket,
+  setTimeout,
+} from '../store/index.js';
+import { watchForBlocks } from './block-watch.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
+import { hold } from './held-connection.js';
 
 const CHECK_MS = 200;
+
+/** Why an owner has not opened: its thread was ready first, and reads the log instead. */
+export const MOVED: MmmqError = new MmmqError(ErrorCode.CLOSED, 'the job queues move to a thread');
+
+/** The process of an owner that runs in a thread. */
+export interface Host {
+  /** The text of its pings. */
+  readonly key: string;
+  /** From `QueueStore.handOver`. */
+  readonly ownLocks: readonly string[];
+  readonly isBlocked: () => boolean;
+}
 
 export interface OwnerOptions {
   readonly logger: QueueLogger;
@@ -15,6 +37,9 @@ export interface OwnerOptions {
   mayServe(): boolean;
   /** Called once if the directory must go to another process. */
   onUnwanted(): void;
+  /** Called while other processes are connected. See `OwnerThreads.start`. */
+  startThread?(): Promise<boolean> | undefined;
+  readonly host?: Host;
 }
 
 /** The store of a directory whose lock this process holds, and the socket on which it serves other processes. */
@@ -24,6 +49,13 @@ export class DirectoryOwner {
   store!: QueueStore;
   readonly #sockets: PrivateSockets;
   readonly #connections = new Set<Socket>();
+  /** The connections that wait for the store to open or to move, each with the function that ends its wait. */
+  readonly #held = new Map<Socket, () => void>();
+  /** This process's calls that run in steps. A store that closes would reject them halfway. */
+  readonly #steppedCalls = new Set<Promise<unknown>>();
+  #thread: 'starting' | 'ready' | undefined;
+  #log: DirectoryQueueLog | undefined;
+  #endWatch: (() => void) | undefined;
   #server: QueueServer | undefined;
   #listener: PrivateListener | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -38,22 +70,34 @@ export class DirectoryOwner {
     this.#sockets = new PrivateSockets(directory.path);
   }
 
-  /** Leaves the directory if this fails. It listens first, so that others know whom they wait for during a replay. */
+  /**
+   * Leaves the directory if this fails. It listens first, so that others know whom they wait for during a replay.
+   * @throws {MmmqError} {@link MOVED}, or why the store cannot be opened
+   */
   static async open(directory: SharedDirectory, options: OwnerOptions): Promise<DirectoryOwner> {
     const owner = new DirectoryOwner(directory, options);
-    const { logger } = options;
     await owner.#listen();
     try {
-      const index = { directory: join(directory.path, JOBS_INDEX_DIRECTORY) };
-      owner.store = await QueueStore.open(await DirectoryQueueLog.open(directory, logger), { logger, index });
+      owner.store = await owner.#openStore();
     } catch (error) {
       await owner.#stopServing();
       throw error;
     }
     owner.#server = new QueueServer(owner.store);
-    for (const socket of owner.#connections) socket.resume();
+    owner.#admit();
     owner.#checkLater();
     return owner;
+  }
+
+  /** A client in this thread. */
+  client(options: ClientOptions): QueueCall {
+    const call = this.store.client(options);
+    return (name, queue, ...args) => {
+      const result = call(name, queue, ...args);
+      if (name !== 'drain' && name !== 'clean') return result;
+      this.#steppedCalls.add(result);
+      return result.finally(() => this.#steppedCalls.delete(result));
+    };
   }
 
   /**
@@ -67,17 +111,41 @@ export class DirectoryOwner {
     return end.aborted ? undefined : body;
   }
 
-  /** @param isHandover whether this process's workers go on as clients of the next owner */
-  async close(isHandover: boolean): Promise<void> {
+  /**
+   * @param isHandover whether this process's workers go on as clients of the next owner
+   * @returns the locks that it has handed over
+   */
+  async close(isHandover: boolean): Promise<string[]> {
     await this.#stopServing();
     this.#server?.close();
-    await (isHandover ? this.store.handOver() : this.store.close());
+    await Promise.allSettled(this.#steppedCalls);
+    return isHandover ? this.store.handOver() : this.store.close().then(() => []);
+  }
+
+  async #openStore(): Promise<QueueStore> {
+    const { logger, host } = this.options;
+    const log = (this.#log = await DirectoryQueueLog.open(this.directory, logger));
+    if (host !== undefined && this.#listener === undefined) {
+      await log.close();
+      throw new MmmqError(ErrorCode.IO, 'its own process cannot reach it without a socket');
+    }
+    const isMoving = (): boolean => this.#thread === 'ready';
+    if (isMoving()) log.interrupt(MOVED);
+    const index = { directory: join(this.directory.path, JOBS_INDEX_DIRECTORY) };
+    const options = { logger, index, isHostBlocked: host?.isBlocked, ownLocks: host?.ownLocks };
+    const store = await QueueStore.open(log, options).catch((error: unknown) => {
+      throw isMoving() ? MOVED : error;
+    });
+    if (!isMoving()) return store;
+    await store.close();
+    throw MOVED;
   }
 
   /** Clients repeat their open requests at the next owner. */
   async #stopServing(): Promise<void> {
     this.end.end();
     clearTimeout(this.#timer);
+    this.#endWatch?.();
     await this.#checked;
     await this.#listener?.close();
     await this.#sockets.withdraw();
@@ -104,9 +172,57 @@ export class DirectoryOwner {
   #serve(socket: Socket): void {
     if (this.end.aborted) return void socket.destroy();
     this.#connections.add(socket);
-    socket.once('close', () => this.#connections.delete(socket));
-    serveSocket(socket, () => this.#server, this.end);
-    if (this.#server === undefined) socket.pause();
+    socket.once('close', () => {
+      this.#connections.delete(socket);
+      this.#held.get(socket)?.();
+      this.#held.delete(socket);
+    });
+    this.#held.set(socket, hold(socket));
+    this.#considerMoving();
+    this.#admit();
+    this.#watchWhile(SharedDirectory.hasBroker(this.directory.path));
+  }
+
+  /** A newcomer waits for the move. Its first job could otherwise block this process while the store is still here. */
+  #admit(): void {
+    if (this.#server === undefined || this.#thread !== undefined) return;
+    for (const [socket, release] of this.#held) {
+      release();
+      serveSocket(socket, () => this.#server, this.end, this.options.host?.key);
+    }
+    this.#held.clear();
+  }
+
+  #considerMoving(): void {
+    if (this.#thread !== undefined || this.#connections.size === 0) return;
+    const ready = this.options.startThread?.();
+    if (ready === undefined) return;
+    this.#thread = 'starting';
+    void ready.then((isReady) => this.#onThreadStarted(isReady));
+  }
+
+  #onThreadStarted(isReady: boolean): void {
+    if (this.end.aborted) return;
+    this.#thread = isReady ? 'ready' : undefined;
+    if (!isReady) this.#admit();
+    else if (this.#server === undefined) this.#log?.interrupt(MOVED);
+    else this.options.onUnwanted();
+  }
+
+  /** Beside a broker, the store cannot move. */
+  #watchWhile(isNeeded: boolean): void {
+    if (!isNeeded) {
+      this.#endWatch?.();
+      this.#endWatch = undefined;
+      return;
+    }
+    this.#endWatch ??= watchForBlocks((blockedMs) =>
+      this.options.logger.warn(
+        `this process was blocked or paused for ${blockedMs} ms, and the other processes that use the job queues in ` +
+          `${this.directory.path} had to wait, because its broker serves them; run CPU-heavy work in a process ` +
+          'without LocalModule or BrokerModule, or in a sandboxed processor',
+      ),
+    );
   }
 
   #checkLater(): void {
@@ -123,7 +239,11 @@ export class DirectoryOwner {
     if (this.end.aborted) return;
     if (isUnwanted && !hasBroker()) return this.options.onUnwanted();
     if (!isReachable && (await this.#sockets.isRequested())) await this.#listen();
-    if (!this.end.aborted) this.#checkLater();
+    if (this.end.aborted) return;
+    // A broker may have stopped, or a test may have restored its timers.
+    this.#considerMoving();
+    this.#watchWhile(hasBroker() && this.#connections.size > 0);
+    this.#checkLater();
   }
 }
 

@@ -11,11 +11,14 @@ import {
   type QueueTransport,
   RemoteQueues,
   setInterval,
+  TransportError,
 } from '../store/index.js';
 import { DirectoryOwner, either } from './directory-owner.js';
-import { elect, pause } from './election.js';
+import { elect, type ElectionOptions, pause } from './election.js';
 import type { DirectoryLocation } from './location.js';
 import { OwnerLink } from './owner-link.js';
+import { OwnerThreads } from './owner-threads.js';
+import { isRefusal, type Refusal } from './refusal.js';
 
 /** How long a producer's call waits for the next owner, however short `lockWaitMs` is. */
 const TAKEOVER_MS = 30_000;
@@ -27,6 +30,7 @@ const HANDED_OVER = new MmmqError(ErrorCode.CLOSED, 'the job queues were handed 
 
 export interface DirectoryOptions extends DirectoryLocation {
   readonly logger: QueueLogger;
+  readonly refusal: Refusal;
   /** Ends the first wait for an owner. */
   readonly signal: WaitSignal;
   /** Called if there is such a wait. */
@@ -38,8 +42,9 @@ export interface DirectoryOptions extends DirectoryLocation {
 type Route = DirectoryOwner | OwnerLink;
 
 /**
- * The job queues of a directory that several processes share. Calls go straight to the store while this process owns
- * the directory, and otherwise to the owner's socket. When the owner ends, the processes elect the next one.
+ * The job queues of a directory that several processes share. Calls go straight to the store while this thread owns
+ * the directory, and otherwise to the owner's socket. That owner may be another thread of this process. When the owner
+ * ends, the processes elect the next one.
  */
 export class DirectoryQueues implements QueueAccess {
   readonly #end = new WaitEnd(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
@@ -52,20 +57,31 @@ export class DirectoryQueues implements QueueAccess {
   #change: Promise<void> = Promise.resolve();
   /** Never rejects. */
   #changes: Promise<void> = Promise.resolve();
+  /** The end of this thread's last store. Never rejects. */
+  #handedOver: Promise<void> = Promise.resolve();
   /** Why the current election has found no owner yet. */
   #obstacle: string | undefined;
+  /** Whether it waits for a live owner to read the log. */
+  #isOwnerOpening = false;
   #lazyRemote: RemoteQueues | undefined;
+  readonly #threads: OwnerThreads;
 
-  private constructor(private readonly options: DirectoryOptions) {}
+  private constructor(private readonly options: DirectoryOptions) {
+    this.#threads = new OwnerThreads(options);
+  }
 
   static async open(options: DirectoryOptions): Promise<DirectoryQueues> {
     const queues = new DirectoryQueues(options);
-    const { lockWaitMs: waitMs } = options;
-    queues.#use(await keptAlive(elect({ ...options, waitMs, isFirst: true, onUnwanted: () => queues.#replace() })));
+    const elected = queues.#elect({ ...options, waitMs: options.lockWaitMs, isFirst: true });
+    const route = elected.catch(async (error: unknown) => {
+      await queues.#threads.close(false);
+      throw error;
+    });
+    queues.#use(await keptAlive(route));
     return queues;
   }
 
-  /** Defined while this process owns the directory. */
+  /** Defined while this thread owns the directory. */
   get store(): QueueStore | undefined {
     return this.#owner?.store;
   }
@@ -73,7 +89,8 @@ export class DirectoryQueues implements QueueAccess {
   client(options: ClientOptions): QueueCall {
     if (options.isRemote === true || options.callId !== undefined || options.mayUse !== undefined)
       return this.#servedClient(options);
-    let direct: { readonly owner: DirectoryOwner; readonly call: QueueCall } | undefined;
+    // A store that has moved must not stay in this heap.
+    const direct = new WeakMap<DirectoryOwner, QueueCall>();
     let remote: QueueCall | undefined;
     /** The calls that went to another process, and those that wait for them to keep the order. */
     let [sentCount, waiting] = [0, [] as (() => void)[]];
@@ -83,8 +100,8 @@ export class DirectoryQueues implements QueueAccess {
     const call: QueueCall = (name, queue, ...args) => {
       const owner = this.#owner;
       if (owner !== undefined && sentCount === 0) {
-        if (direct?.owner !== owner) direct = { owner, call: directCall(owner, options, call) };
-        return direct.call(name, queue, ...args);
+        if (!direct.has(owner)) direct.set(owner, directCall(owner, options, call));
+        return (direct.get(owner) as QueueCall)(name, queue, ...args);
       }
       if (owner !== undefined || waiting.length > 0)
         return new Promise((resolve) => waiting.push(() => resolve(call(name, queue, ...args))));
@@ -106,6 +123,8 @@ export class DirectoryQueues implements QueueAccess {
 
   connect(client: ConnectedClient, signal?: WaitSignal): Promise<void> {
     this.#clients.add(client);
+    // The thread cannot see that the new client has `serve: false`.
+    if (!this.options.mayServe()) void this.#threads.close(true);
     return this.#access.connect(client, signal);
   }
 
@@ -113,7 +132,7 @@ export class DirectoryQueues implements QueueAccess {
     this.#clients.delete(client);
     const { queue, isWorker } = client;
     const wasLastWorker = isWorker && ![...this.#clients].some((each) => each.isWorker && each.queue === queue);
-    await Promise.all([this.#access.disconnect(client), wasLastWorker && this.store?.onWorkersClosed(queue)]);
+    await Promise.all([this.#access.disconnect(client), wasLastWorker && this.#onWorkersClosed(queue)]);
   }
 
   clients(): Promise<ConnectedClient[]> {
@@ -127,7 +146,17 @@ export class DirectoryQueues implements QueueAccess {
     await keptAlive(this.#changes);
     const route = this.#route;
     this.#route = undefined;
-    await route?.close(false);
+    try {
+      await route?.close(false);
+    } finally {
+      await keptAlive(this.#threads.close(false));
+    }
+  }
+
+  async #onWorkersClosed(queue: string): Promise<void> {
+    if (this.store !== undefined) return this.store.onWorkersClosed(queue);
+    // During a move, the thread must get the locks first.
+    await keptAlive(this.#handedOver.then(() => this.#threads.onWorkersClosed(queue)));
   }
 
   /**
@@ -157,6 +186,7 @@ export class DirectoryQueues implements QueueAccess {
         return describe();
       },
       send: (request, signal) => this.#send(request, signal),
+      isServerOpening: () => (this.#route instanceof OwnerLink ? this.#route.isOpening : this.#isOwnerOpening),
       close: () => undefined,
     };
     const retryForMs = Math.min(Math.max(this.options.lockWaitMs, TAKEOVER_MS), MAX_RETRY_MS);
@@ -180,10 +210,16 @@ export class DirectoryQueues implements QueueAccess {
 
   /** Repeats the request at each new owner, so that a takeover is no failure. */
   async #send(request: string, signal: WaitSignal): Promise<string> {
+    let mayHaveRun = false;
+    const fail = (error: unknown): never => {
+      // Other errors are repeated, and count as a request that may have run.
+      throw isRefusal(error) && !mayHaveRun ? new TransportError(error.code, error.message, 'permanent') : error;
+    };
     while (!signal.aborted && !this.#end.aborted) {
       const route = this.#route;
-      if (route === undefined) await untilAborted(this.#change, signal);
+      if (route === undefined) await untilAborted(this.#change, signal).catch(fail);
       else {
+        mayHaveRun = true;
         const response = await route.send(request, signal);
         if (response !== undefined) return response;
         if (!signal.aborted && this.#route === route) this.#replace();
@@ -212,19 +248,35 @@ export class DirectoryQueues implements QueueAccess {
     if (this.#end.aborted) return;
     const owner = this.#owner;
     this.#route = this.#owner = undefined;
-    this.#changes = this.#findRoute(owner);
+    if (owner !== undefined) this.#handedOver = this.#handOver(owner);
+    this.#changes = this.#findRoute(this.#handedOver);
   }
 
-  async #findRoute(formerOwner: DirectoryOwner | undefined): Promise<void> {
-    const { options } = this;
-    const closed = formerOwner?.close(true).catch((error: unknown) => {
-      options.logger.error(`cannot close the job queues in ${options.dir}: ${errorMessage(error)}`);
+  async #handOver(owner: DirectoryOwner): Promise<void> {
+    const { logger, dir } = this.options;
+    const ownLocks = await owner.close(true).catch((error: unknown) => {
+      logger.error(`cannot close the job queues in ${dir}: ${errorMessage(error)}`);
+      return [];
     });
-    const step = async (before: Promise<void> | undefined): Promise<void> => {
+    if (!this.#end.aborted) this.#threads.takeOver(ownLocks);
+  }
+
+  #elect(options: Pick<ElectionOptions, 'waitMs' | 'isFirst' | 'signal' | 'onWait'>): Promise<Route> {
+    return elect({
+      ...this.options,
+      ...options,
+      threads: this.#threads,
+      onUnwanted: () => this.#replace(),
+      onOpening: (isOpening) => (this.#isOwnerOpening = isOpening),
+    });
+  }
+
+  async #findRoute(closed: Promise<void>): Promise<void> {
+    const step = async (before: Promise<void>): Promise<void> => {
       await before;
       if (this.#end.aborted) return;
-      const events = { onWait: (reason: string) => (this.#obstacle = reason), onUnwanted: () => this.#replace() };
-      this.#use(await elect({ ...options, ...events, waitMs: Infinity, isFirst: false, signal: this.#end }));
+      const onWait = (reason: string): void => void (this.#obstacle = reason);
+      this.#use(await this.#elect({ onWait, waitMs: Infinity, isFirst: false, signal: this.#end }));
     };
     for (let failures = 0; ; failures += 1) {
       const before = failures === 0 ? closed : untilAborted(pause(backoffMs(failures, ELECTION_BACKOFF)), this.#end);
@@ -240,9 +292,9 @@ export class DirectoryQueues implements QueueAccess {
 
 function directCall(owner: DirectoryOwner, options: ClientOptions, again: QueueCall): QueueCall {
   const { storageRetry } = options;
-  if (storageRetry === undefined) return owner.store.client(options);
+  if (storageRetry === undefined) return owner.client(options);
   const { end: signal } = either(storageRetry.signal, owner.end, HANDED_OVER);
-  const call = owner.store.client({
+  const call = owner.client({
     ...options,
     storageRetry: { signal, onError: (error) => storageRetry.onError(error) },
   });

@@ -35,6 +35,7 @@ export class DirectoryQueueLog implements QueueLog {
   #inFlight = 0;
   #onIdle: (() => void) | undefined;
   #isClosed = false;
+  #interruption: Error | undefined;
 
   private constructor(
     private readonly directory: SharedDirectory,
@@ -79,7 +80,13 @@ export class DirectoryQueueLog implements QueueLog {
   }
 
   read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
+    if (this.#interruption !== undefined) return Promise.reject(this.#interruption);
     return this.#use(({ log }) => log.read(offset, limits));
+  }
+
+  /** Rejects all later reads, which ends the replay of a store that is no longer needed. */
+  interrupt(reason: Error): void {
+    this.#interruption = reason;
   }
 
   trim(offset: number): Promise<number> {

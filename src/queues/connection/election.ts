@@ -12,13 +12,17 @@ import {
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
 import { monotonicMs, setTimeout } from '../store/index.js';
-import { DirectoryOwner, type OwnerOptions } from './directory-owner.js';
+import { DirectoryOwner, MOVED, type OwnerOptions } from './directory-owner.js';
 import { OwnerLink } from './owner-link.js';
+import type { OwnerThreads } from './owner-threads.js';
+import type { Refusal } from './refusal.js';
 
 const POLL_MS = 25;
 /** After this long, nobody is about to take over, so the wait is logged and the polls slow down. */
 const QUIET_MS = 2_000;
 const SLOW_POLL_MS = 200;
+/** An owner that was opening may be moving to its thread. The wait goes on this long, however short `waitMs` is. */
+const MOVE_MS = 5_000;
 
 export interface ElectionOptions extends OwnerOptions {
   /** A real path. */
@@ -27,8 +31,12 @@ export interface ElectionOptions extends OwnerOptions {
   /** Only the first election creates the directory. A later one would hide that the jobs are gone. */
   readonly isFirst: boolean;
   readonly signal: WaitSignal;
+  readonly threads: OwnerThreads;
+  readonly refusal: Refusal;
   /** Called before each pause. */
   onWait(reason: string): void;
+  /** Called when a live owner, here or elsewhere, begins to open its store, and with false when that has ended. */
+  onOpening?(isOpening: boolean): void;
 }
 
 /** Why an attempt found no owner, and what to do if that lasts. */
@@ -37,26 +45,38 @@ interface Obstacle {
   readonly remedy: string;
 }
 
+/** An owner has ended before it served. That is no obstacle, since it has usually moved to its thread. */
+const AGAIN = Symbol('again');
+type Outcome = DirectoryOwner | OwnerLink | Obstacle | typeof AGAIN;
+
 /**
  * Connects to the owner of a directory, or makes this process its owner.
- * @throws {MmmqError} LOCKED after `waitMs`, or why the directory cannot be opened; the signal's reason
+ * @throws {MmmqError} LOCKED after `waitMs` without a live owner, or why the directory cannot be opened; the signal's reason
  */
 export async function elect(options: ElectionOptions): Promise<DirectoryOwner | OwnerLink> {
   const { dir, waitMs, signal, logger } = options;
-  const beganAtMs = monotonicMs();
-  for (let hasWarned = false; ;) {
-    const outcome = await attempt(options, beganAtMs + waitMs).catch((error: unknown) => {
-      throw error instanceof FileError ? unusableError(error, options) : error;
-    });
-    if (!('reason' in outcome)) return outcome;
-    const waitedMs = monotonicMs() - beganAtMs;
+  let beganAtMs = monotonicMs();
+  let endMs = beganAtMs + waitMs;
+  for (let hasWarned = false, isMoving = false; ;) {
+    const outcome = await attempt(options, endMs)
+      .catch((error: unknown) => {
+        throw error instanceof FileError ? unusableError(error, options) : error;
+      })
+      .finally(() => options.onOpening?.(false));
+    if (outcome !== AGAIN && !('reason' in outcome)) return outcome;
     if (signal.aborted) throw signal.reason;
-    if (waitedMs >= waitMs)
+    if (outcome === AGAIN) {
+      [beganAtMs, endMs, isMoving] = [monotonicMs(), Math.max(endMs, monotonicMs() + MOVE_MS), true];
+      await pause(POLL_MS);
+      continue;
+    }
+    const waitedMs = monotonicMs() - beganAtMs;
+    if (monotonicMs() >= endMs)
       throw new MmmqError(
         ErrorCode.LOCKED,
         `cannot open the job queues in ${dir} after ${waitMs} ms: ${outcome.reason}; ${outcome.remedy}`,
       );
-    options.onWait(outcome.reason);
+    if (!isMoving || waitedMs >= QUIET_MS) options.onWait(outcome.reason);
     if (waitedMs >= QUIET_MS && !hasWarned) logger.warn(`waiting for the job queues in ${dir}: ${outcome.reason}`);
     hasWarned = waitedMs >= QUIET_MS;
     await pause(hasWarned ? SLOW_POLL_MS : POLL_MS);
@@ -69,13 +89,14 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => void setTimeout(resolve, ms).unref());
 }
 
-async function attempt(options: ElectionOptions, endMs: number): Promise<DirectoryOwner | OwnerLink | Obstacle> {
-  const { dir } = options;
+async function attempt(options: ElectionOptions, endMs: number): Promise<Outcome> {
+  const { dir, threads, refusal } = options;
   const [fileSystem, sockets] = [new NodeFileSystem(), new PrivateSockets(dir)];
   await (options.isFirst ? ensureDirectory(fileSystem, dir, 'private') : fileSystem.list(dir));
   await sockets.request();
   const reached = PrivateSockets.areSupported ? await reach(sockets, options, endMs) : undefined;
-  if (reached instanceof OwnerLink) return reached;
+  if (reached instanceof OwnerLink) refusal.forget();
+  if (reached instanceof OwnerLink || reached === AGAIN) return reached;
   if (!SharedDirectory.hasBroker(dir)) {
     if (!options.mayServe())
       return (
@@ -85,22 +106,29 @@ async function attempt(options: ElectionOptions, endMs: number): Promise<Directo
         }
       );
     if (await BrokerPriority.isClaimed(sockets))
-      return { reason: 'a broker is taking the directory over', remedy: 'raise lockWaitMs' };
+      return { reason: "a broker or the owner's thread is taking the directory over", remedy: 'raise lockWaitMs' };
   }
+  if (refusal.error !== undefined) throw refusal.error;
   try {
-    return await DirectoryOwner.open(await SharedDirectory.join(fileSystem, dir, 'queues'), options);
+    const directory = await SharedDirectory.join(fileSystem, dir, 'queues');
+    options.onOpening?.(true);
+    return await DirectoryOwner.open(directory, { ...options, startThread: () => threads.start() });
   } catch (error) {
-    if (!(error instanceof DataDirectoryLockedError)) throw error;
-    return reached ?? lockedBy(error);
+    if (error instanceof DataDirectoryLockedError) return reached ?? lockedBy(error);
+    if (error === MOVED) return (threads.takeOver([]), AGAIN);
+    refusal.note(error);
+    // The claim of a thread that was started meanwhile would keep every process from the directory.
+    void threads.close(true);
+    throw error;
   }
 }
 
-/** @returns undefined if nobody listens */
+/** Waits without a limit for an owner that responds while it opens. @returns undefined if nobody listens */
 async function reach(
   sockets: PrivateSockets,
-  { dir, logger, signal, onWait }: ElectionOptions,
+  { dir, logger, signal, threads, onWait, onOpening }: ElectionOptions,
   endMs: number,
-): Promise<OwnerLink | Obstacle | undefined> {
+): Promise<Exclude<Outcome, DirectoryOwner> | undefined> {
   let socket: Socket | undefined;
   try {
     socket = await sockets.connect('queues');
@@ -113,20 +141,27 @@ async function reach(
   const ownerOf = async (): Promise<string> =>
     processName(link.pid ?? (await DataDirectoryLock.signerOf(new NodeFileSystem(), dir)));
   const silence = async (): Promise<string> => `${await ownerOf()} owns the directory and does not respond`;
-  const link: OwnerLink = new OwnerLink(socket, async (isSilent) => {
-    logger.warn(
-      isSilent
-        ? `waiting for ${await ownerOf()}, which owns the job queues in ${dir} and does not respond: it is paused, ` +
-            'or its event loop is blocked; resume or kill it, or give it serve: false'
-        : `${await ownerOf()}, which owns the job queues in ${dir}, responds again`,
-    );
+  const link: OwnerLink = new OwnerLink(socket, threads.hostKey, {
+    onSilence: async (isSilent) =>
+      logger.warn(
+        isSilent
+          ? `waiting for ${await ownerOf()}, which owns the job queues in ${dir} and does not respond: it is paused, ` +
+              'or its event loop is blocked; resume or kill it'
+          : `${await ownerOf()}, which owns the job queues in ${dir}, responds again`,
+      ),
+    onSlowOpening: () => {
+      const reason = `${processName(link.pid ?? '')} owns the directory and is still reading its jobs`;
+      onWait(reason);
+      logger.warn(`waiting for the job queues in ${dir}: ${reason}`);
+    },
   });
   for (;;) {
-    await Promise.race([link.greeted, pause(SLOW_POLL_MS)]);
-    if (!link.isOpen) return undefined;
-    if (link.pid !== undefined) return link;
+    if (!link.isOpen) return link.pid === undefined ? undefined : AGAIN;
+    if (link.isServing) return link;
     if (signal.aborted || (link.isSilent && monotonicMs() >= endMs)) break;
-    onWait(await silence());
+    onOpening?.(link.isOpening);
+    await Promise.race([link.nextGreeting(), pause(SLOW_POLL_MS)]);
+    if (link.isOpen && !link.isServing && !link.isOpening) onWait(await silence());
   }
   link.close();
   return { reason: await silence(), remedy: 'resume or kill it, or raise lockWaitMs if it is only busy' };

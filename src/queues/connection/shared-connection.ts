@@ -4,6 +4,7 @@ import { HttpQueueTransport, MemoryQueueLog, type QueueAccess, QueueStore, Remot
 import { DirectoryQueues, type DirectoryOptions } from './directory-queues.js';
 import type { Location } from './location.js';
 import { openPostgresQueues, postgresKeyOf } from './postgres-queues.js';
+import { Refusal } from './refusal.js';
 
 /** There may be no Nest application, and so no Nest logger. */
 const logger: QueueLogger = {
@@ -30,6 +31,7 @@ export class SharedConnection {
   static readonly #open = new Map<string, SharedConnection>();
 
   readonly clients = new Set<Client>();
+  readonly #refusal = new Refusal();
   #opening: Opening | undefined;
   /** The end of the previous store. Never rejects. */
   #closed: Promise<unknown> = Promise.resolve();
@@ -73,7 +75,8 @@ export class SharedConnection {
     let isAllowed = !('dir' in location) || location.serve !== false;
     const mayServe = (): boolean =>
       (isAllowed = this.clients.size === 0 ? isAllowed : [...this.clients].every((client) => client.mayServe));
-    const store = this.#closed.then(() => openStore(location, { signal: end, onWait: () => blocked.end(), mayServe }));
+    const sharing = { signal: end, onWait: () => blocked.end(), mayServe, refusal: this.#refusal };
+    const store = this.#closed.then(() => openStore(location, sharing));
     store.catch(() => (this.#opening = this.#opening?.store === store ? undefined : this.#opening));
     return { store, blocked, end };
   }
@@ -110,7 +113,7 @@ export async function serveDirectory(dir: string): Promise<() => Promise<void>> 
 
 async function openStore(
   location: Location,
-  sharing: Pick<DirectoryOptions, 'signal' | 'onWait' | 'mayServe'>,
+  sharing: Pick<DirectoryOptions, 'signal' | 'onWait' | 'mayServe' | 'refusal'>,
 ): Promise<QueueAccess> {
   if ('postgres' in location) return openPostgresQueues(location, logger);
   if ('memory' in location) return QueueStore.open(new MemoryQueueLog(), { logger, hasStrictLocks: true });
