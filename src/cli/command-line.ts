@@ -7,6 +7,7 @@ import { addBackupCommand } from './backup.command.js';
 import { addCompletionCommand } from './completion.command.js';
 import { contractsCommand } from './contracts/index.js';
 import { dumpCommand, type DumpOptions } from './dump.command.js';
+import { addEraseCommand } from './erase.command.js';
 import { ExitCode } from './exit-code.js';
 import { escapeControls } from './format-lines.js';
 import { addInboxCommands } from './inbox/index.js';
@@ -121,6 +122,7 @@ function createProgram(
     );
 
   addBackupCommand(program, fileSystem, terminal, setExitCode);
+  addEraseCommand(program, fileSystem, terminal, shell);
   addMigrateCommand(program, fileSystem, terminal, shell.env, setExitCode);
 
   const contracts = contractsCommand(fileSystem, terminal, setExitCode);

@@ -62,7 +62,7 @@ export {
 } from './mmmq.error.js';
 export { OperationError } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
-export type { QueueLog, QueueLogger } from './queue-log.port.js';
+export type { QueueDisk, QueueLog, QueueLogger } from './queue-log.port.js';
 export { epochMsOf, isDateAsNumber, mistakenUnitOf } from './rfc-3339.js';
 export { sha256 } from './sha256.js';
 export { shellWord } from './shell-word.js';

@@ -11,6 +11,18 @@ export interface QueueLog extends Pick<TopicLog, 'firstOffset' | 'nextOffset' | 
   /** Undefined if the storage cannot tell. */
   freeBytes(): Promise<number | undefined>;
   close(): Promise<void>;
+  /** Only in a directory. */
+  readonly disk?: QueueDisk;
+}
+
+/** What it takes to get removed data out of a log's files. */
+export interface QueueDisk {
+  /** Ends the last segment, so that a trim can remove every entry so far while later ones stay. */
+  endSegment(): Promise<void>;
+  /** One line that is kept next to the log. */
+  readMark(): Promise<string | undefined>;
+  /** @param line no shorter than the previous one */
+  writeMark(line: string): Promise<void>;
 }
 
 export interface QueueLogger {

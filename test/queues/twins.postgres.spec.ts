@@ -60,7 +60,9 @@ async function positionsOf(caller: Caller): Promise<Map<string, unknown>> {
 
 describe('the rules on rows that are read on demand, and their twins in SQL', () => {
   it('are tried with every operation', () => {
-    expect(Object.keys(new RandomCalls(1, false).arguments).toSorted()).toEqual(Object.keys(OPERATIONS).toSorted());
+    // An erasure concerns the files of a directory, not the rows.
+    const names = Object.keys(OPERATIONS).filter((name) => name !== 'eraseRemoved');
+    expect(Object.keys(new RandomCalls(1, false).arguments).toSorted()).toEqual(names.toSorted());
   });
 
   it.each([

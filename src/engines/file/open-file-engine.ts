@@ -28,7 +28,7 @@ export async function openQueuesEngine(
   rootDir: string,
   lock: HeldLock,
   logger: Pick<LoggerService, 'warn' | 'error'>,
-): Promise<Engine> {
+): Promise<FileEngine> {
   if (!(await lock.isHeld())) throw lostLockError(rootDir);
   const borrowed: HeldLock = {
     isHeld: () => lock.isHeld(),

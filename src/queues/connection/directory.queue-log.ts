@@ -1,25 +1,34 @@
+import { NodeFileSystem } from '../../common/file-system/index.js';
 import {
   type AppendOptions,
   type AppendOutcome,
   conflictError,
-  type Engine,
   ErrorCode,
   errorMessage,
   type LogEntry,
   type LogUsage,
   MmmqError,
   type Payload,
+  type QueueDisk,
   type QueueLog,
   type QueueLogger,
   QUEUES_LOG,
   type ReadLimits,
-  type TopicLog,
 } from '../../core/index.js';
-import { openQueuesEngine, type SharedDirectory } from '../../engines/file/index.js';
+import {
+  DirectoryNotes,
+  type FileEngine,
+  type FileTopicLog,
+  openQueuesEngine,
+  type SharedDirectory,
+} from '../../engines/file/index.js';
+
+/** When removed job data was last erased. */
+const ERASURE_FILE_NAME = '.mmmq.erased';
 
 interface Attachment {
-  readonly engine: Engine;
-  readonly log: TopicLog;
+  readonly engine: FileEngine;
+  readonly log: FileTopicLog;
 }
 
 /**
@@ -27,11 +36,19 @@ interface Attachment {
  * otherwise on an engine of its own. Operations wait while it changes from one to the other.
  */
 export class DirectoryQueueLog implements QueueLog {
+  readonly disk: QueueDisk = {
+    endSegment: () => this.#use(({ log }) => log.endSegment()),
+    readMark: () => this.#notes.read(ERASURE_FILE_NAME),
+    writeMark: async (line) => {
+      // If the directory was removed, its path may name another owner's by now.
+      if (await this.directory.lock.isHeld()) await this.#notes.write(ERASURE_FILE_NAME, line);
+    },
+  };
   /** Undefined after a recall, until the next operation. */
   #attachment: Attachment | undefined;
   /** Its offsets stay valid after a recall, since only this object writes the log. */
-  #lastLog!: TopicLog;
-  #ownEngine: Engine | undefined;
+  #lastLog!: FileTopicLog;
+  #ownEngine: FileEngine | undefined;
   #inFlight = 0;
   #onIdle: (() => void) | undefined;
   #isClosed = false;
@@ -99,6 +116,10 @@ export class DirectoryQueueLog implements QueueLog {
 
   close(): Promise<void> {
     return this.#close(false);
+  }
+
+  get #notes(): DirectoryNotes {
+    return new DirectoryNotes(new NodeFileSystem(), this.directory.path);
   }
 
   /** The engine's message speaks of a topic. */

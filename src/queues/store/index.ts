@@ -35,6 +35,7 @@ export { HttpQueueTransport } from './remote/http.transport.js';
 export { QueueServer, type QueueServerOptions } from './remote/queue-server.js';
 export { RemoteQueues, type RemoteQueuesOptions } from './remote/remote-queues.js';
 export {
+  ALL_QUEUES,
   type Attempt,
   type AttemptOutcome,
   type CancelOptions,

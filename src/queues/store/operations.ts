@@ -51,6 +51,7 @@ export const OPERATIONS = {
   drain: [rules.drain, 'remove'],
   clean: [rules.clean, 'remove'],
   obliterate: [rules.obliterate, 'remove'],
+  eraseRemoved: [rules.eraseRemoved, READ],
 
   upsertScheduler: [rules.upsertScheduler, 'add'],
   advanceScheduler: [rules.advanceScheduler, 'work'],

@@ -13,6 +13,7 @@ import { MemoryGuard } from './memory-guard.js';
 import { isRead, type Operation, OPERATIONS } from './operations.js';
 import type { ClientOptions, ConnectedClient, QueueAccess, QueueCall } from './queue-access.js';
 import { QueueCompaction } from './queue-compaction.js';
+import { type ErasureTiming, QueueErasure } from './queue-erasure.js';
 import { assertMayUse } from './queue-scope.js';
 import { setTimeout } from './real-timers.js';
 import { Receipts } from './remote/receipts.js';
@@ -60,6 +61,8 @@ export interface QueueStoreOptions {
   readonly isHostBlocked?: (() => boolean) | undefined;
   /** The result of {@link QueueStore.handOver}, if the store has moved within its process. */
   readonly ownLocks?: readonly string[] | undefined;
+  /** Replaced in tests. */
+  readonly erasureTiming?: Partial<ErasureTiming>;
 }
 
 /** All job queues of one log. See docs/internals/job-queues.md. */
@@ -68,6 +71,9 @@ export class QueueStore implements QueueAccess {
   readonly #commit: GroupCommit;
   readonly #compaction: QueueCompaction;
   readonly #memory: MemoryGuard;
+  readonly #erasure: QueueErasure;
+  /** The operations of compactions and erasures. Their changes leave nothing new to erase. */
+  readonly #upkeep = new WeakSet<Transaction>();
   /** Measures the time during which a worker could have renewed its locks. A failing or stuck disk pauses it. */
   readonly #lockClock: RunningClock | undefined;
   /** The same for the locks of the store's own process. */
@@ -87,7 +93,7 @@ export class QueueStore implements QueueAccess {
 
   private constructor(
     private readonly log: QueueLog,
-    { logger, hasStrictLocks = false, isHostBlocked, index, heapBytes }: QueueStoreOptions,
+    { logger, hasStrictLocks = false, isHostBlocked, index, heapBytes, erasureTiming }: QueueStoreOptions,
   ) {
     const texts = (this.#texts = new TextCache(log));
     const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
@@ -106,9 +112,18 @@ export class QueueStore implements QueueAccess {
       onRead: (change) => this.#compaction.observeRead(change),
       onSettled: (outcome) => this.#onSettled(outcome),
     });
-    const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> => this.#run(operation, 'copy');
+    const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> =>
+      this.#run((tx) => (this.#upkeep.add(tx), operation(tx)), 'copy');
     const saveIndex = (): Promise<void> => this.#commit.saveIndex();
     this.#compaction = new QueueCompaction({ log, texts, logger, keeper: this.#commit.keeper, saveIndex, run });
+    this.#erasure = new QueueErasure({
+      log,
+      logger,
+      timing: erasureTiming,
+      liveBytes: () => this.state.liveBytes,
+      compactAll: () => this.compact(),
+      run,
+    });
   }
 
   /**
@@ -133,6 +148,7 @@ export class QueueStore implements QueueAccess {
     const notice = suspectsNotice(store.state);
     if (notice !== undefined) options.logger.warn(notice);
     store.#compaction.consider();
+    await store.#erasure.start();
     return store;
   }
 
@@ -146,6 +162,7 @@ export class QueueStore implements QueueAccess {
     const [context, isWorker] = [this.#contextOf(options), storageRetry !== undefined];
     storageRetry?.signal.addEventListener('abort', () => this.#commit.retryHeld());
     return (name, queue, ...args) => {
+      if (name === 'eraseRemoved') return this.#erasure.request(args[0] as string) as Promise<never>;
       const [whole, given] = OPERATIONS[name] as readonly [Operation, ReserveTier];
       // What a processor writes, such as its progress, must not wait for more space than its result.
       const reserveTier = isWorker && given === 'add' ? 'work' : given;
@@ -207,6 +224,7 @@ export class QueueStore implements QueueAccess {
    */
   async handOver(): Promise<string[]> {
     this.#isClosed = true;
+    await this.#erasure.finish(true);
     let ownLocks: string[] = [];
     const run = (tx: Transaction): void => void (ownLocks = handOverLocks(tx));
     await this.#submit({ run, reserveTier: 'remove', context: this.#own }).catch(() => undefined);
@@ -221,7 +239,9 @@ export class QueueStore implements QueueAccess {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    await this.#erasure.finish(false);
     await this.#compaction.stop();
+    await this.#erasure.settled();
     await this.#run(() => undefined, 'copy').catch(() => undefined);
     await this.#commit.saveIndex();
     this.#commit.keeper.close();
@@ -305,7 +325,9 @@ export class QueueStore implements QueueAccess {
     for (const { name } of tx.queues) this.#eventReaders.onChange(name);
   }
 
-  #onChange({ queues }: Transaction): void {
+  #onChange(tx: Transaction): void {
+    const { queues } = tx;
+    if (!this.#upkeep.has(tx)) this.#erasure.onChange(tx.changeSet);
     if (this.#hadSuspects) this.#workers.onChangeOfAll();
     else for (const { name } of queues) this.#workers.onChange(name);
     this.#hadSuspects = this.state.hasSuspects;

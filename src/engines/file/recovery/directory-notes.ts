@@ -22,7 +22,7 @@ export class DirectoryNotes {
     }
   }
 
-  /** The file must be missing or empty. */
+  /** The file must be missing, or hold no longer line. */
   async write(name: string, line: string): Promise<void> {
     await withFile(this.fileSystem, join(this.rootDir, name), OpenMode.EXISTING_OR_NEW, async (file) => {
       await writeFully(file, Buffer.from(`${line}\n`), 0);

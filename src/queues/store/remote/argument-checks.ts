@@ -1,12 +1,13 @@
 import type { ArgumentsOf, OperationName } from '../operations.js';
-import type {
-  FailureFields,
-  Finish,
-  ImportedChild,
-  ImportedJob,
-  ImportedScheduler,
-  Iteration,
-  NewJob,
+import {
+  ALL_QUEUES,
+  type FailureFields,
+  type Finish,
+  type ImportedChild,
+  type ImportedJob,
+  type ImportedScheduler,
+  type Iteration,
+  type NewJob,
 } from '../rules/index.js';
 import { type GroupLimits, JOB_STATES, type Json, type KeepRule, type ParentLink, type Taker } from '../state/index.js';
 import {
@@ -200,6 +201,7 @@ export const ARGUMENT_CHECKS: { readonly [Name in OperationName]?: ChecksOf<Argu
   drain: [flag, optional(number)],
   clean: [optional(oneOf(JOB_STATES)), number, number],
   obliterate: [flag, index],
+  eraseRemoved: [textWhere((ticket) => ticket.length <= 64, 'must have at most 64 characters')],
 
   upsertScheduler: [text, template, patternAt, iteration],
   advanceScheduler: [text, optional(text), patternAt, iteration],
@@ -240,6 +242,7 @@ export const ARGUMENT_CHECKS: { readonly [Name in OperationName]?: ChecksOf<Argu
 /** The queues that the checked arguments of a call name. A flow does not use the queue of its call. */
 export function queuesOf(name: OperationName, queue: string, args: readonly unknown[]): string[] {
   const parentOf = ({ parent }: NewJob): string[] => (parent === undefined ? [] : [parent.queue]);
+  if (name === 'eraseRemoved') return [ALL_QUEUES];
   if (name === 'addJobs') return [queue, ...(args[0] as NewJob[]).flatMap(parentOf)];
   if (name !== 'addFlow') return [queue];
   return (args[0] as ArgumentsOf<'addFlow'>[0]).flatMap((node) => [node.queue, ...parentOf(node.job)]);

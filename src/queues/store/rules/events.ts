@@ -13,7 +13,7 @@ import { metaNumber } from './queue-settings.js';
  * A queue's events are stored in batches. A batch is a note: its position is the id of its last event, its value is
  * the number of events, and its text holds them.
  */
-const EVENTS = 'events';
+export const EVENTS = 'events';
 const DEFAULT_MAX_EVENTS = 10_000;
 /** Events hold results, which can be large. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -52,7 +52,7 @@ const WORD_INDEXES = new Map(WORDS.map((word, index) => [word, index]));
 const WORD_MAX_LENGTH = Math.max(...WORDS.map(({ length }) => length));
 
 /** One flat array. Each event is its id's distance from the batch's position, its number of fields, and the fields. */
-function encodeBatch(records: readonly EventRecord[], lastMs: number, lastSeq: number): string {
+export function encodeBatch(records: readonly EventRecord[], lastMs: number, lastSeq: number): string {
   const flat: (number | string)[] = [];
   for (const record of records) {
     flat.push(lastMs - record[0], lastSeq - record[1], record.length - 2);
@@ -64,7 +64,7 @@ function encodeBatch(records: readonly EventRecord[], lastMs: number, lastSeq: n
   return JSON.stringify(flat);
 }
 
-function decodeBatch(text: string, { score, seq }: MetadataRow): EventRecord[] {
+export function decodeBatch(text: string, { score, seq }: MetadataRow): EventRecord[] {
   const flat = JSON.parse(text) as (number | string)[];
   const records: EventRecord[] = [];
   for (let at = 0; at < flat.length;) {

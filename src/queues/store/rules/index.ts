@@ -14,6 +14,8 @@ export {
   updateData,
   updateProgress,
 } from './editing.js';
+export { ALL_QUEUES, eraseRemoved } from './erasing.js';
+export { eraseFromEvents, readBatches } from './event-erasure.js';
 export {
   eventBatchesOf,
   type EventId,

@@ -1,0 +1,17 @@
+import { randomUUID } from 'node:crypto';
+import { WaitEnd } from '../../common/async/index.js';
+import { ALL_QUEUES, DEFAULT_LIMITS } from '../store/index.js';
+import type { Location } from './location.js';
+import { SharedConnection } from './shared-connection.js';
+
+/** Has the owner of the queues erase what was removed so far. If a directory has none, this process becomes it. */
+export async function eraseRemovedJobs(location: Location): Promise<void> {
+  const [connection, client] = SharedConnection.join(location);
+  try {
+    const call = (await connection.store(location, new WaitEnd())).client({ limits: DEFAULT_LIMITS });
+    const ticket = randomUUID();
+    while (!(await call('eraseRemoved', ALL_QUEUES, ticket)));
+  } finally {
+    await connection.leave(client);
+  }
+}

@@ -1,0 +1,28 @@
+/** What the owners of a directory tell each other about its erasures. An owner that ignores it leaves it true. */
+export interface ErasureMark {
+  /** What was removed before this time has left the disk, or the directory had no mark until then. */
+  readonly sinceMs: number;
+  /** A log that ends here has nothing to erase. */
+  readonly cleanOffset: number;
+  /** When the oldest unfinished erasure began. */
+  readonly begunAtMs: number;
+  /** That erasure is complete once the log begins here. 0 if there is none. */
+  readonly begunOffset: number;
+}
+
+const DIGITS = 16;
+const LINE = /^(\d{16}) (\d{16}) (\d{16}) (\d{16})$/;
+
+/** All lines have one length, so each overwrites the last. */
+export function encodeMark({ sinceMs, cleanOffset, begunAtMs, begunOffset }: ErasureMark): string {
+  return [sinceMs, cleanOffset, begunAtMs, begunOffset]
+    .map((each) => String(Math.max(0, Math.floor(each))).padStart(DIGITS, '0'))
+    .join(' ');
+}
+
+export function decodeMark(line: string | undefined): ErasureMark | undefined {
+  const match = LINE.exec(line ?? '');
+  if (match === null) return undefined;
+  const [, sinceMs = 0, cleanOffset = 0, begunAtMs = 0, begunOffset = 0] = match.map(Number);
+  return { sinceMs, cleanOffset, begunAtMs, begunOffset };
+}

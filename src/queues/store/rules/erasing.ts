@@ -1,0 +1,17 @@
+import { ErrorCode, MmmqError } from '../../../core/index.js';
+import type { QueueState, Transaction } from '../state/index.js';
+
+/** The queue that an erasure names, so that only a token for all queues can ask for one. */
+export const ALL_QUEUES = '*:*';
+
+/**
+ * Begins an erasure, or waits a little for the one with this ticket. A store with a log handles the call itself, so
+ * only PostgreSQL runs this rule.
+ * @returns whether the erasure is complete
+ */
+export function eraseRemoved(_tx: Transaction, _queue: QueueState, _ticket: string): boolean {
+  throw new MmmqError(
+    ErrorCode.OPERATION_REJECTED,
+    'these job queues are in PostgreSQL, whose files mmmq cannot erase; run VACUUM FULL on the tables of their schema',
+  );
+}
