@@ -111,12 +111,15 @@ describe('mmmq verify', () => {
   });
 
   it('tells a lost result and a lost log line from the data of a removed job', async () => {
-    const dir = await directoryWith(3);
-    const queue = queueOn(dir);
+    const live = await directoryWith(3);
+    const queue = queueOn(live);
     await queue.remove('3');
     await queue.addJobLog('2', 'a line of the log'.padEnd(100, '.'));
-    const worker = keep(new Worker('mail', null, { connection: mmmqConnection({ dir }) }));
+    const worker = keep(new Worker('mail', null, { connection: mmmqConnection({ dir: live }) }));
     await (await worker.getNextJob('token')).moveToCompleted('the result'.padEnd(100, '.'), 'token', false);
+    // Closing would erase the removed job.
+    const dir = await newDirectory();
+    await mmmq(['backup', live, dir]);
     await Promise.all([worker.close(), queue.close()]);
     for (const text of ['data-3-', 'a line of the log', 'the result']) await damage(dir, text);
     expect(JSON.parse((await mmmq(['verify', dir, '--json'])).output).jobs.affected).toEqual([
