@@ -65,11 +65,9 @@ export class Authenticator implements OnModuleInit {
    * @throws {AuthError} 401 without a valid token, 503 if the issuer's keys are unavailable
    */
   authenticate(header: string | undefined): Principal | Promise<Principal> {
-    if (!this.isEnabled) return this.anonymous;
+    const accepted = this.acceptedAs(header);
+    if (accepted !== undefined) return accepted;
     if (header === undefined) throw AuthError.missingToken();
-    const accepted = this.#accepted.get(header);
-    if (accepted !== undefined && (accepted.untilMs === undefined || this.clock.now() < accepted.untilMs))
-      return accepted.principal;
 
     const token = BEARER.exec(header)?.[1];
     if (token === undefined) throw AuthError.missingToken();
@@ -82,6 +80,13 @@ export class Authenticator implements OnModuleInit {
     const verifying = this.#verifying.get(header) ?? this.verify(this.jwt, header, token);
     this.#verifying.set(header, verifying);
     return verifying;
+  }
+
+  /** The client behind a header that has been accepted, unless its token has expired or must be verified again. */
+  acceptedAs(header: string | undefined): Principal | undefined {
+    if (!this.isEnabled) return this.anonymous;
+    const accepted = header === undefined ? undefined : this.#accepted.get(header);
+    return accepted?.untilMs === undefined || this.clock.now() < accepted.untilMs ? accepted?.principal : undefined;
   }
 
   private async verify(jwt: JwtSettings, header: string, token: string): Promise<Principal> {

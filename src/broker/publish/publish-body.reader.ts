@@ -78,6 +78,11 @@ export class PublishBodyReader extends BodyReader<BatchParser> {
       return deny(source, response, error);
     }
   }
+
+  /** For a request that lasts: whether its token is still accepted, without being verified again. */
+  isStill(principal: Principal, request: IncomingMessage): boolean {
+    return this.authenticator.acceptedAs(request.headers.authorization) === principal;
+  }
 }
 
 /** Every request passes through here before it can be rejected, and a claimed one does so twice. */

@@ -15,18 +15,30 @@ import {
   rejectionResponse,
   requestOf,
   respond,
+  respondWithoutReading,
   responseOf,
 } from '../../common/http/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { DEFAULT_QUEUE_PREFIX, ErrorCode, errorStack, InvalidValueError, MmmqError } from '../../core/index.js';
-import type { QueueAccess, QueueServer, Reservation } from '../../queues/store/index.js';
+import {
+  DEFAULT_QUEUE_PREFIX,
+  ErrorCode,
+  errorStack,
+  InvalidValueError,
+  JOB_STREAM_HEADER,
+  JOB_STREAM_TYPE,
+  MmmqError,
+} from '../../core/index.js';
+import type { QueueAccess, QueueServer, RequestContext, Reservation } from '../../queues/store/index.js';
 import { AuthError, type Principal } from '../auth/index.js';
 import { authResponse, PublishBodyReader } from '../publish/index.js';
 import { holdUntilSent, QueueHost, type StoreCode } from '../queue-host/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
+import { CallStream } from './call-stream.js';
 import type { PlainAction, PlainJobs } from './plain-jobs.js';
 
 const MAX_TAKE_LENGTH = 8_192;
+const OFFERS_STREAM = { [JOB_STREAM_HEADER]: '1' };
+const NO_BYTES = Buffer.alloc(0);
 
 /** Paths appear only in the log. */
 const FAILURES: Partial<Record<ErrorCode, readonly [status: number, reason: string]>> = {
@@ -52,6 +64,7 @@ export class QueueEndpoint implements OnModuleDestroy {
   readonly rule: BodyRule<BodyBuffer>;
   readonly #logger = new SafeLogger(new Logger('Queues'));
   readonly #inFlight = new Set<WaitEnd>();
+  readonly #streams = new Set<CallStream>();
   #plain: Promise<PlainJobs> | undefined;
   #server: Promise<QueueServer> | undefined;
   #longPolls = 0;
@@ -79,25 +92,22 @@ export class QueueEndpoint implements OnModuleDestroy {
     source: Readable = request,
   ): void {
     const principal = this.bodies.authenticate(request, response, source, withQueueScope);
-    this.bodies.claimFor(principal, request, response, rule, next, source);
+    if (source !== request || !isStream(request))
+      return this.bodies.claimFor(principal, request, response, rule, next, source);
+    // The parsers of Express 4 skip a request only if it has this flag.
+    (request as IncomingMessage & { _body?: boolean })['_body'] = true;
+    void Promise.resolve(principal).then((found) => found !== undefined && next());
   }
 
   /** The protocol of `mmmq/bullmq`. */
   calls(request: PlatformRequest, response: PlatformResponse): Promise<void> {
+    if (isStream(requestOf(request))) return this.#openStream(requestOf(request), responseOf(response));
     return this.#serve(request, response, async ({ principal, bytes, memory, signal }) => {
-      const server = await this.#serverOf(await this.host.queues());
-      let denied: AuthError | undefined;
-      const admit = (newJobs: number): void => {
-        try {
-          principal.countMessages(newJobs);
-        } catch (error) {
-          throw (denied = error as AuthError);
-        }
-      };
-      const mayUse = (queue: string): boolean => principal.mayUseQueue(queue);
-      const answer = await server.handle(bytes, { signal, memory, admit, mayUse });
-      if (denied !== undefined) return authResponse(denied);
-      return answer.status === 429 ? { ...answer, headers: { 'retry-after': '1' } } : answer;
+      const answer = await runCalls(await this.#serverOf(await this.host.queues()), principal, bytes, {
+        signal,
+        memory,
+      });
+      return answer.status === 200 ? { ...answer, headers: OFFERS_STREAM } : answer;
     });
   }
 
@@ -144,11 +154,36 @@ export class QueueEndpoint implements OnModuleDestroy {
     });
   }
 
-  /** Ends the long polls, for which the HTTP server would otherwise wait. */
+  /** Ends the long polls and the streams, for which the HTTP server would otherwise wait. */
   async onModuleDestroy(): Promise<void> {
     this.#isStopping = true;
     for (const end of this.#inFlight) end.end();
+    for (const stream of this.#streams) stream.close();
     (await this.#server)?.close();
+  }
+
+  /** The application's middleware and guards have run by now. */
+  async #openStream(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const principal = await this.bodies.authenticate(request, response, request, withQueueScope);
+    if (principal === undefined) return;
+    try {
+      const rejection = this.#rejectionOf(NO_BYTES);
+      if (rejection !== undefined) return respondWithoutReading(request, response, rejection);
+      const [server, store] = [await this.#serverOf(await this.host.queues()), await this.host.code()];
+      if (request.socket.destroyed) return;
+      const stream: CallStream = new CallStream(request, response, {
+        store,
+        server,
+        run: (body, context) => runCalls(server, principal, body, context),
+        isAuthorized: () => this.bodies.isStill(principal, request),
+        onClose: () => void this.#streams.delete(stream),
+      });
+      this.#streams.add(stream);
+      // A parser that has read the body leaves nothing to serve.
+      if (this.#isStopping || request.readableEnded) stream.close();
+    } catch (error) {
+      respondWithoutReading(request, response, this.#failureOf(error));
+    }
   }
 
   #serverOf(queues: QueueAccess): Promise<QueueServer> {
@@ -196,7 +231,7 @@ export class QueueEndpoint implements OnModuleDestroy {
     this.#inFlight.add(signal);
     let memory: Reservation | undefined;
     try {
-      const bytes = body?.received.bytes ?? Buffer.alloc(0);
+      const bytes = body?.received.bytes ?? NO_BYTES;
       const run = async (): Promise<HttpAnswer> => {
         const store = await this.host.code();
         memory = new store.Reservation();
@@ -239,6 +274,29 @@ export class QueueEndpoint implements OnModuleDestroy {
     ];
     return rejectionResponse({ status, reason });
   }
+}
+
+function isStream({ headers, url = '' }: IncomingMessage): boolean {
+  return headers['content-type'] === JOB_STREAM_TYPE && /\/calls\/?(?:\?|$)/i.test(url);
+}
+
+async function runCalls(
+  server: QueueServer,
+  principal: Principal,
+  body: Buffer,
+  { signal, memory }: Pick<RequestContext, 'signal' | 'memory'>,
+): Promise<HttpAnswer> {
+  let denied: AuthError | undefined;
+  const admit = (newJobs: number): void => {
+    try {
+      principal.countMessages(newJobs);
+    } catch (error) {
+      throw (denied = error as AuthError);
+    }
+  };
+  const answer = await server.handle(body, { signal, memory, admit, mayUse: (queue) => principal.mayUseQueue(queue) });
+  if (denied !== undefined) return authResponse(denied);
+  return answer.status === 429 ? { ...answer, headers: { 'retry-after': '1' } } : answer;
 }
 
 function withQueueScope(principal: Principal): Principal {

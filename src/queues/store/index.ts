@@ -29,7 +29,8 @@ export {
 export { allowancesOf, runWithin, waitingForRoom } from './remote/budgeted-calls.js';
 export { Reservation } from './remote/memory-budget.js';
 export { RequestError } from './remote/protocol.js';
-export { serveSocket } from './remote/frame-server.js';
+export { answerText } from './remote/stream-format.js';
+export { serveFrames, serveSocket } from './remote/frame-server.js';
 export { PING, readFrames, writeFrame } from './remote/frames.js';
 export { HttpQueueTransport } from './remote/http.transport.js';
 export { QueueServer, type QueueServerOptions } from './remote/queue-server.js';

@@ -1,15 +1,23 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
-import type { WaitSignal } from '../../../common/async/index.js';
+import { backoffMs, type WaitSignal } from '../../../common/async/index.js';
 import { retryAfterMs, USER_AGENT } from '../../../common/http-client/index.js';
-import { Acknowledgement, ErrorCode } from '../../../core/index.js';
+import { Acknowledgement, ErrorCode, JOB_STREAM_HEADER, JOB_STREAM_TYPE } from '../../../core/index.js';
+import { monotonicMs } from '../real-timers.js';
+import { LONG_FRAME_BYTES } from './frames.js';
+import { HttpStream, type StreamEnd } from './http-stream.js';
 import { RESPONSE_START } from './protocol.js';
 import { type FailureKind, NotSentError, type QueueTransport, TransportError } from './queue-transport.port.js';
+import type { Answer } from './stream-format.js';
 
 /** Below the five seconds after which a Node.js server closes an idle connection. */
 const IDLE_MS = 4_000;
 /** A longer response does not fit in a string. */
 const MAX_RESPONSE_BYTES = 500 * 1024 * 1024;
+/** The pause before another stream is tried. A proxy that cannot carry one will not learn it soon. */
+const STREAM_BACKOFF = { initialMs: 10_000, maxMs: 3_600_000 };
+/** The same after a stream that has worked, so that one that breaks at once cannot fail each request. */
+const BROKEN_STREAM_PAUSE_MS = 1_000;
 
 const PROBLEMS: Readonly<Record<number, readonly [FailureKind, string]>> = {
   401: ['permanent', 'needs a valid token; set the option token of the connection'],
@@ -24,13 +32,10 @@ const NO_ROUTE_STATUSES: ReadonlySet<number> = new Set([302, 303, 307, 404, 405,
 /** Every rejection of a broker that is not of the job protocol begins like this. */
 const NACK_START = `{"acknowledgement":"${Acknowledgement.NACK}"`;
 
-interface Answer {
-  readonly status: number;
-  readonly retryAfter: string | undefined;
-  readonly body: string;
-}
-
-/** The job protocol over HTTP. It stays with one broker, and moves to the next when that one fails. */
+/**
+ * The job protocol over HTTP. It stays with one broker, and moves to the next when that one fails. Short requests use a
+ * stream while there is one that works. No request ever waits for a stream to open.
+ */
 export class HttpQueueTransport implements QueueTransport {
   readonly #endpoints: readonly URL[];
   readonly #headers: http.OutgoingHttpHeaders;
@@ -39,6 +44,9 @@ export class HttpQueueTransport implements QueueTransport {
     'https:': new https.Agent({ keepAlive: true, timeout: IDLE_MS }),
   };
   #current = 0;
+  #stream: { readonly url: URL; readonly frames: HttpStream } | undefined;
+  #unusableStreams = 0;
+  #nextStreamAtMs = 0;
 
   /** @param urls without credentials. A URL with a path names the queues' routes, in place of `/queues`. */
   constructor(urls: readonly string[], token?: string) {
@@ -67,7 +75,7 @@ export class HttpQueueTransport implements QueueTransport {
     signal.addEventListener('abort', onAbort);
     let answer: Answer;
     try {
-      answer = await this.#post(url, request, signal);
+      answer = (await this.#streamFor(url, request)?.send(request, signal)) ?? (await this.#post(url, request, signal));
     } catch (error) {
       if (!signal.aborted) moveOn();
       throw error;
@@ -90,7 +98,39 @@ export class HttpQueueTransport implements QueueTransport {
   }
 
   close(): void {
+    this.#stream?.frames.close();
+    this.#nextStreamAtMs = Infinity;
     for (const agent of Object.values(this.#agents)) agent.destroy();
+  }
+
+  /** A long request goes by itself, so that it delays no other, and meets the body limits of proxies as usual. */
+  #streamFor(url: URL, request: string): HttpStream | undefined {
+    if (this.#stream?.url !== url) this.#stream?.frames.retire();
+    const frames = this.#stream?.frames;
+    return frames?.isReady === true && request.length <= LONG_FRAME_BYTES ? frames : undefined;
+  }
+
+  #considerStream(url: URL): void {
+    if (this.#stream !== undefined || url !== this.#endpoints[this.#current] || monotonicMs() < this.#nextStreamAtMs)
+      return;
+    const request = this.#request(url, { 'content-type': JOB_STREAM_TYPE });
+    this.#stream = { url, frames: new HttpStream(request, (end) => this.#onStreamEnd(end)) };
+  }
+
+  #onStreamEnd(end: StreamEnd): void {
+    this.#stream = undefined;
+    this.#unusableStreams = end === 'unusable' ? this.#unusableStreams + 1 : 0;
+    if (end === 'done') return;
+    const pauseMs = end === 'broken' ? BROKEN_STREAM_PAUSE_MS : backoffMs(this.#unusableStreams, STREAM_BACKOFF);
+    this.#nextStreamAtMs = monotonicMs() + pauseMs;
+  }
+
+  #request(url: URL, headers: http.OutgoingHttpHeaders): http.ClientRequest {
+    return (url.protocol === 'https:' ? https : http).request(url, {
+      method: 'POST',
+      agent: this.#agents[url.protocol as 'http:' | 'https:'],
+      headers: { ...this.#headers, ...headers },
+    });
   }
 
   #after(index: number): number {
@@ -112,11 +152,8 @@ export class HttpQueueTransport implements QueueTransport {
 
   #post(url: URL, text: string, signal: WaitSignal): Promise<Answer> {
     const body = Buffer.from(text);
-    const request = (url.protocol === 'https:' ? https : http).request(url, {
-      method: 'POST',
-      agent: this.#agents[url.protocol as 'http:' | 'https:'],
-      headers: { ...this.#headers, 'content-length': body.length },
-    });
+    if (signal.aborted) return Promise.reject(new Error('the request was cancelled'));
+    const request = this.#request(url, { 'content-length': body.length });
     const abort = (): void => void request.destroy(new Error('the request was cancelled'));
     signal.addEventListener('abort', abort);
     return new Promise<Answer>((resolve, reject) => {
@@ -136,6 +173,7 @@ export class HttpQueueTransport implements QueueTransport {
         });
         response.on('end', () => {
           const { statusCode: status = 0, headers } = response;
+          if (status === 200 && headers[JOB_STREAM_HEADER] === '1') this.#considerStream(url);
           resolve({ status, retryAfter: headers['retry-after'], body: Buffer.concat(chunks).toString() });
         });
       });
