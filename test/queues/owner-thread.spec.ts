@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -200,6 +201,18 @@ describe("the owner's thread", () => {
     await added;
     await completed(web, 2);
     expect(await web.getFailed()).toMatchObject([{ name: 'poison', failedReason: expect.stringContaining('stalled') }]);
+  });
+
+  it('serves others while its process has filled the thread pool', async () => {
+    const app = await application();
+    const owner = await app.start('a');
+    const web = await app.start('web', { works: true });
+    execFileSync('mkfifo', [app.file('pipe')]);
+    await owner.run('fillThreadPool', app.file('pipe'));
+    await web.run('add', 'small');
+    await web.run('add', 'large', { text: 'x'.repeat(200_000) });
+    await app.seen(/web ran/, 2);
+    await completed(await app.client(), 2);
   });
 
   it("logs through its process's logger", async () => {

@@ -1,3 +1,4 @@
+export { avoidThreadPool } from './blocking-calls.js';
 export { CachedWrites } from './cached-writes.js';
 export { DataDirectoryLock, DataDirectoryLockedError, LOCK_FILE_NAME } from './data-directory.lock.js';
 export { ensureDirectory } from './ensure-directory.js';

@@ -1,6 +1,7 @@
 import * as fs from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { calls } from './blocking-calls.js';
 import { FileLock } from './file-lock.js';
 import {
   OpenMode,
@@ -72,7 +73,7 @@ export class NodeFileSystem implements FileSystem {
   async open(path: string, mode: OpenMode, access?: Access): Promise<File> {
     const permissions = CREATING_MODES.has(mode) && isPrivate(path, access) ? 0o600 : 0o644;
     const inThreadPool = (): Promise<number> =>
-      call('open', path, (done) => fs.open(path, OPEN_FLAGS[mode], permissions, done));
+      call('open', path, (done) => calls.open(path, OPEN_FLAGS[mode], permissions, done));
     const fd = CREATING_MODES.has(mode)
       ? await inThreadPool()
       : await this.inlineCalls.run(
@@ -87,7 +88,7 @@ export class NodeFileSystem implements FileSystem {
   async list(path: string): Promise<readonly DirectoryEntry[]> {
     const found = await this.inlineCalls.run<fs.Dirent[]>(
       () => callSync('list', path, () => fs.readdirSync(path, { withFileTypes: true })),
-      () => call('list', path, (done) => fs.readdir(path, { withFileTypes: true }, done)),
+      () => call('list', path, (done) => calls.readdir(path, { withFileTypes: true }, done)),
     );
     return found
       .map((entry): DirectoryEntry => ({
@@ -99,12 +100,14 @@ export class NodeFileSystem implements FileSystem {
 
   async makeDirectory(path: string, access?: Access): Promise<boolean> {
     try {
-      await call<void>('make directory', path, (done) => fs.mkdir(path, isPrivate(path, access) ? 0o700 : 0o777, done));
+      await call<void>('make directory', path, (done) =>
+        calls.mkdir(path, isPrivate(path, access) ? 0o700 : 0o777, done),
+      );
       keepDirectoryOwner(path);
       return true;
     } catch (error) {
       if (!(error instanceof FileError) || error.errno !== 'EEXIST') throw error;
-      const stat = await call<fs.Stats>('stat', path, (done) => fs.lstat(path, done));
+      const stat = await call<fs.Stats>('stat', path, (done) => calls.lstat(path, done));
       if (!stat.isDirectory()) throw new FileError('make directory', path, 'ENOTDIR', error);
       return false;
     }
@@ -116,44 +119,44 @@ export class NodeFileSystem implements FileSystem {
     const flags = fs.constants.O_RDONLY | fs.constants.O_DIRECTORY;
     const fd = await this.inlineCalls.run<number>(
       () => callSync('open directory', path, () => fs.openSync(path, flags)),
-      () => call('open directory', path, (done) => fs.open(path, flags, done)),
+      () => call('open directory', path, (done) => calls.open(path, flags, done)),
     );
     try {
-      await call<void>('sync directory', path, (done) => fs.fsync(fd, done));
+      await call<void>('sync directory', path, (done) => calls.fsync(fd, done));
     } finally {
       callSync('close directory', path, () => fs.closeSync(fd));
     }
   }
 
   remove(path: string): Promise<void> {
-    return call('remove', path, (done) => fs.unlink(path, done));
+    return call('remove', path, (done) => calls.unlink(path, done));
   }
 
   rename(from: string, to: string): Promise<void> {
-    return call('rename', from, (done) => fs.rename(from, to, done));
+    return call('rename', from, (done) => calls.rename(from, to, done));
   }
 
   async takeAccessOf(path: string, model: string, isOwnerOnly: boolean = false): Promise<void> {
     // Windows has no owner ID or mode bits. A new file inherits the access rules of its directory.
     if (isWindows()) return;
-    const { uid, gid, mode } = await call<fs.Stats>('stat', model, (done) => fs.stat(model, done));
+    const { uid, gid, mode } = await call<fs.Stats>('stat', model, (done) => calls.stat(model, done));
     // Use a handle: anyone with write access to the directory could swap the path for a symlink meanwhile.
     const flags = fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK;
-    const fd = await call<number>('open', path, (done) => fs.open(path, flags, done));
+    const fd = await call<number>('open', path, (done) => calls.open(path, flags, done));
     try {
       const own = callSync('stat', path, () => fs.fstatSync(fd));
       if (own.uid !== uid || own.gid !== gid)
-        await call<void>('change owner', path, (done) => fs.fchown(fd, uid, gid, done));
+        await call<void>('change owner', path, (done) => calls.fchown(fd, uid, gid, done));
       if (isOwnerOnly) return;
       const permissions = mode & (own.isDirectory() ? 0o777 : 0o666);
-      await call<void>('change permissions', path, (done) => fs.fchmod(fd, permissions, done));
+      await call<void>('change permissions', path, (done) => calls.fchmod(fd, permissions, done));
     } finally {
       callSync('close', path, () => fs.closeSync(fd));
     }
   }
 
   async room(path: string): Promise<Room> {
-    const stat = await call<fs.StatsFs>('measure free space', path, (done) => fs.statfs(path, done));
+    const stat = await call<fs.StatsFs>('measure free space', path, (done) => calls.statfs(path, done));
     return { bytes: stat.bavail * stat.bsize, files: stat.files === 0 ? Number.POSITIVE_INFINITY : stat.ffree };
   }
 
@@ -163,7 +166,7 @@ export class NodeFileSystem implements FileSystem {
     if (boot === undefined) return undefined;
     const { dev, ino, size, ctimeMs } = await this.inlineCalls.run<fs.Stats>(
       () => callSync('stat', path, () => fs.lstatSync(path)),
-      () => call('stat', path, (done) => fs.lstat(path, done)),
+      () => call('stat', path, (done) => calls.lstat(path, done)),
     );
     const tickMs = ctimeMs % 1_000 === 0 ? COARSE_CLOCK_TICK_MS : CLOCK_TICK_MS;
     const ageMs = Date.now() - ctimeMs;
@@ -224,7 +227,7 @@ class NodeFile implements File {
 
   read(buffer: Buffer, position: number): Promise<number> {
     const inThreadPool = (): Promise<number> =>
-      call('read', this.path, (done) => fs.read(this.fd, buffer, 0, buffer.length, position, done));
+      call('read', this.path, (done) => calls.read(this.fd, buffer, 0, buffer.length, position, done));
     if (buffer.length > MAX_INLINE_BYTES) return inThreadPool();
     return this.inlineCalls.run(
       () => callSync('read', this.path, () => fs.readSync(this.fd, buffer, 0, buffer.length, position)),
@@ -234,7 +237,7 @@ class NodeFile implements File {
 
   write(buffer: Buffer, position: number): Promise<number> {
     const inThreadPool = (): Promise<number> =>
-      call('write', this.path, (done) => fs.write(this.fd, buffer, 0, buffer.length, position, done));
+      call('write', this.path, (done) => calls.write(this.fd, buffer, 0, buffer.length, position, done));
     // A plain write only reaches the page cache. It is the sync that waits for the disk.
     const scheduler = this.writesThrough ?? this.cachedWrites ?? this.inlineCalls;
     const written =
@@ -265,7 +268,7 @@ class NodeFile implements File {
 
   truncate(size: number): Promise<void> {
     this.changeCount += 1;
-    return call('truncate', this.path, (done) => fs.ftruncate(this.fd, size, done));
+    return call('truncate', this.path, (done) => calls.ftruncate(this.fd, size, done));
   }
 
   /** Uses fdatasync: syncs the data and the size needed to read it, but not the timestamps. */
@@ -274,7 +277,7 @@ class NodeFile implements File {
     this.failure = undefined;
     if (failure !== undefined) throw failure;
     if (this.writesThrough === undefined || changeCount !== this.syncedChangeCount) {
-      await call<void>('sync', this.path, (done) => fs.fdatasync(this.fd, done));
+      await call<void>('sync', this.path, (done) => calls.fdatasync(this.fd, done));
       this.syncedChangeCount = changeCount;
     }
     this.syncedAtMs = this.nowMs();

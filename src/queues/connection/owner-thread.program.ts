@@ -1,6 +1,6 @@
 // The thread that owns a shared directory, so that its process can be busy. See docs/internals/job-owner.md.
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { DataDirectoryLockedError, NodeFileSystem } from '../../common/file-system/index.js';
+import { avoidThreadPool, DataDirectoryLockedError, NodeFileSystem } from '../../common/file-system/index.js';
 import { errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
 import { monotonicMs } from '../store/index.js';
@@ -87,4 +87,5 @@ port.on('message', (message: ToThread) => {
       post({ kind: 'done', id: message.id });
     });
 });
+avoidThreadPool();
 inOrder(claim);

@@ -1,5 +1,5 @@
 // A process that a spec controls. Its argument is JSON. On SIGUSR2 it runs the command in its command file.
-import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { appendFileSync, existsSync, open, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { setTimeout } from 'node:timers/promises';
 
@@ -54,6 +54,10 @@ const commands = {
     return counts;
   },
   block: (ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms),
+  /** Opening a pipe that has no writer takes a thread of the pool for good. */
+  fillThreadPool(pipe) {
+    for (let n = 0; n < 4; n += 1) open(pipe, 'r', () => undefined);
+  },
   killThread: () => thread.terminate(),
   heapLimits() {
     const { javascriptHeap, workers } = process.report.getReport();

@@ -1,0 +1,47 @@
+import * as fs from 'node:fs';
+import { setImmediate } from 'node:timers';
+
+const NAMES = [
+  'fchmod',
+  'fchown',
+  'fdatasync',
+  'fsync',
+  'ftruncate',
+  'lstat',
+  'mkdir',
+  'open',
+  'read',
+  'readdir',
+  'rename',
+  'stat',
+  'statfs',
+  'unlink',
+  'write',
+] as const;
+
+type Calls = Pick<typeof fs, (typeof NAMES)[number]>;
+
+/** The callback functions of `node:fs` that this thread uses. */
+export let calls: Calls = fs;
+
+/**
+ * Makes every `NodeFileSystem` of this thread block instead of using the thread pool. All threads of a process share
+ * that pool, so an application that fills it, as with password hashes or images, would hold up a worker thread's files.
+ * A hung disk then blocks this thread, so call this only if it has no work that is independent of its disk.
+ */
+export function avoidThreadPool(): void {
+  const blocking = NAMES.map((name) => [name, withCallback(fs[`${name}Sync`] as (...args: unknown[]) => unknown)]);
+  calls = Object.fromEntries(blocking) as Calls;
+}
+
+/** The callback runs in a later turn, so that a long series of calls lets sockets and timers run. */
+function withCallback(call: (...args: unknown[]) => unknown): (...args: unknown[]) => void {
+  return (...args) => {
+    const done = args.pop() as (error: unknown, value?: unknown) => void;
+    try {
+      setImmediate(done, null, call(...args));
+    } catch (error) {
+      setImmediate(done, error);
+    }
+  };
+}
