@@ -151,7 +151,7 @@ describe('the index of job queues', () => {
     const size = sizeOf();
     await add(store, 1_000);
     const end = log.nextOffset;
-    await store.store.compact();
+    await expect(store.store.compact()).rejects.toThrow('their index still has removed jobs');
     expect([jobsOf(store).inMemory.size, log.firstOffset >= end, store.logged]).toEqual([2_000, true, []]);
     expect(sizeOf()).toBeLessThanOrEqual(size);
     log.free = undefined;

@@ -54,7 +54,8 @@ export class MemoryGuard {
     if (!isAdding || state.heapBytes <= before || !this.#exceeds(state.heapBytes, 'refuseAdds')) return result;
     throw new MmmqError(
       ErrorCode.QUEUE_LIMIT,
-      `the job queues would take more than ${SHARES.refuseAdds * 100}% of ${this.#heap}, so nothing was stored; ${remedy()}`,
+      `the job queues would take more than ${SHARES.refuseAdds * 100}% of ${this.#heap}, so nothing was ` +
+        `stored; ${remedy()}`,
     );
   }
 

@@ -1,4 +1,4 @@
-import { errorMessage, type QueueLog, type QueueLogger, QUEUES_LOG } from '../../core/index.js';
+import { ErrorCode, errorMessage, MmmqError, type QueueLog, type QueueLogger, QUEUES_LOG } from '../../core/index.js';
 import type { Settled } from './group-commit.js';
 import { type OldPart, OldParts, oldPartsOf, type StateKeeper, type TextCache } from './log/index.js';
 import { clearTimeout, setTimeout } from './real-timers.js';
@@ -109,7 +109,14 @@ export class QueueCompaction {
   /** Copies everything that is live, and trims the rest. */
   async compactAll(): Promise<void> {
     while (this.#running !== undefined) await this.#running;
+    const { keeper, log } = this.options;
     await this.#start(() => false);
+    if (keeper.savedOffset >= log.firstOffset || this.#isStopped) return;
+    throw new MmmqError(
+      ErrorCode.DISK_FULL,
+      'the log of the job queues is compacted, but their index still has removed jobs, since the disk is nearly ' +
+        'full; free disk space and try again',
+    );
   }
 
   /** After a write has found the disk full, waits until the garbage so far is freed. Never throws. */
@@ -182,6 +189,8 @@ export class QueueCompaction {
     const oldest = (): number => pass.late.reduce((min, { offset }) => Math.min(min, offset), parts.oldest);
     for (;;) {
       if (keeper.savedOffset < oldest()) await saveIndex();
+      // The last trim shows that an erasure is complete, so the index comes first.
+      if (oldest() >= end) await keeper.shrink(isStopped);
       await texts.settled();
       const trimTo = oldest();
       if (this.#pass !== pass || keeper.isDamaged) return this.#compact(isEnough);
@@ -195,8 +204,6 @@ export class QueueCompaction {
       await this.#copy(pass, [...pass.late.splice(0), ...parts.take(Math.min(STEP_MAX_BYTES, freeBytes / 8))]);
     }
     if (pass.otherChanges === 0) this.#clean = { logBytes: log.usage.bytes, liveBytes: keeper.state.liveBytes };
-    await saveIndex();
-    await keeper.shrink(isStopped);
   }
 
   async #copy(pass: Pass, parts: readonly OldPart[]): Promise<void> {

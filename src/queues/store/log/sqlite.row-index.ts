@@ -306,14 +306,14 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     const [text, key] = [textOfSetId(set), JSON.stringify(((stored ?? next) as Listed).row.key)];
     if (stored !== undefined) {
       if (this.#delete(text, key)?.list !== stored.list) throw new Error('a row is missing');
-      count(sizes, set, stored, -1);
+      addToSize(sizes, set, stored, -1);
     }
     if (next === undefined) return;
     const { row, list } = next;
     let oldest = row.offset;
     for (const { offset } of row.storedTexts()) oldest = Math.min(oldest, offset);
     this.#insert(text, key, list, row, oldest, JSON.stringify([row.offset, fieldsOf(row)]));
-    count(sizes, set, next, 1);
+    addToSize(sizes, set, next, 1);
   }
 
   #resize(key: string, change: ListSize): void {
@@ -379,7 +379,7 @@ function withQueue(entry: Entry): [queue: string, row: Row] {
 }
 
 /** Adds a row to the change in size of its list, or takes it away. */
-function count(sizes: Map<string, ListSize>, given: SetId, { row, list: givenList }: Listed, sign: 1 | -1): void {
+function addToSize(sizes: Map<string, ListSize>, given: SetId, { row, list: givenList }: Listed, sign: 1 | -1): void {
   if (givenList === RESIDENT) return;
   const isOfJob = given.length === 3 && given[1] !== QUEUE_OWNER;
   const [set, list]: [SetId, number] = isOfJob ? [[given[0]], NOTES_OF_JOBS] : [given, givenList];

@@ -170,10 +170,11 @@ export function suspectsNotice(state: StoreState): string | undefined {
     suspectsIn(state, queue).map(({ key }) => `${JSON.stringify(key)} of ${queue.name}`),
   );
   if (names.length === 0) return undefined;
+  names.sort();
   const more = names.length > MAX_LOGGED_SUSPECTS ? ` and ${names.length - MAX_LOGGED_SUSPECTS} more` : '';
   return (
     'recovery of the job queues: these jobs were active in several crashes in a row, and may kill the process: ' +
-    `${names.toSorted().slice(0, MAX_LOGGED_SUSPECTS).join(', ')}${more}; each runs alone in its queue, and other queues wait ` +
+    `${names.slice(0, MAX_LOGGED_SUSPECTS).join(', ')}${more}; each runs alone in its queue, and other queues wait ` +
     `up to ${HOLD_MS / 1000} s; if deploys ended the process, close the workers before it exits`
   );
 }
