@@ -90,7 +90,9 @@ export class Workspace {
       '--runTestsByPath',
       path,
     ];
-    const ended = await this.run(limitMs, args, outcomeOf);
+    // The index of job queues needs node:sqlite.
+    const node = path.startsWith('test/job-index/') ? process.env['MMMQ_TEST_SECOND_NODE'] : undefined;
+    const ended = await this.run(limitMs, args, outcomeOf, node);
     return ended === 'ended' ? { kind: 'broken', what: 'jest exited without reporting a result' } : ended;
   }
 
@@ -105,8 +107,9 @@ export class Workspace {
     limitMs: number,
     args: readonly string[],
     toOutcome?: (report: Report) => Outcome,
+    node: string = process.execPath,
   ): Promise<Outcome | 'ended'> {
-    const child = spawn(process.execPath, args, {
+    const child = spawn(node, args, {
       cwd: this.dir,
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],

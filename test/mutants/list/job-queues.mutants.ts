@@ -1,9 +1,10 @@
 import type { Mutant } from '../mutant.js';
 
 function mutant(name: string, spec: string, file: string, find: string, replace: string): Mutant {
+  const path = `test/${spec.includes('/') ? spec : `queues/${spec}`}.spec.ts`;
   return {
     name,
-    insteadOfSweep: { spec: `test/queues/${spec}.spec.ts`, because: "the broker's sweep has no job queues" },
+    insteadOfSweep: { spec: path, because: "the broker's sweep has no job queues" },
     edits: [{ file: `src/queues/store/${file}.ts`, find, replace }],
   };
 }
@@ -72,5 +73,54 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'rules/stalls',
     'isAlone ||',
     'isAlone || crashes > 0 ||',
+  ),
+  mutant(
+    'a compaction trusts an index that has lost a row',
+    'job-index/index',
+    'queue-compaction',
+    'if (keeper.state.index !== undefined) await keeper.check(isStopped);',
+    '',
+  ),
+  mutant(
+    'a compaction trims what the index needs for a start',
+    'job-index/index',
+    'queue-compaction',
+    'if (keeper.savedOffset < oldest()) await saveIndex();',
+    '',
+  ),
+  mutant(
+    'an index is used with a restored log',
+    'job-index/index',
+    'log/state-keeper',
+    'crc32(payload) !== checksum',
+    'checksum === undefined',
+  ),
+  mutant(
+    'an index claims changes that it has not saved yet',
+    'job-index/crash-sweep',
+    'log/state-keeper',
+    'nextGeneration === Infinity ? mark',
+    'nextGeneration > -1 ? mark',
+  ),
+  mutant(
+    'a group is stored although a read of the index has failed',
+    'job-index/model',
+    'group-commit',
+    'if (this.keeper.isDamaged) return conflictError(QUEUES_LOG);',
+    '',
+  ),
+  mutant(
+    'a list shows the outdated version of an evicted row',
+    'job-index/twins',
+    'state/tiered-rows',
+    'if (!isOutdated(row.key)) yield',
+    'if (isOutdated) yield',
+  ),
+  mutant(
+    'a drain removes the jobs that are added between its steps',
+    'heap',
+    'stepped-calls',
+    'givenMaxSeq ?? tx.state.seq',
+    'givenMaxSeq ?? Infinity',
   ),
 ];
