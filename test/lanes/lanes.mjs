@@ -234,6 +234,8 @@ export const LANES = {
       'queues/crash-sweep',
       'queues/differential',
       'queues/damage',
+      'queues/erasure',
+      'queues/incomplete-copies',
       'queues/kill',
       'queues/processes',
       'queues/broker',

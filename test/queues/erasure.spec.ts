@@ -9,6 +9,7 @@ import { JOBS_INDEX_DIRECTORY, SharedDirectory } from '../../src/engines/file/in
 import { DirectoryQueueLog } from '../../src/queues/connection/directory.queue-log.js';
 import { DEFAULT_LIMITS, QueueServer, QueueStore } from '../../src/queues/store/index.js';
 import type { ErasureTiming } from '../../src/queues/store/queue-erasure.js';
+import { tokenSettings } from '../support/access.js';
 import { brokerProcesses } from '../support/broker-process.js';
 import { fileEngine } from '../support/file-engine.js';
 import { mmmq } from '../support/recording-terminal.js';
@@ -173,6 +174,18 @@ describe('mmmq erase', () => {
       expect(await mmmq(['erase', ...target])).toMatchObject({ code: 0 });
       expect(await holdsSecret(cwd)).toBe(false);
     }
+  });
+
+  it('takes a token for all queues, and no narrower one', async () => {
+    const cwd = await newDirectory();
+    const tokens = [tokenSettings('all', ['queue:*:**']), tokenSettings('bull', ['queue:**'])];
+    const { url } = await brokers.start({ cwd, config: JSON.stringify({ mmmq: { auth: { tokens } } }) });
+    const eraseAs = async (name: string) => {
+      await writeFile(join(cwd, 'token'), `secret-of-${name}`);
+      return mmmq(['erase', '--url', url, '--token-file', join(cwd, 'token')]);
+    };
+    expect(await eraseAs('bull')).toMatchObject({ code: 2, notes: expect.stringContaining('may not use the queue') });
+    expect(await eraseAs('all')).toMatchObject({ code: 0 });
   });
 
   it('keeps the events of a removed job in order, and those of other jobs whole', async () => {

@@ -1,8 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { WaitEnd } from '../../common/async/index.js';
+import { ErrorCode, MmmqError } from '../../core/index.js';
 import { ALL_QUEUES, DEFAULT_LIMITS } from '../store/index.js';
 import type { Location } from './location.js';
 import { SharedConnection } from './shared-connection.js';
+
+const MAX_HANDOVERS = 10;
 
 /** Has the owner of the queues erase what was removed so far. If a directory has none, this process becomes it. */
 export async function eraseRemovedJobs(location: Location): Promise<void> {
@@ -10,7 +13,13 @@ export async function eraseRemovedJobs(location: Location): Promise<void> {
   try {
     const call = (await connection.store(location, new WaitEnd())).client({ limits: DEFAULT_LIMITS });
     const ticket = randomUUID();
-    while (!(await call('eraseRemoved', ALL_QUEUES, ticket)));
+    let handovers = 0;
+    // If this process hands the directory over, the next owner erases it.
+    const onError = (error: unknown): boolean => {
+      if (error instanceof MmmqError && error.code === ErrorCode.CLOSED && handovers++ < MAX_HANDOVERS) return false;
+      throw error;
+    };
+    while (!(await call('eraseRemoved', ALL_QUEUES, ticket).catch(onError)));
   } finally {
     await connection.leave(client);
   }
