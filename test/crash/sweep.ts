@@ -1,7 +1,14 @@
 import { EXTENTS_FILE_NAME, SYNCED_FILE_NAME } from '../../src/engines/file/recovery/index.js';
 import { ErrorCode, isDeadLetterTopic, MmmqError } from '../../src/core/index.js';
 import { crashImages, type CrashImageOptions } from './crash-images.js';
-import { fingerprint, hasDroppedData, powerCut, withoutPendingOf, withPendingKept, type DiskState } from './disk-state.js';
+import {
+  fingerprint,
+  hasDroppedData,
+  powerCut,
+  withoutPendingOf,
+  withPendingKept,
+  type DiskState,
+} from './disk-state.js';
 import { Oracle, Violation } from './oracle.js';
 import { below, seededRandom, type Random } from './seeded-random.js';
 import { ROOT_DIR, SimulatedBroker, SimulatedClock } from './simulated-broker.js';

@@ -1,5 +1,5 @@
 import { chmod, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { type Job, Queue, QueueEvents, Worker } from 'bullmq';
 import { mmmqConnection } from '../../src/bullmq/index.js';
@@ -12,6 +12,7 @@ import type { ErasureTiming } from '../../src/queues/store/queue-erasure.js';
 import { tokenSettings } from '../support/access.js';
 import { brokerProcesses } from '../support/broker-process.js';
 import { fileEngine } from '../support/file-engine.js';
+import { nodeProcesses } from '../support/node-process.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
@@ -21,6 +22,7 @@ import { finishOf, newJob, QUEUE, TAKER } from './support/store-fixture.js';
 const newDirectory = temporaryDirectories();
 const { keep, queueOn, waitingIn } = directoryQueues();
 const brokers = brokerProcesses();
+const newProcess = nodeProcesses();
 const newPath = async (): Promise<string> => join(await newDirectory(), 'data');
 const SECRET = 'card-4111';
 /** Too long to stay in its row. */
@@ -145,23 +147,21 @@ describe('mmmq erase', () => {
     expect(await mmmq(['verify', dir])).toMatchObject({ code: 0, output: expect.stringContaining('30 waiting') });
   });
 
-  it('asks the owner in another process, which goes on adding', async () => {
+  it('asks the owner in another process, which goes on adding and loses nothing in a kill', async () => {
     const dir = await newPath();
-    const queue = queueOn(dir);
-    await REMOVALS['remove'](queue, dir);
-    let [added, isAdding] = [0, true];
-    const adding = (async () => {
-      while (isAdding) await queue.add('job', added++);
-    })();
-    // A second copy of mmmq reaches the owner through its socket.
-    await jest.isolateModulesAsync(async () => {
-      const other = await import('../support/recording-terminal.js');
-      expect(await other.mmmq(['erase', dir]).finally(() => (isAdding = false))).toMatchObject({ code: 0 });
-    });
-    await adding;
+    const program = resolve('test/queues/support/erasure.program.mjs');
+    const owner = newProcess(program, { cwd: process.cwd(), arguments: [dir, LONG_SECRET] });
+    await owner.printed(/added 20\n/);
+    expect(await holdsSecret(dir)).toBe(true);
+    expect(await mmmq(['erase', dir])).toMatchObject({ code: 0 });
     expect(await holdsSecret(dir)).toBe(false);
-    await queue.close();
-    expect(await waitingIn(dir)).toEqual(Array.from({ length: added }, (_, n) => n));
+    const addedCount = (): number => owner.output.split('\n').length - 1;
+    await owner.printed(new RegExp(`added ${addedCount() + 20}\n`));
+    await owner.end('SIGKILL');
+    const waiting = await waitingIn(dir);
+    expect(waiting.length).toBeGreaterThanOrEqual(addedCount());
+    expect(waiting).toEqual(waiting.map((_, n) => n));
+    expect(owner.errors).toBe('');
   });
 
   it('asks a broker, through its URL or its directory', async () => {
@@ -327,10 +327,10 @@ describe('without a command, removed data leaves the disk', () => {
       const { log, close } = await ownerOf(dir, { ...LARGE_STORE, closeMs: 0 });
       const trim = log.trim.bind(log);
       // The script ends once its erasure has freed a segment.
-      await new Promise((resolve) => {
+      await new Promise((end) => {
         log.trim = async (offset) => {
           const bytes = await trim(offset);
-          if (bytes > 0) resolve(close());
+          if (bytes > 0) end(close());
           return bytes;
         };
       });
