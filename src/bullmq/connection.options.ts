@@ -13,11 +13,12 @@ export interface CommonConnectionOptions {
 export interface DirectoryConnection extends CommonConnectionOptions {
   /** Created if missing. A `LocalModule` or `BrokerModule` may use it too. */
   readonly dir: string;
-  /** With false, this process never owns the directory, so its processors cannot delay the others. Default true. */
+  /** With false, this process never owns the directory, and needs another that does. Default true. */
   readonly serve?: boolean | undefined;
   /**
    * How long to wait for a directory that no process serves, as after a restart. Default 15,000. At most one hour.
-   * Calls after the first wait as long, within 30 seconds to five minutes.
+   * Calls after the first wait as long, within 30 seconds to five minutes. An owner that is still reading its jobs
+   * is waited for beyond this.
    */
   readonly lockWaitMs?: number | undefined;
   readonly memory?: undefined;

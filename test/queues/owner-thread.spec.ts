@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { Queue, Worker, type WorkerOptions } from 'bullmq';
@@ -40,6 +40,7 @@ interface Options {
   readonly worker?: Partial<WorkerOptions>;
   readonly lockWaitMs?: number;
   readonly hasFakeTimers?: boolean;
+  readonly hasSlowReplay?: boolean;
   readonly nodeArguments?: readonly string[];
   readonly env?: Record<string, string>;
 }
@@ -292,6 +293,21 @@ describe("the owner's thread", () => {
     expect((await owner.run<number>('heapUsed')) - empty).toBeLessThan((full - empty) / 3);
   });
 
+  it('takes over a replay that the main thread has begun', async () => {
+    const app = await application();
+    const first = await app.start('first');
+    await first.run('fill', 60_000);
+    await first.run('close');
+    // Node 24 would read only the end of the log.
+    await rm(join(app.dir, '.mmmq.jobs'), { recursive: true, force: true });
+    const owner = app.launch('a', { hasSlowReplay: true, lockWaitMs: 0 });
+    await app.seen(/a reads/);
+    expect(await (await app.client()).count()).toBe(60_000);
+    expect(await owner.run('add', 'job')).toBe('60001');
+    expect(app.lines(/^a /)).toEqual(['a reads', 'a thread started']);
+    expect([app.owner(), owner.errors]).toEqual([owner.pid, '']);
+  });
+
   it('starts after a clean that runs in steps has ended', async () => {
     const app = await application();
     const owner = await app.start('a');
@@ -349,7 +365,7 @@ describe('a store that stays in the main thread', () => {
 });
 
 describe('LocalModule', () => {
-  it('takes the directory from the thread of its own process, warns when it blocks others, and gives it back', async () => {
+  it('takes the directory from its own thread, warns when it blocks others, and gives it back', async () => {
     const app = await application();
     const owner = await app.start('a', { works: true });
     const web = await app.client();

@@ -71,7 +71,8 @@ export async function measureFleet(bench: Workbench, fleet: Fleet): Promise<Flee
   const { warmUpMs, measureMs, blockMs } = bench.scale.fleet;
   const start = (): Promise<FleetProcess> =>
     CalledProgram.start(bench, join(import.meta.dirname, 'fleet.program.js'), fleet.system);
-  // The first process creates the schema, or becomes the directory's owner.
+  // The first process creates the schema, or becomes the directory's owner. That owner serves the others only from its
+  // thread, and they start by waiting for their queue. So the move to the thread ends before the warm-up.
   const first = await start();
   const [web, ...others] = await Promise.all([start(), ...Array.from({ length: fleet.workerCount - 1 }, start)]);
   const workers = [first, ...others];

@@ -51,7 +51,8 @@ type Outcome = DirectoryOwner | OwnerLink | Obstacle | typeof AGAIN;
 
 /**
  * Connects to the owner of a directory, or makes this process its owner.
- * @throws {MmmqError} LOCKED after `waitMs` without a live owner, or why the directory cannot be opened; the signal's reason
+ * @throws {MmmqError} LOCKED after `waitMs` without a live owner, or why the directory cannot be opened; the signal's
+ * reason
  */
 export async function elect(options: ElectionOptions): Promise<DirectoryOwner | OwnerLink> {
   const { dir, waitMs, signal, logger } = options;

@@ -57,7 +57,7 @@ export interface QueueStoreOptions {
   readonly index?: IndexOptions | undefined;
   /** By default, the size of this process's heap. */
   readonly heapBytes?: number | undefined;
-  /** For a store in a thread: whether the process's workers cannot run. That time does not count against their locks. */
+  /** For a store in a thread: whether its process is blocked. That time does not count against its locks. */
   readonly isHostBlocked?: (() => boolean) | undefined;
   /** The result of {@link QueueStore.handOver}, if the store has moved within its process. */
   readonly ownLocks?: readonly string[] | undefined;

@@ -1,6 +1,6 @@
 // A process that a spec controls. Its argument is JSON. On SIGUSR2 it runs the command in its command file.
-import { appendFileSync, existsSync, open, readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import fs, { appendFileSync, existsSync, open, readFileSync } from 'node:fs';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
 import { setTimeout } from 'node:timers/promises';
 
 const { dir, history, name, entry, commandFile, works, worker: settings, ...options } = JSON.parse(process.argv[2]);
@@ -18,6 +18,18 @@ process.on('worker', (started) => {
   thread = started.once('exit', () => record('thread ended'));
   record('thread started');
 });
+
+if (options.hasSlowReplay) {
+  const { read } = fs;
+  const isThreadReady = new Promise((resolve) => process.once('worker', (started) => started.once('message', resolve)));
+  // The replay reads in large parts. Each waits for the thread.
+  fs.read = (...args) => {
+    if (args[1].length < 512 * 1024) return read(...args);
+    record('reads');
+    return void isThreadReady.then(() => read(...args));
+  };
+  syncBuiltinESMExports();
+}
 
 function blockUntil(file) {
   record('blocked');
