@@ -96,7 +96,8 @@ export class QueueEndpoint implements OnModuleDestroy {
       return this.bodies.claimFor(principal, request, response, rule, next, source);
     // The parsers of Express 4 skip a request only if it has this flag.
     (request as IncomingMessage & { _body?: boolean })['_body'] = true;
-    void Promise.resolve(principal).then((found) => found !== undefined && next());
+    const proceed = (found: Principal | undefined): void => void (found !== undefined && next());
+    void Promise.resolve(principal).then(proceed);
   }
 
   /** The protocol of `mmmq/bullmq`. */

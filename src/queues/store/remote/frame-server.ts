@@ -74,9 +74,10 @@ export function serveFrames({ input, output, server, end, greeting, hostKey }: F
   const receive = async (memory: Reservation, length: number): Promise<void> => {
     waitingCount += 1;
     input.pause();
+    const isArriving = (): boolean => upload === memory && !gone.aborted;
     // The client's own timeout ends a wait that is too long.
-    while (upload === memory && !gone.aborted && !(await memory.reserve(length, gone))) await pause();
-    if (upload === memory) memory.watchTransfer(disconnect);
+    while (isArriving() && !(await memory.reserve(length, gone))) await pause();
+    if (isArriving()) memory.watchTransfer(disconnect);
     waitingCount -= 1;
     resume();
   };
