@@ -1,13 +1,22 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
+import { PassThrough, Writable } from 'node:stream';
 import { describe, expect, it } from '@jest/globals';
 import { Queue } from 'bullmq';
 import { mmmqConnection } from '../../src/bullmq/index.js';
-import { MemoryBudget, REQUEST_MEMORY, Reservation } from '../../src/queues/store/remote/memory-budget.js';
+import { WaitEnd } from '../../src/common/async/index.js';
+import { serveFrames, writeFrame } from '../../src/queues/store/index.js';
+import {
+  MemoryBudget,
+  REQUEST_MEMORY,
+  Reservation,
+  UPLOAD_MEMORY,
+} from '../../src/queues/store/remote/memory-budget.js';
 import { brokerProcesses } from '../support/broker-process.js';
 import { type NodeProcess, nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { until } from '../support/until.js';
 import { directoryQueues } from './support/directory-queues.js';
 import { largeRequestTests, MIB, SMALL_HEAP, textOf, times } from './support/large-requests.js';
 import { Loopback } from './support/loopback.js';
@@ -120,6 +129,25 @@ describe('the memory of requests', () => {
     await Promise.all(waits);
     for (const each of [second, third, small]) each.release();
     expect([order, budget.heldBytes]).toEqual([['second', 'third'], 0]);
+  });
+
+  it('is released when a client leaves in the middle of a long frame, or without reading its response', async () => {
+    const net = await Loopback.open();
+    opened.keep({ close: () => net.stop() });
+    const job = { name: 'x', options: {}, data: JSON.stringify(textOf(MIB)), timestamp: 1, delay: 0, priority: 0 };
+    await net.local()('addJobs', 'bull:q', [job] as never);
+    const input = new PassThrough();
+    // It takes the greeting, and nothing after it.
+    const output = new Writable({ write: (chunk: Buffer, _, done) => void (chunk.length < MIB && done()) });
+    serveFrames({ input, output, server: () => net.server, end: new WaitEnd(), greeting: '' });
+    const calls = [[1, 'getJobs', 'bull:q', [['1']]]];
+    writeFrame(input, 1, JSON.stringify({ protocol: 1, kind: 'calls', client: 'some-client', calls }));
+    // The header of a frame of 1 MiB.
+    input.write(Buffer.from('0010000000000002', 'hex'));
+    await until(() => output.writableLength > MIB);
+    expect([REQUEST_MEMORY.heldBytes > MIB, UPLOAD_MEMORY.heldBytes]).toEqual([true, MIB]);
+    await once(output.destroy(), 'close');
+    expect([REQUEST_MEMORY.heldBytes, UPLOAD_MEMORY.heldBytes]).toEqual([0, 0]);
   });
 
   it('gives a worker the job that it has claimed, once there is memory for it', async () => {
