@@ -210,6 +210,21 @@ describe('a client behind a proxy', () => {
     expect([await queue.count(), seen.streams]).toEqual([20, []]);
   });
 
+  it("keeps each stream below nginx's default body limit", async () => {
+    const { url, streaming } = await start();
+    const sizes: number[] = [];
+    const queue = queueAt(
+      await proxy((request, response) => {
+        const index = isStream(request) ? sizes.push(0) - 1 : undefined;
+        request.pipe(forward(url, request, response));
+        if (index !== undefined) request.on('data', (chunk: Buffer) => (sizes[index] += chunk.length));
+      }),
+    );
+    await streaming(queue);
+    for (let n = 0; n < 12; n += 1) await queue.add('job', '€'.repeat(60_000));
+    expect([await queue.count(), sizes.length > 1, Math.max(...sizes) < 1 << 20]).toEqual([12, true, true]);
+  });
+
   it('adds a job once if the stream breaks before its response, and then opens another', async () => {
     const { url, seen, streaming } = await start();
     let cuts = 0;

@@ -8,7 +8,7 @@ import type { Readable, Writable } from 'node:stream';
  */
 export const PING = 0;
 
-const HEADER_BYTES = 8;
+export const HEADER_BYTES = 8;
 /** A longer frame arrives in several chunks. */
 export const LONG_FRAME_BYTES = 64 * 1024;
 

@@ -2,7 +2,7 @@ import type { ClientRequest } from 'node:http';
 import type { WaitSignal } from '../../../common/async/index.js';
 import { JOB_STREAM_TYPE } from '../../../core/index.js';
 import { clearTimeout, setTimeout } from '../real-timers.js';
-import { PING, readFrames, writeFrame } from './frames.js';
+import { HEADER_BYTES, PING, readFrames, writeFrame } from './frames.js';
 import { type Answer, answerFrom } from './stream-format.js';
 import { TransportError } from './queue-transport.port.js';
 
@@ -13,6 +13,8 @@ const TEST_MS = 5_000;
  * the application's guards again.
  */
 const LIFETIME_MS = 30_000;
+/** A proxy's body limit counts the whole stream. With one more frame, this stays below nginx's default of 1 MiB. */
+const MAX_SENT_BYTES = 800_000;
 
 interface OpenRequest {
   readonly resolve: (answer: Answer | undefined) => void;
@@ -28,6 +30,7 @@ export class HttpStream {
   #timer: NodeJS.Timeout;
   #lastId = PING;
   #pongs = 0;
+  #sentBytes = 0;
   readonly #open = new Map<number, OpenRequest>();
 
   /** @param onEnd called once, when the stream takes no more requests */
@@ -80,7 +83,8 @@ export class HttpStream {
         reject: (error) => (forget(), reject(error)),
       });
       if (this.#open.size === 1) this.request.socket?.ref();
-      writeFrame(this.request, id, text);
+      this.#sentBytes += HEADER_BYTES + writeFrame(this.request, id, text);
+      if (this.#sentBytes >= MAX_SENT_BYTES) this.retire();
     });
   }
 
