@@ -21,6 +21,7 @@ const JOB_BYTES = 1_024;
 const JOBS_PER_FILL = 50_000;
 /** "The same time", with room for the noise of a disk. */
 const MAX_GROWTH = 1.2;
+const MAX_ADDED_MB = 100;
 const CALLS = { add: 'addMs', take: 'takeMs', count: 'countMs' } as const;
 
 const MMMQ = 'mmmq';
@@ -46,6 +47,7 @@ export interface Restarted extends CallTimes {
 interface Figures extends Restarted {
   /** The same in every round, because the store is filled once. */
   readonly filledMb: number | undefined;
+  readonly emptyMb: number | undefined;
 }
 
 type Figure = (figures: Figures) => number | undefined;
@@ -56,7 +58,7 @@ export function manyJobs(subjects: readonly Subject[]): Benchmark {
   const starts: Readonly<Record<string, Start>> = { [MMMQ]: startOnMmmq, ...(hasRedis && { [REDIS]: startOnRedis }) };
   return {
     name: 'many-jobs',
-    description: 'waiting jobs take less memory than in Redis, load no slower, and do not slow a call',
+    description: 'waiting jobs take less memory than in Redis, load far sooner, and do not slow a call',
 
     async measure(bench) {
       const many = bench.scale.jobs.waiting;
@@ -115,12 +117,13 @@ async function startOnRedis(bench: Workbench, dir: string): Promise<Running> {
 async function filled(bench: Workbench, start: Start, count: number): Promise<() => Promise<Figures>> {
   const dir = await bench.directory();
   const filling = await start(bench, dir);
+  const emptyMb = await filling.memoryMb();
   for (let left = count; left > 0; left -= JOBS_PER_FILL)
     await filling.application.call('fill', Math.min(left, JOBS_PER_FILL));
   const filledMb = await filling.memoryMb();
   await filling.stop();
 
-  return async () => ({ ...(await afterRestart(bench, () => start(bench, dir), count)), filledMb });
+  return async () => ({ ...(await afterRestart(bench, () => start(bench, dir), count)), filledMb, emptyMb });
 }
 
 /** Starts a store that has `count` waiting jobs, measures it, and stops it. */
@@ -151,6 +154,7 @@ function resultsOf(rounds: Readonly<Record<string, readonly Figures[]>>, many: n
     rule: { atMost },
   });
   const columns = {
+    'MB with no jobs': 'emptyMb',
     'MB after filling': 'filledMb',
     'MB after a restart': 'restartedMb',
     'restart ms': 'restartMs',
@@ -165,7 +169,14 @@ function resultsOf(rounds: Readonly<Record<string, readonly Figures[]>>, many: n
     targets: [
       toRedis('memory after filling', 'filledMb', 0.25),
       toRedis('memory after a restart', 'restartedMb', 0.25),
-      toRedis('restart time', 'restartMs', 1),
+      {
+        label: `${nameOf(MMMQ, many)}: MB after a restart, above those with no jobs`,
+        measured: seriesOf(rounds[nameOf(MMMQ, many)] ?? [], ({ restartedMb, emptyMb }) =>
+          restartedMb === undefined || emptyMb === undefined ? undefined : restartedMb - emptyMb,
+        ),
+        rule: { atMost: MAX_ADDED_MB },
+      },
+      toRedis('restart time', 'restartMs', 0.1),
       ...Object.entries(CALLS).map(([call, figure]) => ({
         label: `${nameOf(MMMQ, many)}: time per ${call} / with a tenth of the jobs`,
         measured: ratioTo(nameOf(MMMQ, many / 10), (figures) => figures[figure]),
