@@ -4,11 +4,12 @@ import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
 import { ENGINE, type Engine, ErrorCode, MmmqError, QUEUES_LOG, settingsError } from '../../core/index.js';
 import type { Client, Location, SharedConnection } from '../../queues/connection/index.js';
+import type * as Store from '../../queues/store/index.js';
 import type { QueueAccess, QueueLimits } from '../../queues/store/index.js';
 import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA } from '../settings/index.js';
 import { SharingFileEngine } from '../storage/index.js';
 
-export type StoreCode = typeof import('../../queues/store/index.js');
+export type StoreCode = typeof Store;
 
 interface Joined {
   readonly connection: SharedConnection;

@@ -13,7 +13,7 @@ type Options = Parameters<typeof mmmqConnection>[0];
 export interface Place {
   /** Stores jobs before the server starts, with the large heap of the test. */
   readonly direct: Options;
-  /** Starts the server with a small heap. @returns how to reach it. Each `n` is a connection of its own, if it can be. */
+  /** Starts the server with a small heap. Each `n` reaches it over a connection of its own, if that can be. */
   start(): Promise<{ at(n: number): Options; isAlive(): boolean }>;
 }
 

@@ -105,7 +105,8 @@ export class QueueServer {
     const heapBytes = length * HEAP_BYTES_PER_TEXT_BYTE;
     if (heapBytes > REQUEST_MEMORY.maxBytes) return this.#failure(tooLargeForHeap(length, heapBytes));
     if (length <= this.#maxRequestBytes) return undefined;
-    const message = `the request is larger than the server's limit of ${this.#maxRequestBytes} bytes; use smaller bulks`;
+    const limit = this.#maxRequestBytes;
+    const message = `the request is larger than the server's limit of ${limit} bytes; use smaller bulks`;
     return this.#failure(new RequestError(413, message));
   }
 

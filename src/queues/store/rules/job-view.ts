@@ -104,7 +104,7 @@ export function withViewOrStandIn<Result>(
   return result.catch((error: unknown) => {
     if (!(error instanceof NoRoomError && error.isFinal)) throw error;
     const bytes = job.storedTexts().reduce((sum, text) => sum + text.bytes, 0);
-    const reason = `the job has ${bytes} bytes, which is too large for its server's memory; ${HEAP_REMEDY}, and retry it`;
+    const reason = `a job of ${bytes} bytes is too large for its server's memory; ${HEAP_REMEDY}, and retry it`;
     const failedReason = job.state === 'failed' ? reason : undefined;
     return finish({ ...viewOf(job, [{ damage: reason }]), name: 'too large', deferredFailure: reason, failedReason });
   });
