@@ -18,7 +18,7 @@ import { elect, type ElectionOptions, pause } from './election.js';
 import type { DirectoryLocation } from './location.js';
 import { OwnerLink } from './owner-link.js';
 import { OwnerThreads } from './owner-threads.js';
-import { isRefusal, type Refusal } from './refusal.js';
+import { isRefusal, Refusal } from './refusal.js';
 
 /** How long a producer's call waits for the next owner, however short `lockWaitMs` is. */
 const TAKEOVER_MS = 30_000;
@@ -30,7 +30,8 @@ const HANDED_OVER = new MmmqError(ErrorCode.CLOSED, 'the job queues were handed 
 
 export interface DirectoryOptions extends DirectoryLocation {
   readonly logger: QueueLogger;
-  readonly refusal: Refusal;
+  /** Give the same one to each attempt to open a directory. */
+  readonly refusal?: Refusal;
   /** Ends the first wait for an owner. */
   readonly signal: WaitSignal;
   /** Called if there is such a wait. */
@@ -66,12 +67,12 @@ export class DirectoryQueues implements QueueAccess {
   #lazyRemote: RemoteQueues | undefined;
   readonly #threads: OwnerThreads;
 
-  private constructor(private readonly options: DirectoryOptions) {
+  private constructor(private readonly options: DirectoryOptions & { readonly refusal: Refusal }) {
     this.#threads = new OwnerThreads(options);
   }
 
   static async open(options: DirectoryOptions): Promise<DirectoryQueues> {
-    const queues = new DirectoryQueues(options);
+    const queues = new DirectoryQueues({ refusal: new Refusal(), ...options });
     const elected = queues.#elect({ ...options, waitMs: options.lockWaitMs, isFirst: true });
     const route = elected.catch(async (error: unknown) => {
       await queues.#threads.close(false);

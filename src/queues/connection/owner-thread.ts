@@ -1,6 +1,5 @@
-import { existsSync } from 'node:fs';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
-import { codeFile } from '../../common/packaging/index.js';
+import { codeFile, installedRequire } from '../../common/packaging/index.js';
 import { type ErrorCode, MmmqError, type QueueLogger } from '../../core/index.js';
 import { type FromThread, THREAD_PROTOCOL, type ThreadInput, type ToThread } from './thread-messages.js';
 
@@ -22,8 +21,8 @@ export class OwnerThread {
   /** @throws if the file or the permission for threads is missing */
   constructor(input: Omit<ThreadInput, 'protocol'>, logger: QueueLogger) {
     const workerData: ThreadInput = { ...input, protocol: THREAD_PROTOCOL };
-    const file = codeFile(PROGRAM);
-    if (!existsSync(file)) throw new Error(`${file} is missing`);
+    // A thread would report a missing file only after its start, for which the newcomer waits.
+    const file = installedRequire().resolve(codeFile(PROGRAM));
     // It gets the heap limit of its process, since V8 has one set of flags.
     const worker = new Worker(file, { workerData, name: 'mmmq job store', ...withoutPreloads() });
     let [failure, hasEnded] = [undefined as Error | undefined, false];
