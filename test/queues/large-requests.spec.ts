@@ -28,13 +28,14 @@ const [brokers, newProcess, newDirectory] = [brokerProcesses(), nodeProcesses(),
 function watch(program: NodeProcess): () => boolean {
   let isAlive = true;
   void program.ended().then(() => (isAlive = false));
-  return () => isAlive;
+  // An owner outlives its thread.
+  return () => isAlive && !program.errors.includes('out of memory');
 }
 
 const startBroker = (cwd: string) => brokers.start({ cwd, env: { MMMQ_ADMIN_PORT: '0' }, nodeArguments: SMALL_HEAP });
 
 describe("a directory's owner with a heap of 256 MB", () => {
-  largeRequestTests(async () => {
+  const newPlace = async () => {
     const dir = await newDirectory();
     const start = async () => {
       const options = { cwd: process.cwd(), arguments: [dir], nodeArguments: SMALL_HEAP };
@@ -43,7 +44,17 @@ describe("a directory's owner with a heap of 256 MB", () => {
       return { at: () => ({ dir, serve: false }), isAlive: watch(owner) };
     };
     return { direct: { dir }, start };
-  }, opened);
+  };
+  largeRequestTests(newPlace, opened);
+
+  it('accepts adds that exceed its heap together', async () => {
+    const { at, isAlive } = await (await newPlace()).start();
+    const queues = times(24, () => opened.keep(new Queue('mail', { connection: mmmqConnection(at()) })));
+    await Promise.all(queues.map((queue) => queue.count()));
+    const large = textOf(8_000_000);
+    await Promise.all(queues.map((queue) => queue.add('large', large)));
+    expect([await queues[0].count(), isAlive()]).toEqual([24, true]);
+  });
 });
 
 describe('a broker with a heap of 256 MB', () => {
