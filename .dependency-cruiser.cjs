@@ -83,6 +83,7 @@ const ALLOWED_IN_QUEUES = {
   store: [],
   postgres: ['store'],
   connection: ['store', 'postgres'],
+  erase: ['store', 'connection'],
 };
 
 /** The engines know nothing of each other. Those of one node share a control log, and the others the balancing. */
@@ -97,7 +98,7 @@ const ALLOWED_IN_ENGINES = {
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS =
-  '^src/(broker/migration|queues/store/inspection|bullmq/import|' +
+  '^src/(broker/migration|queues/store/inspection|queues/erase|bullmq/import|' +
   'engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
 /** Going through the folder's index would make every application load code that few use. */

@@ -31,7 +31,7 @@ export function addEraseCommand(program: Command, fileSystem: FileSystem, termin
       // Opening the queues would create them.
       if (url === undefined && !(await hasQueues(fileSystem, where)))
         return void (await terminal.print(formatLines([`${where} has no job queues, so there is nothing to erase.`])));
-      const { eraseRemovedJobs } = await import('../queues/connection/index.js');
+      const { eraseRemovedJobs } = await import('../queues/erase/index.js');
       await eraseRemovedJobs(
         url === undefined
           ? { dir: where, lockWaitMs: LOCK_WAIT_MS }

@@ -22,4 +22,5 @@ export { readFully, writeFully } from './positional-io.js';
 export { ForeignSocketsError, type PrivateListener, PrivateSockets } from './private-sockets.js';
 export { ReadOnlyFileSystem } from './read-only.file-system.js';
 export { directoryProblem, realPathOf } from './real-path.js';
+export { removeTree } from './remove-tree.js';
 export { withFile } from './with-file.js';

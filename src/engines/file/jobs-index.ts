@@ -1,6 +1,5 @@
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { FileError, type FileSystem } from '../../common/file-system/index.js';
+import { type FileSystem, removeTree } from '../../common/file-system/index.js';
 
 /**
  * The folder of a data directory in which job queues keep an index that they can rebuild from their log. Startup,
@@ -14,11 +13,7 @@ export const JOBS_INDEX_DIRECTORY = '.mmmq.jobs';
  */
 export async function removeJobsIndex(fileSystem: FileSystem, rootDir: string): Promise<boolean> {
   if (!(await fileSystem.list(rootDir)).some(({ name }) => name === JOBS_INDEX_DIRECTORY)) return false;
-  const path = join(rootDir, JOBS_INDEX_DIRECTORY);
-  // Like SQLite, which writes these files, this bypasses the port.
-  await rm(path, { recursive: true, force: true }).catch((error: unknown) => {
-    throw FileError.from('remove', path, error);
-  });
+  await removeTree(join(rootDir, JOBS_INDEX_DIRECTORY));
   await fileSystem.syncDirectory(rootDir);
   return true;
 }

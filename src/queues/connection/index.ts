@@ -1,4 +1,3 @@
-export { eraseRemovedJobs } from './erase-removed-jobs.js';
 export type { BrokerLocation, DirectoryLocation, Location, PostgresLocation } from './location.js';
 export { type Client, serveDirectory, SharedConnection } from './shared-connection.js';
 export { holdTestMemory, testMemory } from './test-memory.js';

@@ -1,0 +1,1 @@
+export { eraseRemovedJobs } from './erase-removed-jobs.js';
