@@ -228,6 +228,8 @@ module.exports = {
           '^src/cli/terminal\\.ts$',
           // Input files may be links or pipes.
           '^src/cli/admin/process-shell\\.ts$',
+          // SQLite opens the files of the job index itself, and nothing durable depends on them.
+          '^src/queues/store/log/index-file\\.ts$',
         ],
       },
       { path: '^(node:)?fs(/promises)?$' },

@@ -1,8 +1,6 @@
-import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { ErrorCode, type LogEntry, MmmqError } from '../../../core/index.js';
-import { offsetsOf, StateKeeper } from '../log/index.js';
+import { offsetsOf, StateKeeper, temporaryIndex } from '../log/index.js';
 import { JOB_STATES, JobRow, type JobState, type Row, type StoredText, type StoreState } from '../state/index.js';
 
 const MAX_LISTED_JOBS = 1000;
@@ -65,11 +63,11 @@ export async function inspectJobs(
   };
   const isLost = (text: StoredText): boolean =>
     offsetsOf(text).some((offset) => corrupt.has(offset) || offset < firstOffset || offset >= log.nextOffset);
-  const temporary = await mkdtemp(join(tmpdir(), 'mmmq-jobs-')).catch(() => undefined);
+  const temporary = temporaryIndex();
   const keeper: StateKeeper = new StateKeeper({
     log,
     logger: { warn: () => undefined, error: () => void lostChangesAt.push(keeper.loading?.lostAt as number) },
-    index: temporary === undefined ? undefined : { directory: join(temporary, 'index') },
+    index: temporary,
   });
   try {
     await keeper.open();
@@ -81,7 +79,7 @@ export async function inspectJobs(
     return { census: { queueCount: queues.length, counts: Object.fromEntries(counts) as JobCensus['counts'] }, damage };
   } finally {
     keeper.close();
-    if (temporary !== undefined) await rm(temporary, { recursive: true, force: true });
+    temporary?.remove();
   }
 }
 

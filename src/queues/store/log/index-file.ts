@@ -1,4 +1,5 @@
-import { closeSync, existsSync, mkdirSync, openSync, rmSync, statSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { keepDirectoryOwner } from '../../../common/file-system/index.js';
 
@@ -44,6 +45,16 @@ export function indexFileExists(directory: string): boolean {
 
 export function removeIndexFile(directory: string): void {
   rmSync(directory, { recursive: true, force: true });
+}
+
+/** @returns a place for an index that only this user can read, or undefined if the system has none */
+export function temporaryIndex(): { readonly directory: string; remove(): void } | undefined {
+  try {
+    const parent = mkdtempSync(join(tmpdir(), 'mmmq-jobs-'));
+    return { directory: join(parent, 'index'), remove: () => removeIndexFile(parent) };
+  } catch {
+    return undefined;
+  }
 }
 
 /** Creates the directory and the file if needed, but not the data directory: that may have been removed. */

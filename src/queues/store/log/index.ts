@@ -1,4 +1,4 @@
-export { hasSqlite } from './index-file.js';
+export { hasSqlite, temporaryIndex } from './index-file.js';
 export { MemoryQueueLog } from './memory.queue-log.js';
 export { type OldPart, OldParts, oldPartsOf } from './old-parts.js';
 export { type EncodedGroup, encodeGroup, fieldsOf, type RecordChange, recordChanges, rowFrom } from './record.codec.js';
