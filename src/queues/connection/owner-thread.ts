@@ -1,6 +1,7 @@
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { codeFile, installedRequire } from '../../common/packaging/index.js';
 import { type ErrorCode, MmmqError, type QueueLogger } from '../../core/index.js';
+import { HEAP_BYTES } from '../store/index.js';
 import { type FromThread, THREAD_PROTOCOL, type ThreadInput, type ToThread } from './thread-messages.js';
 
 /** The build makes this one file of `owner-thread.program.ts` and all that it imports. */
@@ -23,8 +24,9 @@ export class OwnerThread {
     const workerData: ThreadInput = { ...input, protocol: THREAD_PROTOCOL };
     // A thread would report a missing file only after its start, for which the newcomer waits.
     const file = installedRequire().resolve(codeFile(PROGRAM));
-    // It gets the heap limit of its process, since V8 has one set of flags.
-    const worker = new Worker(file, { workerData, name: 'mmmq job store', ...withoutPreloads() });
+    // It does not see its process's flags, and must accept no more rows than the process could open again.
+    const resourceLimits = { maxOldGenerationSizeMb: HEAP_BYTES / 2 ** 20 };
+    const worker = new Worker(file, { workerData, name: 'mmmq job store', resourceLimits, ...withoutPreloads() });
     let [failure, hasEnded] = [undefined as Error | undefined, false];
     this.#worker = worker;
     worker.on('error', (error: Error) => (failure ??= error));
