@@ -283,6 +283,42 @@ describe("the owner's thread", () => {
     expect(owner.output.match(/preloaded/g)).toHaveLength(1);
   });
 
+  it('accepts no more than its process could open again', async () => {
+    const app = await application();
+    const nodeArguments = ['--max-old-space-size=64'];
+    const owner = await app.start('a', { nodeArguments });
+    const web = await app.client();
+    let added = 0;
+    // Such jobs stay in memory on every Node.
+    const jobOf = (_: unknown, n: number) => ({ name: 'job', data: {}, opts: { group: { id: added + n } } });
+    const filling = async () => {
+      for (; ; added += 500) await web.addBulk(Array.from({ length: 500 }, jobOf));
+    };
+    await expect(filling()).rejects.toThrow('50% of the heap of 64 MB');
+    await owner.end('SIGKILL');
+    await app.start('b', { nodeArguments });
+    expect(await web.count()).toBe(added);
+  });
+
+  it('has the store before its process starts another job', async () => {
+    const app = await application();
+    const owner = await app.start('a', { works: true, worker: { autorun: false } });
+    for (const name of ['first', 'second']) await owner.run('add', name, { blocksUntil: app.file(name) });
+    await owner.run('work');
+    await app.seen(/a blocked/);
+    const socket = await new PrivateSockets(app.dir).connect('queues');
+    await app.create('first');
+    await app.seen(/a blocked/, 2);
+    socket.on('error', () => undefined).destroy();
+    const web = keep(
+      new Queue('mail', { connection: mmmqConnection({ dir: app.dir, serve: false, lockWaitMs: 5_000 }) }),
+    );
+    await web.on('error', () => undefined).add('meanwhile', {});
+    await app.create('second');
+    await completed(web, 3);
+    expect(app.lines(/ran|error/)).toEqual(['a ran first', 'a ran second', 'a ran meanwhile']);
+  });
+
   it('leaves no copy of the store in the main thread', async () => {
     const app = await application();
     const owner = await app.start('a', { works: true, worker: { autorun: false }, nodeArguments: ['--expose-gc'] });

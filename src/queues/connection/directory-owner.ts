@@ -5,12 +5,15 @@ import { type PrivateListener, PrivateSockets } from '../../common/file-system/i
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import { BrokerPriority, JOBS_INDEX_DIRECTORY, SharedDirectory } from '../../engines/file/index.js';
 import {
+  clearInterval,
   clearTimeout,
   type ClientOptions,
+  endsAttempt,
   type QueueCall,
   QueueServer,
   QueueStore,
   serveSocket,
+  setInterval,
   setTimeout,
 } from '../store/index.js';
 import { watchForBlocks } from './block-watch.js';
@@ -54,6 +57,8 @@ export class DirectoryOwner {
   /** This process's calls that run in steps. A store that closes would reject them halfway. */
   readonly #steppedCalls = new Set<Promise<unknown>>();
   #thread: 'starting' | 'ready' | undefined;
+  /** This process's workers get no job until the move has ended. A job that blocks would delay each of its steps. */
+  #move: { readonly ended: Promise<void>; end(): void } | undefined;
   #log: DirectoryQueueLog | undefined;
   #endWatch: (() => void) | undefined;
   #server: QueueServer | undefined;
@@ -80,6 +85,7 @@ export class DirectoryOwner {
     try {
       owner.store = await owner.#openStore();
     } catch (error) {
+      owner.#move?.end();
       await owner.#stopServing();
       throw error;
     }
@@ -94,6 +100,8 @@ export class DirectoryOwner {
     const call = this.store.client(options);
     return (name, queue, ...args) => {
       const result = call(name, queue, ...args);
+      if (options.storageRetry !== undefined && (name === 'take' || endsAttempt(name)))
+        return result.then((taken) => this.#move?.ended.then(() => taken) ?? taken);
       if (name !== 'drain' && name !== 'clean') return result;
       this.#steppedCalls.add(result);
       return result.finally(() => this.#steppedCalls.delete(result));
@@ -116,10 +124,14 @@ export class DirectoryOwner {
    * @returns the locks that it has handed over
    */
   async close(isHandover: boolean): Promise<string[]> {
-    await this.#stopServing();
-    this.#server?.close();
-    await Promise.allSettled(this.#steppedCalls);
-    return isHandover ? this.store.handOver() : this.store.close().then(() => []);
+    try {
+      await this.#stopServing();
+      this.#server?.close();
+      await Promise.allSettled(this.#steppedCalls);
+      return await (isHandover ? this.store.handOver() : this.store.close().then(() => []));
+    } finally {
+      this.#move?.end();
+    }
   }
 
   async #openStore(): Promise<QueueStore> {
@@ -198,14 +210,30 @@ export class DirectoryOwner {
     const ready = this.options.startThread?.();
     if (ready === undefined) return;
     this.#thread = 'starting';
+    this.#beginMove();
     void ready.then((isReady) => this.#onThreadStarted(isReady));
+  }
+
+  #beginMove(): void {
+    // The thread does not keep the process alive, and a worker that waits for its job must.
+    const timer = setInterval(() => undefined, 60_000);
+    let resolve: () => void;
+    const end = (): void => {
+      clearInterval(timer);
+      this.#move = undefined;
+      // After the caller of `close` has told the thread to open.
+      setTimeout(() => resolve(), 0);
+    };
+    this.#move = { ended: new Promise((given) => (resolve = given)), end };
   }
 
   #onThreadStarted(isReady: boolean): void {
     if (this.end.aborted) return;
     this.#thread = isReady ? 'ready' : undefined;
-    if (!isReady) this.#admit();
-    else if (this.#server === undefined) this.#log?.interrupt(MOVED);
+    if (!isReady) {
+      this.#move?.end();
+      this.#admit();
+    } else if (this.#server === undefined) this.#log?.interrupt(MOVED);
     else this.options.onUnwanted();
   }
 

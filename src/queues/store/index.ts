@@ -1,5 +1,6 @@
 export type { StorageRetry } from './group-commit.js';
 export { MemoryQueueLog } from './log/index.js';
+export { endsAttempt } from './operations.js';
 export type {
   AttemptId,
   CallId,
@@ -70,6 +71,7 @@ export {
 export {
   assertWithin,
   DEFAULT_LIMITS,
+  HEAP_BYTES,
   HIGHEST_LIMITS,
   type FailurePolicy,
   type GroupLimits,
