@@ -79,7 +79,7 @@ describe('a broker with a heap of 256 MB', () => {
     const reader = newProcess(resolve('test/queues/support/released-reader.program.mjs'), options);
     await reader.ended();
     expect(reader.errors + reader.output).toMatch(
-      /^jobs 20\nlogs MMMQ_QUEUE_LIMIT .*read a smaller range.*\nadd MMMQ_QUEUE_LIMIT .*smaller jobs or bulks/,
+      /^jobs 20\nlogs MMMQ_QUEUE_LIMIT .*read less at once.*\nadd MMMQ_QUEUE_LIMIT .*smaller jobs or bulks/,
     );
   });
 

@@ -33,7 +33,7 @@ export class NoRoomError extends MmmqError {
       ErrorCode.QUEUE_LIMIT,
       bytes > maxBytes
         ? `the result needs about ${bytes} bytes of the server's memory, and one request may use ${maxBytes}; ` +
-            `read a smaller range, or ${HEAP_REMEDY}`
+            `read less at once if you can, or ${HEAP_REMEDY}`
         : `other requests are using the server's memory; retry later, or ${HEAP_REMEDY}`,
     );
     this.isFinal = bytes > maxBytes;
