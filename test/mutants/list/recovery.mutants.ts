@@ -272,8 +272,8 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: RECOVERY,
-        find: 'findings.segments.length > 0 || findings.hasCheckpointsDirectory ?',
-        replace: 'findings.segments.length > 0 ?',
+        find: 'findings.segments.length === 0 && !findings.hasCheckpointsDirectory',
+        replace: 'findings.segments.length === 0',
       },
     ],
     insteadOfSweep: {
