@@ -20,12 +20,20 @@ export {
 } from './extensions.js';
 export { completeInTransaction, inTransaction, type InTransaction, type JobProducer } from './transactions.js';
 export {
+  type AppendValue,
+  type DrizzleSql,
+  type DrizzleTransaction,
   drizzleTransaction,
+  type KnexTransaction,
   knexTransaction,
+  type MikroOrmEntityManager,
   mikroOrmTransaction,
   type OutboxTransaction,
+  type PgClient,
   pgTransaction,
+  type PrismaTransaction,
   prismaTransaction,
+  type TypeOrmManager,
   typeOrmTransaction,
 } from '../common/postgres/outbox-transaction.js';
 
