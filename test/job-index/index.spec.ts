@@ -143,6 +143,15 @@ describe('the index of job queues', () => {
     ]);
   });
 
+  it.each(['fails', 'finds nothing'])('is rebuilt if the read of a listed row by its key %s', async (kind) => {
+    const store = await open(...(await filled(100)));
+    const { index } = store.store.state;
+    if (kind === 'fails') expect(store.store.state.queue(QUEUE).table('events').rows.first).toBeDefined();
+    index.get = () => void (kind === 'fails' && index.reportDamage('a read has failed'));
+    expect(await store.call('trimEvents', QUEUE, 0)).toBe(200);
+    await expectRebuilt(store, '');
+  });
+
   it('does not grow on a nearly full disk, which a compaction still frees', async () => {
     const [log, index] = await filled(1_000);
     log.free = 100_000;

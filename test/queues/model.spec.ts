@@ -130,7 +130,8 @@ describe('the store of job queues', () => {
         log.free = [2_000, 20_000, undefined][below(random, 3)];
         const compaction = random() < 0.3 ? store.store.compact().catch((error: MmmqError) => error) : undefined;
         await clients.step(store, 1 + below(random, 10));
-        expect((await compaction)?.message ?? 'injected').toContain('injected');
+        // The index cannot grow into that little space.
+        expect((await compaction)?.message ?? 'injected').toMatch(index ? /injected|index still has/ : /injected/);
         isFaulty = false;
         const [rows, copy] = await atRest(store, log);
         const replayed = await replayOf(copy);

@@ -109,8 +109,10 @@ export class QueueCompaction {
   /** Copies everything that is live, and trims the rest. */
   async compactAll(): Promise<void> {
     while (this.#running !== undefined) await this.#running;
-    const { keeper, log } = this.options;
+    const { keeper, log, saveIndex } = this.options;
     await this.#start(() => false);
+    // The index may have been created or rebuilt since the pass last saved it.
+    if (keeper.savedOffset < log.firstOffset) await saveIndex();
     if (keeper.savedOffset >= log.firstOffset || this.#isStopped) return;
     throw new MmmqError(
       ErrorCode.DISK_FULL,

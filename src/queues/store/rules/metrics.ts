@@ -25,7 +25,9 @@ export function countFinished(tx: Transaction, queue: QueueState, state: Finishe
     const seq = tx.nextSeq();
     tx.putNote(queue, table, String(seq), { seq, value: minute === 0 ? count - countAtPoint : 0 });
   }
-  while (queue.table(table).rows.size > maxPoints) tx.delete(queue, queue.table(table).rows.first);
+  const { rows } = queue.table(table);
+  if (rows.size > maxPoints)
+    for (const oldest of rows.slice(0, Math.ceil(rows.size - maxPoints))) tx.delete(queue, oldest);
   // Fewer than 0 minutes have passed if the clock was set back. A node that is only behind must not reopen a minute.
   const isSameMinute = minutes === 0 || minutes === -1;
   const value: Totals = isSameMinute

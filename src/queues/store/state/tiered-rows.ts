@@ -137,11 +137,13 @@ export class TieredRows<Item extends Row> implements RowList<Item> {
   }
 
   #end(isFirst: boolean): Item | undefined {
-    if (this.evictedCount === 0) return undefined;
+    const { index, set } = this.source;
+    // A rule that deletes the first row until none is left would never end if that row could not be found by its key.
+    if (this.evictedCount === 0 || index.damage !== undefined) return undefined;
     const known = this.#ends[Number(isFirst)];
     if (known !== undefined && !this.source.isOutdated(known.key)) return known;
     const [found] = this.#scan(known ?? (isFirst ? START : END), isFirst);
-    if (found === undefined) this.source.index.reportDamage('a list lacks rows');
+    if (found === undefined || index.get(set, found.key) === undefined) index.reportDamage('a list lacks rows');
     return (this.#ends[Number(isFirst)] = found);
   }
 
