@@ -31,6 +31,7 @@ export type {
   PayloadByVersion,
   PayloadVersion,
   ReadEvent,
+  RecordSchema,
   RetiredVersion,
   Sensitivity,
 } from '../contracts/index.js';

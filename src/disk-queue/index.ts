@@ -2,6 +2,7 @@ export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 export {
   FileError,
   OpenMode,
+  type Access,
   type DirectoryEntry,
   type File,
   type FileSystem,

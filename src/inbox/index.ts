@@ -9,7 +9,7 @@ export type {
   TypeOrmManager,
 } from '../common/postgres/index.js';
 export type { MetricsRegistry } from '../common/telemetry/index.js';
-export type { InboxContext, ListenerInboxOptions, MessageContext } from '../consumer/index.js';
+export type { InboxContext, ListenerInboxOptions, MessageContext, RecordSchema } from '../consumer/index.js';
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 export { InboxDatabaseError } from './inbox.database.js';
 export { InboxHealthIndicator } from './inbox.health-indicator.js';

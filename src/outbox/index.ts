@@ -119,7 +119,7 @@ export type {
   TransportRequest,
 } from '../producer/index.js';
 export type { Backoff } from '../common/async/index.js';
-export type { DirectoryEntry, File, FileSystem, OpenMode, Room, Stamp } from '../common/file-system/index.js';
+export type { Access, DirectoryEntry, File, FileSystem, OpenMode, Room, Stamp } from '../common/file-system/index.js';
 export { MmmqBrokerPublisher, type MmmqBrokerPublisherOptions } from './publisher/index.js';
 export {
   OUTBOX_READINESS,

@@ -4,6 +4,7 @@ export { DiskQueueLockedError } from '../disk-queue/disk-queue.errors.js';
 export {
   FileError,
   OpenMode,
+  type Access,
   type DirectoryEntry,
   type File,
   type FileSystem,
