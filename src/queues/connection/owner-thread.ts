@@ -70,8 +70,7 @@ export class OwnerThread {
   }
 
   #post(message: ToThread): void {
-    // oxlint-disable-next-line unicorn/require-post-message-target-origin
-    this.#worker.postMessage(message);
+    this.#worker.postMessage(message, []);
   }
 }
 

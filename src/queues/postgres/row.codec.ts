@@ -17,9 +17,12 @@ import {
 /** Two such keys fit in one index entry. */
 export const KEY_MAX_LENGTH = 200;
 const ESCAPE = '\u0002';
+const LONE_SURROGATE = /\p{Surrogate}/u;
+
 /** PostgreSQL rejects a zero character and a lone surrogate. */
-// oxlint-disable-next-line no-control-regex
-const NEEDS_ESCAPE = /^\u0002|\0|\p{Surrogate}/u;
+function needsEscape(text: string): boolean {
+  return text.startsWith(ESCAPE) || text.includes('\0') || LONE_SURROGATE.test(text);
+}
 
 /** A text, or the size of one that was not sent. */
 type TextField = string | number | null;
@@ -79,7 +82,7 @@ export class RowText extends StoredText {
 
 /** What stands for an id in an index. */
 export function keyOf(id: string): string {
-  if (id.length <= KEY_MAX_LENGTH && !NEEDS_ESCAPE.test(id)) return id;
+  if (id.length <= KEY_MAX_LENGTH && !needsEscape(id)) return id;
   return ESCAPE + createHash('sha256').update(JSON.stringify(id)).digest('base64url');
 }
 
@@ -92,7 +95,7 @@ export function idOf(key: string, exactKey: string | null): string {
 }
 
 export function escaped(text: string): string {
-  return NEEDS_ESCAPE.test(text) ? ESCAPE + JSON.stringify(text) : text;
+  return needsEscape(text) ? ESCAPE + JSON.stringify(text) : text;
 }
 
 export function unescaped(text: string): string {
