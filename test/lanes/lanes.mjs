@@ -390,7 +390,29 @@ export const LANES = {
     // Each worker may run three JVMs.
     workers: 2,
   },
+  platforms: {
+    include: ['test/platforms/'],
+    // Its specs install other runtimes and tools, and each says what it is missing.
+    gate: [],
+    covers: [
+      'README.md',
+      'deploy/',
+      'src/bullmq/',
+      'src/cli/',
+      'src/consumer/',
+      'src/local/',
+      'src/producer/',
+      'src/queues/',
+      'test/deploy/',
+      'test/package/',
+      'test/platforms/',
+    ],
+    needs: ['tarball'],
+  },
 };
+
+/** The lanes that have a part in the gate. */
+export const GATE_LANES = Object.keys(LANES).filter((name) => LANES[name].gate.length > 0);
 
 /** Jest's `testMatch` for a lane. Jest does not expand `<rootDir>` in a negated pattern. */
 export function testMatchOf({ include, exclude = [] }) {

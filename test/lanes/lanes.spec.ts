@@ -5,7 +5,7 @@ import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { temporaryDirectories } from '../support/temporary-directory.js';
-import { LANES, SLOW_SPECS } from './lanes.mjs';
+import { GATE_LANES, LANES, SLOW_SPECS } from './lanes.mjs';
 import { countsOf, evidenceOutcome, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
 import { changedPaths, lanesFor, runsSpec, select } from './selection.mjs';
 
@@ -79,7 +79,11 @@ describe('the gate', () => {
     expect(select(['gate'], ROOT).runs[0]).toEqual({ name: 'quick', jestArguments: [] });
   });
 
-  it.each(NAMES.filter((name) => name !== 'quick'))('has specs of the %s lane, which all exist', (name) => {
+  it('leaves out only the platforms lane', () => {
+    expect(select(['gate'], ROOT).runs.map(({ name }) => name)).toEqual(NAMES.filter((name) => name !== 'platforms'));
+  });
+
+  it.each(GATE_LANES.filter((name) => name !== 'quick'))('has specs of the %s lane, which all exist', (name) => {
     const { gate } = LANES[name];
     expect(gate).not.toHaveLength(0);
     expect(gate.filter((spec) => !existsSync(join(ROOT, spec)) || !runsSpec(LANES[name], spec))).toEqual([]);
@@ -95,6 +99,7 @@ describe('the gate', () => {
 
   it.each([
     [['gate', 'kafak'], 'unknown lane "kafak"'],
+    [['gate', 'platforms'], 'the platforms lane is outside the gate'],
     [['changed'], 'name the commit to compare with'],
     [['changed', 'no-such-branch'], 'cannot compare with "no-such-branch"'],
   ])('rejects the command line %j', (words, message) => {

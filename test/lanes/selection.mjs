@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { e2eSpecsOn, LANES } from './lanes.mjs';
+import { e2eSpecsOn, GATE_LANES, LANES } from './lanes.mjs';
 
 const NAMES = Object.keys(LANES);
 
@@ -73,7 +73,9 @@ export function select([selection = '', ...rest], root) {
   switch (selection) {
     case 'gate': {
       const pathsOf = ({ gate }) => (gate === 'all' ? [] : ['--runTestsByPath', ...gate]);
-      const names = operand === undefined ? NAMES : namesIn(operand);
+      const names = operand === undefined ? GATE_LANES : namesIn(operand);
+      const outside = names.find((name) => !GATE_LANES.includes(name));
+      if (outside !== undefined) throw new Error(`the ${outside} lane is outside the gate: npm run test:${outside}`);
       const runs = names.map((name) => ({ name, jestArguments: [...pathsOf(LANES[name]), ...options] }));
       return { runs, isEveryTest: false };
     }

@@ -1,4 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export const ROOT = join(import.meta.dirname, '../..');
@@ -55,6 +57,15 @@ const NEEDS = {
     if (node === undefined)
       throw new Error('this lane needs Node 24: run it there, or set MMMQ_TEST_SECOND_NODE to it');
     return { env: { MMMQ_TEST_LANE_NODE: node } };
+  },
+
+  /** The package as a release packs it. */
+  async tarball() {
+    build('package');
+    const dir = mkdtempSync(join(tmpdir(), 'mmmq-test-'));
+    const words = ['pack', '--json', '--ignore-scripts', '--pack-destination', dir];
+    const [{ filename }] = JSON.parse(execFileSync('npm', words, { cwd: ROOT, maxBuffer: 64 << 20 }));
+    return { env: { MMMQ_TEST_TARBALL: join(dir, filename) }, stop: () => rmSync(dir, { recursive: true }) };
   },
 
   async chromium() {
