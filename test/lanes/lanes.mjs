@@ -107,7 +107,8 @@ const OUTBOX = ['src/outbox/', 'src/contracts/', 'src/publication/'];
  * - `gate`: the specs that the gate runs, or `'all'`. A spec joins after five passes in a row.
  * - `covers`: the folders and files whose changes `test:changed` checks with this lane. A path that no lane lists, such
  *   as `src/core/` or `src/broker/dispatcher/`, selects every lane.
- * - `needs`: servers that must be installed, and `builds`: what is compiled first. See setup.mjs.
+ * - `needs`: servers that must be installed, and `builds`: what is compiled first. See setup.mjs and
+ *   scripts/steps.mjs.
  * - `engine`: the lane also runs the end-to-end specs on this engine.
  */
 export const LANES = {

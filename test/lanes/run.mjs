@@ -7,11 +7,12 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
+import { build, ROOT } from '../../scripts/steps.mjs';
 import { unprovenTags } from '../evidence/tags.mjs';
 import { LANES } from './lanes.mjs';
 import { countsOf, evidenceOutcome, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
 import { select, USAGE } from './selection.mjs';
-import { build, prepare, ROOT, stopServers } from './setup.mjs';
+import { prepare, stopServers } from './setup.mjs';
 
 /** Jest's default leaves one core idle, which is half of a small machine. The limit bounds memory and connections. */
 const WORKERS = Math.min(availableParallelism(), 4);

@@ -2,29 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-
-export const ROOT = join(import.meta.dirname, '../..');
-
-const tsc = (project) => ['node_modules/typescript/bin/tsc', '-p', `${project}/tsconfig.json`];
-
-/** Arguments to Node for each build. */
-const BUILDS = {
-  package: ['scripts/build.mjs'],
-  examples: tsc('examples'),
-  bench: tsc('bench'),
-  postgres: tsc('test/postgres'),
-  kafka: tsc('test/kafka-cluster'),
-};
-
-const built = new Set();
-
-/** Runs a build, unless this process has already run it. */
-export function build(name) {
-  if (built.has(name)) return;
-  console.log(`building ${name}`);
-  execFileSync(process.execPath, BUILDS[name], { cwd: ROOT, stdio: 'inherit' });
-  built.add(name);
-}
+import { build, ROOT } from '../../scripts/steps.mjs';
 
 /**
  * Each function prepares one need of a lane, and throws an error that says what to install if it is missing. It may
