@@ -3,7 +3,19 @@ import type { DispatcherView } from './dispatchers.js';
 /** Something that needs an operator. `topic`, `dispatcher`, `schedule` and `queue` say where to look. */
 export interface OverviewProblem {
   readonly kind:
-    'storage' | 'disk' | 'stuck' | 'absent' | 'dead-letters' | 'paused' | 'held' | 'conflict' | 'schedule' | 'suspects';
+    | 'storage'
+    | 'disk'
+    | 'stuck'
+    | 'absent'
+    | 'dead-letters'
+    | 'paused'
+    | 'held'
+    | 'conflict'
+    | 'schedule'
+    | 'suspects'
+    | 'failed-jobs'
+    | 'no-worker'
+    | 'job-limit';
   readonly severity: 'error' | 'warning';
   readonly message: string;
   /** What to change. */
@@ -22,6 +34,16 @@ export interface JournalUsage {
   readonly contents: string;
   /** Includes finished records until they are compacted. */
   readonly bytes: number;
+}
+
+/** The totals of the problems with job queues. `problems` names only the first few queues of each kind. */
+export interface QueueAttention {
+  /** The failed jobs of the queues in which one has failed within 24 hours. */
+  readonly failedJobs: number;
+  /** The queues that are not paused, and in which a job has waited for a minute without a worker. */
+  readonly queuesWithoutWorker: number;
+  /** Whether the store has reached 80% of its limit for jobs, queues or memory. */
+  readonly isNearLimit: boolean;
 }
 
 export interface Overview {
@@ -46,6 +68,8 @@ export interface Overview {
   readonly disk: { readonly freeBytes: number; readonly daysLeft?: number | undefined } | null;
   /** Those that take space on `disk`, largest first. `bytes` omits them, and older brokers omit the field. */
   readonly journals?: readonly JournalUsage[] | undefined;
+  /** Absent if the engine stores no job queues, or they cannot be read. */
+  readonly queues?: QueueAttention | undefined;
   /** Oldest lag first. */
   readonly dispatchers: readonly (DispatcherView & { readonly deadLettersOpen: number })[];
 }

@@ -8,6 +8,7 @@ import type { Page, PageQuery } from './page.js';
  * GET  queues/detail      QueueQuery          QueueDetail
  * GET  queues/schedulers  QueuePageQuery      Page<QueueSchedulerView>
  * GET  queues/jobs        QueueJobsQuery      Page<QueueJobSummary>
+ * GET  queues/errors      QueueQuery          QueueErrors
  * GET  queues/job         QueueJobQuery       QueueJobDetail
  * GET  queues/logs        QueueLogsQuery      Page<string>
  * GET  queues/children    QueueChildrenQuery  Page<QueueJobChild>
@@ -73,7 +74,7 @@ export interface QueueNumbers {
 export interface QueueView extends QueueNumbers {
   readonly name: string;
   readonly isPaused: boolean;
-  /** The connected workers. With the PostgreSQL engine, only those of the node that responds. */
+  /** The connected BullMQ workers, in all processes. */
   readonly workers: number;
   readonly schedulers: number;
   /** The jobs that were active in several crashes in a row. The queue waits while each runs alone. Absent if none. */
@@ -127,6 +128,8 @@ export interface QueueJobFilter {
   readonly name?: string | undefined;
   /** A part of the data's JSON. Case matters. */
   readonly text?: string | undefined;
+  /** Only the failed jobs of the error group with exactly this `error`. */
+  readonly error?: string | undefined;
   /** Jobs added at or after this time, in epoch milliseconds. */
   readonly since?: number | undefined;
   /** Jobs added before this time. */
@@ -160,6 +163,29 @@ export interface QueueJobSummary {
   readonly data: string;
   /** A list has only its first 200 characters. */
   readonly failedReason?: string | undefined;
+}
+
+/** Failed jobs whose errors differ only in ids, numbers, times and addresses. */
+export interface QueueErrorGroup {
+  /** The error with `*` for those parts, at most 200 characters. As a filter, it selects the group's jobs. */
+  readonly error: string;
+  /** Among the jobs that were grouped. */
+  readonly count: number;
+  /** When the newest job failed. */
+  readonly newestAt: number;
+  /** The newest job, with the first 200 characters of its error. */
+  readonly sample: { readonly id: string; readonly failedReason: string };
+}
+
+export interface QueueErrors {
+  /** The number of the queue's failed jobs. */
+  readonly failed: number;
+  /** How many of them were grouped, newest first: at most 10,000, and fewer if they are large or the store is slow. */
+  readonly grouped: number;
+  /** The number of groups among those jobs. */
+  readonly groups: number;
+  /** The largest first, at most 100. */
+  readonly items: readonly QueueErrorGroup[];
 }
 
 export interface QueueJobAttempt {

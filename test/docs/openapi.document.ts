@@ -104,6 +104,12 @@ const ROUTES = [
     "List or search a queue's jobs",
     { query: 'QueueJobsQuery', response: 'QueueJobSummary[]' },
   ],
+  [
+    'GET /queues/errors',
+    'read',
+    "Group a queue's failed jobs by error",
+    { query: 'QueueQuery', response: 'QueueErrors' },
+  ],
   ['GET /queues/job', 'read', 'Describe a job of a queue', { query: 'QueueJobQuery', response: 'QueueJobDetail' }],
   ['GET /queues/logs', 'read', "List a job's log lines", { query: 'QueueLogsQuery', response: 'string[]' }],
   [

@@ -211,6 +211,7 @@ describe('the admin API', () => {
           expect((await ok(`GET /queues/${route}`)).items).not.toEqual([]);
         expect(await ok('GET /queues/detail?queue=q')).toMatchObject({ name: 'q', schedulers: 1 });
         expect(await ok('GET /queues/job?queue=q&id=c')).toMatchObject({ parent: { queue: 'q', id: 'p' } });
+        expect(await ok('GET /queues/errors?queue=q')).toEqual({ failed: 0, grouped: 0, groups: 0, items: [] });
         for (const verb of ['pause', 'resume']) await ok(`POST /queues/${verb}`, { queue: 'q' });
         for (const [verb, changed] of Object.entries({ retry: 0, cancel: 0, promote: 1, remove: 1 }))
           expect(await ok(`POST /queues/${verb}`, { queue: 'q', ids: ['c'] })).toMatchObject({ changed });

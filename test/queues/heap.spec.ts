@@ -68,6 +68,7 @@ describe('the rows in memory', () => {
     })().catch((error: unknown) => error);
     expect(refusal).toMatchObject({ ...LIMIT, message: expect.stringContaining('--max-old-space-size') });
     expect(store.logged).toEqual([expect.stringContaining('adds will be refused')]);
+    expect((await store.call('diagnose', '')).memoryUse).toBeCloseTo(1, 1);
     await expect(
       store.call('setMeta', 'bull:new', Object.fromEntries(times(50, (n) => [n, '1']))),
     ).rejects.toMatchObject(LIMIT);

@@ -190,6 +190,19 @@ describe('an action', () => {
     ]);
   });
 
+  it('takes an error as the list of errors prints it', async () => {
+    const queue = queueOn(dir);
+    await queue.addBulk(numbered(5));
+    expect(await ok('queues errors mail')).toBe('No failed jobs.\n');
+    workerOn(({ name, id }) => Promise.reject(new Error(`the ${name} job ${id} has failed`)));
+    await until(async () => (await queue.getFailedCount()) === 5);
+    const listed = await ok('queues errors mail');
+    expect(listed).toMatch(/^2 errors in 5 failed jobs\.$.*^ +3 .* 5 +the even job \* has failed$/ms);
+    const selection = ['mail', '--error', 'the odd job * has failed'];
+    expect((await json(['queues', 'jobs', ...selection])).items).toMatchObject([{ id: '4' }, { id: '2' }]);
+    expect(await ok(['queues', 'retry', ...selection, '--yes'])).toBe('Retried 2 jobs.\n');
+  });
+
   it('is bounded in one request, and the command continues it', async () => {
     const queue = queueOn(dir);
     await queue.addBulk(numbered(10_500));

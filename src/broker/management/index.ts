@@ -4,7 +4,7 @@ export { dispatcherSettingsOf, DispatchersService } from './dispatchers/index.js
 export { TasksService } from './tasks/index.js';
 export { ManagementModule } from './management.module.js';
 export { NodesService } from './overview/nodes.service.js';
-export { OverviewService } from './overview/overview.service.js';
+export { counted, OverviewService } from './overview/overview.service.js';
 export {
   fromDigits,
   integer,

@@ -19,7 +19,7 @@ import { ConsoleController } from './console/index.js';
 import { DocsController } from './docs/index.js';
 import { HistoryService } from './history/index.js';
 import { MetricsExporter, ScrapeController } from './metrics/index.js';
-import { QueueJobsService, QueuesService } from './queues/index.js';
+import { QueueAttentionService, QueueJobsService, QueuesService } from './queues/index.js';
 
 /** Controllers that serve the broker's data. */
 export const PROTECTED_CONTROLLERS: readonly Type[] = [
@@ -75,6 +75,7 @@ export class OperationsCoreModule {
         HistoryService,
         QueuesService,
         QueueJobsService,
+        QueueAttentionService,
         MetricsExporter,
         endpoint,
       ],

@@ -1,6 +1,8 @@
 import {
   QUEUE_JOB_STATES,
   type QueueDetail,
+  type QueueErrorGroup,
+  type QueueErrors,
   type QueueJobAttempt,
   type QueueJobChild,
   type QueueJobDetail,
@@ -73,6 +75,21 @@ const ATTEMPT_COLUMNS: readonly Column<QueueJobAttempt>[] = [
   { title: 'OUTCOME', of: ({ outcome }) => outcome },
   { title: 'ERROR', kind: 'text', of: ({ error }) => error },
 ];
+
+const ERROR_COLUMNS: readonly Column<QueueErrorGroup>[] = [
+  { title: 'JOBS', kind: 'number', of: ({ count }) => amount(count) },
+  { title: 'NEWEST', kind: 'number', of: ({ newestAt }, nowMs) => age(nowMs - newestAt) },
+  { title: 'SAMPLE', of: ({ sample }) => sample.id },
+  // Never shortened, because --error needs all of it.
+  { title: 'ERROR', of: ({ error }) => error },
+];
+
+export async function errorLines({ failed, grouped, groups, items }: QueueErrors, output: Output): Promise<string[]> {
+  if (failed === 0) return ['No failed jobs.'];
+  const jobs = `${grouped < failed ? `the newest ${amount(grouped)} of ` : ''}${counted(failed, 'failed job')}`;
+  const rest = items.length < groups ? ` These are the ${items.length} most frequent.` : '';
+  return [`${counted(groups, 'error')} in ${jobs}.${rest}`, ...(await output.section(ERROR_COLUMNS, items))];
+}
 
 /** Such as `3 added, 2 completed`. */
 function listed(counts: object): string {

@@ -6,6 +6,7 @@ import {
   type QueueActionRequest,
   type QueueActionResult,
   type QueueDetail,
+  type QueueErrors,
   type QueueJobDetail,
   type QueueJobFilter,
   type QueueJobState,
@@ -19,6 +20,7 @@ import { counted } from './human.js';
 import { paged, type PageOptions, printList } from './paged-list.js';
 import {
   CHILD_COLUMNS,
+  errorLines,
   QUEUE_COLUMNS,
   QUEUE_JOB_COLUMNS,
   queueJobLines,
@@ -50,6 +52,7 @@ export function addQueueCommands(program: Command, commands: Commands): void {
       .addOption(new Option('--state <state>', 'only jobs in this state').choices(states))
       .option('--name <name>', 'only jobs with exactly this name')
       .option('--text <text>', 'only jobs whose data contains this text')
+      .option('--error <error>', 'only failed jobs with this error, as "queues errors" prints it')
       .option('--since <time>', 'only jobs added since: RFC 3339, epoch milliseconds or an age', commands.time)
       .option('--until <time>', 'only jobs added before this time', commands.time);
 
@@ -70,6 +73,7 @@ export function addQueueCommands(program: Command, commands: Commands): void {
   );
   const search = command('jobs <queue>', 'list and search jobs').option('--id <id>', 'only the job with this id');
   commands.define(paged(filtered(search, QUEUE_JOB_STATES)), jobs);
+  commands.define(command('errors <queue>', 'group the failed jobs by error'), errors);
   commands.define(command('job <queue> <id>', "show a job's data, result, progress and attempts"), job);
   commands.define(
     paged(command('logs <queue> <id>', "print a job's log, oldest line first")),
@@ -117,6 +121,11 @@ async function show({ client, output }: Context, queue: string): Promise<void> {
 function jobs(context: Context<PageOptions & QueueJobFilter & { id?: string }>, queue: string): Promise<void> {
   const query = { queue, id: context.options.id, ...filterOf(context.options) };
   return printList(context, { path: 'queues/jobs', query, columns: QUEUE_JOB_COLUMNS, noun: 'jobs' });
+}
+
+async function errors({ client, output }: Context, queue: string): Promise<void> {
+  const found = await client.get<QueueErrors>('queues/errors', { queue });
+  await output.result(found, () => errorLines(found, output));
 }
 
 async function job({ client, output }: Context, queue: string, id: string): Promise<void> {
@@ -175,8 +184,8 @@ async function inRequests(context: Context, action: QueueAction, request: QueueA
   }
 }
 
-function filterOf({ state, name, text, since, until }: QueueJobFilter): QueueJobFilter {
-  return { state, name, text, since, until };
+function filterOf({ state, name, text, error, since, until }: QueueJobFilter): QueueJobFilter {
+  return { state, name, text, error, since, until };
 }
 
 function selectionOf(

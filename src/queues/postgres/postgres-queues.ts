@@ -40,6 +40,7 @@ const INLINE_BYTES: Partial<Record<OperationName, number>> = {
   listSchedulers: 0,
   inspectChildren: 0,
   summarize: 0,
+  diagnose: 0,
   searchJobs: 1_024,
   selectJobs: 1_024,
 };

@@ -59,6 +59,7 @@ export {
   type JobView,
   type ListName,
   type NewJob,
+  type QueueDiagnosis,
   type QueueSummary,
   type Refusal,
   RefusedError,
@@ -66,6 +67,7 @@ export {
   type SearchCursor,
   type Skipped,
   type StoredCompletion,
+  type StoreDiagnosis,
   type Taken,
 } from './rules/index.js';
 export {

@@ -63,6 +63,7 @@ export class MemoryGuard {
   update(state: StoreState): void {
     const { heapBytes } = state;
     state.isOutOfMemory = this.#exceeds(heapBytes, 'stopTakes');
+    state.memoryUse = heapBytes / (SHARES.refuseAdds * this.heapBytes);
     const excess = Math.max(0, heapBytes - SHARES.refuseAdds * this.heapBytes);
     this.#takenFromRequests.set(Math.min(excess, 0.75 * REQUEST_MEMORY.maxBytes));
     if (this.#reported.size === 0 && !this.#exceeds(heapBytes, 'warn')) return;

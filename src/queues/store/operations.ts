@@ -88,6 +88,7 @@ export const OPERATIONS = {
   getMetrics: [rules.getMetrics, READ],
 
   summarize: [rules.summarize, READ],
+  diagnose: [rules.diagnose, READ],
   searchJobs: [rules.searchJobs, READ],
   selectJobs: [rules.selectJobs, READ],
   inspectJob: [rules.inspectJob, READ],

@@ -146,7 +146,7 @@ function heldProblem(topic: string, dispatcher: string): OverviewProblem {
   return { kind: 'held', severity: 'warning', message, topic, dispatcher };
 }
 
-function counted(count: number, noun: string): string {
+export function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`;
 }
 

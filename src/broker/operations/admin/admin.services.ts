@@ -19,7 +19,7 @@ import {
 } from '../../settings/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { HistoryService } from '../history/index.js';
-import { QueueJobsService, QueuesService } from '../queues/index.js';
+import { QueueAttentionService, QueueJobsService, QueuesService } from '../queues/index.js';
 
 /** The path of the admin API. */
 export const ADMIN_PATH = 'admin/v1';
@@ -43,6 +43,7 @@ export class AdminServices {
     @Inject(DelayService) readonly delays: DelayService,
     @Inject(QueuesService) readonly queues: QueuesService,
     @Inject(QueueJobsService) readonly queueJobs: QueueJobsService,
+    @Inject(QueueAttentionService) readonly queueAttention: QueueAttentionService,
     @Inject(AuditService) readonly audit: AuditService,
     @Inject(TopicQueueService) readonly topicQueues: TopicQueueService,
     @Inject(BROKER_SETTINGS) readonly settings: BrokerSettings,

@@ -1,5 +1,5 @@
 import { Controller, Get, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
-import { pageByName, type Session } from '../../../admin-api/index.js';
+import { type Overview, pageByName, type Session } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { AdminController } from './admin.controller.js';
 import { ADMIN_PATH } from './admin.services.js';
@@ -19,10 +19,11 @@ export class BrokerController extends AdminController {
 
   @Get('overview')
   overview(@Res() response: PlatformResponse): Promise<void> {
-    const { overview, schedules, queues } = this.services;
-    return this.endpoint.json(response, 'read', async () =>
-      overview.get([...schedules.problems(), ...(await queues.problems())]),
-    );
+    const { overview, schedules, queueAttention } = this.services;
+    return this.endpoint.json(response, 'read', async (): Promise<Overview> => {
+      const { problems, attention } = await queueAttention.get();
+      return { ...(await overview.get([...schedules.problems(), ...problems])), queues: attention };
+    });
   }
 
   @Get('history')

@@ -26,6 +26,7 @@ const filter = {
   state: optional(oneOf(...QUEUE_JOB_STATES)),
   name: optional(name),
   text: optional(text(1024)),
+  error: optional(text(1024)),
   since: optional(fromDigits(time)),
   until: optional(fromDigits(time)),
 };
@@ -68,6 +69,13 @@ export class QueuesController extends AdminController {
   jobs(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', (exchange) =>
       this.services.queueJobs.search(exchange.query(JOBS_QUERY), exchange.signal),
+    );
+  }
+
+  @Get('errors')
+  errors(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', (exchange) =>
+      this.services.queueJobs.errors(exchange.query(QUEUE).queue, exchange.signal),
     );
   }
 
@@ -126,7 +134,7 @@ export class QueuesController extends AdminController {
     return this.endpoint.json(response, 'operate', async (exchange) => {
       const { queue } = await exchange.body(QUEUE);
       return exchange.audited({ act: isPausing ? 'queue.pause' : 'queue.resume', target: queue }, () =>
-        this.services.queues.pause(queue, isPausing),
+        this.services.queueAttention.after(this.services.queues.pause(queue, isPausing)),
       );
     });
   }
@@ -137,7 +145,8 @@ export class QueuesController extends AdminController {
       const { queue: target, dryRun, ...parameters } = request;
       const run = (): Promise<unknown> => this.services.queueJobs.act(action, request, exchange.signal);
       if (dryRun === true) return run();
-      return exchange.audited({ act: `queue.${action}`, target, parameters, freesDisk: action === 'remove' }, run);
+      const audit = { act: `queue.${action}`, target, parameters, freesDisk: action === 'remove' };
+      return this.services.queueAttention.after(exchange.audited(audit, run));
     });
   }
 }

@@ -2,12 +2,15 @@ import type { ServerResponse } from 'node:http';
 import { Inject, Injectable } from '@nestjs/common';
 import {
   DEFAULT_PAGE_LIMIT,
+  MAX_PAGE_LIMIT,
   type Page,
   QUEUE_ACTION_STATES,
   type QueueAction,
   type QueueActionRequest,
   type QueueActionResult,
   type QueueChildrenQuery,
+  type QueueErrorGroup,
+  type QueueErrors,
   type QueueJobChild,
   type QueueJobDetail,
   type QueueJobFilter,
@@ -20,13 +23,14 @@ import { parseJson } from '../../../common/json/index.js';
 import { OperationError } from '../../../core/index.js';
 import type { JobVersion, SearchCursor, Skipped } from '../../../queues/store/index.js';
 import { invalid } from '../../management/index.js';
-import { jobSummaryOf, shownNameOf } from './queue-views.js';
+import { errorGroupOf, jobSummaryOf, shownNameOf } from './queue-views.js';
 import { type OpenQueue, QueuesService, rangeOf } from './queues.service.js';
 
 /** A request ends after this many steps in the store, or after this time, and returns a cursor. */
 const MAX_STEPS = 40;
 const MAX_MS = 2_000;
 const MAX_SKIPPED = 100;
+const MAX_ERROR_GROUPS = 100;
 const MAX_LINE_LENGTH = 10_000;
 
 type Signal = Pick<AbortSignal, 'aborted'>;
@@ -58,6 +62,31 @@ export class QueueJobsService {
       },
     );
     return { items, next };
+  }
+
+  /** Groups the newest failed jobs, as many as the steps of one request reach. */
+  async errors(queue: string, signal: Signal): Promise<QueueErrors> {
+    const { call, name, summary } = await this.queues.open(queue);
+    const groups = new Map<string, QueueErrorGroup>();
+    let grouped = 0;
+    const next = await inSteps(
+      undefined,
+      () => signal.aborted,
+      async (from) => {
+        const step = await call('searchJobs', name, { state: 'failed' }, MAX_PAGE_LIMIT, from);
+        for (const job of step.items) {
+          const error = job.errorPattern ?? '';
+          const group = groups.get(error) ?? errorGroupOf(error, job);
+          groups.set(error, { ...group, count: group.count + 1 });
+        }
+        grouped += step.items.length;
+        return step.next;
+      },
+    );
+    // The sort is stable, so of two groups of one size, the one with the newer job comes first.
+    const items = [...groups.values()].sort((a, b) => b.count - a.count).slice(0, MAX_ERROR_GROUPS);
+    const failed = next === null ? grouped : Math.max(grouped, summary.counts.failed);
+    return { failed, grouped, groups: groups.size, items };
   }
 
   async get({ queue, id }: QueueJobQuery, response?: ServerResponse): Promise<QueueJobDetail> {

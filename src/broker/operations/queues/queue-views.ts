@@ -1,7 +1,7 @@
 import {
-  type OverviewProblem,
   QUEUE_JOB_STATES,
   type QueueActivity,
+  type QueueErrorGroup,
   type QueueJobState,
   type QueueJobSummary,
   type QueueNumbers,
@@ -32,16 +32,6 @@ export function queueViewOf(summary: QueueSummary, workers: number): QueueView {
   return { name: shownNameOf(name), isPaused, workers, schedulers, counts, ...rates, oldestWaitingMs, suspects };
 }
 
-export function suspectsProblemOf({ name, suspects }: QueueSummary): OverviewProblem[] {
-  if (suspects === 0) return [];
-  const [queue, jobs] = [shownNameOf(name), suspects === 1 ? '1 job that was' : `${suspects} jobs that were`];
-  const message = `Queue ${queue} waits for ${jobs} active in several crashes in a row`;
-  const advice =
-    'Each runs alone, so that only a job that kills the process fails. If deploys ended the process, close the ' +
-    'workers before it exits.';
-  return [{ kind: 'suspects', severity: 'warning', message, advice, queue }];
-}
-
 export function sumOf(queues: readonly QueueNumbers[]): QueueNumbers {
   const sum = (of: (queue: QueueNumbers) => number): number => queues.reduce((total, each) => total + of(each), 0);
   const activity = (field: 'totals' | 'perMinute'): QueueActivity => ({
@@ -56,6 +46,12 @@ export function sumOf(queues: readonly QueueNumbers[]): QueueNumbers {
     perMinute: activity('perMinute'),
     oldestWaitingMs: queues.reduce((max, each) => Math.max(max, each.oldestWaitingMs), 0),
   };
+}
+
+/** An empty group, for its newest job. */
+export function errorGroupOf(error: string, { view }: FoundJob): QueueErrorGroup {
+  const { id, finishedOn = 0, failedReason = '' } = view;
+  return { error, count: 0, newestAt: finishedOn, sample: { id, failedReason } };
 }
 
 export function jobSummaryOf({ view, dueAt }: FoundJob): QueueJobSummary {

@@ -4,7 +4,6 @@ import {
   byName,
   DEFAULT_PAGE_LIMIT,
   MAX_PAGE_LIMIT,
-  type OverviewProblem,
   type Page,
   pageByName,
   type PageQuery,
@@ -16,15 +15,15 @@ import {
   type QueueView,
   type QueueWorkerView,
 } from '../../../admin-api/index.js';
-import { ENGINE, type Engine, OperationError } from '../../../core/index.js';
+import { OperationError } from '../../../core/index.js';
 import type { QueueAccess, QueueCall, QueueSummary } from '../../../queues/store/index.js';
 import { AuthError } from '../../auth/index.js';
 import { invalid } from '../../management/index.js';
 import { holdUntilSent, QueueHost } from '../../queue-host/index.js';
-import { queueViewOf, storedNameOf, sumOf, suspectsProblemOf } from './queue-views.js';
+import { queueViewOf, storedNameOf, sumOf } from './queue-views.js';
 
 /** Asks for the summaries of all queues. */
-const ALL_QUEUES = '';
+export const ALL_QUEUES = '';
 
 export interface OpenQueue {
   readonly call: QueueCall;
@@ -38,10 +37,7 @@ export interface OpenQueue {
 export class QueuesService {
   private access: QueueAccess | undefined;
 
-  constructor(
-    @Inject(QueueHost) private readonly host: QueueHost,
-    @Inject(ENGINE) private readonly engine: Engine,
-  ) {}
+  constructor(@Inject(QueueHost) private readonly host: QueueHost) {}
 
   /** In the order of their first jobs, which is the same on every node. */
   async all(): Promise<QueueView[]> {
@@ -51,13 +47,6 @@ export class QueuesService {
     return summaries
       .toSorted((a, b) => a.rank - b.rank || (a.name < b.name ? -1 : 1))
       .map((summary) => queueViewOf(summary, workers.get(summary.name)?.length ?? 0));
-  }
-
-  /** Only a directory has suspects. Queues that cannot be read must not hide the broker's other problems. */
-  async problems(): Promise<OverviewProblem[]> {
-    if (this.engine.isShared === true) return [];
-    const summaries = this.connect().then((call) => call?.('summarize', ALL_QUEUES));
-    return (await summaries.catch(() => undefined))?.flatMap(suspectsProblemOf) ?? [];
   }
 
   async list({ search = '', ...page }: QueueListQuery): Promise<QueueList> {
@@ -115,7 +104,7 @@ export class QueuesService {
   }
 
   /** @returns undefined if the engine stores no queues */
-  private async connect(response?: ServerResponse): Promise<QueueCall | undefined> {
+  async connect(response?: ServerResponse): Promise<QueueCall | undefined> {
     if (!(await this.host.hasQueues())) return undefined;
     const access = (this.access = await this.host.queues());
     const [limits, { allowancesOf, NoRoomError, Reservation, waitingForRoom }] = await Promise.all([
@@ -138,7 +127,7 @@ export class QueuesService {
   }
 
   /** By queue. */
-  private async workers(): Promise<ReadonlyMap<string, readonly QueueWorkerView[]>> {
+  async workers(): Promise<ReadonlyMap<string, readonly QueueWorkerView[]>> {
     const byQueue = new Map<string, QueueWorkerView[]>();
     for (const { isWorker, queue, name, address, connectedAtMs } of (await this.access?.clients()) ?? []) {
       if (!isWorker) continue;

@@ -61,7 +61,16 @@ export {
 export { skipLostIds } from './job-ids.js';
 export { GONE, type JobView, viewOfLoaded } from './job-view.js';
 export { getMetrics } from './metrics.js';
-export { ACTIVITY, activityOf, countActivity, type QueueSummary, summarize } from './overview.js';
+export {
+  ACTIVITY,
+  activityOf,
+  countActivity,
+  diagnose,
+  type QueueDiagnosis,
+  type QueueSummary,
+  type StoreDiagnosis,
+  summarize,
+} from './overview.js';
 export {
   getMeta,
   getRateLimitMs,

@@ -116,3 +116,28 @@ export function summarize(tx: Transaction, queue: QueueState): QueueSummary[] {
     .filter(({ isEmpty }) => !isEmpty)
     .map((each) => ({ ...summaryOf(each, tx.now), suspects: suspectsOf(each) }));
 }
+
+export interface QueueDiagnosis extends QueueSummary {
+  /** How long ago the newest of the failed jobs has failed. */
+  readonly lastFailureMs: number | undefined;
+  /** Whether the job that started last has a valid lock. */
+  readonly isWorking: boolean;
+}
+
+export interface StoreDiagnosis {
+  /** The heap that the rows take. Above 1, adds are refused. It is 0 on PostgreSQL. */
+  readonly memoryUse: number;
+  readonly queues: readonly QueueDiagnosis[];
+}
+
+/** Like {@link summarize}, with what shows that an operator is needed. It reads two more rows of a queue. */
+export function diagnose(tx: Transaction, queue: QueueState): StoreDiagnosis {
+  const queues = summarize(tx, queue).map((summary): QueueDiagnosis => {
+    const { lists } = tx.state.queue(summary.name);
+    const [failed, active] = (['failed', 'active'] as const).map((state) =>
+      summary.counts[state] === 0 ? undefined : lists[state].last,
+    );
+    return { ...summary, lastFailureMs: failed && tx.now - failed.score, isWorking: tx.isValid(active?.lock) };
+  });
+  return { memoryUse: tx.database ? 0 : tx.fullState.memoryUse, queues };
+}

@@ -1,6 +1,7 @@
 import { type Job, JOB_STATES, type JobState, type QueueState, type Transaction } from '../state/index.js';
 import { cancel } from './cancelling.js';
 import { promote, retryFinished } from './editing.js';
+import { errorPatternOf } from './error-pattern.js';
 import { isGone, type JobView, withViewOrStandIn } from './job-view.js';
 import { type Refusal, RefusedError, requireJob } from './refused.error.js';
 import { remove } from './removal.js';
@@ -16,6 +17,8 @@ export interface JobFilter {
   readonly state?: JobState | undefined;
   readonly name?: string | undefined;
   readonly text?: string | undefined;
+  /** Only failed jobs with this result of {@link errorPatternOf}. */
+  readonly error?: string | undefined;
   readonly since?: number | undefined;
   readonly until?: number | undefined;
 }
@@ -32,6 +35,8 @@ export type JobVersion = readonly [id: string, seq?: number];
 export interface FoundJob {
   readonly view: JobView;
   readonly dueAt: number | undefined;
+  /** Of a failed job that a search has found. */
+  readonly errorPattern?: string | undefined;
 }
 
 export interface SearchStep<Item> {
@@ -50,7 +55,7 @@ function rowsAfter(queue: QueueState, state: JobState, cursor: SearchCursor | un
 function candidatesOf(
   tx: Transaction,
   queue: QueueState,
-  { state: wanted, since = -Infinity, until = Infinity }: JobFilter,
+  { error, state: wanted = error === undefined ? undefined : 'failed', since = -Infinity, until = Infinity }: JobFilter,
   cursor: SearchCursor | undefined,
   [maxJobs, maxBytes]: readonly [number, number],
 ): SearchStep<Job> {
@@ -71,7 +76,17 @@ function candidatesOf(
   return { items, next: undefined };
 }
 
-function matches({ name, data }: JobView, filter: JobFilter): boolean {
+function needsTexts({ name, text, error }: JobFilter): boolean {
+  return (name ?? text ?? error) !== undefined;
+}
+
+function patternOf({ state, failedReason }: JobView): string | undefined {
+  return state === 'failed' ? errorPatternOf(failedReason) : undefined;
+}
+
+function matches(view: JobView, filter: JobFilter): boolean {
+  const { name, data } = view;
+  if (filter.error !== undefined && patternOf(view) !== filter.error) return false;
   if (filter.name !== undefined && name !== filter.name) return false;
   // The data is JSON, in which a quote or a line break of the text is escaped.
   return filter.text === undefined || data.includes(filter.text) || data.includes(escaped(filter.text));
@@ -90,7 +105,7 @@ function previewOf(job: Job, view: JobView): FoundJob {
   const cut = (text: string): string => Buffer.from(text.slice(0, PREVIEW_LENGTH)).toString();
   const texts = { data: cut(view.data), failedReason: view.failedReason && cut(view.failedReason) };
   const omitted = { progress: undefined, result: undefined, stacktrace: undefined };
-  return { view: { ...view, ...texts, ...omitted }, dueAt: dueAtOf(job) };
+  return { view: { ...view, ...texts, ...omitted }, dueAt: dueAtOf(job), errorPattern: patternOf(view) };
 }
 
 async function matching<Item>(
@@ -121,7 +136,7 @@ export async function searchJobs(
     const jobs = isCandidate && job.timestamp >= since && job.timestamp < until ? [job] : [];
     return { items: await matching(tx, jobs, filter, previewOf), next: undefined };
   }
-  const maxJobs = filter.name === undefined && filter.text === undefined ? Math.min(maxCount, STEP_JOBS) : STEP_JOBS;
+  const maxJobs = needsTexts(filter) ? STEP_JOBS : Math.min(maxCount, STEP_JOBS);
   const maxSeq = cursor?.[3] ?? tx.state.positionOf(queue)[1];
   const { items: jobs, next } = candidatesOf(tx, queue, filter, cursor, [maxJobs, STEP_BYTES]);
   const found = await matching(tx, jobs, filter, (job, view) => ({ job, preview: previewOf(job, view) }));
@@ -139,10 +154,10 @@ export async function selectJobs(
   filter: JobFilter,
   cursor?: SearchCursor,
 ): Promise<SearchStep<JobVersion>> {
-  const needsTexts = filter.name !== undefined || filter.text !== undefined;
-  const { items, next } = candidatesOf(tx, queue, filter, cursor, [STEP_JOBS, needsTexts ? STEP_BYTES : Infinity]);
+  const readsTexts = needsTexts(filter);
+  const { items, next } = candidatesOf(tx, queue, filter, cursor, [STEP_JOBS, readsTexts ? STEP_BYTES : Infinity]);
   const versionOf = ({ key, seq }: Job): JobVersion => [key, seq];
-  return { items: needsTexts ? await matching(tx, items, filter, versionOf) : items.map(versionOf), next };
+  return { items: readsTexts ? await matching(tx, items, filter, versionOf) : items.map(versionOf), next };
 }
 
 export type JobAction = 'retry' | 'promote' | 'cancel' | 'remove';

@@ -42,6 +42,8 @@ export class StoreState implements RuleState {
   suspectsTurnAt = 0;
   /** Set while the rows leave no room in the heap for more attempts. It is not stored. */
   isOutOfMemory = false;
+  /** The heap that the rows take, as a share of the level at which adds are refused. It is not stored. */
+  memoryUse = 0;
   jobCount = 0;
   lockCount = 0;
   tableCount = 0;

@@ -1,0 +1,64 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { QueueHost } from '../../queue-host/index.js';
+import { findingsOf, type QueueFindings, RESTART_MS } from './queue-problems.js';
+import { ALL_QUEUES, QueuesService } from './queues.service.js';
+
+/** Every open console asks every two seconds. A result is reused for this multiple of the time that it took. */
+const REST_PER_WORK = 20;
+const MAX_REST_MS = 30_000;
+/** The rest of the overview does not wait longer for a store that is busy, or is still opening. */
+const MAX_WAIT_MS = 2_000;
+
+const NOTHING: QueueFindings = { problems: [] };
+
+/** Finds the job queues that need an operator. */
+@Injectable()
+export class QueueAttentionService {
+  private latest = NOTHING;
+  private validUntilMs = 0;
+  private actedAtMs = 0;
+  private refreshing: Promise<void> | undefined;
+  /** When each queue was last seen with a worker. */
+  private readonly servedAtMs = new Map<string, number>();
+
+  constructor(
+    @Inject(QueuesService) private readonly queues: QueuesService,
+    @Inject(QueueHost) private readonly host: QueueHost,
+  ) {}
+
+  /** Never rejects: queues that cannot be read must not hide the broker's other problems. */
+  async get(): Promise<QueueFindings> {
+    if (performance.now() < this.validUntilMs) return this.latest;
+    this.refreshing ??= this.refresh().finally(() => (this.refreshing = undefined));
+    let timer: NodeJS.Timeout | undefined;
+    await Promise.race([this.refreshing, new Promise((resolve) => (timer = setTimeout(resolve, MAX_WAIT_MS)))]);
+    clearTimeout(timer);
+    return this.latest;
+  }
+
+  /** Runs an operator's action, whose effect the next overview must show. */
+  after<Result>(action: Promise<Result>): Promise<Result> {
+    return action.finally(() => {
+      this.validUntilMs = 0;
+      this.actedAtMs = performance.now();
+    });
+  }
+
+  private async refresh(): Promise<void> {
+    const startedAtMs = performance.now();
+    this.latest = await this.find().catch(() => NOTHING);
+    if (this.actedAtMs > startedAtMs) return;
+    const nowMs = performance.now();
+    this.validUntilMs = nowMs + Math.min(REST_PER_WORK * (nowMs - startedAtMs), MAX_REST_MS);
+  }
+
+  private async find(): Promise<QueueFindings> {
+    const call = await this.queues.connect();
+    if (call === undefined) return NOTHING;
+    const [store, workers] = await Promise.all([call('diagnose', ALL_QUEUES), this.queues.workers()]);
+    const nowMs = Date.now();
+    for (const queue of workers.keys()) this.servedAtMs.set(queue, nowMs);
+    for (const [queue, atMs] of this.servedAtMs) if (nowMs - atMs >= RESTART_MS) this.servedAtMs.delete(queue);
+    return findingsOf(store, await this.host.limits(), (queue) => this.servedAtMs.has(queue));
+  }
+}

@@ -1,0 +1,53 @@
+/* Jobs that have failed for one cause differ in the ids, numbers and addresses of their errors. */
+
+const WILDCARD = '*';
+const NO_MESSAGE = '(no message)';
+/** Enough for a pattern of the full length, even if most of the error is ids. */
+const READ_LENGTH = 2_000;
+const PATTERN_LENGTH = 200;
+
+/** The host stays, because it names the service that has failed. */
+const URL_PATH = /(:\/\/[^\s/?#]+)[/?#][^\s"'`<>)]*[^\s"'`<>).,:;]/gu;
+const EMAIL = /(?<![\p{L}\d_.+-])[\p{L}\d_.+-]+@[\p{L}\d-]+(?:\.[\p{L}\d-]+)+/gu;
+/** As in PostgreSQL's `Key (name)=(ada) already exists` and MySQL's `Duplicate entry 'ada'`. */
+const KEY_VALUE = /(?<=\)=\()[^()]*(?=\))|(?<=Duplicate entry ')[^']*(?=')/g;
+const DAY_AND_MONTH = /\b(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? (?:\d\d? )?[A-Z][a-z]{2}(?= \d)/g;
+/** Only Latin letters, because some scripts have no spaces between words. */
+const WORD = /(?<![\w-])-?\w[\w-]*/g;
+/** A date, an IP address or a list of any length is one value. */
+const WILDCARDS = /\*(?:(?:[.:/+]{1,2}|, ?| )\*)+/g;
+
+/** Such as `S3` or `IPv6`. */
+const PRODUCT_NAME = /^[A-Z][A-Za-z]{0,2}\d$/;
+const HTTP_STATUS = /^[1-5]\d\d$/;
+const BEFORE_HTTP_STATUS = /(?:status|code|http|responded|responded with|response)\W{0,3}$/i;
+
+/** A random id need not have a digit. It then has more capitals than a name in camel case. */
+function looksRandom(word: string): boolean {
+  if (word.length < 16) return /^[a-f]{8,}$/.test(word);
+  const capitals = word.replaceAll(/[^A-Z]/g, '').length;
+  return /^[a-f]+$/.test(word) || (capitals >= word.length / 4 && /[a-z]/.test(word));
+}
+
+function maskWord(word: string, at: number, text: string): string {
+  if (!/\d/.test(word)) return looksRandom(word) ? WILDCARD : word;
+  // A 404 and a 503 have different causes.
+  const isStatus = HTTP_STATUS.test(word) && BEFORE_HTTP_STATUS.test(text.slice(Math.max(0, at - 20), at));
+  return isStatus || PRODUCT_NAME.test(word) ? word : WILDCARD;
+}
+
+/** The error on one line, with `*` for each part that differs from job to job. */
+export function errorPatternOf(failedReason: string | undefined): string {
+  const pattern = (failedReason ?? '')
+    .slice(0, READ_LENGTH)
+    .replaceAll(/\s+/g, ' ')
+    .replaceAll(URL_PATH, `$1/${WILDCARD}`)
+    .replaceAll(EMAIL, WILDCARD)
+    .replaceAll(KEY_VALUE, WILDCARD)
+    .replaceAll(DAY_AND_MONTH, WILDCARD)
+    .replaceAll(WORD, maskWord)
+    .replaceAll(WILDCARDS, WILDCARD)
+    .trim();
+  // The copy frees the whole text, and replaces half a surrogate pair, which a URL cannot carry.
+  return Buffer.from(pattern.slice(0, PATTERN_LENGTH).trimEnd()).toString() || NO_MESSAGE;
+}
