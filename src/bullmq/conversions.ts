@@ -51,6 +51,20 @@ export function groupOf(options: object): string | undefined {
   );
 }
 
+/** The job of an add. It is {@link newJobOf}, but rejects an option that would be ignored. */
+export function addedJobOf(json: JobJson, id: string | undefined, waitsForChildren: boolean | undefined): NewJob {
+  const { repeat } = json.opts as { repeat?: { count?: unknown } | null };
+  // A scheduler numbers its jobs. Dashboards copy such a job with its options, and the copy is meant to run once.
+  if (repeat && !(Number(repeat.count) > 0))
+    throw new InvalidValueError(
+      'the option repeat of a job',
+      undefined,
+      'was removed in BullMQ 6, and the job would run once, immediately; ' +
+        'call queue.upsertJobScheduler(id, repeat, { name, data, opts }) instead',
+    );
+  return newJobOf(json, id, waitsForChildren);
+}
+
 export function newJobOf(json: JobJson, id: string | undefined, waitsForChildren: boolean = false): NewJob {
   const { opts, parent } = json;
   const { deduplication } = opts;

@@ -12,7 +12,7 @@ import type {
 } from 'bullmq';
 import type { OutboxTransaction } from '../common/postgres/index.js';
 import type { Attempt, CancelResult, GroupLimits, Iteration, Json, QueueCall } from '../queues/store/index.js';
-import { delayOf, finite, groupOf, keepRuleOf, listNameOf, newJobOf, priorityOf } from './conversions.js';
+import { addedJobOf, delayOf, finite, groupOf, keepRuleOf, listNameOf, priorityOf } from './conversions.js';
 import { asBullmqError, codeOf } from './errors.js';
 import type { Session } from './session.js';
 import { WorkingBackend } from './working.backend.js';
@@ -46,7 +46,7 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
   }
 
   async addJob(job: JobJson, jobId: string, parentKeyOpts?: ParentKeyOpts): Promise<string> {
-    const added = newJobOf(job, jobId, parentKeyOpts?.addToWaitingChildren);
+    const added = addedJobOf(job, jobId, parentKeyOpts?.addToWaitingChildren);
     return (await this.#callForAdd()('addJobs', this.qualifiedName, [added]).catch(ADD_ERROR))[0] as string;
   }
 
@@ -56,7 +56,7 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
     onJobAdded?: (index: number, id: string) => void,
   ): Promise<string[]> {
     const jobs = entries.map(({ job, jobId, parentKeyOpts }) =>
-      newJobOf(job, jobId, parentKeyOpts?.addToWaitingChildren),
+      addedJobOf(job, jobId, parentKeyOpts?.addToWaitingChildren),
     );
     const ids = await this.#callForAdd()('addJobs', this.qualifiedName, jobs).catch(ADD_ERROR);
     if (onJobAdded !== undefined) for (const [index, id] of ids.entries()) onJobAdded(index, id);
@@ -66,7 +66,7 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
   async addFlow(entries: Parameters<IQueueBackend['addFlow']>[0]): Promise<[null, string | number][]> {
     const nodes = entries.map(({ jobData, jobId, parentKeyOpts, prefix, queueName }) => ({
       queue: `${prefix}:${queueName}`,
-      job: newJobOf(jobData, jobId, parentKeyOpts.addToWaitingChildren),
+      job: addedJobOf(jobData, jobId, parentKeyOpts.addToWaitingChildren),
     }));
     const results = await this.#callForAdd()('addFlow', this.qualifiedName, nodes);
     return results.map((result) => [null, 'id' in result ? result.id : codeOf(result.refusal)]);

@@ -1,5 +1,5 @@
 import { describe, expect, it, jest } from '@jest/globals';
-import { MemoryQueues, pass, START_MS, timed } from './support/memory-queues.js';
+import { emptyJobs, MemoryQueues, pass, START_MS, timed } from './support/memory-queues.js';
 
 const EACH_MINUTE = { pattern: '* * * * *' };
 const memory = new MemoryQueues('fake');
@@ -78,5 +78,31 @@ describe('a job scheduler', () => {
     await pass(180_000);
     expect(startsMs.slice(count)).toEqual([60_000, 120_000, 180_000]);
     expect(await queue.getJobCounts('completed', 'delayed')).toEqual({ completed: count + 3, delayed: 1 });
+  });
+});
+
+describe("BullMQ 5's option repeat", () => {
+  const opts = { repeat: { pattern: '0 0 1 1 *' } } as object;
+
+  it('is rejected in every kind of add, and nothing is stored', async () => {
+    const queue = memory.queue();
+    const adds = [
+      () => queue.add('yearly', {}, opts),
+      () => queue.addBulk([...emptyJobs(1), { name: 'yearly', data: {}, opts }]),
+      () => memory.flows().add({ name: 'yearly', queueName: 'jobs', opts }),
+    ];
+    for (const add of adds) await expect(add()).rejects.toThrow(/option repeat .*upsertJobScheduler/);
+    expect(await queue.count()).toBe(0);
+  });
+
+  it.each([{ pattern: '0 0 1 1 *' }, { every: 3_600_000 }])("runs a dashboard's copy of %j once", async (repeat) => {
+    const queue = memory.queue();
+    await queue.pause();
+    const next = await queue.getJob((await queue.upsertJobScheduler('s', repeat)).id as string);
+    const copy = await queue.add('copy', {}, { ...JSON.parse(JSON.stringify(next?.opts)), jobId: 'copy', delay: 0 });
+    await queue.resume();
+    memory.worker(async () => undefined);
+    await pass(1_000);
+    expect([await copy.getState(), await queue.getDelayedCount()]).toEqual(['completed', 1]);
   });
 });
