@@ -7,7 +7,7 @@ const REPEAT_MS = 200;
 const IDLE_MS = 30_000;
 const PAUSE_AFTER_ERROR_MS = 1_000;
 
-export type Abort = (id: string, reason: string) => unknown;
+type Abort = (id: string, reason: string) => unknown;
 
 /** Calls `abort` for each cancelled active job, until the session closes. It reads rows, so misses none. */
 export async function watchCancellations(session: Session, queue: string, abort: Abort): Promise<void> {

@@ -2,6 +2,7 @@ import * as bullmq from 'bullmq';
 import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { testMemory } from '../queues/connection/index.js';
+import { AttemptSupervisor } from './attempt-supervisor.js';
 import { clientNameOf } from './base.backend.js';
 import { connectionSettings, MARK, type MmmqConnectionOptions, REDIS_CONNECTOR } from './connection.options.js';
 import { MmmqBackend } from './mmmq.backend.js';
@@ -37,11 +38,15 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   const owner = options as OwnerOptions;
   const prefix = owner.prefix ?? DEFAULT_PREFIX;
   const isWorker = kind.withBlockingConnection === true;
+  // This may throw, so it comes before the session, which would stay open.
+  const supervisor = isWorker ? AttemptSupervisor.ifNeeded(this, owner) : undefined;
   const clientName = isWorker ? clientNameOf(prefix, name, owner.name ? `:w:${owner.name}` : '') : '';
   const client = { queue: `${prefix}:${name}`, name: clientName, isWorker };
   const isRunning = (): boolean => (this as Partial<bullmq.Worker> | undefined)?.isRunning?.() === true;
   const session = new Session({ ...settings, location }, client, () => isOpenWorker(this), isRunning);
-  return new MmmqBackend(session, true, name, prefix, owner);
+  const backend = new MmmqBackend(session, true, name, prefix, owner, supervisor);
+  if (isWorker && owner.allowRemoteCancel === true) backend.watchCancellations(this as bullmq.Worker);
+  return backend;
 };
 
 /** The default factory that {@link mmmqConnection} installed last. */
@@ -72,12 +77,20 @@ export function mmmqConnection(options: MmmqConnectionOptions): MmmqConnection {
  * in whatever Redis listens on the default port.
  */
 class NoRedis {
+  readonly #isOfBullmq: boolean;
+
+  /** BullMQ's Redis backend names a host. Any other caller leaves the default of ioredis. */
+  constructor({ host }: { host?: string }) {
+    this.#isOfBullmq = host !== 'localhost';
+  }
+
   async connect(): Promise<never> {
-    throw new MmmqError(
-      ErrorCode.INVALID_VALUE,
-      'the result of mmmqConnection() was given to Redis; pass it only to BullMQ, keep one copy of BullMQ ' +
-        '(see "npm ls bullmq"), and do not call setDefaultBackendFactory after mmmqConnection',
-    );
+    const cause = this.#isOfBullmq
+      ? 'by a BullMQ that does not know mmmq; keep one copy of BullMQ (see "npm ls bullmq"), and do not call ' +
+        'setDefaultBackendFactory after mmmqConnection'
+      : "by code that passed a queue's opts.connection to ioredis, but these jobs are not in Redis; give that code " +
+        'a Redis of its own, or turn it off (for the Workbench dashboard, set alerts: { enabled: false })';
+    throw new MmmqError(ErrorCode.INVALID_VALUE, `the result of mmmqConnection() was given to Redis ${cause}`);
   }
 
   disconnect(): void {}

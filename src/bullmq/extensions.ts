@@ -12,20 +12,20 @@ export interface CancellableWorker extends MmmqQueue {
 }
 
 /**
- * Ends a job without another attempt. An active job's signal is aborted if its worker has called
- * {@link allowRemoteCancel}. It resolves when the cancellation is durable, and does not wait for the processor.
+ * Ends a job without another attempt. An active job's signal is aborted if its worker has the option
+ * `allowRemoteCancel`. It resolves when the cancellation is durable, and does not wait for the processor.
  * @param reason becomes a part of the job's `failedReason`
  */
 export async function cancelJob(queue: MmmqQueue, jobId: string, reason?: string): Promise<CancelResult> {
   return backendOf(queue, 'cancelJob').cancel(idOf(jobId), reason);
 }
 
-/** Lets {@link cancelJob} abort the signals of this worker's processor, until the worker has closed. */
+/** Does for an existing worker what its option `allowRemoteCancel` does. */
 export function allowRemoteCancel(worker: CancellableWorker): void {
   const backend = backendOf(worker, 'allowRemoteCancel');
   if (typeof worker.cancelJob !== 'function')
     throw new InvalidValueError('the argument of allowRemoteCancel', undefined, 'must be a Worker');
-  backend.watchCancellations((id, reason) => worker.cancelJob(id, reason));
+  backend.watchCancellations(worker);
 }
 
 /** The last 20 attempts of a job, oldest first. A missing job has none. */

@@ -1,5 +1,9 @@
+import type { SupervisionOptions } from './attempt-supervisor.js';
+
 export type { Attempt, AttemptOutcome, CancelResult, GroupLimits, QueueLimits } from '../queues/store/index.js';
 export { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
+export type { SupervisionOptions } from './attempt-supervisor.js';
+export { type BatchHandler, type BatchOptions, batchProcessor } from './batch-processor.js';
 export { createMmmqBackend, type MmmqConnection, mmmqConnection } from './connection.js';
 export type {
   BrokerConnection,
@@ -42,4 +46,6 @@ declare module 'bullmq' {
     /** On mmmq, the groups of a queue take turns, and `setGroupLimits` limits each. Redis ignores this option. */
     group?: { id: string | number } | undefined;
   }
+
+  interface WorkerOptions extends SupervisionOptions {}
 }

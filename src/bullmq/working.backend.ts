@@ -6,6 +6,7 @@ import type {
   MoveToDelayedOpts,
   MoveToWaitingChildrenOpts,
   RetryJobOpts,
+  Worker,
   WorkerOptions,
 } from 'bullmq';
 import type { OutboxTransaction } from '../common/postgres/index.js';
@@ -20,7 +21,8 @@ import {
   type Taken,
   type Taker,
 } from '../queues/store/index.js';
-import { type Abort, watchCancellations } from './cancel-watch.js';
+import { AttemptSupervisor, type SupervisionOptions } from './attempt-supervisor.js';
+import { watchCancellations } from './cancel-watch.js';
 import { finite, keepRuleOf, nextJobOf } from './conversions.js';
 import { asBullmqError } from './errors.js';
 import { sendFailure } from './long-failures.js';
@@ -31,10 +33,11 @@ import type { Session } from './session.js';
 export type OwnerOptions = Pick<
   WorkerOptions,
   'prefix' | 'name' | 'lockDuration' | 'limiter' | 'maxStalledCount' | 'metrics' | 'removeOnComplete' | 'removeOnFail'
->;
+> &
+  SupervisionOptions;
 
 type Removal = boolean | number | KeepJobs;
-type Finished = Promise<{ result: unknown[]; finishedOn: number }>;
+type Finished = Promise<{ result: unknown[] | undefined; finishedOn: number }>;
 
 const DEFAULT_LOCK_MS = 30_000;
 const FINISH_ERROR = asBullmqError({ command: 'moveToFinished', state: 'active' });
@@ -52,6 +55,7 @@ function completionError(error: unknown): never {
 export abstract class WorkingBackend extends ReadingBackend {
   #hasFetched = false;
   #isWatching = false;
+  #supervisor: AttemptSupervisor | undefined;
   /** The calls in flight that may bring a job. */
   readonly #claims = new Set<Promise<Taken>>();
   /** The results that `completeInTransaction` has got on `{ memory }`, as JSON. */
@@ -64,8 +68,10 @@ export abstract class WorkingBackend extends ReadingBackend {
     name: string,
     prefix: string,
     protected readonly options: OwnerOptions,
+    supervisor?: AttemptSupervisor,
   ) {
     super(session, ownsSession, name, prefix);
+    this.#supervisor = supervisor;
   }
 
   /** As on Redis, a new worker has asked for its first job by the time it is ready. That takes it two steps. */
@@ -82,9 +88,15 @@ export abstract class WorkingBackend extends ReadingBackend {
     return null;
   }
 
-  watchCancellations(abort: Abort): void {
-    if (!this.#isWatching) void watchCancellations(this.session, this.qualifiedName, abort);
+  watchCancellations(worker: Pick<Worker, 'cancelJob'>): void {
+    if (this.#isWatching) return;
+    const supervisor = (this.#supervisor ??= new AttemptSupervisor(worker, 'allowRemoteCancel'));
     this.#isWatching = true;
+    void watchCancellations(this.session, this.qualifiedName, (id, reason) => {
+      supervisor.abort(id, reason);
+      // A job that started before the supervisor has only BullMQ's signal.
+      worker.cancelJob(id, reason);
+    });
   }
 
   async disconnectBlocking(): Promise<void> {
@@ -96,6 +108,8 @@ export abstract class WorkingBackend extends ReadingBackend {
   }
 
   async moveToActive(token: string, name?: string): Promise<unknown[]> {
+    // A worker that resumes counts its tokens from the start again. It next asks with another.
+    if (this.#isAbandoned(token)) return [];
     // On Redis a new worker must connect first, so a worker that was there before gets a job that was just added.
     if (!this.#hasFetched) await afterPendingPromises();
     this.#hasFetched = true;
@@ -159,7 +173,7 @@ export abstract class WorkingBackend extends ReadingBackend {
       sendFailure(failure, (sent) => this.call('fail', this.qualifiedName, finish, sent, job.opts.attempts ?? 0)),
       FINISH_ERROR,
     );
-    return { result: nextJobOf(taken), finishedOn: finish.finishedOn };
+    return { result: this.#nextJobOf(taken, token), finishedOn: finish.finishedOn };
   }
 
   async moveToDelayed(
@@ -168,7 +182,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     delay: number,
     token: string = '0',
     { skipAttempt, fieldsToUpdate, fetchNext }: MoveToDelayedOpts = {},
-  ): Promise<unknown[]> {
+  ): Promise<unknown[] | undefined> {
     const options = {
       fromMs: timestamp,
       // An exponential back-off can grow without limit, and the failure must still be stored.
@@ -181,7 +195,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     );
     const taken = await this.#claim(delaying, asBullmqError({ command: 'moveToDelayed', state: 'active' }));
     // As on Redis, the result does not say when the job is due. A waiting worker wakes up then anyway.
-    return nextJobOf({ ...taken, nextDueAt: 0 });
+    return this.#nextJobOf({ ...taken, nextDueAt: 0 }, token);
   }
 
   retryJob(jobId: string, lifo: boolean, token: string = '0', opts: RetryJobOpts = {}): Promise<void> {
@@ -247,7 +261,16 @@ export abstract class WorkingBackend extends ReadingBackend {
   }
 
   #next(token: string, fetchNext: boolean | undefined): Taker | undefined {
-    return fetchNext === true ? this.#taker(token, this.options.name) : undefined;
+    return fetchNext === true && !this.#isAbandoned(token) ? this.#taker(token, this.options.name) : undefined;
+  }
+
+  #isAbandoned(token: string): boolean {
+    return this.#supervisor?.isAbandoned(token) === true;
+  }
+
+  /** From an empty list, the worker would conclude that the queue has drained, although it did not ask for a job. */
+  #nextJobOf(taken: Taken, token: string): unknown[] | undefined {
+    return taken.job === undefined && this.#isAbandoned(token) ? undefined : nextJobOf(taken);
   }
 
   #finish(job: MinimalJob, keep: KeepRule, token: string, fetchNext: boolean): Finish {

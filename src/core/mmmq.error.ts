@@ -16,6 +16,8 @@ export const ErrorCode = {
   TOO_MANY_DELAYED: 'MMMQ_TOO_MANY_DELAYED',
   /** A call to a job queue would exceed a limit, and stored nothing. The message names the limit. */
   QUEUE_LIMIT: 'MMMQ_QUEUE_LIMIT',
+  /** A job's attempt took longer than the worker's `jobTimeoutMs`. Its processor may still be running. */
+  JOB_TIMEOUT: 'MMMQ_JOB_TIMEOUT',
   /** The append failed. The message may or may not be present after a restart. */
   APPEND_FAILED: 'MMMQ_APPEND_FAILED',
   /** The topic currently rejects appends. Reads still work. */

@@ -1,6 +1,9 @@
 import { describe, expect, it } from '@jest/globals';
+import { BullModule, Processor as Processes, WorkerHost } from '@nestjs/bullmq';
+import { Scope } from '@nestjs/common';
+import { Test } from '@nestjs/testing';
 import { DelayedError, type Job, type Processor } from 'bullmq';
-import { allowRemoteCancel, cancelJob, getJobAttempts } from '../../src/bullmq/index.js';
+import { allowRemoteCancel, cancelJob, getJobAttempts, mmmqConnection } from '../../src/bullmq/index.js';
 import { elapsedMs, MemoryQueues, pass, START_MS, TOKEN } from './support/memory-queues.js';
 
 const memory = new MemoryQueues('fake');
@@ -34,6 +37,47 @@ describe('cancelJob', () => {
     expect(await getJobAttempts(queue, '1')).toEqual([
       { attempt: 1, worker: 'w', startedAt: START_MS, durationMs: 500, outcome: 'cancelled', error: 'stopped' },
     ]);
+  });
+
+  it('gives a signal to a processor that declares no parameter, as a wrapped one does', async () => {
+    const [queue, ends] = [memory.queue(), [] as [number, unknown][]];
+    allowRemoteCancel(memory.worker((...args) => abortable(ends)(...args)));
+    await queue.add('job', {});
+    await pass(500);
+    await cancelJob(queue, '1');
+    await pass(500);
+    expect(ends).toEqual([[500, CANCELLED]]);
+  });
+
+  it('aborts a job that started before the opt-in', async () => {
+    const [queue, ends] = [memory.queue(), [] as [number, unknown][]];
+    const worker = memory.worker(abortable(ends));
+    await queue.add('job', {});
+    await pass(500);
+    allowRemoteCancel(worker);
+    await cancelJob(queue, '1');
+    await pass(500);
+    expect(ends).toEqual([[expect.any(Number), CANCELLED]]);
+  });
+
+  it('reaches a request-scoped processor of Nest, through the option', async () => {
+    const ends: [number, unknown][] = [];
+    @Processes({ name: 'jobs', scope: Scope.REQUEST }, { allowRemoteCancel: true })
+    class Scoped extends WorkerHost {
+      process = abortable(ends);
+    }
+    const app = await Test.createTestingModule({
+      imports: [BullModule.registerQueue({ name: 'jobs', connection: mmmqConnection({ memory: 'test' }) })],
+      providers: [Scoped],
+    }).compile();
+    await app.init();
+    const queue = memory.queue();
+    await queue.add('job', {});
+    await pass(500);
+    await cancelJob(queue, '1');
+    await pass(10_000);
+    await app.close();
+    expect(ends).toEqual([[500, CANCELLED]]);
   });
 
   it('aborts a job that is cancelled as it starts, while its worker closes', async () => {

@@ -1,12 +1,14 @@
 import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
+import { setTimeout } from 'node:timers/promises';
 import { BullModule, getQueueToken, getSharedConfigToken, Processor, WorkerHost } from '@nestjs/bullmq';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { Test } from '@nestjs/testing';
-import { createRedisBackend, getDefaultBackendFactory, type Job, Queue, withBackend } from 'bullmq';
+import { createRedisBackend, getDefaultBackendFactory, type Job, Queue, withBackend, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
-import { createMmmqBackend, ErrorCode, mmmqConnection } from '../../src/bullmq/index.js';
+import { batchProcessor, createMmmqBackend, ErrorCode, mmmqConnection } from '../../src/bullmq/index.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
+import { untilTrue } from '../support/until.js';
 import { type LocalRedis, startRedis } from './support/local-redis.js';
 
 const newDirectory = temporaryDirectories();
@@ -105,6 +107,32 @@ describe('next to a Redis', () => {
     };
     await expect(add()).rejects.toThrow(/was given to Redis.*npm ls bullmq/);
     expect(await redis.keys('*missed*')).toEqual([]);
+  });
+
+  it('a connection that a dashboard gives to ioredis names that as the cause', async () => {
+    const queue = new Queue('shown', { connection: mmmqConnection({ memory: 'shown' }) });
+    const client = new Redis({ ...queue.opts.connection, port: server.connection.port, lazyConnect: true });
+    const connecting = client.on('error', () => undefined).connect();
+    await expect(connecting).rejects.toThrow(
+      /given to Redis by code that passed a queue's opts\.connection to ioredis/,
+    );
+    await queue.close();
+  });
+
+  it('a batch processor works on Redis, which ignores the timeouts', async () => {
+    const { connection } = server;
+    const queue = new Queue('batched', { connection });
+    await queue.addBulk([1, 2, 3].map((data) => ({ name: 'job', data })));
+    const sum = (jobs: Job[]) => jobs.reduce((total, { data }) => total + data, 0);
+    const handler = (jobs: Job[]) => Promise.allSettled(jobs.map(() => setTimeout(20, sum(jobs))));
+    const processor = batchProcessor(handler, { size: 3, waitMs: 60_000 });
+    const worker = new Worker('batched', processor, { connection, concurrency: 3, jobTimeoutMs: 1 });
+    try {
+      await untilTrue(async () => (await queue.getCompletedCount()) === 3);
+      expect((await queue.getCompleted()).map(({ returnvalue }) => returnvalue)).toEqual([6, 6, 6]);
+    } finally {
+      await Promise.all([worker.close(), queue.close()]);
+    }
   });
 });
 

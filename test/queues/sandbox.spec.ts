@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from '@jest/globals';
+import { untilTrue } from '../support/until.js';
 import { MemoryQueues } from './support/memory-queues.js';
 
 const PROCESSOR = fileURLToPath(new URL('support/sandboxed.processor.cjs', import.meta.url));
@@ -21,5 +22,14 @@ describe.each([
     expect([pid === process.pid, isMainThread]).toEqual([useWorkerThreads, !useWorkerThreads]);
     expect(await queue.getJob('next')).toMatchObject({ progress: 50, data: { isUpdated: true } });
     expect(await queue.getJobLogs('next')).toEqual({ logs: ['halfway'], count: 1 });
+  });
+
+  it('gets the abort of a timeout', async () => {
+    const [queue, events] = [memory.queue(), await memory.events()];
+    const job = await queue.add('job', { waits: true });
+    const worker = memory.worker(PROCESSOR, { useWorkerThreads, jobTimeoutMs: 50 });
+    await expect(job.waitUntilFinished(events)).rejects.toThrow('did not finish within 50 ms');
+    await untilTrue(async () => (await queue.getJobLogs('1')).logs[0] === 'aborted');
+    await worker.close();
   });
 });

@@ -1,6 +1,11 @@
+const { once } = require('node:events');
 const { isMainThread } = require('node:worker_threads');
 
-module.exports = async (job) => {
+module.exports = async (job, _token, signal) => {
+  if (job.data.waits) {
+    if (!signal.aborted) await once(signal, 'abort');
+    return job.log('aborted');
+  }
   if (job.data.exits) process.exit(1);
   await job.updateProgress(50);
   await job.log('halfway');

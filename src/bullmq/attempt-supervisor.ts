@@ -1,0 +1,180 @@
+import * as bullmq from 'bullmq';
+import type { Job } from 'bullmq';
+import { OptionRules } from '../common/options/index.js';
+import { ErrorCode, MmmqError } from '../core/index.js';
+
+/** Node runs a longer timer immediately. */
+const MAX_TIMER_MS = 2 ** 31 - 1;
+/** An abandoned processor may never end, so its token is forgotten only after this many others. */
+const MAX_ABANDONED_TOKENS = 10_000;
+const RULES = new OptionRules('the worker');
+
+/** The options that mmmq adds to BullMQ's worker. */
+export interface SupervisionOptions {
+  /**
+   * On mmmq, an attempt that takes longer fails with `MMMQ_JOB_TIMEOUT`, its signal aborts, and its slot is free. A
+   * function gives each job its own timeout, or undefined for none. Redis ignores this option.
+   */
+  jobTimeoutMs?: number | ((job: Job) => number | undefined) | undefined;
+  /**
+   * On mmmq, how long `close()` waits for active jobs. They then go back to the front of the queue, and spend no
+   * attempt. Redis ignores this option.
+   */
+  shutdownTimeoutMs?: number | undefined;
+  /** On mmmq, lets `cancelJob` abort the signals of this worker's jobs. Redis ignores this option. */
+  allowRemoteCancel?: boolean | undefined;
+}
+
+type Process = (job: Job, token: string, signal?: AbortSignal) => Promise<unknown>;
+
+/** BullMQ's worker, with the protected method through which it calls its processor. */
+interface SupervisedWorker {
+  callProcessJob: Process;
+  once(event: 'closing' | 'closed', listener: () => void): unknown;
+}
+
+interface RunningAttempt {
+  readonly job: Job;
+  readonly token: string;
+  readonly controller: AbortController;
+  /** Decides the attempt for BullMQ. */
+  readonly settle: (outcome: Promise<never>) => void;
+  timer?: NodeJS.Timeout;
+}
+
+/**
+ * A worker awaits its processor, so a backend can neither free the slot of a hung job nor end a `close()`. This class
+ * stands between the two. It gives every attempt a signal, and abandons one that passes a deadline.
+ * @internal
+ */
+export class AttemptSupervisor {
+  readonly #process: Process;
+  readonly #jobTimeoutMs: SupervisionOptions['jobTimeoutMs'];
+  /** In the order in which they started. */
+  readonly #running = new Set<RunningAttempt>();
+  readonly #abandonedTokens = new Set<string>();
+  #shutdownTimer: NodeJS.Timeout | undefined;
+  #isPastDeadline = false;
+
+  /**
+   * @returns undefined if the worker has none of the options
+   * @throws {MmmqError} if one is invalid, or cannot work on this worker
+   */
+  static ifNeeded(worker: unknown, options: SupervisionOptions): AttemptSupervisor | undefined {
+    const { jobTimeoutMs, shutdownTimeoutMs, allowRemoteCancel = false } = options;
+    if (typeof jobTimeoutMs !== 'function') assertTimeout('jobTimeoutMs', jobTimeoutMs, 1);
+    assertTimeout('shutdownTimeoutMs', shutdownTimeoutMs, 0);
+    if (typeof allowRemoteCancel !== 'boolean')
+      throw RULES.invalid('allowRemoteCancel', allowRemoteCancel, 'must be true or false');
+    const [name] =
+      Object.entries({ jobTimeoutMs, shutdownTimeoutMs, allowRemoteCancel }).find(
+        ([, value]) => value !== undefined && value !== false,
+      ) ?? [];
+    return name === undefined ? undefined : new AttemptSupervisor(worker, name, options);
+  }
+
+  /** @param feature what needs this, for the error */
+  constructor(given: unknown, feature: string, { jobTimeoutMs, shutdownTimeoutMs }: SupervisionOptions = {}) {
+    const worker = given as SupervisedWorker | undefined;
+    if (typeof worker?.callProcessJob !== 'function')
+      throw new MmmqError(
+        ErrorCode.INVALID_VALUE,
+        `${feature} needs the worker's method callProcessJob, which mmmq did not find; use a supported version of ` +
+          'BullMQ, and let any wrapper of the backend factory pass on its `this`',
+      );
+    this.#jobTimeoutMs = jobTimeoutMs;
+    this.#process = worker.callProcessJob.bind(worker);
+    worker.callProcessJob = (job, token, signal) =>
+      this.#isPastDeadline ? returnToQueue(job, token) : this.#run(job, token, signal);
+    if (shutdownTimeoutMs !== undefined)
+      worker.once('closing', () => {
+        this.#shutdownTimer = setTimeout(() => this.#returnAll(shutdownTimeoutMs), shutdownTimeoutMs);
+      });
+    worker.once('closed', () => {
+      clearTimeout(this.#shutdownTimer);
+      // `close(true)` leaves jobs running, and their timeouts must not keep the process alive.
+      for (const { timer } of this.#running) timer?.unref();
+    });
+  }
+
+  /**
+   * BullMQ uses a token again for the next job of its slot, which may be the same job. The abandoned code could then
+   * finish or move an attempt that is not its own.
+   */
+  isAbandoned(token: string): boolean {
+    return this.#abandonedTokens.has(token);
+  }
+
+  abort(jobId: string, reason: string): void {
+    for (const { job, controller } of this.#running) if (job.id === jobId) controller.abort(reason);
+  }
+
+  #run(job: Job, token: string, signal: AbortSignal | undefined): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const timeoutMs = this.#timeoutOf(job);
+      const controller = new AbortController();
+      const attempt: RunningAttempt = { job, token, controller, settle: resolve };
+      // BullMQ creates no signal for a processor that declares fewer than three parameters.
+      signal?.addEventListener('abort', () => controller.abort(signal.reason));
+      if (timeoutMs !== undefined) attempt.timer = setTimeout(() => this.#timeOut(attempt, timeoutMs), timeoutMs);
+      this.#running.add(attempt);
+      const onResult = (result: unknown): unknown => this.#end(attempt) && resolve(result);
+      const onError = (error: unknown): unknown => this.#end(attempt) && reject(error);
+      try {
+        Promise.resolve(this.#process(job, token, controller.signal)).then(onResult, onError);
+      } catch (error) {
+        onError(error);
+      }
+    });
+  }
+
+  #timeoutOf(job: Job): number | undefined {
+    const given = this.#jobTimeoutMs;
+    if (typeof given !== 'function') return given;
+    const timeoutMs = given(job) ?? undefined;
+    assertTimeout('jobTimeoutMs', timeoutMs, 1, 'return');
+    return timeoutMs;
+  }
+
+  /** @returns false if the attempt has been abandoned, so that its outcome is late */
+  #end(attempt: RunningAttempt): boolean {
+    clearTimeout(attempt.timer);
+    return this.#running.delete(attempt);
+  }
+
+  #timeOut(attempt: RunningAttempt, timeoutMs: number): void {
+    const error = new MmmqError(ErrorCode.JOB_TIMEOUT, `the job did not finish within ${timeoutMs} ms (jobTimeoutMs)`);
+    this.#abandon(attempt, Promise.reject(error), error);
+  }
+
+  #returnAll(timeoutMs: number): void {
+    this.#isPastDeadline = true;
+    const reason = new MmmqError(
+      ErrorCode.CLOSED,
+      `the worker is closing, and the job did not finish within ${timeoutMs} ms (shutdownTimeoutMs)`,
+    );
+    // Each goes to the front, so the oldest goes last.
+    for (const attempt of [...this.#running].toReversed())
+      this.#abandon(attempt, returnToQueue(attempt.job, attempt.token), reason);
+  }
+
+  /** The outcome is decided before the abort, so the processor's reaction cannot change it. */
+  #abandon(attempt: RunningAttempt, outcome: Promise<never>, reason: Error): void {
+    const tokens = this.#abandonedTokens.add(attempt.token);
+    if (tokens.size > MAX_ABANDONED_TOKENS) tokens.delete(tokens.values().next().value as string);
+    this.#end(attempt);
+    attempt.settle(outcome);
+    attempt.controller.abort(reason);
+  }
+}
+
+async function returnToQueue(job: Job, token: string): Promise<never> {
+  // If the move fails, the job stalls. Any other error than this one would make BullMQ fail the attempt.
+  await job.moveToWait(token).catch(() => undefined);
+  throw new bullmq.WaitingError();
+}
+
+function assertTimeout(option: string, value: unknown, min: number, verb: string = 'be'): void {
+  if (value === undefined || (typeof value === 'number' && value >= min && value <= MAX_TIMER_MS)) return;
+  throw RULES.invalid(option, value, `must ${verb} a number of milliseconds from ${min} to ${MAX_TIMER_MS}`);
+}
