@@ -1,12 +1,20 @@
+import type { KeepJobs } from 'bullmq';
 import { directoryProblem, realPathOf } from '../common/file-system/index.js';
-import { type IntegerRule, OptionRules } from '../common/options/index.js';
+import { type IntegerRule, isObject, OptionRules } from '../common/options/index.js';
 import { BROKER_SCHEMA, brokerSchemaProblem, postgresUrlProblem } from '../core/index.js';
 import type { Location } from '../queues/connection/index.js';
-import { DEFAULT_LIMITS, HIGHEST_LIMITS, type QueueLimits } from '../queues/store/index.js';
+import { DEFAULT_LIMITS, HIGHEST_LIMITS, type KeepRule, type QueueLimits } from '../queues/store/index.js';
 
 export interface CommonConnectionOptions {
   /** Raises or lowers the limits for the calls of this connection. */
   readonly limits?: Partial<QueueLimits> | undefined;
+  /**
+   * Which completed jobs each queue keeps, as in the job option of this name: `{ count: 1000 }`, or `{ age: 3600 }` in
+   * seconds. It applies if neither the job nor its worker has the option. By default, all are kept.
+   */
+  readonly removeOnComplete?: boolean | number | KeepJobs | undefined;
+  /** The same for failed jobs, including those that this connection cancels. */
+  readonly removeOnFail?: boolean | number | KeepJobs | undefined;
 }
 
 /** Jobs in a data directory. Several processes of one machine may name the same one. */
@@ -76,9 +84,13 @@ export interface PostgresConnection extends CommonConnectionOptions {
 /** Where the jobs are. */
 export type MmmqConnectionOptions = DirectoryConnection | MemoryConnection | BrokerConnection | PostgresConnection;
 
+/** Which finished jobs to keep if neither a job nor its worker says so. */
+export type Retention = Readonly<Record<'removeOnComplete' | 'removeOnFail', KeepRule>>;
+
 export interface ConnectionSettings {
   readonly location: Location;
   readonly limits: QueueLimits;
+  readonly retention: Retention;
 }
 
 /** Marks the result of `mmmqConnection`. It is an ordinary property, because options get copied. */
@@ -93,6 +105,7 @@ const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
 const RETRY_FOR: IntegerRule = { min: 0, max: 300_000, byDefault: 30_000 };
 const POSTGRES_TIMEOUT: IntegerRule = { min: 100, max: 600_000, byDefault: 5_000 };
 const POLL_INTERVAL: IntegerRule = { min: 1, max: 10_000, byDefault: 50 };
+const KEPT: IntegerRule = { min: 0, max: Number.MAX_SAFE_INTEGER, byDefault: 0 };
 
 const LIMIT_RULES = Object.fromEntries(
   Object.entries(DEFAULT_LIMITS).map(([name, byDefault]) => {
@@ -105,6 +118,7 @@ const LIMIT_RULES = Object.fromEntries(
 const KINDS = { dir: ['serve', 'lockWaitMs'], memory: [], url: ['token', 'retryForMs'], postgres: [] } as const;
 type Kind = keyof typeof KINDS;
 const KIND_NAMES = Object.keys(KINDS) as Kind[];
+const COMMON = ['limits', 'removeOnComplete', 'removeOnFail'];
 
 /** @throws {InvalidValueError} with the invalid option and the remedy */
 export function connectionSettings(given: unknown, origin: string): ConnectionSettings {
@@ -114,7 +128,7 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
   const redisOption = REDIS_OPTIONS.find((name) => name in given);
   if (redisOption !== undefined)
     throw rules.invalid(redisOption, undefined, `is an option of Redis, and mmmq needs no server; ${EXAMPLE}`);
-  rules.object('', given, [...KIND_NAMES, ...Object.values(KINDS).flat(), 'limits'], [MARK, REDIS_CONNECTOR]);
+  rules.object('', given, [...KIND_NAMES, ...Object.values(KINDS).flat(), ...COMMON], [MARK, REDIS_CONNECTOR]);
   const isSet = (option: string): boolean => (given as Record<string, unknown>)[option] !== undefined;
   const [kind, second] = KIND_NAMES.filter(isSet);
   if (kind === undefined || second !== undefined)
@@ -129,7 +143,28 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
   return {
     location: locationOf(options, rules),
     limits: rules.integers('limits', limits, LIMIT_RULES),
+    retention: {
+      removeOnComplete: keptOf('removeOnComplete', options.removeOnComplete, rules),
+      removeOnFail: keptOf('removeOnFail', options.removeOnFail, rules),
+    },
   };
+}
+
+function keptOf(option: string, given: unknown, rules: OptionRules): KeepRule {
+  if (given === undefined || given === null || given === false) return {};
+  if (given === true) return { count: 0 };
+  if (typeof given === 'number') return { count: rules.integer(option, given, KEPT) };
+  const forms = 'must be true, false, a number of jobs, or an object with count or age, such as { count: 1000 }';
+  if (!isObject(given)) throw rules.invalid(option, given, forms);
+  rules.object(option, given, ['count', 'age', 'limit']);
+  const fields = Object.entries(given).filter(([, value]) => value !== undefined && value !== null);
+  if (fields.every(([name]) => name === 'limit')) throw rules.invalid(option, undefined, forms);
+  return Object.fromEntries(
+    fields.map(([name, value]) => [
+      name,
+      rules.integer(`${option}.${name}`, value as number, { ...KEPT, min: name === 'limit' ? 1 : 0 }),
+    ]),
+  );
 }
 
 function locationOf(options: MmmqConnectionOptions, rules: OptionRules): Location {

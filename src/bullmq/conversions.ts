@@ -133,9 +133,13 @@ export function nextJobOf({ job, rateLimitedMs = 0, nextDueAt = 0 }: Taken): unk
   return rateLimitedMs === 0 && nextDueAt === 0 ? [] : [null, 0, rateLimitedMs, nextDueAt];
 }
 
-/** A job's own option replaces that of its worker. */
-export function keepRuleOf(ofJob: boolean | number | KeepJobs | undefined, ofWorker: KeepJobs | undefined): KeepRule {
-  if (ofJob === undefined || ofJob === null) return ofWorker ?? {};
+/** A job's own option replaces that of its worker, which replaces that of the connection. */
+export function keepRuleOf(
+  ofJob: boolean | number | KeepJobs | undefined,
+  ofWorker: KeepJobs | undefined,
+  ofConnection: KeepRule,
+): KeepRule {
+  if (ofJob === undefined || ofJob === null) return ofWorker ?? ofConnection;
   if (typeof ofJob === 'object') return ofJob;
   if (typeof ofJob === 'number') return { count: ofJob };
   return ofJob ? { count: 0 } : {};

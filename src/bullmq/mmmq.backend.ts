@@ -190,7 +190,8 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
   async cancel(jobId: string, reason: string | undefined): Promise<CancelResult> {
     // The store does not read a job's options.
     const [job] = await this.call('getJobs', this.qualifiedName, [jobId]);
-    const keep = keepRuleOf((job?.options as JobsOptions | undefined)?.removeOnFail, undefined);
+    const ofJob = (job?.options as JobsOptions | undefined)?.removeOnFail;
+    const keep = keepRuleOf(ofJob, undefined, this.session.retention.removeOnFail);
     return this.call('cancel', this.qualifiedName, jobId, { reason, keep }).catch(
       asBullmqError({ command: 'cancelJob' }),
     );

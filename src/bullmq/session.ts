@@ -13,7 +13,7 @@ import {
   type QueueLimits,
   setTimeout,
 } from '../queues/store/index.js';
-import type { ConnectionSettings } from './connection.options.js';
+import type { ConnectionSettings, Retention } from './connection.options.js';
 
 const ADDRESS = `${hostname()}:${process.pid}`;
 const OPEN_BACKOFF = { initialMs: 100, maxMs: 5_000 };
@@ -134,6 +134,10 @@ export class Session extends EventEmitter {
 
   get limits(): QueueLimits {
     return this.settings.limits;
+  }
+
+  get retention(): Retention {
+    return this.settings.retention;
   }
 
   /** @returns undefined for `{ memory }`, which ignores transactions */

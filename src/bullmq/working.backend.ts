@@ -23,6 +23,7 @@ import {
 } from '../queues/store/index.js';
 import { AttemptSupervisor, type SupervisionOptions } from './attempt-supervisor.js';
 import { watchCancellations } from './cancel-watch.js';
+import type { Retention } from './connection.options.js';
 import { finite, keepRuleOf, nextJobOf } from './conversions.js';
 import { asBullmqError } from './errors.js';
 import { sendFailure } from './long-failures.js';
@@ -131,7 +132,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     token: string,
     fetchNext: boolean,
   ): Finished {
-    const finish = this.#finish(job, keepRuleOf(removal, this.options.removeOnComplete), token, fetchNext);
+    const finish = this.#finish(job, this.#keep('removeOnComplete', removal), token, fetchNext);
     const taken = await this.#claim(
       this.call('complete', this.qualifiedName, finish, this.#results.get(job) ?? JSON.stringify(value) ?? 'null'),
       completionError,
@@ -149,7 +150,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     );
     const transactions = await this.session.transactions();
     if (transactions === undefined) return void this.#results.set(job, result);
-    const removal = keepRuleOf(job.opts.removeOnComplete, this.options.removeOnComplete);
+    const removal = this.#keep('removeOnComplete', job.opts.removeOnComplete);
     const { id, token, keep, maxMetricPoints } = this.#finish(job as MinimalJob, removal, job.token as string, false);
     const attempt = { queue: this.qualifiedName, id, token, attemptsStarted: job.attemptsStarted };
     // JSON has no infinite number.
@@ -165,7 +166,7 @@ export abstract class WorkingBackend extends ReadingBackend {
     fetchNext: boolean,
     fields?: Record<string, unknown>,
   ): Finished {
-    const finish = this.#finish(job, keepRuleOf(removal, this.options.removeOnFail), token, fetchNext);
+    const finish = this.#finish(job, this.#keep('removeOnFail', removal), token, fetchNext);
     const failure = failureOf({ ...fields, failedReason });
     // The worker's `failed` listeners get this object.
     job.failedReason = failure.failedReason as string;
@@ -271,6 +272,10 @@ export abstract class WorkingBackend extends ReadingBackend {
   /** From an empty list, the worker would conclude that the queue has drained, although it did not ask for a job. */
   #nextJobOf(taken: Taken, token: string): unknown[] | undefined {
     return taken.job === undefined && this.#isAbandoned(token) ? undefined : nextJobOf(taken);
+  }
+
+  #keep(option: keyof Retention, ofJob: Removal | undefined): KeepRule {
+    return keepRuleOf(ofJob, this.options[option], this.session.retention[option]);
   }
 
   #finish(job: MinimalJob, keep: KeepRule, token: string, fetchNext: boolean): Finish {

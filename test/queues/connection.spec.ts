@@ -41,6 +41,14 @@ describe('a bad connection', () => {
     [{ memory: 'test', limits: { maxJobs: 0 } }, 'limits.maxJobs'],
     [{ memory: 'test', limits: { jobs: 1 } }, 'maxJobs'],
     [{ memory: 'test', limits: null }, 'limits'],
+    [{ memory: 'test', removeOnComplete: '100' }, 'the option removeOnComplete of'],
+    [{ memory: 'test', removeOnComplete: -1 }, 'the option removeOnComplete of'],
+    [{ memory: 'test', removeOnComplete: {} }, 'with count or age'],
+    [{ memory: 'test', removeOnComplete: { limit: 5, count: undefined } }, 'with count or age'],
+    [{ memory: 'test', removeOnFail: { count: 1.5 } }, 'removeOnFail.count'],
+    [{ memory: 'test', removeOnFail: { age: '7d' } }, 'removeOnFail.age'],
+    [{ memory: 'test', removeOnFail: { age: 60, limit: 0 } }, 'removeOnFail.limit'],
+    [{ memory: 'test', removeOnFail: { days: 7 } }, 'removeOnFail.days'],
   ])('%j throws synchronously', (connection, text) => {
     const error = expect.objectContaining({ code: ErrorCode.INVALID_VALUE, message: expect.stringContaining(text) });
     expect(() => mmmqConnection(connection as never)).toThrow(error);

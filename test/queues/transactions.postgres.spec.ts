@@ -270,6 +270,19 @@ describe('completeInTransaction', () => {
     expect(await queue.getJobState('1')).toBe('failed');
   });
 
+  it("applies the retention of the worker's connection, whoever ends the attempt", async () => {
+    const [queue, other] = [newQueue(), newWorker('other')];
+    const worker = newWorker('worker', { ...machine('worker', { removeOnComplete: { count: 1 } }), lockDuration: 1 });
+    for (const id of ['1', '2']) {
+      await queue.add('job', {});
+      const { tx, end } = await begin();
+      await completeInTransaction(await take(worker), tx);
+      await end('COMMIT');
+      await untilTrue(async () => (await recoverStalled(other), await queue.getJobState(id)) === 'completed');
+    }
+    expect(await queue.getJobState('1')).toBe('unknown');
+  });
+
   it('keeps a job whose lock expires meanwhile, and lets the others stall', async () => {
     const [queue, { tx, end }] = [newQueue(), await begin()];
     const [worker, other] = [newWorker('worker', { lockDuration: 1 }), newWorker('other')];
