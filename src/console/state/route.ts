@@ -46,6 +46,7 @@ export const links = {
   // The name of a queue and the id of a job are any text, even `..`, so they are parameters.
   queues: '#/queues',
   queue: (queue: string, more?: Parameters): string => withQuery('#/queues', { queue, ...more }),
+  errors: (queue: string): string => withQuery('#/queues/errors', { queue }),
   workers: (queue: string): string => withQuery('#/queues/workers', { queue }),
   schedulers: (queue: string): string => withQuery('#/queues/schedulers', { queue }),
   job: (queue: string, job: string): string => links.queue(queue, { job }),

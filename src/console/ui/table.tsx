@@ -5,8 +5,8 @@ export interface Column<Row> {
   readonly cell: (row: Row) => ComponentChildren;
   /** Replaces the visible title. */
   readonly head?: ComponentChildren;
-  /** `fill` takes the remaining width and cuts its text. `actions` has no visible title. */
-  readonly kind?: 'number' | 'fill' | 'narrow' | 'actions';
+  /** `fill` takes the remaining width and cuts its text, and `prose` wraps it. `actions` has no visible title. */
+  readonly kind?: 'number' | 'fill' | 'prose' | 'narrow' | 'actions';
   /** Left out on a narrow screen. */
   readonly isOptional?: boolean;
 }

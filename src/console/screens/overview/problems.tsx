@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { OverviewProblem } from '../../../admin-api/index.js';
+import type { Overview, OverviewProblem } from '../../../admin-api/index.js';
 import { visible } from '../../format/visible.js';
+import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
@@ -21,10 +22,27 @@ const TITLES: Record<OverviewProblem['kind'], string> = {
   conflict: 'Conflicting definitions',
   schedule: 'Schedule',
   suspects: 'Suspected poison jobs',
+  'failed-jobs': 'Failed jobs',
+  'no-worker': 'No worker',
+  'job-limit': 'Job limit',
 };
 
-function linkOf({ kind, topic, dispatcher, queue }: OverviewProblem): string {
-  if (queue !== undefined) return links.queue(queue);
+const QUEUE_LINKS: Partial<Record<OverviewProblem['kind'], (queue: string) => string>> = {
+  suspects: links.queue,
+  'failed-jobs': links.errors,
+  'no-worker': links.workers,
+  'job-limit': links.queue,
+};
+
+export function isAboutQueues({ kind }: OverviewProblem): boolean {
+  return kind in QUEUE_LINKS;
+}
+
+function linkOf({ kind, topic, dispatcher, queue }: OverviewProblem, { journals, bytes }: Overview): string {
+  const linkOfQueue = QUEUE_LINKS[kind];
+  if (linkOfQueue !== undefined) return queue === undefined ? links.queues : linkOfQueue(queue);
+  // Purging a topic does not help if the jobs fill the disk.
+  if (kind === 'disk' && journals?.[0]?.name === '@queues' && journals[0].bytes >= bytes) return links.queues;
   if (kind === 'schedule') return links.schedules;
   if (kind === 'dead-letters') return links.deadLetters(dispatcher);
   if (dispatcher !== undefined && kind !== 'held' && kind !== 'absent') return links.dispatcher(dispatcher);
@@ -37,10 +55,12 @@ function keyOf({ kind, dispatcher, topic, queue, schedule, message }: OverviewPr
 
 export function Problems({ problems }: { readonly problems: readonly OverviewProblem[] }): VNode {
   const [showsAll, setShowsAll] = useState(false);
+  const { overview } = useLive();
   if (problems.length === 0) {
     return (
       <Notice kind="ok">
         <strong>No problems.</strong> No consumer is stuck, and no dead letter is open.
+        {overview.queues && ' No job queue needs attention.'}
       </Notice>
     );
   }
@@ -54,7 +74,7 @@ export function Problems({ problems }: { readonly problems: readonly OverviewPro
       <ul class="problems">
         {problems.slice(0, showsAll ? undefined : SHOWN_AT_FIRST).map((problem) => (
           <li key={keyOf(problem)}>
-            <a class={problem.severity} href={linkOf(problem)}>
+            <a class={problem.severity} href={linkOf(problem, overview)}>
               <Icon name={problem.severity} />
               <strong>{TITLES[problem.kind]}</strong>
               <div>

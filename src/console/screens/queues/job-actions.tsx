@@ -77,6 +77,8 @@ async function* steps(
 interface RunOptions {
   /** Ends the action after the request in flight. */
   readonly stop?: AbortSignal;
+  /** The count that the operator has confirmed. */
+  readonly expected?: number | undefined;
   readonly onProgress?: (changed: number) => void;
   readonly onDone?: (() => void) | undefined;
 }
@@ -85,23 +87,30 @@ interface RunOptions {
 async function run(action: QueueAction, request: QueueActionRequest, options: RunOptions = {}): Promise<void> {
   const { past } = ACTIONS[action];
   let [selected, changed, reason]: [number, number, string | undefined] = [0, 0, undefined];
+  let isDone = false;
+  const rest = (): string =>
+    isDone ? '' : ` About ${plural(Math.max(0, (options.expected ?? 0) - selected), 'job')} left.`;
   try {
     for await (const step of steps(action, request, options.stop)) {
       selected += step.selected;
       changed += step.changed;
       reason ??= step.skipped[0]?.reason;
+      isDone = step.next === null;
       options.onProgress?.(changed);
     }
     if (changed === 0 && reason !== undefined) throw new Error(`Nothing changed: ${reason}`);
-    const done = `${past} ${request.ids ? `job ${request.ids[0]}` : plural(changed, 'job')}.`;
-    if (reason === undefined) toast(done);
+    const done = `${past} ${request.ids ? `job ${request.ids[0]}` : plural(changed, 'job')}.${rest()}`;
+    if (reason === undefined) toast(done, isDone ? undefined : 'warning');
     else toast(`${done} Skipped ${count(selected - changed)}, the first because: ${reason}`, 'warning');
     options.onDone?.();
   } catch (thrown) {
     if (changed === 0) throw thrown;
-    throw new Error(`${past} ${plural(changed, 'job')} before this error: ${asError(thrown).message}`, {
-      cause: thrown,
-    });
+    throw new Error(
+      `${past} ${plural(changed, 'job')}.${rest()} An error stopped the action: ${asError(thrown).message}`,
+      {
+        cause: thrown,
+      },
+    );
   } finally {
     reloadAll();
   }
@@ -124,41 +133,47 @@ export function JobButtons({ queue, job: { id, state }, isInRow = false, onRemov
           <ActionDialog action={action} request={request} onDone={action === 'remove' ? onRemoved : undefined} />,
         )
       : run(action, request);
-  return (
-    <>
-      {actionsIn(state).map((action) => {
-        const { verb, icon } = ACTIONS[action];
-        const shared = { icon, isSmall: isInRow, scope: 'operate' as const, onClick: () => press(action) };
-        return isInRow && action === 'remove' ? (
-          <Button key={action} {...shared} label={verb} tone="quiet" />
-        ) : (
-          <Button key={action} {...shared} tone={isDestructive(action) ? 'danger' : undefined}>
-            {verb}
-          </Button>
-        );
-      })}
-    </>
-  );
+  return <ActionButtons state={state} isInRow={isInRow} onPress={press} />;
 }
 
 export function FilterButtons(props: {
   readonly queue: string;
   readonly filter: QueueJobFilter & { readonly state: QueueJobState };
+  readonly isInRow?: boolean;
 }): VNode {
-  const { state, name, text } = props.filter;
+  const { queue, filter, isInRow = false } = props;
+  const isNarrowed = (filter.name ?? filter.text ?? filter.error) !== undefined;
+  return (
+    <ActionButtons
+      state={filter.state}
+      isInRow={isInRow}
+      suffix={isNarrowed && !isInRow ? ' all that match' : ' all'}
+      onPress={(action) => dialog.set(<ActionDialog action={action} request={{ queue, filter }} />)}
+    />
+  );
+}
+
+function ActionButtons(props: {
+  readonly state: QueueJobState;
+  readonly isInRow: boolean;
+  /** Follows the verb. */
+  readonly suffix?: string;
+  readonly onPress: (action: QueueAction) => unknown;
+}): VNode {
+  const { state, isInRow, suffix = '', onPress } = props;
   return (
     <>
-      {actionsIn(state).map((action) => (
-        <Button
-          key={action}
-          icon={ACTIONS[action].icon}
-          tone={isDestructive(action) ? 'danger' : undefined}
-          scope="operate"
-          onClick={() => dialog.set(<ActionDialog action={action} request={props} />)}
-        >
-          {ACTIONS[action].verb} {(name ?? text) === undefined ? 'all' : 'all that match'}
-        </Button>
-      ))}
+      {actionsIn(state).map((action) => {
+        const { verb, icon } = ACTIONS[action];
+        const shared = { icon, isSmall: isInRow, scope: 'operate' as const, onClick: () => onPress(action) };
+        return isInRow && action === 'remove' ? (
+          <Button key={action} {...shared} label={verb + suffix} tone="quiet" />
+        ) : (
+          <Button key={action} {...shared} tone={isDestructive(action) ? 'danger' : undefined}>
+            {verb + suffix}
+          </Button>
+        );
+      })}
     </>
   );
 }
@@ -172,6 +187,7 @@ function ActionDialog(props: {
   const { queue, ids, filter } = request;
   const { verb, past, effect } = ACTIONS[action];
   const [changed, setChanged] = useState(0);
+  const [counted, setCounted] = useState(0);
   const [closing] = useState(() => new AbortController());
   useEffect(() => () => closing.abort(), []);
   const amount = useLoad(
@@ -179,7 +195,8 @@ function ActionDialog(props: {
     async (signal) => {
       if (ids !== undefined) return ids.length;
       let selected = 0;
-      for await (const step of steps(action, { ...request, dryRun: true }, signal)) selected += step.selected;
+      for await (const step of steps(action, { ...request, dryRun: true }, signal))
+        setCounted((selected += step.selected));
       return selected;
     },
     ONCE,
@@ -192,13 +209,16 @@ function ActionDialog(props: {
       submit={`${action === 'cancel' ? 'Stop' : verb} ${jobs}`}
       isDestructive={isDestructive(action)}
       isReady={Boolean(amount.data)}
-      onSubmit={() => run(action, request, { stop: closing.signal, onProgress: setChanged, onDone })}
+      onSubmit={() =>
+        run(action, request, { stop: closing.signal, onProgress: setChanged, onDone, expected: amount.data })
+      }
     >
       <Facts
         items={[
           ['Queue', queue],
           ['Id', ids?.[0]],
           ['State', filter?.state && STATES[filter.state].title],
+          ['Error', filter?.error],
           ['Name', filter?.name],
           ['Data contains', filter?.text],
         ]}
@@ -206,6 +226,7 @@ function ActionDialog(props: {
       <WhenLoaded loaded={amount}>
         {(selected) => <p>{selected === 0 ? 'No job matches any more.' : effect}</p>}
       </WhenLoaded>
+      {amount.data === undefined && counted > 0 && <p role="status">Found {plural(counted, 'job')} so far.</p>}
       {changed > 0 && (
         <p role="status">
           {past} {plural(changed, 'job')} so far. Closing this dialog leaves the rest as they are.

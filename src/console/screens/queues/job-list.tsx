@@ -12,7 +12,7 @@ import { ONCE, POLL_MS, useLoad } from '../../api/use-load.js';
 import { count } from '../../format/numbers.js';
 import { visible } from '../../format/visible.js';
 import { links, linkWith, setQuery, useRoute, withQuery } from '../../state/route.js';
-import { Button } from '../../ui/button.js';
+import { Button, LinkButton } from '../../ui/button.js';
 import { Empty } from '../../ui/empty.js';
 import { Field, useFields } from '../../ui/fields.js';
 import { PAGE_SIZE, Pager } from '../../ui/pager.js';
@@ -78,25 +78,38 @@ function timeOf({ state, addedAt, dueAt, startedAt, finishedAt }: QueueJobSummar
 }
 
 export function JobList({ queue: { name: queue, counts } }: { readonly queue: QueueDetail }): VNode {
-  const { state: chosen, by = 'content', value = '', cursor } = useRoute().query;
+  const { state: chosen, by = 'content', value = '', error, cursor } = useRoute().query;
   const state = QUEUE_JOB_STATES.find((each) => each === chosen);
   const search = value === '' ? {} : by === 'id' ? { id: value } : by === 'name' ? { name: value } : { text: value };
-  const query = { queue, state, ...search, cursor, limit: PAGE_SIZE };
+  const filter = error ? { ...search, error } : search;
+  const isSearch = Object.keys(filter).length > 0;
+  const query = { queue, state, ...filter, cursor, limit: PAGE_SIZE };
   const loaded = useLoad(
     withQuery('queues/jobs', query),
     (signal) => searchPages<QueueJobSummary>('queues/jobs', query, signal),
     // These searches read every job, which is too much work for a poll.
-    value !== '' && by !== 'id' ? ONCE : POLL_MS,
+    isSearch && !('id' in filter) ? ONCE : POLL_MS,
   );
   const canActOnAll = state !== undefined && !('id' in search) && Boolean(loaded.data?.items.length);
   return (
     <>
       <StateChoice counts={counts} state={state} />
+      {error && (
+        <div class="toolbar">
+          <p class="applied">
+            <span class="muted">Only jobs with the error</span> <strong>{visible(error)}</strong>
+          </p>
+          <LinkButton href={linkWith({ error: undefined, cursor: undefined })} icon="close">
+            Any error
+          </LinkButton>
+        </div>
+      )}
       <div class="toolbar">
         <Search key={`${by} ${value}`} by={by} value={value} />
         {canActOnAll && (
           <div class="actions">
-            <FilterButtons queue={queue} filter={{ state, ...search }} />
+            {state === 'failed' && <LinkButton href={links.errors(queue)}>Group by error</LinkButton>}
+            <FilterButtons queue={queue} filter={{ state, ...filter }} />
           </div>
         )}
       </div>
@@ -109,9 +122,9 @@ export function JobList({ queue: { name: queue, counts } }: { readonly queue: Qu
               columns={columnsOf(queue)}
               rows={items}
               keyOf={({ id }) => id}
-              empty={<NoJobs state={state} isSearch={value !== ''} hasMore={next !== null} />}
+              empty={<NoJobs state={state} isSearch={isSearch} hasMore={next !== null} />}
             />
-            <Pager next={next} nextLabel={value === '' ? 'Next' : 'Search further'} />
+            <Pager next={next} nextLabel={isSearch ? 'Search further' : 'Next'} />
           </>
         )}
       </WhenLoaded>
@@ -131,7 +144,7 @@ function StateChoice(props: {
         <a
           key={state}
           class="button small"
-          href={linkWith({ state, cursor: undefined })}
+          href={linkWith({ state, error: undefined, cursor: undefined })}
           aria-current={state === props.state ? 'page' : undefined}
         >
           {state === undefined ? 'All' : STATES[state].title} <strong>{count(state ? counts[state] : total)}</strong>

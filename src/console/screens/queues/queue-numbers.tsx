@@ -33,7 +33,7 @@ export function QueueStats({ numbers }: { readonly numbers: QueueNumbers }): VNo
   );
 }
 
-/** It does not judge by the number of workers, because a node may not know those of other nodes. */
+/** It does not judge by the number of workers, because those that use the plain HTTP routes are not listed. */
 export function QueueBadge({ queue }: { readonly queue: QueueView }): VNode {
   if (queue.isPaused) return <Badge tone="warning">Paused</Badge>;
   if (queue.counts.active > 0) return <Badge tone="accent">Working</Badge>;

@@ -5,6 +5,7 @@ import { useGet } from '../../api/use-load.js';
 import { count, plural } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import { visible } from '../../format/visible.js';
+import { useLive } from '../../state/live.js';
 import { links, useRoute } from '../../state/route.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
@@ -17,6 +18,7 @@ import { Tabs } from '../../ui/tabs.js';
 import { Time } from '../../ui/time.js';
 import { toast } from '../../ui/toasts.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
+import { ErrorGroups } from './error-groups.js';
 import { JobList } from './job-list.js';
 import { QueueBadge, QueueStats } from './queue-numbers.js';
 
@@ -47,9 +49,13 @@ const SCHEDULER_COLUMNS: readonly Column<QueueSchedulerView>[] = [
 export function QueueScreen({ name, tab }: { readonly name: string; readonly tab: string | undefined }): VNode {
   const loaded = useGet<QueueDetail>('queues/detail', { queue: name });
   const queue = loaded.data;
-  const shown = tab === 'workers' || tab === 'schedulers' ? tab : 'jobs';
+  const problems = useLive().overview.problems.filter(
+    (each) => each.queue === name && ['no-worker', 'job-limit'].includes(each.kind),
+  );
+  const shown = ['errors', 'workers', 'schedulers'].find((each) => each === tab) ?? 'jobs';
   const tabsOf = ({ workers, schedulers }: QueueDetail) => [
     { title: 'Jobs', href: links.queue(name), isCurrent: shown === 'jobs' },
+    { title: 'Errors', href: links.errors(name), isCurrent: shown === 'errors' },
     { title: `Workers (${count(workers)})`, href: links.workers(name), isCurrent: shown === 'workers' },
     { title: `Schedulers (${count(schedulers)})`, href: links.schedulers(name), isCurrent: shown === 'schedulers' },
   ];
@@ -73,10 +79,14 @@ export function QueueScreen({ name, tab }: { readonly name: string; readonly tab
                 only a job that kills the process fails. The other jobs of this queue wait meanwhile.
               </Notice>
             )}
+            {problems.map(({ message, advice }) => (
+              <Notice key={advice} kind="warning">{`${message}. ${advice}`}</Notice>
+            ))}
             <QueueStats numbers={detail} />
             <Tabs label="Queue" tabs={tabsOf(detail)} />
             <Card>
               {shown === 'jobs' && <JobList queue={detail} />}
+              {shown === 'errors' && <ErrorGroups queue={name} />}
               {shown === 'workers' && <Workers workers={detail.connectedWorkers} />}
               {shown === 'schedulers' && <Schedulers queue={name} />}
             </Card>
@@ -110,8 +120,8 @@ function PauseButton({ queue: { name, isPaused } }: { readonly queue: QueueDetai
 function Workers({ workers }: { readonly workers: readonly QueueWorkerView[] }): VNode {
   const empty = (
     <Empty icon="queues" title="No worker is connected">
-      Start a Worker or a @Processor for this queue. On PostgreSQL, this list has only the workers of the node that
-      responds.
+      Start a Worker or a @Processor for this queue. If one is running, compare its queue name, prefix and connection
+      with the producer's.
     </Empty>
   );
   return <Table label="Workers" columns={WORKER_COLUMNS} rows={workers} keyOf={(_row, index) => index} empty={empty} />;

@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import type { QueueList } from '../../../admin-api/index.js';
 import { statusOf } from '../../api/client.js';
 import { useGet } from '../../api/use-load.js';
+import { useLive } from '../../state/live.js';
 import { setQuery, useRoute } from '../../state/route.js';
 import { Card } from '../../ui/card.js';
 import { Empty } from '../../ui/empty.js';
@@ -9,6 +10,7 @@ import { Field } from '../../ui/fields.js';
 import { PAGE_SIZE, Pager } from '../../ui/pager.js';
 import { Screen } from '../../ui/screen.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
+import { isAboutQueues, Problems } from '../overview/problems.js';
 import { QueueStats } from './queue-numbers.js';
 import { QueuesTable } from './queues-table.js';
 
@@ -27,6 +29,7 @@ export function QueuesScreen(): VNode {
 }
 
 function Queues({ all: { total, sum, unavailable } }: { readonly all: QueueList }): VNode {
+  const problems = useLive().overview.problems.filter(isAboutQueues);
   if (unavailable !== undefined) return <NoQueues title="This engine has no job queues">{unavailable}</NoQueues>;
   if (total === 0) {
     return (
@@ -38,6 +41,7 @@ function Queues({ all: { total, sum, unavailable } }: { readonly all: QueueList 
   }
   return (
     <>
+      {problems.length > 0 && <Problems problems={problems} />}
       <QueueStats numbers={sum} />
       <FilteredQueues />
     </>

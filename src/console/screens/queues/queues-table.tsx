@@ -35,8 +35,7 @@ const COLUMNS: readonly Column<QueueView>[] = [
   {
     title: 'Failed',
     kind: 'number',
-    cell: ({ name, counts: { failed } }) =>
-      failed === 0 ? '–' : <a href={links.queue(name, { state: 'failed' })}>{count(failed)}</a>,
+    cell: ({ name, counts: { failed } }) => (failed === 0 ? '–' : <a href={links.errors(name)}>{count(failed)}</a>),
   },
   { title: 'Added', kind: 'number', isOptional: true, cell: (queue) => perMinute(queue.perMinute.added) },
   { title: 'Completed', kind: 'number', isOptional: true, cell: (queue) => perMinute(queue.perMinute.completed) },

@@ -34,6 +34,6 @@ it('cuts a long error at the same word, whatever the length of its ids', () => {
 });
 
 it('can be put in a URL when the cut splits a character', () => {
-  const pattern = errorPatternOf(`!${'😀'.repeat(200)}`);
+  const pattern = errorPatternOf('😀'.repeat(200));
   expect(decodeURIComponent(encodeURIComponent(pattern))).toBe(pattern);
 });

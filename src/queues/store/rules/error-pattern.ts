@@ -48,6 +48,7 @@ export function errorPatternOf(failedReason: string | undefined): string {
     .replaceAll(WORD, maskWord)
     .replaceAll(WILDCARDS, WILDCARD)
     .trim();
+  const shown = pattern.length > PATTERN_LENGTH ? `${pattern.slice(0, PATTERN_LENGTH - 1)}…` : pattern;
   // The copy frees the whole text, and replaces half a surrogate pair, which a URL cannot carry.
-  return Buffer.from(pattern.slice(0, PATTERN_LENGTH).trimEnd()).toString() || NO_MESSAGE;
+  return Buffer.from(shown).toString() || NO_MESSAGE;
 }
