@@ -19,6 +19,7 @@ describe('BullMQ on { dir }, under faults', () => {
       ownerPid: () => Number.parseInt(readFileSync(join(dir, '.mmmq.lock'), 'utf8'), 10),
       faults: {
         'kill the owner': (run) => run.kill(run.owner),
+        'shut the owner down while it holds a job': (run) => run.shutDown(run.owner),
         'freeze the owner': (run) => run.freeze(run.owner.process),
         'freeze the owner and kill it': (run) => {
           const { owner } = run;

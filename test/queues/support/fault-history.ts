@@ -15,7 +15,7 @@ export type Entry =
   | { readonly kind: 'rejected' | 'error'; readonly node: string; readonly message: string }
   | { readonly kind: 'killed'; readonly node: string }
   | (Run & { readonly kind: 'started'; readonly id: string; readonly atMs: number; readonly lockedUntilMs: number })
-  /** `renewing` and `ending` come before their calls, and the others after the response. */
+  /** `renewing` and `ending` come before their calls, and the others after the response. An abort is an `ending`. */
   | (Run & { readonly kind: 'holding' | 'renewing' | 'lost' | 'ending' | 'retried' | 'finished' })
   | (Run & { readonly kind: 'renewed'; readonly lockedUntilMs: number });
 
@@ -32,7 +32,10 @@ export interface StoredJob {
 
 /** A job's name ends with what its processor does. */
 function expectedEndOf(job: string): { state: string; attemptsMade: number } {
-  return { state: job.endsWith('.fails') ? 'failed' : 'completed', attemptsMade: job.endsWith('.retries') ? 2 : 1 };
+  return {
+    state: job.endsWith('.fails') ? 'failed' : 'completed',
+    attemptsMade: /\.(retries|hangs)$/.test(job) ? 2 : 1,
+  };
 }
 
 function byJob<Item extends object>(items: readonly Item[]): Map<string, Item[]> {
@@ -122,7 +125,7 @@ function* ownerViolations(history: readonly Entry[]): Generator<string> {
     if (owner === undefined) yield `${node} has recorded "${entry.kind}" for ${job}, which it did not start`;
     else if (entry.kind === 'renewing' || entry.kind === 'ending') {
       owner.wasReplaced = owners.some((other) => other.attempt > attempt);
-      owner.isEnding = entry.kind === 'ending';
+      owner.isEnding ||= entry.kind === 'ending';
     } else if (entry.kind !== 'holding' && entry.kind !== 'lost') {
       if (owner.wasReplaced) yield `${node} ${entry.kind} ${job} after it had another owner`;
       if (entry.kind === 'renewed') owner.lockedUntilMs = entry.lockedUntilMs;

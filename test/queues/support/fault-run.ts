@@ -121,8 +121,8 @@ export class FaultRun {
     }
   }
 
-  /** Keeps a node away until another runs its job. It then tries to renew and finish that job. */
-  async takeJobFrom(node: Node, keepAway: (meanwhile: () => Promise<void>) => Promise<void>): Promise<void> {
+  /** Makes a node hold a job. Its later attempts wait until the job's file is removed. */
+  async #hold(node: Node) {
     const from = this.history.length;
     const next = async (isWanted: (entry: Entry) => boolean): Promise<Entry> => {
       await untilTrue(() => this.history.slice(from).some(isWanted));
@@ -130,12 +130,29 @@ export class FaultRun {
     };
     node.process.kill('SIGUSR2');
     const { job, attempt } = (await next(({ kind }) => kind === 'holding')) as Entry & { kind: 'holding' };
+    const isTakeover = (entry: Entry): boolean =>
+      entry.kind === 'started' && entry.job === job && entry.attempt > attempt && entry.node !== node.name;
+    return { job, next, takeover: () => next(isTakeover) as Promise<Entry & { kind: 'started' }> };
+  }
+
+  /** Shuts a node down while it holds a job, which its deadline must pass to another. A new process replaces it. */
+  async shutDown(node: Node, meanwhile?: () => Promise<void>): Promise<void> {
+    const { job, takeover } = await this.#hold(node);
+    node.process.kill('SIGINT');
+    await node.process.printed(/^no more adds$/m);
+    const [{ code }] = await Promise.all([node.process.end(), meanwhile?.()]);
+    assert.equal(code, 0, node.process.errors);
+    await takeover();
+    rmSync(join(this.folder, job));
+    this.#nodes.splice(this.#nodes.indexOf(node), 1);
+    await this.start();
+  }
+
+  /** Keeps a node away until another runs its job. It then tries to renew and finish that job. */
+  async takeJobFrom(node: Node, keepAway: (meanwhile: () => Promise<void>) => Promise<void>): Promise<void> {
+    const { job, next, takeover } = await this.#hold(node);
     let id = '';
-    await keepAway(async () => {
-      const isTakeover = (entry: Entry): boolean =>
-        entry.kind === 'started' && entry.job === job && entry.attempt > attempt && entry.node !== node.name;
-      ({ id } = (await next(isTakeover)) as Entry & { kind: 'started' });
-    });
+    await keepAway(async () => void ({ id } = await takeover()));
     node.process.kill('SIGUSR2');
     const isAnswer = (entry: Entry): boolean =>
       entry.kind === 'error'
@@ -193,6 +210,7 @@ const PROCESS_FAULTS: Record<string, Fault> = {
   'kill a process': (run) => run.kill(run.pick()),
   'freeze a process': (run) => run.freeze(run.pick().process),
   'disconnect a process': (run) => run.disconnect(run.pick()),
+  'shut a process down while it holds a job': (run) => run.shutDown(run.pick()),
   'freeze a process until it has lost a job': (run) => {
     const node = run.pick();
     return run.takeJobFrom(node, (meanwhile) => run.freeze(node.process, meanwhile));
@@ -200,6 +218,10 @@ const PROCESS_FAULTS: Record<string, Fault> = {
 };
 
 const NETWORK_FAULTS: Record<string, Fault> = {
+  'shut a process down while it is cut off': (run) => {
+    const node = run.pick();
+    return run.shutDown(node, () => run.cutOff(node, () => run.wait()));
+  },
   'cut a process off while it reconnects': (run) => {
     const node = run.pick();
     return run.cutOff(node, () => run.disconnect(node));

@@ -36,11 +36,11 @@ process.on('SIGHUP', () => {
 });
 
 // SIGUSR2 makes the worker hold its next job until the next SIGUSR2. Later attempts wait while the job's file exists.
-let [mustHold, release] = [false, undefined];
+let [mustHold, held, release] = [false, undefined, undefined];
 process.on('SIGUSR2', () => {
   mustHold = release === undefined;
   release?.();
-  release = undefined;
+  [held, release] = [];
 });
 
 async function renew(job, token) {
@@ -50,14 +50,21 @@ async function renew(job, token) {
   else record('lost', runOf(job));
 }
 
-async function work(job, token) {
+const hangs = ({ name, attemptsMade }) => name.endsWith('.hangs') && attemptsMade === 0;
+/** The attempts that have hung here. Each tries to renew its lock when this process runs its job again. */
+const hung = new Map();
+
+async function work(job, token, signal) {
   const { id, name, processedOn, attemptsStarted, attemptsMade, data } = job;
   record('started', { ...runOf(job), id, atMs: processedOn, lockedUntilMs: processedOn + lockDuration });
+  signal.addEventListener('abort', () => record('ending', runOf(job)));
+  if (hangs(job)) return new Promise(() => hung.set(name, [job, token]));
+  if (hung.has(name)) await renew(...hung.get(name));
   const holdFile = join(folder, name);
   while (existsSync(holdFile)) await setTimeout(20);
   const isHeld = mustHold;
   if (isHeld) {
-    mustHold = false;
+    [mustHold, held] = [false, job];
     writeFileSync(holdFile, '');
     record('holding', runOf(job));
     await new Promise((resolve) => (release = resolve));
@@ -72,12 +79,16 @@ async function work(job, token) {
 
 let count = 0;
 /** It has no id of its own, so a repeated add would show as a second job. */
-function newJob(fates = ['completes', 'completes', 'completes', 'retries', 'fails']) {
+function newJob(fates = ['completes', 'completes', 'completes', 'retries', 'fails', 'hangs']) {
   const fate = fates[below(fates.length)];
   return {
     name: `${node}.${(count += 1)}.${fate}`,
     data: { workMs: below(10) === 0 ? 200 : below(10), renews: below(3) === 0 },
-    opts: { attempts: fate === 'retries' ? 2 : 1, backoff: below(2) * 20, delay: below(10) === 0 ? 50 : 0 },
+    opts: {
+      attempts: fate === 'retries' || fate === 'hangs' ? 2 : 1,
+      backoff: below(2) * 20,
+      delay: below(10) === 0 ? 50 : 0,
+    },
   };
 }
 
@@ -108,7 +119,8 @@ function addSome() {
 const queue = new Queue('jobs', { connection }).on('error', report);
 const flows = new FlowProducer({ connection }).on('error', report);
 const options = { connection, concurrency: 8, lockDuration, stalledInterval: 200, maxStalledCount: 1_000 };
-const worker = new Worker('jobs', work, options)
+const timeouts = { jobTimeoutMs: (job) => (hangs(job) ? 30 : undefined), shutdownTimeoutMs: 50 };
+const worker = new Worker('jobs', work, { ...options, ...timeouts })
   .on('completed', (job) => record('finished', runOf(job)))
   .on('failed', (job) => record(job.finishedOn ? 'finished' : 'retried', runOf(job)))
   .on('error', report);
@@ -128,4 +140,6 @@ async function produce() {
 await Promise.all([produce(), produce()]);
 console.log('no more adds');
 await stopping;
+// With this lock, the job reaches another process in time only if the shutdown returns it.
+await held?.extendLock(held.token, 3_600_000);
 await Promise.all([worker.close(), queue.close(), flows.close()]);
