@@ -37,13 +37,16 @@ export function delayOf(delay: unknown): number {
   return Math.trunc(finite(delay, 'the delay of a job'));
 }
 
+export function isGroupId(id: unknown): boolean {
+  return typeof id === 'string' ? id !== '' : Number.isFinite(id);
+}
+
 export function groupOf(options: object): string | undefined {
   const { group } = options as { group?: { id?: unknown } | null };
   if (group === undefined || group === null) return undefined;
   const { id } = group;
-  const isValid = typeof id === 'string' ? id !== '' : Number.isFinite(id);
   // The further fields of BullMQ Pro would be ignored without a word.
-  if (isValid && Object.keys(group).length === 1) return String(id);
+  if (isGroupId(id) && Object.keys(group).length === 1) return String(id);
   throw new InvalidValueError(
     'the option group of a job',
     undefined,

@@ -1,5 +1,6 @@
 import { InvalidValueError } from '../core/index.js';
 import type { Attempt, CancelResult, GroupLimits } from '../queues/store/index.js';
+import { isGroupId } from './conversions.js';
 import type { MmmqBackend } from './mmmq.backend.js';
 
 /** A `Queue` or `Worker` of BullMQ with a connection of mmmq. */
@@ -33,13 +34,31 @@ export async function getJobAttempts(queue: MmmqQueue, jobId: string): Promise<A
   return backendOf(queue, 'getJobAttempts').getAttempts(idOf(jobId));
 }
 
-/** Stores the limits that each group of the queue has, in place of the former ones. `{}` removes them. */
-export async function setGroupLimits(queue: MmmqQueue, limits: GroupLimits): Promise<void> {
-  return backendOf(queue, 'setGroupLimits').setGroupLimits(limits);
+/**
+ * Stores the limits that each group of the queue has, in place of the former ones. `{}` removes them.
+ * @param groupId sets them for this group alone. A limit that it lacks is that of the queue, and its pause stays.
+ */
+export async function setGroupLimits(queue: MmmqQueue, limits: GroupLimits, groupId?: string | number): Promise<void> {
+  return backendOf(queue, 'setGroupLimits').setGroupLimits(limits, optionalGroupIdOf(groupId));
 }
 
-export async function getGroupLimits(queue: MmmqQueue): Promise<GroupLimits> {
-  return backendOf(queue, 'getGroupLimits').getGroupLimits();
+/** What {@link setGroupLimits} has stored for the same `groupId`. A group without limits of its own has `{}`. */
+export async function getGroupLimits(queue: MmmqQueue, groupId?: string | number): Promise<GroupLimits> {
+  return backendOf(queue, 'getGroupLimits').getGroupLimits(optionalGroupIdOf(groupId));
+}
+
+/** Lets no more jobs of a group start, in any worker. The group still accepts jobs, and its active jobs finish. */
+export async function pauseGroup(queue: MmmqQueue, groupId: string | number): Promise<void> {
+  return backendOf(queue, 'pauseGroup').pauseGroup(groupIdOf(groupId), true);
+}
+
+export async function resumeGroup(queue: MmmqQueue, groupId: string | number): Promise<void> {
+  return backendOf(queue, 'resumeGroup').pauseGroup(groupIdOf(groupId), false);
+}
+
+/** Whether the group itself is paused. The queue's own pause does not count. */
+export async function isGroupPaused(queue: MmmqQueue, groupId: string | number): Promise<boolean> {
+  return backendOf(queue, 'isGroupPaused').isGroupPaused(groupIdOf(groupId));
 }
 
 /** The backend may come from the other module format of this package, so `instanceof` would not do. @internal */
@@ -56,4 +75,13 @@ export function backendOf(owner: MmmqQueue | undefined, name: string): MmmqBacke
 function idOf(id: unknown): string {
   if (typeof id === 'number' || (typeof id === 'string' && id !== '')) return String(id);
   throw new InvalidValueError('the id of a job', undefined, 'must be a string that is not empty, such as job.id');
+}
+
+function groupIdOf(id: unknown): string {
+  if (isGroupId(id)) return String(id);
+  throw new InvalidValueError('the id of a group', id, 'must be a number or a string that is not empty');
+}
+
+function optionalGroupIdOf(id: unknown): string | undefined {
+  return id === undefined ? undefined : groupIdOf(id);
 }

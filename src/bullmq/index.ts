@@ -19,7 +19,10 @@ export {
   type CancellableWorker,
   getGroupLimits,
   getJobAttempts,
+  isGroupPaused,
   type MmmqQueue,
+  pauseGroup,
+  resumeGroup,
   setGroupLimits,
 } from './extensions.js';
 export { completeInTransaction, inTransaction, type InTransaction, type JobProducer } from './transactions.js';

@@ -201,12 +201,23 @@ export class MmmqBackend extends WorkingBackend implements IQueueBackend {
     return this.call('getAttempts', this.qualifiedName, jobId);
   }
 
-  setGroupLimits(limits: GroupLimits): Promise<void> {
-    return this.call('setGroupLimits', this.qualifiedName, limits);
+  setGroupLimits(limits: GroupLimits, groupId?: string): Promise<void> {
+    return groupId === undefined
+      ? this.call('setGroupLimits', this.qualifiedName, limits)
+      : this.call('setLimitsOfGroup', this.qualifiedName, groupId, limits);
   }
 
-  getGroupLimits(): Promise<GroupLimits> {
-    return this.call('getGroupLimits', this.qualifiedName);
+  async getGroupLimits(groupId?: string): Promise<GroupLimits> {
+    if (groupId === undefined) return this.call('getGroupLimits', this.qualifiedName);
+    return (await this.call('getGroup', this.qualifiedName, groupId)).limits;
+  }
+
+  pauseGroup(groupId: string, isPausing: boolean): Promise<void> {
+    return this.call('pauseGroup', this.qualifiedName, groupId, isPausing);
+  }
+
+  async isGroupPaused(groupId: string): Promise<boolean> {
+    return (await this.call('getGroup', this.qualifiedName, groupId)).isPaused;
   }
 
   /** @returns 0 if a worker holds the job or one of its descendants, otherwise 1 */

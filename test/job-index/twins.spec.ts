@@ -34,8 +34,8 @@ describe('a store with an index', () => {
         for (const store of [plain, indexed]) {
           const caller = store.call as Caller;
           const positions = await positionsOf(caller);
-          const learning: Caller = () =>
-            caller(...call).then((result) => (store === plain && calls.learn(call, result), result));
+          const learning: Caller = (...each) =>
+            caller(...each).then((result) => (store === plain && calls.learn(call, result), result));
           const outcome = await outcomeOf(learning, call);
           const from = step % 23;
           const window = await caller('listIds', QUEUES[0], ['waiting', 'completed'], from, from + 2, step % 2 === 0);

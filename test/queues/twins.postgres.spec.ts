@@ -124,7 +124,7 @@ describe('the rules on rows that are read on demand, and their twins in SQL', ()
         /** In the order of their commits. */
         const [round, outcomes] = [[] as RandomCall[], [] as unknown[]];
         const make = async (caller: Caller, call: RandomCall): Promise<void> => {
-          const learning: Caller = () => caller(...call).then((result) => (calls.learn(call, result), result));
+          const learning: Caller = (...each) => caller(...each).then((result) => (calls.learn(call, result), result));
           outcomes.push(await outcomeOf(learning, call));
           round.push(call);
         };

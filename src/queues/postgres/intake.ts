@@ -22,6 +22,7 @@ export const DEFERRABLE: ReadonlySet<OperationName> = new Set([
   'upsertScheduler',
   'setMeta',
   'setGroupLimits',
+  'setLimitsOfGroup',
 ] as const);
 
 /** The limits were checked at the insert. */

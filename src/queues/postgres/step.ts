@@ -2,6 +2,7 @@ import { activityOf, eventBatchesOf, eventsByQueue } from '../store/rules/index.
 import {
   type ChangeSet,
   GROUP_LIMITS,
+  GROUP_SETTINGS,
   type Job,
   JOB_STATES,
   JobRow,
@@ -13,8 +14,8 @@ import type { Question } from './answers.js';
 import type { Action, PartialState } from './partial-state.js';
 import { encodeJob, encodeNote, KEY_MAX_LENGTH, keyOf, noteKeyOf, TextBlob, textsOf } from './row.codec.js';
 
-/** The heads have copies of these tables. */
-const SETTINGS: ReadonlySet<string> = new Set(['meta', GROUP_LIMITS]);
+/** The heads and `job_groups` have what follows from these tables. */
+const SETTINGS: ReadonlySet<string> = new Set(['meta', GROUP_LIMITS, GROUP_SETTINGS]);
 
 /** A minute, to delete all notes of a queue. */
 const CLEAR_BYTES = 60 * 1024 * 1024;
@@ -33,7 +34,7 @@ interface RowsPlan {
   deletedNotes?: unknown[];
   /** For each state, the change of its count and the first position that is written. */
   states?: unknown[];
-  /** The groups whose jobs have changed. */
+  /** The groups whose jobs or settings have changed. */
   groups?: string[];
   hasSettings?: true;
 }
@@ -61,6 +62,7 @@ export function planRows(changes: readonly RowChange[], { text, seq }: RowEncodi
   const plan: RowsPlan = {};
   const states = new Map<Job['state'], { change: number; first?: Position }>();
   const groups = new Set<string>();
+  const configured: string[] = [];
   const count = (job: Job | undefined, change: number): void => {
     if (job === undefined) return;
     const { first = change > 0 ? job : undefined, ...before } = states.get(job.state) ?? { change: 0 };
@@ -73,6 +75,7 @@ export function planRows(changes: readonly RowChange[], { text, seq }: RowEncodi
     const row = (current ?? stored) as Row;
     if (!(row instanceof JobRow)) {
       if (SETTINGS.has(row.table)) plan.hasSettings = true;
+      if (row.table === GROUP_SETTINGS) configured.push(row.key);
       if (current === undefined) (plan.deletedNotes ??= []).push(noteKeyOf(row));
       else (plan.notes ??= []).push(encodeNote(row, seq(row.seq), row.text === undefined ? null : text(row.text)));
       continue;
@@ -93,6 +96,8 @@ export function planRows(changes: readonly RowChange[], { text, seq }: RowEncodi
       encodeJob(row, seq(row.seq), texts),
     );
   }
+  // They come last, because the order of this list gives new groups their turns.
+  for (const id of configured) groups.add(id);
   if (groups.size > 0) plan.groups = [...groups].map(keyOf);
   if (states.size > 0)
     plan.states = [...states].map(([state, { change, first }]) => [

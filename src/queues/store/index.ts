@@ -50,6 +50,7 @@ export {
   type FedMessage,
   type Finish,
   type FoundJob,
+  type GroupView,
   type ImportedChild,
   type ImportedJob,
   type ImportedScheduler,

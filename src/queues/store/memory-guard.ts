@@ -48,8 +48,10 @@ export class MemoryGuard {
     const before = state.heapBytes;
     if (name === 'addLog' && isWorker && this.#exceeds(before, 'dropLogLines'))
       return queue.table(LOG, args[0] as string).rows.size;
+    // The settings of a group stay in memory, and their number has no other limit.
+    const isGrowing = OPERATIONS[name][1] === 'add' || name === 'setLimitsOfGroup' || name === 'pauseGroup';
     // BullMQ creates a queue with `setMeta`.
-    const isAdding = name === 'setMeta' ? queue.isEmpty : OPERATIONS[name][1] === 'add' && !isWorker;
+    const isAdding = name === 'setMeta' ? queue.isEmpty : isGrowing && !isWorker;
     const result = operation(tx, queue, ...args);
     if (!isAdding || state.heapBytes <= before || !this.#exceeds(state.heapBytes, 'refuseAdds')) return result;
     throw new MmmqError(

@@ -69,6 +69,9 @@ export const OPERATIONS = {
   getRateLimitMs: [rules.getRateLimitMs, READ],
   setGroupLimits: [rules.setGroupLimits, 'work'],
   getGroupLimits: [rules.getGroupLimits, READ],
+  setLimitsOfGroup: [rules.setLimitsOfGroup, 'work'],
+  pauseGroup: [rules.pauseGroup, 'remove'],
+  getGroup: [rules.getGroup, READ],
 
   publishEvent: [rules.publishEvent, 'add'],
   trimEvents: [rules.trimEvents, 'remove'],
@@ -94,6 +97,8 @@ export const OPERATIONS = {
   inspectJob: [rules.inspectJob, READ],
   inspectLogs: [rules.inspectLogs, READ],
   inspectChildren: [rules.inspectChildren, READ],
+  listGroups: [rules.listGroups, READ],
+  countPausedGroups: [rules.countPausedGroups, READ],
   actOnJobs: [rules.actOnJobs, 'work'],
   removeJobs: [rules.removeJobs, 'remove'],
 } as const satisfies Record<

@@ -58,6 +58,11 @@ export class RandomCalls {
   #range = () => [this.dice.pick([0, 0, 1, -3]), this.dice.pick([-1, -1, 0, 2, -2]), this.#flag()];
   #key = () => this.dice.pick(['k', ODD[0], ODD[4]]);
   #group = () => (this.hasGroups ? this.dice.pick([undefined, 'g', 'h', ODD[1]]) : undefined);
+  #groupId = () => this.dice.pick(['g', 'h', ODD[1]]);
+  #limits = () => ({
+    concurrency: this.dice.pick([undefined, 1, 2]),
+    rate: this.#maybe(2, () => ({ max: this.dice.pick([1, 2]), duration: this.dice.pick([30, 80, 2_000]) })),
+  });
   #keep = () => this.dice.pick([{}, {}, { count: 0 }, { count: 2 }, { age: 1 }, { age: 1, count: 3, limit: 2 }]);
   #failure = () => ({ failedReason: this.#text(), stacktrace: this.#maybe(2, () => `[${this.#json()}]`) });
   #iteration = () => ({ options: {}, priority: this.dice.pick([0, 0, 2]), isLifo: false, group: this.#group() });
@@ -215,13 +220,13 @@ export class RandomCalls {
     setRateLimit: [1, () => [40]],
     removeRateLimit: [1, () => []],
     getRateLimitMs: [1, () => [this.#maybe(2, () => 1)]],
-    setGroupLimits: [
-      3,
-      () => [
-        { concurrency: this.dice.pick([undefined, 1, 2]), rate: this.#maybe(2, () => ({ max: 2, duration: 80 })) },
-      ],
-    ],
+    setGroupLimits: [3, () => [this.#limits()]],
     getGroupLimits: [1, () => []],
+    setLimitsOfGroup: [5, () => [this.#groupId(), this.#limits()]],
+    pauseGroup: [5, () => [this.#groupId(), this.dice.oneIn(3)]],
+    getGroup: [1, () => [this.#groupId()]],
+    listGroups: [1, () => [this.dice.below(2), 3]],
+    countPausedGroups: [1, () => []],
     publishEvent: [1, () => [['event', this.#text()], 10_000]],
     trimEvents: [1, () => [10_000]],
     lastEventId: [1, () => []],
@@ -251,9 +256,19 @@ export class RandomCalls {
   };
 }
 
+/** A step of a search ends after some bytes of stored texts, and each store keeps other texts in its rows. */
+async function toEnd(caller: Caller, call: RandomCall) {
+  const [name] = call;
+  const result = await caller(...call);
+  if (name !== 'searchJobs' && name !== 'selectJobs') return result;
+  const steps = [result];
+  while (steps.at(-1)['next']) steps.push(await caller(...call, steps.at(-1)['next']));
+  return { items: steps.flatMap((step) => step['items']) };
+}
+
 /** The result without the numbers of positions and events, which each store counts in its own way. */
 export async function outcomeOf(caller: Caller, call: RandomCall) {
-  const result = await caller(...call).catch(({ message }) => ({ rejected: message }));
+  const result = await toEnd(caller, call).catch(({ message }) => ({ rejected: message }));
   const [name] = call;
   const isNumbered = name === 'lastEventId' || name === 'publishEvent';
   const plain = (key: string, value) => {

@@ -30,37 +30,44 @@ RETURNS void LANGUAGE plpgsql AS $f$
 DECLARE
   g job_groups;
   v_has_resumed boolean := EXISTS (SELECT FROM job_rows WHERE group_list = job_group_list(h.id, p_key, 'resumed'));
+  v_own jsonb := (SELECT value FROM job_notes
+    WHERE queue_id = h.id AND owner = '' AND name = 'group-settings' AND key = p_key);
+  v_concurrency bigint := coalesce((v_own ->> 'concurrency')::bigint, h.group_concurrency);
+  v_rate_max bigint := coalesce((v_own #>> '{rate,max}')::bigint, h.group_rate_max);
+  v_rate_ms bigint := coalesce((v_own #>> '{rate,duration}')::bigint, h.group_rate_ms, 0);
 BEGIN
   SELECT * INTO g FROM job_groups WHERE queue_id = h.id AND key = p_key;
-  IF p_started_at IS NOT NULL AND h.group_rate_max IS NOT NULL THEN
+  IF p_started_at IS NOT NULL AND v_rate_max IS NOT NULL THEN
     IF g.window_end > p_started_at THEN
       g.window_starts := g.window_starts + 1;
     ELSE
-      g.window_end := p_started_at + h.group_rate_ms;
+      g.window_end := p_started_at + v_rate_ms;
       g.window_starts := 1;
     END IF;
   END IF;
   g.window_starts := coalesce(g.window_starts, 0);
+  g.window_from := g.window_end - v_rate_ms;
   IF v_has_resumed OR EXISTS (SELECT FROM job_rows WHERE group_list = job_group_list(h.id, p_key, 'fresh')) THEN
     IF g.turn IS NULL OR p_started_at IS NOT NULL THEN g.turn := p_turn; END IF;
   ELSE
     g.turn := NULL;
   END IF;
-  g.is_open := g.turn IS NOT NULL AND (g.window_starts >= h.group_rate_max) IS NOT TRUE;
-  IF g.is_open AND h.group_concurrency IS NOT NULL THEN
-    g.is_open := h.group_concurrency > (SELECT count(*) FROM job_rows
+  g.is_open := g.turn IS NOT NULL AND v_own -> 'isPaused' IS NULL AND (g.window_starts >= v_rate_max) IS NOT TRUE;
+  IF g.is_open AND v_concurrency IS NOT NULL THEN
+    g.is_open := v_concurrency > (SELECT count(*) FROM job_rows
         WHERE group_list = job_group_list(h.id, p_key, 'active'))
-      AND (h.group_concurrency > 1 OR v_has_resumed
+      AND (v_concurrency > 1 OR v_has_resumed
         OR NOT EXISTS (SELECT FROM job_rows WHERE group_list = job_group_list(h.id, p_key, 'backoff')));
   END IF;
   IF g.turn IS NULL AND g.window_end IS NULL THEN
     IF g.key IS NOT NULL THEN DELETE FROM job_groups WHERE queue_id = h.id AND key = p_key; END IF;
   ELSIF g.key IS NULL THEN
-    INSERT INTO job_groups VALUES (h.id, g.turn, g.window_end, g.window_starts, g.is_open, p_key);
+    INSERT INTO job_groups VALUES (h.id, g.turn, g.window_end, g.window_from, g.window_starts, g.is_open, p_key);
   ELSE
-    UPDATE job_groups SET turn = g.turn, window_end = g.window_end, window_starts = g.window_starts, is_open = g.is_open
-    WHERE queue_id = h.id AND key = p_key AND (turn, window_end, window_starts, is_open)
-      IS DISTINCT FROM (g.turn, g.window_end, g.window_starts, g.is_open);
+    UPDATE job_groups SET (turn, window_end, window_from, window_starts, is_open)
+      = (g.turn, g.window_end, g.window_from, g.window_starts, g.is_open)
+    WHERE queue_id = h.id AND key = p_key AND (turn, window_end, window_from, window_starts, is_open)
+      IS DISTINCT FROM (g.turn, g.window_end, g.window_from, g.window_starts, g.is_open);
   END IF;
 END $f$;
 
@@ -69,7 +76,7 @@ CREATE FUNCTION job_read_settings(INOUT h job_queues) LANGUAGE plpgsql AS $f$
 DECLARE
   v_meta jsonb;
   v_limits jsonb := (SELECT value FROM job_notes WHERE list = job_note_list(h.id, '', 'group-limits'));
-  v_before jsonb := jsonb_build_array(h.group_concurrency, h.group_rate_max);
+  v_before jsonb := jsonb_build_array(h.group_concurrency, h.group_rate_max, h.group_rate_ms);
   v_key text;
 BEGIN
   SELECT jsonb_object_agg(key, substring(value FROM '^" *(-?[0-9]{1,30}([.][0-9]{1,30})?) *"$')) INTO v_meta
@@ -82,7 +89,7 @@ BEGIN
   h.group_concurrency := v_limits ->> 'concurrency';
   h.group_rate_max := v_limits #>> '{rate,max}';
   h.group_rate_ms := v_limits #>> '{rate,duration}';
-  IF v_before <> jsonb_build_array(h.group_concurrency, h.group_rate_max) THEN
+  IF v_before <> jsonb_build_array(h.group_concurrency, h.group_rate_max, h.group_rate_ms) THEN
     FOR v_key IN SELECT key FROM job_groups WHERE queue_id = h.id LOOP
       PERFORM job_refresh_group(h, v_key, h.seq);
     END LOOP;
@@ -92,20 +99,21 @@ END $f$;
 -- endWindows. Returns whether it has changed a row.
 CREATE FUNCTION job_end_windows(h job_queues, p_now float8) RETURNS boolean LANGUAGE plpgsql AS $f$
 DECLARE
-  v_latest float8 := p_now + coalesce(h.group_rate_ms, 0);
   v_has_changed boolean := false;
   v_key text;
 BEGIN
-  FOR v_key IN SELECT key FROM job_groups WHERE window_list = h.id AND window_end > v_latest
-    ORDER BY window_end DESC LIMIT 100
+  FOR v_key IN SELECT key FROM job_groups WHERE -window_list = -h.id AND window_from > p_now
+    ORDER BY window_from DESC LIMIT 100
   LOOP
-    UPDATE job_groups SET window_end = v_latest WHERE queue_id = h.id AND key = v_key;
+    UPDATE job_groups SET window_end = p_now + (window_end - window_from), window_from = p_now
+    WHERE queue_id = h.id AND key = v_key;
     v_has_changed := true;
   END LOOP;
   FOR v_key IN SELECT key FROM job_groups WHERE window_list = h.id AND window_end <= p_now
     ORDER BY window_end LIMIT 100
   LOOP
-    UPDATE job_groups SET window_end = NULL, window_starts = 0 WHERE queue_id = h.id AND key = v_key;
+    UPDATE job_groups SET window_end = NULL, window_from = NULL, window_starts = 0
+    WHERE queue_id = h.id AND key = v_key;
     PERFORM job_refresh_group(h, v_key, h.seq);
     v_has_changed := true;
   END LOOP;

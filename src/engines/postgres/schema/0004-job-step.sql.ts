@@ -137,6 +137,7 @@ BEGIN
       h.seq := h.seq + 1;
       PERFORM job_refresh_group(h, v_list ->> i, h.seq);
     END LOOP;
+    IF p ? 'hasSettings' AND h.first_window_end IS NOT NULL THEN PERFORM job_end_windows(h, p_now); END IF;
     IF p ? 'activity' THEN h := job_count_activity(h, p -> 'activity', p_now); END IF;
     -- Older events make room first, so a reader that keeps up misses none. They go in chunks of a tenth.
     IF h.event_count > 1.1 * coalesce(h.max_events, 10000) OR h.event_bytes > 64 * 1024 * 1024 THEN

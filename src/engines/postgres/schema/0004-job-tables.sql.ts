@@ -154,11 +154,13 @@ CREATE TABLE job_notes (
 ) WITH (vacuum_truncate = false, autovacuum_vacuum_scale_factor = 0.05);
 CREATE INDEX job_notes_in_order ON job_notes (list, score, seq);
 
--- A group with waiting jobs has a turn. It is open if its limits allow one of them to start.
+-- A group with waiting jobs has a turn. It is open if its limits and its pause allow one of them to start.
 CREATE TABLE job_groups (
   queue_id bigint NOT NULL,
   turn bigint,
   window_end float8,
+  -- The window's end, less the group's present duration.
+  window_from float8,
   window_starts bigint NOT NULL,
   is_open boolean NOT NULL,
   key text COLLATE "C" NOT NULL,
@@ -168,6 +170,7 @@ CREATE TABLE job_groups (
 ) WITH (vacuum_truncate = false, autovacuum_vacuum_scale_factor = 0.05);
 CREATE INDEX job_groups_in_turn ON job_groups (turn_list, turn) WHERE turn_list IS NOT NULL;
 CREATE INDEX job_groups_by_window ON job_groups (window_list, window_end) WHERE window_list IS NOT NULL;
+CREATE INDEX job_groups_by_window_from ON job_groups ((-window_list), window_from) WHERE window_from IS NOT NULL;
 
 -- The last step of each node and queue, and the calls of a broker's clients. A client repeats none below its floor.
 CREATE TABLE job_receipts (

@@ -19,7 +19,7 @@ import { type Database, openIndexFile, type Statement } from './index-file.js';
 import { fieldsOf, rowFrom } from './record.codec.js';
 
 /** An index of another version is rebuilt. Raise it with any change to the tables, the values or the resident rows. */
-const VERSION = 1;
+const VERSION = 2;
 const SQLITE_FULL = 13;
 const PAGE_BYTES = 4_096;
 /** The list and the set of the entries that hold a {@link ListSize}. No queue's set is empty. */

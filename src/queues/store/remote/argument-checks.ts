@@ -220,6 +220,9 @@ export const ARGUMENT_CHECKS: { readonly [Name in OperationName]?: ChecksOf<Argu
   // The rule checks every field.
   setGroupLimits: [anything as Check<GroupLimits>],
   getGroupLimits: [],
+  setLimitsOfGroup: [newId, anything as Check<GroupLimits>],
+  pauseGroup: [newId, flag],
+  getGroup: [newId],
 
   publishEvent: [listOf(text), number],
   trimEvents: [number],

@@ -43,7 +43,16 @@ export {
   waitForChildren,
 } from './finishing.js';
 export { type ChildPage, type ChildState, keyOf as childKeyOf, listChildren, removeChildDependency } from './flows.js';
-export { getGroupLimits, setGroupLimits } from './groups.js';
+export {
+  countPausedGroups,
+  getGroup,
+  getGroupLimits,
+  type GroupView,
+  listGroups,
+  pauseGroup,
+  setGroupLimits,
+  setLimitsOfGroup,
+} from './group-settings.js';
 export { inspectChildren, inspectJob, inspectLogs } from './inspecting.js';
 export {
   beginImport,

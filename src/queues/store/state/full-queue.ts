@@ -1,4 +1,4 @@
-import { GroupIndex } from './group-index.js';
+import { GROUP_WINDOWS, GroupIndex } from './group-index.js';
 import { type RowIndex, textOfSetId } from './row-index.port.js';
 import { JobSet, Table } from './row-set.js';
 import { type Job, JobRow, type Json, type MetadataRow, QUEUE_OWNER, type Row } from './rows.js';
@@ -109,6 +109,7 @@ export class FullQueue implements QueueState {
     this.groups = new GroupIndex(
       (table, key) => this.note(table, key),
       ready,
+      this.table(GROUP_WINDOWS).rows.slice(),
       () => jobs.firstEvictedReady,
     );
   }

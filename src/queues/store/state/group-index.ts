@@ -1,8 +1,10 @@
-import type { Job, MetadataRow } from './rows.js';
+import type { Job, MetadataRow, Position } from './rows.js';
 import { earlier, SortedRows } from './sorted-rows.js';
 
 /** One note, whose key is empty and whose value is the {@link GroupLimits}. */
 export const GROUP_LIMITS = 'group-limits';
+/** A note per group with {@link GroupSettings}. The score is 0 if the group is paused, and otherwise 1. */
+export const GROUP_SETTINGS = 'group-settings';
 /** A note per group with waiting jobs. The group whose note has the lowest `seq` is next. */
 export const TURNS = 'turns';
 /** A note per group with an open window of its rate. The score is the window's end, and the value counts its starts. */
@@ -18,14 +20,28 @@ export type GroupLimits = {
   readonly rate?: { readonly max: number; readonly duration: number } | undefined;
 };
 
+/** What is set for one group. Each of its limits replaces that of the queue. */
+export type GroupSettings = GroupLimits & { readonly isPaused?: true | undefined };
+
+/** An open window. The score is its start, as follows from its end and its group's present duration. */
+type WindowStart = Position & { readonly key: string };
+
 type NoteOf = (table: string, key: string) => MetadataRow | undefined;
+
+export function effectiveSettings(own: GroupSettings, ofQueue: GroupLimits): GroupSettings {
+  return {
+    concurrency: own.concurrency ?? ofQueue.concurrency,
+    rate: own.rate ?? ofQueue.rate,
+    isPaused: own.isPaused,
+  };
+}
 
 /** The unfinished jobs of one group. */
 export class JobGroup {
   readonly score = 0;
   /** Its position among the open groups. */
   seq = 0;
-  /** Whether it has a waiting job that its limits allow to start. */
+  /** Whether it has a waiting job that its limits and its pause allow to start. */
   isOpen = false;
   /** The waiting jobs that have not run yet. */
   readonly fresh = new SortedRows<Job>();
@@ -63,19 +79,31 @@ export class GroupIndex {
   readonly byId = new Map<string, JobGroup>();
   /** In the order of their turns. */
   readonly open = new SortedRows<JobGroup>();
-  limits: GroupLimits;
+  /** Durations differ between groups, so only this order shows which windows end too late. */
+  readonly windowStarts = new SortedRows<WindowStart>();
   /** The waiting jobs that have a group. */
   waitingCount = 0;
+  readonly #startsByGroup = new Map<string, WindowStart>();
+  #lastStartSeq = 0;
+  #limits: GroupLimits;
 
   /** @param ungrouped the jobs in memory that are waiting already */
   constructor(
     private readonly noteOf: NoteOf,
     ungrouped: readonly Job[],
+    windows: readonly MetadataRow[],
     private readonly firstEvicted: () => Job | undefined,
   ) {
-    this.limits = this.#storedLimits();
+    this.#limits = this.#storedLimits();
+    for (const { key } of windows) this.#refreshStart(key);
     for (const job of ungrouped) this.replaceJob(undefined, job);
     this.onEvictedChange();
+  }
+
+  /** The limits that apply to a group, and its pause. */
+  settingsOf(id: string): GroupSettings {
+    const own = this.noteOf(GROUP_SETTINGS, id)?.value as GroupSettings | undefined;
+    return own === undefined ? this.#limits : effectiveSettings(own, this.#limits);
   }
 
   onEvictedChange(): void {
@@ -92,14 +120,28 @@ export class GroupIndex {
   /** @param note undefined if it was deleted */
   replaceNote(table: string, key: string, note: MetadataRow | undefined): void {
     if (table === GROUP_LIMITS) {
-      this.limits = this.#storedLimits();
+      this.#limits = this.#storedLimits();
       for (const group of this.byId.values()) this.#refresh(group);
+      for (const id of this.#startsByGroup.keys()) this.#refreshStart(id);
     }
-    const group = table === TURNS || table === GROUP_WINDOWS ? this.byId.get(key) : undefined;
+    if (table === GROUP_WINDOWS || table === GROUP_SETTINGS) this.#refreshStart(key);
+    else if (table !== TURNS) return;
+    const group = this.byId.get(key);
     if (group === undefined) return;
     if (table === TURNS) group.turn = note?.seq;
-    else group.startCount = Number(note?.value ?? 0);
+    else if (table === GROUP_WINDOWS) group.startCount = Number(note?.value ?? 0);
     this.#refresh(group);
+  }
+
+  #refreshStart(id: string): void {
+    const [previous, window] = [this.#startsByGroup.get(id), this.noteOf(GROUP_WINDOWS, id)];
+    const score = window && window.score - (this.settingsOf(id).rate?.duration ?? 0);
+    if (score === previous?.score) return;
+    if (previous !== undefined) this.windowStarts.remove(previous);
+    if (score === undefined) return void this.#startsByGroup.delete(id);
+    const start = { key: id, score, seq: (this.#lastStartSeq += 1) };
+    this.#startsByGroup.set(id, start);
+    this.windowStarts.add(start);
   }
 
   #storedLimits(): GroupLimits {
@@ -146,8 +188,9 @@ export class GroupIndex {
     if (next === undefined && group.activeCount + group.backingOffCount === 0) this.byId.delete(group.id);
   }
 
-  #isWithinLimits({ activeCount, backingOffCount, resumed, startCount }: JobGroup): boolean {
-    const { concurrency = Infinity, rate } = this.limits;
+  #isWithinLimits({ id, activeCount, backingOffCount, resumed, startCount }: JobGroup): boolean {
+    const { concurrency = Infinity, rate, isPaused } = this.settingsOf(id);
+    if (isPaused === true) return false;
     if (concurrency === 1 && backingOffCount > 0 && resumed?.first === undefined) return false;
     return activeCount < concurrency && startCount < (rate?.max ?? Infinity);
   }

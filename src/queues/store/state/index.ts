@@ -7,10 +7,13 @@ export {
   NoRoomError,
 } from './allowance.js';
 export {
+  effectiveSettings,
   GROUP_LIMITS,
+  GROUP_SETTINGS,
   GROUP_WINDOWS,
   type GroupIndex,
   type GroupLimits,
+  type GroupSettings,
   type JobGroup,
   TURNS,
   UNGROUPED,

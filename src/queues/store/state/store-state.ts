@@ -1,5 +1,5 @@
 import { FullQueue } from './full-queue.js';
-import { GROUP_LIMITS, GROUP_WINDOWS, TURNS } from './group-index.js';
+import { GROUP_LIMITS, GROUP_SETTINGS, GROUP_WINDOWS, TURNS } from './group-index.js';
 import { GROUP_HEAP_BYTES, heapBytesOf, QUEUE_HEAP_BYTES, TABLE_HEAP_BYTES, UNSAVED_HEAP_BYTES } from './heap.js';
 import {
   type IndexChange,
@@ -17,7 +17,16 @@ import type { RuleState } from './rule-state.js';
 export const STORE_QUEUE = '';
 
 /** The small tables that most calls read, and those from which the groups' order follows. */
-const RESIDENT_TABLES = new Set(['meta', 'counters', 'activity', 'limiter', GROUP_LIMITS, GROUP_WINDOWS, TURNS]);
+const RESIDENT_TABLES = new Set([
+  'meta',
+  'counters',
+  'activity',
+  'limiter',
+  GROUP_LIMITS,
+  GROUP_SETTINGS,
+  GROUP_WINDOWS,
+  TURNS,
+]);
 
 /** Whether a row stays in memory. The locks, the suspects and the groups' order refer to such jobs as objects. */
 function isResident(queue: string, row: Row): boolean {
