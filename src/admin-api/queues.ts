@@ -12,6 +12,10 @@ import type { Page, PageQuery } from './page.js';
  * GET  queues/job         QueueJobQuery       QueueJobDetail
  * GET  queues/logs        QueueLogsQuery      Page<string>
  * GET  queues/children    QueueChildrenQuery  Page<QueueJobChild>
+ * GET  queues/groups      QueuePageQuery      Page<QueueGroupView>
+ * GET  queues/group       QueueGroupQuery     QueueGroupView
+ * POST queues/group/pause, queues/group/resume   QueueGroupRequest   QueueGroupView
+ * POST queues/group/limits   QueueGroupLimitsRequest   QueueGroupView
  * POST queues/pause       QueuePauseRequest   QueueView
  * POST queues/resume      QueuePauseRequest   QueueView
  * POST queues/retry, queues/promote, queues/cancel, queues/remove   QueueActionRequest   QueueActionResult
@@ -108,6 +112,45 @@ export interface QueueDetail extends QueueView {
   /** The limit for all workers together. */
   readonly concurrency?: number | undefined;
   readonly rateLimit?: { readonly max: number; readonly durationMs: number } | undefined;
+  /** The limits of each job group, unless it has its own. Absent if none. */
+  readonly groupLimits?: QueueGroupLimits | undefined;
+  /** The number of paused job groups. Absent if none. */
+  readonly pausedGroups?: number | undefined;
+}
+
+export interface QueueGroupLimits {
+  /** The most jobs of the group that are active at a time, in all workers. */
+  readonly concurrency?: number | undefined;
+  /** At most `max` jobs of the group start in a window of `durationMs`. */
+  readonly rateLimit?: { readonly max: number; readonly durationMs: number } | undefined;
+}
+
+/**
+ * The settings of a job group. A group needs no setup, so every id has a view. The list has only the groups with a
+ * pause or limits of their own: the paused ones first, then by the time of their last change.
+ */
+export interface QueueGroupView {
+  readonly id: string;
+  /** A paused group accepts jobs, and its active jobs go on. */
+  readonly isPaused: boolean;
+  /** Those that were set for this group. */
+  readonly limits: QueueGroupLimits;
+  /** With the queue's `groupLimits` for the other fields. */
+  readonly effectiveLimits: QueueGroupLimits;
+}
+
+export interface QueueGroupQuery extends QueueQuery {
+  readonly group: string;
+}
+
+export interface QueueGroupRequest {
+  readonly queue: string;
+  readonly group: string;
+}
+
+export interface QueueGroupLimitsRequest extends QueueGroupRequest {
+  /** Replaces both limits of the group, and leaves its pause. `{}` restores the queue's. */
+  readonly limits: QueueGroupLimits;
 }
 
 export interface QueueSchedulerView {

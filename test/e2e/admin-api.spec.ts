@@ -213,6 +213,12 @@ describe('the admin API', () => {
         expect(await ok('GET /queues/job?queue=q&id=c')).toMatchObject({ parent: { queue: 'q', id: 'p' } });
         expect(await ok('GET /queues/errors?queue=q')).toEqual({ failed: 0, grouped: 0, groups: 0, items: [] });
         for (const verb of ['pause', 'resume']) await ok(`POST /queues/${verb}`, { queue: 'q' });
+        const limits = { concurrency: 2, rateLimit: { max: 1, durationMs: 5 } };
+        await ok('POST /queues/group/limits', { queue: 'q', group: 'g', limits });
+        for (const verb of ['resume', 'pause']) await ok(`POST /queues/group/${verb}`, { queue: 'q', group: 'g' });
+        const group = { id: 'g', isPaused: true, limits, effectiveLimits: limits };
+        expect(await ok('GET /queues/group?queue=q&group=g')).toEqual(group);
+        expect(await ok('GET /queues/groups?queue=q')).toEqual({ items: [group], next: null });
         for (const [verb, changed] of Object.entries({ retry: 0, cancel: 0, promote: 1, remove: 1 }))
           expect(await ok(`POST /queues/${verb}`, { queue: 'q', ids: ['c'] })).toMatchObject({ changed });
         expect([...called].sort()).toEqual(routesWhere(true));

@@ -8,7 +8,13 @@ import { FlowProducer, type Processor, Queue, Worker } from 'bullmq';
 import request from 'supertest';
 import { parse } from 'yaml';
 import { MAX_LABELLED_QUEUES } from '../../src/broker/operations/metrics/queue-metrics.js';
-import { allowRemoteCancel, mmmqConnection } from '../../src/bullmq/index.js';
+import {
+  allowRemoteCancel,
+  getGroupLimits,
+  isGroupPaused,
+  mmmqConnection,
+  setGroupLimits,
+} from '../../src/bullmq/index.js';
 import { OperationsModule } from '../../src/index.js';
 import { LocalModule } from '../../src/local/index.js';
 import { ScriptedCommand } from '../support/scripted-shell.js';
@@ -253,6 +259,55 @@ describe('an action', () => {
       expect((await post('remove', { queue: 'mail', ...body }).expect(400)).body.field).toBe(field);
     expect(await run('queues remove mail --all --yes')).toMatchObject({ code: 2 });
     expect(await queue.count()).toBe(1);
+  });
+});
+
+describe('a job group', () => {
+  it('is paused, limited and resumed, and the audit log says so', async () => {
+    const queue = queueOn(dir);
+    await setGroupLimits(queue, { concurrency: 2 });
+    await ok('queues pause-group mail acme');
+    expect(await ok('queues limit-group mail acme --rate 100/1m')).toMatch(
+      /State +paused\nConcurrency +2 \(of the queue\)\nRate limit +100 jobs in 1m/,
+    );
+    expect(await getGroupLimits(queue, 'acme')).toEqual({ rate: { max: 100, duration: 60_000 } });
+    expect(await ok('queues show mail')).toMatch(/Group concurrency +2\nPaused groups +1;/);
+    await ok('queues limit-group mail acme --reset');
+    expect([await getGroupLimits(queue, 'acme'), await isGroupPaused(queue, 'acme')]).toEqual([{}, true]);
+    await ok('queues resume-group mail acme');
+    const view = { id: 'acme', isPaused: false, limits: {}, effectiveLimits: { concurrency: 2 } };
+    expect([await json('queues group mail acme'), await idsOf('queues groups mail')]).toEqual([view, []]);
+    expect((await json('audit')).items.toReversed()).toMatchObject(
+      ['pause', 'limits', 'limits', 'resume'].map((verb) => ({ act: `queue.group.${verb}`, target: 'mail' })),
+    );
+  });
+
+  it('is listed in pages, the paused ones first', async () => {
+    const queue = queueOn(dir);
+    for (const id of ['a', 'b', 'c', 'd\u001B']) await setGroupLimits(queue, { concurrency: 1 }, id);
+    await ok('queues pause-group mail c');
+    const first = await json('queues groups mail --limit 2');
+    const second = await json(`queues groups mail --limit 2 --cursor ${first.next}`);
+    expect([...first.items, ...second.items].map(({ id }) => id)).toEqual(['c', 'a', 'b', 'd\u001B']);
+    expect(second.next).toBeNull();
+    expect(await ok('queues groups mail')).toMatch(/^c +paused +1 +none$/m);
+  });
+
+  it('keeps its limits after a bad request, and creates no queue', async () => {
+    const queue = queueOn(dir);
+    await setGroupLimits(queue, { concurrency: 3 }, 'a');
+    for (const [body, field] of [
+      [{ limits: {} }, 'group'],
+      [{ group: '', limits: {} }, 'group'],
+      [{ group: 'a' }, 'limits'],
+      [{ group: 'a', limits: { concurrency: 0 } }, 'limits.concurrency'],
+      [{ group: 'a', limits: { rateLimit: { max: 1 } } }, 'limits.rateLimit.durationMs'],
+    ] as const)
+      expect((await post('group/limits', { queue: 'mail', ...body }).expect(400)).body.field).toBe(field);
+    for (const flags of ['', ' --reset --concurrency 1', ' --rate 5', ' --rate 0/1s', ' --rate 5/0s'])
+      expect(await run(`queues limit-group mail a${flags}`)).toMatchObject({ code: 2 });
+    expect(await getGroupLimits(queue, 'a')).toEqual({ concurrency: 3 });
+    await post('group/pause', { queue: 'mial', group: 'a' }).expect(404);
   });
 });
 

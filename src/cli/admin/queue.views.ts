@@ -3,6 +3,8 @@ import {
   type QueueDetail,
   type QueueErrorGroup,
   type QueueErrors,
+  type QueueGroupLimits,
+  type QueueGroupView,
   type QueueJobAttempt,
   type QueueJobChild,
   type QueueJobDetail,
@@ -55,6 +57,33 @@ export const SCHEDULER_COLUMNS: readonly Column<QueueSchedulerView>[] = [
   { title: 'ITERATIONS', kind: 'number', of: ({ iterations }) => amount(iterations) },
 ];
 
+function rateOf({ rateLimit }: QueueGroupLimits): string | undefined {
+  return rateLimit && `${counted(rateLimit.max, 'job')} in ${age(rateLimit.durationMs)}`;
+}
+
+/** A limit that applies to the group, and whether it is the queue's. */
+function limitOf(group: QueueGroupView, read: (limits: QueueGroupLimits) => string | number | undefined): string {
+  const [own, effective] = [read(group.limits), read(group.effectiveLimits)];
+  if (effective === undefined) return 'none';
+  return own === undefined ? `${effective} (of the queue)` : String(own);
+}
+
+export const GROUP_COLUMNS: readonly Column<QueueGroupView>[] = [
+  { title: 'GROUP', kind: 'text', of: ({ id }) => id },
+  { title: 'STATE', of: ({ isPaused }) => (isPaused ? 'paused' : 'running') },
+  { title: 'CONCURRENCY', of: (group) => limitOf(group, ({ concurrency }) => concurrency) },
+  { title: 'RATE LIMIT', of: (group) => limitOf(group, rateOf) },
+];
+
+export function groupLines(group: QueueGroupView): string[] {
+  return fieldLines([
+    ['Group', group.id],
+    ['State', group.isPaused ? 'paused' : 'running'],
+    ['Concurrency', limitOf(group, ({ concurrency }) => concurrency)],
+    ['Rate limit', limitOf(group, rateOf)],
+  ]);
+}
+
 export const CHILD_COLUMNS: readonly Column<QueueJobChild>[] = [
   { title: 'QUEUE', of: ({ queue }) => queue },
   { title: 'ID', of: ({ id }) => id },
@@ -99,7 +128,7 @@ function listed(counts: object): string {
 }
 
 export async function queueLines(queue: QueueDetail, output: Output): Promise<string[]> {
-  const { counts, rateLimit } = queue;
+  const { counts, groupLimits = {}, pausedGroups } = queue;
   return [
     ...fieldLines([
       ['Queue', queue.name],
@@ -109,7 +138,10 @@ export async function queueLines(queue: QueueDetail, output: Output): Promise<st
       ['Last minute', listed(queue.perMinute)],
       ['In total', listed(queue.totals)],
       ['Concurrency', queue.concurrency],
-      ['Rate limit', rateLimit && `${counted(rateLimit.max, 'job')} in ${age(rateLimit.durationMs)}`],
+      ['Rate limit', rateOf(queue)],
+      ['Group concurrency', groupLimits.concurrency],
+      ['Group rate limit', rateOf(groupLimits)],
+      ['Paused groups', pausedGroups && `${amount(pausedGroups)}; see "mmmq queues groups"`],
       ['Schedulers', amount(queue.schedulers)],
       ['Workers', amount(queue.workers)],
     ]),

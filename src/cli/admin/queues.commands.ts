@@ -27,6 +27,7 @@ import {
   queueLines,
   SCHEDULER_COLUMNS,
 } from './queue.views.js';
+import { addQueueGroupCommands } from './queue-groups.commands.js';
 
 interface ActionOptions extends QueueJobFilter {
   readonly all?: true;
@@ -104,6 +105,7 @@ export function addQueueCommands(program: Command, commands: Commands): void {
         .option(...YES),
       (context: Context<ActionOptions>, queue: string, ids: string[]) => act(context, action, queue, ids),
     );
+  addQueueGroupCommands(queues, commands);
 }
 
 async function list(context: Context<PageOptions & { search?: string }>): Promise<void> {

@@ -4,6 +4,9 @@ import {
   QUEUE_JOB_STATES,
   type QueueAction,
   type QueueActionRequest,
+  type QueueGroupLimits,
+  type QueueGroupLimitsRequest,
+  type QueueGroupQuery,
   type QueueJobFilter,
   type QueueJobQuery,
   type QueueJobsQuery,
@@ -37,6 +40,16 @@ const PAGE_QUERY = object<QueuePageQuery>({ queue: name, ...page });
 const JOBS_QUERY = object<QueueJobsQuery>({ queue: name, id: optional(name), ...filter, ...page });
 const JOB_QUERY = object<QueueJobQuery>({ queue: name, id: name });
 const JOB_PAGE_QUERY = object<QueueLogsQuery>({ queue: name, id: name, ...page });
+const GROUP = object<QueueGroupQuery>({ queue: name, group: name });
+const positive = integer(1, Number.MAX_SAFE_INTEGER);
+const GROUP_LIMITS = object<QueueGroupLimitsRequest>({
+  queue: name,
+  group: name,
+  limits: object<QueueGroupLimits>({
+    concurrency: optional(positive),
+    rateLimit: optional(object<{ max: number; durationMs: number }>({ max: positive, durationMs: positive })),
+  }),
+});
 const ACTION = object<QueueActionRequest>({
   queue: name,
   ids: optional(list(name, MAX_IDS)),
@@ -100,6 +113,37 @@ export class QueuesController extends AdminController {
     );
   }
 
+  @Get('groups')
+  groups(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', (exchange) => this.services.queues.groups(exchange.query(PAGE_QUERY)));
+  }
+
+  @Get('group')
+  group(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', (exchange) => this.services.queues.group(exchange.query(GROUP)));
+  }
+
+  @Post('group/pause')
+  pauseGroup(@Res() response: PlatformResponse): Promise<void> {
+    return this.setGroupPaused(response, true);
+  }
+
+  @Post('group/resume')
+  resumeGroup(@Res() response: PlatformResponse): Promise<void> {
+    return this.setGroupPaused(response, false);
+  }
+
+  @Post('group/limits')
+  limitGroup(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'operate', async (exchange) => {
+      const request = await exchange.body(GROUP_LIMITS);
+      const { queue: target, ...parameters } = request;
+      return exchange.audited({ act: 'queue.group.limits', target, parameters }, () =>
+        this.services.queues.limitGroup(request),
+      );
+    });
+  }
+
   @Post('pause')
   pause(@Res() response: PlatformResponse): Promise<void> {
     return this.setPaused(response, true);
@@ -135,6 +179,16 @@ export class QueuesController extends AdminController {
       const { queue } = await exchange.body(QUEUE);
       return exchange.audited({ act: isPausing ? 'queue.pause' : 'queue.resume', target: queue }, () =>
         this.services.queueAttention.after(this.services.queues.pause(queue, isPausing)),
+      );
+    });
+  }
+
+  private setGroupPaused(response: PlatformResponse, isPausing: boolean): Promise<void> {
+    return this.endpoint.json(response, 'operate', async (exchange) => {
+      const request = await exchange.body(GROUP);
+      const { queue: target, ...parameters } = request;
+      return exchange.audited({ act: isPausing ? 'queue.group.pause' : 'queue.group.resume', target, parameters }, () =>
+        this.services.queues.pauseGroup(request, isPausing),
       );
     });
   }

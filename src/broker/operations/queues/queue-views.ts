@@ -2,12 +2,14 @@ import {
   QUEUE_JOB_STATES,
   type QueueActivity,
   type QueueErrorGroup,
+  type QueueGroupLimits,
+  type QueueGroupView,
   type QueueJobState,
   type QueueJobSummary,
   type QueueNumbers,
   type QueueView,
 } from '../../../admin-api/index.js';
-import type { FoundJob, QueueSummary } from '../../../queues/store/index.js';
+import type { FoundJob, GroupLimits, GroupView, QueueSummary } from '../../../queues/store/index.js';
 
 const DEFAULT_PREFIX = 'bull:';
 
@@ -30,6 +32,14 @@ export function queueViewOf(summary: QueueSummary, workers: number): QueueView {
   const rates = { totals: activityOf(totals), perMinute: activityOf(perMinute) };
   const suspects = summary.suspects || undefined;
   return { name: shownNameOf(name), isPaused, workers, schedulers, counts, ...rates, oldestWaitingMs, suspects };
+}
+
+export function groupLimitsOf({ concurrency, rate }: GroupLimits): QueueGroupLimits {
+  return { concurrency, rateLimit: rate && { max: rate.max, durationMs: rate.duration } };
+}
+
+export function groupViewOf({ id, isPaused, limits, effectiveLimits }: GroupView): QueueGroupView {
+  return { id, isPaused, limits: groupLimitsOf(limits), effectiveLimits: groupLimitsOf(effectiveLimits) };
 }
 
 export function sumOf(queues: readonly QueueNumbers[]): QueueNumbers {

@@ -8,6 +8,10 @@ import {
   pageByName,
   type PageQuery,
   type QueueDetail,
+  type QueueGroupLimitsRequest,
+  type QueueGroupQuery,
+  type QueueGroupRequest,
+  type QueueGroupView,
   type QueueList,
   type QueueListQuery,
   type QueuePageQuery,
@@ -20,7 +24,7 @@ import type { QueueAccess, QueueCall, QueueSummary } from '../../../queues/store
 import { AuthError } from '../../auth/index.js';
 import { invalid } from '../../management/index.js';
 import { holdUntilSent, QueueHost } from '../../queue-host/index.js';
-import { queueViewOf, storedNameOf, sumOf } from './queue-views.js';
+import { groupLimitsOf, groupViewOf, queueViewOf, storedNameOf, sumOf } from './queue-views.js';
 
 /** Asks for the summaries of all queues. */
 export const ALL_QUEUES = '';
@@ -59,7 +63,11 @@ export class QueuesService {
 
   async get(queue: string): Promise<QueueDetail> {
     const { call, name, summary } = await this.open(queue);
-    const { concurrency, max, duration } = await call('getMeta', name);
+    const [{ concurrency, max, duration }, groupLimits, pausedGroups] = await Promise.all([
+      call('getMeta', name),
+      call('getGroupLimits', name),
+      call('countPausedGroups', name),
+    ]);
     const workers = (await this.workers()).get(name) ?? [];
     return {
       ...queueViewOf(summary, workers.length),
@@ -67,6 +75,8 @@ export class QueuesService {
       connectedWorkers: workers.slice(0, MAX_PAGE_LIMIT),
       ...(concurrency !== undefined && { concurrency: Number(concurrency) }),
       ...(max !== undefined && { rateLimit: { max: Number(max), durationMs: Number(duration) } }),
+      ...(Object.keys(groupLimits).length > 0 && { groupLimits: groupLimitsOf(groupLimits) }),
+      ...(pausedGroups > 0 && { pausedGroups }),
     };
   }
 
@@ -75,6 +85,32 @@ export class QueuesService {
     const { call, name } = await this.open(queue);
     await call('pause', name, isPausing);
     return queueViewOf((await this.open(queue)).summary, (await this.workers()).get(name)?.length ?? 0);
+  }
+
+  async groups({ queue, ...page }: QueuePageQuery): Promise<Page<QueueGroupView>> {
+    const [from, to] = rangeOf(page);
+    const { call, name } = await this.open(queue);
+    const found = await call('listGroups', name, from, to + 1);
+    return { items: found.slice(0, to - from).map(groupViewOf), next: from + found.length > to ? String(to) : null };
+  }
+
+  async group({ queue, group }: QueueGroupQuery): Promise<QueueGroupView> {
+    const { call, name } = await this.open(queue);
+    return groupViewOf(await call('getGroup', name, group));
+  }
+
+  async pauseGroup({ queue, group }: QueueGroupRequest, isPausing: boolean): Promise<QueueGroupView> {
+    const { call, name } = await this.open(queue);
+    await call('pauseGroup', name, group, isPausing);
+    return groupViewOf(await call('getGroup', name, group));
+  }
+
+  async limitGroup({ queue, group, limits }: QueueGroupLimitsRequest): Promise<QueueGroupView> {
+    const { call, name } = await this.open(queue);
+    const { concurrency, rateLimit } = limits;
+    const rate = rateLimit && { max: rateLimit.max, duration: rateLimit.durationMs };
+    await call('setLimitsOfGroup', name, group, { concurrency, rate });
+    return groupViewOf(await call('getGroup', name, group));
   }
 
   /** The next one first. */
