@@ -66,11 +66,11 @@ export async function install(tarball: string, app: string, { optionalPeers = tr
   return unpacked;
 }
 
-/** Gives an application one of this repository's packages. */
-export async function link(app: string, name: string): Promise<void> {
+/** Gives an application one of this repository's packages, which may be installed under an alias. */
+export async function link(app: string, name: string, alias: string = name): Promise<void> {
   const path = join(app, 'node_modules', name);
   await mkdir(dirname(path), { recursive: true });
-  await symlink(join(REPOSITORY, 'node_modules', name), path, 'junction');
+  await symlink(join(REPOSITORY, 'node_modules', alias), path, 'junction');
 }
 
 /**

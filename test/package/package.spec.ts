@@ -203,6 +203,31 @@ const QUEUED = `
   await queue.add('double', 21);
 `;
 
+const SUPERVISED = `
+  import { type Job, Queue, Worker } from 'bullmq';
+  import { batchProcessor, mmmqConnection } from 'mmmq/bullmq';
+
+  const connection = mmmqConnection({ dir: 'data' });
+  const queue = new Queue<number>('sums', { connection });
+  await queue.addBulk([1, 2, 0, 0, 3, 4].map((data) => ({ name: 'job', data })));
+  const double = async (job: Job<number>) => (job.data === 1 || job.data === 2 ? job.data * 2 : hang(job));
+  const hang = (job: Job<number>) => new Promise<number>(() => job.data === 4 && close());
+  const processor = batchProcessor((jobs: Job<number>[]) => Promise.allSettled(jobs.map(double)), { size: 2, waitMs: 60_000 });
+  const worker = new Worker('sums', processor, {
+    connection,
+    concurrency: 2,
+    jobTimeoutMs: (job) => (job.data === 0 ? 2_000 : undefined),
+    shutdownTimeoutMs: 0,
+    allowRemoteCancel: true,
+  });
+
+  async function close() {
+    await worker.close();
+    console.log(await queue.getJobCounts('completed', 'failed', 'waiting'));
+    await queue.close();
+  }
+`;
+
 const run = promisify(execFile);
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
@@ -273,6 +298,19 @@ describe('the package, installed from its tarball', () => {
     await writeFile(join(app, 'queued.mjs'), QUEUED);
     const queued = start(join(app, 'queued.mjs'), { cwd: app });
     expect([await queued.ended(), queued.output, queued.errors]).toEqual([{ code: 0, signal: null }, '42\n', '']);
+  });
+
+  it.each(['bullmq-oldest', 'bullmq'])('types and runs timeouts and batches on %s', async (version) => {
+    await rm(join(app, 'node_modules/bullmq'));
+    await link(app, 'bullmq', version);
+    await mkdir(join(app, 'src'));
+    await writeFile(join(app, 'src/sums.ts'), SUPERVISED);
+    // The oldest version lacks a type parameter, and needs skipLibCheck.
+    const problems = await compile(app);
+    expect(problems.filter((line) => version === 'bullmq' || line.startsWith('src/'))).toEqual([]);
+    const sums = start(join(app, 'dist/sums.js'), { cwd: app });
+    expect([await sums.ended(), sums.errors]).toEqual([{ code: 0, signal: null }, '']);
+    expect(sums.output).toBe('{ completed: 2, failed: 2, waiting: 2 }\n');
   });
 
   it('has a disk queue that works by itself', async () => {
