@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
+import Bull from 'bull';
 import { FlowProducer, type Job, type JobState, Queue, type QueueOptions, Worker } from 'bullmq';
 import { Cluster, Redis } from 'ioredis';
 import { mmmqConnection } from '../../src/bullmq/index.js';
@@ -307,6 +308,30 @@ describe('mmmq queues import', () => {
     expect(await imported()).toContain('the scheduler daily replaces it');
     const { jobs, schedulers } = await using('mail', onMmmq(), contentOf);
     expect([jobs.map(({ repeatJobKey }) => repeatJobKey), schedulers.length]).toEqual([['daily'], 1]);
+  });
+
+  it("copies the jobs of Bull, the library of @nestjs/bull, but not a repeatable job's next run", async () => {
+    const [bull, cron] = [new Bull('mail', { redis: redis.connection }), '0 3 1 1 *'];
+    try {
+      void bull.process('old', async ({ data }) => (data.fails ? Promise.reject(new Error('refused')) : 'sent'));
+      for (const fails of [false, true]) await (await bull.add('old', { fails })).finished().catch(() => undefined);
+      await bull.pause(true);
+      await bull.add({ user: 1 });
+      await bull.add('urgent', { user: 2 }, { priority: 1 });
+      await bull.add('later', { user: 3 }, { delay: HOUR_MS, attempts: 3, backoff: 1_000 });
+      await bull.add('digest', {}, { repeat: { cron } });
+    } finally {
+      await bull.close();
+    }
+    await using('mail', onMmmq(), (queue) => queue.upsertJobScheduler('yearly', { pattern: cron }, { name: 'digest' }));
+    expect(await imported()).toContain('the scheduler yearly replaces it');
+    await using('mail', onMmmq(), async (queue) => {
+      expect(await queue.getCompleted()).toMatchObject([{ id: '1', returnvalue: 'sent' }]);
+      expect(await queue.getFailed()).toMatchObject([{ id: '2', failedReason: 'refused', attemptsMade: 1 }]);
+      expect(await queue.getWaiting()).toMatchObject([{ name: 'urgent' }, { name: '__default__', data: { user: 1 } }]);
+      expect((await queue.getDelayed()).map(({ name }) => name).toSorted()).toEqual(['digest', 'later']);
+      expect((await queue.getJob('5'))?.opts).toMatchObject({ attempts: 3, backoff: { type: 'fixed', delay: 1_000 } });
+    });
   });
 
   it('reports the queues, prefixes and jobs that it leaves behind, also as JSON', async () => {

@@ -42,7 +42,7 @@ interface Run {
   readonly version: string;
   /** The next jobs of the schedulers that mmmq runs already. */
   readonly superseded: Set<string>;
-  /** The keys of BullMQ 5's repeatable jobs. */
+  /** The keys of the repeatable jobs of Bull and BullMQ 5. */
   readonly repeatables: Set<string>;
   /** The ids that are in a list, but have no job. */
   withoutData: number;
@@ -177,7 +177,9 @@ export class QueueImport {
     try {
       const found = await queue.job(id);
       if (found === undefined) return ((run.withoutData += 1), []);
-      const { repeatJobKey = '', attemptsStarted, attemptsMade } = found.json;
+      const { attemptsStarted, attemptsMade, opts } = found.json;
+      // Bull keeps the key in the options.
+      const repeatJobKey = found.json.repeatJobKey ?? (opts as { repeat?: { key?: string } }).repeat?.key ?? '';
       // The next run of a repeatable job, which is reported already.
       if (list === 'delayed' && !attemptsStarted && !attemptsMade && run.repeatables.has(repeatJobKey))
         return ((run.report.notCopied += 1), []);
@@ -281,7 +283,7 @@ function leaveOutRepeatable(
   // The oldest format has no fields. Its key is `name:id:endDate:tz:pattern`.
   const { name = key.split(':')[0], pattern, every } = fields;
   const schedule = pattern ?? (every === undefined ? key : `every ${every} ms`);
-  const fact = `the repeatable job ${name} (${schedule}) of BullMQ 5 was not copied`;
+  const fact = `the repeatable job ${name} (${schedule}) was not copied`;
   const successor = successors.has(key) ? key : [...successors].find(([, jobName]) => jobName === name)?.[0];
   if (successor === undefined)
     return addProblem(run, `${fact}; call upsertJobScheduler on mmmq with this job name, or remove it in Redis`);
