@@ -10,6 +10,7 @@ import { encodings } from './encodings.benchmark.js';
 import { fleet } from './fleet.benchmark.js';
 import { jobCommit } from './job-commit.benchmark.js';
 import { jobContention } from './job-contention.benchmark.js';
+import { jobLifecycle } from './job-lifecycle.benchmark.js';
 import { jobProducers } from './job-producers.benchmark.js';
 import { jobRows } from './job-rows.benchmark.js';
 import { jobSoak } from './job-soak.benchmark.js';
@@ -32,6 +33,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], 
   delivery,
   concurrent,
   jobs,
+  'job-lifecycle': jobLifecycle,
   'many-jobs': manyJobs,
   'job-workers': jobWorkers,
   fleet: (subjects, options) => fleet(subjects, options.fleet),
@@ -59,6 +61,7 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'postgres-delivery': ['pg-boss'],
   concurrent: ['BullMQ'],
   jobs: ['BullMQ', 'PostgreSQL'],
+  'job-lifecycle': ['BullMQ'],
   'many-jobs': ['BullMQ'],
   'job-workers': ['BullMQ', 'PostgreSQL'],
   fleet: ['BullMQ', 'PostgreSQL'],

@@ -2,12 +2,12 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createHistogram } from 'node:perf_hooks';
 import { setTimeout } from 'node:timers/promises';
-import { Queue, Worker, type Job } from 'bullmq';
+import { Queue, Worker, type Job, type Processor } from 'bullmq';
 import { serveCalls } from '../../harness/called-program.js';
 import { timedCount } from '../../harness/measurement.js';
 import { programInput } from '../../harness/program.js';
 import { BULK_SIZE, CONCURRENCY, type ApplicationCalls, type ApplicationInput } from './application.js';
-import { useStore } from './job-store.js';
+import { loadMmmq, useStore } from './job-store.js';
 
 const NAME = 'bench';
 const TOKEN = 'bench';
@@ -44,10 +44,16 @@ async function fill(count: number): Promise<void> {
 
 /** Runs `use` with a worker that is ready but not running. */
 async function withWorker<Result>(
-  processor: (() => Promise<void>) | null,
+  processor: Processor | null,
   use: (worker: Worker) => Promise<Result>,
+  options: object = {},
 ): Promise<Result> {
-  const worker = new Worker(NAME, processor, { connection: await connect(), concurrency: CONCURRENCY, autorun: false });
+  const worker = new Worker(NAME, processor, {
+    connection: await connect(),
+    concurrency: CONCURRENCY,
+    autorun: false,
+    ...options,
+  });
   worker.on('error', exitWith).on('failed', (_job, error) => exitWith(error));
   await worker.waitUntilReady();
   const result = await use(worker);
@@ -74,6 +80,15 @@ function completionOf(worker: Worker, count: number): Promise<number> {
   });
 }
 
+/** The jobs per second with which a worker runs waiting jobs, after the first `leadIn`. */
+async function backlogRate(worker: Worker, leadIn: number, count: number): Promise<number> {
+  await fill(leadIn + count);
+  const times = Promise.all([completionOf(worker, leadIn), completionOf(worker, leadIn + count)]);
+  worker.run().catch(exitWith);
+  const [startMs, endMs] = await times;
+  return (count / (endMs - startMs)) * 1_000;
+}
+
 async function medianMs(count: number, call: () => Promise<unknown>): Promise<number> {
   return (await timedCount(count, call)).p50Ms;
 }
@@ -85,7 +100,7 @@ serveCalls<ApplicationCalls>({
     await queue.waitUntilReady();
   },
 
-  emptyJobs: (count) =>
+  emptyJobs: (count, timeouts) =>
     withWorker(
       async () => {},
       async (worker) => {
@@ -96,19 +111,22 @@ serveCalls<ApplicationCalls>({
         const { user, system } = process.cpuUsage(cpuBefore);
         return { perSecond: (count / (endMs - startMs)) * 1_000, cpuMicros: (user + system) / count };
       },
+      timeouts,
     ),
 
   slowJobs: (count, processorMs) =>
     withWorker(
       () => setTimeout(processorMs),
-      async (worker) => {
-        await fill(LEAD_IN + count);
-        const times = Promise.all([completionOf(worker, LEAD_IN), completionOf(worker, LEAD_IN + count)]);
-        worker.run().catch(exitWith);
-        const [startMs, endMs] = await times;
-        return (count / (endMs - startMs)) * 1_000;
-      },
+      (worker) => backlogRate(worker, LEAD_IN, count),
     ),
+
+  async batchedJobs(count, handlerMs, size) {
+    const { batchProcessor } = await loadMmmq();
+    const handler = (jobs: Job[]): Promise<PromiseSettledResult<Job['id']>[]> =>
+      setTimeout(handlerMs).then(() => Promise.allSettled(jobs.map(({ id }) => id)));
+    const processor = size === 1 ? () => setTimeout(handlerMs) : batchProcessor(handler, { size });
+    return withWorker(processor, (worker) => backlogRate(worker, 2 * size, count), { concurrency: size });
+  },
 
   idleJobs(count) {
     const histogram = createHistogram();

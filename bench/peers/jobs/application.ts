@@ -12,6 +12,11 @@ export interface ApplicationInput {
   readonly jobBytes: number;
 }
 
+export interface Timeouts {
+  readonly jobTimeoutMs: number;
+  readonly shutdownTimeoutMs: number;
+}
+
 export interface Throughput {
   readonly perSecond: number;
   /** CPU time of the application per job, in microseconds. */
@@ -35,9 +40,11 @@ export interface ApplicationCalls {
   /** Opens the queue. It must be the first call. */
   readonly open: () => Promise<void>;
   /** Adds jobs in bulks while a worker runs them, from the first add to the last completion. */
-  readonly emptyJobs: (count: number) => Promise<Throughput>;
+  readonly emptyJobs: (count: number, timeouts?: Timeouts) => Promise<Throughput>;
   /** Returns the jobs per second of a worker whose processor waits, once it has reached its concurrency. */
   readonly slowJobs: (count: number, processorMs: number) => Promise<number>;
+  /** Returns the jobs per second of a worker that makes one call at a time to a handler, with `size` jobs each. */
+  readonly batchedJobs: (count: number, handlerMs: number, size: number) => Promise<number>;
   /** Adds one job at a time to an idle worker, and measures until the processor starts. */
   readonly idleJobs: (count: number) => Promise<Latency>;
   /** Adds jobs that stay waiting. */

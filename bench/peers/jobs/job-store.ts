@@ -16,13 +16,15 @@ export type JobStore =
 /** Returns the `connection` option for one queue or worker. */
 type Connect = () => Promise<ConnectionOptions>;
 
+export function loadMmmq(): Promise<typeof import('../../../dist/bullmq/index.js')> {
+  return import(join(PACKAGE_DIST, 'bullmq/index.js'));
+}
+
 /** Points BullMQ's classes at the store, without opening it. This is the only code that differs between subjects. */
 export async function useStore(store: JobStore): Promise<Connect> {
   switch (store.kind) {
     case 'mmmq': {
-      const { mmmqConnection } = (await import(
-        join(PACKAGE_DIST, 'bullmq/index.js')
-      )) as typeof import('../../../dist/bullmq/index.js');
+      const { mmmqConnection } = await loadMmmq();
       return async () => mmmqConnection(store.options);
     }
     case 'redis':
