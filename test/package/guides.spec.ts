@@ -16,6 +16,9 @@ const guide = (name: string) => `docs/guides/${name}.md`;
 /** Programs that keep running, and what each prints when it has done its job. */
 const SERVERS: [string, RegExp][] = [
   [guide('from-bullmq'), /^job 1: mailed user 7$/m],
+  [guide('from-bullmq-5'), /^digest for team$.*^digest for team$/ms],
+  [guide('from-nestjs-bull'), /^welcomed user 7$/m],
+  [guide('from-events-and-cron'), /^(?=.*^mailing order 7$)(?=.*^mailing the digest$)/ms],
   [guide('embedding'), /^stored order\.created at offset 0$/m],
   [guide('dispatchers'), /^order\.created attempt 1: NACK$.*^order\.created attempt 2: ACK$/ms],
   [guide('webhooks'), /^\/hooks received \{"id":7\}$/m],
@@ -28,6 +31,7 @@ const SERVERS: [string, RegExp][] = [
 const PROGRAMS: [string, string][] = [
   ['README.md', 'mailing order 7'],
   [guide('job-groups'), 'big/jan small/jan big/feb big/mar'],
+  [guide('job-timeouts'), 'the job did not finish within 500 ms (jobTimeoutMs)'],
   [guide('job-workers'), 'resized cat.png'],
   [guide('one-application'), 'billing order 7'],
   [guide('queues-to-topics'), 'welcome mail for user 7, attempt 1'],
