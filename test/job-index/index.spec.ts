@@ -78,6 +78,21 @@ describe('the index of job queues', () => {
     });
   });
 
+  it('keeps the settings of groups in memory, and applies them after a start', async () => {
+    const [log, index] = await filled(200);
+    const first = await open(log, index);
+    await first.call('drain', QUEUE, true);
+    await first.call('pauseGroup', QUEUE, 'g0', true);
+    await first.call('setLimitsOfGroup', QUEUE, 'g1', { concurrency: 1 });
+    await add(first, 200, (n) => ({ id: `job ${n}`, group: `g${n % 2}` }));
+    await first.close();
+    const store = await open(log, index);
+    const take = async () => (await store.work('take', QUEUE, TAKER)).job?.id;
+    expect([await take(), await take(), store.logged]).toEqual(['job 1', undefined, []]);
+    const { state } = store.store;
+    expect([state.index !== undefined, state.queue(QUEUE).table('group-settings').inMemory.size]).toEqual([true, 2]);
+  });
+
   it('stays valid through a compaction and a kill', async () => {
     const [log, index] = await filled(2_000);
     const store = await open(Object.assign(log, { free: 1_000_000 }), index);

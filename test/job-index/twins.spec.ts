@@ -1,12 +1,13 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { type Caller, outcomeOf, QUEUES, RandomCalls, stateOf } from '../queues/support/random-calls.js';
-import { dump, replayOf, ScriptedLog, TestStore } from '../queues/support/store-fixture.js';
+import { dump, newJob, replayOf, ScriptedLog, TestStore } from '../queues/support/store-fixture.js';
 import { TinyIndex } from '../queues/support/tiny-index.js';
 
 /** `MMMQ_CRASH_SEED` sets the first seed, and `MMMQ_QUEUE_RUNS` the number of seeds. */
 const FIRST_SEED = Number(process.env['MMMQ_CRASH_SEED'] ?? 1);
 const SEEDS = Array.from({ length: Number(process.env['MMMQ_QUEUE_RUNS'] ?? 6) }, (_, index) => FIRST_SEED + index);
 const STEPS = 900;
+const PLAIN_JOBS = Array.from({ length: 10 }, () => newJob('plain', '0'));
 
 afterEach(() => void jest.restoreAllMocks());
 
@@ -29,7 +30,8 @@ describe('a store with an index', () => {
     try {
       for (let step = 1; step <= STEPS; step += 1) {
         now += dice.oneIn(40) ? 50_000 : dice.below(15);
-        const call = calls.next();
+        // Jobs with a group stay in memory, so the random calls alone may leave few rows to the index.
+        const call = step % 100 === 1 ? ['addJobs', QUEUES[0], PLAIN_JOBS] : calls.next();
         const results = [];
         for (const store of [plain, indexed]) {
           const caller = store.call as Caller;

@@ -1,9 +1,17 @@
 /** End-to-end specs that are quick enough for `npm test`, so that it covers a real publish and delivery. */
 const QUICK_E2E = ['test/e2e/consumer-delivery.spec.ts', 'test/e2e/health.spec.ts'];
 /** Specs of job queues that need no build and no server, so that `npm test` covers their rules and their protocol. */
-const QUICK_QUEUES = ['batches', 'behaviour', 'cancel', 'groups', 'protocol', 'schedulers', 'suspects', 'timeouts'].map(
-  (name) => `test/queues/${name}.spec.ts`,
-);
+const QUICK_QUEUES = [
+  'batches',
+  'behaviour',
+  'cancel',
+  'groups',
+  'one-group',
+  'protocol',
+  'schedulers',
+  'suspects',
+  'timeouts',
+].map((name) => `test/queues/${name}.spec.ts`);
 /** Specs next to the source that run the built package in a child process. */
 const NEED_BUILD = ['src/cli/main.spec.ts', 'src/common/telemetry/safe.logger.spec.ts'];
 /** Specs next to the source that damage files in many ways, which takes too long for `npm test`. */

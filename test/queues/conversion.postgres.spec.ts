@@ -109,6 +109,24 @@ describe('the conversion of a log to rows', () => {
     await source.close();
   });
 
+  it('keeps the pause, the limits and the open window of single groups', async () => {
+    const log = new ScriptedLog();
+    const source = await TestStore.open(log);
+    await source.call('pauseGroup', QUEUE, 'a', true);
+    await source.call('setLimitsOfGroup', QUEUE, 'b', { rate: { max: 2, duration: 3_600_000 } });
+    await source.call('setLimitsOfGroup', QUEUE, 'c', { concurrency: 1 });
+    const jobs = ['a1', 'b1', 'b2', 'b3', 'c1', 'c2'].map((id) => newJob(id, '0', { id, group: id[0] }));
+    await source.call('addJobs', QUEUE, jobs);
+    await source.work('take', QUEUE, TAKER);
+    await migrate(log.copy());
+    await source.close();
+    const node = await openNode(url, schema);
+    const take = async () => (await node.work('take', QUEUE, TAKER)).job?.id;
+    expect([await take(), await take(), await take()]).toEqual(['c1', 'b2', undefined]);
+    await node.call('pauseGroup', QUEUE, 'a', false);
+    expect(await take()).toBe('a1');
+  });
+
   it('is done once by nodes that start together, and counts no stall for a job that was active', async () => {
     const log = new ScriptedLog();
     const source = await TestStore.open(log);

@@ -1,35 +1,14 @@
 import { describe, expect, it, jest } from '@jest/globals';
-import type { Job, JobsOptions, Queue } from 'bullmq';
+import type { JobsOptions, Queue } from 'bullmq';
 import { cancelJob, getGroupLimits, setGroupLimits } from '../../src/bullmq/index.js';
-import { elapsedMs, MemoryQueues, pass, START_MS, TOKEN } from './support/memory-queues.js';
+import { add, work } from './support/group-jobs.js';
+import { MemoryQueues, pass, START_MS, TOKEN } from './support/memory-queues.js';
 import { finishOf, newJob, QUEUE, ScriptedLog, TAKER, TestStore } from './support/store-fixture.js';
 
 const memory = new MemoryQueues('fake');
 
-/** The letter of a name is the job's group, and `u` stands for none. */
-function add(queue: Queue, names: string, options: JobsOptions = {}): Promise<Job[]> {
-  return queue.addBulk(
-    names.split(' ').map((name) => {
-      const group = name.startsWith('u') ? undefined : { id: name[0] };
-      return { name, data: {}, opts: { ...options, jobId: name, group } };
-    }),
-  );
-}
-
-/** Starts a worker whose jobs take 100 ms. @returns each job's name and start time */
-function work(concurrency: number, fails: (job: Job) => boolean = () => false): string[] {
-  const starts: string[] = [];
-  const processor = async (job: Job): Promise<void> => {
-    starts.push(`${job.name}@${elapsedMs()}`);
-    await new Promise((resolve) => setTimeout(resolve, 100));
-    if (fails(job)) throw new Error('no');
-  };
-  memory.worker(processor, { concurrency });
-  return starts;
-}
-
 async function order(): Promise<string> {
-  const starts = work(1);
+  const starts = work(memory, 1);
   await pass(2_000);
   return starts.map((start) => start.split('@')[0]).join(' ');
 }
@@ -54,7 +33,7 @@ describe('groups', () => {
   it('start the first job of a group next, behind any backlog', async () => {
     const queue = memory.queue();
     await add(queue, Array.from({ length: 2_000 }, (_, n) => `a${n}`).join(' '));
-    const starts = work(1);
+    const starts = work(memory, 1);
     await pass(50);
     await add(queue, 'b1');
     await pass(200);
@@ -65,7 +44,7 @@ describe('groups', () => {
     const queue = memory.queue();
     await setGroupLimits(queue, { concurrency: 2 });
     await add(queue, 'a1 a2 a3 b1 u1 u2 u3');
-    const workers = [work(4), work(4)];
+    const workers = [work(memory, 4), work(memory, 4)];
     await pass(200);
     expect(workers.flat().toSorted().join(' ')).toBe('a1@0 a2@0 a3@100 b1@0 u1@0 u2@0 u3@0');
   });
@@ -74,7 +53,7 @@ describe('groups', () => {
     const queue = memory.queue();
     await setGroupLimits(queue, { rate: { max: 2, duration: 1_000 } });
     await add(queue, 'a1 a2 a3 a4 a5 b1 b2');
-    const starts = work(8);
+    const starts = work(memory, 8);
     await pass(500);
     await add(queue, 'b3 c1');
     await pass(2_000);
@@ -87,7 +66,7 @@ describe('groups', () => {
     await add(queue, 'a1 a2');
     await memory.take();
     jest.setSystemTime(START_MS - 3_600_000);
-    const starts = work(1);
+    const starts = work(memory, 1);
     await pass(1_000);
     expect(starts).toEqual([`a2@${1_000 - 3_600_000}`]);
   });
@@ -97,7 +76,7 @@ describe('groups', () => {
     await setGroupLimits(queue, { concurrency: 1 });
     await add(queue, 'a1 b1 a2 b2');
     const [first] = [await memory.take(), await memory.take()];
-    const starts = work(4);
+    const starts = work(memory, 4);
     await pass(300);
     await first.moveToCompleted(1, TOKEN, false);
     await pass(300);
@@ -111,7 +90,7 @@ describe('groups', () => {
     await add(queue, 'a1 b1 u1 a2');
     await add(queue, 'a3', { priority: 3 });
     await queue.pause();
-    const starts = work(4);
+    const starts = work(memory, 4);
     await pass(100);
     expect(await queue.getJobCounts('waiting', 'prioritized')).toMatchObject({ waiting: 4, prioritized: 1 });
     expect((await queue.getWaiting()).map(({ name }) => name)).toEqual(['a1', 'b1', 'u1', 'a2']);
@@ -128,7 +107,7 @@ describe('groups', () => {
     await setGroupLimits(queue, { concurrency: 1 });
     const options = { group, deduplication: { id: 'key', keepLastIfActive: true } };
     await queue.add('first', {}, options);
-    const starts = work(4);
+    const starts = work(memory, 4);
     await pass(50);
     await queue.add('successor', {}, options);
     await queue.upsertJobScheduler('s', { every: 10_000 }, { name: 'scheduled', opts: { group } });
@@ -166,7 +145,7 @@ describe('a group with concurrency 1', () => {
     [1_000, 'a1@0 b1@0 a1@1100 a1@2200 a2@2300'],
   ])('keeps its order across retries with a back-off of %i ms', async (backoff, expected) => {
     await add(await ordered(), 'a1 a2 b1', { attempts: 3, backoff });
-    const starts = work(4, ({ name }) => name === 'a1');
+    const starts = work(memory, 4, ({ name }) => name === 'a1');
     await pass(3_000);
     expect(starts.join(' ')).toBe(expected);
   });
@@ -177,7 +156,7 @@ describe('a group with concurrency 1', () => {
   ])('continues when the job that backs off is %s', async (_, end) => {
     const queue = await ordered();
     await add(queue, 'a1 a2', { attempts: 2, backoff: 60_000 });
-    const starts = work(4, ({ name }) => name === 'a1');
+    const starts = work(memory, 4, ({ name }) => name === 'a1');
     await pass(500);
     await end(queue);
     await pass(0);

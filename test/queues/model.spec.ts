@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
-import type { GroupLimits, Job, Position, StoreState } from '../../src/queues/store/state/index.js';
+import type { GroupLimits, GroupSettings, Job, Position, StoreState } from '../../src/queues/store/state/index.js';
 import { SortedRows } from '../../src/queues/store/state/sorted-rows.js';
 import { below, type Random, seededRandom } from '../crash/seeded-random.js';
 import { RandomClients, textFor } from './support/job-ledger.js';
@@ -46,13 +46,20 @@ const GROUP_LIMITS: Record<string, GroupLimits> = {
   'bull:b': { concurrency: 2, rate: { max: 2, duration: 100 } },
 };
 
+/** The limits of single groups. */
+const OWN_LIMITS: Record<string, Record<string, GroupLimits>> = {
+  'bull:a': { y: { concurrency: 2 } },
+  'bull:b': { x: { concurrency: 1 }, y: { rate: { max: 1, duration: 400 } } },
+};
+
 /** Finds each group's next job by a scan of the rows, and compares that with the index. */
 function checkGroups(state: StoreState): void {
   for (const queue of state.queues.values()) {
-    const { concurrency = Infinity, rate } = GROUP_LIMITS[queue.name] ?? {};
     const { waiting, prioritized, active, delayed } = queue.lists;
     const offers: [turn: number, id: string][] = [];
     for (const id of ['', 'x', 'y', 'z']) {
+      const { concurrency = Infinity, rate } = { ...GROUP_LIMITS[queue.name], ...OWN_LIMITS[queue.name]?.[id] };
+      const isPaused = queue.note<GroupSettings>('group-settings', id)?.value.isPaused === true;
       const of = (...jobs: Job[][]): Job[] => jobs.flat().filter(({ details }) => (details?.group ?? '') === id);
       const [ready, running] = [of(waiting.slice(), prioritized.slice()), of(active.slice())];
       const begun = of(ready, running, delayed.slice()).filter(({ processedOn }) => processedOn !== undefined);
@@ -64,7 +71,7 @@ function checkGroups(state: StoreState): void {
         const starts = queue.note<number>('group-windows', id)?.value ?? 0;
         expect(starts).toBeLessThanOrEqual(rate?.max ?? 0);
         next = ready.find((job) => begun.includes(job)) ?? (concurrency === 1 && begun.length > 0 ? undefined : next);
-        if (running.length >= concurrency || starts === rate?.max) next = undefined;
+        if (isPaused || running.length >= concurrency || starts === rate?.max) next = undefined;
       }
       if (next !== undefined) offers.push([turn ?? 0, next.key]);
     }
@@ -100,6 +107,8 @@ describe('the store of job queues', () => {
     try {
       for (const [queue, limits] of hasGroups ? Object.entries(GROUP_LIMITS) : [])
         await store.call('setGroupLimits', queue, limits);
+      for (const [queue, byGroup] of hasGroups ? Object.entries(OWN_LIMITS) : [])
+        for (const [id, limits] of Object.entries(byGroup)) await store.call('setLimitsOfGroup', queue, id, limits);
       for (let step = 0; step < STEPS; step += 1) {
         // The long steps end the time in which interrupted jobs run apart.
         nowMs += random() < 0.2 ? 200_000 : below(random, 50) - 10;
@@ -124,6 +133,8 @@ describe('the store of job queues', () => {
           log.segmentStart = segmentStart;
           await store.call('publishEvent', QUEUE, ['event', 'sync'], 1_000);
         }
+        if (hasGroups && step % 4 === 0)
+          await store.call('pauseGroup', QUEUE, step % 16 < 8 ? 'y' : 'z', step % 8 === 0);
         isFaulty = true;
         if (index !== undefined && step % 9 === 0) failLater(store.store.state, below(random, 40));
         // Little free space makes a compaction take many steps.

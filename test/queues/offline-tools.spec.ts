@@ -2,7 +2,7 @@ import { cp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/pr
 import { basename, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Worker } from 'bullmq';
-import { mmmqConnection } from '../../src/bullmq/index.js';
+import { getGroupLimits, isGroupPaused, mmmqConnection, pauseGroup, setGroupLimits } from '../../src/bullmq/index.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import { NodeFileSystem, realPathOf } from '../../src/common/file-system/index.js';
 import type { DirectoryQueues } from '../../src/queues/connection/directory-queues.js';
@@ -227,6 +227,16 @@ describe('mmmq backup', () => {
       expect([range(1, before + 1), range(1, before + 2)]).toContainEqual(await restored(dir, fileSystem, LARGE));
       expect(await segmentsOf(dir)).not.toContain(first);
     }
+  });
+
+  it('has the settings of groups', async () => {
+    const [dir, target] = [await directoryWith(1), await newDirectory()];
+    const queue = queueOn(dir);
+    await pauseGroup(queue, 'a');
+    await setGroupLimits(queue, { concurrency: 5 }, 'b');
+    expect(await mmmq(['backup', dir, target])).toMatchObject({ code: 0 });
+    const copy = queueOn(target);
+    expect([await isGroupPaused(copy, 'a'), await getGroupLimits(copy, 'b')]).toEqual([true, { concurrency: 5 }]);
   });
 
   it('has the copied jobs if a listing shows a trim but not the newer segments', async () => {

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { Queue, Worker, type WorkerOptions } from 'bullmq';
 import { build } from 'esbuild';
-import { mmmqConnection } from '../../src/bullmq/index.js';
+import { isGroupPaused, mmmqConnection, pauseGroup } from '../../src/bullmq/index.js';
 import { PrivateSockets } from '../../src/common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import {
@@ -473,6 +473,22 @@ describe('an owner of the release 980e7da0 and a new one', () => {
     }
     expect((await web.getCompleted()).map(({ name }) => name).toSorted()).toEqual(['new1', 'new3', 'old2']);
     expect(app.lines(/error/)).toEqual([]);
+  });
+
+  it("keep a group's pause, which the old one ignores and cannot change", async () => {
+    const app = await application();
+    const first = queueOn(app.dir);
+    await pauseGroup(first, 'a');
+    await first.add('job', {}, { group: { id: 'a' } });
+    await first.close();
+    const old = await app.start('old', { entry: await releasedBullmq('980e7da0', await newDirectory()) });
+    const web = await app.client();
+    await expect(pauseGroup(web, 'b')).rejects.toThrow('upgrade mmmq on the server');
+    const worker = new Worker('mail', null, { connection: mmmqConnection({ dir: app.dir, serve: false }) });
+    expect(await worker.getNextJob('token', { block: false })).toMatchObject({ name: 'job' });
+    await Promise.all([worker.close(true), web.close()]);
+    await old.run('close');
+    expect(await isGroupPaused(queueOn(app.dir), 'a')).toBe(true);
   });
 
   it('share a directory that the new one moves to its thread when the old one connects', async () => {

@@ -123,4 +123,19 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'givenMaxSeq ?? tx.state.seq',
     'givenMaxSeq ?? Infinity',
   ),
+  mutant('a paused group starts jobs', 'one-group', 'state/group-index', 'if (isPaused === true) return false;', ''),
+  mutant(
+    'new limits resume a paused group',
+    'one-group',
+    'rules/group-settings',
+    'ownSettings(queue, id).isPaused === true',
+    'false',
+  ),
+  mutant(
+    'a shorter duration of a group leaves its idle worker asleep',
+    'one-group',
+    'rules/group-settings',
+    'if (tx.database === undefined) endWindows(tx, queue);',
+    'if (tx.database !== undefined) endWindows(tx, queue);',
+  ),
 ];
