@@ -2,7 +2,7 @@ import { deepStrictEqual } from 'node:assert';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from '@jest/globals';
 import { type Browser, chromium, type Locator } from 'playwright-core';
-import type { QueueDetail } from '../../src/admin-api/index.js';
+import type { QueueDetail, QueueGroupView, QueueJobDetail } from '../../src/admin-api/index.js';
 import { NodeProcess } from '../support/node-process.js';
 import { until } from '../support/until.js';
 import { ESCAPES, ESCAPES_SHOWN, MARKUP } from './busy-broker.js';
@@ -107,4 +107,59 @@ it('says that only the newest jobs are grouped, and how many are left if the ret
   await tab.confirm(`Retry ${failed.toLocaleString('en-US')} jobs`);
   await tab.sees('No failed jobs');
   expect((await queueOf('webhooks')).counts).toMatchObject({ waiting: 10_200, failed: 0 });
+});
+
+it('pauses and resumes one job group, while the others run', async () => {
+  const states = (): Promise<string[]> =>
+    Promise.all(
+      ['acme', 'other'].map(
+        async (id) => (await broker.call<QueueJobDetail>('GET', `queues/job?queue=tenants&id=${id}`)).state,
+      ),
+    );
+  await tab.go('#/queues?queue=tenants&job=acme');
+  await link('acme').click();
+  await tab.sees('From the queue: 2 jobs at a time', tab.row('acme'));
+  await tab.button('Pause', tab.row('acme')).click();
+  await tab.sees('Paused', tab.row('acme'));
+  await link('Jobs').click();
+  await tab.button('Resume').click();
+  await until(async () => (await states())[1] === 'completed');
+  expect(await states()).toEqual(['waiting', 'completed']);
+
+  await link('1 paused group').click();
+  await tab.sees(ESCAPES_SHOWN, tab.row('injected'));
+  await tab.audit('job groups');
+  await tab.button('Resume', tab.row('acme')).click();
+  await tab.row('acme').waitFor({ state: 'detached' });
+  await until(async () => (await states())[0] === 'completed');
+});
+
+it('sets and clears the limits of one job group', async () => {
+  const limits = async (): Promise<object> =>
+    (await broker.call<QueueGroupView>('GET', 'queues/group?queue=tenants&group=a%26b')).limits;
+  await tab.go('#/queues/groups?queue=tenants');
+  await tab.page.getByLabel('Group id').fill('a&b');
+  await tab.button('Show').click();
+  await tab.button('Set limits', tab.row('a&b')).click();
+  await tab.page.getByLabel('Jobs at a time').fill('0');
+  await tab.page.getByLabel('Jobs that start in a window').fill('100');
+  await tab.page.getByLabel('Length of the window').fill('90');
+  await tab.page.getByLabel('Unit').selectOption('seconds');
+  await tab.button('Save').click();
+  await tab.sees(/concurrency must be/, tab.dialog);
+  expect(await tab.page.getByLabel('Jobs at a time').getAttribute('aria-invalid')).toBe('true');
+  expect(tab.takeProblems(/status of 400/)).toEqual([]);
+  await tab.audit('job group limits');
+  await tab.page.getByLabel('Jobs at a time').fill('5');
+  await tab.confirm('Save');
+  await tab.sees('5 jobs at a time, and 100 jobs in 1 min 30 s', tab.row('a&b'));
+
+  // The dialog starts with the present limits, so that changing one keeps the other.
+  await tab.button('Set limits').click();
+  await tab.page.getByLabel('Jobs at a time').fill('');
+  await tab.confirm('Save');
+  expect(await limits()).toEqual({ rateLimit: { max: 100, durationMs: 90_000 } });
+  await tab.button('Clear limits').click();
+  await tab.sees('None of its own', tab.row('a&b'));
+  expect(await limits()).toEqual({});
 });

@@ -1,6 +1,6 @@
 // An application whose jobs need attention. It prints `ready` once they have failed.
 import { Queue, Worker } from 'bullmq';
-import { mmmqConnection } from '../../dist/bullmq/index.js';
+import { mmmqConnection, setGroupLimits } from '../../dist/bullmq/index.js';
 
 const { connection: options, markup } = JSON.parse(process.env.SETTINGS);
 const connection = mmmqConnection(options);
@@ -35,4 +35,10 @@ await failOnce('mail', errors, 1);
 
 const opts = { timestamp: Date.now() - 25 * 60_000 };
 await new Queue('reports', { connection }).addBulk(times(2, () => ({ name: 'monthly', data: {}, opts })));
+const tenants = new Queue('tenants', { connection });
+await setGroupLimits(tenants, { concurrency: 2 });
+await setGroupLimits(tenants, { rate: { max: 10, duration: 1500 } }, markup);
+await tenants.pause();
+for (const id of ['acme', 'other']) await tenants.add('export', {}, { jobId: id, group: { id } });
+await new Worker('tenants', async () => 'done', { connection }).waitUntilReady();
 console.log('ready');

@@ -47,6 +47,7 @@ export const links = {
   queues: '#/queues',
   queue: (queue: string, more?: Parameters): string => withQuery('#/queues', { queue, ...more }),
   errors: (queue: string): string => withQuery('#/queues/errors', { queue }),
+  groups: (queue: string, group?: string): string => withQuery('#/queues/groups', { queue, group }),
   workers: (queue: string): string => withQuery('#/queues/workers', { queue }),
   schedulers: (queue: string): string => withQuery('#/queues/schedulers', { queue }),
   job: (queue: string, job: string): string => links.queue(queue, { job }),

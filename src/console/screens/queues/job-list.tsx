@@ -108,7 +108,7 @@ export function JobList({ queue: { name: queue, counts } }: { readonly queue: Qu
         <Search key={`${by} ${value}`} by={by} value={value} />
         {canActOnAll && (
           <div class="actions">
-            {state === 'failed' && <LinkButton href={links.errors(queue)}>Group by error</LinkButton>}
+            {state === 'failed' && !error && <LinkButton href={links.errors(queue)}>Group by error</LinkButton>}
             <FilterButtons queue={queue} filter={{ state, ...filter }} />
           </div>
         )}

@@ -119,7 +119,7 @@ function Details({ job, percent }: { readonly job: QueueJobDetail; readonly perc
         ['Attempts made', count(job.attemptsMade)],
         ['Worker', job.worker],
         ['Priority', job.priority === 0 ? undefined : count(job.priority)],
-        ['Group', job.group],
+        ['Group', job.group && <a href={links.groups(job.queue, job.group)}>{visible(job.group)}</a>],
         ['Scheduler', schedulerId && <a href={links.schedulers(queue)}>{visible(schedulerId)}</a>],
       ]}
     />

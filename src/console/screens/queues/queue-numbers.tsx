@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import type { QueueNumbers, QueueView } from '../../../admin-api/index.js';
-import { count } from '../../format/numbers.js';
+import type { QueueGroupLimits, QueueNumbers, QueueView } from '../../../admin-api/index.js';
+import { count, plural } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import { Badge } from '../../ui/badge.js';
 import { Stats } from '../../ui/stats.js';
@@ -12,6 +12,15 @@ export function readyIn({ counts }: QueueNumbers): number {
 
 export function perMinute(jobs: number): string {
   return `${count(jobs)}/min`;
+}
+
+/** Of a queue or a job group. Undefined if there is no limit. */
+export function limitsText({ concurrency, rateLimit }: QueueGroupLimits): string | undefined {
+  const limits = [
+    concurrency && `${plural(concurrency, 'job')} at a time`,
+    rateLimit && `${plural(rateLimit.max, 'job')} in ${duration(rateLimit.durationMs)}`,
+  ];
+  return limits.filter(Boolean).join(', and ') || undefined;
 }
 
 export function QueueStats({ numbers }: { readonly numbers: QueueNumbers }): VNode {

@@ -19,8 +19,9 @@ import { Time } from '../../ui/time.js';
 import { toast } from '../../ui/toasts.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
 import { ErrorGroups } from './error-groups.js';
+import { JobGroups } from './job-groups.js';
 import { JobList } from './job-list.js';
-import { QueueBadge, QueueStats } from './queue-numbers.js';
+import { limitsText, QueueBadge, QueueStats } from './queue-numbers.js';
 
 const WORKER_COLUMNS: readonly Column<QueueWorkerView>[] = [
   { title: 'Worker', cell: ({ name }) => (name ? visible(name) : <span class="muted">Unnamed</span>) },
@@ -52,10 +53,11 @@ export function QueueScreen({ name, tab }: { readonly name: string; readonly tab
   const problems = useLive().overview.problems.filter(
     (each) => each.queue === name && ['no-worker', 'job-limit'].includes(each.kind),
   );
-  const shown = ['errors', 'workers', 'schedulers'].find((each) => each === tab) ?? 'jobs';
+  const shown = ['errors', 'groups', 'workers', 'schedulers'].find((each) => each === tab) ?? 'jobs';
   const tabsOf = ({ workers, schedulers }: QueueDetail) => [
     { title: 'Jobs', href: links.queue(name), isCurrent: shown === 'jobs' },
     { title: 'Errors', href: links.errors(name), isCurrent: shown === 'errors' },
+    { title: 'Groups', href: links.groups(name), isCurrent: shown === 'groups' },
     { title: `Workers (${count(workers)})`, href: links.workers(name), isCurrent: shown === 'workers' },
     { title: `Schedulers (${count(schedulers)})`, href: links.schedulers(name), isCurrent: shown === 'schedulers' },
   ];
@@ -73,6 +75,11 @@ export function QueueScreen({ name, tab }: { readonly name: string; readonly tab
             {detail.isPaused && (
               <Notice kind="warning">No worker takes a job until you resume the queue. Active jobs continue.</Notice>
             )}
+            {detail.pausedGroups !== undefined && shown !== 'groups' && (
+              <Notice kind="warning">
+                The jobs of <a href={links.groups(name)}>{plural(detail.pausedGroups, 'paused group')}</a> do not start.
+              </Notice>
+            )}
             {detail.suspects !== undefined && (
               <Notice kind="warning">
                 Several crashes in a row have interrupted {plural(detail.suspects, 'job')}. Each runs alone, so that
@@ -87,6 +94,7 @@ export function QueueScreen({ name, tab }: { readonly name: string; readonly tab
             <Card>
               {shown === 'jobs' && <JobList queue={detail} />}
               {shown === 'errors' && <ErrorGroups queue={name} />}
+              {shown === 'groups' && <JobGroups queue={detail} />}
               {shown === 'workers' && <Workers workers={detail.connectedWorkers} />}
               {shown === 'schedulers' && <Schedulers queue={name} />}
             </Card>
@@ -97,12 +105,9 @@ export function QueueScreen({ name, tab }: { readonly name: string; readonly tab
   );
 }
 
-function limitsOf({ concurrency, rateLimit }: QueueDetail): string | undefined {
-  const limits = [
-    concurrency && `${plural(concurrency, 'job')} at a time`,
-    rateLimit && `${plural(rateLimit.max, 'job')} in ${duration(rateLimit.durationMs)}`,
-  ].filter(Boolean);
-  return limits.length === 0 ? undefined : `Runs at most ${limits.join(', and ')}.`;
+function limitsOf(queue: QueueDetail): string | undefined {
+  const limits = limitsText(queue);
+  return limits && `Runs at most ${limits}.`;
 }
 
 function PauseButton({ queue: { name, isPaused } }: { readonly queue: QueueDetail }): VNode {
