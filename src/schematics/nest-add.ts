@@ -1,4 +1,5 @@
 import { posix } from 'node:path';
+import { withRequiredPeers } from './required-peers.js';
 import { SourceEditor } from './source.editor.js';
 
 /** The parts of Angular's devkit that are used here. The Nest CLI brings the devkit, so this package does not. */
@@ -12,6 +13,7 @@ interface Tree {
 
 interface Context {
   readonly logger: Record<'info' | 'warn', (message: string) => void>;
+  addTask(task: { toConfiguration(): { name: string; options: object } }): unknown;
 }
 
 const MODULE_CALL = /\b(Local|Broker|Producer|Consumer)Module\.forRoot/;
@@ -37,7 +39,8 @@ export class ${LISTENER_CLASS} {
 
 /** The schematic of `nest add mmmq`. The devkit writes the files only if it returns, so an error changes nothing. */
 export function nestAdd({ sourceRoot = 'src' }: { sourceRoot?: string }): (tree: Tree, context: Context) => void {
-  return (tree, { logger }) => {
+  return (tree, context) => {
+    const { logger } = context;
     const user = fileWithModule(tree, sourceRoot);
     if (user !== undefined) return logger.info(`mmmq is already set up in ${user}. Nothing was changed.`);
 
@@ -72,7 +75,18 @@ export function nestAdd({ sourceRoot = 'src' }: { sourceRoot?: string }): (tree:
       else logger.warn('Call app.enableShutdownHooks() at startup, so that running listeners can finish at shutdown.');
     }
     ignore(tree, dataDir);
+    if (tree.exists('yarn.lock')) installPeers(tree, context);
   };
+}
+
+/** npm and pnpm install a package's peers, but Yarn does not. */
+function installPeers(tree: Tree, context: Context): void {
+  const manifest = withRequiredPeers(textOf(tree, 'package.json'));
+  if (manifest === undefined) return;
+  tree.overwrite('package.json', manifest);
+  // The devkit's NodePackageInstallTask. The project's own settings decide which install scripts run.
+  const options = { command: 'install', packageManager: 'yarn', allowScripts: true };
+  context.addTask({ toConfiguration: () => ({ name: 'node-package', options }) });
 }
 
 function textOf(tree: Tree, path: string): string {
