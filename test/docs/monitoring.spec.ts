@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { Registry } from 'prom-client';
 import { parse } from 'yaml';
+import { inboxMetrics } from '../../src/inbox/inbox.metrics.js';
+import { KafkaConsumerMetrics } from '../../src/kafka-consumer/kafka-consumer.metrics.js';
 import { KafkaMetrics } from '../../src/kafka/metrics/index.js';
 import { registerCdcMetrics } from '../../src/outbox/cdc/index.js';
 import { OutboxMetrics } from '../../src/outbox/metrics/index.js';
@@ -21,12 +23,18 @@ const RULES = parse(/```yaml\n([\s\S]*?)```/.exec(PAGE)?.[1] ?? '') as {
   readonly groups: readonly { readonly rules: readonly Alert[] }[];
 };
 const ALERTS = RULES.groups.flatMap(({ rules }) => rules);
-const PANELS = [...PAGE.matchAll(/^\| [^|]+ \| (`.+`) \|$/gm)].flatMap(([, queries = '']) => queries.split('`, `'));
+const DASHBOARD = JSON.parse(await readFile(join(ROOT, 'deploy/grafana/application.json'), 'utf8'));
+const PANELS = DASHBOARD.panels.flatMap(({ targets = [] }) => targets);
+const REFERENCE = await readFile(join(ROOT, 'docs/reference/metrics.md'), 'utf8');
+/** Prometheus adds these to every series. */
+const TARGET_LABELS = ['job', 'instance'];
 
 /** The labels of each metric, by series name. */
 async function labelsBySeries(): Promise<ReadonlyMap<string, readonly string[]>> {
   const registry = new Registry();
   await KafkaMetrics.open(registry);
+  await KafkaConsumerMetrics.open(registry, () => ({ subscriptions: [] }));
+  await inboxMetrics(registry);
   await OutboxMetrics.open(
     registry,
     () => undefined,
@@ -40,30 +48,37 @@ async function labelsBySeries(): Promise<ReadonlyMap<string, readonly string[]>>
   const labels = new Map<string, readonly string[]>();
   for (const { name, type } of await registry.getMetricsAsJSON()) {
     const { labelNames } = registry.getSingleMetric(name) as unknown as { readonly labelNames: readonly string[] };
-    if (String(type) === 'histogram') labels.set(`${name}_bucket`, [...labelNames, 'le']);
+    if (String(type) === 'histogram')
+      labels.set(`${name}_bucket`, [...labelNames, 'le']).set(`${name}_count`, labelNames);
     else labels.set(name, labelNames);
   }
   return labels;
 }
 
-describe('the monitoring page', () => {
-  it.each([...ALERTS.map(({ expr }) => expr), ...PANELS])(
-    'uses only metrics, labels and values that exist: %s [K133]',
-    async (query) => {
+describe('the alerts of the monitoring page, and the dashboard', () => {
+  it.each([...ALERTS, ...PANELS].map(({ expr, legendFormat = '' }) => [expr, legendFormat]))(
+    'use only metrics, labels and values that exist: %s [K133]',
+    async (query, legend) => {
       const known = await labelsBySeries();
-      const series = query.match(/\b(?:messaging|outbox)_\w+/g) ?? [];
+      const series = query.match(/\b(?:messaging|outbox|inbox)_\w+/g) ?? [];
       expect(series).not.toEqual([]);
       expect([...known.keys()]).toEqual(expect.arrayContaining(series));
       const grouped = [...query.matchAll(/by \(([^)]+)\)/g)].flatMap(([, names = '']) => names.split(', '));
-      const selected = [...query.matchAll(/\{(\w+)!?="(\w+)"\}/g)];
-      for (const name of series)
-        expect(known.get(name)).toEqual(expect.arrayContaining([...grouped, ...selected.map(([, label]) => label)]));
-      const values = [...Object.values(PublicationKind), ...Object.values(FailureClass), 'true'];
-      expect(values).toEqual(expect.arrayContaining(selected.map(([, , value]) => value)));
+      const selected = [...query.matchAll(/(\w+)[=!]~?=?"([\w|]+)"/g)];
+      const shown = legend.match(/(?<={{)\w+/g) ?? [];
+      expect(grouped.length > 0 ? grouped : TARGET_LABELS).toEqual(expect.arrayContaining(shown));
+      for (const name of series) {
+        const used = [...grouped, ...selected.map(([, label]) => label)];
+        expect([...known.get(name), ...TARGET_LABELS]).toEqual(expect.arrayContaining(used));
+        // The values of the consumer and the inbox exist only as types, so they are compared with the reference.
+        const row = REFERENCE.split('\n').find((line) => line.startsWith(`| \`${name}\``)) ?? '';
+        const values = [...Object.values(PublicationKind), ...Object.values(FailureClass), 'true', ...row.split('`')];
+        expect(values).toEqual(expect.arrayContaining(selected.flatMap(([, , value]) => value.split('|'))));
+      }
     },
   );
 
-  it('gives each alert an impact and a runbook [K134]', () => {
+  it('give each alert an impact and a runbook [K134]', () => {
     expect(ALERTS.length).toBeGreaterThan(5);
     expect(PANELS.length).toBeGreaterThan(10);
     for (const { annotations } of ALERTS) {
