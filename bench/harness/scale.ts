@@ -28,6 +28,7 @@ export interface Scale {
   readonly deliveryCount: number;
   /** Duration of the `soak` benchmark. */
   readonly soakMs: number;
+  readonly outboxSoakSeconds: number;
   readonly outbox: OutboxSizes;
   readonly jobs: JobSizes;
   readonly fleet: FleetTimes;
@@ -104,6 +105,7 @@ export const FULL: Scale = {
   backlogCount: 1_000_000,
   deliveryCount: 200_000,
   soakMs: 600_000,
+  outboxSoakSeconds: 1_800,
   outbox: { events: 4_000, eventsForOneWorker: 300, scopes: 1_000, resolved: 1_000_000, hot: 100_000, blocked: 10_000 },
   jobs: { warmUp: 5_000, empty: 20_000, slow: 4_800, idle: 400, waiting: 1_000_000, calls: 1_000 },
   fleet: { warmUpMs: 4_000, measureMs: 2_500, blockMs: 2_000 },
@@ -131,6 +133,7 @@ export const TINY: Scale = {
   backlogCount: 20_000,
   deliveryCount: 20_000,
   soakMs: 1_500,
+  outboxSoakSeconds: 30,
   outbox: { events: 300, eventsForOneWorker: 300, scopes: 100, resolved: 1_000, hot: 500, blocked: 100 },
   jobs: { warmUp: 100, empty: 1_500, slow: 320, idle: 10, waiting: 2_000, calls: 10 },
   fleet: { warmUpMs: 200, measureMs: 500, blockMs: 200 },

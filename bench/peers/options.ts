@@ -9,6 +9,7 @@ export interface PeerOptions {
   readonly baseline: string | undefined;
   readonly storedJobs: number | undefined;
   readonly soakSeconds: number | undefined;
+  readonly outboxSoakSeconds: number | undefined;
   readonly fleet: FleetOptions;
 }
 
@@ -26,5 +27,6 @@ export const PEER_OPTIONS: { readonly [Key in keyof PeerOptions]: OwnOptions<Pee
   },
   storedJobs: integerOption('job-rows', 'stored-jobs', 'jobs in the larger store of job-rows (default: 10000000)'),
   soakSeconds: integerOption('job-soak', 'soak-seconds', 'duration of job-soak (default: 1800)'),
+  outboxSoakSeconds: integerOption('outbox-soak', 'outbox-soak-seconds', 'duration of outbox-soak (default: 1800)'),
   fleet: FLEET_OPTIONS,
 };

@@ -21,6 +21,7 @@ import { kafkaEngine } from './kafka-engine.benchmark.js';
 import { kafkaTransactions } from './kafka-transactions.benchmark.js';
 import { kafka } from './kafka.benchmark.js';
 import { manyJobs } from './many-jobs.benchmark.js';
+import { outboxSoak } from './outbox-soak.benchmark.js';
 import { postgresDelivery, postgresPublish } from './postgres-engine.benchmark.js';
 import { relay } from './relay.benchmark.js';
 import { single } from './single.benchmark.js';
@@ -51,9 +52,10 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], 
   'kafka-engine': kafkaEngine,
   cdc,
   encodings,
+  'outbox-soak': outboxSoak,
 };
 
-export const DEFAULT_BENCHMARKS: readonly string[] = Object.keys(BENCHMARKS).filter((name) => name !== 'job-soak');
+export const DEFAULT_BENCHMARKS: readonly string[] = Object.keys(BENCHMARKS).filter((name) => !name.endsWith('-soak'));
 
 /** The benchmarks that need only some peers. The others get every installed one. */
 export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
@@ -75,4 +77,5 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'kafka-engine': ['Kafka'],
   cdc: ['Kafka'],
   encodings: ['Kafka'],
+  'outbox-soak': [],
 };

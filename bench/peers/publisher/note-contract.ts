@@ -8,14 +8,15 @@ type Contracts = typeof import('../../../dist/contracts/index.js');
 const contracts = (await import(join(PACKAGE_DIST, 'contracts/index.js'))) as Contracts;
 export const { ContractsModule } = contracts;
 
-const SCHEMA = JSON.stringify({
-  $schema: 'https://json-schema.org/draft/2020-12/schema',
-  $id: 'https://contracts.invalid/order.priced/v1.schema.json',
-  type: 'object',
-  additionalProperties: false,
-  required: ['note'],
-  properties: { note: { type: 'string', maxLength: 300 } },
-});
+const schemaOf = (contractId: string): string =>
+  JSON.stringify({
+    $schema: 'https://json-schema.org/draft/2020-12/schema',
+    $id: `https://contracts.invalid/${contractId}/v1.schema.json`,
+    type: 'object',
+    additionalProperties: false,
+    required: ['note'],
+    properties: { note: { type: 'string', maxLength: 300 } },
+  });
 const BINARY_SCHEMAS: Partial<Record<Encoding, string>> = {
   AVRO: JSON.stringify({
     type: 'record',
@@ -26,14 +27,17 @@ const BINARY_SCHEMAS: Partial<Record<Encoding, string>> = {
   PROTOBUF: 'syntax = "proto3"; package proto; message Priced { string note = 1; }',
 };
 
-/** A contract of the destination `bench` whose payload is one text. Without an encoding, it needs no registry. */
-export function noteContract(encoding?: Encoding): Contract<{ 1: { note: string } }, 1> {
-  const schemaSha256 = createHash('sha256').update(SCHEMA).digest('hex');
+/** A contract whose payload is one text. Without an encoding, it needs no registry. */
+export function noteContract(
+  encoding?: Encoding,
+  names = { contractId: 'order.priced', logicalDestination: 'bench' },
+): Contract<{ 1: { note: string } }, 1> {
+  const schema = schemaOf(names.contractId);
+  const schemaSha256 = createHash('sha256').update(schema).digest('hex');
   const binarySchema = encoding && BINARY_SCHEMAS[encoding];
   return contracts.defineContract<{ 1: { note: string } }, 1>({
-    contractId: 'order.priced',
+    ...names,
     owner: 'bench',
-    logicalDestination: 'bench',
     ordering: 'AGGREGATE',
     partitionKeyPolicy: 'AGGREGATE_V1',
     maximumPayloadBytes: 4096,
@@ -44,6 +48,6 @@ export function noteContract(encoding?: Encoding): Contract<{ 1: { note: string 
     retiredVersions: [],
     sameEventRequeueHorizonMs: 86_400_000,
     ...(encoding && { encoding }),
-    versions: [{ payloadVersion: 1, schema: SCHEMA, schemaSha256, ...(binarySchema && { binarySchema }) }],
+    versions: [{ payloadVersion: 1, schema, schemaSha256, ...(binarySchema && { binarySchema }) }],
   });
 }
