@@ -5,7 +5,7 @@ import { transformSync } from '@swc/core';
 
 /** Programs and the browser's files. Nothing requires them. */
 const NOT_LIBRARY = /^(cjs\/|cli\/|console\/|server\/|main\.|app\.module\.)/;
-const COPIED = /\.(d\.c?ts|cjs|json)$/;
+const COPIED = /\.(cjs|json)$/;
 const PACKAGE_IMPORT = /\bimport\("((?:@[\w.-]+\/)?\w[\w.-]*)(\/[^"]*)?"\)/g;
 const IMPORT_ESM = 'import-esm.cjs';
 
@@ -15,14 +15,18 @@ const SWC_OPTIONS = {
   module: { type: 'commonjs', importInterop: 'node' },
 };
 
-/** @param modules the library's files in dist/. The programs use top-level await, which CommonJS lacks. */
-export function buildCommonJs(root, modules) {
+/**
+ * @param modules the library's files in dist/. The programs use top-level await, which CommonJS lacks.
+ * @param declarations those that users can reach
+ */
+export function buildCommonJs(root, modules, declarations) {
   const [from, to] = [join(root, 'dist'), join(root, 'dist/cjs')];
   for (const found of readdirSync(from, { recursive: true })) {
     const file = found.replaceAll('\\', '/');
-    if (NOT_LIBRARY.test(file) || !(COPIED.test(file) || modules.includes(file))) continue;
+    const isCopied = COPIED.test(file) || declarations.includes(file);
+    if (NOT_LIBRARY.test(file) || !(isCopied || modules.includes(file))) continue;
     mkdirSync(dirname(join(to, file)), { recursive: true });
-    if (COPIED.test(file)) copyFileSync(join(from, file), join(to, file));
+    if (isCopied) copyFileSync(join(from, file), join(to, file));
     else writeFileSync(join(to, file), converted(root, file, readFileSync(join(from, file), 'utf8')));
   }
   copyFileSync(join(root, 'scripts', IMPORT_ESM), join(to, IMPORT_ESM));

@@ -3,7 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildCommonJs } from './build-commonjs.mjs';
-import { bundle } from './bundle.mjs';
+import { bundle, INTERNAL, subpathFiles } from './bundle.mjs';
+import { pruneDeclarations } from './declarations.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -15,5 +16,6 @@ function run(program, ...words) {
 }
 
 run('@nestjs/cli/bin/nest.js', 'build');
-buildCommonJs(root, await bundle(root));
+const modules = await bundle(root);
+buildCommonJs(root, modules, pruneDeclarations(join(root, 'dist'), subpathFiles(root), INTERNAL));
 run('vite/bin/vite.js', 'build', 'src/console');

@@ -14,7 +14,7 @@ const NOT_BUNDLED = /^(schematics|\w+\/migrations)\//;
  * Internal modules that tests and benchmarks import from dist/. As entries of the same build, they share their classes
  * with the public subpaths. Each one can split a chunk, so use a public subpath if there is one.
  */
-const INTERNAL = [
+export const INTERNAL = [
   'broker/dispatcher/consumer-client/index.js',
   'broker/management/index.js',
   'common/file-system/index.js',
@@ -115,7 +115,7 @@ async function bundleThread(dist) {
   await build.close();
 }
 
-function subpathFiles(root) {
+export function subpathFiles(root) {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   return Object.values(exports).flatMap((target) => (target.default ? posix.relative('dist', target.default) : []));
 }

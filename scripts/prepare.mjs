@@ -10,7 +10,7 @@ const { INIT_CWD, npm_command: command, npm_config_ignore_scripts: ignoreScripts
 
 function needsBuild() {
   // An unpacked tarball is already built.
-  if (!existsSync(join(root, 'src'))) return false;
+  if (!existsSync(join(root, 'src/index.ts'))) return false;
   // npm 10 runs this step for `npm pack` even with --ignore-scripts.
   if (command === 'pack' || command === 'publish') return ignoreScripts !== 'true';
   // An application that depends on the repository may be running `npm ci` too, but in its own folder.

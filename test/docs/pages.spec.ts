@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { join, posix } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
+import { linksOf, proseOf } from '../support/markdown.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const MAX_COLUMNS = 120;
@@ -10,14 +11,14 @@ const SKIPPED = /^(\..*|node_modules|dist|reports|data|golden|fixtures|migration
 function filesBelow(directory: string): string[] {
   return readdirSync(join(ROOT, directory), { withFileTypes: true })
     .filter(({ name }) => !SKIPPED.test(name))
-    .flatMap((entry) => (entry.isDirectory() ? filesBelow(join(directory, entry.name)) : join(directory, entry.name)));
+    .flatMap((entry) =>
+      entry.isDirectory() ? filesBelow(posix.join(directory, entry.name)) : posix.join(directory, entry.name),
+    );
 }
 
 const FILES = filesBelow('.');
 const PAGES = FILES.filter((file) => file.endsWith('.md'));
 const read = (file: string) => readFileSync(join(ROOT, file), 'utf8');
-/** Blanks the lines of code blocks, so that line numbers stay the same. */
-const proseOf = (page: string) => read(page).replace(/^ *```.*?^ *```$/gms, (block) => block.replace(/.+/g, ''));
 
 /** The anchors that GitHub gives the headings of a page. */
 function anchorsOf(page: string): string[] {
@@ -29,20 +30,12 @@ function anchorsOf(page: string): string[] {
   );
 }
 
-function linksOf(page: string) {
-  return [...proseOf(page).matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g)].map(([, path, anchor]) => ({
-    page,
-    target: path ? relative(ROOT, join(ROOT, dirname(page), path)) : page,
-    anchor,
-  }));
-}
-
 function longLines(file: string, text: string): string[] {
   return text.split('\n').flatMap((line, index) => ([...line].length > MAX_COLUMNS ? `${file}:${index + 1}` : []));
 }
 
 describe('the documentation', () => {
-  const links = PAGES.flatMap(linksOf);
+  const links = PAGES.flatMap((page) => linksOf(page));
 
   it('links only to files and headings that exist', () => {
     expect(links.length).toBeGreaterThan(100);
@@ -51,6 +44,12 @@ describe('the documentation', () => {
         !existsSync(join(ROOT, target)) || (anchor !== undefined && !anchorsOf(target).includes(anchor)),
     );
     expect(broken).toEqual([]);
+  });
+
+  it('links only to files that are packed with it', () => {
+    const packed = [...JSON.parse(read('package.json')).files, 'README.md', 'LICENSE'];
+    const isPacked = (file: string) => packed.some((path) => `${file}/`.startsWith(`${path}/`));
+    expect(links.filter(({ page, target }) => isPacked(page) && !isPacked(target))).toEqual([]);
   });
 
   it('lists every page in its index', () => {

@@ -1,10 +1,12 @@
 import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import ts from 'typescript';
+import { linksOf } from '../support/markdown.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { untilTrue } from '../support/until.js';
@@ -484,10 +486,8 @@ describe('the package, installed from its tarball', () => {
       expect([index, unexportedTypes(join(unpacked, 'dist'), index)]).toEqual([index, []]);
   });
 
-  it('contains the build, declarations and settings, but no tests, source or data', async () => {
-    const files = (await readdir(unpacked, { recursive: true, withFileTypes: true }))
-      .filter((entry) => entry.isFile())
-      .map((entry) => relative(unpacked, join(entry.parentPath, entry.name)).replaceAll('\\', '/'));
+  it('contains the build, declarations and settings, but no tests or data', async () => {
+    const files = await filesIn(unpacked);
     expect(files).toEqual(
       expect.arrayContaining([
         'package.json',
@@ -508,14 +508,49 @@ describe('the package, installed from its tarball', () => {
       /^docs\/images\/[\w-]+\.png$/,
       /^dist\/cjs\/package\.json$/,
       /^docs\/reference\/(queues\.)?openapi\.json$/,
-      /^(docs\/.+|README|ARCHITECTURE|CHANGELOG)\.md$/,
+      /^(docs\/.+|(bench\/)?README|ARCHITECTURE|CHANGELOG|CONTRIBUTING|SECURITY)\.md$/,
+      /^examples\/(?!dist\/).+\.(ts|md)$/,
+      /^src\/.+\.ts$/,
       /^(config\/mmmq\.yaml|scripts\/prepare\.mjs|package\.json|LICENSE)$/,
     ];
     expect(files.filter((file) => !allowed.some((pattern) => pattern.test(file)) || file.includes('.spec.'))).toEqual(
       [],
     );
   });
+
+  it('has every file that its pages link to, and no other source', async () => {
+    const files = await filesIn(unpacked);
+    const links = files.filter((file) => file.endsWith('.md')).flatMap((page) => linksOf(page, unpacked));
+    expect(links.length).toBeGreaterThan(100);
+    expect(links.filter(({ target }) => !existsSync(join(unpacked, target)))).toEqual([]);
+    expect(files.filter((file) => file.startsWith('src/') && !links.some(({ target }) => target === file))).toEqual([]);
+  });
+
+  it('has exactly the declarations that its exports reach', async () => {
+    const { exports } = JSON.parse(await readFile(join(unpacked, 'package.json'), 'utf8'));
+    const entries = JSON.stringify(exports).match(/dist\/[\w/-]+\.d\.ts/g);
+    const options = { module: ts.ModuleKind.NodeNext, noLib: true, types: [] };
+    const program = ts.createProgram(
+      entries.map((entry) => join(unpacked, entry)),
+      options,
+    );
+    const reached = program.getSourceFiles().filter(({ fileName }) => fileName.startsWith(unpacked));
+    expect((await filesIn(unpacked)).filter((file) => /\.d\.c?ts$/.test(file)).toSorted()).toEqual(
+      reached.map(({ fileName }) => relative(unpacked, fileName)).toSorted(),
+    );
+    const checker = program.getTypeChecker();
+    const unresolved = reached.flatMap(({ fileName, imports }) =>
+      imports.filter((from) => from.text.startsWith('.') && !checker.getSymbolAtLocation(from)).map(() => fileName),
+    );
+    expect(unresolved).toEqual([]);
+  });
 });
+
+async function filesIn(dir: string): Promise<string[]> {
+  return (await readdir(dir, { recursive: true, withFileTypes: true }))
+    .filter((entry) => entry.isFile())
+    .map((entry) => relative(dir, join(entry.parentPath, entry.name)).replaceAll('\\', '/'));
+}
 
 /** Modules and their options are derived from these types. Users never need their names. */
 const NAMELESS: ReadonlySet<string> = new Set([
