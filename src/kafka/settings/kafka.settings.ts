@@ -133,7 +133,7 @@ function provisioningOf(
   if (options === undefined || options === UNVERIFIED) return undefined;
   rules.object('provisioning', options, ['file', 'publicKey']);
   const { file, publicKey } = options;
-  if (secretReferenceProblem(file) !== undefined || !file.startsWith('file:/'))
+  if (secretReferenceProblem(file) !== undefined || !file.startsWith('file:'))
     throw rules.invalid(
       'provisioning.file',
       undefined,
