@@ -1,9 +1,10 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from '@jest/globals';
+import { itOnPosix } from '../../test/support/posix.js';
 import { mmmq } from '../../test/support/recording-terminal.js';
 
 describe('mmmq completion', () => {
-  it.each([
+  itOnPosix.each([
     ['d', ['dump', 'dispatchers', 'dead-letters', 'delayed']],
     ['dispatchers re', ['remove', 'resume', 'retry']],
     ['dead-letters list orders --s', ['--since', '--state']],

@@ -114,7 +114,7 @@ describe('DiskQueueModule', () => {
     const dir = await newDirectory();
     const orders = { dir, name: 'orders', logger };
     await expect(
-      compile(DiskQueueModule.forRoot([orders, { dir: '/dev/null', name: 'mails', logger }])),
+      compile(DiskQueueModule.forRoot([orders, { dir: import.meta.filename, name: 'mails', logger }])),
     ).rejects.toMatchObject({
       code: 'MMMQ_IO',
     });

@@ -4,6 +4,7 @@ import { readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { diskQueues } from '../../test/support/disk-queue.js';
+import { itOnPosix } from '../../test/support/posix.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { NodeFileSystem } from '../common/file-system/index.js';
 import { DiskQueueLockedError } from './index.js';
@@ -79,7 +80,7 @@ describe('disk queue directory', () => {
     await openQueue({ dir, name: 'orders' });
   });
 
-  it('stops accepting writes after its lock file was removed', async () => {
+  itOnPosix('stops accepting writes after its lock file was removed', async () => {
     const dir = await newDirectory();
     const queue = await openQueue({ dir, name: 'orders', syncEvery: 1 });
     await queue.put(Buffer.from('first'));

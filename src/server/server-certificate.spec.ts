@@ -4,10 +4,11 @@ import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, expect, it } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { recordingLogger } from '../../test/support/disk-queue.js';
 import { ManualClock } from '../../test/support/manual-clock.js';
+import { describeOnPosix } from '../../test/support/posix.js';
 import { producers } from '../../test/support/producers.js';
 import { selfSigned } from '../../test/support/self-signed.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
@@ -63,7 +64,7 @@ afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => once(server.close(), 'close')));
 });
 
-describe('the server certificate', () => {
+describeOnPosix('the server certificate', () => {
   it('is replaced on every port after a symlink swap, and after a write in place', async () => {
     const certificate = new ServerCertificate(files, clock);
     const ports = [await serve(certificate), await serve(certificate)];

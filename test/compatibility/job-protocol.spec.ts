@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { mmmqConnection, type MmmqConnectionOptions } from '../../src/bullmq/index.js';
 import { brokerApplication } from '../support/broker-application.js';
+import { itOnPosix } from '../support/posix.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { eventually, type Json, readFixture } from './fixture.js';
 import { frameOf, FROZEN_AT, makeCalls, onFrames } from './job-calls.mjs';
@@ -67,7 +68,7 @@ describe("today's server, with the requests of release 980e7da0", () => {
     }
   });
 
-  it("responds as the release did on a directory's socket", async () => {
+  itOnPosix("responds as the release did on a directory's socket", async () => {
     const dir = await temporaryDirectory();
     const [greeting, ...responses] = framesOf(released.socket.fromOwner);
     await withQueues(JOB_API, mmmqConnection({ dir }), async (open) => {
@@ -149,7 +150,7 @@ describe("today's client, with the responses of release 980e7da0", () => {
     expect(replayed).toEqual(same);
   });
 
-  it("sends the same calls and returns the same results on a directory's socket", async () => {
+  itOnPosix("sends the same calls and returns the same results on a directory's socket", async () => {
     const replayed = await replay(async (respond) => {
       const dir = await temporaryDirectory();
       const path = join(dir, released.socket.path);

@@ -9,6 +9,7 @@ import { kafkaSettings, type KafkaOptions } from '../../src/kafka/settings/index
 import { attestDestinations, TopologyWatcher } from '../../src/kafka/topology/index.js';
 import { DescribedTopics, describedTopic } from '../support/described-topics.js';
 import { ManualClock } from '../support/manual-clock.js';
+import { itOnPosix } from '../support/posix.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 
 const run = promisify(execFile);
@@ -100,7 +101,7 @@ describe('the documented Kafka settings', () => {
     expect(await attestationOf(options, 1, 1)).toEqual(['ATTESTED']);
   });
 
-  it('accept a provisioning document signed as the security page describes [K95]', async () => {
+  itOnPosix('accept a provisioning document signed as the security page describes [K95]', async () => {
     const page = await readFile(join(ROOT, 'docs/operations/kafka-security.md'), 'utf8');
     const [section = ''] = /^## Provisioning$.*/ms.exec(page) ?? [];
     const blockOf = (language: string): string =>

@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 
 const ROOT = join(import.meta.dirname, '../..');
+const pathIn = (root, path) => relative(root, path).replaceAll('\\', '/');
 const TAG = /(?<=\[)[A-Z]\d+(?=\])/g;
 /** In source code, tags end a string. That tells them from an array and from a mention in a comment. */
 const TAG_IN_SOURCE = /(?<=[ '"`]\[)[A-Z]\d+(?=\](?: \[[A-Z]\d+\])*['"`])/g;
@@ -48,7 +49,7 @@ export function tagUses(root = ROOT) {
       if (source.match(TAG) === null) return [];
       return source.split('\n').flatMap((text, at) => {
         const tags = COMMENT_LINE.test(text) ? [] : (text.match(TAG_IN_SOURCE) ?? []);
-        return tags.map((tag) => ({ tag, file: relative(root, path), line: at + 1 }));
+        return tags.map((tag) => ({ tag, file: pathIn(root, path), line: at + 1 }));
       });
     });
 }
@@ -81,7 +82,7 @@ export function tagProblems(root = ROOT) {
 export function unprovenTags(results, tags = referencedTags()) {
   const tests = results
     .flatMap(({ testResults }) => testResults)
-    .flatMap(({ name, assertionResults }) => assertionResults.map((test) => ({ ...test, spec: relative(ROOT, name) })));
+    .flatMap(({ name, assertionResults }) => assertionResults.map((test) => ({ ...test, spec: pathIn(ROOT, name) })));
   return tags.flatMap((tag) => {
     const own = tests.filter(({ fullName }) => fullName.includes(`[${tag}]`));
     if (own.length === 0) return [`[${tag}] did not run: no result has this tag`];

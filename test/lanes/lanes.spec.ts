@@ -4,6 +4,7 @@ import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
+import { slashed } from '../support/posix.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { GATE_LANES, LANES, SLOW_SPECS } from './lanes.mjs';
 import { countsOf, evidenceOutcome, failuresOf, NOT_RUN, summaryOf } from './results.mjs';
@@ -44,7 +45,7 @@ function importsOf(files: readonly string[]): string[] {
   for (const file of found) {
     if (!file.startsWith('test/') || !existsSync(join(ROOT, file))) continue;
     for (const [, path = ''] of readFileSync(join(ROOT, file), 'utf8').matchAll(/ from '(\.[^']*)';/g))
-      found.add(join(dirname(file), path).replace(/\.js$/, '.ts'));
+      found.add(slashed(join(dirname(file), path)).replace(/\.js$/, '.ts'));
   }
   return [...found].filter((file) => !file.endsWith('.spec.ts'));
 }
@@ -56,13 +57,13 @@ describe('the test lanes', () => {
     const specs = await specsBelow(ROOT);
     expect(specs).toContain(import.meta.filename);
     const misplaced = specs
-      .map((spec) => ({ spec: relative(ROOT, spec), lanes: listed.filter((path) => path === spec).length }))
+      .map((spec) => ({ spec: slashed(relative(ROOT, spec)), lanes: listed.filter((path) => path === spec).length }))
       .filter(({ lanes }) => lanes !== 1);
     expect(misplaced).toEqual([]);
     expect(SLOW_SPECS.filter((spec) => !specs.includes(join(ROOT, spec)))).toEqual([]);
     // The selection matches paths itself, and must agree with Jest.
     for (const [index, lane] of Object.values(LANES).entries()) {
-      const own = specs.filter((spec) => runsSpec({ ...lane, engine: undefined }, relative(ROOT, spec)));
+      const own = specs.filter((spec) => runsSpec({ ...lane, engine: undefined }, slashed(relative(ROOT, spec))));
       expect(own.toSorted()).toEqual(byLane[index]?.toSorted());
     }
   });
@@ -128,7 +129,7 @@ describe('the lanes for a change', () => {
   });
 
   it.each(NAMES)('include the %s lane if its specs import a changed file', async (name) => {
-    const specs = (await specsBelow(ROOT)).map((spec) => relative(ROOT, spec));
+    const specs = (await specsBelow(ROOT)).map((spec) => slashed(relative(ROOT, spec)));
     const imported = importsOf(specs.filter((spec) => runsSpec(LANES[name], spec)));
     expect(imported).not.toHaveLength(0);
     expect(imported.filter((file) => !lanesFor([file]).includes(name))).toEqual([]);

@@ -25,7 +25,7 @@ export function failuresOf(results, root) {
   return results.testResults
     .filter(({ status }) => status === 'failed')
     .flatMap(({ name, message, assertionResults }) => {
-      const spec = relative(root, name);
+      const spec = relative(root, name).replaceAll('\\', '/');
       const tests = assertionResults.filter(({ status }) => status === 'failed');
       if (tests.length === 0) return [{ title: spec, message }];
       return tests.map((test) => ({ title: `${spec}: ${test.fullName}`, message: test.failureMessages.join('\n') }));

@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import {
   type Access,
   type DirectoryEntry,
@@ -9,6 +10,7 @@ import {
   FileError,
   NodeFileSystem,
 } from '../../src/common/file-system/index.js';
+import { slashed } from './posix.js';
 
 export type Operation =
   'open' | 'write' | 'sync' | 'truncate' | 'read' | 'makeDirectory' | 'syncDirectory' | 'rename' | 'remove' | 'room';
@@ -50,7 +52,7 @@ export class FaultyFileSystem implements FileSystem {
   async open(path: string, mode: OpenMode, access?: Access): Promise<File> {
     this.strike('open', path);
     const file = await this.real.open(path, mode, access);
-    this.opened.push(nameOf(path));
+    this.opened.push(basename(path));
     return this.wrap(file);
   }
 
@@ -96,9 +98,10 @@ export class FaultyFileSystem implements FileSystem {
   }
 
   private strike(operation: Operation, path: string, bytes = Number.POSITIVE_INFINITY): Fault | undefined {
-    this.calls.push(`${operation} ${nameOf(path)}`);
+    this.calls.push(`${operation} ${basename(path)}`);
     const fault = this.faults.find(
-      (candidate) => candidate.operation === operation && candidate.path.test(path) && bytes > (candidate.above ?? 0),
+      (candidate) =>
+        candidate.operation === operation && candidate.path.test(slashed(path)) && bytes > (candidate.above ?? 0),
     );
     if (fault === undefined) return undefined;
     if (fault.times !== undefined) {
@@ -138,13 +141,9 @@ export class FaultyFileSystem implements FileSystem {
       tryLock: () => file.tryLock(),
       isAtItsPath: () => file.isAtItsPath(),
       close: () => {
-        this.closed.push(nameOf(file.path));
+        this.closed.push(basename(file.path));
         return file.close();
       },
     };
   }
-}
-
-function nameOf(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1);
 }

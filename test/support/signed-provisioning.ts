@@ -88,6 +88,6 @@ export class SignedProvisioning {
   }
 
   private reference(name: string): `file:/${string}` {
-    return `file:/${join(this.directory, name).slice(1)}`;
+    return `file:${join(this.directory, name)}` as `file:/${string}`;
   }
 }

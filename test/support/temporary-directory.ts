@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll } from '@jest/globals';
 import { SYNCED_FILE_NAME } from '../../src/engines/file/recovery/index.js';
+import { IS_POSIX, slashed } from './posix.js';
 
 /**
  * Creates temporary directories. Call at the top of a spec. They are removed after its last test, because an
@@ -11,7 +12,11 @@ import { SYNCED_FILE_NAME } from '../../src/engines/file/recovery/index.js';
 export function temporaryDirectories(): () => Promise<string> {
   const created: string[] = [];
   afterAll(async () => {
-    for (const dir of created.splice(0)) await rm(dir, { recursive: true, force: true });
+    for (const dir of created.splice(0))
+      await rm(dir, { recursive: true, force: true }).catch((error: unknown) => {
+        // A test may leave a file open to simulate a crash, and Windows then keeps its directory.
+        if (IS_POSIX) throw error;
+      });
   });
   return async () => {
     const dir = await mkdtemp(join(tmpdir(), 'mmmq-test-'));
@@ -28,7 +33,7 @@ export async function snapshot(dir: string): Promise<Record<string, string>> {
   const found: Record<string, string> = {};
   for (const entry of await readdir(dir, { recursive: true, withFileTypes: true })) {
     const path = join(entry.parentPath, entry.name);
-    const name = path.slice(dir.length + 1);
+    const name = slashed(path.slice(dir.length + 1));
     if (entry.name === SYNCED_FILE_NAME) continue;
     if (entry.isDirectory()) found[`${name}/`] = '';
     else if (entry.isFile()) found[name] = (await readFile(path)).toString('hex');

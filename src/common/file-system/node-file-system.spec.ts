@@ -5,6 +5,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
+import { IS_POSIX, itOnPosix } from '../../../test/support/posix.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { until } from '../../../test/support/until.js';
 import { OpenMode, type File, type Stamp } from './file-system.port.js';
@@ -39,7 +40,9 @@ describe('NodeFileSystem', () => {
     };
     for (const [method, call] of Object.entries(methods))
       expect([method, await call().catch((error: FileError) => error.errno)]).toEqual([method, 'EBADF']);
-    await expect(fileSystem.syncDirectory(join(path, 'nowhere'))).rejects.toMatchObject({ errno: 'ENOTDIR' });
+    // Windows syncs no directory.
+    if (IS_POSIX)
+      await expect(fileSystem.syncDirectory(join(path, 'nowhere'))).rejects.toMatchObject({ errno: 'ENOTDIR' });
   });
 
   it('creates only missing files, opens only existing ones, and never truncates', async () => {
@@ -58,7 +61,7 @@ describe('NodeFileSystem', () => {
     }
   });
 
-  it('does not wait for a writer if the path is a FIFO', async () => {
+  itOnPosix('does not wait for a writer if the path is a FIFO', async () => {
     const path = join(await newDirectory(), 'pipe');
     execFileSync('mkfifo', [path]);
     let isOpen = false;
@@ -78,10 +81,10 @@ describe('NodeFileSystem', () => {
     const room = await fileSystem.room(dir);
     // Other processes use the disk too.
     expect(room.bytes / (bavail * bsize)).toBeCloseTo(1, 1);
-    expect(room.files / ffree).toBeCloseTo(1, 1);
+    if (IS_POSIX) expect(room.files / ffree).toBeCloseTo(1, 1);
   });
 
-  it('lists a directory sorted by name with entry kinds, also during startup', async () => {
+  itOnPosix('lists a directory sorted by name with entry kinds, also during startup', async () => {
     const dir = await newDirectory();
     const names = Array.from({ length: 20 }, (_, index) => `file-${String((index * 7) % 20).padStart(2, '0')}`);
     for (const name of names) await writeFile(join(dir, name), '');
@@ -96,7 +99,7 @@ describe('NodeFileSystem', () => {
     expect(await asFirstStartupCall((unused) => unused.list(dir))).toEqual(expected);
   });
 
-  it('creates a directory once, and fails if the name belongs to something else', async () => {
+  itOnPosix('creates a directory once, and fails if the name belongs to something else', async () => {
     const dir = await newDirectory();
     const path = join(dir, 'new');
     expect([await fileSystem.makeDirectory(path), await fileSystem.makeDirectory(path)]).toEqual([true, false]);
@@ -142,7 +145,7 @@ describe('NodeFileSystem', () => {
     expect(new FileError('write', 'x', 'EIO')).toMatchObject({ code: 'MMMQ_IO', isDiskFull: false });
   });
 
-  it('reports the operating system code even if Node has no name for it', () => {
+  itOnPosix('reports the operating system code even if Node has no name for it', () => {
     const errno = -constants.errno.EDQUOT;
     const cause = Object.assign(new Error('write'), { errno, code: getSystemErrorName(errno), syscall: 'write' });
     expect(FileError.from('write', 'x', cause)).toMatchObject({ errno: 'EDQUOT', isDiskFull: true, cause });

@@ -19,13 +19,14 @@ it.each(['cjs', 'esm'] as const)('finds the installed package from a %s bundle, 
   const dir = await newDirectory();
   const outfile = join(dir, format === 'esm' ? 'main.mjs' : 'main.cjs');
   const contents = `import { codeFile } from './index.js'; console.log(codeFile('outbox/migrations'));`;
-  const js = format === 'esm' ? `const require = process.getBuiltinModule('module').createRequire('/');` : '';
+  const js =
+    format === 'esm' ? `const require = process.getBuiltinModule('module').createRequire(process.execPath);` : '';
   const stdin = { contents, resolveDir: import.meta.dirname };
   await build({ stdin, outfile, format, bundle: true, platform: 'node', banner: { js } });
   const run = () => spawnSync(process.execPath, [outfile], { encoding: 'utf8', env: {} });
   expect(run().stderr).toContain('MmmqError: cannot find dist/outbox/migrations of the mmmq package');
   mkdirSync(join(dir, 'node_modules'));
-  symlinkSync(ROOT, join(dir, 'node_modules/mmmq'));
+  symlinkSync(ROOT, join(dir, 'node_modules/mmmq'), 'junction');
   expect(run().stdout).toBe(`${join(ROOT, 'dist/outbox/migrations')}\n`);
 });
 

@@ -4,6 +4,7 @@ import { describe, expect, it } from '@jest/globals';
 import { FaultyFileSystem } from '../../../test/support/faulty-file-system.js';
 import { fileEngine, readTexts } from '../../../test/support/file-engine.js';
 import { ManualClock } from '../../../test/support/manual-clock.js';
+import { onPosix } from '../../../test/support/posix.js';
 import { snapshot, temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { until } from '../../../test/support/until.js';
 import type { TopicLog } from '../../core/index.js';
@@ -307,8 +308,10 @@ describe('disk reserve', () => {
   });
 
   it.each([
-    ['its path is a directory', (dir: string) => mkdir(join(dir, FILE_NAME)), 'EISDIR', undefined],
-    ['its path is a symlink', (dir: string) => symlink('/nowhere', join(dir, FILE_NAME)), 'ELOOP', undefined],
+    ...onPosix(
+      ['its path is a directory', (dir: string) => mkdir(join(dir, FILE_NAME)), 'EISDIR', undefined],
+      ['its path is a symlink', (dir: string) => symlink('/nowhere', join(dir, FILE_NAME)), 'ELOOP', undefined],
+    ),
     ['its file cannot be opened', () => Promise.resolve(), 'EACCES', 'open'],
     ['its file cannot be written', () => Promise.resolve(), 'EFBIG', 'write'],
   ] as const)(

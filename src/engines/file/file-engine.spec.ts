@@ -7,6 +7,7 @@ import { describe, expect, it } from '@jest/globals';
 import { FaultyFileSystem } from '../../../test/support/faulty-file-system.js';
 import { fileEngine, readTexts } from '../../../test/support/file-engine.js';
 import { ManualClock } from '../../../test/support/manual-clock.js';
+import { itOnPosix, slashed } from '../../../test/support/posix.js';
 import { snapshot, temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { until } from '../../../test/support/until.js';
 import { FileError, NodeFileSystem, type File, type OpenMode } from '../../common/file-system/index.js';
@@ -18,7 +19,7 @@ const newDirectory = temporaryDirectories();
 const texts = (...values: string[]): Buffer[] => values.map((value) => Buffer.from(value));
 
 describe('data directory', () => {
-  it('may be a symlink to a directory, but not a dangling one', async () => {
+  itOnPosix('may be a symlink to a directory, but not a dangling one', async () => {
     const [dir, target] = [await newDirectory(), await newDirectory()];
     await symlink(target, join(dir, 'data'));
     const { engine } = fileEngine(join(dir, 'data'));
@@ -62,7 +63,7 @@ describe('data directory', () => {
     await first.engine.close();
   });
 
-  it.each([
+  itOnPosix.each([
     ['its lock file was removed', (rootDir: string) => rm(join(rootDir, '.mmmq.lock'))],
     ['it was moved', (rootDir: string) => rename(rootDir, `${rootDir}.moved`)],
     [
@@ -99,7 +100,7 @@ describe('data directory', () => {
     await other?.close();
   });
 
-  it.each<[trigger: string, notice: (engine: FileEngine, topic: FileTopicLog) => Promise<unknown>]>([
+  itOnPosix.each<[trigger: string, notice: (engine: FileEngine, topic: FileTopicLog) => Promise<unknown>]>([
     ['a publish', (_engine, topic) => topic.append(texts('refused'))],
     ['a publish to a new topic', (engine) => engine.create('u').catch(() => undefined)],
     ['a delivery', (_engine, topic) => topic.commit('d', 1).catch(() => undefined)],
@@ -128,7 +129,7 @@ describe('data directory', () => {
     await engine.close();
   });
 
-  it.each([
+  itOnPosix.each([
     ['the loss went unnoticed', async (rootDir: string) => rm(join(rootDir, '.mmmq.lock'))],
     [
       'the directory was moved back',
@@ -150,7 +151,7 @@ describe('data directory', () => {
     expect(await readdir(rootDir)).not.toContain('.mmmq.synced');
   });
 
-  it('keeps the messages of a second broker when the first, which lost its lock, shuts down', async () => {
+  itOnPosix('keeps the messages of a second broker when the first, which lost its lock, shuts down', async () => {
     const rootDir = await newDirectory();
     const first = fileEngine(rootDir, { clock: new ManualClock() });
     await first.engine.open();
@@ -177,7 +178,7 @@ describe('data directory', () => {
     await second.engine.close();
   });
 
-  it('is not truncated by a reopening topic after the lock was lost', async () => {
+  itOnPosix('is not truncated by a reopening topic after the lock was lost', async () => {
     const rootDir = await newDirectory();
     const clock = new ManualClock();
     const fileSystem = new FaultyFileSystem();
@@ -230,7 +231,7 @@ describe('data directory', () => {
     const { engine } = fileEngine(join(parent, 'one/two'), { fileSystem });
     await engine.open();
     const directoryCalls = fileSystem.calls.filter((call) => /^(makeDirectory|syncDirectory)/.test(call));
-    const parentName = parent.slice(parent.lastIndexOf('/') + 1);
+    const parentName = basename(parent);
     expect(directoryCalls).toEqual([
       // The name of the existing directory may not be durable either.
       `syncDirectory ${basename(dirname(parent))}`,
@@ -250,7 +251,7 @@ describe('data directory', () => {
   ])('tolerates a permission error when syncing its parent, but not a disk error: %s', async (errno, starts) => {
     const rootDir = await newDirectory();
     const fileSystem = new FaultyFileSystem();
-    fileSystem.fail({ operation: 'syncDirectory', path: new RegExp(`^${dirname(rootDir)}$`), errno });
+    fileSystem.fail({ operation: 'syncDirectory', path: new RegExp(`^${slashed(dirname(rootDir))}$`), errno });
     const { engine } = fileEngine(rootDir, { fileSystem });
     const outcome = await engine.open().catch((error: Error) => error);
     expect(outcome).toMatchObject(
@@ -271,7 +272,7 @@ describe('data directory', () => {
     );
   });
 
-  it('is not locked through an unlinked lock file', async () => {
+  itOnPosix('is not locked through an unlinked lock file', async () => {
     const rootDir = await newDirectory();
     let removals = 1;
     class LockRemovingFileSystem extends NodeFileSystem {
@@ -327,7 +328,7 @@ describe('data directory', () => {
     await second.engine.close();
   });
 
-  it('fails startup if its lock file is a symlink, and leaves the target unchanged', async () => {
+  itOnPosix('fails startup if its lock file is a symlink, and leaves the target unchanged', async () => {
     const rootDir = await newDirectory();
     const elsewhere = join(await newDirectory(), 'precious');
     await writeFile(elsewhere, 'precious');
@@ -338,7 +339,7 @@ describe('data directory', () => {
     expect(await readFile(elsewhere, 'utf8')).toBe('precious');
   });
 
-  it('ignores a topic that is a symlink and does not create a topic through it', async () => {
+  itOnPosix('ignores a topic that is a symlink and does not create a topic through it', async () => {
     const rootDir = await newDirectory();
     const elsewhere = await newDirectory();
     await symlink(elsewhere, join(rootDir, 'order.created'));
@@ -480,7 +481,7 @@ describe('data directory', () => {
       await expect(fileEngine(rootDir, { fileSystem }).engine.open()).rejects.toThrow(/its companion file/);
   });
 
-  it('stops accepting writes after its lock file was removed, even if the clock moved backwards', async () => {
+  itOnPosix('stops accepting writes after its lock file was removed, even if the clock moved backwards', async () => {
     const rootDir = await newDirectory();
     const clock = new ManualClock();
     const { engine } = fileEngine(rootDir, { clock });

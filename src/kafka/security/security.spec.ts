@@ -6,6 +6,7 @@ import { rootCertificates } from 'node:tls';
 import { inspect } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
 import { ManualClock } from '../../../test/support/manual-clock.js';
+import { onPosix } from '../../../test/support/posix.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { until } from '../../../test/support/until.js';
 import {
@@ -59,8 +60,10 @@ describe('a secret', () => {
     ['a file with only a newline', () => fileWith('\n'), 'is empty'],
     ['two lines', () => fileWith(`${SECRET}\n${SECRET}\n`), 'must be one line'],
     ['too large', () => fileWith(SECRET.repeat(1000)), 'must be at most 4096 bytes'],
-    ['an endless device', () => 'file:/dev/zero', 'must be a file'],
-    ['a pipe without a writer', pipeIn, 'must be a file'],
+    ...onPosix(
+      ['an endless device', () => 'file:/dev/zero', 'must be a file'],
+      ['a pipe without a writer', pipeIn, 'must be a file'],
+    ),
     ['not UTF-8', () => fileWith(Buffer.from([0x61, 0xff, 0x62])), 'must be UTF-8'],
   ])('that is %s is rejected with its reference, never its value [K71]', async (_name, place, rule) => {
     const reference = await place(await newDirectory());

@@ -2,7 +2,8 @@ import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals
 import { Logger } from '@nestjs/common';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve, sep } from 'node:path';
+import { itOnPosix } from '../../../../test/support/posix.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { InvalidSettingsError, type Settings } from '../index.js';
 import { loadSettings } from './index.js';
@@ -43,7 +44,10 @@ function errorOf(action: () => unknown): InvalidSettingsError {
 /** One error line per problem, without the working directory. */
 function errorLines(action: () => unknown): string[] {
   const { message, problems } = errorOf(action);
-  const [head, ...lines] = message.replaceAll(`${cwd}/`, '').split('\n');
+  const [head, ...lines] = message
+    .replaceAll(join(cwd, DEFAULT_FILE), DEFAULT_FILE)
+    .replaceAll(cwd + sep, '')
+    .split('\n');
   expect(head).toBe('Invalid settings; nothing was started.');
   expect(lines).toHaveLength(problems.length);
   return lines.map((line) => line.replace(/^- /, ''));
@@ -145,7 +149,7 @@ mmmq:
       broker: {
         engine: 'file',
         shutdownGraceMs: 5000,
-        storage: { rootDir: '/srv/messages', reserveBytes: 0 },
+        storage: { rootDir: resolve('/srv/messages'), reserveBytes: 0 },
         segment: { maxBytes: 1 },
         message: { maxBytes: 8388608 },
         batch: { maxMessages: 1, maxBytes: 8388608 },
@@ -373,7 +377,7 @@ describe('finding the settings file', () => {
     ]);
   });
 
-  it('fails if the default file is a directory, unreadable or not UTF-8', () => {
+  itOnPosix('fails if the default file is a directory, unreadable or not UTF-8', () => {
     mkdirSync(join(cwd, DEFAULT_FILE), { recursive: true });
     expect(errorLines(() => loadSettings({ cwd, env: {} }))).toEqual([
       'settings file: must be a YAML file in UTF-8; it is a directory (config/mmmq.yaml)',

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { FaultyFileSystem } from '../../../../test/support/faulty-file-system.js';
 import { fileEngine } from '../../../../test/support/file-engine.js';
+import { itOnPosix } from '../../../../test/support/posix.js';
 import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
 import { NodeFileSystem, OpenFiles } from '../../../common/file-system/index.js';
 import { CheckpointStore } from './checkpoint.store.js';
@@ -186,7 +187,7 @@ describe('checkpoint', () => {
     await again.engine.close();
   });
 
-  it('that is a symlink is not followed', async () => {
+  itOnPosix('that is a symlink is not followed', async () => {
     const { engine, topic, file } = await topicOf(1);
     const elsewhere = join(await newDirectory(), 'precious');
     await writeFile(elsewhere, 'precious bytes');

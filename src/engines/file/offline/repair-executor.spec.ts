@@ -11,6 +11,7 @@ import {
   TOPIC,
 } from '../../../../test/support/damaged-directory.js';
 import { FaultyFileSystem } from '../../../../test/support/faulty-file-system.js';
+import { itOnPosix } from '../../../../test/support/posix.js';
 import { mmmq } from '../../../../test/support/recording-terminal.js';
 import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
 
@@ -19,7 +20,7 @@ const newDirectory = temporaryDirectories();
 const OTHER_USER = process.getuid?.() === 0 ? 65_534 : process.getuid?.();
 
 describe('files created by a repair', () => {
-  it('have the owner and permissions of the originals', async () => {
+  itOnPosix('have the owner and permissions of the originals', async () => {
     const rootDir = join(await newDirectory(), 'data');
     await createDataDirectory(rootDir);
     await append(join(rootDir, mmm(OLDER)), Buffer.from('tail'));

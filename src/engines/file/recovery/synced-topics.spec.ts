@@ -13,10 +13,11 @@ import {
   utimes,
   writeFile,
 } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, sep } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { FaultyFileSystem } from '../../../../test/support/faulty-file-system.js';
 import { fileEngine, readTexts } from '../../../../test/support/file-engine.js';
+import { itOnPosix, slashed } from '../../../../test/support/posix.js';
 import { temporaryDirectories } from '../../../../test/support/temporary-directory.js';
 import { until } from '../../../../test/support/until.js';
 import { NodeFileSystem, OpenMode, type File, type Stamp } from '../../../common/file-system/index.js';
@@ -62,8 +63,8 @@ class CountingFileSystem extends FaultyFileSystem {
   }
 
   private note(path: string): void {
-    if (!path.startsWith(`${this.rootDir}/`)) return;
-    this.syncs.push(path.slice(this.rootDir.length + 1));
+    if (!path.startsWith(this.rootDir + sep)) return;
+    this.syncs.push(slashed(path.slice(this.rootDir.length + 1)));
     this.syncs.sort();
   }
 }
@@ -313,7 +314,7 @@ describeStamped('syncing at startup', () => {
     class CoarseFileSystem extends FaultyFileSystem {
       override async stamp(path: string): Promise<Stamp | undefined> {
         const stamp = await super.stamp(path);
-        return stamp && path.endsWith(`/a/${INDEX}`) ? { ...stamp, settlesInMs } : stamp;
+        return stamp && path.endsWith(join('a', INDEX)) ? { ...stamp, settlesInMs } : stamp;
       }
     }
     const { engine } = fileEngine(rootDir, { fileSystem: new CoarseFileSystem() });
@@ -358,7 +359,7 @@ describeStamped('syncing at startup', () => {
     expect(await syncsOfStart(rootDir)).toEqual([]);
   });
 
-  it('leaves no file open', async () => {
+  itOnPosix('leaves no file open', async () => {
     const rootDir = await dataDirectory();
     await rm(join(rootDir, '.mmmq.synced'));
     expect(await syncsOfStart(rootDir)).toEqual(BOTH);
