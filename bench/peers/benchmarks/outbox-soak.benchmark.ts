@@ -37,8 +37,8 @@ const PHASES = [
 ] as const;
 type Phase = (typeof PHASES)[number];
 
-/** About a third of what the events need. */
-const THROTTLED_BYTES_PER_SECOND = PER_SECOND * 400;
+/** About a tenth of what the events need. */
+const THROTTLED_BYTES_PER_SECOND = PER_SECOND * 100;
 /** Longer than the relay's longest backoff. */
 const DRAIN_LIMIT_MS = 600_000;
 
@@ -163,6 +163,8 @@ function resultsOf(windows: readonly (Window & Times)[], committed: number, repe
     measured: [median(steady.slice(3).map(figure)) / median(steady.slice(0, 3).map(figure))],
     rule: { atMost },
   });
+  // The restart resets the relay's counters.
+  const totalOf = (figure: Figure): number => sum(windows.slice(0, -1).map(figure));
   const series = steady.map((window) => window.series);
   return {
     tables: [
@@ -201,7 +203,7 @@ function resultsOf(windows: readonly (Window & Times)[], committed: number, repe
       },
       {
         label: 'attempts per published event',
-        measured: [sum(windows.map(({ attempts }) => attempts)) / sum(windows.map(({ published }) => published))],
+        measured: [totalOf(({ attempts }) => attempts) / totalOf(({ published }) => published)],
         rule: { atMost: 1.1 },
       },
     ],
