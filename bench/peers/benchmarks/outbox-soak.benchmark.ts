@@ -44,7 +44,8 @@ const DRAIN_LIMIT_MS = 600_000;
 
 const BACKLOG = `SELECT count(*)::int AS backlog FROM outbox_delivery WHERE state <> 'DELIVERY_RECORDED'`;
 const TIMES = `SELECT count(*)::int AS appended,
-    percentile_cont(0.5) WITHIN GROUP (ORDER BY ms) AS "p50Ms", percentile_cont(0.99) WITHIN GROUP (ORDER BY ms) AS "p99Ms",
+    percentile_cont(0.5) WITHIN GROUP (ORDER BY ms) AS "p50Ms",
+    percentile_cont(0.99) WITHIN GROUP (ORDER BY ms) AS "p99Ms",
     (SELECT count(*)::int FROM outbox_delivery WHERE delivery_recorded_at BETWEEN $1 AND $2) AS published
   FROM (SELECT extract(epoch FROM delivery_recorded_at - created_at)::float8 * 1000 AS ms FROM outbox_delivery
     WHERE created_at BETWEEN $1 AND $2) appended`;
