@@ -214,7 +214,8 @@ const SUPERVISED = `
   await queue.addBulk([1, 2, 0, 0, 3, 4].map((data) => ({ name: 'job', data })));
   const double = async (job: Job<number>) => (job.data === 1 || job.data === 2 ? job.data * 2 : hang(job));
   const hang = (job: Job<number>) => new Promise<number>(() => job.data === 4 && close());
-  const processor = batchProcessor((jobs: Job<number>[]) => Promise.allSettled(jobs.map(double)), { size: 2, waitMs: 60_000 });
+  const doubleAll = (jobs: Job<number>[]) => Promise.allSettled(jobs.map(double));
+  const processor = batchProcessor(doubleAll, { size: 2, waitMs: 60_000 });
   const worker = new Worker('sums', processor, {
     connection,
     concurrency: 2,
