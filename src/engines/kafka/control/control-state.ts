@@ -2,7 +2,7 @@ import { parseJson } from '../../../common/json/index.js';
 import { isObject } from '../../../common/options/index.js';
 import { ErrorCode, MmmqError, type ControlEntry } from '../../../core/index.js';
 
-// docs/internals/kafka-engine.md describes the records. Every node applies them in log order, so all nodes agree.
+// Each record is a JSON object with the format number in `mmmq`. Every node applies them in log order, so all agree.
 
 export const CONTROL_FORMAT = 1;
 
@@ -10,6 +10,7 @@ export const CONTROL_FORMAT = 1;
 export interface ControlChange {
   readonly key: string;
   readonly value?: unknown;
+  /** The change has no effect unless this is the key's version, which is 0 for a missing key. */
   readonly ifVersion?: number | undefined;
   /** For a migration: the version that the entry keeps. */
   readonly version?: number;
