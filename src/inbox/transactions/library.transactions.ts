@@ -81,7 +81,7 @@ export function mikroOrmTransactions(entityManager: MikroOrmSource): InboxTransa
   );
 }
 
-/** The listener receives a `Prisma.TransactionClient`. */
+/** The listener receives a `Prisma.TransactionClient`. It may wait 30 seconds for a connection, and last one hour. */
 export function prismaTransactions(prisma: PrismaSource): InboxTransactions {
   const transactions = transactionsOf<Parameters<Parameters<PrismaSource['$transaction']>[0]>[0]>(
     (work) => prisma.$transaction(work, PRISMA_LIMITS),
