@@ -4,7 +4,7 @@ import { build, createServer } from 'vitepress';
 import { generateApi } from './api.mjs';
 import { brokenLinks } from './broken-links.mjs';
 import { generateCommands } from './commands.mjs';
-import { ROOT, siteFiles, STAGE, stage } from './pages.mjs';
+import { ROOT, siteFiles, STAGE, stage, stageHome } from './pages.mjs';
 
 const SITE = import.meta.dirname;
 
@@ -37,6 +37,7 @@ const [command] = process.argv.slice(2);
 if (!Object.hasOwn(COMMANDS, command)) throw new Error('name a command: "build" or "serve"');
 rmSync(STAGE, { recursive: true, force: true });
 for (const file of siteFiles()) stage(file);
+stageHome();
 await generateApi();
 await generateCommands();
 await COMMANDS[command]();

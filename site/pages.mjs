@@ -1,4 +1,4 @@
-import { cpSync, existsSync, readdirSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 
 export const ROOT = join(import.meta.dirname, '..');
@@ -18,10 +18,22 @@ export function siteFiles() {
   ];
 }
 
-/** A README is the index page of its folder. */
-export const pageOf = (file) => file.replace(/(^|\/)README\.md$/, '$1index.md');
+/** A README is the index page of its folder, except at the top, where the home page is. */
+export const pageOf = (file) => (file === 'README.md' ? 'overview.md' : file.replace(/\/README\.md$/, '/index.md'));
 
 /** VitePress serves the files in `public` as they are. */
 export function stage(file) {
   cpSync(join(ROOT, file), join(STAGE, file.endsWith('.json') ? `public/${file}` : pageOf(file)));
+}
+
+/** The home page shows the README's examples, so that the two cannot differ. */
+export function stageHome() {
+  const examples = readFileSync(join(ROOT, 'README.md'), 'utf8').match(/^```ts$.*?^```$/gms);
+  const home = readFileSync(join(import.meta.dirname, 'home.md'), 'utf8');
+  const filled = home.replaceAll(/<!-- README example with (\w+) -->/g, (_comment, name) => {
+    const example = examples.find((code) => code.includes(name));
+    if (example === undefined) throw new Error(`the home page needs an example of README.md with ${name}`);
+    return example;
+  });
+  writeFileSync(join(STAGE, 'index.md'), filled);
 }

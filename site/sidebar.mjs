@@ -22,6 +22,6 @@ export function manualSidebar() {
       const own = files.filter((file) => !file.startsWith('docs/runbooks/') || section.startsWith('Runbooks'));
       const items = own.filter((file) => !listed.has(file) && listed.add(file)).map(itemOf);
       if (position > 0) return { text: section.split('\n')[0], collapsed: true, items };
-      return { text: 'Start', items: [{ text: 'Overview', link: '/' }, ...items] };
+      return { text: 'Start', items: [{ text: 'Overview', link: '/overview' }, ...items] };
     });
 }

@@ -2,10 +2,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig } from 'vitepress';
 import { diagrams, literalCode, repositoryLinks, slugify } from '../markdown.mjs';
-import { STAGE } from '../pages.mjs';
+import { ROOT, STAGE } from '../pages.mjs';
 import { manualSidebar } from '../sidebar.mjs';
 
 const api = JSON.parse(readFileSync(join(STAGE, 'api.json'), 'utf8'));
+const icon = `data:image/svg+xml;base64,${readFileSync(join(ROOT, 'src/console/icon.svg'), 'base64')}`;
 
 /** Ranks the guides first. VitePress sends this function to the browser as text, so it can use no other name. */
 const boostDocument = (address, term) => {
@@ -22,7 +23,7 @@ export default defineConfig({
   cacheDir: 'node_modules/.cache/vitepress',
   // Keeps the site's settings out of every HTML file.
   metaChunk: true,
-  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  head: [['link', { rel: 'icon', href: icon }]],
   // Examples name addresses on the reader's machine.
   ignoreDeadLinks: 'localhostLinks',
   markdown: {
@@ -33,6 +34,7 @@ export default defineConfig({
     if (relativePath.startsWith('api/')) frontmatter.pageClass = 'api';
   },
   themeConfig: {
+    logo: icon,
     nav: [
       { text: 'Manual', link: '/docs/', activeMatch: '^/docs/' },
       { text: 'API', link: '/api/', activeMatch: '^/api/' },

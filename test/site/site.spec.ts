@@ -46,8 +46,16 @@ describe('the built site', () => {
     await browser?.close();
   });
 
-  it('has every page of the manual in its sidebar', async () => {
+  it("has a home page with the README's examples, which leads to the tutorial", async () => {
     await open('/');
+    const examples = await page.locator('.VPHome pre').allInnerTexts();
+    expect(examples.map((code) => read('README.md').includes(code))).toEqual([true, true]);
+    await page.getByRole('link', { name: 'Try it in ten minutes' }).click();
+    await page.waitForURL('/docs/tutorial.html');
+  });
+
+  it('has every page of the manual in its sidebar', async () => {
+    await open('/docs/');
     const links = await page.locator('.VPSidebar a').evaluateAll((all) => all.map((a) => a.getAttribute('href')));
     const manual = siteFiles().filter((file: string) => /^docs\/(?!README).*\.md$/.test(file));
     expect(manual.length).toBeGreaterThan(50);
