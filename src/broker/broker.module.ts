@@ -10,7 +10,7 @@ import {
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, isObject, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import { settingsError } from '../core/index.js';
@@ -56,6 +56,7 @@ export interface BrokerModuleAsyncOptions
     Pick<ModuleMetadata, 'imports'>,
     Pick<FactoryProvider<BrokerOptions>, 'inject' | 'useFactory'> {}
 
+@Unlogged()
 @Module({})
 class BrokerSettingsModule {}
 

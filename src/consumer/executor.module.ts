@@ -6,6 +6,7 @@ import {
   type OnModuleInit,
 } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
+import { Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
 import {
@@ -19,6 +20,7 @@ import { ListenerPipeline } from './listener.pipeline.js';
 import { MessageExecutor } from './message.executor.js';
 import { FarthestShutdownModule, NearestShutdownModule } from './shutdown.modules.js';
 
+@Unlogged()
 @Module({})
 class ExecutorModule implements OnModuleInit {
   onModuleInit(): Promise<void> {

@@ -1,6 +1,6 @@
 import { Inject, Module, type OnModuleDestroy } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
 
 /** Injection token for a function that stops a receiver which is not a provider of `ConsumerEndpoint`. */
@@ -30,6 +30,7 @@ abstract class ShutdownModule implements OnModuleDestroy {
   }
 }
 
+@Unlogged()
 @Module({ imports: [FailedStartModule] })
 export class NearestShutdownModule extends ShutdownModule {
   constructor(@Inject(ModulesContainer) modules: ModulesContainer) {
@@ -37,6 +38,7 @@ export class NearestShutdownModule extends ShutdownModule {
   }
 }
 
+@Unlogged()
 @Module({ imports: [FailedStartModule] })
 export class FarthestShutdownModule extends ShutdownModule {
   constructor(@Inject(ModulesContainer) modules: ModulesContainer) {

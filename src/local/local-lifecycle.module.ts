@@ -1,7 +1,7 @@
 import { Inject, Module, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
 import { LocalConsumerClient } from './local.consumer-client.js';
 
 /**
@@ -9,6 +9,7 @@ import { LocalConsumerClient } from './local.consumer-client.js';
  * after every other module has bootstrapped. Nest has no hook for either moment, but it calls startup hooks in
  * descending order of each module's distance from the root module.
  */
+@Unlogged()
 @Module({ imports: [FailedStartModule] })
 export class LocalLifecycleModule implements OnApplicationBootstrap, OnModuleDestroy {
   constructor(

@@ -15,6 +15,7 @@ import { BROKER_SETTINGS } from '../broker/settings/index.js';
 import { LOCK_WAIT_MS } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { systemClock } from '../common/async/index.js';
+import { Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { ConsumerEndpoint, consumerWithoutRoutes } from '../consumer/index.js';
 import { InProcessTransport } from '../in-process/index.js';
@@ -43,6 +44,7 @@ const BROKER_URL = 'http://local.invalid';
 /** The producer's default batch. */
 const BATCH = { maxMessages: 1000, maxBytes: 1024 * 1024 };
 
+@Unlogged()
 @Module({})
 class LocalSettingsModule {}
 

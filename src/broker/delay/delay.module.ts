@@ -1,8 +1,9 @@
 import { type DynamicModule, Module } from '@nestjs/common';
-import { FailedStartModule } from '../../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
 import { DelayService } from './delay.service.js';
 
 /** Provides delayed messages. Only `BrokerModule` imports this module. */
+@Unlogged()
 @Module({ imports: [FailedStartModule] })
 export class DelayModule {
   /** @param imports the modules that export the settings, the engine and the topic queues */

@@ -1,6 +1,6 @@
 import { Module, type DynamicModule, type FactoryProvider } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
-import { FailedStartModule } from '../../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
 import {
   BROKER_SETTINGS,
   OPERATIONS_SETTINGS,
@@ -30,6 +30,7 @@ const directory: FactoryProvider<DispatcherDirectory> = {
 };
 
 /** Runs the application's dispatchers. Only `BrokerModule` imports it. */
+@Unlogged()
 @Module({ imports: [FailedStartModule] })
 export class DispatcherCoreModule {
   /** @param topicQueueModule exports `TopicQueueService`; must be the same object everywhere, as Nest uses identity */

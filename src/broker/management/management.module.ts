@@ -1,5 +1,5 @@
 import { type DynamicModule, Module, type Provider } from '@nestjs/common';
-import { FailedStartModule } from '../../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
 import { AuditService } from './audit/audit.service.js';
 import { DeadLetterLogs, DeadLettersService } from './dead-letters/index.js';
 import { DispatchersService } from './dispatchers/index.js';
@@ -29,6 +29,7 @@ const SERVICES: Provider[] = [
  * The services behind the admin API, the CLI and the console. They always run, because pauses, run-time dispatchers,
  * tasks and retention must work while the admin API is off. Only `BrokerModule` imports this module.
  */
+@Unlogged()
 @Module({ imports: [FailedStartModule] })
 export class ManagementModule {
   /** @param imports the modules that export the settings, the engine, the topic queues and the dispatchers */

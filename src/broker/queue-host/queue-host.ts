@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { type BeforeApplicationShutdown, type DynamicModule, Inject, Injectable, Module } from '@nestjs/common';
 import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
+import { Unlogged } from '../../common/lifecycle/index.js';
 import { ENGINE, type Engine, ErrorCode, MmmqError, QUEUES_LOG, settingsError } from '../../core/index.js';
 import type { Client, Location, SharedConnection } from '../../queues/connection/index.js';
 import type * as Store from '../../queues/store/index.js';
@@ -97,6 +98,7 @@ export class QueueHost implements BeforeApplicationShutdown {
   }
 }
 
+@Unlogged()
 @Module({})
 export class QueueHostModule {
   /** @param imports the modules that export the settings and the engine */

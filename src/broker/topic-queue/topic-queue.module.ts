@@ -1,11 +1,12 @@
 import { type DynamicModule, Inject, Module } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { EventEmitterModule } from '@nestjs/event-emitter';
-import { FailedStartModule } from '../../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
 import { runStartupChecks } from '../../common/options/index.js';
 import { TopicQueueService } from './topic-queue.service.js';
 
 /** Provides the topic queues on top of a storage engine. */
+@Unlogged()
 @Module({ imports: [FailedStartModule] })
 export class TopicQueueModule {
   constructor(

@@ -2,6 +2,7 @@ import { Inject, Logger, Module, type OnApplicationBootstrap, type OnModuleInit 
 import { ModulesContainer } from '@nestjs/core';
 import { errorMessage } from '../../core/index.js';
 import { SafeLogger } from '../telemetry/index.js';
+import { Unlogged } from './unlogged.js';
 
 type NestModule = ModulesContainer extends Map<string, infer Value> ? Value : never;
 type Hooks = Partial<Record<string, () => unknown>>;
@@ -15,6 +16,7 @@ const SHUTDOWN_HOOKS = ['onModuleDestroy', 'beforeApplicationShutdown', 'onAppli
  * Nest has no hook for a failed startup either. This module therefore starts first, and wraps every other startup
  * hook until it is called. The error reaches the caller only after the shutdown, so the next start can follow at once.
  */
+@Unlogged()
 @Module({})
 export class FailedStartModule implements OnModuleInit, OnApplicationBootstrap {
   /** The startup hooks of our own modules, which must end before their shutdown. */

@@ -1,1 +1,2 @@
 export { FailedStartModule } from './failed-start.module.js';
+export { Unlogged } from './unlogged.js';
