@@ -56,6 +56,9 @@ mmmq:
       # Bytes reserved for dead letters and checkpoints on a full disk; 0 disables the reserve.
       # Must be an integer from 0 to 1099511627776. Set by MMMQ_BROKER_STORAGE_RESERVE_BYTES.
       reserve-bytes: 4194304
+      # Whether startup warns of a data directory that will not survive a deploy.
+      # Must be true or false. Set by MMMQ_BROKER_STORAGE_WARN_IF_EPHEMERAL.
+      warn-if-ephemeral: true
     segment:
       # Size in bytes at which a new segment starts; the last message of a segment may exceed it.
       # Must be an integer from 1 to 1099511627776. Set by MMMQ_BROKER_SEGMENT_MAX_BYTES.

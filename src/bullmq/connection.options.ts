@@ -29,6 +29,8 @@ export interface DirectoryConnection extends CommonConnectionOptions {
    * is waited for beyond this.
    */
   readonly lockWaitMs?: number | undefined;
+  /** Whether to warn of a directory that will not survive a deploy, as in a container. Default true. */
+  readonly warnIfEphemeral?: boolean | undefined;
   readonly memory?: undefined;
   readonly url?: undefined;
   readonly postgres?: undefined;
@@ -115,7 +117,12 @@ const LIMIT_RULES = Object.fromEntries(
 ) as Record<keyof QueueLimits, IntegerRule>;
 
 /** The options that go with each kind of connection. */
-const KINDS = { dir: ['serve', 'lockWaitMs'], memory: [], url: ['token', 'retryForMs'], postgres: [] } as const;
+const KINDS = {
+  dir: ['serve', 'lockWaitMs', 'warnIfEphemeral'],
+  memory: [],
+  url: ['token', 'retryForMs'],
+  postgres: [],
+} as const;
 type Kind = keyof typeof KINDS;
 const KIND_NAMES = Object.keys(KINDS) as Kind[];
 const COMMON = ['limits', 'removeOnComplete', 'removeOnFail'];
@@ -179,11 +186,13 @@ function nameOf(option: string, name: unknown, rules: OptionRules): string {
   throw rules.invalid(option, name, `must be a non-empty string; ${EXAMPLE}`);
 }
 
-function directoryOf({ dir, serve = true, lockWaitMs }: DirectoryConnection, rules: OptionRules): Location {
+function directoryOf(options: DirectoryConnection, rules: OptionRules): Location {
+  const { dir, serve = true, lockWaitMs, warnIfEphemeral = true } = options;
   const problem = directoryProblem(nameOf('dir', dir, rules));
   if (problem !== undefined)
     throw rules.invalid('dir', dir, `${problem}; set dir to a directory that this process can write to or create`);
-  if (typeof serve !== 'boolean') throw rules.invalid('serve', serve, 'must be true or false');
+  for (const [option, value] of Object.entries({ serve, warnIfEphemeral }))
+    if (typeof value !== 'boolean') throw rules.invalid(option, value, 'must be true or false');
   return { dir: realPathOf(dir), serve, lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT) };
 }
 

@@ -1,10 +1,17 @@
 import * as bullmq from 'bullmq';
 import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
+import { ephemeralWarning } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { testMemory } from '../queues/connection/index.js';
 import { AttemptSupervisor } from './attempt-supervisor.js';
 import { clientNameOf } from './base.backend.js';
-import { connectionSettings, MARK, type MmmqConnectionOptions, REDIS_CONNECTOR } from './connection.options.js';
+import {
+  connectionSettings,
+  type DirectoryConnection,
+  MARK,
+  type MmmqConnectionOptions,
+  REDIS_CONNECTOR,
+} from './connection.options.js';
 import { MmmqBackend } from './mmmq.backend.js';
 import { Session } from './session.js';
 import type { OwnerOptions } from './working.backend.js';
@@ -35,6 +42,7 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   assertBullmq6();
   const settings = connectionSettings(options.connection, 'the mmmq connection');
   const location = 'memory' in settings.location ? settings.location : (testMemory() ?? settings.location);
+  if ('dir' in location) warnOfDirectory(location.dir, options.connection as DirectoryConnection);
   const owner = options as OwnerOptions;
   const prefix = owner.prefix ?? DEFAULT_PREFIX;
   const isWorker = kind.withBlockingConnection === true;
@@ -48,6 +56,11 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   if (isWorker && owner.allowRemoteCancel === true) backend.watchCancellations(this as bullmq.Worker);
   return backend;
 };
+
+function warnOfDirectory(dir: string, { warnIfEphemeral = true }: DirectoryConnection): void {
+  const warning = ephemeralWarning(dir, warnIfEphemeral, 'warnIfEphemeral of the connection to false');
+  if (warning !== undefined) console.warn(`[mmmq] ${warning}`);
+}
 
 /** The default factory that {@link mmmqConnection} installed last. */
 let installed: BackendFactory | undefined;

@@ -77,6 +77,12 @@ export const BROKER_ROWS = {
     meaning: 'Bytes reserved for dead letters and checkpoints on a full disk; 0 disables the reserve',
     variables: ['MMMQ_BROKER_STORAGE_RESERVE_BYTES'],
   },
+  'mmmq.broker.storage.warn-if-ephemeral': {
+    default: true,
+    rule: boolean(),
+    meaning: 'Whether startup warns of a data directory that will not survive a deploy',
+    variables: ['MMMQ_BROKER_STORAGE_WARN_IF_EPHEMERAL'],
+  },
   'mmmq.broker.segment.max-bytes': {
     default: 67_108_864,
     rule: integer(1, TIB),

@@ -74,6 +74,10 @@ export class StorageSettings {
   /** Bytes reserved for dead letters and checkpoints on a full disk. Default 4 MiB; 0 disables the reserve. */
   @Checked('mmmq.broker.storage.reserve-bytes')
   readonly reserveBytes: number = SETTINGS['mmmq.broker.storage.reserve-bytes'].default;
+
+  /** Whether startup warns of a data directory that will not survive a deploy, as in a container. Default true. */
+  @Checked('mmmq.broker.storage.warn-if-ephemeral')
+  readonly warnIfEphemeral: boolean = SETTINGS['mmmq.broker.storage.warn-if-ephemeral'].default;
 }
 
 export class SegmentSettings {

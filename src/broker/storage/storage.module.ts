@@ -1,11 +1,13 @@
 import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import {
+  ephemeralWarning,
   maxIdleFilesUnder,
   NodeFileSystem,
   openFileLimit,
   OpenFiles,
   type FileSystem,
 } from '../../common/file-system/index.js';
+import { Unlogged } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { ENGINE, type Engine } from '../../core/index.js';
 import {
@@ -29,6 +31,7 @@ export const LOCK_WAIT_MS = Symbol('mmmq.lock-wait-ms');
  * Provides the engine that the settings select, and the file engine's segment, offset index and checkpoint stores.
  * Exports only {@link ENGINE}. The standalone broker also looks up {@link FILE_SYSTEM} to enable inline writes.
  */
+@Unlogged()
 @Module({})
 export class StorageModule {
   /** @param settings the module that exports {@link BROKER_SETTINGS} */
@@ -64,9 +67,11 @@ export class StorageModule {
             offsetIndexes: OffsetIndexStore,
             checkpoints: CheckpointStore,
             lockWaitMs: number | undefined,
-          ) =>
-            (await insteadOfFiles(await loadSharedEngine(broker), files.fileSystem, broker)) ??
-            new SharingFileEngine(
+          ) => {
+            const shared = await insteadOfFiles(await loadSharedEngine(broker), files.fileSystem, broker);
+            if (shared !== undefined) return shared;
+            warnIfEphemeral(broker);
+            return new SharingFileEngine(
               {
                 fileSystem: files.fileSystem,
                 files,
@@ -82,7 +87,8 @@ export class StorageModule {
                 segmentMaxBytes: broker.segment.maxBytes,
                 lockWaitMs,
               },
-            ),
+            );
+          },
           inject: [
             BROKER_SETTINGS,
             OpenFiles,
@@ -96,6 +102,12 @@ export class StorageModule {
       exports: [ENGINE],
     };
   }
+}
+
+function warnIfEphemeral({ storage }: BrokerSettings): void {
+  const off = 'mmmq.broker.storage.warn-if-ephemeral (embedded: storage.warnIfEphemeral) to false';
+  const warning = ephemeralWarning(storage.rootDir, storage.warnIfEphemeral, off);
+  if (warning !== undefined) new SafeLogger(new Logger('Storage')).warn(warning);
 }
 
 async function insteadOfFiles(

@@ -2,6 +2,7 @@ export { avoidThreadPool } from './blocking-calls.js';
 export { CachedWrites } from './cached-writes.js';
 export { DataDirectoryLock, DataDirectoryLockedError, LOCK_FILE_NAME } from './data-directory.lock.js';
 export { ensureDirectory } from './ensure-directory.js';
+export { ephemeralWarning } from './ephemeral-directory.js';
 export { FileStore } from './file-store.js';
 export {
   OpenMode,
@@ -13,7 +14,7 @@ export {
   type Stamp,
 } from './file-system.port.js';
 export { FileError, ignoreMissing } from './file.error.js';
-export { keepDirectoryOwner } from './inherited-owner.js';
+export { keepDirectoryOwner, otherUserOf } from './inherited-owner.js';
 export { NodeFileSystem } from './node-file-system.js';
 export { openFileLimit } from './open-file-limit.js';
 export { MAX_IDLE_OPEN_FILES, maxIdleFilesUnder, OpenFiles } from './open-files.js';
