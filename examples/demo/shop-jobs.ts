@@ -7,7 +7,6 @@ const TICK_MS = 500;
 const TICKS_PER_REPORT = 120;
 const REGIONS = ['eu', 'us', 'asia'];
 const PAGES = 40;
-const KEEP = { removeOnComplete: 200, removeOnFail: 200 };
 
 /** One mail in five succeeds only at its second attempt. One in 25 fails until an operator retries it. */
 async function sendEmail(job: Job<{ order: number; to: string }>): Promise<object> {
@@ -32,12 +31,12 @@ async function renderReport(job: Job, signal: AbortSignal): Promise<object> {
 
 /** Adds and works the shop's BullMQ jobs, in the broker's data directory, until it is stopped. */
 export async function runJobs(dataDir: string, stop: AbortSignal): Promise<never> {
-  const connection = mmmqConnection({ dir: dataDir });
+  const connection = mmmqConnection({ dir: dataDir, removeOnComplete: 200, removeOnFail: 200 });
   const emails = new Queue('emails', {
     connection,
-    defaultJobOptions: { ...KEEP, attempts: 3, backoff: { type: 'exponential', delay: 1000 } },
+    defaultJobOptions: { attempts: 3, backoff: { type: 'exponential', delay: 1000 } },
   });
-  const stock = new Queue('stock', { connection, defaultJobOptions: KEEP });
+  const stock = new Queue('stock', { connection });
   const flows = new FlowProducer({ connection });
   const reporter = new Worker(
     'reports',
@@ -56,7 +55,7 @@ export async function runJobs(dataDir: string, stop: AbortSignal): Promise<never
       if (tick % TICKS_PER_REPORT === 0) {
         const children = REGIONS.map((region) => ({ queueName: 'reports', name: 'region', data: { region } }));
         const report = { queueName: 'reports', name: 'sales-report', data: { regions: REGIONS }, children };
-        await flows.add(report, { queuesOptions: { reports: { defaultJobOptions: KEEP } } });
+        await flows.add(report);
       }
       await emails.add('receipt', { order: tick, to: `customer-${randomInt(1, 60)}@example.com` });
       await setTimeout(TICK_MS, undefined, { signal: stop });

@@ -10,10 +10,12 @@ import { mmmqConnection } from 'mmmq/bullmq';
 import { ReportsController } from './reports.controller.js';
 import { ReportsProcessor } from './reports.processor.js';
 
+const connection = mmmqConnection({ dir: './job-queue-data', removeOnComplete: 1_000, removeOnFail: 1_000 });
+
 @Module({
   imports: [
-    BullModule.forRoot({ connection: mmmqConnection({ dir: './job-queue-data' }) }), // was { host, port }
-    BullModule.registerQueue({ name: 'reports', defaultJobOptions: { removeOnComplete: 1_000, removeOnFail: 1_000 } }),
+    BullModule.forRoot({ connection }), // was { host, port }
+    BullModule.registerQueue({ name: 'reports' }),
   ],
   controllers: [ReportsController],
   providers: [ReportsProcessor],
