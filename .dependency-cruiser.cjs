@@ -35,7 +35,7 @@ const ALLOWED = {
   local: [...CLIENT, 'broker', 'consumer', 'producer', 'in-process'],
   testing: [...CLIENT, 'engines', 'queues', 'broker', 'consumer', 'producer', 'in-process'],
   microservices: [...CLIENT, 'consumer', 'producer'],
-  server: [...CLIENT, 'broker', 'express', 'kafka'],
+  server: [...CLIENT, 'admin-api', 'broker', 'express', 'kafka', 'queues'],
   cli: [...CLIENT, 'admin-api', 'broker', 'bullmq', 'engines', 'contracts', 'outbox', 'inbox', 'queues'],
 };
 
@@ -46,7 +46,7 @@ const ALLOWED = {
 const ALLOWED_FILES = {
   console: ['^src/common/text/'],
   server: ['^src/app\\.'],
-  cli: ['^src/(main|server/thread-pool|kafka/topic-reader/index)\\.ts$'],
+  cli: ['^src/(main|server/thread-pool|server/jobs-console/index|kafka/topic-reader/index)\\.ts$'],
 };
 
 /** What each folder of the broker may import. Only `storage` chooses the engine. */
@@ -98,7 +98,7 @@ const ALLOWED_IN_ENGINES = {
 
 /** Code for the command line. It has its own entry point, so that applications do not load it. */
 const TOOL_ENTRY_POINTS =
-  '^src/(broker/migration|queues/store/inspection|queues/erase|bullmq/import|' +
+  '^src/(broker/migration|queues/store/inspection|queues/erase|queues/connection/guest|bullmq/import|' +
   'engines/file/offline|contracts/files|outbox/cdc-tools|kafka/topic-reader)/index\\.ts$';
 
 /** Going through the folder's index would make every application load code that few use. */

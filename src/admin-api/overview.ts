@@ -93,4 +93,6 @@ export interface Session {
   readonly scopes: readonly string[];
   /** False if the broker asks for no token. */
   readonly isAuthenticated: boolean;
+  /** Set by `mmmq console`, which has no broker and serves only the overview and the job queues. */
+  readonly hasOnlyQueues?: boolean | undefined;
 }

@@ -5,6 +5,7 @@ import { errorStack, MmmqError } from '../core/index.js';
 import { addAdminCommands, CommandError, offset, ProcessShell, type Shell } from './admin/index.js';
 import { addBackupCommand } from './backup.command.js';
 import { addCompletionCommand } from './completion.command.js';
+import { addConsoleCommand } from './console.command.js';
 import { contractsCommand } from './contracts/index.js';
 import { dumpCommand, type DumpOptions } from './dump.command.js';
 import { addEraseCommand } from './erase.command.js';
@@ -60,7 +61,8 @@ function createProgram(
 ): Command {
   const program = new Command('mmmq')
     .description(
-      'Run and operate an mmmq broker, verify and repair the data directory of a stopped one, ' +
+      "Look at an application's jobs, " +
+        'run and operate an mmmq broker, verify and repair the data directory of a stopped one, ' +
         'generate and check event contracts, ' +
         'and inspect and manage an outbox and an inbox.',
     )
@@ -73,6 +75,7 @@ function createProgram(
     });
 
   program.addCommand(startCommand().copyInheritedSettings(program));
+  addConsoleCommand(program, { fileSystem, terminal, shell });
 
   program
     .command('init')
@@ -134,7 +137,7 @@ function createProgram(
   addOutboxCommands(program, terminal, shell, setExitCode);
   addInboxCommands(program, terminal, shell, setExitCode);
   addCompletionCommand(program, terminal);
-  addAdminCommands(program, terminal, shell, setExitCode);
+  addAdminCommands(program, { fileSystem, terminal, shell }, setExitCode);
   addQueueImportCommand(program, fileSystem, terminal, shell, setExitCode);
   return program;
 }

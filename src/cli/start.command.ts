@@ -42,7 +42,7 @@ async function start(options: StartOptions): Promise<void> {
   await import('../main.js');
 }
 
-function port(text: string): string {
+export function port(text: string): string {
   if (!/^\d+$/.test(text) || Number(text) > MAX_PORT)
     throw new InvalidArgumentError(`a port must be an integer from 0 to ${MAX_PORT}.`);
   return String(Number(text));

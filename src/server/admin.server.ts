@@ -1,6 +1,7 @@
 import {
   type ArgumentsHost,
   Catch,
+  type DynamicModule,
   type ExceptionFilter,
   HttpException,
   type INestApplication,
@@ -56,6 +57,14 @@ export async function adminApplication(
     controllers: [...PROTECTED_CONTROLLERS, ...PUBLIC_CONTROLLERS],
     providers: CONTROLLER_DEPENDENCIES.map((provide) => ({ provide, useValue: broker.get(provide) })),
   };
+  return operatorsApplication(module, options);
+}
+
+/** An application that serves only controllers of the admin API and the console. */
+export async function operatorsApplication(
+  module: DynamicModule,
+  options: NestApplicationOptions,
+): Promise<NestExpressApplication> {
   // With Nest's adapter, V8 gives each request and response a new shape. After a few scrapes, Node's HTTP code would
   // have seen too many shapes to optimize for any, also on the publish port.
   const adapter = new BrokerExpressAdapter();

@@ -1,28 +1,26 @@
 import type { Command } from 'commander';
 import type { ExitCode } from '../exit-code.js';
-import type { Terminal } from '../terminal.js';
 import { addBrokerCommands } from './broker.commands.js';
 import { Commands } from './command-context.js';
 import { addDeadLetterCommands } from './dead-letters.commands.js';
 import { addDelayedCommands } from './delayed.commands.js';
 import { addDispatcherCommands } from './dispatchers.commands.js';
+import type { Surroundings } from './job-target.js';
 import { addJobCommands } from './jobs.commands.js';
 import { addMessagesCommand } from './messages.command.js';
 import { addPublishCommand } from './publish.command.js';
 import { addQueueCommands } from './queues.commands.js';
 import { addScheduleCommands } from './schedules.commands.js';
-import type { Shell } from './shell.js';
 import { addTailCommand } from './tail.command.js';
 import { addTopicCommands } from './topics.commands.js';
 
 /** Adds the commands that call a running broker. */
 export function addAdminCommands(
   program: Command,
-  terminal: Terminal,
-  shell: Shell,
+  surroundings: Surroundings,
   setExitCode: (outcome: ExitCode) => void,
 ): void {
-  const commands = new Commands(terminal, shell, setExitCode);
+  const commands = new Commands(surroundings, setExitCode);
   program.commandsGroup('Commands for a running broker:');
   addBrokerCommands(program, commands);
   addTopicCommands(program, commands);
@@ -32,7 +30,7 @@ export function addAdminCommands(
   addDispatcherCommands(program, commands);
   addDeadLetterCommands(program, commands);
   addJobCommands(program, commands);
-  addQueueCommands(program, commands);
+  addQueueCommands(program, new Commands(surroundings, setExitCode, true));
   addDelayedCommands(program, commands);
   addScheduleCommands(program, commands);
 }

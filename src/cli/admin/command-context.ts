@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import { ExitCode } from '../exit-code.js';
 import { escapeControls } from '../format-lines.js';
-import type { Terminal } from '../terminal.js';
-import { addressOf, type AddressOptions, ADMIN_PORT, type Port } from './address.js';
+import { type Address, addressOf, type AddressOptions, ADMIN_PORT, type Port } from './address.js';
 import { time } from './arguments.js';
 import { BrokerClient } from './broker.client.js';
 import { CommandError } from './command.error.js';
+import { type JobTarget, SCHEMA_OPTION, type ServedJobs, serveJobs, type Surroundings } from './job-target.js';
 import { Output } from './output.js';
 import type { Shell } from './shell.js';
 
@@ -26,14 +26,15 @@ export const YES = ['-y, --yes', 'do not ask for confirmation; required without 
 
 /** Gives the commands that call a broker their common options and their context. */
 export class Commands {
+  /** @param areForQueues whether the commands also work without a broker, on a data directory or PostgreSQL */
   constructor(
-    private readonly terminal: Terminal,
-    private readonly shell: Shell,
+    private readonly surroundings: Surroundings,
     private readonly setExitCode: (outcome: ExitCode) => void,
+    private readonly areForQueues: boolean = false,
   ) {}
 
   /** Parses the value of an option that is a time. */
-  readonly time = (text: string): number => time(text, this.shell.clock.now());
+  readonly time = (text: string): number => time(text, this.surroundings.shell.clock.now());
 
   /**
    * Completes a command's definition.
@@ -44,27 +45,56 @@ export class Commands {
     run: (context: Context<Options>, ...args: Arguments) => Promise<ExitCode | void>,
     portOf: (options: Partial<Options>) => Port = () => ADMIN_PORT,
   ): void {
-    const { terminal, shell } = this;
+    const { terminal, shell } = this.surroundings;
     const { name, variable, defaultUrl } = portOf({});
     command
       .option('--json', 'print JSON for programs')
       .optionsGroup('Connection:')
       .option('--url <url>', `the ${name}, with any path prefix (default: ${variable} or ${defaultUrl})`)
       .option('--token-file <file>', 'a file that holds the token (default: MMMQ_TOKEN or MMMQ_TOKEN_FILE)')
-      .option('--ca-file <file>', "the PEM certificates to trust instead of Node's own")
-      .action(async () => {
-        const options = command.opts() as Options & CommonOptions;
-        const client = await BrokerClient.of(await addressOf(portOf(options), options, shell));
-        const output = new Output(terminal, shell, options.json === true);
-        try {
-          const exitCode = await run({ client, output, shell, options }, ...(command.processedArgs as Arguments));
-          this.setExitCode(exitCode ?? ExitCode.OK);
-        } finally {
-          shell.bar.hide();
-          await client.close();
-        }
-      });
+      .option('--ca-file <file>', "the PEM certificates to trust instead of Node's own");
+    if (this.areForQueues)
+      command
+        .optionsGroup('Without a broker:')
+        .option('--dir <dir>', "a running or stopped application's data directory")
+        .option('--database [url]', 'a PostgreSQL connection URL (without a value: DATABASE_URL)')
+        .option(...SCHEMA_OPTION);
+    command.action(async () => {
+      const options = command.opts() as Options & CommonOptions;
+      const served = this.areForQueues ? await this.serve(options) : undefined;
+      const address =
+        served === undefined ? await addressOf(this.portFor(portOf(options)), options, shell) : addressAt(served);
+      const client = await BrokerClient.of(address);
+      const output = new Output(terminal, shell, options.json === true);
+      try {
+        const exitCode = await run({ client, output, shell, options }, ...(command.processedArgs as Arguments));
+        this.setExitCode(exitCode ?? ExitCode.OK);
+      } finally {
+        shell.bar.hide();
+        await client.close();
+        await served?.close();
+      }
+    });
   }
+
+  private portFor(port: Port): Port {
+    return this.areForQueues ? { ...port, remedy: `without a broker, pass --dir or --database; ${port.remedy}` } : port;
+  }
+
+  /** @returns undefined if the options name a broker */
+  private async serve(options: AddressOptions & JobTarget): Promise<ServedJobs | undefined> {
+    const { url, dir, database, schema } = options;
+    if ([url, dir, database].filter((target) => target !== undefined).length > 1)
+      throw new CommandError('give only one of --url, --dir and --database');
+    if (dir !== undefined || database !== undefined) return serveJobs(options, this.surroundings);
+    if (schema !== undefined) throw new CommandError('--schema applies only with --database');
+    if (url?.startsWith('postgres') === true) throw new CommandError('pass a PostgreSQL URL with --database');
+    return undefined;
+  }
+}
+
+function addressAt({ url, link }: ServedJobs): Address {
+  return { port: ADMIN_PORT, url, token: link.token, ca: undefined };
 }
 
 /**

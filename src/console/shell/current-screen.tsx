@@ -17,10 +17,11 @@ import { LinkButton } from '../ui/button.js';
 import { Card } from '../ui/card.js';
 import { Empty } from '../ui/empty.js';
 import { Screen } from '../ui/screen.js';
+import { hasScreen } from './sections.js';
 
 export function CurrentScreen(): VNode {
   const { screen, name, query } = useRoute();
-  switch (screen) {
+  switch (hasScreen(screen) ? screen : undefined) {
     case '':
       return <OverviewScreen />;
     case 'topics':

@@ -4,6 +4,7 @@ import { ONCE, useLoad } from '../api/use-load.js';
 import { go } from '../state/route.js';
 import { Icon } from '../ui/icon.js';
 import { search, type SearchResult } from './search-results.js';
+import { hasScreen } from './sections.js';
 
 export function SearchBox({ dispatchers }: { readonly dispatchers: readonly string[] }): VNode {
   const input = useRef<HTMLInputElement>(null);
@@ -54,7 +55,7 @@ export function SearchBox({ dispatchers }: { readonly dispatchers: readonly stri
         aria-controls="search-results"
         aria-expanded={isOpen}
         aria-activedescendant={isOpen ? `search-result-${active}` : undefined}
-        placeholder="Search topics, dispatchers and queues"
+        placeholder={hasScreen('topics') ? 'Search topics, dispatchers and queues' : 'Search queues'}
         autocomplete="off"
         autocapitalize="off"
         spellcheck={false}

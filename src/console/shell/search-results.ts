@@ -3,7 +3,7 @@ import { get } from '../api/client.js';
 import { visible } from '../format/visible.js';
 import { links, route } from '../state/route.js';
 import type { IconName } from '../ui/icon.js';
-import { SECTIONS } from './sections.js';
+import { hasScreen, sections } from './sections.js';
 
 const PER_KIND = 6;
 
@@ -23,7 +23,7 @@ export async function search(
   if (text === '') return [];
   const [, name = text, offset] = /^(.+)@(\d*)$/.exec(text) ?? [];
   const [{ items }, queues] = await Promise.all([
-    get<Page<TopicView>>('topics', { search: name, limit: PER_KIND }, signal),
+    hasScreen('topics') ? get<Page<TopicView>>('topics', { search: name, limit: PER_KIND }, signal) : { items: [] },
     // An older node has no such route.
     get<Page<QueueView>>('queues', { search: text, limit: PER_KIND }, signal).catch(() => ({ items: [] })),
   ]);
@@ -40,9 +40,9 @@ export async function search(
       .map((found) => result(found, 'Dispatcher', 'dispatchers', links.dispatcher(found))),
     ...items.map(({ topic }) => result(topic, 'Topic', 'topics', links.topic(topic))),
     ...queues.items.map((queue) => result(visible(queue.name), 'Queue', 'queues', links.queue(queue.name))),
-    ...SECTIONS.filter(({ title }) => matches(title)).map(({ title, icon, screen }) =>
-      result(title, 'Page', icon, `#/${screen}`),
-    ),
+    ...sections()
+      .filter(({ title }) => matches(title))
+      .map(({ title, icon, screen }) => result(title, 'Page', icon, `#/${screen}`)),
     ...onCurrentScreen(text),
   ];
 }

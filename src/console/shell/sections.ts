@@ -1,6 +1,7 @@
+import { hasOnlyQueues } from '../state/session.js';
 import type { IconName } from '../ui/icon.js';
 
-export const SECTIONS: readonly { readonly screen: string; readonly title: string; readonly icon: IconName }[] = [
+const SECTIONS: readonly { readonly screen: string; readonly title: string; readonly icon: IconName }[] = [
   { screen: '', title: 'Overview', icon: 'overview' },
   { screen: 'topics', title: 'Topics', icon: 'topics' },
   { screen: 'messages', title: 'Messages', icon: 'messages' },
@@ -10,3 +11,11 @@ export const SECTIONS: readonly { readonly screen: string; readonly title: strin
   { screen: 'queues', title: 'Queues', icon: 'queues' },
   { screen: 'activity', title: 'Activity', icon: 'activity' },
 ];
+
+export function hasScreen(screen: string): boolean {
+  return !hasOnlyQueues() || screen === '' || screen === 'queues';
+}
+
+export function sections(): typeof SECTIONS {
+  return SECTIONS.filter(({ screen }) => hasScreen(screen));
+}

@@ -4,7 +4,7 @@ import { count, plural, short } from '../format/numbers.js';
 import { useRoute } from '../state/route.js';
 import { Icon } from '../ui/icon.js';
 import { Brand } from './brand.js';
-import { SECTIONS } from './sections.js';
+import { sections } from './sections.js';
 
 interface Tally {
   /** The tally is absent at 0. */
@@ -50,7 +50,7 @@ export function SideBar({
       </button>
       <Brand />
       <ul>
-        {SECTIONS.map(({ screen, title, icon }) => (
+        {sections().map(({ screen, title, icon }) => (
           <li key={screen}>
             <a href={`#/${screen}`} aria-current={screen === current ? 'page' : undefined}>
               <Icon name={icon} />

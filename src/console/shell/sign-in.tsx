@@ -41,7 +41,9 @@ export function SignIn(): VNode {
 
   return (
     <Gate title="Sign in">
-      <p class="muted">This broker needs an access token or a JWT.</p>
+      <p class="muted">
+        This broker needs an access token or a JWT. If it has printed a sign-in link, open the newest one.
+      </p>
       <form ref={form} onSubmit={submit}>
         <Field
           label="Token"

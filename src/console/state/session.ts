@@ -1,4 +1,4 @@
-import type { Session } from '../../admin-api/index.js';
+import { LINK_TOKEN_PREFIX, type Session } from '../../admin-api/index.js';
 import { Store, useStore } from './store.js';
 
 export type Scope = 'read' | 'operate' | 'admin' | 'publish';
@@ -6,13 +6,44 @@ export type Scope = 'read' | 'operate' | 'admin' | 'publish';
 /** Each scope includes the ones before it. */
 const LADDER: readonly string[] = ['read', 'operate', 'admin'];
 
-/** The token is only ever in this variable, so it ends with the page. */
-export const token = new Store<string | undefined>(undefined);
+const LINK_TOKEN_KEY = 'mmmq-link-token';
+
+/** A token that the operator has typed is only ever in this variable, so it ends with the page. */
+export const token = new Store(withTabStorage((storage) => storage.getItem(LINK_TOKEN_KEY) ?? undefined));
 
 /** Undefined until the broker has said whether it needs a token. */
 export const session = new Store<Session | 'signed-out' | undefined>(undefined);
 
+followSignInLink();
+// A new link differs from the open page only in its fragment.
+addEventListener('hashchange', followSignInLink);
+
+/** The token of a link ends with the process that printed it, so the tab may keep it over a reload. */
+function followSignInLink(): void {
+  if (!location.hash.startsWith(LINK_TOKEN_PREFIX)) return;
+  const given = location.hash.slice(LINK_TOKEN_PREFIX.length);
+  location.replace('#/');
+  withTabStorage((storage) => storage.setItem(LINK_TOKEN_KEY, given));
+  token.set(given);
+  session.set(undefined);
+}
+
+/** A browser may deny access to its storage. */
+function withTabStorage<Result>(use: (storage: Storage) => Result): Result | undefined {
+  try {
+    return use(sessionStorage);
+  } catch {
+    return undefined;
+  }
+}
+
+/** True under `mmmq console`, which has no topics, dispatchers or audit log. */
+export function hasOnlyQueues(): boolean {
+  return typeof session.value === 'object' && session.value.hasOnlyQueues === true;
+}
+
 export function signOut(): void {
+  withTabStorage((storage) => storage.removeItem(LINK_TOKEN_KEY));
   token.set(undefined);
   session.set('signed-out');
 }

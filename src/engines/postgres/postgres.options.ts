@@ -11,6 +11,8 @@ export interface PostgresOptions {
   readonly leaseMs: number;
   readonly pollIntervalMs: number;
   readonly startupWaitMs?: number | undefined;
+  /** Set by a tool that looks at an application's job queues. It must not create, migrate or convert the schema. */
+  readonly isGuest?: boolean | undefined;
 }
 
 /** Names a setting in the settings file and as an option, for error messages. */

@@ -1,3 +1,4 @@
 export type { BrokerLocation, DirectoryLocation, Location, PostgresLocation } from './location.js';
+export { openPostgresQueues } from './postgres-queues.js';
 export { type Client, serveDirectory, SharedConnection } from './shared-connection.js';
 export { holdTestMemory, testMemory } from './test-memory.js';

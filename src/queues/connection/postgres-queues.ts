@@ -15,11 +15,15 @@ export function postgresKeyOf({ postgres: { url, schema = BROKER_SCHEMA } }: Pos
   return `postgres:${schema}:${url}`;
 }
 
-/** Loads the engine's code and the driver, and creates the schema if it is missing. */
-export async function openPostgresQueues({ postgres }: PostgresLocation, logger: QueueLogger): Promise<QueueAccess> {
+/** Loads the engine's code and the driver, and creates the schema if it is missing, except for a guest. */
+export async function openPostgresQueues(
+  { postgres }: PostgresLocation,
+  logger: QueueLogger,
+  isGuest: boolean = false,
+): Promise<QueueAccess> {
   const { PostgresQueues } = await import('../postgres/index.js');
   const { url, password, schema = BROKER_SCHEMA } = postgres;
   const { timeoutMs = DEFAULT_TIMEOUT_MS, pollIntervalMs = DEFAULT_POLL_INTERVAL_MS } = postgres;
   const options = { url, password, schema, timeoutMs, pollIntervalMs, maxConnections: MAX_CONNECTIONS, leaseMs: 0 };
-  return PostgresQueues.open(options, { ...logger, log: () => undefined }, inStartupContext);
+  return PostgresQueues.open({ ...options, isGuest }, { ...logger, log: () => undefined }, inStartupContext);
 }

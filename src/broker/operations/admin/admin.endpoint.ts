@@ -4,13 +4,14 @@ import { API_HEADER } from '../../../admin-api/index.js';
 import { type HttpAnswer, type PlatformResponse, respond, responseOf } from '../../../common/http/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { type AdminScope, errorStack } from '../../../core/index.js';
-import { type Authenticator, Principal } from '../../auth/index.js';
+import { type Authenticator, AuthError, Principal } from '../../auth/index.js';
 import type { DispatcherSupervisor } from '../../dispatcher/index.js';
 import type { AuditService } from '../../management/index.js';
 import { AdminExchange } from './admin.exchange.js';
 import { assertLoopbackHost, assertSameOrigin } from './browser-checks.js';
 import { problemResponse, problemResponseOf } from './problem.js';
 import { AdminBody, newBodyBudget } from './request-body.js';
+import type { SignInLink } from './sign-in-link.js';
 
 /** `any` accepts every valid token. */
 export type RequiredScope = 'any' | AdminScope;
@@ -34,18 +35,20 @@ export class AdminEndpoint {
   /**
    * @param isGuarded whether the application's guards have already admitted each request
    * @param origins at which a proxy serves the console
+   * @param link its token is accepted beside those of the authenticator
    */
   constructor(
     private readonly authenticator: Authenticator,
-    private readonly audit: AuditService,
+    private readonly audit: Pick<AuditService, 'record'>,
     private readonly supervisor: Pick<DispatcherSupervisor, 'refresh'>,
     private readonly isGuarded: boolean,
     private readonly origins: readonly string[],
+    private readonly link?: SignInLink,
   ) {}
 
   /** Whether requests need a token. */
   get isAuthenticated(): boolean {
-    return this.authenticator.isEnabled;
+    return this.authenticator.isEnabled || this.link !== undefined;
   }
 
   /** @param work returns the JSON of the response, or nothing for 204 */
@@ -82,9 +85,13 @@ export class AdminEndpoint {
     else respond(response, { ...result, headers: { ...HEADERS, ...result.headers } });
   }
 
-  private async authorize({ headers }: IncomingMessage, scope: RequiredScope, user: unknown): Promise<Principal> {
-    assertSameOrigin(headers, { origins: this.origins, needsToken: this.authenticator.isEnabled });
+  private async authorize(request: IncomingMessage, scope: RequiredScope, user: unknown): Promise<Principal> {
+    const { headers } = request;
+    assertSameOrigin(headers, { origins: this.origins, needsToken: this.isAuthenticated });
+    const linked = this.link?.principalOf(request);
+    if (linked !== undefined) return linked;
     if (!this.authenticator.isEnabled) {
+      if (this.link !== undefined) throw AuthError.invalidToken('open the sign-in link that this process has printed');
       if (!this.isGuarded) assertLoopbackHost(headers);
       return new Principal(nameOf(user), ['admin', 'publish:**']);
     }

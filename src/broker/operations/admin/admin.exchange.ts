@@ -22,7 +22,7 @@ export class AdminExchange {
   constructor(
     readonly request: IncomingMessage,
     readonly caller: Principal,
-    private readonly audit: AuditService,
+    private readonly audit: Pick<AuditService, 'record'>,
     private readonly requestBody: AdminBody,
   ) {}
 

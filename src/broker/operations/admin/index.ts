@@ -1,3 +1,4 @@
+export { AdminController } from './admin.controller.js';
 export { AdminEndpoint } from './admin.endpoint.js';
 export { ADMIN_PATH, AdminServices } from './admin.services.js';
 export { AdminBodyClaim } from './body.claim.js';
@@ -8,4 +9,5 @@ export { JobsController } from './jobs.controller.js';
 export { problemResponse } from './problem.js';
 export { QueuesController } from './queues.controller.js';
 export { SchedulesController } from './schedules.controller.js';
+export { SignInLink } from './sign-in-link.js';
 export { TopicsController } from './topics.controller.js';

@@ -6,6 +6,7 @@ import { bytes, count, plural, rate } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
 import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
+import { hasOnlyQueues } from '../../state/session.js';
 import { Card } from '../../ui/card.js';
 import { Screen } from '../../ui/screen.js';
 import { Stats } from '../../ui/stats.js';
@@ -17,6 +18,19 @@ import { Problems } from './problems.js';
 const SHOWN_DISPATCHERS = 8;
 
 export function OverviewScreen(): VNode {
+  return hasOnlyQueues() ? <QueuesOverview /> : <BrokerOverview />;
+}
+
+function QueuesOverview(): VNode {
+  return (
+    <Screen title="Overview">
+      <Problems problems={useLive().overview.problems} />
+      <QueuesByAge />
+    </Screen>
+  );
+}
+
+function BrokerOverview(): VNode {
   const { overview } = useLive();
   const samples = useSamples();
   // A node of an older version may respond without the age.

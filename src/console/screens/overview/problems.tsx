@@ -4,6 +4,7 @@ import type { Overview, OverviewProblem } from '../../../admin-api/index.js';
 import { visible } from '../../format/visible.js';
 import { useLive } from '../../state/live.js';
 import { links } from '../../state/route.js';
+import { hasOnlyQueues } from '../../state/session.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
 import { Icon } from '../../ui/icon.js';
@@ -59,7 +60,8 @@ export function Problems({ problems }: { readonly problems: readonly OverviewPro
   if (problems.length === 0) {
     return (
       <Notice kind="ok">
-        <strong>No problems.</strong> No consumer is stuck, and no dead letter is open.
+        <strong>No problems.</strong>
+        {!hasOnlyQueues() && ' No consumer is stuck, and no dead letter is open.'}
         {overview.queues && ' No job queue needs attention.'}
       </Notice>
     );

@@ -12,6 +12,7 @@ import { JOB_READS } from './0004-job-reads.sql.js';
 import { JOB_RULES } from './0004-job-rules.sql.js';
 import { JOB_STEP } from './0004-job-step.sql.js';
 import { JOB_TABLES } from './0004-job-tables.sql.js';
+import { assertHasQueues } from './existing-queues.js';
 
 /** `version` is its row in `broker_version`. A node does not start on a version above {@link VERSION}. */
 interface Migration {
@@ -105,7 +106,8 @@ export async function prepareSchema(database: Database, logger: EngineLogger, is
  * @throws {MmmqError} with the remedy
  */
 export async function prepareQueues(database: Database, logger: EngineLogger): Promise<void> {
-  const { schema } = database.options;
+  const { schema, isGuest } = database.options;
+  if (isGuest === true) return assertHasQueues(database, { newest: VERSION, queues: -4 });
   const user = await prepareSchema(database, logger, true);
   let hasTables = false;
   try {

@@ -7,6 +7,7 @@ import {
   type ImportedJob,
   type ImportedScheduler,
   type Iteration,
+  type JobFilter,
   type NewJob,
 } from '../rules/index.js';
 import { type GroupLimits, JOB_STATES, type Json, type KeepRule, type ParentLink, type Taker } from '../state/index.js';
@@ -146,6 +147,15 @@ const importedJob = shape<ImportedJob>({
   ...failureFields,
   logs: listOf(text),
   children: listOf(importedChild),
+});
+
+export const jobFilter: Check<JobFilter> = shape<JobFilter>({
+  state: optional(oneOf(JOB_STATES)),
+  name: optional(text),
+  text: optional(text),
+  error: optional(text),
+  since: optional(number),
+  until: optional(number),
 });
 
 type ChecksOf<Arguments extends readonly unknown[]> = {

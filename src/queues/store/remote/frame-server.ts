@@ -22,20 +22,22 @@ export interface FrameServerOptions {
   readonly greeting: string;
   /** A client whose ping has this text is in the store's own process. */
   readonly hostKey?: string | undefined;
+  /** See `RequestContext.isSameUser`. */
+  readonly isSameUser?: boolean | undefined;
 }
 
-/** Serves the frames of one client, until the socket closes. See {@link FrameServerOptions}. */
+/** Serves one client of a private socket, until that closes. See {@link FrameServerOptions}. */
 export function serveSocket(
   socket: Socket,
   server: () => QueueServer | undefined,
   end: WaitSignal,
   hostKey?: string,
 ): void {
-  serveFrames({ input: socket, output: socket, server, end, greeting: String(process.pid), hostKey });
+  serveFrames({ input: socket, output: socket, server, end, greeting: String(process.pid), hostKey, isSameUser: true });
 }
 
 /** Serves the frames of one client, within the memory that all requests share. */
-export function serveFrames({ input, output, server, end, greeting, hostKey }: FrameServerOptions): void {
+export function serveFrames({ input, output, server, end, greeting, hostKey, isSameUser }: FrameServerOptions): void {
   let isLocal = false;
   const open = new Map<number, WaitEnd>();
   const gone = new WaitEnd();
@@ -65,7 +67,8 @@ export function serveFrames({ input, output, server, end, greeting, hostKey }: F
   const handle = async (id: number, request: Buffer, received: Reservation | undefined): Promise<void> => {
     const [signal, memory] = [new WaitEnd(), new Reservation()];
     open.set(id, signal);
-    const { body } = await (server() as FrameHandler).handle(request, { signal, memory, connection: output, isLocal });
+    const context = { signal, memory, connection: output, isLocal, isSameUser };
+    const { body } = await (server() as FrameHandler).handle(request, context);
     received?.release();
     if (open.delete(id) && !signal.aborted) respond(id, body, memory);
     else memory.release();

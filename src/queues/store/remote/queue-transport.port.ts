@@ -62,6 +62,8 @@ export interface RequestContext {
   readonly connection?: object | undefined;
   /** Whether the client is in the store's own process, so that its locks end with that process. */
   readonly isLocal?: boolean | undefined;
+  /** Whether the client could also write the store's files. It may then run the admin API's operations. */
+  readonly isSameUser?: boolean | undefined;
 }
 
 export interface QueueResponse {

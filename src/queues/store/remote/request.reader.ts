@@ -2,7 +2,7 @@ import { errorMessage } from '../../../core/index.js';
 import { type OperationName, OPERATIONS } from '../operations.js';
 import type { ConnectedClient } from '../queue-access.js';
 import { DEFAULT_LIMITS, type QueueLimits } from '../state/index.js';
-import { ARGUMENT_CHECKS, eventId, queueName, queuesOf } from './argument-checks.js';
+import { ARGUMENT_CHECKS, eventId, jobFilter, queueName, queuesOf } from './argument-checks.js';
 import {
   anything,
   type Check,
@@ -126,13 +126,15 @@ function readCalls(calls: readonly WireCall[], context: RequestContext): WireCal
   return valid;
 }
 
-function readCall(call: WireCall, { mayUse, isLocal }: RequestContext): WireCall {
+function readCall(call: WireCall, { mayUse, isLocal, isSameUser }: RequestContext): WireCall {
   const [seq, name, queue, given] = call;
   const check = ARGUMENTS.get(name);
   if (check === undefined) {
     if (!Object.hasOwn(OPERATIONS, name))
       throw new RequestError(400, `the server does not know the operation ${shown(name)}; upgrade mmmq on the server`);
-    if (isLocal === true) return call;
+    // To ignore a field of a newer client's filter would select more jobs for its action.
+    if (isSameUser === true && name === 'selectJobs') checked('the filter of selectJobs', jobFilter, given[0]);
+    if (isLocal === true || isSameUser === true) return call;
     throw new RequestError(403, `only the process that stores the queues can run the operation ${name}`);
   }
   checked(`the queue of ${name}`, queueName, queue);

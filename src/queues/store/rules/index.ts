@@ -105,6 +105,7 @@ export {
 export {
   actOnJobs,
   type FoundJob,
+  type JobFilter,
   type JobVersion,
   removeJobs,
   type SearchCursor,

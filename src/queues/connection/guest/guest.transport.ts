@@ -1,0 +1,142 @@
+import { join } from 'node:path';
+import { WaitEnd, type WaitSignal } from '../../../common/async/index.js';
+import {
+  DataDirectoryLockedError,
+  LOCK_FILE_NAME,
+  NodeFileSystem,
+  otherUserOf,
+  PrivateSockets,
+} from '../../../common/file-system/index.js';
+import { ErrorCode, errorMessage, MmmqError, type QueueLogger, QUEUES_LOG } from '../../../core/index.js';
+import { BrokerPriority } from '../../../engines/file/index.js';
+import { clearInterval, monotonicMs, type QueueTransport, setInterval, TransportError } from '../../store/index.js';
+import { pause } from '../election.js';
+import { OwnerLink } from '../owner-link.js';
+import { Refusal } from '../refusal.js';
+import { GuestStore } from './guest-store.js';
+
+const POLL_MS = 50;
+/** How long the lock is left to a process that has asked for it. An election polls at least every 200 ms. */
+const YIELD_MS = 500;
+/** A broker needs a moment to notice that its queues are wanted. After this long, the request fails with the reason. */
+const WAIT_MS = 3_000;
+const FORBIDDEN = /^[^[]*"status":403,/;
+
+type Route = OwnerLink | GuestStore;
+
+/**
+ * Sends requests to the owner of a directory. If there is none, it opens the store for as long as they take. Unlike
+ * `DirectoryQueues`, it takes part in no election, so an application that restarts owns its directory again.
+ */
+export class GuestTransport implements QueueTransport {
+  readonly description: string;
+  readonly #end = new WaitEnd(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
+  readonly #sockets: PrivateSockets;
+  readonly #refusal = new Refusal();
+  #route: Route | undefined;
+  #finding: Promise<void> | undefined;
+  #yieldsUntilMs = 0;
+
+  private constructor(
+    private readonly dir: string,
+    private readonly logger: QueueLogger,
+  ) {
+    this.description = `the job queues in ${dir}`;
+    this.#sockets = new PrivateSockets(dir);
+  }
+
+  /** @throws {MmmqError} if the application runs as another user, who could not use this process's files or socket */
+  static async open(dir: string, logger: QueueLogger): Promise<GuestTransport> {
+    const transport = new GuestTransport(dir, logger);
+    const sockets = transport.#sockets;
+    const user = await otherUserOf((await sockets.isRequested()) ? sockets.path : join(dir, LOCK_FILE_NAME));
+    if (user === undefined) return transport;
+    throw new MmmqError(
+      ErrorCode.LOCKED,
+      `the job queues in ${dir} belong to user ${user}; run this command as that user, and in the application's ` +
+        'container if it has one',
+    );
+  }
+
+  isServerOpening(): boolean {
+    return this.#route?.isOpening === true;
+  }
+
+  async send(request: string, signal: WaitSignal): Promise<string> {
+    for (const endMs = monotonicMs() + WAIT_MS; !signal.aborted && !this.#end.aborted;) {
+      if (this.#route === undefined) await (this.#finding ??= this.#find().finally(() => (this.#finding = undefined)));
+      const route = this.#route;
+      try {
+        const response = await route?.send(request, signal);
+        if (response !== undefined) return this.#unlessTooOld(response);
+      } catch (error) {
+        if (!(error instanceof DataDirectoryLockedError) || monotonicMs() > endMs) throw this.#failureOf(error);
+      }
+      await (route instanceof GuestStore && !signal.aborted ? route.released : undefined);
+      await pause(POLL_MS);
+    }
+    throw signal.aborted ? signal.reason : this.#end.reason;
+  }
+
+  async release(): Promise<void> {
+    await this.#finding?.catch(() => undefined);
+    if (this.#route instanceof GuestStore) await this.#route.close();
+  }
+
+  async close(): Promise<void> {
+    this.#end.end();
+    // The store's own timers do not keep the process alive.
+    const timer = setInterval(() => undefined, 60_000);
+    await this.release().finally(() => clearInterval(timer));
+    await this.#route?.close();
+    await this.#sockets.withdraw();
+  }
+
+  /** Leaves the route undefined while another process is about to own the directory. */
+  async #find(): Promise<void> {
+    const { dir, logger } = this;
+    // Opening the store would create its log.
+    if (!(await new NodeFileSystem().list(dir).catch(() => [])).some(({ name }) => name === QUEUES_LOG))
+      throw new TransportError(ErrorCode.IO, `${this.description} were removed; start the application`, 'permanent');
+    await this.#sockets.request();
+    const socket = await this.#sockets.connect('queues');
+    if (socket !== undefined) {
+      const link = new OwnerLink(socket, '', { onSilence: () => undefined, onSlowOpening: () => undefined });
+      this.#refusal.forget();
+      return this.#use(link, link.ended);
+    }
+    if (this.#refusal.error !== undefined) throw this.#failureOf(this.#refusal.error);
+    if (monotonicMs() < this.#yieldsUntilMs || (await BrokerPriority.isClaimed(this.#sockets))) return;
+    if (this.#end.aborted) return;
+    const store = new GuestStore(dir, logger);
+    store.opened.catch((error: unknown) => this.#refusal.note(error));
+    const released = store.released.finally(() => {
+      if (store.isWanted) this.#yieldsUntilMs = monotonicMs() + YIELD_MS;
+    });
+    this.#use(store, released);
+  }
+
+  /** Only an owner from before guests forbids anything to a process of its user. */
+  #unlessTooOld(response: string): string {
+    if (!FORBIDDEN.test(response)) return response;
+    const problem = `the application that has ${this.description} runs an older mmmq`;
+    throw new MmmqError(ErrorCode.REFUSED, `${problem}; restart it with this version, or stop it`);
+  }
+
+  #use(route: Route, ended: Promise<void>): void {
+    this.#route = route;
+    void ended.then(() => (this.#route = undefined));
+  }
+
+  #failureOf(error: unknown): TransportError {
+    if (!(error instanceof DataDirectoryLockedError))
+      return new TransportError(
+        error instanceof MmmqError ? error.code : ErrorCode.IO,
+        errorMessage(error),
+        'permanent',
+      );
+    const holder = error.owner === '' ? 'another process' : `process ${error.owner}`;
+    const reason = `${holder} or an offline tool holds ${this.dir} and does not serve its job queues`;
+    return new TransportError(ErrorCode.LOCKED, `${reason}; wait until it has started or ended`, 'temporary');
+  }
+}

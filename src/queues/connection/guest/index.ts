@@ -1,0 +1,1 @@
+export { type Guest, type GuestLocation, openAsGuest } from './open-as-guest.js';

@@ -1,0 +1,1 @@
+export { type JobsConsole, serveJobsConsole } from './jobs-console.js';
