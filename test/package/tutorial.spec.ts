@@ -32,7 +32,7 @@ function argumentsAfter(beginning: string): string[] {
 async function buildShop(): Promise<string> {
   const parent = await newDirectory();
   const shop = join(parent, 'shop');
-  await run(parent, process.execPath, NEST, ...argumentsAfter('npx @nestjs/cli@12'), '--skip-install', '--skip-git');
+  await run(parent, process.execPath, NEST, ...argumentsAfter('npx "@nestjs/cli@12"'), '--skip-install', '--skip-git');
   await install(await pack(parent), shop);
   await link(shop, '@nestjs/bullmq');
   await run(shop, process.execPath, NEST, ...argumentsAfter('npx nest'));
@@ -45,34 +45,44 @@ async function buildShop(): Promise<string> {
   return shop;
 }
 
+it("the tutorial's commands need no POSIX shell, and name this version's tarball", async () => {
+  const commands = [...PAGE.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, text = '']) => text.replaceAll(/".*?"/g, ''));
+  expect(commands.join('')).not.toMatch(/[*$&|<>'#@=\\]|export|curl/);
+  const { name, version } = JSON.parse(await readFile(join(REPOSITORY, 'package.json'), 'utf8'));
+  expect(argumentsAfter('npm install')[0]).toBe(`../mmmq/${name}-${version}.tgz`);
+});
+
 it('the tutorial leads from "nest new" to an event and a job in the console', async () => {
   const shop = await buildShop();
   const cli = join(shop, 'node_modules/mmmq/dist/cli/main.js');
-  const { token, sha256 } = JSON.parse(await run(shop, process.execPath, cli, ...argumentsAfter('npx mmmq'), '--json'));
+  let token = '';
   const port = String(await freePort());
   const url = `http://127.0.0.1:${port}`;
   const get = (path: string) => fetch(url + path, { headers: { authorization: `Bearer ${token}` } });
   const shown = async (path: string) => (await get(`/admin/v1/${path}`)).text();
   const job = () => shown('queues/job?queue=mail&id=receipt-7');
-  const place = (id: number) =>
-    run(shop, 'curl', ...argumentsAfter('curl').map((word) => word.replace(/.*:3000(.*)7/, `${url}$1${id}`)));
+  const script = argumentsAfter('node -e').join(' ').slice(1, -1);
+  const place = (id: number) => run(shop, process.execPath, '-e', script.replace(/http:.*:3000(.*)7/, `${url}$1${id}`));
   const startShop = async () => {
-    const program = start(join(shop, 'dist/main.js'), { cwd: shop, env: { PORT: port, TOKEN_SHA256: sha256 } });
-    await untilTrue(() =>
-      get('/console/').then(
-        ({ ok }) => ok,
-        () => false,
-      ),
-    );
+    const program = start(join(shop, 'dist/main.js'), { cwd: shop, env: { PORT: port } });
+    [, token = ''] = await program.printed(new RegExp(`${url}/console/#token=(\\S+)\n`));
     return program;
   };
 
   const first = await startShop();
-  expect(await place(7)).toBe('{"placed":7}');
+  expect(first.output).toContain('Mapped {/orders/:id, POST} route');
+  expect(first.output).not.toMatch(/admin|Mmmq|StorageModule|SettingsModule/);
+  expect(first.output.split('\n').length).toBeLessThan(25);
+  await place(7);
   await first.printed(/^receipt for order 7 was sent$/m);
   expect(PAGE).toContain(`\`\`\`text\n${first.output.match(/^.*order 7.*\n/gm)?.join('')}\`\`\``);
   await untilTrue(async () => (await job()).includes('"state":"completed"'));
   await first.end();
+
+  const tool = start(cli, { cwd: shop, arguments: argumentsAfter('npx mmmq') });
+  const [, toolUrl, toolToken] = await tool.printed(/(http:\S+)\/console\/#token=(\S+)\n/);
+  const listed = await fetch(`${toolUrl}/admin/v1/queues`, { headers: { authorization: `Bearer ${toolToken}` } });
+  expect(await listed.json()).toMatchObject({ items: [{ name: 'mail', counts: { completed: 1 } }] });
 
   const second = await startShop();
   expect(await shown('topics/order.created/messages/0')).toContain('order.created');

@@ -1,5 +1,5 @@
 import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
-import { FailedStartModule } from '../../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
 import { Authenticator, authProviders } from '../auth/index.js';
 import { DispatcherSupervisor } from '../dispatcher/index.js';
 import { AuditService } from '../management/index.js';
@@ -13,6 +13,7 @@ import {
   JobsController,
   QueuesController,
   SchedulesController,
+  type SignInLink,
   TopicsController,
 } from './admin/index.js';
 import { ConsoleController } from './console/index.js';
@@ -40,13 +41,20 @@ export const PUBLIC_CONTROLLERS: readonly Type[] = [ConsoleController, DocsContr
 export const CONTROLLER_DEPENDENCIES: readonly Type[] = [AdminEndpoint, AdminServices, MetricsExporter];
 
 /** The providers of `OperationsModule`, without routes. Global, because the broker injects its settings. */
+@Unlogged()
 @Module({ imports: [FailedStartModule] })
 export class OperationsCoreModule {
   /**
    * @param settings provides {@link OPERATIONS_SETTINGS}
    * @param isGuarded whether the application's guards protect the routes
+   * @param link from `devSignIn`
    */
-  static register(settings: Provider, imports: ModuleMetadata['imports'], isGuarded: boolean): DynamicModule {
+  static register(
+    settings: Provider,
+    imports: ModuleMetadata['imports'],
+    isGuarded: boolean,
+    link?: SignInLink,
+  ): DynamicModule {
     const endpoint: Provider = {
       provide: AdminEndpoint,
       inject: [Authenticator, AuditService, DispatcherSupervisor, OPERATIONS_SETTINGS],
@@ -62,6 +70,7 @@ export class OperationsCoreModule {
           supervisor,
           isGuarded,
           (admin.origins ?? []).map((origin) => new URL(origin).origin),
+          link,
         ),
     };
     return {

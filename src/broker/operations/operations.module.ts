@@ -14,6 +14,7 @@ import {
   VERSION_NEUTRAL,
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
+import { Unlogged } from '../../common/lifecycle/index.js';
 import { OptionRules, providerFromFactory } from '../../common/options/index.js';
 import { settingsError } from '../../core/index.js';
 import { publishPathOf } from '../publish/index.js';
@@ -23,7 +24,8 @@ import {
   type OperationsSettings,
   operationsSettings,
 } from '../settings/index.js';
-import { ADMIN_PATH, AdminBodyClaim, AdminServices } from './admin/index.js';
+import { ADMIN_PATH, AdminBodyClaim, AdminServices, SignInLink } from './admin/index.js';
+import { ConsoleAnnouncement } from './console/index.js';
 import { MetricsExporter } from './metrics/index.js';
 import { OperationsCoreModule, PROTECTED_CONTROLLERS, PUBLIC_CONTROLLERS } from './operations-core.module.js';
 
@@ -33,6 +35,11 @@ export interface OperationsRouteOptions {
   readonly path?: string | undefined;
   /** Guards for the admin API and the metrics. Without `auth`, a request that they admit has every scope. */
   readonly guards?: readonly (Type<CanActivate> | CanActivate)[] | undefined;
+  /**
+   * For development: startup prints a link that signs in to the console, with a token made for this run. It works only
+   * from the same machine. Startup fails if `NODE_ENV` is `production`. Default false.
+   */
+  readonly devSignIn?: boolean | undefined;
   /** Modules whose providers the guards or the factory need. */
   readonly imports?: ModuleMetadata['imports'];
 }
@@ -43,7 +50,7 @@ export interface OperationsModuleAsyncOptions
 
 /**
  * Serves the admin API, the metrics and the console in an application that imports `BrokerModule`. It needs `auth`,
- * `guards` or both. With `auth`, publishing over HTTP needs a token too.
+ * `guards` or, in development, `devSignIn`. With `auth`, publishing over HTTP needs a token too.
  */
 @Module({})
 export class OperationsModule implements OnModuleInit {
@@ -71,11 +78,12 @@ export class OperationsModule implements OnModuleInit {
   static forRoot({
     path,
     guards,
+    devSignIn,
     imports,
     ...options
   }: OperationsOptions & OperationsRouteOptions = {}): DynamicModule {
     const origin = 'OperationsModule.forRoot';
-    const routes = { path, guards, imports };
+    const routes = { path, guards, devSignIn, imports };
     return operationsOf(
       routes,
       { provide: OPERATIONS_SETTINGS, useValue: settingsOf(options, routes, origin) },
@@ -83,7 +91,7 @@ export class OperationsModule implements OnModuleInit {
     );
   }
 
-  /** Like {@link forRoot}, with options from a factory. Pass `path` and `guards` here, not from the factory. */
+  /** Like {@link forRoot}, with options from a factory. Pass `path`, `guards` and `devSignIn` here. */
   static forRootAsync({ inject = [], useFactory, ...routes }: OperationsModuleAsyncOptions): DynamicModule {
     const origin = 'OperationsModule.forRootAsync';
     const settings = providerFromFactory(OPERATIONS_SETTINGS, { inject, useFactory }, (given) =>
@@ -95,7 +103,7 @@ export class OperationsModule implements OnModuleInit {
 
 function settingsOf(
   options: OperationsOptions,
-  { guards = [] }: OperationsRouteOptions,
+  { guards = [], devSignIn }: OperationsRouteOptions,
   origin: string,
 ): OperationsSettings {
   const settings = operationsSettings(options, origin);
@@ -103,20 +111,28 @@ function settingsOf(
     const rule = "is only for the standalone broker: this module serves on the application's port";
     throw new OptionRules(origin).invalid('admin.port', settings.admin.port, rule);
   }
-  if (guards.length > 0 || settings.auth.tokens.length > 0 || settings.auth.jwt !== undefined) return settings;
+  const { tokens, jwt } = settings.auth;
+  if (devSignIn || guards.length > 0 || tokens.length > 0 || jwt !== undefined) return settings;
   throw settingsError(
     `${origin}: anyone who reaches the application could read and delete messages; ` +
-      'set auth (create a token with "npx mmmq token create") or guards',
+      'set auth (create a token with "npx mmmq token create") or guards, or devSignIn in development',
   );
 }
 
 function operationsOf(
-  { path, guards = [], imports = [] }: OperationsRouteOptions,
+  { path, guards = [], devSignIn = false, imports = [] }: OperationsRouteOptions,
   settings: Provider,
   origin: string,
 ): DynamicModule {
   if (!Array.isArray(guards)) throw new OptionRules(origin).invalid('guards', undefined, 'must be a list of guards');
   const prefix = path === undefined ? '' : `${publishPathOf(path, origin)}/`;
+  const link = signInLinkOf(devSignIn, guards.length > 0, new OptionRules(origin));
+  const announcement: Provider = {
+    provide: ConsoleAnnouncement,
+    inject: [HttpAdapterHost, ApplicationConfig],
+    useFactory: (host: HttpAdapterHost, config: ApplicationConfig) =>
+      new ConsoleAnnouncement(host, config, `${prefix}console`, link),
+  };
   const bodyClaim: Provider = {
     provide: AdminBodyClaim,
     inject: [HttpAdapterHost, ApplicationConfig],
@@ -125,17 +141,29 @@ function operationsOf(
   };
   return {
     module: OperationsModule,
-    imports: [...imports, OperationsCoreModule.register(settings, imports, guards.length > 0)],
+    imports: [...imports, OperationsCoreModule.register(settings, imports, guards.length > 0, link)],
     controllers: [
       ...PROTECTED_CONTROLLERS.map((controller) => mounted(controller, prefix, guards)),
       ...PUBLIC_CONTROLLERS.map((controller) => mounted(controller, prefix, [])),
     ],
-    providers: [bodyClaim],
+    providers: [bodyClaim, announcement],
   };
+}
+
+function signInLinkOf(devSignIn: unknown, isGuarded: boolean, rules: OptionRules): SignInLink | undefined {
+  if (devSignIn === false) return undefined;
+  if (devSignIn !== true) throw rules.invalid('devSignIn', devSignIn, 'must be true or false');
+  if (process.env['NODE_ENV']?.trim().toLowerCase() === 'production') {
+    const remedy = 'set auth (create a token with "npx mmmq token create") or guards instead';
+    throw rules.invalid('devSignIn', undefined, `prints an admin token, and NODE_ENV is production; ${remedy}`);
+  }
+  if (!isGuarded) return new SignInLink();
+  throw rules.invalid('devSignIn', undefined, 'cannot be combined with guards, which do not know its token; set one');
 }
 
 /** A subclass, because decorating the controller itself would affect other applications in the process. */
 function mounted(controller: Type, prefix: string, guards: readonly (Type<CanActivate> | CanActivate)[]): Type {
+  @Unlogged()
   @Controller({ path: prefix + String(Reflect.getMetadata('path', controller)), version: VERSION_NEUTRAL })
   @UseGuards(...guards)
   class Mounted extends controller {}

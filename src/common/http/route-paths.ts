@@ -13,6 +13,7 @@ export class RoutePaths {
   constructor(
     private readonly config: ApplicationConfig,
     private readonly path: string,
+    private readonly method: RequestMethod = RequestMethod.POST,
   ) {}
 
   get single(): string {
@@ -28,7 +29,7 @@ export class RoutePaths {
       .getGlobalPrefixOptions()
       .exclude?.some(
         ({ requestMethod, pathRegex }) =>
-          (requestMethod === RequestMethod.POST || requestMethod === RequestMethod.ALL) && pathRegex.test(`/${path}`),
+          (requestMethod === this.method || requestMethod === RequestMethod.ALL) && pathRegex.test(`/${path}`),
       );
     const prefix = isExcluded ? [] : this.config.getGlobalPrefix().split('/');
     return `/${[...prefix, path].filter((segment) => segment !== '').join('/')}`;

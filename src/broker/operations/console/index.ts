@@ -1,1 +1,2 @@
 export { ConsoleController } from './console.controller.js';
+export { ConsoleAnnouncement } from './console-announcement.js';

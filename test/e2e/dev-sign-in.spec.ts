@@ -1,0 +1,110 @@
+import { createHash } from 'node:crypto';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { Controller, Get, Module } from '@nestjs/common';
+import { ExpressAdapter } from '@nestjs/platform-express';
+import { FastifyAdapter } from '@nestjs/platform-fastify';
+import request from 'supertest';
+import { SignInLink } from '../../src/broker/operations/admin/index.js';
+import { OperationsModule } from '../../src/index.js';
+import { brokerApplication } from '../support/broker-application.js';
+import { MemoryEngine } from '../support/memory-engine.js';
+
+const auth = { tokens: [{ name: 'ops', sha256: createHash('sha256').update('t').digest('hex'), scopes: ['read'] }] };
+
+@Controller('files')
+class FilesController {
+  @Get()
+  list() {}
+}
+
+/** It has the name of one of the broker's modules. */
+@Module({ controllers: [FilesController] })
+class StorageModule {}
+
+let app;
+afterEach(async () => {
+  jest.restoreAllMocks();
+  await app?.close();
+  app = undefined;
+});
+
+async function start(options, adapter = new ExpressAdapter()) {
+  const lines: string[] = [];
+  const record = (line) => void lines.push(String(line));
+  const write = jest.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const started = await brokerApplication({
+    engine: new MemoryEngine(),
+    adapter,
+    metadata: { imports: [OperationsModule.forRoot(options), StorageModule] },
+    configure: (application) => application.setGlobalPrefix('api'),
+    logger: { log: record, warn: record, error: record },
+  });
+  const printed = write.mock.calls.map(([text]) => String(text)).join('');
+  write.mockRestore();
+  ({ app } = started);
+  const [, consoleUrl, token] = /(http:\S+)#token=(\S+)/.exec(printed) ?? [];
+  const get = (bearer?: string) =>
+    request(started.url)
+      .get(`/api${options.path ?? ''}/admin/v1/topics`)
+      .set(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` });
+  return { url: started.url, lines, printed, consoleUrl, token, get };
+}
+
+describe('devSignIn', () => {
+  it.each([
+    ['Express', () => new ExpressAdapter()],
+    ['Fastify', () => new FastifyAdapter()],
+  ])('prints a link on %s, whose token is needed and is not logged', async (_, adapter) => {
+    const { url, lines, consoleUrl, token, get } = await start({ devSignIn: true, path: '/ops' }, adapter());
+    expect(consoleUrl).toBe(`${url}/api/ops/console/`);
+    await get(token).expect(200);
+    await get().expect(401);
+    await get(`${token}x`).expect(401);
+    await request(url).get('/api/ops/metrics').expect(401);
+    await get(token).set('x-forwarded-for', '192.0.2.1').expect(403);
+    await request(url).post('/api/messages').send({ topic: 'a', content: 1 }).expect(200);
+    expect(lines.join()).not.toContain(token);
+  });
+
+  it('works beside configured tokens', async () => {
+    const { token, get } = await start({ devSignIn: true, auth });
+    for (const each of [token, 't']) await get(each).expect(200);
+    await get().expect(401);
+  });
+
+  it('accepts its token only from a loopback address', () => {
+    const link = new SignInLink();
+    const from = (remoteAddress) =>
+      link.principalOf({ headers: { authorization: `Bearer ${link.token}` }, socket: { remoteAddress } } as never);
+    for (const address of ['127.0.0.1', '::1', '::ffff:127.0.0.1']) expect(from(address)?.has('admin')).toBe(true);
+    for (const address of ['192.0.2.1', '::ffff:192.0.2.1', '2001:db8::1', undefined])
+      expect(() => from(address)).toThrow('only on the machine that printed it');
+  });
+
+  it('is refused in production, with guards, and as text', () => {
+    const guards = [{ canActivate: () => true }];
+    expect(() => OperationsModule.forRoot({ devSignIn: true, guards })).toThrow(/devSignIn.*guards/);
+    expect(() => OperationsModule.forRoot({ devSignIn: 'false' as never })).toThrow(/devSignIn.*true or false/);
+    jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV: 'production' });
+    expect(() => OperationsModule.forRoot({ devSignIn: true, auth })).toThrow(/devSignIn.*production/);
+    expect(() => OperationsModule.forRootAsync({ devSignIn: true, useFactory: () => ({}) })).toThrow(/production/);
+    expect(() => OperationsModule.forRoot({ devSignIn: false })).toThrow('anyone who reaches');
+  });
+});
+
+describe('the startup log', () => {
+  it("has the console's URL and the application's lines, and none of our internals", async () => {
+    const { url, lines, printed } = await start({ auth });
+    expect([printed, lines.at(-1)]).toEqual(['', `the mmmq console is at ${url}/api/console/`]);
+    expect(lines).toContain('Mapped {/api/files, GET} route');
+    expect(lines.filter((line) => line.startsWith('StorageModule'))).toHaveLength(1);
+    expect(lines.filter((line) => /admin|Mmmq|TopicQueueModule|CoreModule/.test(line))).toEqual([]);
+  });
+
+  it('has them with NEST_DEBUG', async () => {
+    jest.replaceProperty(process, 'env', { ...process.env, NEST_DEBUG: 'true' });
+    const { lines } = await start({ auth });
+    expect(lines).toContain('Mapped {/api/admin/v1/topics, GET} route');
+    expect(lines.filter((line) => line.startsWith('StorageModule'))).toHaveLength(2);
+  });
+});
