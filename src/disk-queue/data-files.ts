@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../common/checksum/index.js';
 import { ignoreMissing, OpenMode, writeFully, type File, type FileSystem } from '../common/file-system/index.js';
 import { badFileName, dataFileName, isForeignTemporaryFileName, parseDataFileName } from './file-name.js';
 

@@ -126,7 +126,6 @@ describe.each([10, 11, 12])('an application from "nest new" of Nest %i', (major)
       platform: 'node',
       format,
       keepNames: true,
-      loader: { '.node': 'copy' },
       external: NOT_BUNDLED,
       banner: { js: format === 'esm' ? REQUIRE_IN_ESM : '' },
       logLevel: 'error',

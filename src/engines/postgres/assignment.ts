@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../common/checksum/index.js';
 import { TopicPattern } from '../../core/index.js';
 import type { WorkCard } from '../balance/index.js';
 

@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../common/checksum/index.js';
 import type { LogEntry, Payload, ReadLimits } from '../../core/index.js';
 import { byteaArray, textArray } from './array-values.js';
 import type { Database } from './database.js';

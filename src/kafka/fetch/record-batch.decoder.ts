@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../common/checksum/index.js';
 import { errorMessage } from '../../core/index.js';
 import { BATCH_HEADER_BYTES, BATCH_LAYOUT as AT } from '../protocol/index.js';
 import { OutputLimitError } from './bounded-output.js';

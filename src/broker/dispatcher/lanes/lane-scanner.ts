@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../../common/checksum/index.js';
 import { errorMessage, isTrimmed, type LogEntry } from '../../../core/index.js';
 import { logger, logPrefix } from '../dispatcher.runtime.js';
 import type { WorkerCounters } from '../subscription.js';

@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../../common/checksum/index.js';
 import { CHECKPOINT_STATE_MAX_BYTES, type Checkpoint } from '../../../core/index.js';
 import type { CheckpointStore } from './checkpoint.store.js';
 

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../../common/checksum/index.js';
 import {
   FileError,
   type FileSystem,

@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../../../common/checksum/index.js';
 import { ENTRY_HEADER_BYTES, GROUP_COMMIT_MAX_BYTES, type Payload } from '../../../core/index.js';
 
 /*
