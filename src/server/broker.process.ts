@@ -81,9 +81,9 @@ export async function runBroker(signals: StopSignals): Promise<void> {
     if (admin !== undefined) {
       const adminServer = configureServer(admin, MAX_ADMIN_CONNECTIONS, certificate);
       await listenForOperators(admin, adminPort as number, adminHost);
-      announce(`the console is at ${urlOf(adminServer)}/console/ and the admin API at /admin/v1`);
+      announce(`the console is at ${urlOf(adminServer, certificate)}/console/ and the admin API at /admin/v1`);
     }
-    announce(`mmmq is ready on ${urlOf(server)} with ${storeOf(settings.broker)}`);
+    announce(`mmmq is ready on ${urlOf(server, certificate)} with ${storeOf(settings.broker)}`);
   } catch (error) {
     exitWithError(error);
   }
@@ -111,9 +111,10 @@ function configureHeapGrowth(): void {
     setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
 }
 
-function urlOf(server: Server): string {
+function urlOf(server: Server, certificate: ServerCertificate | undefined): string {
   const { address, family, port } = server.address() as AddressInfo;
-  const protocol = server instanceof HttpsServer ? 'https' : 'http';
+  // In Bun, both kinds of server have the same class.
+  const protocol = certificate === undefined ? 'http' : 'https';
   return `${protocol}://${family === 'IPv6' ? `[${address}]` : address}:${port}`;
 }
 

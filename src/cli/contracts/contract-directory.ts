@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { dirname, join } from 'node:path';
 import {
+  isStray,
   OpenMode,
   readFully,
   withFile,
@@ -67,6 +68,7 @@ export class ContractDirectory {
 
   private async readInto(files: Map<string, Buffer>, below: string, depth: number): Promise<void> {
     for (const { name, kind } of await this.fileSystem.list(join(this.path, below))) {
+      if (isStray({ name, kind })) continue;
       const path = below === '' ? name : `${below}/${name}`;
       if (kind === 'directory' && depth < MAX_DEPTH) await this.readInto(files, path, depth + 1);
       if (kind === 'file') files.set(path, await this.bytesOf(path));

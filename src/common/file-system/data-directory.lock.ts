@@ -39,7 +39,7 @@ function holderAndRemedy(owner: string, isQueues: boolean, waitedMs: number | un
   if (isQueues)
     return (
       `job queues${named}, which did not hand it over, or an offline tool${after}: ` +
-      `resume or stop that process${orWait}; job queues hand over only to a broker of the same user, and not on Windows`
+      `resume or stop that process${orWait}; job queues hand over only to a broker of the same user`
     );
   if (owner === String(process.pid))
     return (
@@ -76,7 +76,10 @@ export class DataDirectoryLock {
   static async acquire(fileSystem: FileSystem, rootDir: string): Promise<DataDirectoryLock> {
     const path = join(rootDir, LOCK_FILE_NAME);
     for (;;) {
-      const { file, created } = await openLockFile(fileSystem, path);
+      const { file, created } = await openLockFile(fileSystem, path).catch((error: unknown) => {
+        // On Windows, a holder without the lock's addon has opened the file exclusively.
+        throw error instanceof FileError && error.errno === 'EBUSY' ? new DataDirectoryLockedError(rootDir, '') : error;
+      });
       try {
         if (!(await file.tryLock())) throw new DataDirectoryLockedError(rootDir, ...(await ownerOf(file)));
         // The previous holder may have removed the file between our open and lock. Locking an unlinked file is useless.
@@ -163,7 +166,7 @@ async function ownerOf(file: File): Promise<[owner: string, isQueues: boolean]> 
 
 async function textOf(file: File): Promise<string> {
   const bytes = Buffer.alloc(MAX_OWNER_BYTES);
-  // On Windows the lock also blocks reading.
+  // On Windows, the lock of an earlier version or without the addon also blocks reading.
   const length = await readFully(file, bytes, 0).catch(() => 0);
   return bytes.toString('latin1', 0, length).trim();
 }

@@ -1,4 +1,6 @@
+import { constants, openSync } from 'node:fs';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { canOpenExclusively, openExclusively } from './exclusive-open.js';
 import { FileError } from './file.error.js';
 import { hasKernelLock, mountOf } from './kernel-locks.js';
 import { LockSocket } from './lock-socket.js';
@@ -7,10 +9,20 @@ import { loadNativeLock, type NativeLock } from './native-lock.js';
 /** On these, the live socket of another machine would look dead. */
 const SHARED_FILE_SYSTEMS = /^(nfs4?|cifs|smb3|ceph|lustre|gfs2|ocfs2|fuse\.(glusterfs|ceph-fuse|sshfs|juicefs))$/;
 
+export interface LockableFile {
+  readonly fd: number;
+  readonly path: string;
+  /** Closes the descriptor, and then uses the one from `open`, if there is one. */
+  reopen(open: () => number | undefined): void;
+}
+
 /**
- * An exclusive lock on an open file that ends with its process. It is the kernel's lock if the native addon loads, and
- * otherwise a {@link LockSocket}. Either kind is taken first, and only then looks for other holders of both kinds. So
- * of two contenders at least one sees the other: both may be refused, but both never succeed.
+ * An exclusive lock on an open file that ends with its process. It is the kernel's lock if the native addon loads.
+ * Otherwise macOS and Windows open the file exclusively, which the kernel checks against that lock.
+ *
+ * Linux has no such open, and uses a {@link LockSocket}. There, either kind is taken first, and only then looks for
+ * other holders of both kinds. So of two contenders at least one sees the other: both may be refused, but both never
+ * succeed.
  */
 export class FileLock {
   private constructor(private readonly socket?: LockSocket) {}
@@ -19,9 +31,25 @@ export class FileLock {
    * Close the file after a refusal or an error, because the kernel's lock may have been taken.
    * @returns undefined if the lock is already held
    */
-  static tryAcquire(fd: number, path: string): Promise<FileLock | undefined> {
+  static async tryAcquire(file: LockableFile): Promise<FileLock | undefined> {
+    const { fd, path } = file;
     const nativeLock = loadNativeLock();
-    return nativeLock === undefined ? FileLock.withSocket(fd, path) : FileLock.withKernel(nativeLock, fd, path);
+    if (nativeLock !== undefined) return FileLock.withKernel(nativeLock, fd, path);
+    return canOpenExclusively() ? FileLock.withExclusiveOpen(file) : FileLock.withSocket(fd, path);
+  }
+
+  private static withExclusiveOpen({ path, reopen }: LockableFile): FileLock | undefined {
+    let lock: FileLock | undefined;
+    try {
+      reopen(() => {
+        const fd = openExclusively(path);
+        if (fd !== undefined) lock = new FileLock();
+        return fd ?? openForSignature(path);
+      });
+    } catch (error) {
+      throw fallbackError(path, 'exclusive open', error);
+    }
+    return lock;
   }
 
   private static async withKernel(nativeLock: NativeLock, fd: number, path: string): Promise<FileLock | undefined> {
@@ -45,13 +73,7 @@ export class FileLock {
       if (!isContended && socket.exists()) return new FileLock(socket);
     } catch (error) {
       await socket?.close();
-      throw new MmmqError(
-        ErrorCode.IO,
-        `cannot lock ${path}: fs-native-extensions cannot be loaded here, and the socket lock that replaces it ` +
-          `failed (${errorMessage(error)}); use a writable directory on a local Linux file system, or install ` +
-          'fs-native-extensions on a system that it supports, such as Linux with glibc',
-        { cause: error },
-      );
+      throw fallbackError(path, 'socket lock', error);
     }
     await socket.close();
     return undefined;
@@ -66,4 +88,23 @@ export class FileLock {
   async release(): Promise<void> {
     await this.socket?.close();
   }
+}
+
+/** A refused contender reads who the holder is. Windows does not allow that. */
+function openForSignature(path: string): number | undefined {
+  try {
+    return openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  } catch {
+    return undefined;
+  }
+}
+
+function fallbackError(path: string, fallback: string, cause: unknown): MmmqError {
+  return new MmmqError(
+    ErrorCode.IO,
+    `cannot lock ${path}: fs-native-extensions cannot be loaded here, and the ${fallback} that replaces it ` +
+      `failed (${errorMessage(cause)}); use a writable directory on a local file system, or use Node with ` +
+      'fs-native-extensions on a system that it supports, such as Linux with glibc',
+    { cause },
+  );
 }

@@ -15,13 +15,16 @@ export {
 } from './file-system.port.js';
 export { FileError, ignoreMissing } from './file.error.js';
 export { keepDirectoryOwner, otherUserOf } from './inherited-owner.js';
+export { type PrivateListener, SilentListenerError } from './named-pipes.js';
 export { NodeFileSystem } from './node-file-system.js';
 export { openFileLimit } from './open-file-limit.js';
 export { MAX_IDLE_OPEN_FILES, maxIdleFilesUnder, OpenFiles } from './open-files.js';
 export { pathIn } from './path-in.js';
 export { readFully, writeFully } from './positional-io.js';
-export { ForeignSocketsError, type PrivateListener, PrivateSockets } from './private-sockets.js';
+export { ForeignSocketsError, PrivateSockets } from './private-sockets.js';
+export { hideFromProject } from './project-ignore.js';
 export { ReadOnlyFileSystem } from './read-only.file-system.js';
 export { directoryProblem, realPathOf } from './real-path.js';
 export { removeTree } from './remove-tree.js';
+export { isStray } from './stray-files.js';
 export { withFile } from './with-file.js';

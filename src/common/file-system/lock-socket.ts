@@ -5,6 +5,7 @@ import { chmod, open, readdir, unlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { whenConnected } from '../async/index.js';
+import { connectErrorOnBun } from './bun-connect.js';
 
 /** Opens a name without opening what it names. Node has no constant for it. */
 const O_PATH = 0o10_000_000;
@@ -66,6 +67,8 @@ export class LockSocket {
   /** Stops listening and removes the socket. */
   async close(): Promise<void> {
     await new Promise((resolve) => this.server.close(resolve));
+    // Bun leaves the file.
+    await unlink(this.path).catch(() => undefined);
     closeSync(this.directory);
   }
 }
@@ -88,7 +91,11 @@ async function isListening(path: string): Promise<boolean> {
     await whenConnected(socket);
     return true;
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
+    let { code } = error as NodeJS.ErrnoException;
+    if ('bun' in process.versions) {
+      code = connectErrorOnBun(addressOf(directory, path));
+      if (code === undefined) return true;
+    }
     // EAGAIN: the backlog of a paused process is full. ECONNRESET: the listener was there a moment ago.
     if (code === 'EAGAIN' || code === 'ECONNRESET') return true;
     if (code === 'ECONNREFUSED' || (code === 'ENOENT' && !exists(path))) return false;

@@ -17,6 +17,7 @@ import { FileError } from './file.error.js';
 import { keepDirectoryOwner } from './inherited-owner.js';
 import { InlineCalls } from './inline-calls.js';
 import { InlineWrites } from './inline-writes.js';
+import { whenNotInUse } from './windows-retries.js';
 
 /** The write exceeds a file size limit. */
 const FILE_TOO_LARGE = 'EFBIG';
@@ -36,6 +37,9 @@ const OPEN_FLAGS: Readonly<Record<OpenMode, number>> = {
 const CREATING_MODES: ReadonlySet<OpenMode> = new Set([OpenMode.NEW, OpenMode.EXISTING_OR_NEW]);
 /** A larger range is rarely cached in full. */
 const MAX_INLINE_BYTES = 64 * 1024;
+
+/** The descriptor of a file that a refused lock has left closed. Every call with it fails. */
+const NO_FD = -1;
 
 /** Scratch buffer for probing one byte of a file. */
 const ONE_BYTE = Buffer.alloc(1);
@@ -129,11 +133,11 @@ export class NodeFileSystem implements FileSystem {
   }
 
   remove(path: string): Promise<void> {
-    return call('remove', path, (done) => calls.unlink(path, done));
+    return whenNotInUse(() => call('remove', path, (done) => calls.unlink(path, done)));
   }
 
   rename(from: string, to: string): Promise<void> {
-    return call('rename', from, (done) => calls.rename(from, to, done));
+    return whenNotInUse(() => call('rename', from, (done) => calls.rename(from, to, done)));
   }
 
   async takeAccessOf(path: string, model: string, isOwnerOnly: boolean = false): Promise<void> {
@@ -203,7 +207,7 @@ class NodeFile implements File {
 
   constructor(
     readonly path: string,
-    private readonly fd: number,
+    private fd: number,
     private readonly inlineCalls: InlineCalls,
     /** Set if writes are durable on return (O_DSYNC). That takes at most one thread pool round trip instead of two. */
     private readonly writesThrough: InlineWrites | undefined,
@@ -287,7 +291,12 @@ class NodeFile implements File {
   }
 
   async tryLock(): Promise<boolean> {
-    this.lock ??= await FileLock.tryAcquire(this.fd, this.path);
+    const reopen = (open: () => number | undefined): void => {
+      this.closeDescriptor();
+      [this.fd, this.own] = [NO_FD, undefined];
+      this.fd = open() ?? NO_FD;
+    };
+    this.lock ??= await FileLock.tryAcquire({ fd: this.fd, path: this.path, reopen });
     return this.lock !== undefined;
   }
 
@@ -307,10 +316,14 @@ class NodeFile implements File {
     const { lock } = this;
     this.lock = undefined;
     try {
-      callSync('close', this.path, () => fs.closeSync(this.fd));
+      this.closeDescriptor();
     } finally {
       if (lock !== undefined) await lock.release();
     }
+  }
+
+  private closeDescriptor(): void {
+    if (this.fd !== NO_FD) callSync('close', this.path, () => fs.closeSync(this.fd));
   }
 
   private stat(): fs.Stats {

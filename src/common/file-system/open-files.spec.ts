@@ -163,7 +163,7 @@ describe('OpenFiles', () => {
     expect(names).toEqual(expect.arrayContaining(['new', 'renamed']));
     expect(names).toHaveLength(100);
     expect((await disk.room(dir)).bytes).toBeGreaterThan(0);
-    expect(await disk.stamp(path(2))).toMatchObject({ text: (await fileSystem.stamp(path(2)))?.text });
+    expect((await disk.stamp(path(2)))?.text).toBe((await fileSystem.stamp(path(2)))?.text);
     expect(await disk.inStart(() => Promise.resolve('done'))).toBe('done');
   });
 });

@@ -66,6 +66,12 @@ export class OpenFiles {
     if (entry !== undefined) this.evict(entry);
   }
 
+  /** Like {@link discard}, and waits until an idle file is closed. Windows cannot replace a file that is open. */
+  async closeIfIdle(path: string): Promise<void> {
+    this.discard(path);
+    await Promise.all(this.closing);
+  }
+
   /** Waits for current users, closes every file, and rejects further use. */
   async closeAll(): Promise<void> {
     this.closed = true;

@@ -5,6 +5,7 @@ import { chmod, lstat, mkdir, mkdtemp, open, readdir, rename, rm, rmdir, symlink
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { whenConnected } from '../async/index.js';
+import { NamedPipes, type PrivateListener, type SocketKind } from './named-pipes.js';
 
 /** The leading dot prevents a collision with a topic name. */
 export const SOCKETS_DIRECTORY_NAME = '.mmmq.sockets';
@@ -12,16 +13,6 @@ export const SOCKETS_DIRECTORY_NAME = '.mmmq.sockets';
 const OWNER_ONLY = 0o700;
 /** A socket address holds 103 bytes on macOS and 107 on Linux, and Node silently cuts a longer one. */
 const MAX_DIRECTORY_BYTES = 80;
-
-/** Who listens: the process that serves the job queues, or a broker that waits to start. */
-export type SocketKind = 'queues' | 'broker';
-
-export interface PrivateListener {
-  /** Whether others can still find the socket. */
-  exists(): Promise<boolean>;
-  /** Stops accepting and removes the socket. Accepted connections stay open. */
-  close(): Promise<void>;
-}
 
 /** The directory of the sockets belongs to another user. */
 export class ForeignSocketsError extends Error {
@@ -33,21 +24,20 @@ export class ForeignSocketsError extends Error {
 /**
  * The Unix sockets of a data directory. They are in a directory that only its user can enter, so no other user can
  * open or plant one at any moment. A name is never reused, so removing one's own socket cannot hit a successor's.
- * Nothing here keeps the process alive.
+ * On Windows they are {@link NamedPipes}. Nothing here keeps the process alive.
  */
 export class PrivateSockets {
-  /** A named pipe has no directory that protects it, and Node cannot set or check its owner. */
-  static readonly areSupported: boolean = process.platform !== 'win32';
-
   readonly path: string;
+  readonly #pipes: NamedPipes | undefined;
 
   constructor(rootDir: string) {
     this.path = join(rootDir, SOCKETS_DIRECTORY_NAME);
+    this.#pipes = process.platform === 'win32' ? new NamedPipes(this.path) : undefined;
   }
 
   /** Creates the directory, which tells a broker that job queues want to be served. Never rejects. */
   async request(): Promise<void> {
-    if (PrivateSockets.areSupported) await mkdir(this.path, OWNER_ONLY).catch(ignore);
+    await mkdir(this.path, OWNER_ONLY).catch(ignore);
   }
 
   isRequested(): Promise<boolean> {
@@ -63,7 +53,7 @@ export class PrivateSockets {
   async clear(): Promise<void> {
     const stats = await lstat(this.path).catch(ignore);
     if (stats === undefined) return;
-    if (stats.isDirectory() && stats.uid === process.geteuid?.()) {
+    if (stats.isDirectory() && (this.#pipes !== undefined || stats.uid === process.geteuid?.())) {
       for (const name of await namesIn(this.path, 'queues')) await unlink(join(this.path, name)).catch(ignore);
       return;
     }
@@ -72,10 +62,10 @@ export class PrivateSockets {
   }
 
   async listen(kind: SocketKind, onConnection: (socket: Socket) => void): Promise<PrivateListener> {
-    if (!PrivateSockets.areSupported) throw new Error('Windows has no Unix sockets');
     await mkdir(this.path, { mode: OWNER_ONLY }).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;
     });
+    if (this.#pipes !== undefined) return this.#pipes.listen(kind, onConnection);
     const name = `${kind}-${randomBytes(6).toString('hex')}`;
     const path = join(this.path, name);
     const server = createServer((socket) => onConnection(socket.on('error', ignore).unref())).unref();
@@ -97,17 +87,11 @@ export class PrivateSockets {
 
   /**
    * @returns a connection to a live socket of this kind, or undefined if there is none
-   * @throws {ForeignSocketsError} or an error of the operating system
+   * @throws {ForeignSocketsError}, a `SilentListenerError` or an error of the operating system
    */
   async connect(kind: SocketKind): Promise<Socket | undefined> {
     try {
-      const found = await this.#inside(async (directory) => {
-        for (const name of await namesIn(directory, kind)) {
-          const socket = await connectTo(join(directory, name), kind);
-          if (socket !== undefined) return socket;
-        }
-        return undefined;
-      });
+      const found = await (this.#pipes?.connect(kind) ?? this.#inside((directory) => connectIn(directory, kind)));
       // It may have emitted `close` by now, and the caller would wait for that event forever.
       return found?.destroyed === true ? undefined : found;
     } catch (error) {
@@ -154,6 +138,14 @@ export class PrivateSockets {
   #moveAside(): Promise<void> {
     return rename(this.path, `${this.path}.${randomBytes(4).toString('hex')}`);
   }
+}
+
+async function connectIn(directory: string, kind: SocketKind): Promise<Socket | undefined> {
+  for (const name of await namesIn(directory, kind)) {
+    const socket = await connectTo(join(directory, name), kind);
+    if (socket !== undefined) return socket;
+  }
+  return undefined;
 }
 
 async function connectTo(path: string, kind: SocketKind): Promise<Socket | undefined> {

@@ -16,7 +16,9 @@ describe('ReadOnlyFileSystem', () => {
     const path = join(dir, 'file');
     await writeFile(path, 'content');
     expect(await fileSystem.list(dir)).toEqual([{ name: 'file', kind: 'file' }]);
-    expect(await fileSystem.stamp(path)).toMatchObject({ text: (await disk.stamp(path))?.text, size: 7 });
+    // Only Linux has stamps.
+    const stamp = { text: (await disk.stamp(path))?.text, size: 7, settlesInMs: expect.any(Number) };
+    expect(await fileSystem.stamp(path)).toEqual(process.platform === 'linux' ? stamp : undefined);
     expect((await fileSystem.room(dir)).bytes).toBeGreaterThan(0);
     expect(await fileSystem.inStart(() => fileSystem.list(dir))).toHaveLength(1);
   });

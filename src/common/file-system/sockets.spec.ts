@@ -6,7 +6,7 @@ import { LockSocket } from './lock-socket.js';
 import { PrivateSockets } from './private-sockets.js';
 
 const newDirectory = temporaryDirectories();
-const describeUnix = PrivateSockets.areSupported ? describe : describe.skip;
+const describeUnix = process.platform === 'win32' ? describe.skip : describe;
 const describeLinux = process.platform === 'linux' ? describe : describe.skip;
 
 describeUnix('a private socket', () => {

@@ -2,3 +2,4 @@ export { requireCroner, requirePg, requireUndici } from './commonjs.cjs';
 export { installedRequire } from './installed-packages.js';
 export { codeFile, packageFile } from './package-files.js';
 export { readPackageFolder } from './package-folder.js';
+export { isEarlyBun } from './runtime.js';

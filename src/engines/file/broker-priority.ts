@@ -54,6 +54,8 @@ export class BrokerPriority {
         const nowMs = systemClock.monotonicMs();
         if (error.isQueues) signedAtMs = nowMs;
         else if (!(await this.#sockets.isRequested())) throw error;
+        // On Windows, a holder without the lock's addon keeps others from reading its signature.
+        else if (error.owner === '' && process.platform === 'win32') signedAtMs = nowMs;
         if (nowMs - beganAtMs > HANDOVER_MS || nowMs - signedAtMs > UNSIGNED_MS) throw error;
         if (!(await this.announce()) && !(await this.#sockets.isRequested())) throw error;
       }

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { LoggerService } from '@nestjs/common';
-import { FileError, type FileSystem } from '../../common/file-system/index.js';
+import { FileError, isStray, type FileSystem } from '../../common/file-system/index.js';
 import { isInternalLog, MmmqError, QUEUES_LOG, topicProblem } from '../../core/index.js';
 import type { CheckpointStore } from './checkpoint/index.js';
 import { FileTopicLog, type FileTopicLogDependencies } from './file-topic-log.js';
@@ -62,7 +62,7 @@ export class DirectoryRecovery {
       if (hasOnlyQueues && entry.name !== QUEUES_LOG) continue;
       if (entry.kind === 'directory' && (topicProblem(entry.name) === undefined || isInternalLog(entry.name)))
         dirs.push(entry.name);
-      else if (!entry.name.startsWith('.')) {
+      else if (!entry.name.startsWith('.') && !isStray(entry)) {
         const path = join(this.rootDir, entry.name);
         const problem = problemInPlaceOfTopic(entry);
         logger.warn(problem === undefined ? `ignoring ${path}: not a topic` : `${path}: ${problem}`);

@@ -166,7 +166,6 @@ export class DirectoryOwner {
 
   /** The queues work without a socket, for this process alone. */
   async #listen(): Promise<void> {
-    if (!PrivateSockets.areSupported) return;
     try {
       await this.#listener?.close();
       await this.#sockets.clear();

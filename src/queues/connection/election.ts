@@ -8,6 +8,7 @@ import {
   ForeignSocketsError,
   NodeFileSystem,
   PrivateSockets,
+  SilentListenerError,
 } from '../../common/file-system/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
@@ -95,7 +96,7 @@ async function attempt(options: ElectionOptions, endMs: number): Promise<Outcome
   const [fileSystem, sockets] = [new NodeFileSystem(), new PrivateSockets(dir)];
   await (options.isFirst ? ensureDirectory(fileSystem, dir, 'private') : fileSystem.list(dir));
   await sockets.request();
-  const reached = PrivateSockets.areSupported ? await reach(sockets, options, endMs) : undefined;
+  const reached = await reach(sockets, options, endMs);
   if (reached instanceof OwnerLink) refusal.forget();
   if (reached instanceof OwnerLink || reached === AGAIN) return reached;
   if (!SharedDirectory.hasBroker(dir)) {
@@ -134,6 +135,7 @@ async function reach(
   try {
     socket = await sockets.connect('queues');
   } catch (error) {
+    if (error instanceof SilentListenerError) return silenceOf(processName(String(error.pid)));
     const remedy =
       error instanceof ForeignSocketsError ? 'run all processes as the same user' : 'use a directory on a local disk';
     return { reason: `cannot use the socket of their owner (${errorMessage(error)})`, remedy };
@@ -141,7 +143,6 @@ async function reach(
   if (socket === undefined) return undefined;
   const ownerOf = async (): Promise<string> =>
     processName(link.pid ?? (await DataDirectoryLock.signerOf(new NodeFileSystem(), dir)));
-  const silence = async (): Promise<string> => `${await ownerOf()} owns the directory and does not respond`;
   const link: OwnerLink = new OwnerLink(socket, threads.hostKey, {
     onSilence: async (isSilent) =>
       logger.warn(
@@ -162,21 +163,26 @@ async function reach(
     if (signal.aborted || (link.isSilent && monotonicMs() >= endMs)) break;
     onOpening?.(link.isOpening);
     await Promise.race([link.nextGreeting(), pause(SLOW_POLL_MS)]);
-    if (link.isOpen && !link.isServing && !link.isOpening) onWait(await silence());
+    if (link.isOpen && !link.isServing && !link.isOpening) onWait(silenceOf(await ownerOf()).reason);
   }
   link.close();
-  return { reason: await silence(), remedy: 'resume or kill it, or raise lockWaitMs if it is only busy' };
+  return silenceOf(await ownerOf());
+}
+
+function silenceOf(owner: string): Obstacle {
+  return {
+    reason: `${owner} owns the directory and does not respond`,
+    remedy: 'resume or kill it, or raise lockWaitMs if it is only busy',
+  };
 }
 
 function lockedBy({ owner }: DataDirectoryLockedError): Obstacle {
-  if (!PrivateSockets.areSupported)
-    return {
-      reason: `${processName(owner)} holds the directory, and processes cannot share one on Windows`,
-      remedy: 'stop it, connect through a broker with { url }, or raise lockWaitMs if it is shutting down',
-    };
+  // A pipe of another user cannot be told from none.
+  const user = process.platform === 'win32' ? '; run all processes as the same user, and all or none elevated' : '';
   return {
     reason: `${processName(owner)} or an offline tool holds the directory and does not serve it`,
-    remedy: 'raise lockWaitMs if it is starting or stopping; otherwise check its log and its version, or stop it',
+    remedy:
+      'raise lockWaitMs if it is starting or stopping; otherwise check its log and its version, or stop it' + user,
   };
 }
 

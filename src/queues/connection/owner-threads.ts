@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { isEarlyBun } from '../../common/packaging/index.js';
 import { errorMessage, type QueueLogger } from '../../core/index.js';
 import { SharedDirectory } from '../../engines/file/index.js';
 import { areTimersFake } from '../store/index.js';
@@ -7,6 +8,7 @@ import type { Refusal } from './refusal.js';
 
 /** After this many threads have failed, the store stays where it works. */
 const MAX_FAILURES = 3;
+const INSTALL_REMEDY = 'if it is bundled, install mmmq beside the bundle or mark it as external';
 
 export interface ThreadsOptions {
   /** A real path. */
@@ -34,6 +36,7 @@ export class OwnerThreads {
     // A thread would not follow the timers of a test.
     if (this.#thread !== undefined || this.#failures >= MAX_FAILURES || !this.#isWanted || areTimersFake())
       return undefined;
+    if (isEarlyBun()) return void this.#cannotStart('this Bun may crash when one ends', 'use Bun 1.5 or later');
     const { dir, logger } = this.options;
     try {
       const thread = (this.#thread = new OwnerThread({ dir, hostKey: this.hostKey }, logger));
@@ -83,12 +86,12 @@ export class OwnerThreads {
     );
   }
 
-  #cannotStart(error: unknown): void {
+  #cannotStart(error: unknown, remedy: string = INSTALL_REMEDY): void {
     this.#failures = MAX_FAILURES;
     const [cause] = errorMessage(error).split('\n');
     this.options.logger.warn(
       `cannot move the job queues in ${this.options.dir} to a thread (${cause}), so other processes wait whenever ` +
-        'this one is busy; if it is bundled, install mmmq beside the bundle or mark it as external',
+        `this one is busy; ${remedy}`,
     );
   }
 }

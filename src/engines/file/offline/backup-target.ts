@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import {
   ensureDirectory,
   FileError,
+  isStray,
   LOCK_FILE_NAME,
   OpenMode,
   writeFully,
@@ -9,7 +10,6 @@ import {
 } from '../../../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { INCOMPLETE_BACKUP_FILE_NAME } from '../recovery/index.js';
-import { LOST_AND_FOUND } from './data-directory.js';
 
 /** A user other than root cannot assign files to the broker's user, and some file systems have no owners. */
 const NO_OWNERSHIP_ERRNOS: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
@@ -31,7 +31,7 @@ export class BackupTarget {
   /** @throws {MmmqError} INVALID_VALUE if the directory is not empty; nothing was changed */
   static async begin(fileSystem: FileSystem, sourceDir: string, dir: string): Promise<BackupTarget> {
     await ensureDirectory(fileSystem, dir, 'private');
-    if ((await fileSystem.list(dir)).some(({ name }) => name !== LOST_AND_FOUND))
+    if (!(await fileSystem.list(dir)).every(isStray))
       throw new MmmqError(ErrorCode.INVALID_VALUE, `${dir} is not empty: a backup needs a new or empty directory`);
     await (await fileSystem.open(join(dir, INCOMPLETE_BACKUP_FILE_NAME), OpenMode.NEW, 'private')).close();
     await fileSystem.syncDirectory(dir);

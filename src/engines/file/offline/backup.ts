@@ -1,6 +1,7 @@
 import { join, relative } from 'node:path';
 import {
   FileError,
+  isStray,
   openFileLimit,
   OpenMode,
   readFully,
@@ -154,7 +155,7 @@ class DirectoryCopy {
     const files = new Map<string, Buffer>();
     let furthestOffset = 0;
     for (const { name, kind } of (await ifExists(fileSystem.list(join(rootDir, directory)))) ?? []) {
-      if (kind !== 'file') continue;
+      if (kind !== 'file' || isStray({ name, kind })) continue;
       const bytes = await ifExists(readFile(fileSystem, join(rootDir, directory, name)));
       // A missing file was forgotten, and an empty one is being created.
       if (bytes === undefined || bytes.length === 0) continue;

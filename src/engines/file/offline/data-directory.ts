@@ -3,6 +3,7 @@ import {
   DataDirectoryLock,
   DataDirectoryLockedError,
   FileError,
+  isStray,
   LOCK_FILE_NAME,
   OpenFiles,
   ReadOnlyFileSystem,
@@ -15,7 +16,7 @@ import { RESERVE_FILE_NAME } from '../disk-reserve.js';
 import { problemInPlaceOfTopic } from '../in-place-of-topic.js';
 import { assertNoIncompleteBackup, EXTENTS_FILE_NAME, LogExtents, SYNCED_FILE_NAME } from '../recovery/index.js';
 import { OffsetIndexStore, SegmentStore, type SegmentStores } from '../segment/index.js';
-import { moveAwayCommand, type BlockingEntry } from './blocking-entry.js';
+import { moveAwayCommand, superuser, type BlockingEntry } from './blocking-entry.js';
 import { findTopicFiles } from './topic-files.js';
 
 /** Optional broker files in the root directory, with the consequence of each being unusable. */
@@ -27,9 +28,6 @@ const OPTIONAL_FILES: ReadonlyMap<string, string> = new Map([
 
 /** Any of these files marks a data directory, even one without topics. */
 const MARKER_FILES: ReadonlySet<string> = new Set([LOCK_FILE_NAME, ...OPTIONAL_FILES.keys()]);
-
-/** Created by the file system at the root of a volume. */
-export const LOST_AND_FOUND = 'lost+found';
 
 /** A read-only view of a data directory. */
 export class DataDirectory {
@@ -117,8 +115,7 @@ export class DataDirectory {
       const problem = optionalFileProblem(entry) ?? problemInPlaceOfTopic(entry);
       if (isLogDirectory(entry)) topics.push(entry.name);
       else if (problem !== undefined) obstacles.push(this.blockingEntry(entry.name, problem));
-      else if (!entry.name.startsWith('.') && entry.name !== LOST_AND_FOUND)
-        leftovers.push(join(this.rootDir, entry.name));
+      else if (!entry.name.startsWith('.') && !isStray(entry)) leftovers.push(join(this.rootDir, entry.name));
     }
     return { topics, obstacles, leftovers };
   }
@@ -184,7 +181,7 @@ async function acquire(fileSystem: FileSystem, rootDir: string, liveCommand: str
       const remedy =
         error.errno === 'EISDIR' || error.errno === 'ELOOP'
           ? `move ${error.path} away`
-          : 'run this command as root or as the owner of the directory';
+          : `run this command as ${superuser()} or as the owner of the directory`;
       throw new MmmqError(
         ErrorCode.IO,
         `cannot lock data directory ${rootDir} (${error.message}): ${remedy}; ${liveHint}`,

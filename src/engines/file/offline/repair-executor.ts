@@ -1,6 +1,7 @@
 import { dirname, join, relative } from 'node:path';
 import {
   FileError,
+  hideFromProject,
   OpenFiles,
   OpenMode,
   readFully,
@@ -22,6 +23,7 @@ import {
   writePositions,
   type SegmentStores,
 } from '../segment/index.js';
+import { superuser } from './blocking-entry.js';
 import { sizeOfSegments } from './segment-sizes.js';
 import type { Progress } from './progress.js';
 import type { RepairStep, TopicPlan } from './repair-plan.js';
@@ -84,8 +86,7 @@ export class RepairExecutor {
       return this.backupDir;
     } catch (error) {
       if (!(error instanceof FileError)) throw error;
-      const asRoot = PERMISSION_ERRNOS.has(error.errno) ? ' as root' : '';
-      const advice = `the repair is incomplete: run it again${asRoot}`;
+      const advice = `the repair is incomplete: run it again${conditionFor(error)}`;
       const backup = `The original files are backed up in ${this.backupDir}`;
       throw new MmmqError(error.code, `${error.message}; ${advice}. ${backup}`, { cause: error });
     } finally {
@@ -98,7 +99,7 @@ export class RepairExecutor {
     if (!(error instanceof FileError)) return error;
     const message = `${error.message}; the backup failed, so nothing in ${this.rootDir} was changed`;
     const remedy = PERMISSION_ERRNOS.has(error.errno)
-      ? '. Run this command as root, or as the owner of the data directory with write access to ' +
+      ? `. Run this command as ${superuser()}, or as the owner of the data directory with write access to ` +
         `${dirname(this.rootDir)}, where the backup is created`
       : '';
     return new MmmqError(error.code, `${message}${await this.removeCopies()}${remedy}`, { cause: error });
@@ -150,6 +151,7 @@ export class RepairExecutor {
       const candidate = attempt === 1 ? dir : `${dir}-${attempt}`;
       if (!(await this.fileSystem.makeDirectory(candidate, 'private'))) continue;
       await this.fileSystem.takeAccessOf(candidate, this.rootDir, true);
+      await hideFromProject(candidate);
       return candidate;
     }
   }
@@ -220,6 +222,7 @@ export class RepairExecutor {
         await this.fileSystem.syncDirectory(dirname(step.path));
         return;
       case 'remove':
+        await this.files.closeIfIdle(step.path);
         await this.fileSystem.remove(step.path);
         await this.fileSystem.syncDirectory(dirname(step.path));
         return;
@@ -271,9 +274,9 @@ export class RepairExecutor {
     } finally {
       await file.close();
     }
+    await this.files.closeIfIdle(path);
     await this.fileSystem.rename(rebuilt, path);
     await this.fileSystem.syncDirectory(dirname(path));
-    this.stores.offsetIndexes.reopen(path);
   }
 
   private async fillGap({ path, offsetIndex, count }: Extract<RepairStep, { kind: 'fill-gap' }>): Promise<void> {
@@ -302,4 +305,11 @@ export class RepairExecutor {
       await file.sync();
     });
   }
+}
+
+function conditionFor({ errno }: FileError): string {
+  // Windows reports a file that is in use with the same errors as a missing permission.
+  if (process.platform === 'win32' && (errno === 'EBUSY' || PERMISSION_ERRNOS.has(errno)))
+    return ` when no other program has that file open, or as ${superuser()}`;
+  return PERMISSION_ERRNOS.has(errno) ? ` as ${superuser()}` : '';
 }

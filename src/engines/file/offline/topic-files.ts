@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path';
-import { FileError, type FileSystem } from '../../../common/file-system/index.js';
+import { FileError, isStray, type FileSystem } from '../../../common/file-system/index.js';
 import { CHECKPOINTS_DIRECTORY, parseCheckpointFileName, parseStateFileName } from '../checkpoint/index.js';
 import { CorruptLogError } from '../recovery/index.js';
 import {
@@ -76,7 +76,7 @@ export async function findTopicFiles(fileSystem: FileSystem, rootDir: string, to
         if (entry.kind === 'directory') hasCheckpoints = true;
         else obstacles.push(blockedCheckpointsDirectory(rootDir, path));
       } else if (entry.kind === 'file' && isRebuiltIndex(entry.name)) unfinishedRepairs.push(path);
-      else leftovers.push(path);
+      else if (!isStray(entry)) leftovers.push(path);
     } else if (entry.kind !== 'file') invalidFiles.push(CorruptLogError.notAFile(path));
     else if (!Number.isSafeInteger(offset)) invalidFiles.push(CorruptLogError.offsetTooLarge(path));
     else if (isTrimmedAway(entry.name, firstOffset)) trimmed.push(path);
@@ -92,6 +92,7 @@ export async function findTopicFiles(fileSystem: FileSystem, rootDir: string, to
   if (hasCheckpoints) {
     const directory = join(dir, CHECKPOINTS_DIRECTORY);
     for (const entry of await fileSystem.list(directory)) {
+      if (isStray(entry)) continue;
       const dispatcher = parseCheckpointFileName(entry.name);
       const path = join(directory, entry.name);
       const withState = entry.kind === 'file' ? parseStateFileName(entry.name) : undefined;

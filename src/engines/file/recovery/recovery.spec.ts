@@ -500,11 +500,11 @@ describe('recovery at startup', () => {
     },
   );
 
-  it('warns about every unknown entry except hidden ones', async () => {
+  it('warns about every unknown entry except hidden ones and those of the system', async () => {
     const rootDir = await dataDirectory();
-    const directories = ['lost+found', join(TOPIC, 'more'), checkpoint('a-directory')];
+    const directories = ['my photos', join(TOPIC, 'more'), checkpoint('a-directory')];
     const files = ['notes.txt', join(TOPIC, 'notes.txt'), join(TOPIC, 'checkpoints', 'notes.txt')];
-    for (const name of [...directories, '.hidden']) await mkdir(join(rootDir, name));
+    for (const name of [...directories, '.hidden', 'lost+found']) await mkdir(join(rootDir, name));
     for (const name of [...files, '.hidden.txt']) await writeFile(join(rootDir, name), 'mine');
     const { engine, log } = fileEngine(rootDir);
     expect((await engine.open()).map(({ topic }) => topic)).toEqual([TOPIC]);

@@ -1,4 +1,4 @@
-import { pathIn, type DirectoryEntry, type FileSystem } from '../../../common/file-system/index.js';
+import { isStray, pathIn, type DirectoryEntry, type FileSystem } from '../../../common/file-system/index.js';
 import {
   type CheckpointStore,
   CHECKPOINTS_DIRECTORY,
@@ -108,7 +108,7 @@ export class TopicInspection {
       const name = parseSegmentName(entry.name);
       const offset = name?.baseOffset ?? parseMarkerName(entry.name);
       if (offset === undefined) {
-        if (entry.name !== CHECKPOINTS_DIRECTORY || entry.kind !== 'directory')
+        if ((entry.name !== CHECKPOINTS_DIRECTORY || entry.kind !== 'directory') && !isStray(entry))
           warnings.push(this.ignoredWarning(this.topicDir, entry.name));
         continue;
       }
@@ -201,6 +201,7 @@ export class TopicInspection {
     const directory = pathIn(this.topicDir, CHECKPOINTS_DIRECTORY);
     const found: FoundCheckpoint[] = [];
     for (const entry of await this.fileSystem.list(directory)) {
+      if (isStray(entry)) continue;
       const dispatcher = parseCheckpointFileName(entry.name);
       const path = pathIn(directory, entry.name);
       const withState = entry.kind === 'file' ? parseStateFileName(entry.name) : undefined;

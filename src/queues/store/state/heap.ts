@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
 import { hasTexts, JobRow, type Row } from './rows.js';
@@ -8,6 +9,8 @@ const MAX_HEAP_BYTES = 6 * 1024 * MIB;
 
 /** V8's limit includes the space for new objects, which can be larger than the rest and holds no rows. */
 function oldSpaceBytes(): number {
+  // Bun has no limit, and reports one that depends on what it has used so far. A restart must accept the same rows.
+  if ('bun' in process.versions) return Math.min(totalmem() / 4, (process.constrainedMemory() || Infinity) / 2);
   const flags = `${process.env['NODE_OPTIONS'] ?? ''} ${process.execArgv.join(' ')}`;
   const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
   const limit = getHeapStatistics().heap_size_limit;

@@ -1,0 +1,4 @@
+/** Bun before 1.5 aborts in the lock's addon, and sometimes when a worker thread exits. */
+export function isEarlyBun({ bun = '' }: Partial<Record<string, string>> = process.versions): boolean {
+  return /^(0|1\.[0-4])\./.test(bun);
+}
