@@ -46,6 +46,7 @@ describe('the settings table', () => {
       'server.max-connections': 10_000,
       'mmmq.broker.storage.root-dir': './data',
       'mmmq.broker.storage.reserve-bytes': 4 * 1024 * 1024,
+      'mmmq.broker.storage.warn-if-ephemeral': true,
       'mmmq.broker.shutdown-grace-ms': 5000,
       'mmmq.broker.segment.max-bytes': 64 * 1024 * 1024,
       'mmmq.broker.message.max-bytes': 1024 * 1024,

@@ -107,7 +107,10 @@ describe('loadSettings', () => {
   it('returns the defaults without a file or variables', () => {
     expect(loadSettings({ cwd, env: {} })).toEqual({
       ...defaults,
-      broker: { ...defaults.broker, storage: { rootDir: join(cwd, 'data'), reserveBytes: 4194304 } },
+      broker: {
+        ...defaults.broker,
+        storage: { rootDir: join(cwd, 'data'), reserveBytes: 4194304, warnIfEphemeral: true },
+      },
     });
   });
 
@@ -127,7 +130,7 @@ describe('loadSettings', () => {
 server: { host: 0.0.0.0, port: 0, max-connections: 50 }
 mmmq:
   broker:
-    storage: { root-dir: /srv/messages, reserve-bytes: 0 }
+    storage: { root-dir: /srv/messages, reserve-bytes: 0, warn-if-ephemeral: false }
     segment: { max-bytes: 1 }
     message: { max-bytes: 8388608 }
     batch: { max-messages: 1, max-bytes: 8388608 }
@@ -149,7 +152,7 @@ mmmq:
       broker: {
         engine: 'file',
         shutdownGraceMs: 5000,
-        storage: { rootDir: resolve('/srv/messages'), reserveBytes: 0 },
+        storage: { rootDir: resolve('/srv/messages'), reserveBytes: 0, warnIfEphemeral: false },
         segment: { maxBytes: 1 },
         message: { maxBytes: 8388608 },
         batch: { maxMessages: 1, maxBytes: 8388608 },
