@@ -126,7 +126,9 @@ describe('external changes to the files of a running broker', () => {
     const outcomes = [];
     for (let message = 0; message < 5; message += 1)
       outcomes.push(await topic.append([Buffer.from('a message of twenty')]));
-    expect(outcomes.map(({ offsets }) => offsets)).toEqual([[1], [2], [], [], []]);
+    // Only Linux trusts an earlier check of the path. Other systems notice at the first sync.
+    const early = process.platform === 'linux' ? [[1], [2]] : [[], []];
+    expect(outcomes.map(({ offsets }) => offsets)).toEqual([...early, [], [], []]);
     expect(await engine.problems()).toEqual([{ topic: 't', reason: expect.stringContaining('ENOENT') }]);
     await engine.close();
   });
