@@ -11,6 +11,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const WAIT_MS = 90_000;
 const RUNTIME_FLAGS = process.versions.deno === undefined ? process.execArgv : ['run', '-A'];
 const HAS_THREAD = !/^1\.[0-4]\./.test(process.versions.bun ?? '');
+/** A busy machine makes a takeover slow enough to be logged. */
+const EXPECTED_WARNINGS = /.*(waiting for the job queues|use Bun 1\.5 or later).*\n/g;
 const APPLICATIONS = { addons: '.', bare: 'bare' };
 const scratch = resolve(fs.mkdtempSync('run-'));
 const dir = join(scratch, 'data');
@@ -140,6 +142,17 @@ const SCENARIOS = {
     }
   },
 
+  async crowd() {
+    const members = ['bare', 'addons', 'bare', 'addons'].map((kind) => member(kind));
+    // All have loaded before any opens the directory.
+    await Promise.all(members.map((each) => each.ask('add', 0)));
+    await Promise.all(members.map((each) => each.ask('add', 5)));
+    for (const each of members) {
+      assert.equal((await each.ask('counts')).waiting, 20);
+      await each.close();
+    }
+  },
+
   /** A copy of a directory in use has the files that lead to its owner. */
   async copy() {
     const original = member('addons');
@@ -220,7 +233,7 @@ const SCENARIOS = {
 
 try {
   await SCENARIOS[process.argv.at(-1)]();
-  assert.equal(HAS_THREAD ? warnings : warnings.replaceAll(/.*use Bun 1\.5 or later.*\n/g, ''), '');
+  assert.equal(warnings.replaceAll(EXPECTED_WARNINGS, ''), '');
   console.log('passed');
 } finally {
   await Promise.all(children.map((kill) => kill()));
