@@ -29,7 +29,8 @@ export function findProgram(name: string, source: string): string {
 
 /** The environment of a user's terminal: without the variables that `npm run` and Jest have set for this repository. */
 export function userEnvironment(): NodeJS.ProcessEnv {
-  const isOurs = /^(npm_(?!config_(registry|cache|userconfig)$)|INIT_CWD$|NODE_(ENV|OPTIONS)$|JEST_|FORCE_COLOR$)/;
+  const isOurs =
+    /^(npm_(?!config_(registry|cache|userconfig)$)|INIT_CWD$|NODE_(ENV|OPTIONS)$|JEST_|MMMQ_|FORCE_COLOR$)/;
   return { ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !isOurs.test(name))), NO_COLOR: '1' };
 }
 
