@@ -1,3 +1,4 @@
+import { posix } from 'node:path';
 import type { Mutant } from '../mutant.js';
 
 function mutant(name: string, spec: string, file: string, find: string, replace: string): Mutant {
@@ -5,7 +6,7 @@ function mutant(name: string, spec: string, file: string, find: string, replace:
   return {
     name,
     insteadOfSweep: { spec: path, because: "the broker's sweep has no job queues" },
-    edits: [{ file: `src/queues/store/${file}.ts`, find, replace }],
+    edits: [{ file: posix.join('src/queues/store', `${file}.ts`), find, replace }],
   };
 }
 
@@ -137,5 +138,19 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
     'rules/group-settings',
     'if (tx.database === undefined) endWindows(tx, queue);',
     'if (tx.database !== undefined) endWindows(tx, queue);',
+  ),
+  mutant(
+    'a worker claims a job with the token of an abandoned attempt',
+    'timeouts',
+    '../../bullmq/working.backend',
+    'fetchNext === true && !this.#isAbandoned(token) ?',
+    'fetchNext === true ?',
+  ),
+  mutant(
+    'a shutdown deadline leaves its jobs to stall',
+    'timeouts',
+    '../../bullmq/attempt-supervisor',
+    'await job.moveToWait(token).catch(() => undefined);',
+    'void [job, token];',
   ),
 ];
