@@ -15,7 +15,8 @@ export interface OverviewProblem {
     | 'suspects'
     | 'failed-jobs'
     | 'no-worker'
-    | 'job-limit';
+    | 'job-limit'
+    | 'jobs-unknown';
   readonly severity: 'error' | 'warning';
   readonly message: string;
   /** What to change. */

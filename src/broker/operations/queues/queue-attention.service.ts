@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { errorMessage } from '../../../core/index.js';
 import { QueueHost } from '../../queue-host/index.js';
 import { findingsOf, type QueueFindings, RESTART_MS } from './queue-problems.js';
 import { ALL_QUEUES, QueuesService } from './queues.service.js';
@@ -8,6 +9,8 @@ const REST_PER_WORK = 20;
 const MAX_REST_MS = 30_000;
 /** The rest of the overview does not wait longer for a store that is busy, or is still opening. */
 const MAX_WAIT_MS = 2_000;
+/** Meanwhile it shows the previous result, up to this age. */
+const MAX_AGE_MS = 60_000;
 
 const NOTHING: QueueFindings = { problems: [] };
 
@@ -15,6 +18,8 @@ const NOTHING: QueueFindings = { problems: [] };
 @Injectable()
 export class QueueAttentionService {
   private latest = NOTHING;
+  private latestAtMs = -Infinity;
+  private hasQueues = false;
   private validUntilMs = 0;
   private actedAtMs = 0;
   private refreshing: Promise<void> | undefined;
@@ -33,7 +38,8 @@ export class QueueAttentionService {
     let timer: NodeJS.Timeout | undefined;
     await Promise.race([this.refreshing, new Promise((resolve) => (timer = setTimeout(resolve, MAX_WAIT_MS)))]);
     clearTimeout(timer);
-    return this.latest;
+    const isCurrent = performance.now() - this.latestAtMs < MAX_AGE_MS;
+    return isCurrent ? this.latest : this.unknown('their store is slow or is still opening');
   }
 
   /** Runs an operator's action, whose effect the next overview must show. */
@@ -46,13 +52,20 @@ export class QueueAttentionService {
 
   private async refresh(): Promise<void> {
     const startedAtMs = performance.now();
-    this.latest = await this.find().catch(() => NOTHING);
+    this.latest = await this.find().catch((error: unknown) => this.unknown(errorMessage(error)));
+    const nowMs = (this.latestAtMs = performance.now());
     if (this.actedAtMs > startedAtMs) return;
-    const nowMs = performance.now();
     this.validUntilMs = nowMs + Math.min(REST_PER_WORK * (nowMs - startedAtMs), MAX_REST_MS);
   }
 
+  /** Silence would say that the queues have no problem. */
+  private unknown(reason: string): QueueFindings {
+    const message = `The job queues could not be checked: ${reason}`;
+    return this.hasQueues ? { problems: [{ kind: 'jobs-unknown', severity: 'warning', message }] } : NOTHING;
+  }
+
   private async find(): Promise<QueueFindings> {
+    this.hasQueues ||= await this.host.hasQueues();
     const call = await this.queues.connect();
     if (call === undefined) return NOTHING;
     const [store, workers] = await Promise.all([call('diagnose', ALL_QUEUES), this.queues.workers()]);

@@ -26,6 +26,7 @@ const TITLES: Record<OverviewProblem['kind'], string> = {
   'failed-jobs': 'Failed jobs',
   'no-worker': 'No worker',
   'job-limit': 'Job limit',
+  'jobs-unknown': 'Job queues',
 };
 
 const QUEUE_LINKS: Partial<Record<OverviewProblem['kind'], (queue: string) => string>> = {
@@ -33,6 +34,7 @@ const QUEUE_LINKS: Partial<Record<OverviewProblem['kind'], (queue: string) => st
   'failed-jobs': links.errors,
   'no-worker': links.workers,
   'job-limit': links.queue,
+  'jobs-unknown': links.queue,
 };
 
 export function isAboutQueues({ kind }: OverviewProblem): boolean {
