@@ -128,6 +128,7 @@ it('pauses and resumes one job group, while the others run', async () => {
 
   await link('1 paused group').click();
   await tab.sees(ESCAPES_SHOWN, tab.row('injected'));
+  await tab.sees('10 jobs in 1,500 ms', tab.row('injected'));
   await tab.audit('job groups');
   await tab.button('Resume', tab.row('acme')).click();
   await tab.row('acme').waitFor({ state: 'detached' });

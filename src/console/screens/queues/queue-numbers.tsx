@@ -14,11 +14,16 @@ export function perMinute(jobs: number): string {
   return `${count(jobs)}/min`;
 }
 
+/** A duration is cut to whole seconds, which would misstate a limit. */
+function windowText(ms: number): string {
+  return ms % 1000 === 0 ? duration(ms) : `${count(ms)} ms`;
+}
+
 /** Of a queue or a job group. Undefined if there is no limit. */
 export function limitsText({ concurrency, rateLimit }: QueueGroupLimits): string | undefined {
   const limits = [
     concurrency && `${plural(concurrency, 'job')} at a time`,
-    rateLimit && `${plural(rateLimit.max, 'job')} in ${duration(rateLimit.durationMs)}`,
+    rateLimit && `${plural(rateLimit.max, 'job')} in ${windowText(rateLimit.durationMs)}`,
   ];
   return limits.filter(Boolean).join(', and ') || undefined;
 }
