@@ -112,7 +112,7 @@ describe('the progress bar', () => {
     expect(errors.written).not.toMatch(/␛\[\?/);
     expect([code, output.written]).toEqual([
       0,
-      expect.stringMatching(/^\/.*: 1 topic\norder\.created: [^␛]*Clean\.\n$/),
+      expect.stringMatching(/^(\/|\w:\\).*: 1 topic\norder\.created: [^␛]*Clean\.\n$/),
     ]);
   });
 

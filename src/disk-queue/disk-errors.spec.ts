@@ -4,6 +4,7 @@ import { beforeEach, describe, expect, it } from '@jest/globals';
 import { SimulatedDisk } from '../../test/crash/simulated-disk.js';
 import { diskQueues, recordingLogger, takeAll, texts } from '../../test/support/disk-queue.js';
 import { FaultyFileSystem } from '../../test/support/faulty-file-system.js';
+import { itOnPosix, slashed } from '../../test/support/posix.js';
 import { temporaryDirectories } from '../../test/support/temporary-directory.js';
 import { until } from '../../test/support/until.js';
 import type { DiskQueue, DiskQueueOptions } from './index.js';
@@ -208,7 +209,7 @@ describe('disk queue errors', () => {
     for (const [operation, path] of [
       ['open', /meta\.dat$/],
       ['open', /000001\.dat$/],
-      ['syncDirectory', new RegExp(`${dir}$`)],
+      ['syncDirectory', new RegExp(`${slashed(dir)}$`)],
     ] as const) {
       fileSystem.fail({ operation, path, errno: 'EMFILE', times: 1 });
       await expect(open()).rejects.toMatchObject({ errno: 'EMFILE' });
@@ -218,7 +219,7 @@ describe('disk queue errors', () => {
 });
 
 describe('disk queue on a full disk', () => {
-  it('rejects puts, still serves stored messages, and reuses the freed space', async () => {
+  itOnPosix('rejects puts, still serves stored messages, and reuses the freed space', async () => {
     const disk = SimulatedDisk.empty(1);
     const { logger } = recordingLogger();
     const queue = await openQueue({

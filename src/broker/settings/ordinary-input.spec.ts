@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { Logger } from '@nestjs/common';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
@@ -41,7 +41,7 @@ describe('.env', () => {
     ['UTF-16, which PowerShell writes', Buffer.from(`\ufeff${ROOT}=/var/mq\r\n`, 'utf16le')],
   ])('is read with %s', (_what, content) => {
     writeFileSync(join(cwd, '.env'), content);
-    expect(load('').broker.storage.rootDir).toBe('/var/mq');
+    expect(load('').broker.storage.rootDir).toBe(resolve(cwd, '/var/mq'));
   });
 });
 

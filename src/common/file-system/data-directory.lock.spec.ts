@@ -3,6 +3,7 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from '@jest/globals';
 import { FaultyFileSystem } from '../../../test/support/faulty-file-system.js';
+import { itOnPosix } from '../../../test/support/posix.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { DataDirectoryLock, DataDirectoryLockedError, LOCK_FILE_NAME } from './data-directory.lock.js';
 import { OpenMode, type File } from './file-system.port.js';
@@ -89,7 +90,7 @@ describe('data directory lock', () => {
     await lock.release();
   });
 
-  it.each([
+  itOnPosix.each([
     ['removed', (): Promise<void> => rm(path)],
     [
       'replaced',

@@ -1,5 +1,5 @@
 import { readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
 import { int64, overwrite } from '../../../test/support/damaged-directory.js';
 import { FaultyFileSystem } from '../../../test/support/faulty-file-system.js';
@@ -55,7 +55,7 @@ describe('append', () => {
     fileSystem.calls.length = 0;
     const topic = await engine.create('t');
     await topic.append(texts('first'));
-    const root = rootDir.slice(rootDir.lastIndexOf('/') + 1);
+    const root = basename(rootDir);
     const calls = fileSystem.calls.filter((call) => !call.startsWith('open') || call.endsWith('.mmm'));
     expect(calls.indexOf('makeDirectory t')).toBeLessThan(calls.indexOf(`syncDirectory ${root}`));
     expect(calls.indexOf(`syncDirectory ${root}`)).toBeLessThan(calls.indexOf('write 0000000000000000000.mmm'));

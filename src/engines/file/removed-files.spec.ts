@@ -1,8 +1,9 @@
 import { cp, readFile, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, it } from '@jest/globals';
+import { expect, it } from '@jest/globals';
 import { fileEngine, readTexts } from '../../../test/support/file-engine.js';
 import { ManualClock } from '../../../test/support/manual-clock.js';
+import { describeOnPosix } from '../../../test/support/posix.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
 import { until } from '../../../test/support/until.js';
 import { NodeFileSystem } from '../../common/file-system/index.js';
@@ -15,7 +16,7 @@ function pathCheckingDisk(): NodeFileSystem {
   return new NodeFileSystem(undefined, () => (nowMs += 1_000));
 }
 
-describe('external changes to the files of a running broker', () => {
+describeOnPosix('external changes to the files of a running broker', () => {
   it.each<[what: string, name: string, tamper: (path: string) => Promise<void>]>(
     ['', '0000000000000000000.mmm', '0000000000000000000.idx'].flatMap((name) => [
       ['removed', name, (path: string) => rm(path, { recursive: true })],

@@ -152,7 +152,7 @@ mmmq:
       broker: {
         engine: 'file',
         shutdownGraceMs: 5000,
-        storage: { rootDir: resolve('/srv/messages'), reserveBytes: 0, warnIfEphemeral: false },
+        storage: { rootDir: resolve(cwd, '/srv/messages'), reserveBytes: 0, warnIfEphemeral: false },
         segment: { maxBytes: 1 },
         message: { maxBytes: 8388608 },
         batch: { maxMessages: 1, maxBytes: 8388608 },

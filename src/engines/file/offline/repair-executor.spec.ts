@@ -1,6 +1,6 @@
 import { chmod, chown, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect } from '@jest/globals';
 import {
   append,
   idx,
@@ -44,7 +44,7 @@ describe('files created by a repair', () => {
     ]).toEqual([`700 of ${OTHER_USER}`, `700 of ${OTHER_USER}`, `600 of ${OTHER_USER}`]);
   });
 
-  it('explains the required permissions when the backup cannot be written', async () => {
+  itOnPosix('explains the required permissions when the backup cannot be written', async () => {
     const rootDir = join(await newDirectory(), 'data');
     await createDataDirectory(rootDir);
     await rm(join(rootDir, idx(LAST)));

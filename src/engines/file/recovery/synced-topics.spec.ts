@@ -293,7 +293,7 @@ describeStamped('syncing at startup', () => {
     expect(await syncsOfStart(rootDir)).toEqual([]);
   });
 
-  it('syncs everything and warns if the stamp file is not a regular file', async () => {
+  itOnPosix('syncs everything and warns if the stamp file is not a regular file', async () => {
     const rootDir = await dataDirectory();
     await rm(join(rootDir, '.mmmq.synced'));
     await mkdir(join(rootDir, '.mmmq.synced'));
