@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from '@jest/globals';
 import Bull from 'bull';
 import { FlowProducer, type Job, type JobState, Queue, type QueueOptions, Worker } from 'bullmq';
+import * as bullmq5 from 'bullmq-5';
 import { Cluster, Redis } from 'ioredis';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { runCommandLine } from '../../src/cli/command-line.js';
@@ -296,18 +297,44 @@ describe('mmmq queues import', () => {
     expect(code).toBe(1);
   });
 
-  it('does not convert a repeatable job of BullMQ 5, which would run next to its scheduler', async () => {
-    const [key, pattern] = ['0f3a9c4b5d6e7f8091a2b3c4d5e6f708', '0 3 * * *'];
-    // BullMQ 5 stores it like a scheduler, under a hash and without a count of iterations.
-    await keep(new Queue('mail', onRedis())).upsertJobScheduler(key, { pattern }, { name: 'digest' });
-    await admin.hdel(`bull:mail:repeat:${key}`, 'ic');
-    const { code, text } = await command('--dir', dir);
-    expect(text).toMatch(/repeatable job digest \(0 3 \* \* \*\).*not copied.*upsertJobScheduler/);
-    expect(code).toBe(1);
-    await using('mail', onMmmq(), (queue) => queue.upsertJobScheduler('daily', { pattern }, { name: 'digest' }));
-    expect(await imported()).toContain('the scheduler daily replaces it');
-    const { jobs, schedulers } = await using('mail', onMmmq(), contentOf);
-    expect([jobs.map(({ repeatJobKey }) => repeatJobKey), schedulers.length]).toEqual([['daily'], 1]);
+  describe.each([
+    ['before its first run', 0],
+    ['that has run', 2],
+  ])('a repeatable job of BullMQ 5 %s', (_, runs) => {
+    const [pattern, yearly] = ['* * * * * *', { pattern: '0 3 1 1 *' }];
+
+    it.each<[object, string, object?]>([
+      [{ repeat: { pattern } }, 'daily'],
+      [{ repeat: { every: 300 }, jobId: 'custom' }, 'daily'],
+      [{ repeat: { pattern, tz: 'Asia/Seoul', endDate: '2100-01-01' } }, 'daily'],
+      [{ repeat: { every: 300 } }, 'daily', { settings: { repeatKeyHashAlgorithm: 'sha256' } }],
+      [{ repeat: { every: 300, key: 'own-key' } }, 'daily'],
+      [{ repeat: { every: 300, key: 'own-key' } }, 'own-key'],
+    ])('is left out, because it would run next to its scheduler: %j, %s', async (opts, successor, settings = {}) => {
+      const options = { ...onRedis(), ...settings };
+      const old = keep(new bullmq5.Queue('mail', options));
+      await old.add('digest', {}, opts);
+      // Its id only looks like a hash.
+      await old.upsertJobScheduler('f'.repeat(32), yearly, { name: 'yearly' });
+      if (runs > 0) {
+        const worker = keep(new bullmq5.Worker('mail', async () => undefined, options));
+        await until(async () => (await old.getCompletedCount()) >= runs);
+        await worker.close();
+      }
+
+      const { code, text } = await command('--dir', dir);
+      expect([code, text]).toEqual([
+        1,
+        expect.stringMatching(/repeatable job digest .*not copied.*upsertJobScheduler/),
+      ]);
+      await using('mail', onMmmq(), (queue) => queue.upsertJobScheduler(successor, yearly, { name: 'digest' }));
+      expect(await imported()).toContain(`the scheduler ${successor} replaces it`);
+      await using('mail', onMmmq(), async (queue) => {
+        const ids = [successor, 'f'.repeat(32)].toSorted();
+        expect((await queue.getJobSchedulers()).map(({ key }) => key).toSorted()).toEqual(ids);
+        expect((await queue.getDelayed()).map(({ repeatJobKey }) => repeatJobKey).toSorted()).toEqual(ids);
+      });
+    });
   });
 
   it("copies the jobs of Bull, the library of @nestjs/bull, but not a repeatable job's next run", async () => {

@@ -5,6 +5,8 @@ import type { RedisJob, RedisList } from './redis.source.js';
 
 /** The score of a delayed job is its due time, followed by twelve bits of a counter. */
 const DELAY_SCALE = 0x1000;
+/** The values of BullMQ 5's `repeatKeyHashAlgorithm`, by the length of a hash. */
+const KEY_HASHES: Readonly<Record<number, string>> = { 32: 'md5', 40: 'sha1', 64: 'sha256', 128: 'sha512' };
 
 export function importedJobOf(found: RedisJob, list: RedisList, score: number, prefix: string): ImportedJob {
   const { id, json, logs, children } = found;
@@ -41,6 +43,31 @@ export function importedJobOf(found: RedisJob, list: RedisList, score: number, p
     ],
   } as const;
   return { ...fields, digest: createHash('sha256').update(JSON.stringify(fields)).digest('base64url').slice(0, 11) };
+}
+
+/** The fields of the option `repeat` from which BullMQ 5 derives a repeatable job's key. */
+interface Repeat {
+  readonly key?: string;
+  readonly jobId?: string;
+}
+
+/**
+ * Whether an entry of Redis's schedulers comes from `add(name, data, { repeat })`. After its first run, BullMQ 5 stores
+ * it exactly like a scheduler. Only its id then tells: the option's `key`, or a hash of its schedule.
+ * @param nextOptions of its next job
+ */
+export function isRepeatableJob(
+  id: string,
+  fields: Readonly<Record<string, string>>,
+  nextOptions: object = {},
+): boolean {
+  if ((fields['ic'] ?? fields['data'] ?? fields['opts']) === undefined) return true;
+  const { repeat: { key, jobId = '' } = {} } = nextOptions as { repeat?: Repeat };
+  const { name, endDate = '', tz = '', pattern, every } = fields;
+  const algorithm = KEY_HASHES[id.length];
+  if (key === id || algorithm === undefined) return key === id;
+  const schedule = [name, jobId, endDate, tz, pattern ?? every].join(':');
+  return createHash(algorithm).update(schedule).digest('hex') === id;
 }
 
 /** @param nextData of its next job, for a scheduler that stores no data */

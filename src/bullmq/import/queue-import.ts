@@ -1,6 +1,6 @@
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { type ImportedJob, type ImportOutcome, isTooLarge, type QueueCall } from '../../queues/store/index.js';
-import { importedJobOf, importedSchedulerOf } from './conversions.js';
+import { importedJobOf, importedSchedulerOf, isRepeatableJob } from './conversions.js';
 import type { RedisList, RedisQueue, RedisSource } from './redis.source.js';
 import { lastCheckOf, type StalledCheck, workerProblemOf } from './worker-check.js';
 
@@ -124,17 +124,16 @@ export class QueueImport {
   }
 
   async #copySchedulers(run: Run, queue: RedisQueue): Promise<void> {
-    let successors: Map<string, string> | undefined;
+    const repeatables = new Map<string, Readonly<Record<string, string>>>();
     for await (const page of pagesOf(queue, 'repeat'))
       for (const [id, nextAt] of page) {
         const nextId = `repeat:${id}:${nextAt}`;
-        const fields = await queue.scheduler(id);
-        // Only a job scheduler has a count of iterations or a template.
-        if ((fields['ic'] ?? fields['data'] ?? fields['opts']) === undefined) {
-          leaveOutRepeatable(run, id, fields, (successors ??= await this.#ownSchedulers(run, queue)));
+        const [fields, next] = [await queue.scheduler(id), await queue.job(nextId)];
+        if (isRepeatableJob(id, fields, next?.json.opts)) {
+          repeatables.set(id, fields);
           continue;
         }
-        const [next, options] = [await queue.job(nextId), this.source.optionsOf(fields['opts'])];
+        const options = this.source.optionsOf(fields['opts']);
         const scheduler = importedSchedulerOf(id, nextAt, fields, next?.json.data, options);
         if (await this.call('importScheduler', run.target, scheduler)) run.report.schedulers += 1;
         else {
@@ -142,14 +141,21 @@ export class QueueImport {
           addNote(run, `the scheduler ${id} stays as it is in mmmq, where it has run, changed or been removed`);
         }
       }
+    if (repeatables.size === 0) return;
+    const successors = await this.#ownSchedulers(run, queue, repeatables);
+    for (const [key, fields] of repeatables) leaveOutRepeatable(run, key, fields, successors);
   }
 
   /** The job names of the schedulers in mmmq that are no copies, by id. */
-  async #ownSchedulers({ target }: Run, queue: RedisQueue): Promise<Map<string, string>> {
+  async #ownSchedulers(
+    { target }: Run,
+    queue: RedisQueue,
+    repeatables: ReadonlyMap<string, unknown>,
+  ): Promise<Map<string, string>> {
     const names = new Map<string, string>();
     for (const [id] of await this.call('listSchedulers', target, 0, -1, true)) {
       const [here, there] = await Promise.all([this.call('getScheduler', target, id), queue.scheduler(id)]);
-      if (here !== undefined && there['ic'] === undefined) names.set(id, here.name);
+      if (here !== undefined && (there['ic'] === undefined || repeatables.has(id))) names.set(id, here.name);
     }
     return names;
   }
