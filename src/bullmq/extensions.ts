@@ -38,12 +38,16 @@ export async function getJobAttempts(queue: MmmqQueue, jobId: string): Promise<A
  * Stores the limits that each group of the queue has, in place of the former ones. `{}` removes them.
  * @param groupId sets them for this group alone. A limit that it lacks is that of the queue, and its pause stays.
  */
-export async function setGroupLimits(queue: MmmqQueue, limits: GroupLimits, groupId?: string | number): Promise<void> {
+export async function setGroupLimits(
+  queue: MmmqQueue,
+  limits: GroupLimits,
+  ...groupId: [] | [string | number]
+): Promise<void> {
   return backendOf(queue, 'setGroupLimits').setGroupLimits(limits, optionalGroupIdOf(groupId));
 }
 
 /** What {@link setGroupLimits} has stored for the same `groupId`. A group without limits of its own has `{}`. */
-export async function getGroupLimits(queue: MmmqQueue, groupId?: string | number): Promise<GroupLimits> {
+export async function getGroupLimits(queue: MmmqQueue, ...groupId: [] | [string | number]): Promise<GroupLimits> {
   return backendOf(queue, 'getGroupLimits').getGroupLimits(optionalGroupIdOf(groupId));
 }
 
@@ -82,6 +86,7 @@ function groupIdOf(id: unknown): string {
   throw new InvalidValueError('the id of a group', id, 'must be a number or a string that is not empty');
 }
 
-function optionalGroupIdOf(id: unknown): string | undefined {
-  return id === undefined ? undefined : groupIdOf(id);
+/** An id that is undefined by mistake must not stand for all groups. */
+function optionalGroupIdOf(given: readonly unknown[]): string | undefined {
+  return given.length === 0 ? undefined : groupIdOf(given[0]);
 }

@@ -118,7 +118,7 @@ describe('a paused group', () => {
     expect([await isGroupPaused(queue, 7), await getGroupLimits(queue, 7)]).toEqual([false, { concurrency: 2 }]);
   });
 
-  it.each(['', null, Number.NaN, { id: 'a' }])('is not named by %j', async (id: never) => {
+  it.each(['', undefined, null, Number.NaN, { id: 'a' }])('is not named by %j', async (id: never) => {
     const queue = memory.queue();
     const setLimits = (each: Queue, group: never) => setGroupLimits(each, { concurrency: 1 }, group);
     for (const call of [pauseGroup, resumeGroup, isGroupPaused, getGroupLimits, setLimits])

@@ -29,8 +29,10 @@ function assertPositiveInteger(value: unknown, what: string): void {
 
 function assertFields(value: unknown, what: string, names: readonly string[]): void {
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-  if (!isObject || Object.keys(value).some((name) => !names.includes(name)))
-    throw new InvalidValueError(what, value, `must be an object with no other fields than ${names.join(' and ')}`);
+  const rule = `must be an object with no other fields than ${names.join(' and ')}`;
+  if (!isObject) throw new InvalidValueError(what, value, rule);
+  const unknown = Object.keys(value).find((name) => !names.includes(name));
+  if (unknown !== undefined) throw new InvalidValueError(what, undefined, `${rule}, but has ${unknown.slice(0, 50)}`);
 }
 
 /** A copy with only the limits, in a fixed order. */
