@@ -1,13 +1,12 @@
+import { inspect } from 'node:util';
 import * as bullmq from 'bullmq';
 import type { Job } from 'bullmq';
-import { OptionRules } from '../common/options/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
+import { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 
 /** Node runs a longer timer immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 /** An abandoned processor may never end, so its token is forgotten only after this many others. */
 const MAX_ABANDONED_TOKENS = 10_000;
-const RULES = new OptionRules('the worker');
 
 /** The options that mmmq adds to BullMQ's worker. */
 export interface SupervisionOptions {
@@ -60,12 +59,12 @@ export class AttemptSupervisor {
    * @returns undefined if the worker has none of the options
    * @throws {MmmqError} if one is invalid, or cannot work on this worker
    */
-  static ifNeeded(worker: unknown, options: SupervisionOptions): AttemptSupervisor | undefined {
+  static ifNeeded(worker: unknown, queue: string, options: SupervisionOptions): AttemptSupervisor | undefined {
     const { jobTimeoutMs, shutdownTimeoutMs, allowRemoteCancel = false } = options;
-    if (typeof jobTimeoutMs !== 'function') assertTimeout('jobTimeoutMs', jobTimeoutMs, 1);
-    assertTimeout('shutdownTimeoutMs', shutdownTimeoutMs, 0);
+    if (typeof jobTimeoutMs !== 'function') assertTimeout(queue, 'jobTimeoutMs', jobTimeoutMs, 1);
+    assertTimeout(queue, 'shutdownTimeoutMs', shutdownTimeoutMs, 0);
     if (typeof allowRemoteCancel !== 'boolean')
-      throw RULES.invalid('allowRemoteCancel', allowRemoteCancel, 'must be true or false');
+      throw invalidOption(queue, 'allowRemoteCancel', allowRemoteCancel, 'must be true or false');
     const [name] =
       Object.entries({ jobTimeoutMs, shutdownTimeoutMs, allowRemoteCancel }).find(
         ([, value]) => value !== undefined && value !== false,
@@ -132,7 +131,7 @@ export class AttemptSupervisor {
     const given = this.#jobTimeoutMs;
     if (typeof given !== 'function') return given;
     const timeoutMs = given(job) ?? undefined;
-    assertTimeout('jobTimeoutMs', timeoutMs, 1, 'return');
+    assertTimeout(job.queueName, 'jobTimeoutMs', timeoutMs, 1, 'return');
     return timeoutMs;
   }
 
@@ -174,7 +173,13 @@ async function returnToQueue(job: Job, token: string): Promise<never> {
   throw new bullmq.WaitingError();
 }
 
-function assertTimeout(option: string, value: unknown, min: number, verb: string = 'be'): void {
+function assertTimeout(queue: string, option: string, value: unknown, min: number, verb: string = 'be'): void {
   if (value === undefined || (typeof value === 'number' && value >= min && value <= MAX_TIMER_MS)) return;
-  throw RULES.invalid(option, value, `must ${verb} a number of milliseconds from ${min} to ${MAX_TIMER_MS}`);
+  throw invalidOption(queue, option, value, `must ${verb} a number of milliseconds from ${min} to ${MAX_TIMER_MS}`);
+}
+
+/** It shows the value with its type, because a number from the environment is a string. */
+function invalidOption(queue: string, option: string, value: unknown, rule: string): InvalidValueError {
+  const given = typeof value === 'string' ? `the string ${inspect(value)}` : inspect(value, { depth: 0 });
+  return new InvalidValueError(`the option ${option} of the worker of ${queue}`, undefined, `${rule}, not ${given}`);
 }

@@ -47,7 +47,7 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
   const prefix = owner.prefix ?? DEFAULT_PREFIX;
   const isWorker = kind.withBlockingConnection === true;
   // This may throw, so it comes before the session, which would stay open.
-  const supervisor = isWorker ? AttemptSupervisor.ifNeeded(this, owner) : undefined;
+  const supervisor = isWorker ? AttemptSupervisor.ifNeeded(this, name, owner) : undefined;
   const clientName = isWorker ? clientNameOf(prefix, name, owner.name ? `:w:${owner.name}` : '') : '';
   const client = { queue: `${prefix}:${name}`, name: clientName, isWorker };
   const isRunning = (): boolean => (this as Partial<bullmq.Worker> | undefined)?.isRunning?.() === true;

@@ -85,7 +85,7 @@ describe('jobTimeoutMs', () => {
     expect(await queue.getCompleted()).toMatchObject([{ id: '2' }]);
     expect(await queue.getFailed()).toMatchObject([
       { failedReason: TIMED_OUT },
-      { failedReason: expect.stringContaining('jobTimeoutMs of the worker "5s": must return a number') },
+      { failedReason: expect.stringMatching(/jobTimeoutMs of the worker of jobs: must return .*the string '5s'/) },
     ]);
   });
 
