@@ -53,7 +53,13 @@ describe('Node for Windows, under Wine', () => {
     await run([ld, ...'-m i386pep --shared -e 0 -o win/bcryptprimitives.dll bcryptprimitives.def'.split(' ')], { cwd });
     // Outside the application, because the prefix links to the root directory.
     const prefix = join(await application.empty(), 'prefix');
-    env = { WINEPREFIX: prefix, WINEDEBUG: '-all', WINEDLLOVERRIDES: 'mscoree,mshtml=', LC_ALL: 'C.UTF-8' };
+    env = {
+      WINEPREFIX: prefix,
+      WINEPATH: `Z:${cwd}/win`,
+      WINEDEBUG: '-all',
+      WINEDLLOVERRIDES: 'mscoree,mshtml=',
+      LC_ALL: 'C.UTF-8',
+    };
     await run([wine, 'winecfg', '-v', 'win10'], { cwd, env });
   }, 2 * SCENARIO_TIMEOUT_MS);
 
