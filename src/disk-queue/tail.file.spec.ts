@@ -1,4 +1,5 @@
-import { describe, expect, it } from '@jest/globals';
+import { expect, it } from '@jest/globals';
+import { describeOnPosix } from '../../test/support/posix.js';
 import { SimulatedDisk } from '../../test/crash/simulated-disk.js';
 import { OpenMode, writeFully, type File } from '../common/file-system/index.js';
 import { TailFile } from './tail.file.js';
@@ -31,7 +32,7 @@ async function fixture(): Promise<Fixture> {
   };
 }
 
-describe('disk queue tail file', () => {
+describeOnPosix('disk queue tail file', () => {
   it('reads as undefined if it does not exist', async () => {
     expect(await new TailFile(SimulatedDisk.empty(1), '/', 'orders').read()).toBeUndefined();
   });
