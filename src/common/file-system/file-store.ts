@@ -22,4 +22,9 @@ export abstract class FileStore {
   reopen(path: string): void {
     this.files.discard(path);
   }
+
+  /** Call it before a file is removed. On Windows, the name of an open file may stay taken until it is closed. */
+  closeIfIdle(path: string): Promise<void> {
+    return this.files.closeIfIdle(path);
+  }
 }

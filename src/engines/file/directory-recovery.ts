@@ -105,6 +105,7 @@ export class DirectoryRecovery {
         // segment size limit was raised, the next append goes to the previous segment, and no later startup could read
         // that segment next to the leftover file.
         logger.warn(`${error.message}; the segment will be recreated when there is free space`);
+        await segments.closeIfIdle(step.companion);
         await fileSystem.remove(step.companion);
         segmentsFound = segmentsFound.slice(0, -1);
         lastCommitStart = segmentsFound.at(-1)?.count ?? 0;
