@@ -57,7 +57,7 @@ ACK means that the message is on disk. The dispatcher then sends it to the consu
   }
   console.log(`Publish one yourself, in another terminal:
 
-  curl -H 'content-type: application/json' -d '${JSON.stringify(YOUR_MESSAGE)}' ${broker.url}/messages
+  curl -H ${quoted('content-type: application/json')} -d ${quoted(JSON.stringify(YOUR_MESSAGE))} ${broker.url}/messages
 
 A shop's traffic is now running, with a slow consumer, a stuck one and some dead letters. So are its BullMQ jobs:
 mails that retry or fail, a flow of reports that you can cancel, and a scheduler. Explore them in the console:
@@ -70,6 +70,11 @@ Ctrl-C stops the demo and removes its data.
   // The workers must close before the broker does.
   cleanups.push(() => Promise.allSettled([jobs]));
   await Promise.all([jobs, generateTraffic(broker.url, stop), showAll(arrivals)]);
+}
+
+/** cmd.exe knows only double quotes. */
+function quoted(text: string): string {
+  return process.platform === 'win32' ? JSON.stringify(text) : `'${text}'`;
 }
 
 async function publish(brokerUrl: string, body: string, signal: AbortSignal): Promise<string> {
