@@ -60,7 +60,7 @@ export async function elect(options: ElectionOptions): Promise<DirectoryOwner | 
   let beganAtMs = monotonicMs();
   let endMs = beganAtMs + waitMs;
   for (let hasWarned = false, isMoving = false; ;) {
-    const outcome = await attempt(options, endMs)
+    const outcome = await attempt(options, endMs, isMoving && monotonicMs() - beganAtMs < QUIET_MS)
       .catch((error: unknown) => {
         throw error instanceof FileError ? unusableError(error, options) : error;
       })
@@ -91,7 +91,8 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => void setTimeout(resolve, ms).unref());
 }
 
-async function attempt(options: ElectionOptions, endMs: number): Promise<Outcome> {
+/** @param expectsOwner whether an owner has just ended, as one does that moves to its thread */
+async function attempt(options: ElectionOptions, endMs: number, expectsOwner: boolean): Promise<Outcome> {
   const { dir, threads, refusal } = options;
   const [fileSystem, sockets] = [new NodeFileSystem(), new PrivateSockets(dir)];
   await (options.isFirst ? ensureDirectory(fileSystem, dir, 'private') : fileSystem.list(dir));
@@ -110,7 +111,11 @@ async function attempt(options: ElectionOptions, endMs: number): Promise<Outcome
     if (await BrokerPriority.isClaimed(sockets))
       return { reason: "a broker or the owner's thread is taking the directory over", remedy: 'raise lockWaitMs' };
   }
-  if (refusal.error !== undefined) throw refusal.error;
+  if (refusal.error !== undefined) {
+    // For a moment, a thread that has taken the lock neither claims the directory nor listens.
+    if (expectsOwner) return { reason: "the owner's thread is taking the directory over", remedy: 'raise lockWaitMs' };
+    throw refusal.error;
+  }
   try {
     const directory = await SharedDirectory.join(fileSystem, dir, 'queues');
     options.onOpening?.(true);
