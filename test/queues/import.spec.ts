@@ -279,6 +279,14 @@ describe('mmmq queues import', () => {
     expect(await using('mail', onMmmq(), (queue) => queue.getJobLogs('1'))).toMatchObject({ logs: ['one'] });
   });
 
+  it('finds a worker whose check for stalled jobs has just expired', async () => {
+    await keep(new Queue('mail', onRedis())).add('later', {}, { delay: HOUR_MS });
+    const importing = command('--dir', dir, ...asOnlyReader());
+    await until(async () => (await using('mail', onMmmq(), (queue) => queue.getDelayedCount())) === 1);
+    await admin.set('bull:mail:stalled-check', Date.now(), 'PX', 30_000);
+    expect((await importing).text).toMatch(/a worker is running on Redis/);
+  });
+
   it.each(['a user who may only read', 'a replica'])('finds an idle worker through %s', async (way) => {
     await keep(new Queue('mail', onRedis())).add('later', {}, { delay: HOUR_MS });
     keep(new Worker('mail', async () => undefined, { ...onRedis(), stalledInterval: 500 }));

@@ -47,7 +47,7 @@ interface Run {
   /** The ids that are in a list, but have no job. */
   withoutData: number;
   /** Set if the workers cannot be listed. */
-  unlisted?: { readonly first: StalledCheck | undefined };
+  unlisted?: { readonly first: StalledCheck };
 }
 
 /** Copies queues from Redis. The store decides what a repeat changes, so this class remembers nothing between runs. */

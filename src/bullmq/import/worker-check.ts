@@ -10,13 +10,14 @@ const POLL_MS = 100;
 
 /** A check for stalled jobs that a worker has run, and the time by which a running worker repeats it. */
 export interface StalledCheck {
-  readonly at: string;
+  readonly at: string | undefined;
   readonly renewedByMs: number;
 }
 
-export async function lastCheckOf(queue: RedisQueue): Promise<StalledCheck | undefined> {
+export async function lastCheckOf(queue: RedisQueue): Promise<StalledCheck> {
   const check = await queue.stalledCheck();
-  return check && { at: check.at, renewedByMs: systemClock.monotonicMs() + check.ttlMs + GRACE_MS };
+  // A worker renews the check only after it has expired, so it is missing for a moment each time.
+  return { at: check?.at, renewedByMs: systemClock.monotonicMs() + (check?.ttlMs ?? 0) + GRACE_MS };
 }
 
 /**
@@ -26,18 +27,18 @@ export async function lastCheckOf(queue: RedisQueue): Promise<StalledCheck | und
  */
 export async function workerProblemOf(
   queue: RedisQueue,
-  first: StalledCheck | undefined,
+  first: StalledCheck,
   onWait: (seconds: number) => void,
 ): Promise<string | undefined> {
   for (let isWaiting = false; ; isWaiting = true) {
     const check = await queue.stalledCheck();
-    if (check !== undefined && check.at !== first?.at)
+    if (check !== undefined && check.at !== first.at)
       return 'a worker is running on Redis, so jobs may run twice; stop it, and import again';
-    const leftMs = first === undefined ? 0 : first.renewedByMs - systemClock.monotonicMs();
+    const leftMs = first.renewedByMs - systemClock.monotonicMs();
     if (leftMs <= 0) return undefined;
     const seconds = Math.ceil(leftMs / 1000);
     if (leftMs > MAX_WAIT_MS) return `a worker may be running on Redis; stop it, and import again in ${seconds} s`;
-    if (!isWaiting) onWait(seconds);
+    if (!isWaiting && first.at !== undefined) onWait(seconds);
     await setTimeout(POLL_MS);
   }
 }
