@@ -32,7 +32,8 @@ export class Workspace {
     for (const name of readdirSync(ROOT_DIR).filter((found) => COPIED.test(found))) {
       cpSync(join(ROOT_DIR, name), join(dir, name), { recursive: true, filter: (path) => !path.endsWith('/dist') });
     }
-    symlinkSync(join(ROOT_DIR, 'node_modules'), join(dir, 'node_modules'));
+    // The child processes of some specs load the build, which has no mutant.
+    for (const name of ['node_modules', 'dist']) symlinkSync(join(ROOT_DIR, name), join(dir, name));
   }
 
   /** @throws {Error} if the mutant does not apply to the code */
