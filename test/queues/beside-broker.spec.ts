@@ -15,7 +15,7 @@ import { LocalModule, type LocalOptions } from '../../src/local/index.js';
 import { Producer } from '../../src/producer/index.js';
 import { DirectoryQueueLog } from '../../src/queues/connection/directory.queue-log.js';
 import { untilDelivered } from '../../src/testing/index.js';
-import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
+import { removeInUse, snapshot, temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { directoryQueues } from './support/directory-queues.js';
 
@@ -250,7 +250,7 @@ describe('job queues beside a broker', () => {
     const queue = queueOn(dir);
     await queue.add('job', 1);
     await (await local(dir)).close();
-    await rm(dir, { recursive: true });
+    await removeInUse(dir);
     await (await local(dir)).get(Producer).produce('a', 1);
     await expect(queue.add('job', 2)).rejects.toThrow('was removed, or the directory was moved');
     expect(await readdir(dir)).not.toContain('@queues');

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { chmod, mkdir, readdir, rm, rmdir, symlink, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, rmdir, symlink, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { Queue } from 'bullmq';
@@ -8,7 +8,7 @@ import { DataDirectoryLock, NodeFileSystem } from '../../src/common/file-system/
 import { closeNextSocket } from '../support/closing-sockets.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { smallDisks } from '../support/small-disk.js';
-import { temporaryDirectories } from '../support/temporary-directory.js';
+import { removeInUse, temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { directoryQueues } from './support/directory-queues.js';
 
@@ -143,7 +143,7 @@ describe('a directory that is removed', () => {
     const dir = await newDirectory();
     const queue = queueOn(dir);
     await queue.add('job', 1);
-    await rm(dir, { recursive: true });
+    await removeInUse(dir);
     const errors: Error[] = [];
     await until(async () => {
       await queue.add('job', 2).catch((error) => errors.push(error));

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { chmod, chown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, chown, mkdir, readdir, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
@@ -7,7 +7,7 @@ import { Queue, Worker } from 'bullmq';
 import { mmmqConnection } from '../../src/bullmq/index.js';
 import { type NodeProcess, nodeProcesses } from '../support/node-process.js';
 import { mmmq } from '../support/recording-terminal.js';
-import { temporaryDirectories } from '../support/temporary-directory.js';
+import { removeInUse, temporaryDirectories } from '../support/temporary-directory.js';
 import { until } from '../support/until.js';
 import { directoryQueues } from './support/directory-queues.js';
 
@@ -204,7 +204,7 @@ describe('several processes on one directory', () => {
     const connection = mmmqConnection({ dir: app.dir });
     const worker = keep(new Worker('other', async () => undefined, { connection }));
     await worker.waitUntilReady();
-    await rm(app.dir, { recursive: true });
+    await removeInUse(app.dir);
     await owner.end('SIGKILL');
     const errors: Error[] = [];
     worker.on('error', (error) => errors.push(error));
@@ -215,7 +215,7 @@ describe('several processes on one directory', () => {
   it('find the owner again after its socket was removed', async () => {
     const app = await application();
     await app.start('a', WORKER);
-    await rm(join(app.dir, '.mmmq.sockets'), { recursive: true });
+    await removeInUse(join(app.dir, '.mmmq.sockets'));
     jest.spyOn(console, 'warn').mockReturnValue();
     await queueOn(app.dir, 'mail', 60_000).add('job', 'first');
     await eventually(() => app.lines('ran').includes('first a'));

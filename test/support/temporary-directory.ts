@@ -25,6 +25,11 @@ export function temporaryDirectories(): () => Promise<string> {
   };
 }
 
+/** Removes a directory whose owner is running, and so may create a file there during the removal. */
+export function removeInUse(dir: string): Promise<void> {
+  return rm(dir, { recursive: true, maxRetries: 10 });
+}
+
 /**
  * Snapshots a directory tree for comparison: files as hex, directories with a trailing slash. Omits the synced-topics
  * file, whose content differs for every directory.
