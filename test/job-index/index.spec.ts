@@ -106,6 +106,26 @@ describe('the index of job queues', () => {
     }
   });
 
+  it('is saved before a compaction trims the changes that it lacks', async () => {
+    const [log, index] = await filled(100);
+    // Too few rows change to make a save due.
+    const store = await open(log, index, { stepRows: 10_000 });
+    await store.call('drain', QUEUE, true);
+    await add(store, 3);
+    const kills = [];
+    const { trim } = log;
+    log.trim = async (offset) => {
+      await trim.call(log, offset);
+      kills.push([log.copy(), index.image]);
+    };
+    await store.store.compact();
+    expect(kills.length).toBeGreaterThan(0);
+    for (const [copy, image] of kills) {
+      const next = await open(copy, Object.assign(new TinyIndex(500), { image }));
+      expect([await waitingIn(next), next.logged]).toEqual([3, []]);
+    }
+  });
+
   it('is rebuilt after the log was restored from a backup, even once that has grown as long', async () => {
     const [log, index] = await filled(100);
     const backup = log.copy();
@@ -126,6 +146,17 @@ describe('the index of job queues', () => {
     await older.store.compact();
     await older.close();
     await expectRebuilt(await open(log, index), 'compacted without it');
+  });
+
+  it('does not let an add replace a job that it has failed to read', async () => {
+    const store = await open(new ScriptedLog(), new TinyIndex(500));
+    await add(store, 1_000, (n) => ({ id: `job ${n}` }));
+    await until(() => jobsOf(store).inMemory.size === 0);
+    const { index } = store.store.state;
+    index.get = () => void index.reportDamage('a read has failed');
+    await store.call('addJobs', QUEUE, [newJob('job', '"other data"', { id: 'job 7' })]);
+    expect(await store.call('getJobs', QUEUE, ['job 7'])).toMatchObject([{ data: '"the data of the job number 7"' }]);
+    await expectRebuilt(store, 'a read has failed');
   });
 
   it.each([

@@ -105,7 +105,7 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a group is stored although a read of the index has failed',
-    'job-index/model',
+    'job-index/index',
     'group-commit',
     'if (this.keeper.isDamaged) return conflictError(QUEUES_LOG);',
     '',
