@@ -286,6 +286,7 @@ describe('verify', () => {
   it.each([
     ['.mmmq.reserve', 'reserves no disk space'],
     ['.mmmq.synced', 'startup syncs all topics'],
+    ['.mmmq.extents', 'the end of a log is not noticed'],
   ])('reports an entry that blocks %s', async (name, what) => {
     const rootDir = await dataDirectory();
     const path = join(rootDir, name);

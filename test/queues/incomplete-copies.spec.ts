@@ -3,6 +3,7 @@ import { copyFile, cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'n
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { FaultyFileSystem } from '../support/faulty-file-system.js';
 import { fileEngine } from '../support/file-engine.js';
 import { mmmq } from '../support/recording-terminal.js';
 import { snapshot, temporaryDirectories } from '../support/temporary-directory.js';
@@ -257,6 +258,20 @@ describe('a copy of a topic', () => {
     expect(await warningsOf(dir)).toEqual([expect.stringContaining(missing)]);
     expect(await warningsOf(dir)).toEqual([]);
     expect(await mmmq(['verify', dir])).toMatchObject({ code: 0 });
+  });
+
+  it('is not accepted if the record cannot be read, and the record stays as it is', async () => {
+    const dir = await newPath();
+    await started(dir, async (engine) => (await engine.create('orders')).append(messages));
+    await removeSegment(dir, 2, 'orders');
+    const before = await readFile(join(dir, EXTENTS));
+    const fileSystem = new FaultyFileSystem();
+    fileSystem.fail({ operation: 'read', path: /extents$/, errno: 'EIO' });
+    for (const words of [['verify'], ['repair', '--write']])
+      expect(await mmmq([...words, dir], fileSystem)).toMatchObject({ code: 2, notes: expect.stringContaining('EIO') });
+    await expect(fileEngine(dir, { fileSystem }).engine.open()).rejects.toThrow(`${EXTENTS}: EIO`);
+    expect(await readFile(join(dir, EXTENTS))).toEqual(before);
+    expect(await warningsOf(dir)).toEqual([expect.stringContaining('had reached 3')]);
   });
 
   it('is not judged by job queues, which leave the record to the broker', async () => {

@@ -61,12 +61,18 @@ export class LogExtents {
     private readonly rootDir: string,
   ) {}
 
-  /** Call it before the logs are listed, which may only grow meanwhile. An unreadable file counts as empty. */
+  /**
+   * Call it before the logs are listed, which may only grow meanwhile.
+   * @throws {FileError} if the file is unreadable. As an empty one, it would hide a loss, and then be overwritten.
+   */
   async read(): Promise<this> {
     const text = await withFile(this.fileSystem, this.path, OpenMode.READING, async (file) => {
       const bytes = Buffer.alloc(await file.size());
       return bytes.toString('latin1', 0, await readFully(file, bytes, 0));
-    }).catch(ignoreFileError);
+    }).catch(async (error: unknown) => {
+      if (error instanceof FileError && (error.isMissing || !(await this.#isRegularFile()))) return undefined;
+      throw error;
+    });
     this.#extents.clear();
     this.#positions.clear();
     this.#size = text?.length ?? 0;
@@ -129,6 +135,12 @@ export class LogExtents {
    */
   lower(extents: Iterable<readonly [string, LogExtent | undefined]>): Promise<void> {
     return this.#write(extents, true);
+  }
+
+  /** Anything else in its place holds no lines, and `verify` reports it. */
+  async #isRegularFile(): Promise<boolean> {
+    const entries = await this.fileSystem.list(this.rootDir);
+    return entries.some(({ name, kind }) => name === EXTENTS_FILE_NAME && kind === 'file');
   }
 
   #write(extents: Iterable<readonly [string, LogExtent | undefined]>, isDurable: boolean): Promise<void> {
