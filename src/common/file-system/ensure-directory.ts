@@ -2,6 +2,7 @@ import { dirname } from 'node:path';
 import type { Access, DirectoryEntry, FileSystem } from './file-system.port.js';
 import { FileError } from './file.error.js';
 import { hideFromProject } from './project-ignore.js';
+import { mayBeUsers } from './stray-files.js';
 
 /**
  * Creates missing directories on the path and syncs each new name. An existing one may be a symlink to a directory. Its
@@ -21,8 +22,7 @@ export async function ensureDirectory(fileSystem: FileSystem, dir: string, acces
     if (access === 'private') await hideFromProject(dir);
     return;
   }
-  // A hidden file, such as `.gitkeep`, may be the user's.
-  if (access === 'private' && entries.length === 0) await hideFromProject(dir);
+  if (access === 'private' && !entries.some(mayBeUsers)) await hideFromProject(dir);
   await syncIfAllowed(fileSystem, dirname(dir));
 }
 

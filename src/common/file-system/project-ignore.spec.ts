@@ -24,6 +24,13 @@ describe.each(['package.json', '.git'])('a data directory in a project with %s',
     expect(await readdir(join(project, 'var'))).toEqual(['data']);
   });
 
+  it.each(['.DS_Store', '._data', 'Thumbs.db'])('ignores itself if it has only %s', async (name) => {
+    await mkdir(dir, { recursive: true });
+    await writeFile(join(dir, name), '');
+    await ensureDirectory(fileSystem, dir, 'private');
+    expect(await readdir(dir)).toContain('.gitignore');
+  });
+
   it.each(['seed.sql', '.gitignore', '.gitkeep'])("leaves the user's %s as it is", async (name) => {
     await mkdir(dir, { recursive: true });
     await writeFile(join(dir, name), 'mine');
