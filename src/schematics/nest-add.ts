@@ -74,9 +74,18 @@ export function nestAdd({ sourceRoot = 'src' }: { sourceRoot?: string }): (tree:
       if (main.callOnApplication('enableShutdownHooks()')) tree.overwrite(mainPath, main.text);
       else logger.warn('Call app.enableShutdownHooks() at startup, so that running listeners can finish at shutdown.');
     }
+    testInMemory(tree, posix.join(sourceRoot, '../test/app.e2e-spec.ts'));
     ignore(tree, dataDir);
     if (tree.exists('yarn.lock')) installPeers(tree, context);
   };
+}
+
+/** Otherwise the generated test would wait for the development server's directory, or consume its messages. */
+function testInMemory(tree: Tree, path: string): void {
+  const test = new SourceEditor(textOf(tree, path));
+  if (MMMQ_IMPORT.test(test.text) || !test.wrapCall('Test.createTestingModule', 'withMemoryStorage')) return;
+  test.addImport('withMemoryStorage', 'mmmq/testing');
+  tree.overwrite(path, test.text);
 }
 
 /** npm and pnpm install a package's peers, but Yarn does not. */

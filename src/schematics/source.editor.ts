@@ -30,6 +30,16 @@ export class SourceEditor {
     return true;
   }
 
+  /** Passes the first call of `callee` to the function `wrapper`. Returns false if there is no such call. */
+  wrapCall(callee: string, wrapper: string): boolean {
+    const call = this.find(this.ts.isCallExpression, ({ expression }) => expression.getText() === callee);
+    if (call === undefined) return false;
+    const indent = this.indentOf(call);
+    const argument = call.getText().replaceAll('\n', '\n  ');
+    this.replace(call.getStart(), call.end, `${wrapper}(\n${indent}  ${argument},\n${indent})`);
+    return true;
+  }
+
   addImport(name: string, from: string): void {
     const last = this.parse().statements.findLast(this.ts.isImportDeclaration);
     const quote = last?.moduleSpecifier.getText()[0] ?? "'";

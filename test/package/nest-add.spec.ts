@@ -112,6 +112,28 @@ describe('nest add mmmq', () => {
     expect((await filesOf(dir))['src/app.module.ts']).toBe(expected.replaceAll('\n', '\r\n'));
   });
 
+  it('keeps the generated end-to-end test out of the data directory', async () => {
+    const dir = await linkedApplication({
+      'src/app.module.ts': moduleOf('{}'),
+      'test/app.e2e-spec.ts': `import { Test } from '@nestjs/testing';
+beforeEach(async () => {
+  const fixture = await Test.createTestingModule({
+    imports: [AppModule],
+  }).compile();
+});`,
+    });
+    await nestAdd(dir);
+    expect((await filesOf(dir))['test/app.e2e-spec.ts']).toBe(`import { Test } from '@nestjs/testing';
+import { withMemoryStorage } from 'mmmq/testing';
+beforeEach(async () => {
+  const fixture = await withMemoryStorage(
+    Test.createTestingModule({
+      imports: [AppModule],
+    }),
+  ).compile();
+});`);
+  });
+
   it("leaves the user's data directory and listener file alone", async () => {
     const own = { 'data/countries.csv': 'kr', 'src/order-events.listener.ts': '// mine' };
     const dir = await linkedApplication({ ...own, 'src/app.module.ts': moduleOf('{}') });
