@@ -1,5 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import { systemClock } from '../../src/common/async/index.js';
+import { EXTENTS_FILE_NAME } from '../../src/engines/file/recovery/index.js';
 import { mmmq, type CommandEnd } from '../support/recording-terminal.js';
 import { crashImages } from './crash-images.js';
 import { filesOf, fingerprint, powerCut, withFile, withoutPendingOf, type DiskState } from './disk-state.js';
@@ -46,6 +47,7 @@ type Damage = readonly [what: string, bytes: (before: Buffer) => Buffer | undefi
 const BACKUP_PREFIX = `${ROOT_DIR}.repair-`;
 const LOCK_FILE_NAME = '.mmmq.lock';
 const LOCK_FILE = `${ROOT_DIR}/${LOCK_FILE_NAME}`;
+const EXTENTS_FILE = `${ROOT_DIR}/${EXTENTS_FILE_NAME}`;
 const RUNS_AT_MS = 1_700_000_000_000;
 const MAX_VIOLATIONS = 10;
 const IMAGES = { combinationsUpTo: 4, randomCount: 2, isTornEverywhere: false };
@@ -230,16 +232,17 @@ export class RepairSweep {
     await this.guard(at, async () => {
       this.assertCopied(subject, state);
       const disk = SimulatedDisk.of(state, this.options.seed);
-      await this.assertRepairResult(disk, expected);
+      await this.assertRepairResult(subject, disk, expected);
       // The second repair may rely on unsynced changes of the first. If a power cut undoes them, a third must redo
       // them.
       const afterPowerCut = powerCut(disk.state, () => 'lost');
       if (differences(withoutZeros(dataFiles(afterPowerCut)), withoutZeros(expected.repaired)).length === 0) return;
-      await this.assertRepairResult(SimulatedDisk.of(afterPowerCut, this.options.seed), expected);
+      await this.assertRepairResult(subject, SimulatedDisk.of(afterPowerCut, this.options.seed), expected);
     });
   }
 
   private async assertRepairResult(
+    subject: RepairCase,
     disk: SimulatedDisk,
     expected: { readonly code: number; readonly repaired: ReadonlyMap<string, Buffer> },
   ): Promise<void> {
@@ -249,7 +252,10 @@ export class RepairSweep {
         `the repair exited with ${code}, but with ${expected.code} when uninterrupted: ${output}${notes}`,
       );
     }
-    const different = differences(withoutZeros(dataFiles(disk.state)), withoutZeros(expected.repaired));
+    const files = dataFiles(disk.state);
+    const different = differences(withoutZeros(files), withoutZeros(expected.repaired)).filter(
+      (path) => path !== EXTENTS_FILE || !differsOnlyByTornLines(subject.files, expected.repaired, files),
+    );
     if (different.length > 0)
       throw new Violation(`the second repair produced different files: ${different.join(', ')}`);
   }
@@ -394,6 +400,19 @@ function hasBytesAt(file: Buffer | undefined, position: number, bytes: Buffer): 
 function differences(one: ReadonlyMap<string, Buffer>, other: ReadonlyMap<string, Buffer>): string[] {
   const paths = new Set([...one.keys(), ...other.keys()]);
   return [...paths].filter((path) => one.get(path)?.equals(other.get(path) ?? NOISE) !== true);
+}
+
+/** A torn line of the extents counts as none, so a second repair leaves it. Each other line must be as expected. */
+function differsOnlyByTornLines(...versions: ReadonlyMap<string, Buffer>[]): boolean {
+  const [before = [], expected = [], found = []] = versions.map((files) =>
+    files.get(EXTENTS_FILE)?.toString('latin1').split('\n'),
+  );
+  const isTorn = (line: string, old = '', next = ''): boolean =>
+    line !== old && Array.from(next, (_, at) => next.slice(0, at) + old.slice(at)).includes(line);
+  return (
+    found.length === expected.length &&
+    found.every((line, at) => line === expected[at] || isTorn(line, before[at], expected[at]))
+  );
 }
 
 /**
