@@ -33,13 +33,13 @@ it('the npm scripts use only what cmd.exe understands too', () => {
 
 describe('a script that builds and runs a program', () => {
   const withProgram = (program: string, compiler = '') =>
-    cloneWith({ 'node_modules/typescript/bin/tsc': compiler, 'test/mutants/dist/run.js': program });
+    cloneWith({ 'node_modules/typescript/bin/tsc': compiler, 'test/crash/dist/test/crash/main.js': program });
 
   it("passes its arguments, and exits with the program's code or that of a failed build", async () => {
     const program = 'console.log(JSON.stringify(process.argv.slice(2))); process.exitCode = 3;';
-    const ran = npmRun(await withProgram(program), 'mutants', '--', 'a b', '--jobs');
+    const ran = npmRun(await withProgram(program), 'crash', '--', 'a b', '--jobs');
     expect(ran).toMatchObject({ status: 3, stdout: '["a b","--jobs"]\n' });
-    expect(npmRun(await withProgram(program, 'process.exit(4)'), 'mutants')).toMatchObject({ status: 4, stdout: '' });
+    expect(npmRun(await withProgram(program, 'process.exit(4)'), 'crash')).toMatchObject({ status: 4, stdout: '' });
   });
 
   it.each([
@@ -50,7 +50,7 @@ describe('a script that builds and runs a program', () => {
       process.on('${signal}', () => clearTimeout(timer));
       process.on('exit', () => console.log('cleaned up'));
       console.log('ready');`);
-    const npm = spawn('npm', ['run', '-s', 'mutants'], { cwd, detached: true, stdio: ['ignore', 'pipe', 'ignore'] });
+    const npm = spawn('npm', ['run', '-s', 'crash'], { cwd, detached: true, stdio: ['ignore', 'pipe', 'ignore'] });
     await once(npm.stdout, 'readable');
     process.kill(group * npm.pid, signal);
     expect((await npm.stdout.toArray()).join('')).toBe('ready\ncleaned up\n');
