@@ -30,7 +30,7 @@ import { QueueHostModule } from './queue-host/index.js';
 import { type QueueRoutes, queueRoutesAt, queuesPathOf } from './queue-routes/index.js';
 import { SchedulesModule } from './schedules/index.js';
 import { BROKER_SETTINGS, type BrokerOptions, type BrokerSettings, brokerSettings } from './settings/index.js';
-import { MAX_FILES_IN_USE, StorageModule } from './storage/index.js';
+import { IS_GUEST, MAX_FILES_IN_USE, StorageModule } from './storage/index.js';
 import { TopicQueueModule } from './topic-queue/index.js';
 import { TransactionalPublisher } from './transactions/index.js';
 
@@ -161,6 +161,20 @@ function brokerOf(
     exports: [BROKER_SETTINGS],
   });
   return brokerOn(settings, path, queueRoutes);
+}
+
+/**
+ * A broker without routes that is a guest on the engine of the settings, for the console and the commands.
+ * @param providers more optional tokens of `StorageModule`
+ * @internal
+ */
+export function guestBroker(settings: BrokerSettings, providers: Provider[] = []): DynamicModule {
+  const all = [
+    { provide: BROKER_SETTINGS, useFactory: () => settings },
+    { provide: IS_GUEST, useValue: true },
+    ...providers,
+  ];
+  return brokerOn(distinctModule({ module: BrokerSettingsModule, providers: all, exports: all }), undefined);
 }
 
 /**

@@ -24,6 +24,15 @@ export interface Engine {
   readonly control: ControlStore;
   /** Whether other nodes may use the same data, like {@link TopicLog.isShared}. Default false. */
   readonly isShared?: boolean;
+  /** Whether this node takes no claims and no roles. It then declares no listener, schedule or retention policy. */
+  readonly isGuest?: boolean;
+  /**
+   * For an engine that can begin alone. Calls the listener once, when `isShared` of the engine and of all its logs has
+   * become true, which is final. That happens before another node's first write, and with no append in flight that
+   * began on a log that was not shared. Use {@link whenShared}.
+   * @returns a function that unsubscribes
+   */
+  onShared?(listener: () => void): () => void;
   /**
    * Opens and recovers the log.
    * @returns the existing topics, sorted by name, without internal logs
@@ -79,6 +88,16 @@ export interface Engine {
   close(): Promise<void>;
 }
 
+/**
+ * Calls the listener now if the engine is shared, or else when it becomes so.
+ * @returns a function that unsubscribes
+ */
+export function whenShared(engine: Pick<Engine, 'isShared' | 'onShared'>, listener: () => void): () => void {
+  if (engine.isShared !== true && engine.onShared !== undefined) return engine.onShared(listener);
+  if (engine.isShared === true) listener();
+  return () => undefined;
+}
+
 /** A running broker. */
 export interface EngineNode {
   /** Unique among the live nodes, and constant while the node runs. */
@@ -106,7 +125,10 @@ export interface TopicLog {
   /** The offset after the last readable entry, as last seen. It never decreases, and an entry never changes. */
   readonly nextOffset: number;
   readonly usage: LogUsage;
-  /** Whether other nodes may append to this log. If not, the offsets are always current and no entry is void. */
+  /**
+   * Whether other nodes may append to this log. If not, the offsets are always current and no entry is void. It can
+   * become true at any time, so do not keep the value. See {@link Engine.onShared}.
+   */
   readonly isShared: boolean;
   /** Brings `firstOffset` and `nextOffset` up to date with what other nodes have done. */
   refresh(): Promise<void>;

@@ -3,7 +3,15 @@ import { type BeforeApplicationShutdown, type DynamicModule, Inject, Injectable,
 import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
 import { Unlogged } from '../../common/lifecycle/index.js';
-import { ENGINE, type Engine, ErrorCode, MmmqError, QUEUES_LOG, settingsError } from '../../core/index.js';
+import {
+  ENGINE,
+  type Engine,
+  ErrorCode,
+  innerEngineOf,
+  MmmqError,
+  QUEUES_LOG,
+  settingsError,
+} from '../../core/index.js';
 import type { Client, Location, SharedConnection } from '../../queues/connection/index.js';
 import type { QueueAccess, QueueLimits } from '../../queues/model/index.js';
 import type * as Protocol from '../../queues/protocol/index.js';
@@ -90,7 +98,7 @@ export class QueueHost implements BeforeApplicationShutdown {
   /** Undefined for an engine in memory. */
   #storedLocation(): Location | undefined {
     // The broker holds the directory's lock, so there is nothing to wait for.
-    if (this.engine instanceof SharingFileEngine)
+    if (innerEngineOf(this.engine) instanceof SharingFileEngine)
       return { dir: realPathOf(this.settings.storage.rootDir), lockWaitMs: 0 };
     const { engine, postgres } = this.settings;
     if (engine === 'postgres' && postgres !== undefined && this.engine.isShared === true)

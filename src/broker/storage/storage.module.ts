@@ -9,7 +9,7 @@ import {
 } from '../../common/file-system/index.js';
 import { Unlogged } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
-import { ENGINE, type Engine } from '../../core/index.js';
+import { ENGINE, type Engine, GuestEngine } from '../../core/index.js';
 import {
   assertNothingLeftBehind,
   checkMovedTo,
@@ -26,6 +26,9 @@ export const FILE_SYSTEM = Symbol('mmmq.file-system');
 
 /** Optional Nest token: how long startup waits for another broker to release the data directory. */
 export const LOCK_WAIT_MS = Symbol('mmmq.lock-wait-ms');
+
+/** Optional Nest token: true makes this broker a guest. See {@link GuestEngine}. */
+export const IS_GUEST = Symbol('mmmq.is-guest');
 
 /**
  * Provides the engine that the settings select, and the file engine's segment, offset index and checkpoint stores.
@@ -67,11 +70,13 @@ export class StorageModule {
             offsetIndexes: OffsetIndexStore,
             checkpoints: CheckpointStore,
             lockWaitMs: number | undefined,
+            isGuest: boolean | undefined,
           ) => {
+            const asNode = (engine: Engine): Engine => (isGuest === true ? new GuestEngine(engine) : engine);
             const shared = await insteadOfFiles(await loadSharedEngine(broker), files.fileSystem, broker);
-            if (shared !== undefined) return shared;
+            if (shared !== undefined) return asNode(shared);
             warnIfEphemeral(broker);
-            return new SharingFileEngine(
+            const engine = new SharingFileEngine(
               {
                 fileSystem: files.fileSystem,
                 files,
@@ -88,6 +93,7 @@ export class StorageModule {
                 lockWaitMs,
               },
             );
+            return asNode(engine);
           },
           inject: [
             BROKER_SETTINGS,
@@ -96,6 +102,7 @@ export class StorageModule {
             OffsetIndexStore,
             CheckpointStore,
             { token: LOCK_WAIT_MS, optional: true },
+            { token: IS_GUEST, optional: true },
           ],
         },
       ],
