@@ -164,17 +164,18 @@ function brokerOf(
 }
 
 /**
- * A broker without routes that is a guest on the engine of the settings, for the console and the commands.
- * @param providers more optional tokens of `StorageModule`
+ * A broker that is a guest on the engine of the settings, for the console and the commands.
+ * @param providers more optional tokens of `StorageModule` and `QueueHost`
+ * @param path of the publish routes, which it lacks by default
  * @internal
  */
-export function guestBroker(settings: BrokerSettings, providers: Provider[] = []): DynamicModule {
+export function guestBroker(settings: BrokerSettings, providers: Provider[] = [], path?: string): DynamicModule {
   const all = [
     { provide: BROKER_SETTINGS, useFactory: () => settings },
     { provide: IS_GUEST, useValue: true },
     ...providers,
   ];
-  return brokerOn(distinctModule({ module: BrokerSettingsModule, providers: all, exports: all }), undefined);
+  return brokerOn(distinctModule({ module: BrokerSettingsModule, providers: all, exports: all }), path);
 }
 
 /**

@@ -1,2 +1,2 @@
 export { holdUntilSent } from './hold-until-sent.js';
-export { QueueHost, QueueHostModule, type ProtocolCode } from './queue-host.js';
+export { GIVEN_QUEUES, type GivenQueues, QueueHost, QueueHostModule, type ProtocolCode } from './queue-host.js';

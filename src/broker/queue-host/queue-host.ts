@@ -1,5 +1,12 @@
 import { randomUUID } from 'node:crypto';
-import { type BeforeApplicationShutdown, type DynamicModule, Inject, Injectable, Module } from '@nestjs/common';
+import {
+  type BeforeApplicationShutdown,
+  type DynamicModule,
+  Inject,
+  Injectable,
+  Module,
+  Optional,
+} from '@nestjs/common';
 import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
 import { Unlogged } from '../../common/lifecycle/index.js';
@@ -20,6 +27,12 @@ import { SharingFileEngine } from '../storage/index.js';
 
 export type ProtocolCode = typeof Protocol;
 
+/** Optional Nest token of {@link GivenQueues}. */
+export const GIVEN_QUEUES = Symbol('mmmq.given-queues');
+
+/** An application's job queues, which a tool serves in place of its own. The tool closes them. */
+export type GivenQueues = Pick<QueueHost, 'queues' | 'hasQueues' | 'limits'>;
+
 interface Joined {
   readonly connection: SharedConnection;
   readonly client: Client;
@@ -37,6 +50,7 @@ export class QueueHost implements BeforeApplicationShutdown {
   constructor(
     @Inject(BROKER_SETTINGS) private readonly settings: BrokerSettings,
     @Inject(ENGINE) private readonly engine: Engine,
+    @Optional() @Inject(GIVEN_QUEUES) private readonly given?: GivenQueues,
   ) {}
 
   /**
@@ -45,6 +59,7 @@ export class QueueHost implements BeforeApplicationShutdown {
    */
   async queues(): Promise<QueueAccess> {
     if (this.#end.aborted) throw this.#end.reason;
+    if (this.given !== undefined) return this.given.queues();
     if (this.#isOnKafka) throw settingsError(NO_QUEUES_ON_KAFKA);
     const { connection, location } = await (this.#joined ??= this.#join());
     if (this.#end.aborted) throw this.#end.reason;
@@ -60,6 +75,7 @@ export class QueueHost implements BeforeApplicationShutdown {
 
   /** The limits of the broker's settings, for `client()`. */
   async limits(): Promise<QueueLimits> {
+    if (this.given !== undefined) return this.given.limits();
     const { maxDataBytes, maxJobs, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth } = this.settings.queues;
     return { maxDataBytes, maxJobs, maxQueues, maxBulkJobs, maxBulkBytes, maxFlowDepth };
   }
@@ -71,6 +87,7 @@ export class QueueHost implements BeforeApplicationShutdown {
 
   /** Whether the engine stores job queues. It loads and creates nothing. */
   async hasQueues(): Promise<boolean> {
+    if (this.given !== undefined) return this.given.hasQueues();
     if (this.#isOnKafka) return false;
     return this.#isOpen || (await this.engine.internalLog(QUEUES_LOG)) !== undefined;
   }

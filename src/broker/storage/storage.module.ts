@@ -30,6 +30,9 @@ export const LOCK_WAIT_MS = Symbol('mmmq.lock-wait-ms');
 /** Optional Nest token: true makes this broker a guest. See {@link GuestEngine}. */
 export const IS_GUEST = Symbol('mmmq.is-guest');
 
+/** Optional Nest token: the engine of a tool, in place of the one that the settings select. */
+export const GIVEN_ENGINE = Symbol('mmmq.given-engine');
+
 /**
  * Provides the engine that the settings select, and the file engine's segment, offset index and checkpoint stores.
  * Exports only {@link ENGINE}. The standalone broker also looks up {@link FILE_SYSTEM} to enable inline writes.
@@ -71,8 +74,10 @@ export class StorageModule {
             checkpoints: CheckpointStore,
             lockWaitMs: number | undefined,
             isGuest: boolean | undefined,
+            given: Engine | undefined,
           ) => {
             const asNode = (engine: Engine): Engine => (isGuest === true ? new GuestEngine(engine) : engine);
+            if (given !== undefined) return asNode(given);
             const shared = await insteadOfFiles(await loadSharedEngine(broker), files.fileSystem, broker);
             if (shared !== undefined) return asNode(shared);
             warnIfEphemeral(broker);
@@ -103,6 +108,7 @@ export class StorageModule {
             CheckpointStore,
             { token: LOCK_WAIT_MS, optional: true },
             { token: IS_GUEST, optional: true },
+            { token: GIVEN_ENGINE, optional: true },
           ],
         },
       ],
