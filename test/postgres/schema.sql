@@ -447,7 +447,8 @@ BEGIN
   END IF;
   IF cardinality(v_heads) > 0 THEN
     PERFORM set_config('synchronous_commit', 'local', true), await_flush(topic_id)
-    FROM (SELECT topic_id FROM unnest(v_heads) WHERE is_early LIMIT 1) early;
+    FROM (SELECT topic_id FROM unnest(v_heads) WHERE is_early LIMIT 1) early
+    WHERE current_setting('transaction_read_only') = 'off';
     RETURN QUERY SELECT 'topic', (SELECT name FROM topics WHERE id = topic_id) COLLATE "default", NULL,
       topic_id::bigint, first_offset, next_offset, first_position, next_position
     FROM unnest(v_heads) ORDER BY topic_id;

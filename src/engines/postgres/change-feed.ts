@@ -107,7 +107,8 @@ export class ChangeFeed implements LogContext {
     if (isFull) this.stagedFloor.reset();
     const floor = this.stagedFloor.forPoll();
     const setFloor = floor === 0 ? [] : [{ text: SET_STAGED_FLOOR, values: [floor] }];
-    const statements = [LOCK_LIKE_APPEND, ...setFloor, statement];
+    const { isGuest = false, isReadOnly = false } = database.options;
+    const statements = [...(isGuest ? [] : [LOCK_LIKE_APPEND]), ...setFloor, statement];
     const [head, ...rows] = await database.probe('poll', statements, isFull ? ALL_TOPICS_BYTES : 0);
     const [, , snapshot, controlVersion, claimsVersion, staged] = head as Row;
     const [incarnation, backend, hasStandby] = (head as Row).slice(-3) as [string, string, string];
@@ -127,7 +128,7 @@ export class ChangeFeed implements LogContext {
     if (hasStandby === 't' && this.hasNews(topics, Number(controlVersion))) this.needsBarrier = true;
     // A commit is visible before it is safe if it has released its lock early, its wait was cancelled, or the server
     // has restarted meanwhile. A barrier on the next primary would prove nothing.
-    if (this.needsBarrier) await database.probe('standby', this.barrier, 0, incarnation);
+    if (this.needsBarrier && !isReadOnly) await database.probe('standby', this.barrier, 0, incarnation);
     this.needsBarrier = false;
     database.incarnation = incarnation;
     this.snapshot = snapshot as string;

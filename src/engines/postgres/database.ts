@@ -136,7 +136,8 @@ export class Database {
   ): Promise<Row[]> {
     if (this.isClosed) this.assertAvailable();
     const timeoutMs = this.timeoutOf(bytes);
-    const statements = [this.prelude(timeoutMs, false, incarnation), ASSERT_WRITABLE, ...[given].flat()];
+    const check = this.options.isReadOnly === true ? [] : [ASSERT_WRITABLE];
+    const statements = [this.prelude(timeoutMs, false, incarnation), ...check, ...[given].flat()];
     const run = (): Promise<Row[]> => this.watch.run(statements, timeoutMs, true);
     try {
       // One broken connection is not an outage.
@@ -200,13 +201,14 @@ export class Database {
 
   /** The settings last for one transaction, because a pooler gives the session to other clients afterwards. */
   private prelude(timeoutMs: number, isPatient: boolean, incarnation?: string): Statement {
-    const { schema } = this.options;
+    const { schema, isReadOnly = false } = this.options;
     const lockTimeoutMs = isPatient ? 0 : Math.floor(LOCK_SHARE * this.options.timeoutMs);
     const guard = `CASE WHEN ${this.incarnationSql} <> '${incarnation}' THEN "${schema}".fail('${RESTARTED}') END`;
     return {
       text: `SELECT pg_catalog.set_config('search_path', '"${schema}", pg_temp', true),
         pg_catalog.set_config('statement_timeout', '${timeoutMs}', true),
         pg_catalog.set_config('lock_timeout', '${lockTimeoutMs}', true), ${FIXED_SETTINGS}
+        ${isReadOnly ? `, pg_catalog.set_config('transaction_read_only', 'on', true)` : ''}
         ${incarnation === undefined ? '' : `, ${guard}`}`,
     };
   }

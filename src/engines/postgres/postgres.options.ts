@@ -11,8 +11,10 @@ export interface PostgresOptions {
   readonly leaseMs: number;
   readonly pollIntervalMs: number;
   readonly startupWaitMs?: number | undefined;
-  /** Set by a tool that looks at an application's job queues. It must not create, migrate or convert the schema. */
+  /** Set by a tool that looks at an application's data. It does not create, migrate or convert, and is no node. */
   readonly isGuest?: boolean | undefined;
+  /** Set for a guest that may not write. It cannot wait for a commit to be durable, because that takes a write. */
+  readonly isReadOnly?: boolean | undefined;
 }
 
 /** Names a setting in the settings file and as an option, for error messages. */

@@ -18,11 +18,15 @@ export function postgresKeyOf({ postgres: { url, schema = BROKER_SCHEMA } }: Pos
 export async function openPostgresQueues(
   { postgres }: PostgresLocation,
   logger: QueueLogger,
-  isGuest: boolean = false,
+  guest?: { readonly isReadOnly: boolean },
 ): Promise<QueueAccess> {
   const { PostgresQueues } = await import('../postgres/index.js');
   const { url, password, schema = BROKER_SCHEMA, maxConnections = DEFAULT_MAX_CONNECTIONS } = postgres;
   const { timeoutMs = DEFAULT_TIMEOUT_MS, pollIntervalMs = DEFAULT_POLL_INTERVAL_MS } = postgres;
   const options = { url, password, schema, timeoutMs, pollIntervalMs, maxConnections, leaseMs: 0 };
-  return PostgresQueues.open({ ...options, isGuest }, { ...logger, log: () => undefined }, inStartupContext);
+  return PostgresQueues.open(
+    { ...options, ...guest, isGuest: guest !== undefined },
+    { ...logger, log: () => undefined },
+    inStartupContext,
+  );
 }

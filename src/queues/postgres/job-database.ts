@@ -41,6 +41,16 @@ const COUNTS_PER_SWEEP = 60;
 /** A thousand questions or rows extend the timeout by about a fifth of a second. */
 const BYTES_PER_QUESTION = 200;
 
+/**
+ * What `job_open` returns, without its writes. Those record a restart of the server, and no call works before that.
+ */
+const OPEN_TO_READ = `SELECT jsonb_build_object('stage', stage, 'incarnation', incarnation, 'hasLost', false,
+    'identity', id || '/' || current_database(), 'jobCount', 0, 'nowMs', clock_us() / 1000, 'startedAtMs', 0),
+  CASE WHEN incarnation IS DISTINCT FROM job_incarnation() || '/' || (SELECT xmin FROM broker_version WHERE version = 1)
+    THEN fail('no process has used the job queues since the server started, and a role that only reads cannot be '
+      || 'the first; start the application') END
+  FROM job_store`;
+
 /** What `job_status` returns, in a response or a notification. */
 export type StatusFields = readonly [
   seq: number,
@@ -145,6 +155,7 @@ export class JobDatabase {
   /** The jobs of all queues at the last count, and this node's changes since. */
   jobCount = 0;
   readonly #conversion: Conversion;
+  readonly #isReadOnly: boolean;
   /** For each queue, the last status that is known to be durable. */
   readonly #seen = new Map<string, Status>();
   /** What `job_flush` has last returned for all queues. */
@@ -165,6 +176,7 @@ export class JobDatabase {
     readonly logger: EngineLogger,
     private readonly listener: DatabaseListener,
   ) {
+    this.#isReadOnly = options.isReadOnly === true;
     this.mayListen = options.maxConnections >= MIN_CONNECTIONS_TO_LISTEN;
     const maxConnections = this.mayListen ? options.maxConnections - 1 : options.maxConnections;
     this.database = new Database({ ...options, maxConnections }, logger, WATCHERS);
@@ -302,7 +314,12 @@ export class JobDatabase {
     const sentAtMs = monotonicMs();
     const [first, ...rest] = await this.#durably({ text: `SELECT ${call}`, values }, shown, bytes);
     const raw = JSON.parse(first?.[0] as string) as RawResponse;
-    const response: Response = { ...raw, statuses: raw.statuses.map(decodeStatus) };
+    const statuses = raw.statuses.map(decodeStatus);
+    // Taking in committed adds is a write.
+    const response: Response = {
+      ...raw,
+      statuses: this.#isReadOnly ? statuses.map((status) => ({ ...status, hasIntake: false })) : statuses,
+    };
     this.locks.onResponse(response.nowMs, sentAtMs);
     // A late response of the previous server must not change what the node has compared with the new one.
     const [incarnation] = values;
@@ -317,6 +334,7 @@ export class JobDatabase {
    * same round trip, because on another connection it could succeed after a crash.
    */
   async #durably(statement: Statement, shown: Shown, bytes: number): Promise<Row[]> {
+    if (this.#isReadOnly) return this.#transaction([statement], bytes);
     const { caller, queues, coversAllQueues = false, isAlwaysNews = false } = shown;
     const seenSum = queues.reduce((sum, queue) => sum + BigInt(this.#seenSeqOf(queue)), 0n);
     const durableSum = coversAllQueues ? this.#durableSumOfAll : String(seenSum);
@@ -354,7 +372,9 @@ export class JobDatabase {
     this.#isPrepared = true;
     const seen = Object.fromEntries([...this.#seen].map(([queue, { seq }]) => [keyOf(queue), seq]));
     const sentAtMs = monotonicMs();
-    const rows = await this.query('SELECT job_open($1, $2)', [this.#former ?? null, JSON.stringify(seen)]);
+    const rows = await (this.#isReadOnly
+      ? this.query(OPEN_TO_READ, [])
+      : this.query('SELECT job_open($1, $2)', [this.#former ?? null, JSON.stringify(seen)]));
     const opened = JSON.parse(rows[0]?.[0] as string) as Opened;
     this.locks.onResponse(opened.nowMs, sentAtMs);
     this.locks.onServerStart(opened.startedAtMs);

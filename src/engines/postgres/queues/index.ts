@@ -7,10 +7,12 @@ export type { PostgresOptions } from '../postgres.options.js';
 export {
   deniedError,
   grantsOf,
+  guestRefusal,
+  inspectSchema,
   migrate,
   type Migration,
   prepareSchema,
   QUEUES,
+  readAsGuest,
   unusable,
-  VERSION,
 } from '../schema/index.js';

@@ -38,13 +38,15 @@ GRANT EXECUTE ON FUNCTION await_flush TO PUBLIC;
     "changed_by = pg_current_xact_id(),\n    is_early = current_setting('synchronous_commit') = 'off'\n",
   ),
   // The poll must not wait for an absent standby. The node does that afterwards, in a call of its own.
+  // A console that only reads cannot lock a row.
   revised(
     LOGS,
     'changes',
     '  IF cardinality(v_heads) > 0 THEN\n',
     `  IF cardinality(v_heads) > 0 THEN
     PERFORM set_config('synchronous_commit', 'local', true), await_flush(topic_id)
-    FROM (SELECT topic_id FROM unnest(v_heads) WHERE is_early LIMIT 1) early;
+    FROM (SELECT topic_id FROM unnest(v_heads) WHERE is_early LIMIT 1) early
+    WHERE current_setting('transaction_read_only') = 'off';
 `,
     // `StagedFloor` says why. A node that does not set the floor searches all rows.
   ).replace(

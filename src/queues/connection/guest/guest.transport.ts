@@ -53,7 +53,7 @@ export class GuestTransport implements QueueTransport {
     if (user === undefined) return transport;
     throw new MmmqError(
       ErrorCode.LOCKED,
-      `the job queues in ${dir} belong to user ${user}; run this command as that user, and in the application's ` +
+      `the data in ${dir} belongs to user ${user}; run this command as that user, and in the application's ` +
         'container if it has one',
     );
   }

@@ -20,11 +20,16 @@ export interface Guest {
 /**
  * Opens an application's job queues, whether it runs or not. A guest creates and migrates nothing, and no other process
  * ever depends on it.
+ * @param isReadOnly for a PostgreSQL role that may not write
  * @throws {MmmqError} with the remedy
  */
-export async function openAsGuest(location: GuestLocation, logger: QueueLogger): Promise<Guest> {
+export async function openAsGuest(
+  location: GuestLocation,
+  logger: QueueLogger,
+  isReadOnly: boolean = false,
+): Promise<Guest> {
   if ('postgres' in location)
-    return { queues: await openPostgresQueues(location, logger, true), release: async () => undefined };
+    return { queues: await openPostgresQueues(location, logger, { isReadOnly }), release: async () => undefined };
   const transport = await GuestTransport.open(location.dir, logger);
   return { queues: new RemoteQueues(transport, { retryForMs: RETRY_FOR_MS }), release: () => transport.release() };
 }
