@@ -78,25 +78,27 @@ mmmq:
       # Must be an integer from 1 to 268435456. Set by MMMQ_BROKER_BATCH_MAX_BYTES.
       max-bytes: 16777216
     pending:
-      # Maximum bytes of publishes in flight across the broker; further ones are rejected with 429.
-      # Must be an integer from 1 to 1099511627776, at least message.max-bytes and batch.max-bytes. Set by
-      # MMMQ_BROKER_PENDING_MAX_BYTES.
-      max-bytes: 67108864
+      # # Maximum bytes of publishes in flight across the broker; further ones are rejected with 429. With
+      # # little memory, the default is lower.
+      # # Must be an integer from 1 to 1099511627776, at least message.max-bytes and batch.max-bytes. Set by
+      # # MMMQ_BROKER_PENDING_MAX_BYTES.
+      # max-bytes: 67108864
     topics:
       # Maximum number of topics; a publish that would create another is rejected with 507.
       # Must be an integer from 1 to 10000000. Set by MMMQ_BROKER_TOPICS_MAX_COUNT.
       max-count: 100000
-      # Maximum message ids cached for all topics, at 24 to 48 bytes each; others are reloaded from the log.
-      # Must be an integer from 1000000 to 1000000000. Set by MMMQ_BROKER_TOPICS_MAX_IDS.
-      max-ids: 12000000
+      # # Maximum message ids cached for all topics, at 24 to 48 bytes each; others are reloaded from the log.
+      # # With little memory, the default is lower.
+      # # Must be an integer from 100000 to 1000000000. Set by MMMQ_BROKER_TOPICS_MAX_IDS.
+      # max-ids: 12000000
     delay:
       # Longest delay of a message in milliseconds; a longer one is rejected with 400.
       # Must be an integer from 0 to 3162240000000. Set by MMMQ_BROKER_DELAY_MAX_MS.
       max-ms: 31622400000
-      # Maximum pending delayed messages, at about 50 bytes of memory each; a further one is rejected with
-      # 507.
-      # Must be an integer from 0 to 100000000. Set by MMMQ_BROKER_DELAY_MAX_PENDING.
-      max-pending: 5000000
+      # # Maximum pending delayed messages, at about 50 bytes of memory each; a further one is rejected with
+      # # 507. With little memory, the default is lower.
+      # # Must be an integer from 0 to 100000000. Set by MMMQ_BROKER_DELAY_MAX_PENDING.
+      # max-pending: 5000000
       # Bytes of finished messages from which the delay log is compacted, once they are half of it.
       # Must be an integer from 1024 to 1099511627776. Set by MMMQ_BROKER_DELAY_COMPACT_BYTES.
       compact-bytes: 16777216

@@ -29,7 +29,8 @@ export type NoListener = (typeof NoListener)[keyof typeof NoListener];
 export interface ConsumerOptions {
   /**
    * Maximum concurrent requests; others are queued. A batch counts as one. 1 to 10,000, default 32. The queue holds
-   * 10,000 requests and 64 MiB of bodies, or four times `maxBodyBytes` if that is more. Further requests get 429.
+   * 10,000 requests and 64 MiB of bodies: less in a small container, and four times `maxBodyBytes` if that is raised.
+   * Further requests get 429.
    */
   readonly concurrency?: number | undefined;
   /**

@@ -1,10 +1,10 @@
 import { Inject, Injectable, Optional } from '@nestjs/common';
 import { type BodyBuffer, BodyReader, intoBuffer, JSON_TYPE } from '../common/http/index.js';
+import { MEMORY_BUDGETS } from '../common/options/index.js';
 import { CONSUMER_SETTINGS, type ConsumerSettings } from './consumer.options.js';
 
-/** Same as the broker's default for pending publishes. */
-const PENDING_BYTES = 64 * 1024 * 1024;
-/** The byte budget always fits this many maximum-size bodies. */
+const DEFAULT_MAX_BODY_BYTES = 16 * 1024 * 1024;
+/** If `maxBodyBytes` is raised, the byte budget fits this many bodies of that size. */
 const LARGEST_BODIES = 4;
 
 /** Reads delivery bodies. Queued bodies are limited by bytes and count, independently of `concurrency`. */
@@ -24,7 +24,8 @@ export class DeliveryBodyReader extends BodyReader<BodyBuffer> {
     super({
       single: rule,
       batch: rule,
-      pendingMaxBytes: Math.max(PENDING_BYTES, LARGEST_BODIES * maxBodyBytes),
+      pendingMaxBytes:
+        maxBodyBytes > DEFAULT_MAX_BODY_BYTES ? LARGEST_BODIES * maxBodyBytes : MEMORY_BUDGETS.deliveries,
       labels: { one: 'delivery', many: 'deliveries', place: 'the consumer', module: owner },
     });
   }

@@ -47,7 +47,7 @@ export interface LocalProducerOptions {
   readonly timeoutMs?: number | undefined;
   /** Timeout of a produce call, including all attempts and waits. Default 30,000 ms. */
   readonly deadlineMs?: number | undefined;
-  /** Memory limit for messages that are not stored yet. Default 64 MiB. */
+  /** Memory limit for messages that are not stored yet. Default 64 MiB, or less in a small container. */
   readonly pendingMaxBytes?: number | undefined;
   /** What to do with content that JSON cannot represent, such as a `Set`. Default `warn`. */
   readonly lossyContent?: LossyContent | undefined;

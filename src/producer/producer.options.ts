@@ -31,7 +31,7 @@ export interface ProducerOptions {
   /**
    * Memory limit for pending messages, each counted with 512 extra bytes. 1 byte to 1 TiB, default 64 MiB. Messages
    * being written to the spool have a separate budget of the same size. A message that is not all ASCII counts two
-   * bytes per character. The V8 heap must be larger than this limit.
+   * bytes per character. The V8 heap must be larger than this limit. A small container or heap lowers the default.
    */
   readonly pendingMaxBytes?: number | undefined;
   /**

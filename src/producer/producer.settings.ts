@@ -1,5 +1,5 @@
 import type { Backoff } from '../common/async/index.js';
-import { isObject, OptionRules, type IntegerRule } from '../common/options/index.js';
+import { type IntegerRule, isObject, MEMORY_BUDGETS, OptionRules } from '../common/options/index.js';
 import { Host, InvalidValueError } from '../core/index.js';
 import type { BatchLimits } from './next-batch.js';
 import type { LossyContent, ProducerOptions, SpoolOptions } from './producer.options.js';
@@ -33,7 +33,7 @@ const NUMBERS = {
   timeoutMs: { min: 1, max: 3_600_000, byDefault: 10_000 },
   deadlineMs: { min: 1, max: 3_600_000, byDefault: 30_000 },
   lingerMs: { min: 0, max: 60_000, byDefault: 0 },
-  pendingMaxBytes: { min: 1, max: 1024 * 1024 * MIB, byDefault: 64 * MIB },
+  pendingMaxBytes: { min: 1, max: 1024 * 1024 * MIB, byDefault: MEMORY_BUDGETS.producer },
   connections: { min: 1, max: 1024, byDefault: 32 },
 } as const satisfies Record<string, IntegerRule>;
 const BACKOFF = {

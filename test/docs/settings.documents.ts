@@ -19,6 +19,8 @@ const COMMENT_WIDTH = 102;
 /** Lists, and groups whose presence changes behaviour. */
 const OPTIONAL_GROUP = /(\[\]|\.postgres|\.tls|\.jwt|\.rate|\[\]\.batch|\[\]\.job|\[\]\.filter)$/;
 
+const FOLLOWS_MEMORY = ', or [less](limits.md#memory)';
+
 const SETTINGS_FILE_HEAD = `# Settings of the standalone mmmq broker, with their defaults. Every line is optional.
 # Environment variables and a .env file in the working directory override this file.
 # Set ${CONFIG_FILE_VARIABLE} to use a different file. See docs/reference/settings.md.
@@ -189,7 +191,7 @@ function markdownTable(rows: readonly (readonly [string, Row])[]): string {
   const body = rows.map(([path, row]) => [
     code(path),
     ...(hasVariables ? [row.variables.map(code).join(', ')] : []),
-    row.default === undefined ? 'none' : code(row.default),
+    row.default === undefined ? 'none' : code(row.default) + (row.followsMemory ? FOLLOWS_MEMORY : ''),
     markdownText(row.rule.description),
     `${markdownText(row.meaning)}.`,
   ]);
@@ -245,7 +247,9 @@ function renderGroups(rows: readonly (readonly [string, Row])[]): string[] {
       ...describe(row).map((comment) => `# ${comment}`),
       `${itemBegins ? '- ' : ''}${keys.at(-1)}: ${inline(row.default ?? row.example)}`,
     ];
-    lines.push(...own.map((line) => commentedOut(`${margin}${row.isOptIn === true ? '# ' : ''}${line}`, groups)));
+    lines.push(
+      ...own.map((line) => commentedOut(`${margin}${(row.isOptIn ?? row.followsMemory) ? '# ' : ''}${line}`, groups)),
+    );
   }
   return lines;
 }
@@ -265,9 +269,10 @@ function indent(groups: readonly string[]): string {
 }
 
 /** The comment lines of a setting: its meaning, then its rule and variables. */
-function describe({ meaning, rule, variables }: Row): string[] {
+function describe({ meaning, rule, variables, followsMemory }: Row): string[] {
   const setBy = variables.length > 0 ? ` Set by ${variables.join(' or ')}.` : '';
-  return [`${meaning}.`, `Must be ${rule.description}.${setBy}`].flatMap(wrap);
+  const lower = followsMemory ? ' With little memory, the default is lower.' : '';
+  return [`${meaning}.${lower}`, `Must be ${rule.description}.${setBy}`].flatMap(wrap);
 }
 
 function wrap(text: string): string[] {

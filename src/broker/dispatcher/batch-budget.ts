@@ -1,7 +1,8 @@
 import { ByteBudget } from '../../common/async/index.js';
+import { MEMORY_BUDGETS } from '../../common/options/index.js';
 
 /** Maximum bytes of batches that one dispatcher holds in memory. */
-export const MAX_BATCH_BYTES_IN_FLIGHT = 32 * 1024 * 1024;
+export const MAX_BATCH_BYTES_IN_FLIGHT: number = MEMORY_BUDGETS.batches;
 
 /**
  * The byte budget for batches, shared by all workers of a dispatcher so that waiting topics do not each hold a full

@@ -1,3 +1,4 @@
+import { MEMORY_BUDGETS } from '../../common/options/index.js';
 import type { LogEntry, ReadLimits, ConsumerReply } from '../../core/index.js';
 import { readStored, type StoredMessage } from '../../message/index.js';
 import { headersOfStored } from './delivery-headers.js';
@@ -8,8 +9,12 @@ import { verdictOf, type Verdicts } from './verdict.js';
 /** Maximum size of the response to one message. */
 export const MAX_RESPONSE_BYTES = 64 * 1024;
 
+const DEFAULT_CONCURRENT_TOPICS = 128;
 /** Read-ahead while deliveries succeed. Each message is still sent and committed separately. */
-const READ_AHEAD: ReadLimits = { maxCount: 64, maxBytes: 256 * 1024 };
+const READ_AHEAD: ReadLimits = {
+  maxCount: 64,
+  maxBytes: Math.floor(MEMORY_BUDGETS.readAhead / DEFAULT_CONCURRENT_TOPICS),
+};
 /** Used until the consumer is known to be up. The message is read whole, even above `maxBytes`. */
 const READ_ONE: ReadLimits = { ...READ_AHEAD, maxCount: 1 };
 

@@ -118,6 +118,7 @@ export const BROKER_ROWS = {
     rule: integer(1, TIB, ', at least message.max-bytes and batch.max-bytes'),
     meaning: 'Maximum bytes of publishes in flight across the broker; further ones are rejected with 429',
     variables: ['MMMQ_BROKER_PENDING_MAX_BYTES'],
+    followsMemory: true,
   },
   'mmmq.broker.topics.max-count': {
     default: 100_000,
@@ -128,9 +129,10 @@ export const BROKER_ROWS = {
   'mmmq.broker.topics.max-ids': {
     default: 12_000_000,
     // With capacity for only a few topics, the topics of one batch would evict each other on every message.
-    rule: integer(1_000_000, 1_000_000_000),
+    rule: integer(100_000, 1_000_000_000),
     meaning: 'Maximum message ids cached for all topics, at 24 to 48 bytes each; others are reloaded from the log',
     variables: ['MMMQ_BROKER_TOPICS_MAX_IDS'],
+    followsMemory: true,
   },
   'mmmq.broker.delay.max-ms': {
     default: 366 * DAY_MS,
@@ -143,6 +145,7 @@ export const BROKER_ROWS = {
     rule: integer(0, 100_000_000),
     meaning: 'Maximum pending delayed messages, at about 50 bytes of memory each; a further one is rejected with 507',
     variables: ['MMMQ_BROKER_DELAY_MAX_PENDING'],
+    followsMemory: true,
   },
   'mmmq.broker.delay.compact-bytes': {
     default: 16 * 1024 * 1024,

@@ -13,6 +13,8 @@ export interface Setting<Default> {
   readonly example?: string | number | boolean | object;
   /** Commented out in the example, because the presence of the setting changes behaviour. */
   readonly isOptIn?: boolean;
+  /** The default is lower with little memory. The example comments it out, because a value would override that. */
+  readonly followsMemory?: boolean;
 }
 
 export type SettingRows = Record<string, Setting<string | number | boolean | undefined>>;

@@ -1,3 +1,4 @@
+import { ITEM_BYTES, MEMORY_BUDGETS } from '../../common/options/index.js';
 import { DispatcherSettings } from './dispatcher.settings.js';
 import { OperationsSettings } from './operations.settings.js';
 import { QueueSettings } from './queue.settings.js';
@@ -107,9 +108,12 @@ export class BatchSettings {
 }
 
 export class PendingSettings {
-  /** Maximum bytes of publishes in flight across the broker. Default 64 MiB, at least the message and batch limits. */
+  /**
+   * Maximum bytes of publishes in flight across the broker, at least the message and batch limits. Default 64 MiB, or
+   * less in a small container.
+   */
   @Checked('mmmq.broker.pending.max-bytes')
-  readonly maxBytes: number = SETTINGS['mmmq.broker.pending.max-bytes'].default;
+  readonly maxBytes: number = MEMORY_BUDGETS.publishes;
 }
 
 export class TopicsSettings {
@@ -120,9 +124,12 @@ export class TopicsSettings {
   @Checked('mmmq.broker.topics.max-count')
   readonly maxCount: number = SETTINGS['mmmq.broker.topics.max-count'].default;
 
-  /** Maximum ids cached for all topics. Others are reloaded from the log. Default 12,000,000, at least 1,000,000. */
+  /**
+   * Maximum ids cached for all topics, at least 100,000. Others are reloaded from the log. Default 12,000,000, or less
+   * in a small container.
+   */
   @Checked('mmmq.broker.topics.max-ids')
-  readonly maxIds: number = SETTINGS['mmmq.broker.topics.max-ids'].default;
+  readonly maxIds: number = Math.floor(MEMORY_BUDGETS.ids / ITEM_BYTES.id);
 }
 
 export class DelaySettings {
@@ -130,9 +137,12 @@ export class DelaySettings {
   @Checked('mmmq.broker.delay.max-ms')
   readonly maxMs: number = SETTINGS['mmmq.broker.delay.max-ms'].default;
 
-  /** Maximum number of pending delayed messages. A further one is rejected with 507. Default 5,000,000. */
+  /**
+   * Maximum number of pending delayed messages. A further one is rejected with 507. Default 5,000,000, or less in a
+   * small container.
+   */
   @Checked('mmmq.broker.delay.max-pending')
-  readonly maxPending: number = SETTINGS['mmmq.broker.delay.max-pending'].default;
+  readonly maxPending: number = Math.floor(MEMORY_BUDGETS.delays / ITEM_BYTES.delayedMessage);
 
   /** Bytes of released and cancelled messages from which the delay log is compacted. Default 16 MiB. */
   @Checked('mmmq.broker.delay.compact-bytes')

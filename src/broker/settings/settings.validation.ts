@@ -6,18 +6,19 @@ import { NO_QUEUES_ON_KAFKA } from './queue.settings.js';
 import { fieldsOf, groupProblem, instanceOf, NOT_A_GROUP } from './setting.decorators.js';
 import { unitsHint } from './setting-text.js';
 import {
+  formatValue,
   kebabCase,
   keyOf,
-  propertyPath,
-  settingPath,
-  formatValue,
-  valueAt,
   type KeyStyle,
+  propertyPath,
+  put,
+  settingPath,
   type TreePath,
+  valueAt,
 } from './settings-tree.js';
 import type { DispatcherSettings } from './dispatcher.settings.js';
 import { SettingsDocument, type BrokerSettings, type RetentionPolicy } from './settings.js';
-import { SETTING_ROWS } from './settings.table.js';
+import { SETTING_ROWS, SETTINGS } from './settings.table.js';
 import { isLoopback } from './value-problems.js';
 
 const POLICIES = propertyPath('mmmq.broker.retention.policies');
@@ -25,6 +26,8 @@ const TOKENS = propertyPath('mmmq.auth.tokens');
 const JWT = propertyPath('mmmq.auth.jwt');
 const ENGINE = propertyPath('mmmq.broker.engine');
 const POSTGRES_URL = propertyPath('mmmq.broker.postgres.url');
+const PENDING_BYTES = propertyPath('mmmq.broker.pending.max-bytes');
+const BATCH_BYTES = propertyPath('mmmq.broker.batch.max-bytes');
 const SERVE_QUEUES = propertyPath('mmmq.broker.queues.serve');
 const ADMIN_HOST = propertyPath('mmmq.admin.host');
 
@@ -82,11 +85,21 @@ export class SettingsValidation {
     private readonly naming: Naming,
   ) {
     this.document = instanceOf(SettingsDocument, tree) as SettingsDocument;
+    this.fitPendingToBatch();
     const problems = [...this.groupProblems(this.document, []), ...this.crossProblems(this.document)];
     this.problems = [
       ...problems,
       ...this.foreignGroupProblems().filter(({ key }) => !problems.some((other) => other.key === key)),
     ];
+  }
+
+  /** A small container lowers the default of `pending.maxBytes`. That must not make a batch limit invalid. */
+  private fitPendingToBatch(): void {
+    const [pending, batch] = [PENDING_BYTES, BATCH_BYTES].map((path) => valueAt(this.document, path));
+    if (valueAt(this.tree, PENDING_BYTES) !== undefined || typeof pending !== 'number' || typeof batch !== 'number')
+      return;
+    const fullBytes = SETTINGS['mmmq.broker.pending.max-bytes'].default;
+    if (pending < batch) put(this.document, PENDING_BYTES, Math.min(batch, fullBytes));
   }
 
   private foreignGroupProblems(): SettingProblem[] {
@@ -200,9 +213,9 @@ export class SettingsValidation {
   }
 
   private pendingProblems(broker: Loose<BrokerSettings> | undefined): SettingProblem[] {
-    const pending = { path: ['mmmq', 'broker', 'pending', 'maxBytes'], value: broker?.pending?.maxBytes };
+    const pending = { path: PENDING_BYTES, value: broker?.pending?.maxBytes };
     const message = { path: ['mmmq', 'broker', 'message', 'maxBytes'], value: broker?.message?.maxBytes };
-    const batch = { path: ['mmmq', 'broker', 'batch', 'maxBytes'], value: broker?.batch?.maxBytes };
+    const batch = { path: BATCH_BYTES, value: broker?.batch?.maxBytes };
     return [...this.atLeast(pending, message), ...this.atLeast(pending, batch)];
   }
 

@@ -1,9 +1,10 @@
 import { ByteBudget } from '../async/index.js';
+import { MEMORY_BUDGETS } from '../options/index.js';
 
 /** Each pending request costs several kilobytes, however small its body. */
 export const MAX_PENDING_REQUESTS = 10_000;
 /** Total for all pending requests. Node.js accepts 16 KiB of headers per request and keeps them until the response. */
-export const MAX_PENDING_HEADER_BYTES = 32 * 1024 * 1024;
+export const MAX_PENDING_HEADER_BYTES: number = MEMORY_BUDGETS.headers;
 
 /**
  * Counts requests that have no response yet, such as all publishes of a broker. Limits their bytes and number so that a

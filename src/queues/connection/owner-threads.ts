@@ -3,8 +3,9 @@ import { areTimersFake } from '../../common/async/index.js';
 import { isEarlyBun } from '../../common/packaging/index.js';
 import { errorMessage, type QueueLogger } from '../../core/index.js';
 import { SharedDirectory } from '../../engines/file/index.js';
+import { HEAP_BYTES, HEAP_LIMIT_BYTES } from '../model/index.js';
 import { OwnerThread } from './owner-thread.js';
-import type { RecentHeapFailure } from './recent-heap-failure.js';
+import { isHeapFailure, type RecentHeapFailure } from './recent-heap-failure.js';
 
 /** After this many threads have failed, the store stays where it works. */
 const MAX_FAILURES = 3;
@@ -81,8 +82,10 @@ export class OwnerThreads {
     const { dir, logger, heapFailure } = this.options;
     this.#thread = undefined;
     if (failure === undefined) return;
-    const isHeapFailure = heapFailure.note(failure);
-    if (isHeapFailure) return;
+    // A thread has only the budget. A store that was filled with a larger one may still fit the main thread.
+    if (isHeapFailure(failure) && HEAP_BYTES < HEAP_LIMIT_BYTES)
+      return this.#cannotStart('they exceed their memory budget', 'remove jobs or add memory, and then restart it');
+    if (heapFailure.note(failure)) return;
     if (!thread.hasTurn) return this.#cannotStart(failure);
     this.#failures += 1;
     logger.error(

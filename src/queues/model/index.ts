@@ -93,6 +93,7 @@ export {
   hasTexts,
   HEAP_BYTES,
   HEAP_BYTES_PER_TEXT_BYTE,
+  HEAP_LIMIT_BYTES,
   HEAP_REMEDY,
   heapBytesOfJson,
   HIGHEST_LIMITS,

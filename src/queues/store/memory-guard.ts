@@ -1,6 +1,7 @@
 import { ErrorCode, MmmqError, type QueueLogger } from '../../core/index.js';
 import {
   HEAP_BYTES,
+  HEAP_LIMIT_BYTES,
   LOG,
   type Operation,
   type OperationName,
@@ -101,11 +102,16 @@ export class MemoryGuard {
   }
 
   get #heap(): string {
-    return `the heap of ${Math.round(this.heapBytes / MIB)} MB of the process that holds them`;
+    const megabytes = Math.round(this.heapBytes / MIB);
+    if (this.heapBytes === HEAP_BYTES && HEAP_BYTES < HEAP_LIMIT_BYTES)
+      return `the ${megabytes} MB that the container or machine leaves for them (more memory raises that)`;
+    return `the heap of ${megabytes} MB of the process that holds them`;
   }
 
   #exceeds(bytes: number, level: Level): boolean {
-    return bytes > SHARES[level] * this.heapBytes;
+    // Jobs that were accepted under a larger budget still run.
+    const isOfLimit = level === 'stopTakes' && this.heapBytes === HEAP_BYTES;
+    return bytes > SHARES[level] * (isOfLimit ? HEAP_LIMIT_BYTES : this.heapBytes);
   }
 }
 

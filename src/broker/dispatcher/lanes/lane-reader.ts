@@ -1,11 +1,13 @@
+import { MEMORY_BUDGETS } from '../../../common/options/index.js';
 import type { LogEntry } from '../../../core/index.js';
 import { readStored, type StoredMessage } from '../../../message/index.js';
 import type { Assignment } from '../delivery.dependencies.js';
 
 const MIN_ENTRIES = 1;
 const MAX_ENTRIES = 512;
-const MAX_READ_BYTES = 256 * 1024;
-const MAX_HELD_BYTES = 1024 * 1024;
+/** 1 MiB with enough memory. A dispatcher has lanes in 16 topics at a time by default, and also reads for others. */
+const MAX_HELD_BYTES = MEMORY_BUDGETS.readAhead / 32;
+const MAX_READ_BYTES = Math.floor(MAX_HELD_BYTES / 4);
 const MAX_HELD_READS = 16;
 
 interface Read {

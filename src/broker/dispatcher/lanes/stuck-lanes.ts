@@ -1,4 +1,5 @@
 import { WaitEnd } from '../../../common/async/index.js';
+import { ITEM_BYTES, MEMORY_BUDGETS } from '../../../common/options/index.js';
 import { isHalted } from '../directives.js';
 import type { RetryNote } from '../retries/retry-record.js';
 import type { Problem, StuckHead } from '../subscription.js';
@@ -12,7 +13,7 @@ const MAX_LOGGING_LANES = 10;
 /** More are parked, because every commit lists the lanes that are not. */
 const MAX_UNPARKED = 100;
 /** For all topics of a dispatcher. Further lanes wait in the window. */
-const MAX_PARKED = 5_000_000;
+const MAX_PARKED = MEMORY_BUDGETS.waitingKeys / ITEM_BYTES.waitingKey;
 const MAX_REVIVED = 256;
 /** How many parked lanes are described to operators. */
 const MAX_SAMPLES = 20;

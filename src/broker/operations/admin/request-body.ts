@@ -1,12 +1,12 @@
 import type { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import { ByteBudget } from '../../../common/async/index.js';
+import { MEMORY_BUDGETS } from '../../../common/options/index.js';
 import { MESSAGE_MAX_BYTES, OperationError } from '../../../core/index.js';
 import { AuthError } from '../../auth/index.js';
 
 /** The largest body is a published message. */
 const MAX_BODY_BYTES = MESSAGE_MAX_BYTES;
-const MAX_PENDING_BYTES = 32 * 1024 * 1024;
 /** About what a socket buffers anyway. Large uploads thus never block an operator's ordinary actions. */
 const UNCOUNTED_BYTES = 64 * 1024;
 const RETRY_AFTER_MS = 1000;
@@ -21,7 +21,7 @@ export function deferBody(request: IncomingMessage, open: () => Readable): void 
 
 /** The memory that the bodies of all admin requests share. */
 export function newBodyBudget(): ByteBudget {
-  return new ByteBudget(MAX_PENDING_BYTES);
+  return new ByteBudget(MEMORY_BUDGETS.adminBodies);
 }
 
 /** The body of one authorized request. It counts against the budget until {@link release}. */

@@ -608,7 +608,7 @@ describe('an invalid value', () => {
       `${upToTib}; a size may have the unit B, KB, MB, GB or TB, as in 64MB`,
     ],
     ['mmmq.broker.segment', 'max-bytes', '.inf', 'Infinity', upToTib],
-    ['mmmq.broker.topics', 'max-ids', '999999', '999999', 'must be an integer from 1000000 to 1000000000'],
+    ['mmmq.broker.topics', 'max-ids', '99999', '99999', 'must be an integer from 100000 to 1000000000'],
     ['mmmq.broker.message', 'max-bytes', '0', '0', 'must be an integer from 1 to 8388608'],
     ['mmmq.broker.message', 'max-bytes', '8388609', '8388609', 'must be an integer from 1 to 8388608'],
     [

@@ -1,6 +1,6 @@
+import { MEMORY_BUDGETS } from '../../../common/options/index.js';
 import { entryBytes, type Span } from './span.js';
 
-const MAX_BYTES = 64 * 1024 * 1024;
 /** The objects and the id of one entry. */
 const RECORD_OVERHEAD_BYTES = 256;
 /** Limits the number of spans, and with it the cost of an insertion. */
@@ -16,7 +16,7 @@ export class SpanCache {
   private readonly byUse = new Map<Span, { readonly spans: Span[]; readonly bytes: number }>();
   private bytes = 0;
 
-  constructor(private readonly maxBytes = MAX_BYTES) {}
+  constructor(private readonly maxBytes: number = MEMORY_BUDGETS.logCache) {}
 
   find(log: object, offset: number): Span | undefined {
     const spans = this.byLog.get(log) ?? [];

@@ -1,30 +1,10 @@
-import { totalmem } from 'node:os';
-import { getHeapStatistics } from 'node:v8';
-import { resourceLimits } from 'node:worker_threads';
+import { MEMORY_BUDGETS, MEMORY_LIMITS } from '../../../common/options/index.js';
 import { hasTexts, JobRow, type Row, ROW_BYTES, ROW_DETAILS_BYTES } from './rows.js';
 
-const MIB = 1024 * 1024;
-/** With more, the jobs of one queue could exceed the capacity of a `Map`. */
-const MAX_HEAP_BYTES = 6 * 1024 * MIB;
-/** If no flag states the size of the old space, this much of V8's limit is assumed to be for new objects. */
-const NEW_SPACE = { share: 1 / 8, maxBytes: 192 * MIB };
-/** On Bun, the heap counts as these shares of the machine's memory and of the container's limit. */
-const BUN_SHARES = { machine: 1 / 4, container: 1 / 2 };
-
-/** V8's limit includes the space for new objects, which can be larger than the rest and holds no rows. */
-function oldSpaceBytes(): number {
-  // Bun has no limit, and reports one that depends on what it has used so far. A restart must accept the same rows.
-  if ('bun' in process.versions)
-    return Math.min(totalmem() * BUN_SHARES.machine, (process.constrainedMemory() || Infinity) * BUN_SHARES.container);
-  const flags = `${process.env['NODE_OPTIONS'] ?? ''} ${process.execArgv.join(' ')}`;
-  const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
-  const limit = getHeapStatistics().heap_size_limit;
-  const stated = Number(flag ?? resourceLimits.maxOldGenerationSizeMb ?? 0) * MIB;
-  return stated > 0 ? Math.min(stated, limit) : limit - Math.min(limit * NEW_SPACE.share, NEW_SPACE.maxBytes);
-}
-
-/** The part of the heap that can hold lasting objects. */
-export const HEAP_BYTES: number = Math.min(oldSpaceBytes(), MAX_HEAP_BYTES);
+/** The heap that a store plans with. In a small container, that is less than V8 allows. */
+export const HEAP_BYTES: number = MEMORY_BUDGETS.jobs;
+/** What V8 allows. A store that was filled with a larger budget must still open and run its jobs. */
+export const HEAP_LIMIT_BYTES: number = MEMORY_LIMITS.heapBytes;
 
 /* The sizes below were measured, and include the entries of the maps and lists that hold the object. */
 export const QUEUE_HEAP_BYTES = 2_200;

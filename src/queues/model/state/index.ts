@@ -49,7 +49,7 @@ export {
 } from './rows.js';
 export type { DatabaseRules, Deferred, QueueState, RateLimit, RuleState, Taker } from './rule-state.js';
 export { FullQueue } from './full-queue.js';
-export { CHARACTER_BYTES, HEAP_BYTES } from './heap.js';
+export { CHARACTER_BYTES, HEAP_BYTES, HEAP_LIMIT_BYTES } from './heap.js';
 export {
   type IndexChange,
   type Listed,

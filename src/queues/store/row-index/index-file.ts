@@ -2,9 +2,10 @@ import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, statSy
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { keepDirectoryOwner } from '../../../common/file-system/index.js';
+import { MEMORY_BUDGETS } from '../../../common/options/index.js';
 
 const FILE_NAME = 'index.db';
-const CACHE_KIB = 16 * 1024;
+const CACHE_KIB = Math.floor(MEMORY_BUDGETS.indexCache / 1024);
 const WAL_KEPT_BYTES = 16 * 1024 * 1024;
 
 type Value = string | number;

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { monotonicMs, nextTurn, pauseInBackground } from '../../../common/async/index.js';
 import { ErrorCode, errorMessage, isTrimmed, MmmqError, type QueueLogger } from '../../../core/index.js';
-import { type Change, HEAP_BYTES, type StoreState } from '../../model/index.js';
+import { type Change, HEAP_BYTES, HEAP_LIMIT_BYTES, type StoreState } from '../../model/index.js';
 import { type ReadableLog, type ReaderMark, Replay } from '../log/index.js';
 import { hasSqlite, indexFileExists, removeIndexFile } from './index-file.js';
 import { isFull, SqliteRowIndex } from './sqlite.row-index.js';
@@ -245,7 +245,7 @@ export class StateKeeper {
   }
 
   #assertFits({ heapBytes: bytes }: StoreState): void {
-    const heapBytes = this.options.heapBytes ?? HEAP_BYTES;
+    const heapBytes = this.options.heapBytes ?? HEAP_LIMIT_BYTES;
     if (bytes <= MAX_LOADED_SHARE * heapBytes) return;
     const remedy = hasSqlite() ? '' : ', or use Node 24, which keeps most jobs on disk';
     throw new MmmqError(
