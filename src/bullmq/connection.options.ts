@@ -104,6 +104,12 @@ export const REDIS_CONNECTOR = 'Connector';
 
 const EXAMPLE = "pass { dir: './data' }, or { memory: 'test' } in tests";
 const REDIS_OPTIONS = ['host', 'port', 'path', 'sentinels'];
+/** Options that only tune ioredis. BullMQ's guides and many applications add them to every connection. */
+const REDIS_TUNING = `autoPipeliningIgnoredCommands autoResendUnfulfilledCommands autoResubscribe blockingTimeout
+  commandTimeout connectionName connectTimeout disableClientInfo disconnectTimeout enableAutoPipelining
+  enableOfflineQueue enableReadyCheck family keepAlive lazyConnect maxLoadingRetryTime maxRetriesPerRequest noDelay
+  reconnectOnError retryStrategy showFriendlyErrorStack skipVersionCheck socketTimeout`.split(/\s+/);
+const IGNORED = [MARK, REDIS_CONNECTOR, ...REDIS_TUNING];
 const LOCK_WAIT: IntegerRule = { min: 0, max: 3_600_000, byDefault: 15_000 };
 /** A broker keeps the receipt of a call for ten minutes. */
 const RETRY_FOR: IntegerRule = { min: 0, max: 300_000, byDefault: 30_000 };
@@ -138,7 +144,7 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
   const redisOption = REDIS_OPTIONS.find((name) => name in given);
   if (redisOption !== undefined)
     throw rules.invalid(redisOption, undefined, `is an option of Redis, and mmmq needs no server; ${EXAMPLE}`);
-  rules.object('', given, [...KIND_NAMES, ...Object.values(KINDS).flat(), ...COMMON], [MARK, REDIS_CONNECTOR]);
+  rules.object('', given, [...KIND_NAMES, ...Object.values(KINDS).flat(), ...COMMON], IGNORED);
   const isSet = (option: string): boolean => (given as Record<string, unknown>)[option] !== undefined;
   const [kind, second] = KIND_NAMES.filter(isSet);
   if (kind === undefined || second !== undefined)

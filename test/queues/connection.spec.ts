@@ -37,6 +37,8 @@ describe('a bad connection', () => {
     [{ postgres: { url: 'localhost' } }, 'postgres.url'],
     [{ postgres: { url: 'postgres://localhost/app', schema: 'pg_x' } }, 'postgres.schema'],
     [{ directory: 'data' }, 'directory'],
+    [{ memory: 'test', maxRetriesPerReqest: null }, 'maxRetriesPerReqest'],
+    [{ memory: 'test', db: 2 }, 'the option db of'],
     [{ dir: 'data', lockWaitMs: -1 }, 'lockWaitMs'],
     [{ memory: 'test', limits: { maxJobs: 0 } }, 'limits.maxJobs'],
     [{ memory: 'test', limits: { jobs: 1 } }, 'maxJobs'],
@@ -54,6 +56,15 @@ describe('a bad connection', () => {
     expect(() => mmmqConnection(connection as never)).toThrow(error);
     expect(() => new (withBackend(createMmmqBackend).Queue)('mail', { connection } as never)).toThrow(error);
   });
+});
+
+it('ignores the options that tune ioredis', async () => {
+  const tuning = { maxRetriesPerRequest: null, enableOfflineQueue: false, enableReadyCheck: false };
+  const connection = { ...mmmqConnection({ memory: 'tuned' }), ...tuning, connectionName: 'a', retryStrategy: () => 1 };
+  const queue = new Queue('mail', { connection });
+  await queue.add('job', {});
+  expect(await queue.count()).toBe(1);
+  await queue.close();
 });
 
 it('installs one factory, however many connections there are', () => {
