@@ -7,6 +7,8 @@ import { ErrorCode, InvalidValueError, MmmqError } from '../core/index.js';
 const MAX_TIMER_MS = 2 ** 31 - 1;
 /** An abandoned processor may never end, so its token is forgotten only after this many others. */
 const MAX_ABANDONED_TOKENS = 10_000;
+/** How long a sandboxed processor may react to its abort. It follows the timeout, so that few sandboxes pile up. */
+const SANDBOX_GRACE_MS = { min: 1_000, max: 5_000 };
 
 /** The options that mmmq adds to BullMQ's worker. */
 export interface SupervisionOptions {
@@ -26,9 +28,16 @@ export interface SupervisionOptions {
 
 type Process = (job: Job, token: string, signal?: AbortSignal) => Promise<unknown>;
 
-/** BullMQ's worker, with the protected method through which it calls its processor. */
+/** The processes or threads of a sandboxed processor. */
+interface SandboxPool {
+  retain(file: string): Promise<object>;
+  kill(sandbox: object, signal: 'SIGKILL'): Promise<void>;
+}
+
+/** BullMQ's worker, with the protected members through which it calls its processor. */
 interface SupervisedWorker {
   callProcessJob: Process;
+  readonly childPool?: SandboxPool;
   once(event: 'closing' | 'closed', listener: () => void): unknown;
 }
 
@@ -38,7 +47,10 @@ interface RunningAttempt {
   readonly controller: AbortController;
   /** Decides the attempt for BullMQ. */
   readonly settle: (outcome: Promise<never>) => void;
+  /** The job's timeout, and after the attempt has been abandoned, the grace period of its sandbox. */
   timer?: NodeJS.Timeout;
+  sandbox?: Promise<object>;
+  hasReturned?: true;
 }
 
 /**
@@ -47,6 +59,7 @@ interface RunningAttempt {
  * @internal
  */
 export class AttemptSupervisor {
+  readonly #worker: SupervisedWorker;
   readonly #process: Process;
   readonly #jobTimeoutMs: SupervisionOptions['jobTimeoutMs'];
   /** In the order in which they started. */
@@ -79,6 +92,7 @@ export class AttemptSupervisor {
         `${feature} needs the worker's method callProcessJob, which mmmq did not find; use a supported version of ` +
           'BullMQ, and let any wrapper of the backend factory pass on its `this`',
       );
+    this.#worker = worker;
     this.#jobTimeoutMs = jobTimeoutMs;
     this.#process = worker.callProcessJob.bind(worker);
     worker.callProcessJob = (job, token, signal) =>
@@ -116,19 +130,35 @@ export class AttemptSupervisor {
       if (timeoutMs !== undefined) attempt.timer = setTimeout(() => this.#timeOut(attempt, timeoutMs), timeoutMs);
       this.#running.add(attempt);
       const onResult = (result: unknown): void => {
+        attempt.hasReturned = true;
         const isInTime = this.#end(attempt);
         if (isInTime) resolve(result);
       };
       const onError = (error: unknown): void => {
+        attempt.hasReturned = true;
         const isInTime = this.#end(attempt);
         if (isInTime) reject(error);
       };
       try {
-        Promise.resolve(this.#process(job, token, controller.signal)).then(onResult, onError);
+        Promise.resolve(this.#callProcessor(attempt)).then(onResult, onError);
       } catch (error) {
         onError(error);
       }
     });
+  }
+
+  /** BullMQ does not say which sandbox runs a job, but it asks its pool for one before its first `await`. */
+  #callProcessor(attempt: RunningAttempt): Promise<unknown> {
+    const { job, token, controller } = attempt;
+    const pool = this.#worker.childPool;
+    if (pool === undefined) return this.#process(job, token, controller.signal);
+    const { retain } = pool;
+    pool.retain = (file) => (attempt.sandbox = retain.call(pool, file));
+    try {
+      return this.#process(job, token, controller.signal);
+    } finally {
+      pool.retain = retain;
+    }
   }
 
   #timeoutOf(job: Job): number | undefined {
@@ -148,7 +178,7 @@ export class AttemptSupervisor {
 
   #timeOut(attempt: RunningAttempt, timeoutMs: number): void {
     const error = new MmmqError(ErrorCode.JOB_TIMEOUT, `the job did not finish within ${timeoutMs} ms (jobTimeoutMs)`);
-    this.#abandon(attempt, Promise.reject(error), error);
+    this.#abandon(attempt, Promise.reject(error), error, timeoutMs);
   }
 
   #returnAll(timeoutMs: number): void {
@@ -159,11 +189,11 @@ export class AttemptSupervisor {
     );
     // Each goes to the front, so the oldest goes last.
     for (const attempt of [...this.#running].toReversed())
-      this.#abandon(attempt, returnToQueue(attempt.job, attempt.token), reason);
+      this.#abandon(attempt, returnToQueue(attempt.job, attempt.token), reason, timeoutMs);
   }
 
   /** The processor's reaction to the abort must not change the outcome, so the outcome is decided first. */
-  #abandon(attempt: RunningAttempt, outcome: Promise<never>, reason: Error): void {
+  #abandon(attempt: RunningAttempt, outcome: Promise<never>, reason: Error, timeoutMs: number): void {
     const tokens = this.#abandonedTokens;
     tokens.add(attempt.token);
     if (tokens.size > MAX_ABANDONED_TOKENS) {
@@ -173,6 +203,16 @@ export class AttemptSupervisor {
     this.#end(attempt);
     attempt.settle(outcome);
     attempt.controller.abort(reason);
+    if (attempt.sandbox === undefined) return;
+    const graceMs = Math.min(Math.max(timeoutMs, SANDBOX_GRACE_MS.min), SANDBOX_GRACE_MS.max);
+    // A sandbox that failed to start has been ended by BullMQ.
+    attempt.timer = setTimeout(() => void this.#killSandbox(attempt).catch(() => undefined), graceMs);
+  }
+
+  async #killSandbox(attempt: RunningAttempt): Promise<void> {
+    const sandbox = (await attempt.sandbox) as object;
+    // After its processor has returned, a sandbox may run another job.
+    if (attempt.hasReturned !== true) await this.#worker.childPool?.kill(sandbox, 'SIGKILL');
   }
 }
 

@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url';
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { untilTrue } from '../support/until.js';
 import { MemoryQueues } from './support/memory-queues.js';
 
@@ -31,5 +31,32 @@ describe.each([
     await expect(job.waitUntilFinished(events)).rejects.toThrow('did not finish within 50 ms');
     await untilTrue(async () => (await queue.getJobLogs('1')).logs[0] === 'aborted');
     await worker.close();
+  });
+
+  it.each(['jobTimeoutMs', 'shutdownTimeoutMs'])('is ended if it ignores the abort of %s', async (option) => {
+    const queue = memory.queue();
+    await queue.add('job', { spins: true });
+    const worker = memory.worker(PROCESSOR, { useWorkerThreads, [option]: option === 'jobTimeoutMs' ? 1_500 : 0 });
+    const sandboxes = () => Object.values(worker['childPool'].retained);
+    await untilTrue(() => sandboxes().length === 1);
+    const [sandbox] = sandboxes();
+    const kill = jest.spyOn(sandbox, 'kill');
+    if (option === 'shutdownTimeoutMs') void worker.close();
+
+    await untilTrue(() => sandbox.hasProcessExited());
+
+    // BullMQ's own `close` sends SIGTERM, which a busy sandbox ignores for 30 seconds.
+    expect(kill.mock.calls.map(([signal]) => signal)).toContain('SIGKILL');
+    await worker.close();
+  });
+
+  it('keeps a sandbox that has reacted to the abort, and runs the next job in it', async () => {
+    const [queue, events] = [memory.queue(), await memory.events()];
+    const jobTimeoutMs = ({ data }) => (data.waits ? 50 : undefined);
+    const worker = memory.worker(PROCESSOR, { useWorkerThreads, jobTimeoutMs });
+    await queue.add('job', { waits: true });
+    await untilTrue(() => worker['childPool'].getAllFree().length === 1);
+    const slow = await queue.add('job', { sleepsMs: 1_500 });
+    await expect(slow.waitUntilFinished(events)).resolves.toBe('slept');
   });
 });
