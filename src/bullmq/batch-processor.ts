@@ -1,4 +1,4 @@
-import type { Job } from 'bullmq';
+import type { Job, Worker } from 'bullmq';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { ErrorCode, errorMessage, InvalidValueError, MmmqError } from '../core/index.js';
 
@@ -6,6 +6,9 @@ const OPTION_RULES: Record<keyof BatchOptions, IntegerRule> = {
   size: { min: 1, max: 100_000, byDefault: 100 },
   waitMs: { min: 0, max: 3_600_000, byDefault: 100 },
 };
+
+/** A worker emits no event when it begins to pause, so a waiting batch checks its workers this often. */
+const STOP_CHECK_MS = 20;
 
 export interface BatchOptions {
   /** The most jobs in one call of the handler. A lower `concurrency` of the worker caps it. Default 100. */
@@ -34,7 +37,9 @@ interface Batch<BatchJob, Result> {
   /** Until the batch starts, those that will be in it. Afterwards, those whose signals have not aborted. */
   readonly members: Set<Member<BatchJob, Result>>;
   readonly controller: AbortController;
+  readonly workers: Set<Partial<Worker> | undefined>;
   readonly timer: NodeJS.Timeout;
+  readonly stopCheck: NodeJS.Timeout;
 }
 
 /**
@@ -56,6 +61,7 @@ export function batchProcessor<BatchJob = Job, Result = unknown>(
   function stopFilling(): Batch<BatchJob, Result> {
     const batch = filling as Batch<BatchJob, Result>;
     clearTimeout(batch.timer);
+    clearInterval(batch.stopCheck);
     filling = undefined;
     return batch;
   }
@@ -63,6 +69,12 @@ export function batchProcessor<BatchJob = Job, Result = unknown>(
   function start(): void {
     const { members, controller } = stopFilling();
     void runBatch(handler, [...members], controller.signal);
+  }
+
+  /** A worker that closes or pauses waits for its jobs, and takes no more that could fill the batch. */
+  function startIfStopping(): void {
+    const workers = [...(filling?.workers ?? [])];
+    if (workers.some((worker) => worker?.closing !== undefined || worker?.isPaused?.() === true)) start();
   }
 
   function leave(batch: Batch<BatchJob, Result>, member: Member<BatchJob, Result>, reason: unknown): void {
@@ -77,8 +89,16 @@ export function batchProcessor<BatchJob = Job, Result = unknown>(
   return (job, _token, signal) =>
     new Promise((resolve, reject) => {
       if (signal?.aborted === true) throw asError(signal.reason);
-      filling ??= { members: new Set(), controller: new AbortController(), timer: setTimeout(start, waitMs) };
+      filling ??= {
+        members: new Set(),
+        controller: new AbortController(),
+        workers: new Set(),
+        timer: setTimeout(start, waitMs),
+        stopCheck: setInterval(startIfStopping, STOP_CHECK_MS),
+      };
       const batch = filling;
+      // BullMQ keeps a job's worker in this protected field.
+      batch.workers.add((job as { queue?: Worker } | undefined)?.queue);
       const member = { job, resolve, reject };
       signal?.addEventListener('abort', () => leave(batch, member, signal.reason));
       batch.members.add(member);

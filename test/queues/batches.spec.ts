@@ -29,6 +29,17 @@ describe('batchProcessor', () => {
     expect([await queue.getCompletedCount(), (await queue.getJob('5'))?.returnvalue]).toEqual([8, 'result 5']);
   });
 
+  it.each(['close', 'pause'] as const)('does not make %s wait for more jobs', async (stop) => {
+    const [queue, { handler, calls }] = [memory.queue(), recording()];
+    await queue.addBulk(emptyJobs(2));
+    const worker = memory.worker(batchProcessor(handler, { waitMs: 60_000 }), { concurrency: 100 });
+    await pass(110);
+    const stopped = worker[stop]();
+    await pass(100);
+    expect([calls, await queue.getCompletedCount()]).toEqual([['120: 1 2'], 2]);
+    await stopped;
+  });
+
   it("has defaults, and the worker's concurrency caps a batch", async () => {
     const [queue, { handler, calls }] = [memory.queue(), recording()];
     await queue.addBulk(emptyJobs(4));
