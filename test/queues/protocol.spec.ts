@@ -316,6 +316,19 @@ describe('during an outage', () => {
     const waited = remote.waitForWork('bull:other', Infinity, new WaitEnd());
     await Promise.all([expect(added).rejects.toThrow('the connection was closed'), waited, remote.close()]);
   });
+
+  it('a close waits for an add while the server is down, but not for a read', async () => {
+    let failures = 0;
+    net.network = () => Promise.reject(new Error(`refused ${(failures += 1)}`));
+    const [reader, writer] = [net.remote({ closeMs: 3_600_000 }), net.remote({ closeMs: 3_600_000 })];
+    const read = reader.client({ limits: DEFAULT_LIMITS })('count', QUEUE, ['waiting']);
+    const added = writer.client({ limits: DEFAULT_LIMITS })('addJobs', QUEUE, [JOB]);
+    await until(() => failures > 2);
+    const closed = writer.close();
+    await Promise.all([expect(read).rejects.toThrow('the connection was closed'), reader.close()]);
+    net.network = (_, deliver) => deliver();
+    expect(await Promise.all([added, closed])).toEqual([['1'], undefined]);
+  });
 });
 
 describe('a client that is frozen for longer than it repeats a call', () => {

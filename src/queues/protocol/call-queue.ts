@@ -9,7 +9,7 @@ import {
   type WaitSignal,
 } from '../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
-import type { ClientOptions, RunningClock } from '../model/index.js';
+import { type ClientOptions, isRead, type OperationName, type RunningClock } from '../model/index.js';
 import { kindOf, type Link, pauseAfter, PERMANENT_PAUSE_MS, requestText } from './link.js';
 import { AGAIN, DONE, errorFrom, MAX_CALLS, parse, stringify, type WireCall, type WireResponse } from './protocol.js';
 import { NotSentError, TransportError } from './queue-transport.port.js';
@@ -60,6 +60,7 @@ export class CallQueue {
   /** The start of each request. */
   readonly #head: string;
   #pending: Pending[] = [];
+  #inFlight: readonly Pending[] = [];
   #lastSeq = 0;
   #isSending = false;
   #failures = 0;
@@ -79,6 +80,16 @@ export class CallQueue {
     const isWorker = storageRetry !== undefined;
     const empty = requestText({ kind: 'calls', client: randomUUID(), isWorker, limits: {}, calls: [] });
     this.#head = empty.replace('"limits":{}', `"limits":${stringify(limits)}`).slice(0, -']}'.length);
+  }
+
+  /** Whether a call has not ended whose effect its caller would miss. The next worker repeats a check for stalls. */
+  get hasChanges(): boolean {
+    const isChange = ({ name }: Pending): boolean => name !== 'recoverStalled' && !isRead(name as OperationName);
+    return this.#inFlight.some(isChange) || this.#pending.some(isChange);
+  }
+
+  get isFailing(): boolean {
+    return this.#failures > 0;
   }
 
   call(name: string, queue: string, args: readonly unknown[]): Promise<unknown> {
@@ -107,7 +118,10 @@ export class CallQueue {
       // Lets the callers that were just released join the request.
       await nextTurn();
       const beganAt = this.#now();
-      const failure = await this.#send(this.#nextBatch(), cutOff);
+      const batch = this.#nextBatch();
+      this.#inFlight = batch;
+      const failure = await this.#send(batch, cutOff);
+      this.#inFlight = [];
       if (failure === undefined) {
         this.#failures = 0;
         this.#timeouts = 0;

@@ -1,7 +1,7 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { backoffMs, monotonicMs, type WaitSignal } from '../../common/async/index.js';
-import { retryAfterMs, USER_AGENT } from '../../common/http-client/index.js';
+import { isNoRouteStatus, retryAfterMs, USER_AGENT } from '../../common/http-client/index.js';
 import { Acknowledgement, ErrorCode, JOB_STREAM_HEADER, JOB_STREAM_TYPE } from '../../core/index.js';
 import { LONG_FRAME_BYTES } from './frames.js';
 import { HttpStream, type StreamEnd } from './http-stream.js';
@@ -27,8 +27,6 @@ const PROBLEMS: Readonly<Record<number, readonly [FailureKind, string]>> = {
   413: ['too-large', 'does not accept a request of this size; use smaller bulks, or raise its limit'],
   429: ['temporary', 'limits the rate of requests'],
 };
-/** What a proxy responds while it has no route to the broker, or shows a maintenance page. It has forwarded nothing. */
-const NO_ROUTE_STATUSES: ReadonlySet<number> = new Set([302, 303, 307, 404, 405, 421]);
 /** Every rejection of a broker that is not of the job protocol begins like this. */
 const NACK_START = `{"acknowledgement":"${Acknowledgement.NACK}"`;
 
@@ -89,7 +87,7 @@ export class HttpQueueTransport implements QueueTransport {
     }
     const { status, retryAfter, body } = answer;
     const isOwn = body.startsWith(RESPONSE_START) || body.startsWith(NACK_START);
-    const hasNoRoute = !isOwn && NO_ROUTE_STATUSES.has(status);
+    const hasNoRoute = !isOwn && isNoRouteStatus(status);
     const isOtherServer = !isOwn && status < STATUS.firstRedirect;
     if (status >= STATUS.firstServerError || hasNoRoute || isOtherServer) moveOn();
     const pauseMs = retryAfterMs(retryAfter, Date.now()) ?? 0;
@@ -198,7 +196,7 @@ function problemOf(status: number): readonly [FailureKind, string] {
 /** For a response that is not the broker's. A deploy must not look like a wrong URL, so both are repeated. */
 function proxyProblemOf(status: number): readonly [FailureKind, string] {
   const [kind, problem] = problemOf(status);
-  if (status < STATUS.firstRedirect || NO_ROUTE_STATUSES.has(status)) return ['temporary', problem];
+  if (status < STATUS.firstRedirect || isNoRouteStatus(status)) return ['temporary', problem];
   if (status === STATUS.tooLarge)
     return [
       kind,

@@ -22,7 +22,7 @@ import { MAX_WAIT_MS, PRESENCE_MS, type WaitRequest } from './protocol.js';
 import type { QueueTransport } from './queue-transport.port.js';
 
 const TIMING: Timing = { retryForMs: 30_000, maxAgeMs: 300_000, quietMs: 2_000, responseMs: 10_000, closeMs: 5_000 };
-/** A client that leaves does not wait longer for the server to unlist it. */
+/** A client that leaves does not wait longer for the server to unlist it, or to answer its reads. */
 const FAREWELL_MS = 1_000;
 /** A process that cannot run for longer is frozen. One that is only busy gives its calls up on time. */
 const FROZEN_MS = 500;
@@ -34,7 +34,7 @@ export class RemoteQueues implements QueueAccess {
   readonly #id = randomUUID();
   readonly #link: Link;
   readonly #timing: Timing;
-  readonly #busyCallQueues = new Set<Promise<void>>();
+  readonly #busyCallQueues = new Map<Promise<void>, CallQueue>();
   readonly #clock: RunningClock;
   readonly #clients = new Set<ConnectedClient>();
   readonly #heartbeat: NodeJS.Timeout;
@@ -58,8 +58,8 @@ export class RemoteQueues implements QueueAccess {
   }
 
   client(options: ClientOptions): QueueCall {
-    const calls = new CallQueue(this.#link, options, this.#timing, this.#clock, (idle) => {
-      this.#busyCallQueues.add(idle);
+    const calls: CallQueue = new CallQueue(this.#link, options, this.#timing, this.#clock, (idle) => {
+      this.#busyCallQueues.set(idle, calls);
       void idle.then(() => this.#busyCallQueues.delete(idle));
     });
     return (name, queue, ...args) =>
@@ -93,7 +93,7 @@ export class RemoteQueues implements QueueAccess {
     return this.#retrying(list, new WaitEnd());
   }
 
-  /** The calls in flight get a few seconds. The others are then rejected. */
+  /** Changes get a few seconds, also from a server that is down, since it may be restarting. The rest is rejected. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -101,7 +101,11 @@ export class RemoteQueues implements QueueAccess {
 
   async #close(): Promise<void> {
     clearInterval(this.#heartbeat);
-    await this.#atMost(this.#timing.closeMs, Promise.all(this.#busyCallQueues));
+    const waits = Array.from(this.#busyCallQueues, ([idle, calls]) => {
+      if (calls.hasChanges) return this.#atMost(this.#timing.closeMs, idle);
+      return calls.isFailing ? undefined : this.#atMost(FAREWELL_MS, idle);
+    });
+    await Promise.all(waits);
     await this.#link.close();
     this.#clock.stop();
   }
