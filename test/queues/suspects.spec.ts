@@ -143,4 +143,12 @@ describe('long jobs that deploys have killed', () => {
     expect(summaries.map(({ name, suspects }) => `${name} ${suspects}`)).toEqual([`${EXPORTS} 3`, `${MAIL} 0`]);
     expect(store.logged).toEqual([expect.stringMatching(/"1" of bull:exports.*other queues wait up to 3 s/)]);
   });
+
+  it('are not named again by a store that opens without another crash', async () => {
+    const store = await afterDeploys(2);
+    await store.close();
+    const next = await TestStore.open(store.log);
+    await next.close();
+    expect([store.logged.length, next.logged]).toEqual([1, []]);
+  });
 });

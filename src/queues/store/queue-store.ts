@@ -133,11 +133,12 @@ export class QueueStore implements QueueAccess {
    */
   static async open(log: QueueLog, options: QueueStoreOptions): Promise<QueueStore> {
     const store = new QueueStore(log, options);
+    let hasCrashedAgain = false;
     try {
       const lostAt = await store.#commit.open();
       store.#recovery = (tx) => {
         if (lostAt !== undefined) skipLostIds(tx, lostAt);
-        recoverFromCrash(tx, options.ownLocks);
+        hasCrashedAgain = recoverFromCrash(tx, options.ownLocks);
       };
     } catch (error) {
       await store.close();
@@ -146,7 +147,7 @@ export class QueueStore implements QueueAccess {
     store.#memory.update(store.state);
     // This empty call stores the recovery. On a full disk it fails, but the store still opens and can be read.
     await store.#submit({ run: () => undefined, reserveTier: 'remove', context: store.#own }).catch(() => undefined);
-    const notice = suspectsNotice(store.state);
+    const notice = hasCrashedAgain ? suspectsNotice(store.state) : undefined;
     if (notice !== undefined) options.logger.warn(notice);
     store.#compaction.consider();
     await store.#erasure.start();

@@ -65,8 +65,9 @@ function lockNameOf({ queue, job, lock }: LockedJob): string {
  * Ends the locks of the process that had the store before. Their jobs stall at the next check. Workers of other
  * processes could not renew their locks meanwhile, so they get the time to reconnect.
  * @param ownLocks from {@link handOverLocks}, if the store has only moved within its process. They are local again.
+ * @returns whether that process has crashed with a job that an earlier crash had interrupted too
  */
-export function recoverFromCrash(tx: Transaction, ownLocks: readonly string[] = []): void {
+export function recoverFromCrash(tx: Transaction, ownLocks: readonly string[] = []): boolean {
   const own = new Set(ownLocks);
   for (const { queue, job, lock } of lockedJobs(tx.fullState).filter((each) => own.has(lockNameOf(each))))
     putWithLock(tx, queue, job, tx.newLock(lock.token, lock.durationMs, false));
@@ -89,6 +90,7 @@ export function recoverFromCrash(tx: Transaction, ownLocks: readonly string[] = 
     next.lock = undefined;
     tx.put(queue, next);
   }
+  return found.some(({ job, lock }) => !lock.isRemote && !wasClosed(job) && crashesOf(job) > 0);
 }
 
 /**
@@ -174,7 +176,7 @@ export function suspectsIn({ activeSuspects, waitingSuspects }: StoreState, queu
   return [...activeSuspects, ...waitingSuspects].filter((job) => crashesOf(job) > 1 && queue.jobs.get(job.key) === job);
 }
 
-/** What a store logs when it opens with such jobs. */
+/** What a store logs when it opens after such a crash. */
 export function suspectsNotice(state: StoreState): string | undefined {
   const names = [...state.queues.values()].flatMap((queue) =>
     suspectsIn(state, queue).map(({ key }) => `${JSON.stringify(key)} of ${queue.name}`),
