@@ -345,6 +345,19 @@ describe('mmmq queues import', () => {
     });
   });
 
+  it('copies a queue of Bull with a colon in its name, and says how to open it', async () => {
+    const bull = new Bull('mail:send', { redis: redis.connection });
+    await bull.add({ user: 1 }).finally(() => bull.close());
+    // This key has the same form as the id counter of such a queue.
+    await using('video', onRedis(), (queue) => queue.add('job', {}, { deduplication: { id: 'id' } }));
+    const text = await imported();
+    expect(text.match(/^\S+(?=: \d+ copied)/gm)).toEqual(['mail:send', 'video']);
+    expect(text).toContain("use the name 'send' with the prefix 'bull:mail'");
+    await using('send', { ...onMmmq(), prefix: 'bull:mail' }, async (queue) => {
+      expect(await queue.getWaiting()).toMatchObject([{ data: { user: 1 } }]);
+    });
+  });
+
   it("copies the jobs of Bull, the library of @nestjs/bull, but not a repeatable job's next run", async () => {
     const [bull, cron] = [new Bull('mail', { redis: redis.connection }), '0 3 1 1 *'];
     try {

@@ -2,7 +2,7 @@ import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
 import { type ImportedJob, type ImportOutcome, isJobLimitError, type QueueCall } from '../../queues/model/index.js';
 import { isTooLarge } from '../../queues/protocol/index.js';
 import { importedJobOf, importedSchedulerOf, isRepeatableJob } from './conversions.js';
-import type { RedisList, RedisQueue, RedisSource } from './redis.source.js';
+import { type RedisList, type RedisQueue, type RedisSource, splitName } from './redis.source.js';
 import { lastCheckOf, type StalledCheck, workerProblemOf } from './worker-check.js';
 
 /** An active job was at the front of its queue, and returns there. */
@@ -117,6 +117,12 @@ export class QueueImport {
     const report = { name, ...counts, problems: [], notes: [] };
     const run: Run = { target, version, superseded: new Set(), repeatables: new Set(), withoutData: 0, report };
     this.#runs.set(target, run);
+    const usable = splitName(this.source.prefix, name);
+    if (usable.name !== name)
+      addNote(
+        run,
+        `BullMQ allows no colon in a name; use the name '${usable.name}' with the prefix '${usable.prefix}'`,
+      );
     for (const list of ['waiting-children', ...OTHER_LISTS] as const) this.#total += await queue.count(list);
     const workers = await queue.workerCount();
     const active = await queue.count('active');

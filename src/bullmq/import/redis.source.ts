@@ -24,6 +24,7 @@ export interface RedisJob {
 const NO_CHILDREN: RedisJob['children'] = { pending: [], failed: [], processed: {}, ignored: {} };
 const JOB_EXTRAS = ['logs', 'dependencies', 'unsuccessful', 'processed', 'failed'];
 const PLAIN_LISTS: readonly RedisList[] = ['active', 'wait', 'paused'];
+const JOB_LISTS = [...PLAIN_LISTS, 'waiting-children', 'prioritized', 'delayed', 'failed', 'completed', 'repeat'];
 const SCAN_COUNT = 5_000;
 /** What `PTTL` returns for a key that does not exist. */
 const TTL_OF_MISSING_KEY = -2;
@@ -78,8 +79,22 @@ export class RedisSource {
     // A queue that only a FlowProducer has used may have no settings.
     for (const suffix of ['meta', 'id'])
       for await (const [redis, keys] of this.#scanPrefix(`*:${suffix}`))
-        for (const [name, ...rest] of keys) if (rest.length === 1) this.#nodeOf.set(name as string, redis);
+        for (const parts of keys) {
+          const name = parts.slice(0, -1).join(':');
+          if (parts.length === 2 || (await this.#isQueueWithColon(redis, name))) this.#nodeOf.set(name, redis);
+        }
     return [...this.#nodeOf.keys()].toSorted();
+  }
+
+  /**
+   * Bull 4 allowed a colon in a name. A key such as `mail:send:id` may also belong to a job or a deduplication id, so
+   * the queue must have jobs. If BullMQ has written its settings, it counts as a queue of another prefix.
+   */
+  async #isQueueWithColon(redis: Redis, name: string): Promise<boolean> {
+    const base = `${this.prefix}:${name}`;
+    if (await isOfBullmq(redis, `${base}:meta`)) return false;
+    const types = await Promise.all(JOB_LISTS.map((list) => redis.type(`${base}:${list}`)));
+    return types.some((type) => type === 'list' || type === 'zset');
   }
 
   /** The prefixes of the other queues that this user may read. */
@@ -89,9 +104,7 @@ export class RedisSource {
       const reads = keys.map(async (key) => {
         const prefix = key.split(':').slice(0, -2).join(':');
         if (prefix === this.prefix || prefixes.has(prefix)) return;
-        // The key of another program may have any type.
-        const hasSetting = await redis.hexists(key, 'opts.maxLenEvents').catch(() => 0);
-        if (hasSetting === 1) prefixes.add(prefix);
+        if (await isOfBullmq(redis, key)) prefixes.add(prefix);
       });
       await Promise.all(reads);
     }
@@ -122,9 +135,10 @@ export class RedisSource {
   /** Runs work with a queue open. @param name one of {@link queueNames} */
   async with<Result>(name: string, work: (queue: RedisQueue) => Promise<Result>): Promise<Result> {
     const redis = this.#nodeOf.get(name) as Redis;
+    const { prefix, name: lastPart } = splitName(this.prefix, name);
     // Otherwise the constructor writes the queue's settings.
-    const options = { connection: redis, prefix: this.prefix, skipMetasUpdate: true, skipVersionCheck: true };
-    const queue = new this.bullmq.Queue(name, options);
+    const options = { connection: redis, prefix, skipMetasUpdate: true, skipVersionCheck: true };
+    const queue = new this.bullmq.Queue(lastPart, options);
     // A failed call rejects too.
     queue.on('error', () => undefined);
     try {
@@ -138,7 +152,7 @@ export class RedisSource {
     for (const redis of this.nodes.connections) redis.disconnect();
   }
 
-  /** Yields the parts of each key after the prefix. A queue's name has no colon. */
+  /** Yields the parts of each key after the prefix. */
   async *#scanPrefix(pattern: string): AsyncGenerator<[Redis, string[][]]> {
     const escapedPrefix = this.prefix.replace(/[\\*?[\]]/g, '\\$&');
     for await (const [redis, keys] of this.#scan(`${escapedPrefix}:${pattern}`))
@@ -150,6 +164,17 @@ export class RedisSource {
       for await (const keys of redis.scanStream({ match, count: SCAN_COUNT }) as AsyncIterable<string[]>)
         yield [redis, keys];
   }
+}
+
+/** BullMQ rejects a name with a colon. It reaches the same keys if the start of the name joins the prefix. */
+export function splitName(prefix: string, name: string): { readonly prefix: string; readonly name: string } {
+  const parts = name.split(':');
+  return { prefix: [prefix, ...parts.slice(0, -1)].join(':'), name: parts.at(-1) as string };
+}
+
+async function isOfBullmq(redis: Redis, metaKey: string): Promise<boolean> {
+  // The key of another program may have any type.
+  return (await redis.hexists(metaKey, 'opts.maxLenEvents').catch(() => 0)) === 1;
 }
 
 export class RedisQueue {
