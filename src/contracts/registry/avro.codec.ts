@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Schema, Type, types } from 'avsc';
 import { missingPackage } from '../../common/options/index.js';
+import { pointerStep } from '../document/document.limits.js';
 import { AvroSchemas, type AvroField, type AvroType } from './avro.schema.js';
 import {
   checkKnown,
@@ -196,6 +197,9 @@ function objectSlotOf(type: Type): ObjectSlot {
 /** Reads one body. avsc's own reader has no limits, rounds 64-bit integers and accepts malformed strings. */
 class AvroReader {
   private position = 0;
+  /** From the document to the value that is being read. */
+  private readonly path: (string | number)[] = [];
+  private branches: Record<string, string> | undefined;
 
   constructor(
     private readonly body: Buffer,
@@ -208,24 +212,31 @@ class AvroReader {
     // Confluent's serializers write no length for a schema that is only `bytes`.
     const value = schema.kind === 'bytes' ? this.bytes(this.body.length).toString('base64') : this.value(type, 0);
     if (this.position < this.body.length) throw invalid('must have no bytes after its last field');
-    return { json: Buffer.from(JSON.stringify(value)), typeName: type.name };
+    return {
+      json: Buffer.from(JSON.stringify(value)),
+      typeName: type.name,
+      ...(this.branches && { branches: this.branches }),
+    };
   }
 
   private value(type: AvroType, depth: number): unknown {
     const { decoding } = this;
-    if (type.kind === 'union') return this.value(this.choice(type.branches), depth);
+    if (type.kind === 'union') return this.value(this.branch(type.branches), depth);
     decoding.count(depth);
     switch (type.kind) {
       case 'record':
         return this.record(type.fields, depth + 1);
       case 'array': {
         const items: unknown[] = [];
-        this.blocks(() => items.push(this.value(type.items, depth + 1)));
+        this.blocks(() => items.push(this.valueAt(items.length, type.items, depth + 1)));
         return items;
       }
       case 'map': {
         const map = noFields();
-        this.blocks(() => (map[this.string()] = this.value(type.items, depth + 1)));
+        this.blocks(() => {
+          const key = this.string();
+          map[key] = this.valueAt(key, type.items, depth + 1);
+        });
         return map;
       }
       case 'enum':
@@ -251,10 +262,25 @@ class AvroReader {
     }
   }
 
+  private valueAt(step: string | number, type: AvroType, depth: number): unknown {
+    this.path.push(step);
+    const value = this.value(type, depth);
+    this.path.pop();
+    return value;
+  }
+
+  /** Two branches can give the same JSON, so the choice is recorded, unless the only alternative is null. */
+  private branch(branches: readonly AvroType[]): AvroType {
+    const branch = this.choice(branches);
+    const hasRival = branch.kind !== 'null' && branches.some((other) => other !== branch && other.kind !== 'null');
+    if (hasRival) (this.branches ??= {})[this.decoding.name(this.path.map(pointerStep).join(''))] = branch.name;
+    return branch;
+  }
+
   private record(fields: readonly AvroField[], depth: number): Fields {
     const record = noFields();
     for (const field of fields) {
-      const value = this.value(field.type, depth);
+      const value = this.valueAt(field.name, field.type, depth);
       if (value !== null || !this.decoding.isEvent || !field.isOptional) record[this.decoding.name(field.name)] = value;
     }
     return record;

@@ -64,6 +64,7 @@ export type BodyReader = (body: Buffer, indexes?: Buffer) => DecodedBody;
 export interface DecodedBody {
   readonly json: Buffer;
   readonly typeName: string | undefined;
+  readonly branches?: Readonly<Record<string, string>>;
 }
 
 export type Fields = Record<string, unknown>;

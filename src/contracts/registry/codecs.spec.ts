@@ -186,6 +186,21 @@ describe("other producers' schemas", () => {
     expect([JSON.parse(json.toString()), typeName]).toEqual([value, name]);
   });
 
+  it('names the branch of each Avro union whose JSON does not show it', async () => {
+    const record = (name: string) => ({ type: 'record', name, fields: [{ name: 'id', type: 'int' }] });
+    const fields = [
+      { name: 'event', type: [record('Paid'), record('Cancelled')] },
+      { name: 'note', type: ['null', 'string'] },
+      { name: 'earlier', type: { type: 'array', items: ['null', 'Paid', 'Cancelled'] } },
+      { name: 'totals', type: { type: 'map', values: ['string', 'long'] } },
+    ];
+    const read = (await codecOf('AVRO')).readerOf(JSON.stringify({ ...record('Order'), namespace: 'shop', fields }));
+    const { json, branches } = read(Buffer.from('020e020261040002020002022f020a00', 'hex'));
+    const value = { event: { id: 7 }, note: 'a', earlier: [null, { id: 1 }], totals: { '/': '5' } };
+    expect(JSON.parse(json.toString())).toEqual(value);
+    expect(branches).toEqual({ '/event': 'shop.Cancelled', '/earlier/1': 'shop.Paid', '/totals/~1': 'long' });
+  });
+
   it('may import each file that Confluent registers without a reference', async () => {
     const codec = await codecOf('PROTOBUF');
     const read = codec.readerOf(`${imports(...[...KNOWN_FILES.keys()].map((file) => file.slice(0, -6)))} message A {}`);

@@ -35,6 +35,11 @@ export interface RecordSchema {
    * Avro type without a name gives its kind, such as `string`.
    */
   readonly typeName: string | undefined;
+  /**
+   * The type that each Avro union in the value holds, by JSON Pointer: `{ '/event': 'shop.Paid' }`. It omits nulls, and
+   * unions of one type with null. Undefined if that leaves none.
+   */
+  readonly branches?: Readonly<Record<string, string>>;
 }
 
 type SchemaId = number | string;
@@ -133,8 +138,8 @@ export class SchemaRegistry implements FrameDecoder {
     this.remember(id, schema);
     if (typeof schema.read === 'string') return { problem: `schema ${id} cannot be used: ${schema.read}` };
     try {
-      const { json, typeName } = header === undefined ? schema.read(rest) : schema.read(frame, rest);
-      return { json, schema: typeof id === 'number' ? { id, typeName } : { guid: id, typeName } };
+      const { json, ...types } = header === undefined ? schema.read(rest) : schema.read(frame, rest);
+      return { json, schema: typeof id === 'number' ? { id, ...types } : { guid: id, ...types } };
     } catch (error) {
       if (!(error instanceof DocumentError)) throw error;
       return { problem: `the value cannot be decoded with schema ${id}: it ${error.rule}` };
