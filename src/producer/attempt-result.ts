@@ -1,4 +1,4 @@
-import { retryAfterMs as parseRetryAfter } from '../common/http-client/index.js';
+import { isNoRouteStatus, retryAfterMs as parseRetryAfter } from '../common/http-client/index.js';
 import { parseJson } from '../common/json/index.js';
 import { isObject } from '../common/options/index.js';
 import { Acknowledgement, acknowledgementsOf, topicProblem } from '../core/index.js';
@@ -42,7 +42,7 @@ const INVALID_MESSAGE_STATUSES: ReadonlySet<number> = new Set([400, 409, 413, 41
 /** Temporary rejections that occur before anything is stored. */
 const TEMPORARY_REJECTIONS: ReadonlySet<number> = new Set([408, 429]);
 /** What servers and proxies respond to a path that they do not have. */
-const NO_ROUTE_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
+const UNKNOWN_PATH_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
 /** The offset of a message whose broker reports none. */
 const UNKNOWN_OFFSET = -1;
 const INSUFFICIENT_STORAGE = 507;
@@ -69,7 +69,7 @@ export function deniedAsUnsettled<Result extends AttemptResult | CancelResult>(r
 
 /** Whether the response to a batch shows that the broker has no batch route, or reads a batch as one message. */
 export function lacksBatchRoute({ status, body }: TransportAnswer): boolean {
-  return NO_ROUTE_STATUSES.has(status) || isBareAck(parseJson(body.toString()));
+  return UNKNOWN_PATH_STATUSES.has(status) || isBareAck(parseJson(body.toString()));
 }
 
 /**
@@ -106,7 +106,7 @@ function classifyBody(response: TransportAnswer, topics: readonly string[], nowM
       return classify(statusOf(item) ?? 200, item, topic, retryAfterMs);
     });
   }
-  const isUnexamined = isInvalidMessageStatus(response.status) || NO_ROUTE_STATUSES.has(response.status);
+  const isUnexamined = isInvalidMessageStatus(response.status) || UNKNOWN_PATH_STATUSES.has(response.status);
   if (topics.length > 1 && isUnexamined) return topics.map(() => ({ kind: 'apart' }));
   const whole = classify(response.status, Array.isArray(body) ? undefined : body, undefined, retryAfterMs);
   return topics.map(() => whole);
@@ -119,7 +119,7 @@ export function classifyCancel(response: TransportAnswer, nowMs: number): Cancel
   const cancelled = isObject(body) ? body['cancelled'] : undefined;
   if (status === 200 && cancelled === true) return { kind: 'cancelled' };
   if (status === 404 && (cancelled === false || nackOf(body).isNack)) return { kind: 'not-pending' };
-  if (NO_ROUTE_STATUSES.has(status))
+  if (UNKNOWN_PATH_STATUSES.has(status) && !isFromProxy(status, body))
     return { kind: 'refused', status, reason: 'this URL has no route to cancel; upgrade the broker or check the URL' };
   // Without a topic, nothing is classified as stored.
   return classify(status, body, undefined, retryAfterOf(headers['retry-after'], nowMs)) as CancelResult;
@@ -166,9 +166,20 @@ function classify(status: number, body: unknown, topic: string | undefined, retr
   if (TEMPORARY_REJECTIONS.has(status)) return unsettled(false);
   // Without a NACK, a 507 may come from a proxy and refer to the proxy's disk.
   if (status === INSUFFICIENT_STORAGE) return unsettled(!nack.isNack);
+  if (isFromProxy(status, body))
+    return { ...unsettled(false), reason: `responded with ${status}: ${reasonOf(status)}` };
   if (status >= 300 && status < 500)
     return { kind: 'refused', status, field: nack.field, reason: nack.reason ?? reasonOf(status) };
   return unsettled(true);
+}
+
+/**
+ * A proxy has no route while the broker is being replaced, and has then forwarded nothing. A broker or another Nest
+ * application responds with a body of its own, which shows that the URL is wrong.
+ */
+function isFromProxy(status: number, body: unknown): boolean {
+  const isFromNest = isObject(body) && body['statusCode'] === status && /^Cannot [A-Z]+/.test(String(body['message']));
+  return isNoRouteStatus(status) && !isFromNest && !nackOf(body).isNack;
 }
 
 function offsetOf(body: unknown, topic: string | undefined): number | undefined {

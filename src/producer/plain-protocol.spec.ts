@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { afterEach, describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { ManualClock } from '../../test/support/manual-clock.js';
 import { producers } from '../../test/support/producers.js';
 import { acknowledge, ScriptedTransport, status, unreachable } from '../../test/support/scripted-transport.js';
@@ -35,6 +35,11 @@ async function plainBroker(otherStatus = 404): Promise<{ readonly broker: string
   servers.push(server);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return { broker: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, received };
+}
+
+/** The server knows nothing under this path. */
+async function proxyWithoutRoute(): Promise<{ readonly broker: string }> {
+  return { broker: `${(await plainBroker()).broker}/gone` };
 }
 
 describe('a producer with a broker of the plain protocol', () => {
@@ -80,8 +85,32 @@ describe('a producer with a broker of the plain protocol', () => {
     expect(transport.contents).toEqual([[1, 2, 3], [1], [2], [3]]);
   });
 
-  it('still rejects every message if neither route exists', async () => {
-    const results = await (await open({ transport: new ScriptedTransport(status(404, '')) })).produceBatch(MESSAGES);
+  it('still rejects every message if a Nest application has neither route', async () => {
+    const transport = new ScriptedTransport(status(404, { statusCode: 404, message: 'Cannot POST /messages' }));
+    const results = await (await open({ transport })).produceBatch(MESSAGES);
     expect(results).toMatchObject(MESSAGES.map(() => ({ error: { status: 404 } })));
+  });
+
+  it('retries while a proxy has no route to the broker, and then sends batches again', async () => {
+    const noRoute = status(404, '404 page not found');
+    const transport = new ScriptedTransport(noRoute, noRoute, acknowledge());
+    const results = await (await open({ transport })).produceBatch(MESSAGES);
+    expect(results).toMatchObject(MESSAGES.map(() => ({ receipt: { outcome: 'acknowledged' } })));
+    expect(transport.contents).toEqual([[1, 2, 3], [1], [1, 2, 3]]);
+  });
+
+  it('spools a message and its cancel while a proxy has no route to the broker', async () => {
+    const { broker } = await proxyWithoutRoute();
+    const producer = await open({ broker, spool: { dir: await newDirectory() } });
+    expect(await producer.cancel('b', 'x')).toMatchObject({ outcome: 'spooled' });
+    expect(await producer.produce('a', 1)).toMatchObject({ outcome: 'spooled' });
+  });
+
+  it('changes to another broker if the proxy of one has no route', async () => {
+    const [lost, working] = [await proxyWithoutRoute(), await plainBroker()];
+    const random = jest.spyOn(Math, 'random').mockReturnValue(0);
+    const producer = await open({ broker: [lost.broker, working.broker] }).finally(() => random.mockRestore());
+    await producer.produce('a', 1);
+    expect(working.received).toEqual([1]);
   });
 });

@@ -1,4 +1,5 @@
 import { RunningTimer, WaitEnd, type Clock, type WaitSignal } from '../common/async/index.js';
+import { isNoRouteStatus } from '../common/http-client/index.js';
 import { CLOCK_HEADER, type TraceContext } from '../message/index.js';
 import { brokerCheckOf, CHECK_BODY, failedBrokerCheck, type BrokerCheck } from './broker-check.js';
 import type { BatchLimits } from './next-batch.js';
@@ -64,6 +65,8 @@ export class Publisher {
       const results = classifyResponse(response, topics, this.clock.now());
       if (messages.length > 1 && results[0]?.kind !== 'acknowledged' && lacksBatchRoute(response))
         this.singleUntilMs = this.clock.monotonicMs() + NO_BATCH_ROUTE_MS;
+      // Single messages have no route either, so the broker may well take batches once it is back.
+      else if (isNoRouteStatus(response.status)) this.singleUntilMs = undefined;
       else this.adaptBatchSize(messages.length, response.status, results);
       return this.settings.spoolsDenied === true ? results.map(deniedAsUnsettled) : results;
     } catch (error) {

@@ -1,3 +1,4 @@
+import { isNoRouteStatus } from '../../common/http-client/index.js';
 import {
   NotStoredError,
   ProduceIndeterminateError,
@@ -52,6 +53,13 @@ export function failedPublication(error: unknown, wasSent: boolean): FailedPubli
   if (error instanceof ProduceIndeterminateError) return indeterminate(error);
   if (error instanceof NotStoredError) {
     const { status, retryAfterMs } = error.answer ?? {};
+    if (isNoRouteStatus(status))
+      return rejected({
+        stage: FailureStage.BROKER_ACK,
+        failureClass: FailureClass.DESTINATION_MISSING,
+        retryDisposition: STOP_PROVIDER,
+        cause: error,
+      });
     return rejected({
       stage: status === undefined ? FailureStage.SEND : FailureStage.BROKER_ACK,
       failureClass: status === THROTTLED_STATUS ? FailureClass.THROTTLED : FailureClass.BROKER_UNAVAILABLE,

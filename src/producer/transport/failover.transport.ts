@@ -1,7 +1,11 @@
 import type { WaitSignal } from '../../common/async/index.js';
+import { isNoRouteStatus } from '../../common/http-client/index.js';
 import type { AttemptRequest, AttemptTransport, CancelAttempt } from './attempt-transport.port.js';
 import type { TransportAnswer } from './producer-transport.port.js';
 import { TransportError } from './transport.error.js';
+
+/** A broker responds with 404 too, to the cancel of a message that is not pending. */
+const BROKER_BODY = /"(acknowledgement|cancelled)"/;
 
 export interface OwnTransport extends AttemptTransport {
   close(): Promise<void>;
@@ -38,7 +42,9 @@ export class FailoverTransport implements OwnTransport {
     for (let tries = 1, index = this.current; ; tries += 1, index = this.after(index)) {
       try {
         const response = await request(this.nodes[index] as OwnTransport);
-        if (response.status >= 500 || response.status === 429) this.leave(index);
+        const { status, body } = response;
+        const hasNoRoute = isNoRouteStatus(status) && !BROKER_BODY.test(body.toString());
+        if (status >= 500 || status === 429 || hasNoRoute) this.leave(index);
         return response;
       } catch (error) {
         this.leave(index);
