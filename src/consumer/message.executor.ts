@@ -2,6 +2,7 @@ import { Logger } from '@nestjs/common';
 import { untilAborted } from '../common/async/index.js';
 import { inMessageSpan, isTraced, SafeLogger } from '../common/telemetry/index.js';
 import type { ReadEvent } from '../contracts/index.js';
+import { withCauses } from '../core/index.js';
 import { type ConsumerSettings, NoListener } from './consumer.options.js';
 import { readContent } from './content.reader.js';
 import { deduplicationIdOf } from './deduplication-id.js';
@@ -13,6 +14,7 @@ import type { InboxPort } from './inbox.port.js';
 import type { Listener, ListenerSource } from './listener.js';
 import { ListenerRouter } from './listener.router.js';
 import type { InboxContext, MessageContext } from './message-context.js';
+import { Reject } from './reject.error.js';
 import { RetryLater } from './retry-later.error.js';
 import { failureOf, readable, stackOf, truncate, verdictOf } from './verdict.js';
 
@@ -127,7 +129,8 @@ export class MessageExecutor {
       if (result !== undefined && 'reason' in result) return result;
       if (running !== undefined && abandoned?.aborted === true) return await running;
       // The store failed, not the listener, so this does not count against the resend limit.
-      this.logger.error(`${describeMessage(context)}: deduplication failed`, stackOf(readable(error)));
+      const cause = readable(error);
+      this.logger.error(withCauses(`${describeMessage(context)}: deduplication failed`, { cause }), stackOf(cause));
       return { kind: 'retry', reason: "the consumer's deduplication failed" };
     }
   }
@@ -168,7 +171,8 @@ export class MessageExecutor {
   }
 
   private failed(what: string, error: unknown, signal: Pick<AbortSignal, 'aborted'>, isRead: boolean): Result {
-    const failure = failureOf(error, signal);
+    // The cause of a failed validation may quote the content.
+    const failure = failureOf(!isRead && error instanceof Reject ? new Reject(error.message) : error, signal);
     const { kind, reason } = failure;
     if (kind === 'retry') {
       if (error instanceof RetryLater) this.logger.log(`${what} deferred the message: ${reason}`);

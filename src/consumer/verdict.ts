@@ -1,4 +1,4 @@
-import type { CallReport } from '../core/index.js';
+import { type CallReport, truncateReason, withCauses, withoutQueryValues } from '../core/index.js';
 import type { Result } from './inbound-message.js';
 import { Reject } from './reject.error.js';
 import { RetryLater } from './retry-later.error.js';
@@ -50,7 +50,7 @@ export function verdictOf(result: Result): Verdict {
  * @param signal the delivery's signal; a failure after it aborts may be caused by the abort, so it uses no resend
  */
 export function failureOf(error: unknown, signal: Pick<AbortSignal, 'aborted'>): Extract<Result, { reason: string }> {
-  const reason = truncate(reasonOf(error));
+  const reason = truncate(withCauses(reasonOf(error), error));
   if (error instanceof Reject) return { kind: 'rejected', reason, stack: stackOf(error) };
   if (error instanceof RetryLater)
     return { kind: 'retry', ms: error.ms, reason, ...(error.isStoreOutage && { isStoreOutage: true }) };
@@ -72,7 +72,7 @@ export function readable(thrown: unknown): unknown {
 
 export function stackOf(error: unknown): string {
   const stack = (error as { readonly stack?: unknown } | null | undefined)?.stack;
-  return typeof stack === 'string' ? stack : reasonOf(error);
+  return typeof stack === 'string' ? withoutQueryValues(stack) : reasonOf(error);
 }
 
 /** The error's message. Never the stack, which must not leave the process. */
@@ -86,8 +86,5 @@ function reasonOf(error: unknown): string {
 }
 
 export function truncate(text: string): string {
-  if (text.length <= MAX_REASON_LENGTH) return text;
-  return Array.from(text.slice(0, 2 * MAX_REASON_LENGTH))
-    .slice(0, MAX_REASON_LENGTH)
-    .join('');
+  return truncateReason(text, MAX_REASON_LENGTH);
 }

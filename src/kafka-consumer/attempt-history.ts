@@ -1,4 +1,5 @@
 import { isObject } from '../common/options/index.js';
+import { truncateReason } from '../core/index.js';
 import type { FailedAttempt } from '../message/index.js';
 
 const MAX_ERROR_LENGTH = 200;
@@ -8,7 +9,7 @@ const MAX_JSON_BYTES = 3000;
 /** Adds an attempt, and drops the oldest ones that do not fit. */
 export function withAttempt(earlier: readonly FailedAttempt[], { attempt, at, error }: FailedAttempt): FailedAttempt[] {
   // A replay stores it in PostgreSQL, which rejects NUL and half of a surrogate pair.
-  const text = error.slice(0, MAX_ERROR_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, ' ');
+  const text = truncateReason(error, MAX_ERROR_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, ' ');
   const history = [...earlier, { attempt, at, error: text }];
   while (Buffer.byteLength(JSON.stringify(history)) > MAX_JSON_BYTES) history.shift();
   return history;

@@ -4,7 +4,7 @@ import { isObservable, lastValueFrom } from 'rxjs';
 import { isObject } from '../common/options/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { type Listener, type MessageContext, Reject, RetryLater } from '../consumer/index.js';
-import { errorMessage, MmmqError, settingsError, TopicPattern } from '../core/index.js';
+import { errorMessage, MmmqError, settingsError, TopicPattern, withCauses } from '../core/index.js';
 
 const OTHER_TRANSPORT = 'if it belongs to another transport, pass that transport as the second argument';
 
@@ -64,7 +64,8 @@ export class EventHandlers {
     const errors = results.flatMap((result) => (result.status === 'rejected' ? [errorOf(result.reason)] : []));
     if (errors.length === 0) return;
     const [decisive, ...others] = errors.sort((a, b) => finalityOf(a) - finalityOf(b));
-    for (const error of others) this.logger.error(`another handler of ${name} also failed: ${errorMessage(error)}`);
+    for (const error of others)
+      this.logger.error(`another handler of ${name} also failed: ${withCauses(errorMessage(error), error)}`);
     throw decisive;
   }
 }

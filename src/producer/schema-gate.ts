@@ -1,6 +1,6 @@
 import { ByteBudget, onAbort, RunningTimer } from '../common/async/index.js';
 import { checkContent, type CheckedContent, type ContentSchema } from '../common/typed-topic/index.js';
-import { errorMessage } from '../core/index.js';
+import { errorMessage, withCauses } from '../core/index.js';
 import { memoryBytesOf } from './message-memory.js';
 import type { OutgoingMessage } from './outgoing-message.js';
 import { NotStoredError, ProducerClosedError, ProduceRefusedError, ProducerFullError } from './producer.errors.js';
@@ -103,7 +103,9 @@ function validate({ topic, id, json }: OutgoingMessage, schema: ContentSchema): 
     );
   };
   const fail = (cause: unknown): never => {
-    throw new NotStoredError(topic, id, 0, `the topic's schema threw (${errorMessage(cause)})`, { cause });
+    throw new NotStoredError(topic, id, 0, `the topic's schema threw (${withCauses(errorMessage(cause), cause)})`, {
+      cause,
+    });
   };
   let checked: CheckedContent | Promise<CheckedContent>;
   try {

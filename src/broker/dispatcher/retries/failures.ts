@@ -1,4 +1,5 @@
 import { backoffMs, type WaitEnd } from '../../../common/async/index.js';
+import { truncateReason } from '../../../core/index.js';
 import type { FailedAttempt } from '../../../message/index.js';
 import type { Retry } from '../retrier.js';
 import type { DeliveryDependencies } from '../delivery.dependencies.js';
@@ -89,7 +90,7 @@ export class Failures {
   /** Adds a failed attempt to the history. Of equal errors, only the latest keeps its stack. */
   add(attempt: number, startedAt: number, fullError: string, fullStack?: string): void {
     const at = this.deps.runtime.clock.now();
-    const error = fullError.slice(0, MAX_ERROR_LENGTH);
+    const error = truncateReason(fullError, MAX_ERROR_LENGTH);
     const stack = fullStack?.slice(0, MAX_STACK_LENGTH);
     const earlier = this.history.slice(1 - MAX_HISTORY);
     const stacked = earlier.filter((each) => each.stack !== undefined && each.error !== error).slice(1 - MAX_STACKS);
