@@ -40,7 +40,6 @@ export class Releaser implements Term {
     this.#compaction = new Compaction(journal, {
       engine,
       minBytes: compactBytes,
-      contents: 'pending messages',
       outdatedTo: () => journal.state.outdatedTo,
     });
   }

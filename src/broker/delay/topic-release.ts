@@ -28,7 +28,7 @@ export interface ReleaseDependencies {
 export async function releaseNext(deps: ReleaseDependencies, topic: string): Promise<void> {
   const { journal, topicQueues } = deps;
   // On a full disk, the messages pass through the reserve in portions.
-  const freeBytes = journal.log.isShared ? undefined : await deps.engine.freeBytes();
+  const freeBytes = await deps.engine.freeBytes();
   const maxBytes = Math.min(MAX_BYTES, (freeBytes ?? Infinity) / 8);
   const due = await journal.read(({ index, clock }) =>
     withinBytes(index.earliest(topic, MAX_MESSAGES, clock.now()), maxBytes),

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { Semaphore, type WaitSignal } from '../../common/async/index.js';
-import { type AppendOptions, type Engine, ErrorCode, type LogEntry, MmmqError, READ_LIMITS } from '../../core/index.js';
+import { type AppendOptions, type Engine, type LogEntry, READ_LIMITS } from '../../core/index.js';
 import type { Journal } from './journal.js';
 import type { Encoded, JournalRecord } from './journal-state.js';
 
@@ -19,8 +19,6 @@ export interface CompactionOptions {
   readonly engine: Pick<Engine, 'freeBytes'>;
   /** Less garbage than this is left in the log. */
   readonly minBytes: number;
-  /** What the live records are, in the plural, for error messages. */
-  readonly contents: string;
   /** The records below this offset may be in segments or rounds that are too large to free on a full disk. */
   readonly outdatedTo?: () => number;
 }
@@ -29,8 +27,8 @@ export interface CompactionOptions {
  * Reclaims a journal's space during one term of its leader. It copies the live records to the end of the log, and trims
  * what precedes the copies. Other writes continue meanwhile.
  *
- * A log that is not shared is compacted in steps, unless little of it is live. Each step copies a few records in a
- * round of its own and trims, so the compaction needs almost no free space.
+ * A log on a local disk is compacted in steps, unless little of it is live. Each step copies a few records in a round
+ * of its own and trims, so the compaction needs almost no free space.
  */
 export class Compaction {
   #hasTrimmed = false;
@@ -42,6 +40,8 @@ export class Compaction {
   #exhaustedAtBytes: number | undefined;
   /** Set during a requested run that has ample space. */
   #mayGrow = false;
+  /** As of the last question to the engine. A database server cannot tell. */
+  #knowsFreeBytes = false;
   readonly #running = new Semaphore(1);
 
   constructor(
@@ -53,7 +53,7 @@ export class Compaction {
   get isDue(): boolean {
     if (!this.#hasTrimmed || this.#isHalfGarbage(this.options.minBytes)) return true;
     // A run looks at the free space.
-    return !this.journal.log.isShared && this.#isWorthIfFull(this.#leftBytes + MIN_BYTES_ON_FULL_DISK);
+    return this.#isOnLocalDisk && this.#isWorthIfFull(this.#leftBytes + MIN_BYTES_ON_FULL_DISK);
   }
 
   /** @param isRequested copies the live records without any garbage too, unless the disk is nearly full */
@@ -70,8 +70,9 @@ export class Compaction {
     const { bytes } = log.usage;
     const hasShrunk = (): boolean => log.usage.bytes < bytes;
     return this.#running.run(async () => {
+      await this.#freeBytes();
       const { liveBytes } = this.journal.state;
-      if (log.isShared || liveBytes === this.#exhaustedAtBytes) return hasShrunk();
+      if (!this.#isOnLocalDisk || liveBytes === this.#exhaustedAtBytes) return hasShrunk();
       // Moving mostly live records frees space only if the log has garbage further on.
       const isFutile = log.usage.bytes <= this.journal.state.copyBytes;
       await this.#step(stop, (liveShare) => hasShrunk() || (isFutile && liveShare > 0.5));
@@ -82,12 +83,12 @@ export class Compaction {
 
   async #run(stop: WaitSignal, isRequested: boolean): Promise<void> {
     const { journal } = this;
-    const { engine, minBytes } = this.options;
+    const { minBytes } = this.options;
     this.#hasTrimmed = false;
     await journal.sync();
     await this.#trim();
+    const freeBytes = await this.#freeBytes();
     if (isRequested || this.#isWorthIfFull(Math.min(minBytes, MIN_BYTES_ON_FULL_DISK))) {
-      const freeBytes = (await engine.freeBytes()) ?? Infinity;
       const { copyBytes } = journal.state;
       const isForSpace =
         freeBytes < minBytes
@@ -95,10 +96,8 @@ export class Compaction {
           : this.#isHalfGarbage(minBytes);
       this.#mayGrow = isRequested && freeBytes >= minBytes + 2 * copyBytes;
       if (isForSpace || this.#mayGrow) {
-        if (journal.log.isShared || copyBytes <= Math.min(ROUND_MAX_BYTES, freeBytes / 4)) {
-          this.#assertSpace(copyBytes, freeBytes);
-          await this.#runRound(stop);
-        } else await this.#step(stop, () => false);
+        if (!this.#isOnLocalDisk || copyBytes <= Math.min(ROUND_MAX_BYTES, freeBytes / 4)) await this.#runRound(stop);
+        else await this.#step(stop, () => false);
       }
     }
     if (await this.#mayRewrite()) await this.#step(stop, () => false, REWRITE_STEP_BYTES);
@@ -109,8 +108,18 @@ export class Compaction {
   /** Outdated records are rewritten while there is still space for it. */
   async #mayRewrite(): Promise<boolean> {
     const { engine, outdatedTo } = this.options;
-    if (this.journal.log.isShared || (outdatedTo?.() ?? 0) <= this.#firstNeeded) return false;
+    if (!this.#isOnLocalDisk || (outdatedTo?.() ?? 0) <= this.#firstNeeded) return false;
     return ((await engine.freeBytes()) ?? 0) >= 2 * this.journal.state.copyBytes;
+  }
+
+  async #freeBytes(): Promise<number> {
+    const freeBytes = await this.options.engine.freeBytes();
+    this.#knowsFreeBytes = freeBytes !== undefined;
+    return freeBytes ?? Infinity;
+  }
+
+  get #isOnLocalDisk(): boolean {
+    return this.#knowsFreeBytes || !this.journal.log.isShared;
   }
 
   get #firstNeeded(): number {
@@ -126,18 +135,11 @@ export class Compaction {
 
   /** A full disk justifies more copying, as long as the copies are smaller than what they replace. */
   #isWorthIfFull(minBytes: number): boolean {
-    const { log, state } = this.journal;
+    const { state } = this.journal;
     if (this.#isHalfGarbage(minBytes)) return true;
     const gainBytes = state.garbageBytes - (state.copyBytes - state.liveBytes);
-    return !log.isShared && state.garbageBytes >= minBytes && gainBytes >= state.liveBytes * MIN_GAIN_ON_FULL_DISK;
-  }
-
-  /** A round that runs out of space frees nothing, and would leave a full disk to every topic. */
-  #assertSpace(neededBytes: number, freeBytes: number = Infinity): void {
-    if (neededBytes <= freeBytes) return;
-    throw new MmmqError(
-      ErrorCode.DISK_FULL,
-      `copying the ${this.options.contents} needs ${neededBytes} bytes, but ${freeBytes} are free; add disk space`,
+    return (
+      this.#isOnLocalDisk && state.garbageBytes >= minBytes && gainBytes >= state.liveBytes * MIN_GAIN_ON_FULL_DISK
     );
   }
 
@@ -168,10 +170,12 @@ export class Compaction {
   ): Promise<void> {
     const { journal } = this;
     const { log } = journal;
-    const end = log.nextOffset;
+    // The log may end later, with another node's records. Until they are applied, they would pass for garbage.
+    const { state } = journal;
+    const { nextOffset: end, appliedBytes } = state;
     let next = this.#firstNeeded;
     while (next < end && !stop.aborted) {
-      const freeBytes = (await this.options.engine.freeBytes()) ?? Infinity;
+      const freeBytes = await this.#freeBytes();
       const maxBytes = Math.max(1, Math.min(stepBytes, Math.floor(freeBytes / 8)));
       const entries = await log.read(next, { maxCount: Math.min(READ_LIMITS.maxCount, end - next), maxBytes });
       const bytes = bytesOf(entries);
@@ -179,12 +183,16 @@ export class Compaction {
       if (liveBytes > 0) {
         if (isEnough(liveBytes / bytes)) return;
         await this.#copy(entries, (await journal.write({ kind: 'compact' })).offset);
+        // A former leader has begun a round in between, so the copies do not count.
+        if (this.#copiesOf(entries, end).length > 0) return;
       }
       this.#steppedTo = next += entries.length;
       journal.state.discard(bytes, entries.some(({ payload }) => payload === undefined) ? next : undefined);
       await log.trim(journal.state.trimLimit(next));
       await setImmediate();
     }
+    // Only the leader accounts for its steps, so a node that has followed one counts their records as garbage.
+    if (next >= end) state.discardAll(appliedBytes);
   }
 
   #copiesOf(entries: readonly LogEntry[], round: number): Encoded<JournalRecord>[] {

@@ -63,6 +63,11 @@ export abstract class JournalState<Own extends JournalRecord = JournalRecord> {
     return this.#compactedTo;
   }
 
+  /** The size of all records that this state has seen. */
+  get appliedBytes(): number {
+    return this.#bytes;
+  }
+
   /** The bytes that a compaction would free. */
   get garbageBytes(): number {
     return this.#bytes - this.#compactedBytes - this.liveBytes;
@@ -98,6 +103,11 @@ export abstract class JournalState<Own extends JournalRecord = JournalRecord> {
   discard(bytes: number, lostBefore: number | undefined): void {
     this.#compactedBytes += bytes;
     if (lostBefore !== undefined) this.onRoundEnd?.(lostBefore);
+  }
+
+  /** Accounts for a compaction that has passed every record up to the time when {@link appliedBytes} had this value. */
+  discardAll(appliedBytes: number): void {
+    this.#compactedBytes = appliedBytes;
   }
 
   /** Passes a void or corrupt entry. */

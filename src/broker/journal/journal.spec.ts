@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { MemoryEngine } from '../../../test/support/memory-engine.js';
 import { WaitEnd } from '../../common/async/index.js';
-import { ErrorCode, type JournalLog } from '../../core/index.js';
+import { type JournalLog } from '../../core/index.js';
 import { Compaction, type Encoded, Journal, JournalFollower, JournalState, type RoundRecord } from './index.js';
 
 const LOG = '@names';
@@ -62,7 +62,7 @@ async function open(on: MemoryEngine): Promise<Journal<Names>> {
 
 const claim = (journal: Journal<Names>, name: string) => journal.write({ kind: 'claim', name });
 const namesIn = ({ state }: Journal<Names>) => [...state.rows.keys()];
-const compactionOf = (journal: Journal<Names>) => new Compaction(journal, { engine, minBytes: 100, contents: 'names' });
+const compactionOf = (journal: Journal<Names>) => new Compaction(journal, { engine, minBytes: 100 });
 
 async function addGarbage(journal: Journal<Names>): Promise<void> {
   const name = 'x'.repeat(200);
@@ -168,11 +168,40 @@ describe('Compaction', () => {
     expect(namesIn(await open(engine.restarted()))).toEqual(['kept']);
   });
 
-  it('writes nothing to a shared log if there is no space for the copies', async () => {
-    Object.defineProperty(journal.log, 'isShared', { value: true });
-    engine.freeBytes = async () => journal.state.copyBytes - 1;
-    await expect(compactionOf(journal).run(new WaitEnd())).rejects.toMatchObject({ code: ErrorCode.DISK_FULL });
-    expect(journal.log.nextOffset).toBe(3);
+  describe('on a shared log with little free space', () => {
+    let other: Journal<Names>;
+    beforeEach(async () => {
+      other = await open(engine.peer());
+      engine.freeBytes = async () => 10;
+    });
+
+    it('copies in steps', async () => {
+      await compactionOf(journal).run(new WaitEnd());
+      expect([journal.log.firstOffset, namesIn(await open(engine.restarted()))]).toEqual([3, ['kept']]);
+    });
+
+    it('keeps a record of another node that the leader has not applied', async () => {
+      await journal.write({ kind: 'free', name: 'kept' });
+      await claim(other, 'late');
+      expect(await compactionOf(journal).reclaim(new WaitEnd())).toBe(true);
+      expect(namesIn(await open(engine.restarted()))).toEqual(['late']);
+    });
+
+    it('trims nothing if a former leader begins a round before the copy', async () => {
+      const append = journal.append.bind(journal);
+      journal.append = (...args) => other.write({ kind: 'compact' }).then(() => append(...args));
+      await compactionOf(journal).run(new WaitEnd());
+      expect(namesIn(await open(engine.restarted()))).toEqual(['kept']);
+    });
+
+    it('comes to rest on the next leader, which has followed the steps', async () => {
+      await addGarbage(journal);
+      await other.sync();
+      await compactionOf(journal).run(new WaitEnd());
+      const next = compactionOf(other);
+      await next.run(new WaitEnd());
+      expect(next.isDue).toBe(false);
+    });
   });
 });
 

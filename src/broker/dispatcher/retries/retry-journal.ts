@@ -64,7 +64,7 @@ export class RetryJournal {
           onChange: (state) =>
             state.garbageBytes >= Math.max(compactBytes, state.liveBytes) ? term?.wake() : undefined,
         }),
-      newTerm: (journal) => (term = compacting(new Compaction(journal, { engine, minBytes: compactBytes, contents }))),
+      newTerm: (journal) => (term = compacting(new Compaction(journal, { engine, minBytes: compactBytes }))),
     });
   }
 
