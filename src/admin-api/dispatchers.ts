@@ -72,12 +72,14 @@ export interface DeliveryProblem {
 export interface DispatcherView {
   readonly name: string;
   readonly source: 'settings' | 'code' | 'api';
-  /** Only the patterns, if just nodes of an older version have it. */
+  /** Only the patterns, if it is stopped or just nodes of an older version have it. */
   readonly settings: DispatcherRequest;
-  /** The ids of the live nodes that have it. Absent on the file engine, and for `api`, which every node has. */
+  /** The ids of the live nodes that have it. Absent for a lone process, and for `api`, which every node has. */
   readonly nodes?: readonly string[] | undefined;
   /** The settings in which its nodes differ, with each value and a node that has it. */
   readonly conflicts?: readonly string[] | undefined;
+  /** Set if no running process delivers for it. Its messages wait until its application starts. */
+  readonly stopped?: boolean | undefined;
   readonly paused: boolean;
   /** Why it can send nothing at all: its host is no longer allowed, or a secret or the proxy is missing. */
   readonly blocked?: string | undefined;

@@ -22,6 +22,8 @@ export interface ControlStore {
 export interface PutOptions {
   /** Makes the put a compare-and-set across nodes: the entry must have this version, or be absent if it is 0. */
   readonly ifVersion?: number | undefined;
+  /** Set for a change that can wait. On a full disk it fails, and leaves the reserved space to operators. */
+  readonly isOptional?: boolean | undefined;
 }
 
 export interface ControlEntry {

@@ -32,6 +32,7 @@ const SLOW_ON_FILES = [
 const SLOW_UNITS = [
   'src/broker/dispatcher/consumer-client/consumer-client.spec.ts',
   'src/broker/management/dead-letters/dead-letters.service.spec.ts',
+  'src/broker/management/lone-and-guest.spec.ts',
   'src/broker/management/several-applications.spec.ts',
   'src/cli/admin/admin.commands.spec.ts',
   'src/cli/contracts/contracts.commands.spec.ts',

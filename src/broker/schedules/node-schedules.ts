@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { LoggerService } from '@nestjs/common';
 import { type Clock, Coalescer, Loop, unreferencedClock } from '../../common/async/index.js';
 import { type ControlEntry, type Engine, type EngineNode, errorMessage } from '../../core/index.js';
@@ -20,7 +21,7 @@ interface Part {
 export interface Definition {
   /** That of the node that started last, so a deployment's change applies as soon as its first node is up. */
   readonly schedule: Schedule;
-  /** Undefined for this node's own schedule until the engine has named the node. */
+  /** Undefined for this node's own schedule until the engine has named the node, and for that of a stopped node. */
   readonly node: EngineNode | undefined;
   /** A live node that defines the name otherwise. */
   readonly rival?: EngineNode | undefined;
@@ -38,7 +39,8 @@ export interface NodeSchedulesOptions {
 
 /**
  * The schedules from the settings and code of all live nodes. Each node stores its own in the control store, so that
- * the leader can run those of other applications and every node can show them.
+ * the leader can run those of other applications and every node can show them. A lone node does so too, because a guest
+ * also shows the schedules of the nodes that have stopped.
  */
 export class NodeSchedules {
   private byName: ReadonlyMap<string, Definition>;
@@ -71,7 +73,6 @@ export class NodeSchedules {
   /** Call it once the engine is open. */
   start(): void {
     const { engine, own } = this.options;
-    if (engine.isShared !== true) return;
     const unsubscribe = engine.control.onChange((key) => {
       if (!key.startsWith(PREFIX)) return;
       this.loop.start();
@@ -88,7 +89,8 @@ export class NodeSchedules {
 
   /** Finds out which nodes are alive now. */
   async refresh(): Promise<void> {
-    if (this.options.engine.isShared === true) await this.looks.run();
+    const { isShared, isGuest } = this.options.engine;
+    if (isShared === true || isGuest === true) await this.looks.run();
   }
 
   /** Resolves once this node knows which definitions run. Before that, it could run one that is shadowed. */
@@ -98,6 +100,7 @@ export class NodeSchedules {
 
   private async round(): Promise<number> {
     await this.looks.run();
+    if (this.options.engine.isGuest === true) return LOOK_EVERY_MS;
     await this.declare();
     await this.deleteAbandoned();
     return LOOK_EVERY_MS;
@@ -106,14 +109,16 @@ export class NodeSchedules {
   private async look(): Promise<void> {
     const { engine, own, onChange } = this.options;
     const isAlone = (): boolean => engine.control.entries(PREFIX).every((entry) => nodeOf(entry) === this.selfId);
-    const hasOthers = this.all().some(({ node, rival }) => node?.isSelf === false || rival !== undefined);
+    const isGuest = engine.isGuest === true;
+    const hasOthers = this.all().some(({ node, rival }) => isGuest || node?.isSelf === false || rival !== undefined);
     if (isAlone() && !hasOthers && (this.selfId !== undefined || own.length === 0)) return;
-    const nodes = await engine.nodes();
+    const nodes = (await engine.nodes()).filter(({ isSelf }) => !isGuest || !isSelf);
     const self = nodes.find(({ isSelf }) => isSelf);
     // This node is cut off, and keeps what it knows.
-    if (self === undefined || this.loop.signal.aborted) return;
-    this.selfId = self.id;
+    if ((self === undefined && !isGuest) || this.loop.signal.aborted) return;
+    this.selfId = self?.id;
     const entries = engine.control.entries(PREFIX);
+    const absent = entries.filter((entry) => !nodes.some(({ id }) => id === nodeOf(entry)));
     const [before, after] = [this.byName, new Map<string, Definition>()];
     for (const node of nodes.toSorted((a, b) => b.startedAtMs - a.startedAtMs || (a.id < b.id ? 1 : -1))) {
       const stored = entries.filter((entry) => nodeOf(entry) === node.id);
@@ -125,24 +130,32 @@ export class NodeSchedules {
         else if (!isSame(first.schedule, schedule)) after.set(name, { ...first, rival: node });
       }
     }
+    for (const schedule of isGuest ? absent.toReversed().flatMap((entry) => this.schedulesOf(entry)) : [])
+      if (!after.has(schedule.name.toLowerCase()))
+        after.set(schedule.name.toLowerCase(), { schedule, node: undefined });
     this.byName = after;
     const changed = [...after].flatMap(([name, now]) => {
       const old = before.get(name);
       return old?.schedule === now.schedule && old.rival?.id === now.rival?.id ? [] : [now];
     });
     if (changed.length > 0 || after.size !== before.size) onChange(changed);
-    const absent = entries.filter((entry) => !nodes.some(({ id }) => id === nodeOf(entry)));
     const nowMs = this.options.clock.monotonicMs();
     this.absentSinceMs = new Map(absent.map(({ key }) => [key, this.absentSinceMs.get(key) ?? nowMs]));
   }
 
-  /** Also restores the entries that other nodes have deleted while this one was cut off. */
+  /**
+   * Also restores the entries that other nodes have deleted while this one was cut off, and replaces those of an
+   * earlier run with this id.
+   */
   private async declare(): Promise<void> {
-    const { engine, own } = this.options;
+    const { control } = this.options.engine;
     if (this.selfId === undefined) return;
-    for (const [index, part] of (this.parts ??= partsOf(own)).entries()) {
-      const key = `${PREFIX}${this.selfId}/${index}`;
-      if (engine.control.get(key) === undefined && !this.loop.signal.aborted) await engine.control.put(key, part);
+    const prefix = `${PREFIX}${this.selfId}/`;
+    this.parts ??= JSON.parse(JSON.stringify(partsOf(this.options.own))) as Part[];
+    const wanted = new Map(this.parts.map((part, index) => [prefix + index, part]));
+    for (const key of new Set([...wanted.keys(), ...control.entries(prefix).map((entry) => entry.key)])) {
+      if (this.loop.signal.aborted) return;
+      if (!isDeepStrictEqual(control.get(key)?.value, wanted.get(key))) await control.put(key, wanted.get(key));
     }
   }
 

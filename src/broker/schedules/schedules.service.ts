@@ -50,7 +50,7 @@ export class SchedulesService implements OnApplicationBootstrap, OnModuleDestroy
     this.role = new Role(engine, 'schedules', this.logger);
     this.copies = new EarlierCopies(this.clock);
     this.maxBytes = settings.message.maxBytes;
-    const { source = 'code', list = [] } = settings.schedules ?? {};
+    const { source = 'code', list = [] } = (engine.isGuest === true ? undefined : settings.schedules) ?? {};
     this.own = list.map((each) => new Schedule(each, source));
     for (const [index, schedule] of this.own.entries()) {
       const rule = this.sizeProblem(schedule);

@@ -1,5 +1,5 @@
 import { readdir } from 'node:fs/promises';
-import { describe, expect, it } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { fileEngine, readTexts } from '../../../test/support/file-engine.js';
 import { MemoryEngine, type MemoryTopicLog } from '../../../test/support/memory-engine.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
@@ -28,6 +28,16 @@ describe('LogControlStore', () => {
       '{"v":1,"kind":"pause","name":"a/b","value":{"by":"me"}}',
       '{"v":1,"kind":"job","name":"1","deleted":true}',
     ]);
+  });
+
+  it('keeps optional puts out of the reserve, and in call order', async () => {
+    const { store, log } = await storeOn(new MemoryEngine());
+    await store.put('pause/a', 1);
+    const append = jest.spyOn(log(), 'append');
+    const optional = { isOptional: true };
+    const versions = await Promise.all([store.put('report/a', 1, optional), store.put('pause/a', 2)]);
+    expect(versions).toEqual([2, 3]);
+    expect(append.mock.calls.map(([, , options]) => options)).toEqual([{ isPublish: true }, undefined]);
   });
 
   it('applies only the puts that a failed append stored', async () => {

@@ -45,6 +45,7 @@ interface Put {
   readonly key: string;
   readonly record: ControlRecord;
   readonly ifVersion: number | undefined;
+  readonly isOptional: boolean;
   readonly resolve: (version: number) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -108,10 +109,10 @@ export class LogControlStore implements ControlStore {
     return entries;
   }
 
-  put(key: string, value: unknown, { ifVersion }: PutOptions = {}): Promise<number> {
+  put(key: string, value: unknown, { ifVersion, isOptional = false }: PutOptions = {}): Promise<number> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopped');
-      this.waiting.push({ key, record: controlChangeOf(key, value), ifVersion, resolve, reject });
+      this.waiting.push({ key, record: controlChangeOf(key, value), ifVersion, isOptional, resolve, reject });
       this.writing ??= this.write();
     });
   }
@@ -156,6 +157,7 @@ export class LogControlStore implements ControlStore {
     for (const put of this.waiting) {
       const { key, ifVersion } = put;
       if (ifVersion !== undefined && keys.has(key)) break;
+      if (put.isOptional !== (puts[0] ?? put).isOptional) break;
       taken += 1;
       if (ifVersion !== undefined && ifVersion !== (this.get(key)?.version ?? 0)) put.reject(conflictError(key));
       else {
@@ -169,7 +171,7 @@ export class LogControlStore implements ControlStore {
 
   private async append(log: TopicLog, puts: readonly Put[]): Promise<void> {
     const payloads = puts.map(({ record }) => encodeRecord(record));
-    const outcome = await log.append(payloads);
+    const outcome = await log.append(payloads, undefined, puts[0]?.isOptional ? { isPublish: true } : undefined);
     outcome.offsets.forEach((offset, index) => {
       const { record, resolve } = puts[index] as Put;
       this.apply(record, offset, (payloads[index] as Buffer).length);

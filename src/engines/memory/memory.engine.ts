@@ -64,6 +64,7 @@ export class MemoryEngine implements Engine {
   private readonly candidacies = new Map<string, MemoryCandidate>();
   private readonly startedAtMs = Date.now();
   private readonly topicListeners = new Listeners<[TopicLog]>((error) => logger.error(errorMessage(error)));
+  private readonly sharedListeners = new Listeners<[]>((error) => logger.error(errorMessage(error)));
 
   constructor(peer?: MemoryEngine) {
     this.cluster = peer?.cluster ?? {
@@ -76,10 +77,15 @@ export class MemoryEngine implements Engine {
     this.id = `node-${this.cluster.nodes.push(this)}`;
     this.control = new MemoryControlView(this.cluster.control);
     for (const [name, data] of this.cluster.data) this.addView(name, data);
+    if (this.cluster.nodes.length === 2) peer?.sharedListeners.emit();
   }
 
   get isShared(): boolean {
     return this.cluster.nodes.length > 1;
+  }
+
+  onShared(listener: () => void): () => void {
+    return this.sharedListeners.add(listener);
   }
 
   /** Adds a log, as an earlier process or another program would. */

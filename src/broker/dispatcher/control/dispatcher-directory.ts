@@ -9,12 +9,13 @@ import type { NodeReports } from './node-reports.js';
 const SECTION = 'definitions';
 /** All that a node of the previous version reports of a definition. Such a node also reads it. */
 const PATTERNS_SECTION = 'patterns';
+const GUEST_SECTION = 'isGuest';
 
 /** A dispatcher's name and its sorted patterns. */
 type Patterns = readonly [name: string, patterns: string];
 type Definition = Omit<NodeDefinition, 'node'>;
 
-/** A dispatcher that at least one live node has. */
+/** A dispatcher that a live node has, or that is absent: a node had it, and no operator has forgotten it. */
 export interface LiveDispatcher {
   readonly name: string;
   readonly source: DispatcherView['source'];
@@ -28,17 +29,11 @@ export interface LiveDispatcher {
   matches(topic: string): boolean;
 }
 
-/** A dispatcher that no live node has, although one had it and no operator has forgotten it. */
-export interface AbsentDispatcher {
-  readonly name: string;
-  matches(topic: string): boolean;
-}
-
 interface Snapshot {
   readonly revision: number;
   readonly own: readonly Dispatcher[];
   readonly live: ReadonlyMap<string, LiveDispatcher>;
-  readonly absent: readonly AbsentDispatcher[];
+  readonly absent: readonly LiveDispatcher[];
 }
 
 /**
@@ -59,9 +54,15 @@ export class DispatcherDirectory {
     return [...this.current.live.values()];
   }
 
-  /** Empty unless the engine is shared. */
-  get absent(): readonly AbsentDispatcher[] {
-    return this.current.absent;
+  /** The live dispatchers and the absent ones. */
+  get all(): readonly LiveDispatcher[] {
+    return [...this.live, ...this.current.absent];
+  }
+
+  /** Whether nothing delivers for it. A guest has the run-time dispatchers, but needs another node to run them. */
+  isStopped({ local, elsewhere }: LiveDispatcher): boolean {
+    if (local === undefined) return elsewhere.length === 0;
+    return this.reports.isGuest && this.reports.others(GUEST_SECTION).every(({ section }) => section === true);
   }
 
   /** Finds a live dispatcher by its case-sensitive name. */
@@ -70,8 +71,8 @@ export class DispatcherDirectory {
   }
 
   /** Finds a dispatcher that is live or absent. */
-  known(name: string): LiveDispatcher | AbsentDispatcher | undefined {
-    return this.get(name) ?? this.absent.find((each) => each.name === name);
+  known(name: string): LiveDispatcher | undefined {
+    return this.get(name) ?? this.current.absent.find((each) => each.name === name);
   }
 
   /** Whether the node runs the previous version, which knows only its own dispatchers and retention policies. */
@@ -87,7 +88,7 @@ export class DispatcherDirectory {
   }
 
   /** @param declared not the run-time dispatchers, whose one definition all nodes share */
-  publish(declared: readonly Dispatcher[]): void {
+  async publish(declared: readonly Dispatcher[]): Promise<void> {
     const definitions = declared.map(definitionOf);
     const patterns = definitions.map(({ name, settings }): Patterns => [
       name,
@@ -96,6 +97,9 @@ export class DispatcherDirectory {
     this.reports.add(SECTION, () => definitions);
     this.reports.add(PATTERNS_SECTION, () => patterns);
     this.reports.beforeReport(() => this.remember(definitions));
+    this.reports.add(GUEST_SECTION, () => this.reports.isGuest);
+    // A lone node writes no reports. After a failure, such as a full disk, its next start tries again.
+    if (!this.reports.isShared) await this.remember(definitions).catch(() => undefined);
   }
 
   /** Replaces a record only once, or two nodes with different patterns would take turns for ever. */
@@ -109,11 +113,20 @@ export class DispatcherDirectory {
     const [own, { revision }] = [this.own(), this.reports];
     if (this.snapshot?.own === own && this.snapshot.revision === revision) return this.snapshot;
     const live = this.liveOf(own);
-    const absent = (this.reports.isShared ? this.records.declarations : [])
+    const absent = this.records.declarations
       .filter(({ name }) => !live.has(name))
-      .map(({ name, patterns, except = [] }): AbsentDispatcher => {
-        const matches = matcherOf(patterns);
-        return { name, matches: (topic) => matches(topic) && !except.includes(topic) };
+      .map(({ name, patterns, except = [] }): LiveDispatcher => {
+        const isMatch = matcherOf(patterns);
+        const matches = (topic: string): boolean => isMatch(topic) && !except.includes(topic);
+        return {
+          name,
+          source: 'code',
+          settings: { patterns },
+          local: undefined,
+          elsewhere: [],
+          conflicts: [],
+          matches,
+        };
       });
     return (this.snapshot = { revision, own, live, absent });
   }

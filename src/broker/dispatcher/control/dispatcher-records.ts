@@ -44,7 +44,7 @@ type Offsets = ReadonlyMap<string, number>;
  * | Key | Meaning |
  * |---|---|
  * | `dispatcher/<name>` | The definition of a run-time dispatcher, and its {@link StoredSecrets}. |
- * | `declared/<name>` | The {@link Declaration} of any other dispatcher. Only on a shared engine. |
+ * | `declared/<name>` | The {@link Declaration} of any other dispatcher. |
  * | `webhook-ids/<name>` | The messages that keep an id without a digest. `WebhookDigests` writes it. |
  * | `pause/<name>` | It is paused. |
  * | `move/<name>` | The id of its latest move. It stays, and so records that `start` has been applied. |

@@ -56,6 +56,8 @@ export class DispatcherSupervisor {
   /** By lower-case name. */
   private readonly runTime = new Map<string, RunTimeDispatcher>();
   private all: readonly Dispatcher[] = [];
+  /** A guest's own dispatchers. They get no claims, and are neither listed nor recorded. */
+  private idle: readonly Dispatcher[] = [];
   private runtime: DispatcherRuntime | undefined;
   private isAnnouncing = false;
 
@@ -93,10 +95,12 @@ export class DispatcherSupervisor {
   }
 
   /** Call it before the topic queues are announced, so that nothing is delivered before the records are read. */
-  async start(declared: readonly Dispatcher[], given: DispatcherRuntime): Promise<void> {
+  async start(own: readonly Dispatcher[], given: DispatcherRuntime): Promise<void> {
     const { records } = this;
     const runtime = this.withCurrentDirectives({ ...given, retries: this.retries, isolation: new Isolation() });
-    for (const dispatcher of declared) dispatcher.attach(runtime, this.secrets);
+    for (const dispatcher of own) dispatcher.attach(runtime, this.secrets);
+    const declared = this.nodeReports.isGuest ? [] : own;
+    if (this.nodeReports.isGuest) this.idle = own;
     this.runtime = runtime;
     this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
     this.all = declared;
@@ -120,7 +124,7 @@ export class DispatcherSupervisor {
     for (const name of names()) if (!records.mustForget(name)) await this.sync(name);
     for (const name of records.namesToForget) syncLater(name);
     for (const name of records.definedNames) this.warnIfShadowed(name);
-    this.directory.publish(declared);
+    await this.directory.publish(declared);
     new NodeWatch(this.directory).follow(this.nodeReports);
     this.nodeReports.start();
   }
@@ -166,7 +170,8 @@ export class DispatcherSupervisor {
 
   /** Removes the checkpoints of a name that no dispatcher uses, in one topic or in all. */
   async forgetCheckpoints(name: string, topic?: string): Promise<void> {
-    if (this.nodeReports.isShared) await this.records.noteForgetting();
+    // The dead letters of an earlier, shared run have ids, which a later one would take for duplicates.
+    if (this.nodeReports.hasBeenShared) await this.records.noteForgetting();
     await this.engine.forget(name, topic);
     await this.retries.forget(name, topic);
     if (topic !== undefined) await this.records.undeclareIn(name, topic);
@@ -184,7 +189,7 @@ export class DispatcherSupervisor {
     this.finisher.stop();
     this.nodeReports.stop();
     await Promise.all([
-      ...Array.from(this.declared.values(), (dispatcher) => dispatcher.stop()),
+      ...[...this.declared.values(), ...this.idle].map((dispatcher) => dispatcher.stop()),
       ...Array.from(this.runTime.values(), stopRunTime),
     ]);
     await this.retries.stop();
@@ -289,7 +294,9 @@ export class DispatcherSupervisor {
     const access = accessOf(settings, secrets);
     const client = new AllowedHostConsumerClient(targetOf(settings), this.allowedHosts, access);
     const dispatcher = dispatcherOf(settings, client, 'api');
-    const block = client.isRefused ? FailureReason.hostNotAllowed : access.problem?.rule;
+    const problem = client.isRefused ? FailureReason.hostNotAllowed : access.problem?.rule;
+    // A guest sends nothing, and need not know the application's secrets and allowed hosts.
+    const block = this.nodeReports.isGuest ? undefined : problem;
     if (block !== undefined) logger.warn(`dispatcher ${settings.name} sends nothing: ${block}`);
     dispatcher.attach(this.runtime, secrets);
     this.runTime.set(settings.name.toLowerCase(), { dispatcher, client, block, version });

@@ -1,12 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Loop, systemClock } from '../../../common/async/index.js';
-import { ENGINE, type ControlEntry, type Engine, type EngineNode } from '../../../core/index.js';
+import { ENGINE, type ControlEntry, type Engine, type EngineNode, whenShared } from '../../../core/index.js';
 
 const PREFIX = 'report/';
 /** The keys whose changes raise {@link NodeReports.revision}. */
 const ABOUT_NODES = /^(?:report|declared)\//;
 const REPORT_EVERY_MS = 1_000;
 const LOOK_EVERY_MS = 5_000;
+/** How long a guest waits for the first report of another node, and how often it checks. */
+const FIRST_REPORT = { waitMs: 2_000, pollMs: 20 };
 
 type Report = Readonly<Record<string, unknown>>;
 
@@ -44,11 +46,22 @@ export class NodeReports {
   private readonly watchers: (() => void)[] = [];
   /** As of the last look at the engine's nodes. */
   private lastLook = { atMs: -Infinity, reportKeys: '', others: [] as readonly EngineNode[] };
+  private isAwaited = false;
+  private firstReports: Promise<void> | undefined;
 
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
   get isShared(): boolean {
     return this.engine.isShared === true;
+  }
+
+  /** Also true for a lone node on a directory that was shared earlier. The last node's report stays behind. */
+  get hasBeenShared(): boolean {
+    return this.isShared || this.engine.control.entries(PREFIX).length > 0;
+  }
+
+  get isGuest(): boolean {
+    return this.engine.isGuest === true;
   }
 
   /** Undefined before the first look, and while the engine takes this node for dead. */
@@ -79,16 +92,15 @@ export class NodeReports {
   /** Call it once the engine is open. */
   start(): void {
     const begin = (): void => {
-      if (this.isShared) this.loop.start();
+      this.revision += 1;
+      this.loop.start();
     };
     const onChange = (key: string): void => {
       if (ABOUT_NODES.test(key)) this.revision += 1;
-      begin();
     };
-    for (const unsubscribe of [this.engine.onTopic(begin), this.engine.control.onChange(onChange)])
+    for (const unsubscribe of [this.engine.control.onChange(onChange), whenShared(this.engine, begin)])
       this.loop.signal.addEventListener('abort', unsubscribe);
     this.revision += 1;
-    begin();
   }
 
   stop(): void {
@@ -97,6 +109,7 @@ export class NodeReports {
 
   /** Reports now, because another node is waiting. */
   hurry(): void {
+    this.isAwaited = true;
     this.loop.wake();
   }
 
@@ -125,7 +138,20 @@ export class NodeReports {
    * @throws {MmmqError} IO if the engine is unreachable
    */
   async refresh(): Promise<void> {
+    if (this.isGuest && this.isShared) await (this.firstReports ??= this.awaitFirstReports().catch(() => undefined));
     if (this.otherReports.length > 0) await this.look();
+  }
+
+  /** An application that was alone begins to report when a guest connects. Until then, its listeners look stopped. */
+  private async awaitFirstReports(): Promise<void> {
+    const { control } = this.engine;
+    const endMs = systemClock.monotonicMs() + FIRST_REPORT.waitMs;
+    const isSilent = ({ id, isSelf }: EngineNode): boolean => !isSelf && control.get(PREFIX + id) === undefined;
+    while ((await this.engine.nodes()).some(isSilent) && systemClock.monotonicMs() < endMs) {
+      await systemClock.sleep(FIRST_REPORT.pollMs, this.loop.signal);
+      if (this.loop.signal.aborted) return;
+      await control.refresh();
+    }
   }
 
   private get otherReports(): readonly ControlEntry[] {
@@ -151,9 +177,15 @@ export class NodeReports {
     await Promise.allSettled(this.preparations.map((task) => task()));
     if (this.selfId === undefined || this.loop.signal.aborted) return;
     for (const watcher of this.watchers) watcher();
+    // A guest leaves the data of a stopped application as it is.
+    if (this.isGuest && this.lastLook.others.length === 0) return;
     const key = PREFIX + this.selfId;
     const report = Object.fromEntries(Array.from(this.sections, ([name, describe]) => [name, describe()]));
-    if (JSON.stringify(report) !== JSON.stringify(control.get(key)?.value)) await control.put(key, report);
+    const stored = control.get(key)?.value;
+    // A report every second would use up the reserve of a full disk. An operator's pause or seek must still finish.
+    const isOptional = stored !== undefined && !this.isAwaited;
+    this.isAwaited = false;
+    if (JSON.stringify(report) !== JSON.stringify(stored)) await control.put(key, report, { isOptional });
   }
 
   /** Deletes the reports of nodes that have gone. A node that was only cut off writes its report again. */
@@ -167,6 +199,7 @@ export class NodeReports {
     const gone = this.isJoining ? [] : reports.filter(({ key }) => !nodes.some(({ id }) => PREFIX + id === key));
     this.gone = new Map(gone.map(({ key, version }) => [key, version]));
     this.revision += 1;
+    if (this.isGuest) return;
     await Promise.allSettled(gone.map(({ key, version }) => control.put(key, undefined, { ifVersion: version })));
   }
 }

@@ -40,15 +40,6 @@ interface Row extends WantedHead {
   readonly calls: readonly OverdueCall[] | undefined;
 }
 
-/** Enough to compute the lag of a dispatcher, also of an absent one. */
-type Reader = Pick<LiveDispatcher, 'name' | 'matches'> & Partial<Pick<LiveDispatcher, 'local'>>;
-
-/** What waits for a dispatcher that no live node has. */
-export interface Backlog extends Pick<DispatcherView, 'name' | 'paused' | 'lag' | 'oldestAgeMs'> {
-  /** The topics with waiting messages, longest lag first. */
-  readonly topics: readonly Pick<SubscriptionView, 'topic' | 'lag'>[];
-}
-
 /** Describes dispatchers. Lag comes from the engine's checkpoints, and the rest from the nodes' reports. */
 export class DispatcherViews {
   private readonly heads: HeadReader;
@@ -72,24 +63,8 @@ export class DispatcherViews {
     return Array.from(tables, ([dispatcher, rows]) => this.viewOf(dispatcher, rows, cluster.get(dispatcher.name)));
   }
 
-  async backlogsOf(absent: readonly Reader[]): Promise<Backlog[]> {
-    if (absent.length === 0) return [];
-    const tables = await this.tablesOf(absent, new Map());
-    await this.heads.read(unreadOf([...tables.values()].flat()));
-    const nowMs = this.clock.now();
-    return Array.from(tables, ([{ name }, rows]) => ({
-      name,
-      paused: this.supervisor.records.isPaused(name),
-      ...lagOf(rows, nowMs),
-      topics: rows
-        .filter(({ lag }) => lag > 0)
-        .sort(byUrgency)
-        .map(({ topicQueue: { topic }, lag }) => ({ topic, lag })),
-    }));
-  }
-
   /** Reads no message, so it is cheap enough to call all the time. */
-  async totalsOf(dispatchers: readonly Reader[]): Promise<Pick<DispatcherView, 'name' | 'counters' | 'lag'>[]> {
+  async totalsOf(dispatchers: readonly LiveDispatcher[]): Promise<Pick<DispatcherView, 'name' | 'counters' | 'lag'>[]> {
     const cluster = await this.supervisor.reports.views();
     return Array.from(await this.tablesOf(dispatchers, cluster), ([dispatcher, rows]) => ({
       name: dispatcher.name,
@@ -115,17 +90,17 @@ export class DispatcherViews {
     return { ...view, topics: { items, next: end < rows.length ? String(end) : null } };
   }
 
-  private async tablesOf<T extends Reader>(
-    dispatchers: readonly T[],
+  private async tablesOf(
+    dispatchers: readonly LiveDispatcher[],
     cluster: ReadonlyMap<string, ClusterView>,
-  ): Promise<Map<T, Row[]>> {
+  ): Promise<Map<LiveDispatcher, Row[]>> {
     for (const name of this.caches.keys())
       if (this.supervisor.directory.known(name) === undefined) this.caches.delete(name);
     const checkpoints = new Map(dispatchers.map(({ name }) => [name, new Map<string, number>()]));
     for (const { dispatcher, topic, nextOffset } of await this.engine.checkpoints())
       checkpoints.get(dispatcher)?.set(topic, nextOffset);
     const topicQueues = this.topicQueues.topicQueues();
-    const tables = new Map<T, Row[]>();
+    const tables = new Map<LiveDispatcher, Row[]>();
     let examined = 0;
     for (const dispatcher of dispatchers) {
       const rows: Row[] = [];
@@ -170,9 +145,11 @@ export class DispatcherViews {
       settings,
       nodes: this.nodesOf(dispatcher),
       conflicts: conflicts.length === 0 ? undefined : conflicts.map(({ text }) => text),
+      stopped: this.supervisor.directory.isStopped(dispatcher) || undefined,
       paused: this.supervisor.records.isPaused(name),
       blocked: this.supervisor.blockOf(name),
-      ...lagOf(rows, nowMs),
+      lag: rows.reduce((sum, { lag }) => sum + lag, 0),
+      oldestAgeMs: rows.reduce((oldest, row) => Math.max(oldest, ageOf(row, nowMs)), 0),
       inFlight: reports.reduce((sum, { inFlight }) => sum + inFlight, run?.inFlight ?? 0),
       counters: countersOf(dispatcher, cluster),
       topicCount: rows.length,
@@ -197,21 +174,14 @@ export class DispatcherViews {
   }
 }
 
-function lagOf(rows: readonly Row[], nowMs: number): Pick<DispatcherView, 'lag' | 'oldestAgeMs'> {
-  return {
-    lag: rows.reduce((sum, { lag }) => sum + lag, 0),
-    oldestAgeMs: rows.reduce((oldest, row) => Math.max(oldest, ageOf(row, nowMs)), 0),
-  };
-}
-
-function countersOf({ local }: Reader, cluster: ClusterView | undefined): DispatcherView['counters'] {
+function countersOf({ local }: LiveDispatcher, cluster: ClusterView | undefined): DispatcherView['counters'] {
   const counters = local?.currentRun?.counters ?? newCounters();
   // A node of an older version may lack a counter.
   for (const report of cluster?.reports ?? []) addCounters(counters, { ...newCounters(), ...report.counters });
   return counters;
 }
 
-function overdueByTopic({ local }: Reader, cluster: ClusterView | undefined): Map<string, OverdueCall[]> {
+function overdueByTopic({ local }: LiveDispatcher, cluster: ClusterView | undefined): Map<string, OverdueCall[]> {
   const reported = cluster?.reports.flatMap(({ overdue = [] }) => overdue) ?? [];
   const byTopic = new Map<string, OverdueCall[]>();
   for (const call of [...(local?.currentRun?.slowCalls.overdue ?? []), ...reported]) {
@@ -243,10 +213,10 @@ function unlessPassed(status: WorkerStatus | undefined, checkpoint: number): Wor
   return stuck.length === 0 ? undefined : { ...status, stuck };
 }
 
-function subscriptionOf(row: Row, { paused, settings }: DispatcherView, nowMs: number): SubscriptionView {
+function subscriptionOf(row: Row, { paused, stopped, settings }: DispatcherView, nowMs: number): SubscriptionView {
   const { topicQueue, offset, lag, status } = row;
   const stuck = lag === 0 ? [] : stuckIn(status, row.calls ?? [], nowMs).slice(0, MAX_STUCK);
-  const elsewhere = lag > 0 ? 'draining' : 'idle';
+  const elsewhere = lag > 0 && stopped !== true ? 'draining' : 'idle';
   return {
     topic: topicQueue.topic,
     node: row.node,

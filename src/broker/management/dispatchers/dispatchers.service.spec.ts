@@ -18,14 +18,14 @@ const failing: TestAnswer = (_message, response) => answer(response, 500, 'datab
 describe('controlling a dispatcher', () => {
   const fixture = new ControlFixture();
 
-  it('writes no control record unless an operator acts', async () => {
+  it('writes only its declaration to the control store unless an operator acts', async () => {
     const broker = await fixture.start();
     await broker.publish('order.a');
     await broker.settled();
     await broker.service.all();
     await broker.service.resume('billing');
     expect(fixture.sent).toEqual(['order.a 0']);
-    expect([...fixture.engine.internalLogs.keys()]).toEqual([]);
+    expect(fixture.engine.control.entries()).toMatchObject([{ key: 'declared/billing', version: 1 }]);
   });
 
   it('answers 404 for an unknown dispatcher, also one that differs in case', async () => {
@@ -285,7 +285,11 @@ describe('controlling a dispatcher', () => {
       await broker.service.pause('billing');
       await broker.service.seek('billing', { to: 'first' });
       expect(await broker.service.get('billing')).toMatchObject({ lag: 1500 });
-      expect(fixture.engine.control.entries().map(({ key }) => key)).toEqual(['pause/billing', 'move/billing']);
+      expect(fixture.engine.control.entries().map(({ key }) => key)).toEqual([
+        'declared/billing',
+        'pause/billing',
+        'move/billing',
+      ]);
     });
   });
 

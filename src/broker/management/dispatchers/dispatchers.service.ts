@@ -41,7 +41,7 @@ import { TopicQueueService, type TopicQueue } from '../../topic-queue/index.js';
 import { checkTimeUnit } from '../request-checks.js';
 import { TrimLock } from '../retention/trim-lock.js';
 import { assertValidName, settingsOf } from './dispatcher-request.js';
-import { type Backlog, DispatcherViews } from './dispatcher-views.js';
+import { DispatcherViews } from './dispatcher-views.js';
 
 /** How long a seek or a skip waits for the workers. It is longer than an attempt's default timeout. */
 const FINISH_WITHIN_MS = 40_000;
@@ -76,27 +76,18 @@ export class DispatchersService implements OnModuleDestroy {
     this.views = new DispatcherViews(engine, topicQueues, supervisor, reports, systemClock);
   }
 
-  /** Sorted by name. */
+  /** Sorted by name. It includes the dispatchers of stopped applications. */
   all(): Promise<readonly DispatcherView[]> {
-    return this.views.of(this.supervisor.directory.live.toSorted(byName(({ name }) => name)));
+    return this.views.of(this.supervisor.directory.all.toSorted(byName(({ name }) => name)));
   }
 
   /** @internal */
   totals(): Promise<readonly Pick<DispatcherView, 'name' | 'counters' | 'lag'>[]> {
-    const { live, absent } = this.supervisor.directory;
-    return this.views.totalsOf([...live, ...absent]);
-  }
-
-  /**
-   * The dispatchers that no live node has, and that {@link all} therefore omits.
-   * @internal
-   */
-  absent(): Promise<readonly Backlog[]> {
-    return this.views.backlogsOf(this.supervisor.directory.absent);
+    return this.views.totalsOf(this.supervisor.directory.all);
   }
 
   async get(name: string, query: PageQuery = {}): Promise<DispatcherDetail> {
-    return await this.views.detailOf(this.dispatcherOf(name), query);
+    return await this.views.detailOf(this.knownOf(name), query);
   }
 
   /**
@@ -158,13 +149,13 @@ export class DispatchersService implements OnModuleDestroy {
    * @throws {MmmqError} IO if the pause is recorded but another node has not confirmed it in time
    */
   async pause(name: string): Promise<void> {
-    await this.act(name, () => this.records.setPaused(this.dispatcherOf(name).name, true));
+    await this.act(name, () => this.records.setPaused(this.knownOf(name).name, true));
     await this.supervisor.find(name)?.currentRun?.paused();
     await this.pausedElsewhere(name);
   }
 
   resume(name: string): Promise<void> {
-    return this.act(name, () => this.records.setPaused(this.dispatcherOf(name).name, false));
+    return this.act(name, () => this.records.setPaused(this.knownOf(name).name, false));
   }
 
   /**
@@ -325,6 +316,10 @@ export class DispatchersService implements OnModuleDestroy {
         ? this.topicQueues.topicQueues().filter((topicQueue) => dispatcher.matches(topicQueue.topic))
         : [this.topicQueueOf(dispatcher, topic)];
     return await offsetsAt(to, topicQueues);
+  }
+
+  private knownOf(name: string): LiveDispatcher {
+    return this.supervisor.directory.known(name) ?? this.dispatcherOf(name);
   }
 
   private dispatcherOf(name: string): LiveDispatcher {

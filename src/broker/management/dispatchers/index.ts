@@ -1,3 +1,2 @@
 export { DispatchersService } from './dispatchers.service.js';
 export { settingsOf as dispatcherSettingsOf } from './dispatcher-request.js';
-export type { Backlog } from './dispatcher-views.js';

@@ -96,7 +96,8 @@ describe('a run-time dispatcher', () => {
     const broker = await fixture.restart({ dispatchers: [fixture.definition({ name })] });
     expect(await broker.service.all()).toMatchObject([{ name, source: 'code' }]);
     expect(broker.logged).toContainEqual(expect.stringContaining('added through the admin API, does not run'));
-    expect(await (await fixture.restart(NONE)).service.all()).toMatchObject([{ source: 'api' }]);
+    const all = await (await fixture.restart(NONE)).service.all();
+    expect(all.filter(({ stopped }) => !stopped)).toMatchObject([{ source: 'api' }]);
   });
 
   describe('that is removed', () => {

@@ -1,12 +1,12 @@
 import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
-import type { Overview, OverviewProblem } from '../../../admin-api/index.js';
+import type { DispatcherView, Overview, OverviewProblem } from '../../../admin-api/index.js';
 import { systemClock } from '../../../common/async/index.js';
 import { ENGINE, type Engine, type EngineProblem, isDeadLetterTopic, stagingOf } from '../../../core/index.js';
 import { DelayService } from '../../delay/index.js';
 import { NodeReports } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { DeadLettersService } from '../dead-letters/index.js';
-import { type Backlog, DispatchersService } from '../dispatchers/index.js';
+import { DispatchersService } from '../dispatchers/index.js';
 import { RetentionService } from '../retention/retention.service.js';
 import { diskProblems, journalUsages } from './disk-problems.js';
 import { Growth } from './growth.js';
@@ -40,9 +40,8 @@ export class OverviewService implements OnApplicationBootstrap {
 
   /** @param otherProblems passed in, because the schedules and the job queues depend on this folder */
   async get(otherProblems: readonly OverviewProblem[] = []): Promise<Overview> {
-    const [views, absent, storageProblems, freeBytes, nodes, rejections, journals] = await Promise.all([
+    const [views, storageProblems, freeBytes, nodes, rejections, journals] = await Promise.all([
       this.dispatchers.all(),
-      this.dispatchers.absent(),
       this.topicQueues.problems(),
       this.engine.freeBytes(),
       this.reports.nodes<readonly EngineProblem[]>(DELAY_PROBLEMS),
@@ -67,7 +66,7 @@ export class OverviewService implements OnApplicationBootstrap {
       }),
       ...(rejections === undefined ? [] : [{ kind: 'storage', severity: 'error', message: rejections } as const]),
       ...diskProblems(disk, totals.bytes, journals),
-      ...absent.flatMap(absentProblems),
+      ...(await Promise.all(views.filter(isAbandoned).map((view) => this.absentProblem(view)))),
       ...dispatchers.flatMap(dispatcherProblems),
       ...dispatchers.flatMap(conflictProblems),
       ...this.retention.conflicts.all.map((each): OverviewProblem => ({
@@ -85,13 +84,23 @@ export class OverviewService implements OnApplicationBootstrap {
       problems: problems.sort((a, b) => isError(b) - isError(a)).slice(0, MAX_PROBLEMS),
       ...totals,
       delivered: sumOf(views.map(({ counters }) => counters.delivered)),
-      lag: sumOf([...views, ...absent].map(({ lag }) => lag)),
-      oldestAgeMs: Math.max(0, ...[...views, ...absent].map(({ oldestAgeMs }) => oldestAgeMs)),
+      lag: sumOf(views.map(({ lag }) => lag)),
+      oldestAgeMs: Math.max(0, ...views.map(({ oldestAgeMs }) => oldestAgeMs)),
       deadLettersOpen: sumOf([...open.values()]),
       disk,
       journals,
       dispatchers,
     };
+  }
+
+  /** Only a warning if it is paused, because its messages would wait anyway. */
+  private async absentProblem({ name: dispatcher, paused, lag }: DispatcherView): Promise<OverviewProblem> {
+    const state = `runs on no live node${paused ? ' and is paused' : ''}`;
+    const message = `${dispatcher} ${state}, with ${counted(lag, 'message')} waiting`;
+    const advice = `Start its application. If it is gone for good, run "mmmq dispatchers remove ${dispatcher} --forget".`;
+    const detail = await this.dispatchers.get(dispatcher, { limit: 1 }).catch(() => undefined);
+    const severity = paused ? 'warning' : 'error';
+    return { kind: 'absent', severity, message, advice, dispatcher, topic: detail?.topics.items[0]?.topic };
   }
 
   private totals(): Pick<Overview, 'topics' | 'messages' | 'bytes' | 'published'> {
@@ -113,6 +122,7 @@ export class OverviewService implements OnApplicationBootstrap {
 
 function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProblem[] {
   const { name: dispatcher, paused, lag } = view;
+  if (view.stopped === true) return [];
   if (paused) {
     const message = `${dispatcher} is paused with ${counted(lag, 'message')} waiting`;
     return [{ kind: 'paused', severity: 'warning', message, dispatcher }];
@@ -120,14 +130,8 @@ function dispatcherProblems(view: Overview['dispatchers'][number]): OverviewProb
   return stuckProblems(view, systemClock.now());
 }
 
-/** Only a warning if it is paused, because its messages would wait anyway. */
-function absentProblems({ name: dispatcher, paused, lag, topics }: Backlog): OverviewProblem[] {
-  if (lag === 0) return [];
-  const state = `runs on no live node${paused ? ' and is paused' : ''}`;
-  const message = `${dispatcher} ${state}, with ${counted(lag, 'message')} waiting`;
-  const advice = `Start its application. If it is gone for good, run "mmmq dispatchers remove ${dispatcher} --forget".`;
-  const severity = paused ? 'warning' : 'error';
-  return [{ kind: 'absent', severity, message, advice, dispatcher, topic: topics[0]?.topic }];
+function isAbandoned({ stopped, lag }: DispatcherView): boolean {
+  return stopped === true && lag > 0;
 }
 
 function conflictProblems({ name: dispatcher, conflicts }: Overview['dispatchers'][number]): OverviewProblem[] {

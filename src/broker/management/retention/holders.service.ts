@@ -23,8 +23,7 @@ export class HoldersService {
    */
   async positions({ topic, firstOffset }: TopicQueue): Promise<readonly TopicPosition[]> {
     const { directory, records } = this.supervisor;
-    const names = (): string[] =>
-      [...directory.live, ...directory.absent].flatMap((each) => (each.matches(topic) ? [each.name] : []));
+    const names = (): string[] => directory.all.flatMap((each) => (each.matches(topic) ? [each.name] : []));
     const seeks = (): [string, number | undefined][] =>
       names().map((name) => [name, records.soughtOffset(name, topic)]);
     // A seek is recorded before the checkpoint moves. It may begin or finish while the checkpoints are read.

@@ -264,7 +264,8 @@ describe('retention', () => {
     later(2 * HOUR);
     await start({ policies: [BY_AGE], dispatchers, rootDir });
     expect(await firstAfterSweep()).toBe(2);
-    expect((await app.get(OverviewService).get()).problems).toMatchObject([{ kind: 'held', topic: 'a' }]);
+    const kinds = dispatchers.length === 0 ? ['absent', 'held'] : ['held'];
+    expect((await app.get(OverviewService).get()).problems).toMatchObject(kinds.map((kind) => ({ kind, topic: 'a' })));
     await app.get(TopicsService).forgetCheckpoint('a', 'd');
     expect(await firstAfterSweep()).toBe(5);
     expect((await app.get(OverviewService).get()).problems).toEqual([]);

@@ -82,8 +82,8 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     @Inject(DispatcherDirectory) private readonly directory: DispatcherDirectory,
   ) {
     this.role = new Role(engine, ROLE, this.logger);
-    this.settings = retention;
-    this.policies = new ClusterPolicies(retention, reports);
+    this.settings = reports.isGuest ? { ...retention, policies: [] } : retention;
+    this.policies = new ClusterPolicies(this.settings, reports);
     this.conflicts = new PolicyConflicts(this.policies, topicQueues, this.logger);
   }
 
@@ -212,7 +212,7 @@ export class RetentionService implements OnApplicationBootstrap, OnModuleDestroy
     const graceMs = Math.max(...policies.map(({ idGraceMs }) => idGraceMs));
     const neededForIds = await firstNeededForIds(topicQueue, graceMs, ages);
     if (neededForIds <= firstOffset) return NOTHING;
-    return this.trimLock.run(async () => {
+    return this.trimLock.runTrim(async () => {
       await topicQueue.refresh();
       // Read again, so that a seek or a replay that began during the reads above still holds its messages.
       const { offset, holders } = await this.kept(topicQueue, limits);

@@ -16,6 +16,8 @@ const ABANDONED_AFTER_MS = 15_000;
 export class TrimLock implements OnModuleDestroy {
   private readonly local = new Semaphore(1);
   private readonly stopping = new WaitEnd();
+  /** The lock as this node has last seen it, and since when. */
+  private held = { version: 0, sinceMs: 0 };
 
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
@@ -24,14 +26,32 @@ export class TrimLock implements OnModuleDestroy {
 
   /** The task sees the control entries that earlier holders on any node have written. */
   run<T>(task: () => Promise<T>): Promise<T> {
+    return this.locked(task, () => this.acquire());
+  }
+
+  /**
+   * Like {@link run}, but goes ahead if the disk has no space even for the lock. Only a trim can free some, and no seek
+   * or replay can be recorded meanwhile.
+   */
+  runTrim<T>(task: () => Promise<T>): Promise<T> {
+    return this.locked(task, () =>
+      this.acquire().catch((error: unknown) => {
+        if (error instanceof MmmqError && error.code === ErrorCode.DISK_FULL) return undefined;
+        throw error;
+      }),
+    );
+  }
+
+  private locked<T>(task: () => Promise<T>, acquire: () => Promise<number | undefined>): Promise<T> {
     return this.local.run(async () => {
-      if (!this.reports.isShared) return await task();
-      const ifVersion = await this.acquire();
+      const ifVersion = this.reports.isShared ? await acquire() : undefined;
+      if (ifVersion === undefined) return await task();
       try {
         await this.engine.control.refresh();
         return await task();
       } finally {
-        // If this fails, the next node takes the lock as abandoned.
+        // If the release fails, this node may take the lock again at once, and the others take it as abandoned.
+        this.held = { version: ifVersion, sinceMs: -Infinity };
         await this.engine.control.put(KEY, undefined, { ifVersion }).catch(() => undefined);
       }
     });
@@ -44,12 +64,11 @@ export class TrimLock implements OnModuleDestroy {
   /** Measures the holder's time on this node's clock, because the clocks of two nodes may differ. */
   private async acquire(): Promise<number> {
     const { control } = this.engine;
-    let held = { version: 0, sinceMs: 0 };
     while (!this.stopping.aborted) {
       const version = control.get(KEY)?.version ?? 0;
-      if (version !== held.version) held = { version, sinceMs: systemClock.monotonicMs() };
+      if (version !== this.held.version) this.held = { version, sinceMs: systemClock.monotonicMs() };
       try {
-        if (version === 0 || systemClock.monotonicMs() - held.sinceMs >= ABANDONED_AFTER_MS)
+        if (version === 0 || systemClock.monotonicMs() - this.held.sinceMs >= ABANDONED_AFTER_MS)
           return await control.put(KEY, true, { ifVersion: version });
       } catch (error) {
         if (!isConflict(error)) throw error;

@@ -1,7 +1,6 @@
 import type { LoggerService } from '@nestjs/common';
 import { Loop, unreferencedClock, WaitEnd } from '../../../common/async/index.js';
-import { errorMessage, type Engine, type Leadership } from '../../../core/index.js';
-import type { NodeReports } from '../../dispatcher/index.js';
+import { errorMessage, type Engine, type Leadership, whenShared } from '../../../core/index.js';
 import type { DeadLetterLogs } from '../dead-letters/index.js';
 import { Role } from '../role.js';
 import { TASKS_ROLE, type TaskPlacement } from './task-placement.js';
@@ -15,11 +14,10 @@ const PLACE_EVERY_MS = 1_000;
 export type ExecutorRuntime = Omit<TaskRuntime, 'isLeader' | 'absenceOf'>;
 
 export interface TaskExecutorDependencies {
-  readonly engine: Pick<Engine, 'lead' | 'refresh'>;
+  readonly engine: Pick<Engine, 'lead' | 'refresh' | 'isShared' | 'onShared'>;
   readonly store: TaskStore;
   readonly logs: DeadLetterLogs;
   readonly placement: TaskPlacement;
-  readonly reports: Pick<NodeReports, 'isShared'>;
   readonly logger: Pick<LoggerService, 'warn'>;
   readonly runtime: () => ExecutorRuntime;
 }
@@ -56,13 +54,12 @@ export class TaskExecutor {
   start(): void {
     if (this.isStarted || this.placing.signal.aborted) return;
     this.isStarted = true;
-    const { store, placement, reports } = this.deps;
+    const { engine, store, placement } = this.deps;
     this.role.offer((leadership) => this.lead(leadership));
-    if (!reports.isShared) return;
     const wake = (): void => this.placing.wake();
-    for (const unsubscribe of [store.onChange(wake), placement.onChange(wake)])
+    const place = (): void => this.placing.start();
+    for (const unsubscribe of [store.onChange(wake), placement.onChange(wake), whenShared(engine, place)])
       this.placing.signal.addEventListener('abort', unsubscribe);
-    this.placing.start();
   }
 
   /** Leaves the tasks running for another node. */

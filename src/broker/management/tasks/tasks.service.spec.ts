@@ -230,13 +230,15 @@ describe('a redrive', () => {
     expect((await broker.letters())[6]?.letter).toMatchObject({ redriveOf: 1, answer: { body: REJECT } });
   });
 
-  it('is cancelled if its dispatcher is no longer defined, whose letters can still be discarded', async () => {
+  it('waits for a stopped dispatcher, and is cancelled once that is forgotten, whose letters can still be discarded', async () => {
     await start();
     await broker.addLetters(2);
     respond = at(1, status(500));
     const task = await broker.tasks.redrive('orders', ALL);
     await untilStuck(task, 1);
     await start([]);
+    await until(() => broker.tasks.get(task.id).problem?.startsWith('no live node has dispatcher orders') === true);
+    await dispatchers().remove('orders', { forget: true });
     expect(await broker.ended(task)).toMatchObject({ state: 'cancelled', total: 2, delivered: 1 });
     await expect(broker.tasks.redrive('orders', ALL)).rejects.toMatchObject({ status: 404 });
     const discard = await broker.ended(broker.tasks.discard('orders', { all: true, reason: 'retired' }));
@@ -424,7 +426,7 @@ describe('tasks', () => {
       await expect(broker.tasks[kind]('orders', request as never)).rejects.toMatchObject({ status: code, field });
     await expect(broker.tasks.discard('none', { all: true, reason: 'x' })).rejects.toMatchObject({ status: 404 });
     await expect(broker.tasks.cancel('none')).rejects.toMatchObject({ status: 404 });
-    expect(engine().control.entries()).toEqual([]);
+    expect(engine().control.entries()).toMatchObject([{ key: 'declared/orders' }]);
   });
 
   it('are limited while they run', async () => {

@@ -76,7 +76,7 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
     this.placement = new TaskPlacement(engine.control, directory, reports);
     const { store, placement, logger } = this;
     const runtime = (): ExecutorRuntime => ({ control: engine.control, topicQueues, registry, clock: this.clock });
-    this.executor = new TaskExecutor({ engine, store, logs, placement, reports, logger, runtime });
+    this.executor = new TaskExecutor({ engine, store, logs, placement, logger, runtime });
     reports.add(SECTION, () => this.executor.problems);
   }
 

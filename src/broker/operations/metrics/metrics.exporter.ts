@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { DispatcherView, SubscriptionView } from '../../../admin-api/index.js';
+import type { DispatcherView } from '../../../admin-api/index.js';
 import { systemClock, WaitEnd } from '../../../common/async/index.js';
 import { loadPromClient } from '../../../common/telemetry/index.js';
 import { ENGINE, type Engine, isDeadLetterTopic, MmmqError } from '../../../core/index.js';
@@ -166,11 +166,6 @@ export class MetricsExporter {
       stuck.set({ dispatcher }, view.stuckTopics);
       this.copyStuck(view, instruments);
     }
-    for (const { name: dispatcher, topics, ...backlog } of await this.dispatchers.absent()) {
-      for (const [topic, count] of this.sumByLabel(topics)) lag.set({ dispatcher, ...labelOf(topic) }, count);
-      lagSeconds.set({ dispatcher }, backlog.oldestAgeMs / 1000);
-      paused.set({ dispatcher }, Number(backlog.paused));
-    }
     await this.deadLetters.findVoids();
     for (const [dispatcher, count] of this.deadLetters.openCounts()) deadLettersOpen.set({ dispatcher }, count);
   }
@@ -243,14 +238,10 @@ export class MetricsExporter {
   }
 
   private async lagByLabel({ name, lag }: DispatcherView): Promise<ReadonlyMap<string, number>> {
-    if (!this.labels.isUsed || this.supervisor.directory.get(name) === undefined) return new Map([['', lag]]);
+    if (!this.labels.isUsed || this.supervisor.directory.known(name) === undefined) return new Map([['', lag]]);
     const { topics } = await this.dispatchers.get(name, { limit: Number.MAX_SAFE_INTEGER });
-    return this.sumByLabel(topics.items);
-  }
-
-  private sumByLabel(topics: readonly Pick<SubscriptionView, 'topic' | 'lag'>[]): ReadonlyMap<string, number> {
     const lags = new Map([['', 0]]);
-    for (const each of topics) add(lags, this.labels.of(each.topic), each.lag);
+    for (const each of topics.items) add(lags, this.labels.of(each.topic), each.lag);
     return lags;
   }
 }
