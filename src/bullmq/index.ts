@@ -33,6 +33,8 @@ export {
   drizzleTransaction,
   type KnexTransaction,
   knexTransaction,
+  type KyselyTransaction,
+  kyselyTransaction,
   type MikroOrmEntityManager,
   mikroOrmTransaction,
   type OutboxTransaction,
@@ -40,6 +42,9 @@ export {
   pgTransaction,
   type PrismaTransaction,
   prismaTransaction,
+  type SequelizeInstance,
+  type SequelizeTransaction,
+  sequelizeTransaction,
   type TypeOrmManager,
   typeOrmTransaction,
 } from '../common/postgres/outbox-transaction.js';

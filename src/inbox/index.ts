@@ -3,9 +3,11 @@ export type {
   DrizzleSql,
   DrizzleTransaction,
   KnexTransaction,
+  KyselyTransaction,
   DatabasePassword,
   MigrateOptions,
   MikroOrmEntityManager,
+  SequelizeTransaction,
   TypeOrmManager,
 } from '../common/postgres/index.js';
 export type { MetricsRegistry } from '../common/telemetry/index.js';
@@ -19,14 +21,18 @@ export { migrateInbox } from './migrate.js';
 export {
   drizzleTransactions,
   knexTransactions,
+  kyselyTransactions,
   mikroOrmTransactions,
   pgTransactions,
   prismaTransactions,
+  sequelizeTransactions,
   typeOrmTransactions,
   type InboxQuery,
   type InboxTransactions,
+  type KyselySource,
   type MikroOrmSource,
   type PgPool,
+  type PoolEvents,
   type PrismaSource,
   type TransactionSource,
 } from './transactions/index.js';

@@ -2,15 +2,19 @@ import { type EntityManager as MikroOrmManager, MikroORM } from '@mikro-orm/post
 import { sql } from 'drizzle-orm';
 import { drizzle, type NodePgDatabase } from 'drizzle-orm/node-postgres';
 import { type Knex, knex } from 'knex';
+import { Kysely, sql as kyselySql, PostgresDialect } from 'kysely';
 import { Pool, type PoolClient } from 'pg';
+import { Sequelize, type Transaction } from 'sequelize';
 import { DataSource, type EntityManager } from 'typeorm';
 import {
   drizzleTransaction,
   knexTransaction,
+  kyselyTransaction,
   mikroOrmTransaction,
   type OutboxTransaction,
   pgTransaction,
   prismaTransaction,
+  sequelizeTransaction,
   typeOrmTransaction,
 } from '../../src/common/postgres/index.js';
 import { close, generate } from '../outbox/support/libraries/prisma.library.js';
@@ -24,6 +28,8 @@ export interface TransactionLibrary<Handle = unknown> {
   adapt(handle: Handle): OutboxTransaction;
   close(): Promise<unknown>;
 }
+
+const SAVEPOINT = ['SAVEPOINT s', 'RELEASE s', 'ROLLBACK TO s'];
 
 async function between(client: PoolClient, [begin, commit, rollback]: string[], work: Work<PoolClient>) {
   await client.query(begin!);
@@ -43,7 +49,7 @@ function pg(url: string): TransactionLibrary<PoolClient> {
       const client = await pool.connect();
       await between(client, ['BEGIN', 'COMMIT', 'ROLLBACK'], work).finally(() => client.release());
     },
-    savepoint: (client, work) => between(client, ['SAVEPOINT s', 'RELEASE s', 'ROLLBACK TO s'], work),
+    savepoint: (client, work) => between(client, SAVEPOINT, work),
     adapt: pgTransaction,
     close: () => pool.end(),
   };
@@ -92,6 +98,26 @@ export const TRANSACTION_LIBRARIES: Record<string, (url: string) => Promise<Tran
       savepoint: (em, work) => em.transactional(work),
       adapt: mikroOrmTransaction,
       close: () => orm.close(),
+    };
+  },
+  async Kysely(url): Promise<TransactionLibrary<Kysely<object>>> {
+    const pool = new Pool({ connectionString: url, max: 1 });
+    const db = new Kysely<object>({ dialect: new PostgresDialect({ pool }) });
+    const clientOf = (trx: Kysely<object>) => ({ query: (text: string) => kyselySql.raw(text).execute(trx) });
+    return {
+      transaction: (work) => db.transaction().execute(work),
+      savepoint: (trx, work) => between(clientOf(trx) as never, SAVEPOINT, () => work(trx)),
+      adapt: kyselyTransaction,
+      close: () => db.destroy(),
+    };
+  },
+  async Sequelize(url): Promise<TransactionLibrary<Transaction>> {
+    const sequelize = new Sequelize(url, { logging: false, pool: { max: 1 } });
+    return {
+      transaction: (work) => sequelize.transaction(work),
+      savepoint: (transaction, work) => sequelize.transaction({ transaction }, work),
+      adapt: sequelizeTransaction,
+      close: () => sequelize.close(),
     };
   },
   async Prisma(url) {

@@ -12,7 +12,15 @@ export const SqlState = {
 } as const;
 
 /** Properties in which libraries store a wrapped error. */
-const WRAPPERS = ['cause', 'driverError', 'previous', 'originalError', 'meta', 'driverAdapterError'] as const;
+const WRAPPERS = [
+  'cause',
+  'driverError',
+  'previous',
+  'original',
+  'originalError',
+  'meta',
+  'driverAdapterError',
+] as const;
 const MAX_DEPTH = 8;
 const SQL_STATE = /^[0-9A-Z]{5}$/;
 /** Prisma's error codes look like SQLSTATEs but are not. */
@@ -47,11 +55,13 @@ function layersOf(error: unknown, depth: number): Record<string, unknown>[] {
   return [layer, ...WRAPPERS.flatMap((name) => layersOf(layer[name], depth + 1))];
 }
 
-/** How Knex, TypeORM, Prisma and the inbox's handle reject a statement after the end of its transaction. */
+/** How the libraries and the inbox's handle reject a statement after the end of its transaction. */
 const CLOSED_HANDLE = [
   /Transaction query already complete/,
   /query runner (was )?already released/i,
   /Transaction (already closed|not found)/,
+  /Transaction is already (committed|committing|rolled back)/,
+  /(commit|rollback) has been called on this transaction/,
   /the inbox transaction has ended/,
 ];
 

@@ -5,6 +5,8 @@ export {
   type DrizzleTransaction,
   knexTransaction,
   type KnexTransaction,
+  kyselyTransaction,
+  type KyselyTransaction,
   type MikroOrmEntityManager,
   mikroOrmTransaction,
   type OutboxTransaction,
@@ -12,6 +14,9 @@ export {
   pgTransaction,
   prismaTransaction,
   type PrismaTransaction,
+  type SequelizeInstance,
+  sequelizeTransaction,
+  type SequelizeTransaction,
   type TypeOrmManager,
   typeOrmTransaction,
 } from './outbox-transaction.js';

@@ -165,3 +165,49 @@ export function drizzleTransaction<Query>(
     },
   };
 }
+
+/** The `trx` of Kysely's `db.transaction().execute`, or of `db.startTransaction`. */
+export interface KyselyTransaction {
+  withoutPlugins(): { executeQuery(query: never): Promise<unknown> };
+}
+
+/** `db.transaction().execute((trx) => outbox.append(kyselyTransaction(trx), draft))` */
+export function kyselyTransaction(transaction: KyselyTransaction): OutboxTransaction {
+  return {
+    query: async (sql, parameters) => {
+      // The same as `CompiledQuery.raw`, which would need an import of Kysely.
+      const node = { kind: 'RawNode', sqlFragments: [sql], parameters: [] };
+      const compiled = { sql, parameters, query: node, queryId: { queryId: 'mmmq' } };
+      // A plugin could rewrite the rows.
+      return transaction.withoutPlugins().executeQuery(compiled as never);
+    },
+  };
+}
+
+/** The `Transaction` of Sequelize 6. */
+export interface SequelizeTransaction {
+  afterCommit(hook: never): unknown;
+}
+
+/** A `Sequelize` instance. */
+export interface SequelizeInstance {
+  query(text: string, options: never): Promise<unknown>;
+}
+
+/** These replace the application's defaults for queries. A prepended search path would rule out parameters. */
+const SEQUELIZE_QUERY = { type: 'SELECT', plain: false, useMaster: true, supportsSearchPath: false };
+
+/**
+ * `sequelize.transaction((t) => outbox.append(sequelizeTransaction(t), draft))`. After `Sequelize.useCLS`, pass the
+ * `Sequelize` instance to use its current transaction.
+ */
+export function sequelizeTransaction(handle: SequelizeTransaction | SequelizeInstance): OutboxTransaction {
+  return {
+    query: async (text, values) => {
+      // Sequelize's types omit the instance of a transaction.
+      const { sequelize = handle as SequelizeInstance } = handle as { readonly sequelize?: SequelizeInstance };
+      const transaction = sequelize === handle ? undefined : handle;
+      return sequelize.query(text, { ...SEQUELIZE_QUERY, bind: [...values], transaction } as never);
+    },
+  };
+}

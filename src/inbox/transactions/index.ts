@@ -2,10 +2,14 @@ export type { InboxQuery, InboxTransactions } from './inbox-transactions.port.js
 export {
   drizzleTransactions,
   knexTransactions,
+  kyselyTransactions,
   mikroOrmTransactions,
   prismaTransactions,
+  sequelizeTransactions,
   typeOrmTransactions,
+  type KyselySource,
   type MikroOrmSource,
+  type PoolEvents,
   type PrismaSource,
   type TransactionSource,
 } from './library.transactions.js';

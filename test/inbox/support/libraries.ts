@@ -3,15 +3,19 @@ import { type EntityManager as MikroOrmManager, MikroORM } from '@mikro-orm/post
 import { sql } from 'drizzle-orm';
 import { drizzle, type NodePgDatabase } from 'drizzle-orm/node-postgres';
 import { type Knex, knex } from 'knex';
+import { Kysely, sql as kyselySql, ParseJSONResultsPlugin, PostgresDialect } from 'kysely';
 import { Pool, type PoolClient } from 'pg';
+import { DataTypes, Sequelize, type Transaction as SequelizeTransaction } from 'sequelize';
 import { DataSource, type EntityManager } from 'typeorm';
 import {
   drizzleTransactions,
   type InboxTransactions,
   knexTransactions,
+  kyselyTransactions,
   mikroOrmTransactions,
   pgTransactions,
   prismaTransactions,
+  sequelizeTransactions,
   typeOrmTransactions,
 } from '../../../src/inbox/index.js';
 import { close, generate } from '../../outbox/support/libraries/prisma.library.js';
@@ -82,6 +86,29 @@ export const LIBRARIES: Readonly<Record<string, (url: string) => Library | Promi
       save: async (em: MikroOrmManager, id) => void em.persist(em.create(order, { id, item: 'tea' })),
       run: (em: MikroOrmManager, text) => em.execute(text),
       close: () => orm.close(),
+    };
+  },
+  Kysely(url) {
+    type Shop = Kysely<{ shop_order: { id: string; item: string } }>;
+    const pool = poolOf(url);
+    // The plugin would parse the inbox's own rows, which are JSON text.
+    const db: Shop = new Kysely({ dialect: new PostgresDialect({ pool }), plugins: [new ParseJSONResultsPlugin()] });
+    return {
+      transactions: kyselyTransactions(db, pool),
+      save: (trx: Shop, id) => trx.insertInto('shop_order').values({ id, item: 'tea' }).execute(),
+      run: (trx: Shop, text) => kyselySql.raw(text).execute(trx),
+      close: () => db.destroy(),
+    };
+  },
+  Sequelize(url) {
+    const sequelize = new Sequelize(url, { logging: false });
+    const columns = { id: { type: DataTypes.TEXT, primaryKey: true }, item: DataTypes.TEXT };
+    const order = sequelize.define('order', columns, { tableName: 'shop_order', timestamps: false });
+    return {
+      transactions: sequelizeTransactions(sequelize),
+      save: (transaction: SequelizeTransaction, id) => order.create({ id, item: 'tea' }, { transaction }),
+      run: (transaction: SequelizeTransaction, text) => sequelize.query(text, { transaction }),
+      close: () => sequelize.close(),
     };
   },
   async Prisma(url) {
