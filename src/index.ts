@@ -45,6 +45,7 @@ export {
   type MessageDraft,
   type RefusalStatus,
 } from './message/index.js';
+export type { RouteDecoratorOptions } from './common/http/index.js';
 export { HealthModule } from './broker/operations/health/index.js';
 export {
   OperationsModule,

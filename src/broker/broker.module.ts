@@ -10,6 +10,7 @@ import {
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { MAX_IDLE_OPEN_FILES, openFileLimit } from '../common/file-system/index.js';
+import { decoratorsOf, mountedController, type RouteDecoratorOptions } from '../common/http/index.js';
 import { FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, isObject, providerFromFactory } from '../common/options/index.js';
 import { loadMessageTracing } from '../common/telemetry/index.js';
@@ -35,7 +36,7 @@ import { TopicQueueModule } from './topic-queue/index.js';
 import { TransactionalPublisher } from './transactions/index.js';
 
 /** Options of the broker's routes. */
-export interface BrokerRouteOptions {
+export interface BrokerRouteOptions extends RouteDecoratorOptions {
   /**
    * `POST <path>` takes one message and `POST <path>/batch` several, under the application's global prefix. Default
    * `/messages`. A producer calls `{broker}/messages`, so for the path `/broker/messages` its URL is
@@ -84,22 +85,23 @@ export class BrokerModule implements OnModuleInit {
   /** @throws {InvalidSettingsError} with the invalid option, its value and the rule */
   static forRoot(options: BrokerOptions & BrokerRouteOptions = {}): DynamicModule {
     const origin = 'BrokerModule.forRoot';
-    // Anything but an object with a path goes to validation as it is. Validation skips undefined values.
-    const [path, queuesPath] = [options?.path, options?.queuesPath];
-    const hasPath = path !== undefined || queuesPath !== undefined;
-    const given = hasPath ? { ...options, path: undefined, queuesPath: undefined } : options;
+    // Anything but an object with route options goes to validation as it is. Validation skips undefined values.
+    const { path, queuesPath, decorators } = options ?? {};
+    const hasRoutes = [path, queuesPath, decorators].some((option) => option !== undefined);
+    const given = hasRoutes ? { ...options, path: undefined, queuesPath: undefined, decorators: undefined } : options;
     const settings = brokerSettings(withoutLocalOptions(given), origin);
     const queues = queuesPathOf(queuesPath ?? (settings.queues.serve === true ? '/queues' : undefined), origin);
-    return brokerOf(publishPathOf(path, origin), queueRoutesAt(queues), {
+    return brokerOf(publishPathOf(path, origin), queueRoutesAt(queues), decoratorsOf({ decorators }, origin), {
       provide: BROKER_SETTINGS,
       useValue: settings,
     });
   }
 
-  /** Like {@link forRoot}, with options from a factory. Pass `path` and `queuesPath` here, not from the factory. */
+  /** Like {@link forRoot}, with options from a factory. Pass the route options here, not from the factory. */
   static forRootAsync({
     path,
     queuesPath,
+    decorators,
     imports = [],
     inject = [],
     useFactory,
@@ -108,7 +110,8 @@ export class BrokerModule implements OnModuleInit {
     const settings = providerFromFactory(BROKER_SETTINGS, { inject, useFactory }, (given) =>
       brokerSettings(withoutLocalOptions(given), origin),
     );
-    return brokerOf(publishPathOf(path, origin), queueRoutesAt(queuesPathOf(queuesPath, origin)), settings, imports);
+    const queueRoutes = queueRoutesAt(queuesPathOf(queuesPath, origin));
+    return brokerOf(publishPathOf(path, origin), queueRoutes, decoratorsOf({ decorators }, origin), settings, imports);
   }
 }
 
@@ -151,6 +154,7 @@ function routeProviders(path: string): Provider[] {
 function brokerOf(
   path: string,
   queueRoutes: QueueRoutes,
+  decorators: readonly ClassDecorator[],
   settingsProvider: Provider,
   imports: NonNullable<ModuleMetadata['imports']> = [],
 ): DynamicModule {
@@ -160,7 +164,7 @@ function brokerOf(
     providers: [settingsProvider],
     exports: [BROKER_SETTINGS],
   });
-  return brokerOn(settings, path, queueRoutes);
+  return brokerOn(settings, path, decorators, queueRoutes);
 }
 
 /**
@@ -186,6 +190,7 @@ export function guestBroker(settings: BrokerSettings, providers: Provider[] = []
 export function brokerOn(
   settings: DynamicModule,
   path: string | undefined,
+  decorators: readonly ClassDecorator[] = [],
   queueRoutes: QueueRoutes = queueRoutesAt(undefined),
 ): DynamicModule {
   const storage = StorageModule.register(settings);
@@ -199,7 +204,10 @@ export function brokerOn(
     module: BrokerModule,
     global: true,
     imports: [settings, storage, topicQueues, queues, delays, dispatchers, management, schedules],
-    controllers: [...(path === undefined ? [] : [messagesControllerAt(path)]), ...queueRoutes.controllers],
+    controllers: [
+      ...(path === undefined ? [] : [messagesControllerAt(path, decorators)]),
+      ...queueRoutes.controllers.map((controller) => mountedController(controller, { decorators })),
+    ],
     providers: [
       PublishBodyReader,
       PublishService,

@@ -1,6 +1,6 @@
 import { type DynamicModule, type FactoryProvider, Inject, Module, Optional, type Provider } from '@nestjs/common';
 import { ApplicationConfig, DiscoveryModule, HttpAdapterHost } from '@nestjs/core';
-import { RouteClaim } from '../common/http/index.js';
+import { mountedController, RouteClaim } from '../common/http/index.js';
 import { FailedStartModule } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, providerFromFactory } from '../common/options/index.js';
 import { ConsumerEndpoint } from './consumer.endpoint.js';
@@ -14,7 +14,7 @@ import {
   type ConsumerSettings,
   type RouteSettings,
 } from './consumer.options.js';
-import { deliveriesControllerOf } from './deliveries.controller.js';
+import { DeliveriesController } from './deliveries.controller.js';
 import { DeliveryBodyReader } from './delivery-body.reader.js';
 import { listenerCheck, ListenerExplorer } from './listener.explorer.js';
 import { ListenerPipeline } from './listener.pipeline.js';
@@ -51,7 +51,7 @@ export class ConsumerModule {
     return consumerOf(route, { provide: CONSUMER_SETTINGS, useValue: consumerSettings(route.others, origin) });
   }
 
-  /** Like `forRoot`, with options from a factory. Pass `path` and `guards` here, not from the factory. */
+  /** Like `forRoot`, with options from a factory. Pass the route options here, not from the factory. */
   static forRootAsync({ inject = [], useFactory, ...route }: ConsumerModuleAsyncOptions): DynamicModule {
     const origin = 'ConsumerModule.forRootAsync';
     const settings = providerFromFactory(CONSUMER_SETTINGS, { inject, useFactory }, (options) =>
@@ -87,7 +87,7 @@ export function consumerWithoutRoutes(
   });
 }
 
-function consumerOf({ path, guards, imports }: RouteSettings, settings: Provider): DynamicModule {
+function consumerOf({ path, guards, decorators, imports }: RouteSettings, settings: Provider): DynamicModule {
   const routeClaim: FactoryProvider<RouteClaim> = {
     provide: RouteClaim,
     inject: [HttpAdapterHost, ApplicationConfig, DeliveryBodyReader],
@@ -97,7 +97,7 @@ function consumerOf({ path, guards, imports }: RouteSettings, settings: Provider
   return distinctModule({
     module: ConsumerModule,
     imports: [DiscoveryModule, NearestShutdownModule, FarthestShutdownModule, ...imports],
-    controllers: [deliveriesControllerOf(path, guards)],
+    controllers: [mountedController(DeliveriesController, { name: 'ConsumerController', path, guards, decorators })],
     providers: [settings, DeliveryBodyReader, routeClaim, ListenerPipeline, ListenerExplorer, listenerCheck, endpoint],
     exports: [ConsumerEndpoint],
   });

@@ -1,4 +1,5 @@
 import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
+import { decoratorsOf, type RouteDecoratorOptions } from '../common/http/index.js';
 import { OptionRules, type IntegerRule } from '../common/options/index.js';
 import { ABANDON_AFTER_TIMEOUTS } from './call-deadline.js';
 import type { Deduplication } from './deduplication.port.js';
@@ -64,7 +65,7 @@ export interface ConsumerOptions {
 }
 
 /** Options of the delivery routes. */
-export interface ConsumerRouteOptions {
+export interface ConsumerRouteOptions extends RouteDecoratorOptions {
   /**
    * `POST <path>` receives one message and `POST <path>/batch` several, under the application's global prefix. Default
    * `/messages`. A dispatcher calls `{host}/messages`, so for the path `/consumer/messages` its host is
@@ -94,6 +95,7 @@ export interface RouteSettings {
   /** Has no leading slash. */
   readonly path: string;
   readonly guards: readonly (CanActivate | Type<CanActivate>)[];
+  readonly decorators: readonly ClassDecorator[];
   readonly imports: NonNullable<ModuleMetadata['imports']>;
 }
 
@@ -111,7 +113,12 @@ const OPTIONS = [
   'globalEnhancers',
   'signingSecrets',
 ] as const satisfies readonly (keyof ConsumerOptions)[];
-const ROUTE_OPTIONS = ['path', 'guards', 'imports'] as const satisfies readonly (keyof ConsumerRouteOptions)[];
+const ROUTE_OPTIONS = [
+  'path',
+  'guards',
+  'decorators',
+  'imports',
+] as const satisfies readonly (keyof ConsumerRouteOptions)[];
 const PATH = /^(?:\/[A-Za-z0-9._~-]+)+$/;
 
 /**
@@ -143,7 +150,7 @@ export function consumerSettings(options: ConsumerOptions, origin: string): Cons
  * @throws {InvalidValueError} if an option is invalid
  */
 export function routeSettings(
-  { path = '/messages', guards = [], imports = [], ...others }: ConsumerRouteOptions,
+  { path = '/messages', guards = [], decorators, imports = [], ...others }: ConsumerRouteOptions,
   more: readonly string[],
   origin: string,
 ): RouteSettings & { readonly others: ConsumerOptions } {
@@ -157,7 +164,7 @@ export function routeSettings(
       'must start with "/" and have segments of A-Z, a-z, 0-9, ".", "_", "~" and "-", as in /messages',
     );
   if (!Array.isArray(guards)) throw rules.invalid('guards', guards, 'must be an array of guards');
-  return { path: path.slice(1), guards, imports, others };
+  return { path: path.slice(1), guards, decorators: decoratorsOf({ decorators }, origin), imports, others };
 }
 
 /** The option names that {@link consumerSettings} accepts. */

@@ -1,15 +1,4 @@
-import {
-  type CanActivate,
-  Controller,
-  Inject,
-  Logger,
-  Post,
-  Req,
-  Res,
-  type Type,
-  UseGuards,
-  VERSION_NEUTRAL,
-} from '@nestjs/common';
+import { Inject, Logger, Post, Req, Res } from '@nestjs/common';
 import { systemClock } from '../common/async/index.js';
 import {
   respond,
@@ -85,15 +74,4 @@ export abstract class DeliveriesController {
       body.release();
     }
   }
-}
-
-/**
- * Creates the controller class. Nest reads the path and guards from class decorators.
- * @param path without a leading slash
- */
-export function deliveriesControllerOf(path: string, guards: readonly (CanActivate | Type<CanActivate>)[]): Type {
-  @Controller({ path, version: VERSION_NEUTRAL })
-  @UseGuards(...guards)
-  class ConsumerController extends DeliveriesController {}
-  return ConsumerController;
 }

@@ -1,13 +1,7 @@
-import {
-  EXCEPTION_FILTERS_METADATA,
-  GUARDS_METADATA,
-  INTERCEPTORS_METADATA,
-  PIPES_METADATA,
-} from '@nestjs/common/constants.js';
+import { EXCEPTION_FILTERS_METADATA } from '@nestjs/common/constants.js';
+import { ENHANCER_KEYS } from '../common/http/index.js';
 import { settingsError } from '../core/index.js';
 import type { ListenerMethod } from './listener.js';
-
-const KEYS = [GUARDS_METADATA, INTERCEPTORS_METADATA, PIPES_METADATA, EXCEPTION_FILTERS_METADATA];
 
 /** The guards, interceptors, pipes and filters on a listener's class and method. */
 export function enhancersOf({ prototype, handler }: ListenerMethod): unknown[] {
@@ -39,5 +33,5 @@ export function assertEnhancersApply(listener: ListenerMethod): void {
 }
 
 function enhancersOn(target: object): unknown[] {
-  return KEYS.flatMap((key) => (Reflect.getMetadata(key, target) as unknown[] | undefined) ?? []);
+  return ENHANCER_KEYS.flatMap((key) => (Reflect.getMetadata(key, target) as unknown[] | undefined) ?? []);
 }

@@ -15,6 +15,7 @@ import { BROKER_SETTINGS } from '../broker/settings/index.js';
 import { LOCK_WAIT_MS } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { systemClock } from '../common/async/index.js';
+import { decoratorsOf, type RouteDecoratorOptions } from '../common/http/index.js';
 import { Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
 import { ConsumerEndpoint, consumerWithoutRoutes } from '../consumer/index.js';
@@ -27,7 +28,7 @@ import { LOCAL_SETTINGS, type LocalOptions, type LocalSettings, localSettings } 
 import { UnheardTopics } from './unheard-topics.js';
 
 /** Options of the publish routes. */
-export interface LocalRouteOptions {
+export interface LocalRouteOptions extends RouteDecoratorOptions {
   /** Also accepts publishes from other services at `POST <path>` and `POST <path>/batch`. Default: no routes. */
   readonly path?: string | undefined;
 }
@@ -63,17 +64,17 @@ export class LocalModule {
   }
 
   /** @throws {MmmqError} with the invalid option, its value and the rule */
-  static forRoot({ path, ...options }: LocalOptions & LocalRouteOptions = {}): DynamicModule {
+  static forRoot({ path, decorators, ...options }: LocalOptions & LocalRouteOptions = {}): DynamicModule {
     const origin = 'LocalModule.forRoot';
     const settings = localSettings(options, origin);
     // A factory, because Nest 10 serializes the values in a module's metadata.
-    return localOf({ provide: LOCAL_SETTINGS, useFactory: () => settings }, { path }, origin);
+    return localOf({ provide: LOCAL_SETTINGS, useFactory: () => settings }, { path, decorators }, origin);
   }
 
-  /** Like {@link forRoot}, with options from a factory. Pass `path` here, not from the factory. */
+  /** Like {@link forRoot}, with options from a factory. Pass `path` and `decorators` here, not from the factory. */
   static forRootAsync(options: LocalModuleAsyncOptions): DynamicModule {
     const origin = 'LocalModule.forRootAsync';
-    new OptionRules(origin).object('', options, ['path', 'imports', 'inject', 'useFactory']);
+    new OptionRules(origin).object('', options, ['path', 'decorators', 'imports', 'inject', 'useFactory']);
     const settings = providerFromFactory(LOCAL_SETTINGS, options, (given) => localSettings(given, origin));
     return localOf(settings, options, origin);
   }
@@ -97,7 +98,7 @@ const dispatchers: FactoryProvider<DispatcherGroup> = {
 
 function localOf(
   provider: Provider,
-  { path, imports = [] }: Pick<LocalModuleAsyncOptions, 'path' | 'imports'>,
+  { path, decorators, imports = [] }: Pick<LocalModuleAsyncOptions, 'path' | 'decorators' | 'imports'>,
   origin: string,
 ): DynamicModule {
   const inject = [LOCAL_SETTINGS];
@@ -120,7 +121,11 @@ function localOf(
     module: LocalModule,
     imports: [
       settings,
-      brokerOn(settings, path === undefined ? undefined : publishPathOf(path, origin)),
+      brokerOn(
+        settings,
+        path === undefined ? undefined : publishPathOf(path, origin),
+        decoratorsOf({ decorators }, origin),
+      ),
       ProducerModule.forRootAsync({
         global: true,
         imports: [settings],

@@ -13,8 +13,9 @@ import {
   type Provider,
 } from '@nestjs/common';
 import { systemClock } from '../common/async/index.js';
+import { decoratorsOf, mountedController, type RouteDecoratorOptions } from '../common/http/index.js';
 import { FailedStartModule } from '../common/lifecycle/index.js';
-import { ASYNC_OPTION_NAMES, importedWithoutOptions, OptionRules } from '../common/options/index.js';
+import { ASYNC_OPTION_NAMES, importedWithoutOptions, isObject, OptionRules } from '../common/options/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
 import { BestEffortPublisher } from '../publication/index.js';
 import { Outbox, OutboxDisabledError } from './append/index.js';
@@ -24,7 +25,8 @@ import { checkDisabled, OutboxRuntime } from './runtime/index.js';
 import { Activation, outboxSettings, type OutboxModuleOptions } from './settings/index.js';
 
 /** Provides {@link OutboxModuleOptions} through `useFactory`, `useClass` or `useExisting`. */
-export interface OutboxModuleAsyncOptions extends ConfigurableModuleAsyncOptions<OutboxModuleOptions> {}
+export interface OutboxModuleAsyncOptions
+  extends ConfigurableModuleAsyncOptions<OutboxModuleOptions>, RouteDecoratorOptions {}
 
 const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN: OPTIONS } = new ConfigurableModuleBuilder<OutboxModuleOptions>({
   alwaysTransient: true,
@@ -54,11 +56,14 @@ export class OutboxModule
   }
 
   /** @throws {InvalidValueError} naming the option, its value and the violated rule */
-  static override forRoot(options: OutboxModuleOptions): DynamicModule {
+  static override forRoot(given: OutboxModuleOptions & RouteDecoratorOptions): DynamicModule {
+    // Anything but an object with decorators goes to validation as it is.
+    const { decorators, ...others } = given ?? {};
+    const options = isObject(given as unknown) && 'decorators' in given ? others : given;
     outboxSettings(options);
     const isMounted =
       options.activation === Activation.ACTIVE && options.operator !== undefined && options.operator !== false;
-    return withOutbox(super.forRoot(options), isMounted);
+    return withOutbox(super.forRoot(options), isMounted, decoratorsOf({ decorators }, 'OutboxModule.forRoot'));
   }
 
   /**
@@ -67,8 +72,9 @@ export class OutboxModule
    * @throws {InvalidValueError} an outbox option was passed here instead of being returned by the factory
    */
   static override forRootAsync(options: OutboxModuleAsyncOptions): DynamicModule {
-    new OptionRules('OutboxModule.forRootAsync').object('', options, ASYNC_OPTION_NAMES);
-    return withOutbox(super.forRootAsync(options), true);
+    const origin = 'OutboxModule.forRootAsync';
+    new OptionRules(origin).object('', options, [...ASYNC_OPTION_NAMES, 'decorators']);
+    return withOutbox(super.forRootAsync(options), true, decoratorsOf(options, origin));
   }
 
   async onApplicationBootstrap(): Promise<void> {
@@ -111,11 +117,15 @@ const runtimeProviders: Provider[] = [
   fromRuntime(OPERATIONS_DEPENDENCIES, (active) => active?.operations),
 ];
 
-function withOutbox({ providers = [], ...definition }: DynamicModule, isMounted: boolean): DynamicModule {
+function withOutbox(
+  { providers = [], ...definition }: DynamicModule,
+  isMounted: boolean,
+  decorators: readonly ClassDecorator[],
+): DynamicModule {
   return {
     ...definition,
     global: true,
-    controllers: isMounted ? [OperationsController] : [],
+    controllers: isMounted ? [mountedController(OperationsController, { decorators })] : [],
     providers: [...providers, runtime, ...runtimeProviders],
     exports: [Outbox, BestEffortPublisher, OUTBOX_READINESS],
   };

@@ -1,6 +1,5 @@
 import {
   type CanActivate,
-  Controller,
   type DynamicModule,
   type FactoryProvider,
   Inject,
@@ -10,10 +9,9 @@ import {
   Optional,
   type Provider,
   type Type,
-  UseGuards,
-  VERSION_NEUTRAL,
 } from '@nestjs/common';
 import { ApplicationConfig, HttpAdapterHost } from '@nestjs/core';
+import { decoratorsOf, mountedController, type RouteDecoratorOptions } from '../../common/http/index.js';
 import { Unlogged } from '../../common/lifecycle/index.js';
 import { OptionRules, providerFromFactory } from '../../common/options/index.js';
 import { settingsError } from '../../core/index.js';
@@ -30,7 +28,7 @@ import { MetricsExporter } from './metrics/index.js';
 import { OperationsCoreModule, PROTECTED_CONTROLLERS, PUBLIC_CONTROLLERS } from './operations-core.module.js';
 
 /** Where the routes are, and who may call them. */
-export interface OperationsRouteOptions {
+export interface OperationsRouteOptions extends RouteDecoratorOptions {
   /** A prefix for `/admin/v1`, `/metrics`, `/console` and `/docs`, such as `/mmmq`. Default: none. */
   readonly path?: string | undefined;
   /** Guards for the admin API and the metrics. Without `auth`, a request that they admit has every scope. */
@@ -78,12 +76,13 @@ export class OperationsModule implements OnModuleInit {
   static forRoot({
     path,
     guards,
+    decorators,
     devSignIn,
     imports,
     ...options
   }: OperationsOptions & OperationsRouteOptions = {}): DynamicModule {
     const origin = 'OperationsModule.forRoot';
-    const routes = { path, guards, devSignIn, imports };
+    const routes = { path, guards, decorators, devSignIn, imports };
     return operationsOf(
       routes,
       { provide: OPERATIONS_SETTINGS, useValue: settingsOf(options, routes, origin) },
@@ -91,7 +90,7 @@ export class OperationsModule implements OnModuleInit {
     );
   }
 
-  /** Like {@link forRoot}, with options from a factory. Pass `path`, `guards` and `devSignIn` here. */
+  /** Like {@link forRoot}, with options from a factory. Pass the {@link OperationsRouteOptions} here. */
   static forRootAsync({ inject = [], useFactory, ...routes }: OperationsModuleAsyncOptions): DynamicModule {
     const origin = 'OperationsModule.forRootAsync';
     const settings = providerFromFactory(OPERATIONS_SETTINGS, { inject, useFactory }, (given) =>
@@ -120,12 +119,13 @@ function settingsOf(
 }
 
 function operationsOf(
-  { path, guards = [], devSignIn = false, imports = [] }: OperationsRouteOptions,
+  { path, guards = [], decorators, devSignIn = false, imports = [] }: OperationsRouteOptions,
   settings: Provider,
   origin: string,
 ): DynamicModule {
   if (!Array.isArray(guards)) throw new OptionRules(origin).invalid('guards', undefined, 'must be a list of guards');
   const prefix = path === undefined ? '' : `${publishPathOf(path, origin)}/`;
+  const allDecorators = [Unlogged(), ...decoratorsOf({ decorators }, origin)];
   const link = signInLinkOf(devSignIn, guards.length > 0, new OptionRules(origin));
   const announcement: Provider = {
     provide: ConsoleAnnouncement,
@@ -143,8 +143,8 @@ function operationsOf(
     module: OperationsModule,
     imports: [...imports, OperationsCoreModule.register(settings, imports, guards.length > 0, link)],
     controllers: [
-      ...PROTECTED_CONTROLLERS.map((controller) => mounted(controller, prefix, guards)),
-      ...PUBLIC_CONTROLLERS.map((controller) => mounted(controller, prefix, [])),
+      ...PROTECTED_CONTROLLERS.map((controller) => mounted(controller, prefix, guards, allDecorators)),
+      ...PUBLIC_CONTROLLERS.map((controller) => mounted(controller, prefix, [], allDecorators)),
     ],
     providers: [bodyClaim, announcement],
   };
@@ -161,11 +161,12 @@ function signInLinkOf(devSignIn: unknown, isGuarded: boolean, rules: OptionRules
   throw rules.invalid('devSignIn', undefined, 'cannot be combined with guards, which do not know its token; set one');
 }
 
-/** A subclass, because decorating the controller itself would affect other applications in the process. */
-function mounted(controller: Type, prefix: string, guards: readonly (Type<CanActivate> | CanActivate)[]): Type {
-  @Unlogged()
-  @Controller({ path: prefix + String(Reflect.getMetadata('path', controller)), version: VERSION_NEUTRAL })
-  @UseGuards(...guards)
-  class Mounted extends controller {}
-  return Object.defineProperty(Mounted, 'name', { value: `Mmmq${controller.name}` });
+function mounted(
+  controller: Type,
+  prefix: string,
+  guards: readonly (Type<CanActivate> | CanActivate)[],
+  decorators: readonly ClassDecorator[],
+): Type {
+  const path = prefix + String(Reflect.getMetadata('path', controller));
+  return mountedController(controller, { name: `Mmmq${controller.name}`, path, guards, decorators });
 }

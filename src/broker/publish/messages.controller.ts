@@ -1,10 +1,11 @@
-import { Controller, Delete, Inject, Post, Req, Res, type Type, VERSION_NEUTRAL } from '@nestjs/common';
+import { Controller, Delete, Inject, Post, Req, Res, type Type } from '@nestjs/common';
 import {
-  respond,
   BATCH_PATH,
+  mountedController,
   type PlatformRequest,
   type PlatformResponse,
   requestOf,
+  respond,
   responseOf,
 } from '../../common/http/index.js';
 import { DELAYED_PATH } from './delayed-requests.js';
@@ -36,7 +37,7 @@ import { PublishService } from './publish.service.js';
  * The body is read as raw bytes and the response is written directly, because a parser, DTO or serializer would alter
  * them. Guards apply as usual; interceptors and filters cannot change the response.
  */
-@Controller({ path: PUBLISH_PATH, version: VERSION_NEUTRAL })
+@Controller()
 export class MessagesController {
   constructor(
     @Inject(PublishBodyReader) private readonly bodies: PublishBodyReader,
@@ -87,9 +88,7 @@ export class MessagesController {
 }
 
 /** @param path the single-message route, without a leading slash */
-export function messagesControllerAt(path: string): Type<MessagesController> {
-  if (path === PUBLISH_PATH) return MessagesController;
-  @Controller({ path, version: VERSION_NEUTRAL })
-  class BrokerMessagesController extends MessagesController {}
-  return BrokerMessagesController;
+export function messagesControllerAt(path: string, decorators: readonly ClassDecorator[]): Type {
+  const name = path === PUBLISH_PATH ? 'MessagesController' : 'BrokerMessagesController';
+  return mountedController(MessagesController, { name, path, decorators });
 }

@@ -33,8 +33,8 @@ export class RouteCollisionCheck implements OnModuleInit {
     for (const { metatype: module, controllers } of this.modules.values()) {
       const base: unknown = Reflect.getMetadata(MODULE_PATH + this.modules.applicationId, module);
       for (const { metatype } of controllers.values()) {
-        if (metatype === null || metatype === MessagesController) continue;
-        if (!(metatype.prototype instanceof MessagesController)) this.check(metatype, String(base ?? ''));
+        if (metatype === null || metatype.prototype instanceof MessagesController) continue;
+        this.check(metatype, String(base ?? ''));
       }
     }
   }

@@ -11,6 +11,7 @@ export {
   type Rejection,
 } from './http-response.js';
 export { mediaTypeOf, mediaTypeRejectionOf } from './media-type.js';
+export { decoratorsOf, ENHANCER_KEYS, mountedController, type RouteDecoratorOptions } from './mounted-controller.js';
 export { onClose } from './on-close.js';
 export { MAX_PENDING_HEADER_BYTES, MAX_PENDING_REQUESTS } from './pending-requests.js';
 export { requestOf, responseOf, type PlatformRequest, type PlatformResponse, type RequestHead } from './platform.js';

@@ -15,16 +15,18 @@ import {
   Post,
   Query,
   Req,
+  Res,
   ServiceUnavailableException,
   UnauthorizedException,
   UnprocessableEntityException,
   VERSION_NEUTRAL,
 } from '@nestjs/common';
+import { HttpAdapterHost } from '@nestjs/core';
 import type { Clock } from '../../common/async/index.js';
 import { isDatabaseOutage } from '../../common/postgres/index.js';
 import { InvalidValueError } from '../../core/index.js';
 import type { DispositionApplier } from './apply-disposition.js';
-import type { DeliveryReader, EventHistory, WaitingPage } from './delivery.reader.js';
+import type { DeliveryReader } from './delivery.reader.js';
 import {
   DISPOSITION_PERMISSION,
   READ_PERMISSION,
@@ -57,7 +59,10 @@ const FILTERS = ['state', 'destination', 'contract', 'limit', 'after'] as const;
 /** HTTP routes for inspecting the outbox and applying dispositions, meant for a private operator network. */
 @Controller({ path: 'internal/operations/messaging', version: VERSION_NEUTRAL })
 export class OperationsController {
-  constructor(@Inject(OPERATIONS_DEPENDENCIES) private readonly deps: OperationsDependencies | undefined) {}
+  constructor(
+    @Inject(OPERATIONS_DEPENDENCIES) private readonly deps: OperationsDependencies | undefined,
+    @Inject(HttpAdapterHost) private readonly host: HttpAdapterHost,
+  ) {}
 
   @Post('outbox/:eventId/dispositions')
   @HttpCode(HttpStatus.OK)
@@ -94,33 +99,41 @@ export class OperationsController {
   }
 
   @Get('outbox')
-  async waiting(@Req() request: unknown, @Query() query: Record<string, unknown>): Promise<WaitingPage> {
+  async waiting(
+    @Req() request: unknown,
+    @Query() query: Record<string, unknown>,
+    @Res() response: unknown,
+  ): Promise<void> {
     const { reader } = this.requireEnabled();
     await this.requireReadAccess(request);
     try {
       const { limit, ...filters } = filtersOf(query);
-      return await withOutageAs503(
-        reader.waiting({ ...filters, limit: limit === undefined ? undefined : Number(limit) }),
-      );
+      const page = reader.waiting({ ...filters, limit: limit === undefined ? undefined : Number(limit) });
+      this.reply(response, await withOutageAs503(page));
     } catch (error) {
-      return throwBadRequest(error);
+      throwBadRequest(error);
     }
   }
 
   @Get('outbox/:eventId')
-  async history(@Req() request: unknown, @Param('eventId') eventId: string): Promise<EventHistory> {
+  async history(@Req() request: unknown, @Param('eventId') eventId: string, @Res() response: unknown): Promise<void> {
     const { reader } = this.requireEnabled();
     await this.requireReadAccess(request);
     const history = await withOutageAs503(reader.history(eventId));
     if (history === undefined) throw new NotFoundException({ statusCode: 404, message: 'no such event in the outbox' });
-    return history;
+    this.reply(response, history);
   }
 
   @Get('descriptor')
-  async descriptor(@Req() request: unknown): Promise<Readonly<Record<string, unknown>>> {
+  async descriptor(@Req() request: unknown, @Res() response: unknown): Promise<void> {
     const { describe } = this.requireEnabled();
     await this.requireReadAccess(request);
-    return describe();
+    this.reply(response, describe());
+  }
+
+  /** A global `CacheInterceptor` would serve a returned value to later callers, who are then not authorized. */
+  private reply(response: unknown, body: object): void {
+    this.host.httpAdapter.reply(response, body);
   }
 
   /** Responds with 404 when the routes are disabled. */
