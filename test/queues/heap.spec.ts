@@ -133,7 +133,7 @@ describe('a long drain or clean', () => {
     await add(store, 2_200);
     const { appendCount } = log;
     const [, later] = await Promise.all([call('drain', QUEUE, true), add(store, 1_200)]);
-    expect(log.appendCount - appendCount).toBe(5);
+    expect(log.appendCount - appendCount).toBe(3);
     await call('drain', QUEUE, true);
     expect(await store.call('count', QUEUE, ['waiting'])).toEqual([1_200]);
 

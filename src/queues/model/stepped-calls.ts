@@ -1,6 +1,5 @@
 import type { Operation, OperationName } from './operations.js';
-import { type CleanProgress, cleanStep, drain } from './rules/index.js';
-import type { JobState } from './state/index.js';
+import { type CleanArguments, type CleanProgress, cleanStep, MAX_TRIMMED_BATCHES, trimEvents } from './rules/index.js';
 
 /** A step blocks the event loop, and its deletions need space on a full disk. So it looks at this many jobs at most. */
 const STEP_JOBS = 500;
@@ -10,31 +9,25 @@ export class Unfinished {
   constructor(readonly next: Operation) {}
 }
 
-/** @returns the first step of a call that may have to remove any number of jobs */
+/** @returns the first step of a call whose result depends on all its steps */
 export function firstStepOf(name: OperationName, args: readonly unknown[]): Operation | undefined {
-  if (name === 'drain') {
-    const [withDelayed, maxCount] = args as [boolean, number?];
-    return (maxCount ?? undefined) === undefined ? drainStep(withDelayed, undefined) : undefined;
-  }
-  if (name !== 'clean') return undefined;
-  const [state, untilMs, maxCount] = args as [JobState, number, number];
-  if ((state ?? undefined) === undefined) return undefined;
-  return cleaningStep([state, untilMs, maxCount || Infinity], { ids: [] });
+  if (name === 'trimEvents') return trimmingStep(args[0] as number, 0);
+  return name === 'clean' ? cleaningStep(args as CleanArguments, undefined) : undefined;
 }
 
-/** A job that is added between the steps stays. */
-function drainStep(withDelayed: boolean, givenMaxSeq: number | undefined): Operation {
+function cleaningStep(given: CleanArguments, earlier: CleanProgress | undefined): Operation {
   return (tx, queue) => {
-    const maxSeq = givenMaxSeq ?? tx.state.seq;
-    const hasMore = drain(tx, queue, withDelayed, STEP_JOBS, maxSeq);
-    return hasMore && new Unfinished(drainStep(withDelayed, maxSeq));
+    const progress = cleanStep(tx, queue, given, earlier ?? { ids: [], maxSeq: tx.state.seq }, STEP_JOBS);
+    return progress.isDone === true ? progress.ids : new Unfinished(cleaningStep(given, progress));
   };
 }
 
-function cleaningStep(given: Parameters<typeof cleanStep>[2], earlier: CleanProgress): Operation {
+function trimmingStep(maxCount: number, earlierCount: number): Operation {
   return (tx, queue) => {
-    const progress = cleanStep(tx, queue, given, earlier, STEP_JOBS);
-    return progress.isDone === true ? progress.ids : new Unfinished(cleaningStep(given, progress));
+    const count = trimEvents(tx, queue, maxCount);
+    // Each batch has at least one event.
+    if (count < MAX_TRIMMED_BATCHES) return earlierCount + count;
+    return new Unfinished(trimmingStep(maxCount, earlierCount + count));
   };
 }
 

@@ -2,17 +2,19 @@ import type { WaitSignal } from '../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import type { EngineLogger, PostgresOptions } from '../../engines/postgres/queues/index.js';
 import {
+  type CleanArguments,
   type CleanProgress,
   cleanStep,
   type ClientOptions,
   type ConnectedClient,
   continueGroupRefresh,
-  drain,
+  drainStep,
+  type DrainTask,
+  drainTaskOf,
   endsAttempt,
   type EventId,
   expiredJobs,
   isRead,
-  type JobState,
   type Operation,
   type OperationName,
   OPERATIONS,
@@ -36,7 +38,7 @@ import { NodeRegistry } from './node-registry.js';
 import { QueueWatch } from './queue-watch.js';
 import { type Call, Replayed } from './rule-run.js';
 
-/** The most jobs that one step of `drain` or `clean` looks at. */
+/** The most jobs that one step of `clean` looks at. */
 const STEP_JOBS = 1_000;
 const READ_INLINE_BYTES = 64 * 1024;
 const CLAIM_INLINE_BYTES = 1024 * 1024;
@@ -194,9 +196,8 @@ export class PostgresQueues implements QueueAccess {
 
     if (name === 'take') return this.#take(queue, options, () => run(operation) as Promise<Taken>);
     if (name === 'recoverStalled') return recoverStalled(run, this.#database, args[0] as number);
-    if (name === 'drain' && args[1] === undefined) return drainInSteps(run, args[0] as boolean);
-    if (name === 'clean' && args[0] !== undefined && args[0] !== null)
-      return cleanInSteps(run, args as [JobState, number, number]);
+    if (name === 'drain') return drainInSteps(run, args[0] as boolean);
+    if (name === 'clean') return cleanInSteps(run, args as unknown as CleanArguments);
     const result = name === 'setGroupLimits' ? setGroupLimitsInSteps(run, operation) : run(operation);
     // During an upgrade, the jobs are still in the log. Some calls can be stored for later instead of waiting.
     return result.catch((error: unknown) => {
@@ -279,19 +280,21 @@ async function setGroupLimitsInSteps(run: RunRule, setLimits: Rule<unknown>): Pr
 }
 
 async function drainInSteps(run: RunRule, includesDelayed: boolean): Promise<false> {
-  const finalResult = (hasMore: boolean): { value: false } | undefined => (hasMore ? undefined : { value: false });
-  for (;;) {
-    const hasMore = await run((tx, state) => drain(tx, state, includesDelayed, STEP_JOBS), { finalResult });
-    // The repeat of a call that has ended gets a `Replayed` instead.
-    if (hasMore !== true) return false;
+  const finalResult = (rest: DrainTask | undefined): { value: false } | undefined =>
+    rest ? undefined : { value: false };
+  let task: DrainTask | undefined = drainTaskOf(includesDelayed, Infinity);
+  // The repeat of a call that has ended gets a `Replayed` instead.
+  while (task !== undefined && !(task instanceof Replayed)) {
+    const earlier: DrainTask = task;
+    task = await run((tx, state) => drainStep(tx, state, earlier), { finalResult });
   }
+  return false;
 }
 
-async function cleanInSteps(run: RunRule, [jobState, untilMs, limit]: [JobState, number, number]): Promise<unknown> {
-  const given = [jobState, untilMs, limit || Infinity] as const;
+async function cleanInSteps(run: RunRule, given: CleanArguments): Promise<unknown> {
   const finalResult = ({ isDone, ids }: CleanProgress): { value: unknown } | undefined =>
     isDone === true ? { value: ids } : undefined;
-  let progress: CleanProgress = { ids: [] };
+  let progress: CleanProgress = { ids: [], maxSeq: Infinity };
   for (;;) {
     const earlier: CleanProgress = progress;
     progress = await run((tx, state) => cleanStep(tx, state, given, earlier, STEP_JOBS), { finalResult });

@@ -2,7 +2,7 @@ import { JobRow, type OperationName, STORE_QUEUE, type Transaction } from '../mo
 import { forbidden } from './protocol.js';
 
 /**
- * Checks the queues in which an operation has removed jobs. The error undoes it. What happens to a job always reaches
+ * Checks the queues in which an operation removes jobs. The error undoes it. What happens to a job always reaches
  * its parent, because whoever added the job was allowed to link them. An import creates such links, so it needs all
  * queues that it has looked at.
  * @param firstChange the index of the operation's first change in its commit group
@@ -17,5 +17,6 @@ export function assertMayUse(
     .slice(firstChange)
     .filter(({ previous, next }) => previous instanceof JobRow && next === undefined);
   const reached = name === 'importJobs' ? tx.queues.map((each) => each.name) : removals.map(({ queue }) => queue);
-  for (const queue of new Set(reached)) if (queue !== STORE_QUEUE && !mayUse(queue)) throw forbidden(queue);
+  for (const queue of new Set([...reached, ...tx.busyQueues]))
+    if (queue !== STORE_QUEUE && !mayUse(queue)) throw forbidden(queue);
 }

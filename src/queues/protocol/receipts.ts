@@ -1,6 +1,7 @@
 import { monotonicMs } from '../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import {
+  BusyError,
   type CallId,
   type ChangeSet,
   type FullQueue,
@@ -85,6 +86,7 @@ export class Receipts {
       if (isRepeat) forceWrite(tx, client, open);
       return result;
     } catch (error) {
+      if (error instanceof BusyError) throw error;
       const outcome: Outcome = [FAILED, wireErrorOf(error)];
       open.receipts.set(seq, { claim: 0, outcome });
       if (!isRepeat) throw error;

@@ -17,6 +17,7 @@ import {
   QUEUES_LOG,
 } from '../../core/index.js';
 import {
+  BusyError,
   type Change,
   ChangeSet,
   type OperationContext,
@@ -100,6 +101,8 @@ export class GroupCommit {
   /** The calls that wait while the state catches up with the log. Undefined when calls run. */
   #backlog: Pending[] | undefined;
   #held: Pending[] = [];
+  /** The calls that have reached a busy queue. */
+  #waiting: Pending[] = [];
   #retryTimer: NodeJS.Timeout | undefined;
   #failures = 0;
   #hasCatchUpFailed = false;
@@ -118,9 +121,9 @@ export class GroupCommit {
     return this.keeper.state;
   }
 
-  /** Whether calls of workers wait for the storage. */
+  /** Whether calls of workers may be waiting for the storage or for a removal. */
   get isHolding(): boolean {
-    if (this.#held.length > 0) return true;
+    if (this.#held.length + this.#waiting.length > 0) return true;
     return this.#isFlushing && (this.#failures > 0 || monotonicMs() - this.#groupBeganAtMs > STUCK_MS);
   }
 
@@ -164,6 +167,20 @@ export class GroupCommit {
       else this.#run(call);
   }
 
+  /**
+   * Runs the calls again that have reached a busy queue.
+   * @param failure why the removal cannot go on. They are then rejected or held.
+   */
+  resumeWaiting(failure?: Error): void {
+    const calls = this.#waiting.splice(0);
+    if (failure !== undefined) for (const call of calls) this.#rejectOrHold(call, failure);
+    else if (this.#backlog === undefined) for (const call of calls) this.#run(call);
+    else if (calls.length > 0) {
+      this.#backlog = calls.concat(this.#backlog);
+      this.#startFlush();
+    }
+  }
+
   #run(call: Pending): void {
     if (this.#backlog === undefined) this.#runInOpenGroup(call);
     else this.#backlog.push(call);
@@ -194,7 +211,8 @@ export class GroupCommit {
     }
     for (const { name } of tx.queues) state.prune(state.queue(name));
     call.hasChanges = group.size > changeCount + eventCount;
-    group.calls.push(call);
+    if (call.outcome instanceof BusyError) this.#waiting.push(call);
+    else group.calls.push(call);
     if (call.hasChanges) this.options.onChange(tx);
   }
 

@@ -35,6 +35,8 @@ export interface QueueErasureOptions {
   readonly logger: QueueLogger;
   readonly timing?: Partial<ErasureTiming> | undefined;
   liveBytes(): number;
+  /** Resolves when the rows of all removals so far are deleted. */
+  finishRemovals(): Promise<void>;
   compactAll(): Promise<void>;
   /** Runs an operation that may take the last of the disk, and that {@link QueueErasure.onChange} does not see. */
   run<Result>(operation: (tx: Transaction) => Result): Promise<Result>;
@@ -174,6 +176,7 @@ export class QueueErasure {
     this.#isDirty = false;
     this.#hasRemoved = false;
     try {
+      await this.options.finishRemovals();
       const isContentLeft = await this.#eraseEvents(eventsUntilMs);
       if (isContentLeft) this.#isDirty = true;
       await this.#rewriteLog(begunAtMs);

@@ -10,12 +10,14 @@ import {
   firstStepOf,
   handOverLocks,
   hasEventsAfter,
+  isBusy,
   isRead,
   type Loaded,
   localJobs,
   markClosed,
   type Operation,
   type OperationContext,
+  type OperationName,
   OPERATIONS,
   type QueueAccess,
   type QueueCall,
@@ -31,11 +33,13 @@ import {
   suspectsNotice,
   type Text,
   Transaction,
+  Unfinished,
   Waiters,
   workInMs,
 } from '../model/index.js';
 import { assertMayUse, Receipts } from '../protocol/index.js';
 import { type Call, GroupCommit, isDiskFull, type Settled } from './group-commit.js';
+import { LargeRemovals } from './large-removals.js';
 import { BlobCache } from './log/index.js';
 import { MemoryGuard } from './memory-guard.js';
 import { QueueCompaction } from './queue-compaction.js';
@@ -62,6 +66,8 @@ export interface QueueStoreOptions {
   readonly ownLocks?: readonly string[] | undefined;
   /** Replaced in tests. */
   readonly erasureTiming?: Partial<ErasureTiming>;
+  /** Replaced in tests: the bytes of rows that one step of a removal deletes. */
+  readonly stepBytes?: number | undefined;
 }
 
 /** All job queues of one log. See docs/internals/job-queues.md. */
@@ -71,6 +77,8 @@ export class QueueStore implements QueueAccess {
   readonly #compaction: QueueCompaction;
   readonly #memory: MemoryGuard;
   readonly #erasure: QueueErasure;
+  readonly #removals: LargeRemovals;
+  readonly #stepBytes: number | undefined;
   /** The operations of compactions and erasures. Their changes leave nothing new to erase. */
   readonly #upkeep = new WeakSet<Transaction>();
   /** Measures the time during which a worker could have renewed its locks. A failing or stuck disk pauses it. */
@@ -94,10 +102,11 @@ export class QueueStore implements QueueAccess {
 
   private constructor(
     private readonly log: QueueLog,
-    { logger, hasStrictLocks = false, isHostBlocked, index, heapBytes, erasureTiming }: QueueStoreOptions,
+    { logger, hasStrictLocks = false, isHostBlocked, index, heapBytes, erasureTiming, stepBytes }: QueueStoreOptions,
   ) {
     const texts = new BlobCache(log);
     this.#texts = texts;
+    this.#stepBytes = stepBytes;
     const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
     this.#lockClock = hasStrictLocks ? undefined : new RunningClock(() => this.state.lockCount > 0, isPaused);
     this.#ownLockClock = isHostBlocked ? this.#lockClock?.alsoPausedBy(isHostBlocked) : this.#lockClock;
@@ -114,6 +123,9 @@ export class QueueStore implements QueueAccess {
       onRead: (change) => this.#compaction.observeRead(change),
       onSettled: (outcome) => this.#onSettled(outcome),
     });
+    this.#removals = new LargeRemovals(this.#commit, (step) =>
+      this.#remove({ run: step, reserveTier: 'remove', context: this.#own }),
+    );
     const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> => this.#runUpkeep(operation);
     const saveIndex = (): Promise<void> => this.#commit.saveIndex();
     this.#compaction = new QueueCompaction({ log, texts, logger, keeper: this.#commit.keeper, saveIndex, run });
@@ -122,6 +134,7 @@ export class QueueStore implements QueueAccess {
       logger,
       timing: erasureTiming,
       liveBytes: () => this.state.liveBytes,
+      finishRemovals: () => this.#removals.finish(),
       compactAll: () => this.compact(),
       run,
     });
@@ -149,6 +162,7 @@ export class QueueStore implements QueueAccess {
     await store.#submit({ run: () => undefined, reserveTier: 'remove', context: store.#own }).catch(() => undefined);
     const notice = hasCrashedAgain ? suspectsNotice(store.state) : undefined;
     if (notice !== undefined) options.logger.warn(notice);
+    store.#removals.start();
     store.#compaction.consider();
     await store.#erasure.start();
     return store;
@@ -171,12 +185,15 @@ export class QueueStore implements QueueAccess {
       const reserveTier = isWorker && listedTier === 'add' ? 'work' : listedTier;
       const callId = this.#isClosed ? undefined : options.callId?.();
       const allowance = options.allowance?.();
+      const caller = { name, args, keepsOrder: !isWorker && !isRead(name) };
       const submit = (operation: Operation): Promise<unknown> => {
         if (this.#isClosed) return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
         const apply = (tx: Transaction): unknown => {
           const firstChange = tx.changeSet.changes.length;
+          tx.admit = (each) => this.#removals.admit(tx, each, caller);
           const result = this.#memory.run(tx, tx.queue(queue), name, operation, args, isWorker);
           if (mayUse !== undefined) assertMayUse(tx, name, firstChange, mayUse);
+          if (result instanceof Unfinished && !this.#isClosed) this.#removals.beginSteps(queue, caller);
           return result;
         };
         const run =
@@ -187,7 +204,12 @@ export class QueueStore implements QueueAccess {
         return reserveTier === 'remove' ? this.#remove(call) : this.#submit(call);
       };
       const firstStep = firstStepOf(name, args);
-      return (firstStep === undefined ? submit(rule) : runSteps(firstStep, submit)) as Promise<never>;
+      const result =
+        firstStep === undefined
+          ? submit(rule)
+          : runSteps(firstStep, submit).finally(() => this.#removals.endSteps(queue, caller));
+      if (reserveTier !== 'remove') return result as Promise<never>;
+      return result.then((value) => this.#untilDeleted(queue, name).then(() => value)) as Promise<never>;
     };
   }
 
@@ -227,6 +249,7 @@ export class QueueStore implements QueueAccess {
    */
   async handOver(): Promise<string[]> {
     this.#isClosed = true;
+    await this.#removals.close();
     await this.#erasure.finish(true);
     let ownLocks: string[] = [];
     const run = (tx: Transaction): void => {
@@ -244,6 +267,7 @@ export class QueueStore implements QueueAccess {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    await this.#removals.close();
     await this.#erasure.finish(false);
     await this.#compaction.stop();
     await this.#erasure.settled();
@@ -281,6 +305,13 @@ export class QueueStore implements QueueAccess {
     });
   }
 
+  /** A removal is answered when its rows are gone. It has taken effect before, so a failing disk does not reject it. */
+  async #untilDeleted(queue: string, name: OperationName): Promise<void> {
+    if (!isBusy(this.state, queue)) return;
+    const run = (tx: Transaction): void => this.#removals.admit(tx, queue, { name, args: [], keepsOrder: false });
+    await this.#run(run, 'copy').catch(() => undefined);
+  }
+
   #run<Result>(run: (tx: Transaction) => Result, reserveTier: ReserveTier): Promise<Result> {
     return this.#commit.submit({ run, reserveTier, context: this.#own });
   }
@@ -300,6 +331,7 @@ export class QueueStore implements QueueAccess {
       (isRemote ? this.#lockClock : this.#ownLockClock)?.now() ?? performance.now();
     return {
       limits,
+      stepBytes: this.#stepBytes,
       locks: {
         create: (token, durationMs, now, isRemote = isRemoteClient) => {
           return {
@@ -356,6 +388,7 @@ export class QueueStore implements QueueAccess {
   #onSettled(outcome: Settled): void {
     this.#memory.update(this.state);
     this.#compaction.onSettled(outcome);
+    if (outcome !== 'undone' && outcome !== 'disk-full') this.#removals.start();
     if (outcome !== 'undone') return;
     this.#workers.onChangeOfAll();
     this.#eventReaders.onChangeOfAll();

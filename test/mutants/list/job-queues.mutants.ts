@@ -119,10 +119,10 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a drain removes the jobs that are added between its steps',
-    'heap',
-    'model/stepped-calls',
-    'givenMaxSeq ?? tx.state.seq',
-    'givenMaxSeq ?? Infinity',
+    'large-removals',
+    'model/rules/removal',
+    'drainTaskOf(withDelayed, tx.state.seq)',
+    'drainTaskOf(withDelayed, Number.MAX_VALUE)',
   ),
   mutant(
     'a paused group starts jobs',

@@ -4,7 +4,7 @@ import type { Job, QueueState, Text, Transaction } from '../state/index.js';
  * A job's row describes its attempt while it is active, and after it has finished. An attempt gets a note only when
  * the row is about to change, so a job that runs once writes nothing for its history.
  */
-const ATTEMPTS = 'attempts';
+export const ATTEMPTS = 'attempts';
 const MAX_ATTEMPTS = 20;
 
 export type AttemptOutcome = 'active' | 'completed' | 'failed' | 'stalled' | 'cancelled';

@@ -5,9 +5,7 @@ import type { Finished } from './metrics.js';
 import { delay, emitWaiting, endDelay, enqueue, place, wait } from './placement.js';
 import { countOfStep } from './ranges.js';
 import { requireJob } from './refused.error.js';
-
-/** A job's log has one note per line. */
-export const LOG = 'log';
+import { clearLogs, LOG } from './removal.js';
 
 export function updateData(tx: Transaction, queue: QueueState, id: string, data: string): void {
   tx.put(queue, requireJob(queue, id).copy({ data: tx.text(data, "the job's data") }));
@@ -27,12 +25,8 @@ export function addLog(tx: Transaction, queue: QueueState, id: string, line: str
   const seq = tx.nextSeq();
   tx.putNote(queue, LOG, String(seq), { owner: id, seq, value: 0, text: tx.text(line, 'the log line') });
   if (keepCount > 0) clearLogs(tx, queue, id, keepCount);
-  return queue.table(LOG, id).rows.size;
-}
-
-export function clearLogs(tx: Transaction, queue: QueueState, id: string, keepCount: number): void {
-  const { rows } = queue.table(LOG, id);
-  for (const note of rows.slice(0, rows.size - keepCount)) tx.delete(queue, note);
+  // The deletion of older lines may take further steps.
+  return Math.min(queue.table(LOG, id).rows.size, keepCount || Infinity);
 }
 
 export function changeDelay(tx: Transaction, queue: QueueState, id: string, delayMs: number): void {

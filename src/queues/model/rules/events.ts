@@ -19,6 +19,8 @@ const DEFAULT_MAX_EVENTS = 10_000;
 const MAX_BYTES = 64 * 1024 * 1024;
 const BATCH_MAX_EVENTS = 500;
 const BATCH_MAX_LENGTH = 1024 * 1024;
+/** After a limit was lowered, further trims delete the rest. */
+export const MAX_TRIMMED_BATCHES = 1_000;
 const READ_MAX_BATCHES = 1_000;
 /** After this many batches, the newest ones are merged, if enough of them fit into one. */
 const MERGED_BATCHES = 32;
@@ -162,13 +164,14 @@ function mergeBatches(tx: Transaction, queue: QueueState): void {
 export function trimEvents(tx: Transaction, queue: QueueState, maxCount: number): number {
   if (tx.database !== undefined) return tx.database.trimEvents(queue, maxCount);
   let deleted = 0;
-  for (;;) {
+  for (let left = MAX_TRIMMED_BATCHES; left > 0; left -= 1) {
     const { rows, total, logBytes } = tx.fullState.queue(queue.name).table<number>(EVENTS);
     const { first } = rows;
-    if (first === undefined || (total - first.value < maxCount && logBytes <= MAX_BYTES)) return deleted;
+    if (first === undefined || (total - first.value < maxCount && logBytes <= MAX_BYTES)) break;
     deleted += first.value;
     tx.delete(queue, first);
   }
+  return deleted;
 }
 
 export function publishEvent(tx: Transaction, queue: QueueState, fields: readonly string[], maxCount: number): EventId {

@@ -1,7 +1,7 @@
-import type { Job, MetadataRow, ParentLink, QueueState, Text, Transaction } from '../state/index.js';
+import type { Job, MetadataRow, ParentLink, Position, QueueState, Text, Transaction } from '../state/index.js';
 import { orUndefined } from './job-view.js';
 import { delay, emitWaiting, place, wait } from './placement.js';
-import { sliceWithin } from './ranges.js';
+import { PAGE_ROWS, sliceWithin } from './ranges.js';
 import { RefusedError, requireJob } from './refused.error.js';
 
 /*
@@ -39,15 +39,68 @@ export function linkOf({ key, value }: MetadataRow<string>): Pick<ParentLink, 'q
   return { queue: value, id: key.slice(value.length + 1) };
 }
 
-/** The children in the given states that still exist. */
-export function childrenOf(tx: Transaction, { queue, job }: Located, states: readonly ChildState[]): Located[] {
-  const notes = states.flatMap((state) => queue.table<string>(state, job.key).rows.slice());
-  return notes.flatMap((note) => find(tx, linkOf(note)) ?? []);
+/** For each level of a walk, the child that it has reached: the index of its state, and the `seq` of its note. */
+export type Path = (readonly [state: number, seq: number])[];
+
+/** A job's notes of its children, from a cursor on. */
+function* childNotesOf(
+  tx: Transaction,
+  { queue, job }: Located,
+  states: readonly ChildState[],
+  [firstState, firstSeq]: Path[number] = [0, 0],
+): Generator<readonly [state: number, note: MetadataRow<string>]> {
+  const pageRows = tx.database === undefined ? PAGE_ROWS : Infinity;
+  for (const [index, state] of states.entries()) {
+    if (index < firstState) continue;
+    let after: Position | undefined =
+      index === firstState && firstSeq > 0 ? { score: 0, seq: firstSeq - 1 } : undefined;
+    do {
+      const page: MetadataRow<string>[] = queue.table<string>(state, job.key).rows.after(after, pageRows);
+      for (const note of page) yield [index, note];
+      after = page[pageRows - 1];
+    } while (after !== undefined);
+  }
+}
+
+/**
+ * Walks a flow with one page of memory for each level. A job comes after its children, and may then be removed.
+ * @param path where the walk begins. It follows the walk, so that another one can continue.
+ */
+export function* descendantsOf(
+  tx: Transaction,
+  root: Located,
+  states: readonly ChildState[],
+  path: Path,
+  includes: (child: Located) => boolean,
+): Generator<Located> {
+  const levels = [{ ...root, notes: childNotesOf(tx, root, states, path[0]) }];
+  // Adding a job again can make a cycle.
+  const ancestors = new Set([keyOf(root.queue.name, root.job.key)]);
+  for (let level = levels.at(-1); level !== undefined; level = levels.at(-1)) {
+    const next = level.notes.next();
+    if (next.done === true) {
+      levels.pop();
+      ancestors.delete(keyOf(level.queue.name, level.job.key));
+      path.length = levels.length;
+      if (levels.length > 0) yield level;
+      continue;
+    }
+    const [state, note] = next.value;
+    path[levels.length - 1] = [state, note.seq];
+    const child = ancestors.has(note.key) ? undefined : find(tx, linkOf(note));
+    if (child === undefined || !includes(child)) path.length = levels.length;
+    else {
+      ancestors.add(note.key);
+      levels.push({ ...child, notes: childNotesOf(tx, child, states, path[levels.length]) });
+    }
+  }
 }
 
 /** On PostgreSQL, a walk would find one level in each round trip. This asks for the rows of all levels together. */
 export function expectDescendants(tx: Transaction, root: Located, states: readonly ChildState[]): void {
-  if (tx.database === undefined || childrenOf(tx, root, states).length === 0) return;
+  if (tx.database === undefined) return;
+  const children = [...childNotesOf(tx, root, states)].flatMap(([, note]) => find(tx, linkOf(note)) ?? []);
+  if (children.length === 0) return;
   const parents = tx.database.parentsBelow(root.queue, root.job.key, states);
   // The notes come first, because a job that is guessed to be missing has none.
   const notes = parents.flatMap(([name, id]) =>

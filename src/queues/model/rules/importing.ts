@@ -1,7 +1,7 @@
 import { assertWithin, type Job, type JobState, type QueueState, textOf, type Transaction } from '../state/index.js';
 import { type NewJob, newRow } from './adding.js';
 import { keyNote, releaseKeyOfFinished, setKey } from './deduplication-keys.js';
-import { addLog, clearLogs } from './editing.js';
+import { addLog } from './editing.js';
 import {
   CHILD_STATES,
   type ChildState,
@@ -15,6 +15,7 @@ import { lastId as lastOwnId, raiseIds } from './job-ids.js';
 import { place } from './placement.js';
 import { sliceWithin } from './ranges.js';
 import { removeMeta, setMeta } from './queue-settings.js';
+import { clearLogs } from './removal.js';
 import { isScheduled, SCHEDULERS } from './scheduler-state.js';
 import type { SchedulerTemplate } from './schedulers.js';
 

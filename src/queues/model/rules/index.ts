@@ -1,13 +1,12 @@
 export { addAsFailed, addFlow, addJobs, type NewJob } from './adding.js';
 export { type Attempt, type AttemptOutcome, getAttempts } from './attempts.js';
 export { cancel, type CancelOptions, type CancelResult, listCancelling } from './cancelling.js';
+export { clean, type CleanArguments, type CleanProgress, cleanStep, obliterate } from './cleaning.js';
 export { getDeduplicated, removeDeduplication } from './deduplication-keys.js';
 export {
   addLog,
   changeDelay,
   changePriority,
-  clearLogs,
-  LOG,
   moveToWaiting,
   promote,
   retryFinished,
@@ -22,6 +21,7 @@ export {
   eventsByQueue,
   hasEventsAfter,
   lastEventId,
+  MAX_TRIMMED_BATCHES,
   publishEvent,
   readEvents,
   storeEvents,
@@ -82,6 +82,7 @@ export {
   type StoreDiagnosis,
   summarize,
 } from './overview.js';
+export { hasPendingRemovals, isBusy } from './pending-removals.js';
 export {
   getMeta,
   getRateLimitMs,
@@ -94,7 +95,17 @@ export {
 } from './queue-settings.js';
 export { count, countByPriority, getJobs, getLogs, getOutcome, getState, listIds, type ListName } from './reading.js';
 export { type Refusal, RefusedError } from './refused.error.js';
-export { clean, type CleanProgress, cleanStep, drain, obliterate, remove, removePendingChildren } from './removal.js';
+export {
+  clearLogs,
+  continueRemovals,
+  drain,
+  drainStep,
+  type DrainTask,
+  drainTaskOf,
+  LOG,
+  remove,
+  removePendingChildren,
+} from './removal.js';
 export {
   advanceScheduler,
   getScheduler,

@@ -1,8 +1,8 @@
 import type { JobState, QueueState, Transaction } from '../state/index.js';
-import { LOG } from './editing.js';
 import { CHILD_STATES, childCount, type ChildState, find, linkOf } from './flows.js';
 import { withViewOrStandIn } from './job-view.js';
 import { getLogs, type Logs } from './reading.js';
+import { LOG } from './removal.js';
 import { dueAtOf, type FoundJob } from './search.js';
 
 /* One job, for an operator. Each rule returns undefined if the job is missing. `to` is exclusive. */

@@ -1,4 +1,5 @@
 import type { QueueState, Transaction } from '../state/index.js';
+import { countOfStep } from './ranges.js';
 
 const METRICS = 'metrics';
 const POINTS = 'points';
@@ -26,8 +27,9 @@ export function countFinished(tx: Transaction, queue: QueueState, state: Finishe
     tx.putNote(queue, table, String(seq), { seq, value: minute === 0 ? count - countAtPoint : 0 });
   }
   const { rows } = queue.table(table);
-  if (rows.size > maxPoints)
-    for (const oldest of rows.slice(0, Math.ceil(rows.size - maxPoints))) tx.delete(queue, oldest);
+  // After the limit was lowered, later jobs delete the rest.
+  const excess = Math.min(rows.size - maxPoints, countOfStep(tx, Infinity) + Math.max(0, minutes));
+  for (let left = excess; left > 0; left -= 1) tx.delete(queue, rows.first);
   // `minutes` is negative after the clock was set back, or on a node whose clock is behind. Such a node must not reopen
   // a minute, so -1 counts as the same minute.
   const isSameMinute = minutes === 0 || minutes === -1;

@@ -1,6 +1,6 @@
 import type { QueueState, RateLimit, Transaction } from '../state/index.js';
 
-const META = 'meta';
+export const META = 'meta';
 const LIMITER = 'limiter';
 const WINDOW = 'window';
 /** What Redis reports as the time to live of a missing key. */

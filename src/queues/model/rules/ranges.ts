@@ -7,10 +7,14 @@ const SHORT_RANGE = 100;
 
 /** The most rows that one step of a repeated call changes on PostgreSQL, where it holds the queue's lock. */
 export const STEP_ROWS = 5_000;
+/** The same in a directory, where a step blocks the event loop. */
+const LOCAL_STEP_ROWS = 1_000;
+/** A removal in a directory reads this many rows at a time. */
+export const PAGE_ROWS = 100;
 
 /** Limits the count of a call that its caller repeats until nothing is left. */
 export function countOfStep(tx: Transaction, maxCount: number): number {
-  return Math.max(1, tx.database === undefined ? maxCount : Math.min(maxCount, STEP_ROWS));
+  return Math.max(1, Math.min(maxCount, tx.database === undefined ? LOCAL_STEP_ROWS : STEP_ROWS));
 }
 
 export function chargeRows(tx: Transaction, count: number): void {

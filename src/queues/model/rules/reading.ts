@@ -6,9 +6,9 @@ import {
   type RowList,
   type Transaction,
 } from '../state/index.js';
-import { LOG } from './editing.js';
 import { type JobView, orUndefined, withView } from './job-view.js';
 import { chargeRows, rangeWithin } from './ranges.js';
+import { LOG } from './removal.js';
 import { SCHEDULERS } from './scheduler-state.js';
 
 /** A state, the schedulers, or a list that is always empty. */

@@ -1,44 +1,101 @@
-import {
-  type FullQueue,
-  GROUP_SETTINGS,
-  type Job,
-  JOB_STATES,
-  type JobState,
-  type KeepRule,
-  type Position,
-  QUEUE_OWNER,
-  type QueueState,
-  type Transaction,
-} from '../state/index.js';
-import { KEYS, releaseKeyOfRemoved } from './deduplication-keys.js';
+import type { Job, JobState, KeepRule, QueueState, Transaction } from '../state/index.js';
+import { ATTEMPTS } from './attempts.js';
+import { releaseKeyOfRemoved } from './deduplication-keys.js';
 import {
   CHILD_STATES,
-  childrenOf,
-  type ChildState,
-  type Located,
+  descendantsOf,
   dropChild,
   expectDescendants,
-  keyOf,
+  type Located,
+  type Path,
   waitingParentOf,
 } from './flows.js';
 import { updateTurn } from './groups.js';
 import type { Finished } from './metrics.js';
+import { continueTasks, defer } from './pending-removals.js';
 import { eventNameOf } from './placement.js';
-import { isPaused } from './queue-settings.js';
-import { countOfStep, STEP_ROWS } from './ranges.js';
+import { PAGE_ROWS, STEP_ROWS } from './ranges.js';
 import { RefusedError } from './refused.error.js';
-import { isScheduled, SCHEDULERS } from './scheduler-state.js';
+import { isScheduled } from './scheduler-state.js';
+
+/** A job's log has one note per line. */
+export const LOG = 'log';
+const JOB_TABLES = [LOG, ATTEMPTS, ...CHILD_STATES];
 
 const DEFAULT_MAX_AGED = 1_000;
-const MAX_CLEARED_NOTES = 1_000;
-/** The tables of a queue that have no limit, and outlive its jobs. */
-const LARGE_TABLES = [KEYS, SCHEDULERS, GROUP_SETTINGS];
+/** So few notes cost no more than a task, and go with their job even after the step is spent. */
+const FEW_NOTES = 10;
+/** The most jobs of one state that a step of `drain` looks at on PostgreSQL. */
+const DRAINED_JOBS = 1_000;
+
+/*
+ * A task is the part of a removal that may not fit in one step. A directory stores it, so only add fields. `maxSeq`
+ * spares the rows that were placed after the removal.
+ */
+type NotesTask = { kind: 'notes'; owner: string; tables: readonly string[]; maxSeq: number };
+type OldestTask = { kind: 'oldest'; state: Finished; keptCount: number; maxScore?: number };
+type TreeTask = { kind: 'tree'; id: string; isPendingOnly: boolean; path: Path };
+export type DrainTask = {
+  kind: 'drain';
+  states: readonly JobState[];
+  maxSeq: number;
+  /** The last job that was looked at. */
+  position?: { score: number; seq: number } | undefined;
+};
+type Task = NotesTask | OldestTask | TreeTask | DrainTask;
+
+/** @returns what is left when the step is spent */
+function run(tx: Transaction, queue: QueueState, task: Task): Task | undefined {
+  if (task.kind === 'notes') return deleteNotes(tx, queue, task);
+  if (task.kind === 'oldest') return discardOldest(tx, queue, task);
+  return task.kind === 'tree' ? removeTree(tx, queue, task) : drainStep(tx, queue, task);
+}
+
+/** @param others further queues that the task changes */
+function perform(tx: Transaction, queue: QueueState, task: Task, others?: Iterable<string>): void {
+  const rest = run(tx, queue, task);
+  if (rest !== undefined) defer(tx, queue, rest, others);
+}
+
+/** One step of the removals that are pending in a directory. @returns whether a queue is no longer busy */
+export function continueRemovals(tx: Transaction): boolean {
+  return continueTasks(tx, run);
+}
+
+function deleteNotes(tx: Transaction, queue: QueueState, task: NotesTask): Task | undefined {
+  for (const table of task.tables) {
+    let notes;
+    do {
+      const page = queue.table(table, task.owner).rows.slice(0, PAGE_ROWS);
+      notes = page.filter(({ seq }) => seq <= task.maxSeq);
+      for (const note of notes) {
+        if (tx.isSpent) return task;
+        tx.remove(queue, note);
+      }
+    } while (notes.length === PAGE_ROWS);
+  }
+  return undefined;
+}
+
+/** Deletes all but the last `keepCount` lines. */
+export function clearLogs(tx: Transaction, queue: QueueState, id: string, keepCount: number): void {
+  const { rows } = queue.table(LOG, id);
+  const count = Math.ceil(rows.size - keepCount);
+  if (count <= FEW_NOTES || tx.database !== undefined) for (const note of rows.slice(0, count)) tx.remove(queue, note);
+  else {
+    const maxSeq = rows.slice(count - 1, count)[0]?.seq ?? tx.state.seq;
+    perform(tx, queue, { kind: 'notes', owner: id, tables: [LOG], maxSeq });
+  }
+}
 
 /** Deletes a job and its notes, and nothing else. */
 export function erase(tx: Transaction, queue: QueueState, job: Job): void {
-  tx.delete(queue, job);
+  const maxCount = tx.isSpent ? FEW_NOTES : PAGE_ROWS;
+  tx.remove(queue, job);
   updateTurn(tx, queue, job);
-  for (const note of queue.notesOf(job.key)) tx.delete(queue, note);
+  const notes = queue.notesOf(job.key, maxCount);
+  if (notes.length < maxCount || tx.database !== undefined) for (const note of notes) tx.remove(queue, note);
+  else perform(tx, queue, { kind: 'notes', owner: job.key, tables: JOB_TABLES, maxSeq: tx.state.seq });
 }
 
 /**
@@ -52,7 +109,7 @@ export function discard(tx: Transaction, queue: QueueState, job: Job, isQuiet: b
 }
 
 /** Like {@link discard}, for a queue that is being emptied. A parent in the same queue goes with its last child. */
-function purge(tx: Transaction, queue: QueueState, first: Job): void {
+export function purge(tx: Transaction, queue: QueueState, first: Job): void {
   let job = queue.jobs.get(first.key);
   while (job !== undefined) {
     releaseKeyOfRemoved(tx, queue, job);
@@ -66,7 +123,7 @@ function purge(tx: Transaction, queue: QueueState, first: Job): void {
 }
 
 /** The leading jobs that one step on PostgreSQL can {@link purge}. Each may take all its ancestors with it. */
-function purgeableOf(tx: Transaction, jobs: readonly Job[]): readonly Job[] {
+export function purgeableOf(tx: Transaction, jobs: readonly Job[]): readonly Job[] {
   if (tx.database === undefined) return jobs;
   let rows = 0;
   for (const [index, { details }] of jobs.entries()) {
@@ -78,44 +135,71 @@ function purgeableOf(tx: Transaction, jobs: readonly Job[]): readonly Job[] {
 
 /** Removes the oldest finished jobs that the rule does not keep. */
 export function applyKeepRule(tx: Transaction, queue: QueueState, state: Finished, keep: KeepRule, now: number): void {
-  const list = queue.lists[state];
   const { age, count = -1, limit = DEFAULT_MAX_AGED } = keep;
   if (age === undefined && !(count > 0)) return;
   if (tx.database?.applyKeepRule(queue, state, { age, count, limit }, now) === true) return;
   const maxCount = tx.database === undefined && tx.fullState.index === undefined ? Infinity : DEFAULT_MAX_AGED;
-  if (age !== undefined)
-    for (const job of list.upTo(now - age * 1000, Math.min(limit, maxCount))) discard(tx, queue, job);
-  if (count > 0) for (const job of list.slice(0, Math.min(list.size - count, maxCount))) discard(tx, queue, job);
-}
-
-/** The job and its descendants, parents first. Adding a job again can make a cycle. */
-function treeOf(
-  tx: Transaction,
-  root: Located,
-  states: readonly ChildState[],
-  includes: (child: Located) => boolean = () => true,
-): Located[] {
-  expectDescendants(tx, root, states);
-  const tree = [root];
-  const seen = new Set([keyOf(root.queue.name, root.job.key)]);
-  for (const parent of tree)
-    for (const child of childrenOf(tx, parent, states)) {
-      const key = keyOf(child.queue.name, child.job.key);
-      if (seen.has(key) || !includes(child)) continue;
-      tree.push(child);
-      seen.add(key);
-    }
-  return tree;
-}
-
-function removeTree(tx: Transaction, tree: readonly Located[]): void {
-  for (const { queue, job: found } of tree.toReversed()) {
-    // The removal of its children may have changed the job's state, so it is read again.
-    const job = queue.jobs.get(found.key) as Job;
-    releaseKeyOfRemoved(tx, queue, job);
-    discard(tx, queue, job);
-    tx.emit(queue, 'event', 'removed', 'jobId', job.key, 'prev', eventNameOf(job.state));
+  const { size } = queue.lists[state];
+  const maxScore = now - (age ?? Infinity) * 1000;
+  if (maxScore > -Infinity) {
+    const keptCount = Math.max(0, size - Math.min(limit, maxCount));
+    perform(tx, queue, { kind: 'oldest', state, keptCount, maxScore: Math.min(maxScore, Number.MAX_VALUE) });
   }
+  if (count > 0) perform(tx, queue, { kind: 'oldest', state, keptCount: Math.max(count, size - maxCount) });
+}
+
+function discardOldest(tx: Transaction, queue: QueueState, task: OldestTask): Task | undefined {
+  const list = queue.lists[task.state];
+  const pageRows = tx.database === undefined ? PAGE_ROWS : Infinity;
+  let jobs;
+  do {
+    jobs = list.upTo(task.maxScore ?? Infinity, Math.min(pageRows, list.size - task.keptCount));
+    for (const job of jobs) {
+      if (tx.isSpent) return task;
+      discard(tx, queue, job);
+    }
+  } while (jobs.length === pageRows);
+  return undefined;
+}
+
+/** @param path where the walk begins. It follows the walk. */
+function membersOf(tx: Transaction, root: Located, isPendingOnly: boolean, path: Path): Iterable<Located> {
+  const states = isPendingOnly ? (['pending'] as const) : CHILD_STATES;
+  // A child that has failed without a policy is still pending for its parent.
+  const isUnprocessed = ({ job }: Located): boolean => job.state !== 'failed' && !tx.isValid(job.lock);
+  expectDescendants(tx, root, states);
+  return descendantsOf(tx, root, states, path, isPendingOnly ? isUnprocessed : () => true);
+}
+
+/** The removal of its children may have changed the job's state, so it is read again. */
+function removeMember(tx: Transaction, queue: QueueState, id: string): void {
+  const job = queue.jobs.get(id) as Job;
+  releaseKeyOfRemoved(tx, queue, job);
+  discard(tx, queue, job);
+  tx.emit(queue, 'event', 'removed', 'jobId', id, 'prev', eventNameOf(job.state));
+}
+
+function removeTree(tx: Transaction, queue: QueueState, task: TreeTask): Task | undefined {
+  const job = queue.jobs.get(task.id);
+  if (job === undefined) return undefined;
+  const path = [...task.path];
+  for (const member of membersOf(tx, { queue, job }, task.isPendingOnly, path)) {
+    removeMember(tx, member.queue, member.job.key);
+    if (tx.isSpent) return { ...task, path };
+  }
+  if (!task.isPendingOnly) removeMember(tx, queue, job.key);
+  return undefined;
+}
+
+/** @returns false if a worker holds one of the jobs. None is then removed. */
+function removeFlow(tx: Transaction, queue: QueueState, job: Job, isPendingOnly: boolean): boolean {
+  const queues = new Set<string>();
+  for (const member of membersOf(tx, { queue, job }, isPendingOnly, [])) {
+    if (tx.isValid(member.job.lock)) return false;
+    queues.add(member.queue.name);
+  }
+  perform(tx, queue, { kind: 'tree', id: job.key, isPendingOnly, path: [] }, queues);
+  return true;
 }
 
 /** @returns false if a worker holds the job or one of the descendants */
@@ -123,143 +207,51 @@ export function remove(tx: Transaction, queue: QueueState, id: string, withChild
   const job = queue.jobs.get(id);
   if (job === undefined) return true;
   if (isScheduled(queue, job)) throw new RefusedError('scheduled-job', id);
-  const tree = treeOf(tx, { queue, job }, withChildren ? CHILD_STATES : []);
-  if (tree.some((member) => tx.isValid(member.job.lock))) return false;
-  removeTree(tx, tree);
+  if (tx.isValid(job.lock)) return false;
+  if (withChildren) return removeFlow(tx, queue, job, false);
+  removeMember(tx, queue, id);
   return true;
 }
 
 /** Removes the descendants that have not finished, except those that a worker holds. */
 export function removePendingChildren(tx: Transaction, queue: QueueState, id: string): void {
   const job = queue.jobs.get(id);
-  if (job === undefined) return;
-  // A child that has failed without a policy is still pending for its parent.
-  const isUnprocessed = ({ job: child }: Located): boolean => child.state !== 'failed' && !tx.isValid(child.lock);
-  removeTree(tx, treeOf(tx, { queue, job }, ['pending'], isUnprocessed).slice(1));
+  if (job !== undefined) removeFlow(tx, queue, job, true);
 }
 
-/**
- * @param maxSeq a job that was placed later stays
- * @returns whether `maxCount` has left jobs behind
- */
-export function drain(
-  tx: Transaction,
-  queue: QueueState,
-  withDelayed: boolean,
-  maxCount: number = Infinity,
-  maxSeq: number = Infinity,
-): boolean {
-  const isDrained = (job: Job): boolean => Math.abs(job.seq) <= maxSeq && !isScheduled(queue, job);
-  const states: JobState[] = withDelayed ? ['waiting', 'delayed', 'prioritized'] : ['waiting', 'prioritized'];
-  let left = maxCount;
-  for (const state of states) {
-    const found = queue.lists[state].filter(isDrained, left);
-    const jobs = maxCount === Infinity ? found : purgeableOf(tx, found);
+export function drainTaskOf(withDelayed: boolean, maxSeq: number): DrainTask {
+  return {
+    kind: 'drain',
+    states: withDelayed ? ['waiting', 'delayed', 'prioritized'] : ['waiting', 'prioritized'],
+    maxSeq,
+  };
+}
+
+/** @returns false. A client may pass a count, and repeat the call until then. */
+export function drain(tx: Transaction, queue: QueueState, withDelayed: boolean, _maxCount?: number): false {
+  perform(tx, queue, drainTaskOf(withDelayed, tx.state.seq));
+  return false;
+}
+
+/** @returns what is left */
+export function drainStep(tx: Transaction, queue: QueueState, task: DrainTask): DrainTask | undefined {
+  const pageRows = tx.database === undefined ? PAGE_ROWS : DRAINED_JOBS;
+  let { states, position } = task;
+  for (let [state] = states; state !== undefined; [state] = states) {
+    const list = queue.lists[state];
     // The order of the removals decides which parent runs first. As on Redis, the last waiting job goes first.
-    for (const job of state === 'waiting' ? jobs.toReversed() : jobs) purge(tx, queue, job);
-    if (jobs.length < found.length) return true;
-    left -= jobs.length;
+    const page = state === 'waiting' ? list.before(position, pageRows) : list.after(position, pageRows);
+    const jobs = purgeableOf(tx, page);
+    for (const job of jobs) {
+      if (tx.isSpent) return { ...task, states, position };
+      position = { score: job.score, seq: job.seq };
+      if (Math.abs(job.seq) <= task.maxSeq && !isScheduled(queue, job)) purge(tx, queue, job);
+      else tx.spend(job);
+    }
+    if (page.length < pageRows && jobs.length === page.length) {
+      states = states.slice(1);
+      position = undefined;
+    } else if (tx.database !== undefined) return { ...task, states, position };
   }
-  return left === 0;
-}
-
-/**
- * Removes the jobs of a state that have not changed since a time.
- * @param maxCount 0 for no limit
- */
-export function clean(
-  tx: Transaction,
-  queue: QueueState,
-  state: JobState | undefined,
-  untilMs: number,
-  maxCount: number,
-): string[] {
-  const list = state === undefined ? undefined : queue.lists[state];
-  const isOld = (job: Job): boolean => mayClean(tx, queue, job, untilMs);
-  const ids = purgeAll(tx, queue, list?.filter(isOld, maxCount || Infinity, isFinished(state) ? untilMs : Infinity));
-  tx.emit(queue, 'event', 'cleaned', 'count', String(ids.length));
-  return ids;
-}
-
-export interface CleanProgress {
-  readonly ids: readonly string[];
-  /** The last job that was looked at. */
-  readonly position?: Position | undefined;
-  readonly isDone?: boolean | undefined;
-}
-
-/** A part of {@link clean} that looks at `maxRows` jobs at most. @param maxCount `Infinity` for no limit */
-export function cleanStep(
-  tx: Transaction,
-  queue: QueueState,
-  [state, untilMs, maxCount]: readonly [JobState, number, number],
-  earlier: CleanProgress,
-  maxRows: number,
-): CleanProgress {
-  const list = queue.lists[state];
-  const left = maxCount - earlier.ids.length;
-  const page = isFinished(state) ? list.upTo(untilMs, Math.min(left, maxRows)) : list.after(earlier.position, maxRows);
-  const rows = purgeableOf(tx, page);
-  const old = rows.filter((job) => mayClean(tx, queue, job, untilMs)).slice(0, Math.ceil(left));
-  const ids = earlier.ids.concat(purgeAll(tx, queue, old));
-  const isLastPage = page.length < maxRows && rows.length === page.length;
-  const isDone = isLastPage || ids.length >= maxCount;
-  if (isDone) tx.emit(queue, 'event', 'cleaned', 'count', String(ids.length));
-  return { ids, position: rows.at(-1), isDone };
-}
-
-function isFinished(state: JobState | undefined): boolean {
-  return state === 'completed' || state === 'failed';
-}
-
-/** A finished job's time is its position, which the caller has checked. */
-function mayClean(tx: Transaction, queue: QueueState, job: Job, untilMs: number): boolean {
-  if (isFinished(job.state)) return true;
-  return (job.processedOn ?? job.timestamp) <= untilMs && !tx.isValid(job.lock) && !isScheduled(queue, job);
-}
-
-/** @param jobs of one state */
-function purgeAll(tx: Transaction, queue: QueueState, jobs: readonly Job[] = []): string[] {
-  const state = jobs[0]?.state;
-  for (const job of state === 'waiting' || state === 'active' ? jobs.toReversed() : jobs) purge(tx, queue, job);
-  return jobs.map(({ key }) => key);
-}
-
-/** Removes up to `maxCount` jobs, and the queue itself after the last. @returns whether it is gone */
-export function obliterate(tx: Transaction, queue: QueueState, isForced: boolean, maxCount: number): boolean {
-  if (!isPaused(queue)) throw new RefusedError('not-paused', queue.name);
-  if (!isForced && queue.lists.active.size > 0) throw new RefusedError('active-jobs', queue.name);
-  let left = countOfStep(tx, maxCount);
-  for (const state of JOB_STATES) {
-    const found = queue.lists[state].slice(0, left);
-    const jobs = purgeableOf(tx, found);
-    for (const job of jobs) purge(tx, queue, job);
-    if (jobs.length < found.length) return false;
-    left -= jobs.length;
-  }
-  if (queue.jobs.size > 0) return false;
-  if (tx.database === undefined) return clearNotes(tx, tx.fullState.queue(queue.name));
-  // The database deletes the rest in one statement, so a large table must shrink first.
-  for (const table of LARGE_TABLES) {
-    const { rows } = queue.table(table);
-    if (rows.sizeUpTo(STEP_ROWS) < STEP_ROWS) continue;
-    for (const note of rows.slice(0, STEP_ROWS)) tx.delete(queue, note);
-    return false;
-  }
-  tx.database.clear(queue);
-  return true;
-}
-
-/**
- * A large table that has left memory is deleted in steps. Each step needs the note of the queue's pause, so the other
- * notes go last.
- */
-function clearNotes(tx: Transaction, queue: FullQueue): boolean {
-  for (const { rows, evictedCount } of queue.tables.get(QUEUE_OWNER)?.values() ?? []) {
-    if (evictedCount <= MAX_CLEARED_NOTES) continue;
-    for (const note of rows.slice(0, MAX_CLEARED_NOTES)) tx.delete(queue, note);
-    return false;
-  }
-  for (const note of queue.notesOf(QUEUE_OWNER)) tx.delete(queue, note);
-  return true;
+  return undefined;
 }

@@ -55,13 +55,14 @@ export class FullQueue implements QueueState {
     return this.index?.get(textOfSetId([this.name, owner, table]), key) as MetadataRow<Value> | undefined;
   }
 
-  notesOf(owner: string): MetadataRow[] {
+  notesOf(owner: string, maxCount: number = Infinity): MetadataRow[] {
     const tables = this.tables.get(owner);
-    const notes = tables === undefined ? [] : [...tables.values()].flatMap((table) => table.rows.slice());
-    if (!this.#mayHaveEvicted(owner)) return notes;
+    const notes = tables === undefined ? [] : [...tables.values()].flatMap((table) => table.rows.slice(0, maxCount));
+    if (notes.length >= maxCount || !this.#mayHaveEvicted(owner)) return notes;
     for (const note of (this.index as RowIndex).notesOf(this.name, owner) as Iterable<MetadataRow>) {
       if (tables?.has(note.table) === true) continue;
       notes.push(note);
+      if (notes.length >= maxCount) break;
       assertReadable(notes.length);
     }
     return notes;

@@ -62,6 +62,7 @@ export {
 } from './row-index.port.js';
 export { STORE_QUEUE, StoreState } from './store-state.js';
 export {
+  BusyError,
   type Change,
   ChangeSet,
   type EventRecord,

@@ -18,7 +18,8 @@ export interface QueueState {
   /** A table that does not exist is empty. Ask again after a change. */
   table<Value extends Json = Json>(name: string, owner?: string): { readonly rows: RowList<MetadataRow<Value>> };
   note<Value extends Json = Json>(table: string, key: string, owner?: string): MetadataRow<Value> | undefined;
-  notesOf(owner: string): MetadataRow[];
+  /** @param maxCount the result may end after so many */
+  notesOf(owner: string, maxCount?: number): MetadataRow[];
   /** The present version of a row. */
   current(row: Row): Row | undefined;
 }

@@ -7,6 +7,16 @@ import { StoreState } from './store-state.js';
 
 /** Even with every character escaped, such a row fits in a log entry. */
 const ROW_MAX_LENGTH = 512 * 1024;
+/**
+ * The bytes of rows that one operation removes in a directory: about 850 jobs or log lines. Deleted rows stay in memory
+ * until they are saved, and their record needs space on a full disk.
+ */
+const STEP_BYTES = 64 * 1024;
+/** Once a commit group has removed `groupSteps` steps, each further operation gets only a `share` of one. */
+const CROWDED = { groupSteps: 16, share: 1 / 16 };
+
+/** The operation has reached a queue that is busy with a removal. It is undone, and runs again after that. */
+export class BusyError extends Error {}
 
 export interface Change {
   readonly queue: string;
@@ -21,6 +31,8 @@ export type EventRecord = readonly [ms: number, seq: number, ...fields: string[]
 export class ChangeSet {
   readonly changes: Change[] = [];
   readonly events: { readonly queue: string; readonly record: EventRecord }[] = [];
+  /** See {@link Transaction.spend}. */
+  spentBytes = 0;
 
   get size(): number {
     return this.changes.length + this.events.length;
@@ -55,6 +67,8 @@ export interface OperationContext {
   readonly limits: QueueLimits;
   readonly locks: Locks;
   readonly allowance?: Allowance | undefined;
+  /** Replaces {@link STEP_BYTES} in tests. */
+  readonly stepBytes?: number | undefined;
   /** @returns synchronously if all texts are cached */
   load(texts: readonly Text[]): Loaded[] | Promise<Loaded[]>;
 }
@@ -71,7 +85,12 @@ export interface NoteFields<Value extends Json> {
 export class Transaction {
   /** The queues that the operation has looked at. */
   readonly queues: QueueState[] = [];
+  /** The queues that it has left busy with a removal. */
+  readonly busyQueues: string[] = [];
+  /** Sees each queue before the operation does. @throws {BusyError} */
+  admit: ((queue: string) => void) | undefined;
   #chargedBytes = 0;
+  #spentBytes = 0;
 
   constructor(
     readonly state: RuleState,
@@ -94,7 +113,15 @@ export class Transaction {
     return this.context.limits;
   }
 
+  /** Whether a removal must leave the rest to another step. PostgreSQL's steps have limits of their own. */
+  get isSpent(): boolean {
+    const { stepBytes = STEP_BYTES } = this.context;
+    const isCrowded = this.changeSet.spentBytes > CROWDED.groupSteps * stepBytes;
+    return this.database === undefined && this.#spentBytes > (isCrowded ? CROWDED.share : 1) * stepBytes;
+  }
+
   queue(name: string): QueueState {
+    this.admit?.(name);
     const queue = this.state.queue(name);
     if (queue !== this.queues.at(-1)) this.queues.push(queue);
     return queue;
@@ -126,6 +153,18 @@ export class Transaction {
   delete(queue: QueueState, row: Row | undefined): void {
     const previous = row === undefined ? undefined : queue.current(row);
     if (previous !== undefined) this.#replace(queue, previous, undefined);
+  }
+
+  /** Like {@link delete}, as a part of a removal. */
+  remove(queue: QueueState, row: Row): void {
+    this.delete(queue, row);
+    this.spend(row);
+  }
+
+  /** Counts a row that a removal has deleted or passed. */
+  spend({ inlineBytes }: Row): void {
+    this.#spentBytes += inlineBytes;
+    this.changeSet.spentBytes += inlineBytes;
   }
 
   /** A new note comes after those with the same score. */
