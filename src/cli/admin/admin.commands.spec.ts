@@ -151,6 +151,19 @@ describe('mmmq publish', () => {
     if (delay !== '') await ok(`delayed cancel twice ${first.id} --yes`);
   });
 
+  it.each([
+    ['pretty', JSON.stringify([{ tags: ['a'] }, 'b'], null, 2)],
+    ['pretty', JSON.stringify({ tags: ['a'] }, null, 2)],
+    ['pretty', '\n[{"a":1},\n{"a":2}\n]'],
+    ['pretty', '{}\n{\n"a":\n1\n}'],
+    ['', JSON.stringify([{ topic: 'pretty', content: { topic: 'pretty', content: 1 } }], null, 2)],
+  ])('publishes no fragments of pretty-printed JSON (%#)', async (topic, text) => {
+    const { code, notes } = await run(`publish ${topic} --ndjson`.replace('  ', ' '), { input: [text] });
+    expect(code).not.toBe(0);
+    expect(notes).toMatch(/starts a JSON value of several lines.*jq -c '\.\[\]'.*0 messages published/);
+    expect(await ok('topics list')).not.toContain('pretty');
+  });
+
   it('publishes lines across chunks, with a BOM and CRLF, and reports bad lines by number', async () => {
     const bytes = Buffer.from('\ufeff"é"\r\n\r\n1,"key":"x"\nnull\n90071992547409931');
     const input = Array.from(bytes, (byte) => Buffer.of(byte));

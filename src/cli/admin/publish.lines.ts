@@ -20,6 +20,10 @@ interface Result {
 }
 
 const LINE_END = Buffer.from('\n');
+/** An array that does not end in its line, or an object that continues in the next. */
+const OPENS_DOCUMENT = /^\[(?:.*[^\]])?$|^\{(?:.*[,[{])?$/s;
+/** A bracket and white space. */
+const MAX_OPENING_BYTES = 16;
 const WHITE_SPACE = new Set(Buffer.from(' \t\r'));
 
 /** Publishes the lines of an input in order, one batch at a time. A rejected line is reported and the others go on. */
@@ -29,6 +33,7 @@ export class LinePublisher {
   /** Every line up to this one is published, reported or blank. */
   private finishedLine = 0;
   private batchSize: number;
+  private isFirstValue = true;
 
   /** @param topic undefined if each line is a whole message */
   constructor(
@@ -70,6 +75,7 @@ export class LinePublisher {
   private messageOf({ number, bytes }: Line): Line[] {
     const { options } = this.context;
     if (bytes.every((byte) => WHITE_SPACE.has(byte))) return [];
+    if (options.text !== true) this.assertWhole(number, bytes);
     if (this.topic === undefined) return [{ number, bytes }];
     try {
       const id = options.id === undefined ? undefined : `${options.id}-${number}`;
@@ -79,6 +85,20 @@ export class LinePublisher {
       this.reject(number, error.message.split(';')[0]);
       return [];
     }
+  }
+
+  /** Some lines of a pretty-printed value are valid JSON, and would be published as messages. */
+  private assertWhole(number: number, bytes: Buffer): void {
+    const { isFirstValue } = this;
+    this.isFirstValue = false;
+    if (!isFirstValue && bytes.length > MAX_OPENING_BYTES) return;
+    const text = bytes.toString().trim();
+    const isOpening = isFirstValue ? OPENS_DOCUMENT.test(text) : text === '[' || text === '{';
+    if (!isOpening) return;
+    throw new CommandError(
+      `line ${number} starts a JSON value of several lines, but --ndjson needs one value on each line; ` +
+        "convert an array with jq -c '.[]', and other values with jq -c .",
+    );
   }
 
   private async send(messages: readonly Line[]): Promise<void> {
