@@ -379,6 +379,9 @@ describe('LocalModule', () => {
       { delivery: { order: 'key' }, listeners: { a: { batch: { maxMessages: 5 } } } },
       '- delivery.order = "key": must not be set together with listeners.a.batch;',
     ],
+    [{ maxResends: 1 }, 'the option maxResends of LocalModule.forRoot: belongs under delivery'],
+    [{ concurrency: 1 }, 'belongs under delivery or consumer'],
+    [{ listners: {} }, 'is unknown; did you mean listeners?'],
   ])('names the option as it was written in %j', (options, message) => {
     expect(() => LocalModule.forRoot(options)).toThrow(message);
   });

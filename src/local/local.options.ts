@@ -7,7 +7,7 @@ import {
   type ExpiryOptions,
 } from '../broker/settings/index.js';
 import type { Backoff } from '../common/async/index.js';
-import { isObject, OptionRules } from '../common/options/index.js';
+import { isObject, OptionRules, suggestionFor } from '../common/options/index.js';
 import type { ConsumerOptions, Deduplication } from '../consumer/index.js';
 import type { LossyContent } from '../producer/index.js';
 
@@ -111,6 +111,7 @@ export function localSettings(options: LocalOptions, origin: string): LocalSetti
   const rules = new OptionRules(origin);
   if (!isObject(options as unknown)) throw rules.invalid('', undefined, 'must be an object');
   const { delivery = {}, listeners = {}, consumer = {}, producer = {}, lockWaitMs, ...broker } = options;
+  for (const key of Object.keys(broker)) assertNotMisplaced(key, rules);
   rules.object('delivery', delivery, DELIVERY);
   assertValidDelivery(delivery, () => 'delivery', origin);
   if (!isObject(listeners as unknown))
@@ -137,4 +138,14 @@ export function localSettings(options: LocalOptions, origin: string): LocalSetti
     producer,
     lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, lockWait),
   };
+}
+
+/** The broker would reject such a key too, but knows none of this module's groups. */
+function assertNotMisplaced(key: string, rules: OptionRules): void {
+  const groups = Object.entries({ delivery: DELIVERY, consumer: CONSUMER, producer: PRODUCER });
+  const homes = groups.filter(([, keys]) => keys.includes(key)).map(([group]) => group);
+  // The broker has its own `batch`.
+  if (homes.length > 0 && key !== 'batch') throw rules.invalid(key, undefined, `belongs under ${homes.join(' or ')}`);
+  const suggestion = suggestionFor(key, ['delivery', 'listeners', 'consumer', 'producer']);
+  if (suggestion !== '') throw rules.invalid(key, undefined, `is unknown${suggestion}`);
 }

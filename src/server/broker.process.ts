@@ -6,7 +6,7 @@ import type { Server } from 'node:http';
 import { Server as HttpsServer } from 'node:https';
 import { setFlagsFromString } from 'node:v8';
 import { AppModule } from '../app.module.js';
-import type { BrokerSettings } from '../broker/settings/index.js';
+import { type BrokerSettings, withKebabNames } from '../broker/settings/index.js';
 import { settingsConfiguration } from '../broker/settings/standalone/index.js';
 import { FILE_SYSTEM } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
@@ -166,7 +166,9 @@ function exitWithError(error: unknown): never {
 }
 
 function messageOf(error: unknown): string {
-  if (error instanceof MmmqError) return error.message;
+  // The Kafka options are validated with the names that they have in code, but come from the settings file here.
+  if (error instanceof MmmqError)
+    return /^mmmq\.kafka[: ]/.test(error.message) ? withKebabNames(error.message) : error.message;
   if (!(error instanceof Error)) return String(error);
   if ('code' in error && error.code === 'EADDRINUSE')
     return `${error.message}: another process is using the port; set --port, server.port or SERVER_PORT`;

@@ -31,6 +31,7 @@ export { NO_QUEUES_ON_KAFKA, type QueueSettings } from './queue.settings.js';
 export type { ScheduleSettings } from './schedule.settings.js';
 export { HIDDEN } from './secret-values.js';
 export { Secrets, type Secret } from './secrets.js';
+export { withKebabNames } from './settings-tree.js';
 export { SETTINGS } from './settings.table.js';
 export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
 export { DispatcherSettings, JobSettings, type DispatcherBatch, type DispatcherRate } from './dispatcher.settings.js';

@@ -92,10 +92,22 @@ export function settingPath(path: TreePath): string {
 
 /** Formats a path in the given key style: `mmmq.dispatchers[0].max-resends`. */
 export function keyOf(path: TreePath, keyStyle: KeyStyle): string {
-  return path.reduce<string>((key, part) => {
+  return path.reduce<string>((key, part, index) => {
     if (typeof part === 'number') return `${key}[${part}]`;
-    return `${key}${key === '' ? '' : '.'}${keyStyle.key(part)}`;
+    return `${key}${key === '' ? '' : '.'}${keyStyleBelow(path.slice(0, index), keyStyle).key(part)}`;
   }, '');
+}
+
+/** The style of the keys in a group. The user chooses those of a map and of a message's content. */
+export function keyStyleBelow(group: TreePath, keyStyle: KeyStyle): KeyStyle {
+  return group.some((part) => part === 'content' || MAPS.has(String(part))) ? VERBATIM : keyStyle;
+}
+
+/** Converts the camel-case names in a message to kebab case. Quoted values, paths and references stay as they are. */
+export function withKebabNames(message: string): string {
+  return message.replace(/"[^"]*"|[/:]\S+|\b([a-z]+(?:[A-Z][a-z\d]+)+)\b/g, (text, name?: string) =>
+    name === undefined ? text : kebabOf(name),
+  );
 }
 
 export function valueAt(tree: unknown, path: TreePath): unknown {

@@ -116,7 +116,7 @@ export class SettingsValidation {
     const isBelow = group.length === 0 && this.knownKeys(['mmmq']).includes(property);
     const hint = isBelow ? '; it belongs under mmmq' : suggestionFor(property, known);
     const path = [...group, property];
-    const problem = this.given(path, `is unknown; expected one of ${known.join(', ')}${hint}`);
+    const problem = this.given(path, `is unknown; expected one of ${known.join(', ')}${hint || nestingHint(property)}`);
     // In "{ name:value }" and "name=value", YAML reads the value as a part of the key.
     const key = this.nameOf([...group, property.replace(/([:=]).+(")$/s, '$1…$2')]);
     // Unless it is a misspelled setting, it may be a header or a secret that is indented too little.
@@ -394,6 +394,11 @@ export class SettingsValidation {
     if (prefix === 'mmmq.') keys.push('kafka');
     return [...new Set(keys.map((key) => keyOf(propertyPath(key), this.naming.keyStyle)))];
   }
+}
+
+/** Messages and the reference join the keys of a setting with dots, which is not how one is written. */
+function nestingHint(property: string): string {
+  return /^"[a-z][\w-]*(\.[\w-]+)+"$/.test(property) ? '; write a nested group for each part before a dot' : '';
 }
 
 export function assertValid(problems: readonly SettingProblem[]): void {

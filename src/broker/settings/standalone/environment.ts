@@ -71,7 +71,7 @@ export function addTokens(
 /** Drops the parser's error, which quotes the text. */
 function listIn(text: string): readonly unknown[] {
   try {
-    const list = treeOf(parse(text, { logLevel: 'error' }), kebabCase);
+    const list = treeOf(parse(text, { logLevel: 'error', merge: true }), kebabCase);
     return Array.isArray(list) ? list : [];
   } catch {
     return [];

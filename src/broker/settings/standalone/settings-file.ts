@@ -7,11 +7,12 @@ import {
   parseDocument,
   type Document,
   type Node,
+  type Pair,
   type YAMLError,
 } from 'yaml';
 import { errorMessage } from '../../../core/index.js';
 import type { SettingProblem } from '../invalid-settings.error.js';
-import { kebabCase, treeOf, type TreePath } from '../settings-tree.js';
+import { kebabCase, keyStyleBelow, treeOf, type TreePath } from '../settings-tree.js';
 
 /** A value or list item that starts with `*`, which YAML reads as an alias, and cannot be the name of an anchor. */
 const UNQUOTED_PATTERN = /^[^#]*(?:[[,]|[:-] ) *\*(?:[*.,\]\s]|$)/;
@@ -57,15 +58,20 @@ export class SettingsFile {
     } catch (error) {
       const position = this.lines.lineStarts.find((lineStart) => this.quotingAt(lineStart) !== undefined);
       const reason = withoutSource(errorMessage(error));
-      const rule = `has an unresolvable alias (quote a pattern that starts with *): ${reason}`;
+      const rule = reason.startsWith('Merge')
+        ? 'has a merge key (<<) whose value is not a mapping; give it an alias, as in <<: *defaults'
+        : `has an unresolvable alias (quote a pattern that starts with *): ${reason}`;
       return {
         tree: {},
         problem: this.problem(position === undefined ? rule : (this.quotingAt(position) ?? rule), position),
       };
     }
     if (content === null || content === undefined) return { tree: {} };
-    if (typeof content === 'object' && !Array.isArray(content)) return { tree: treeOf(content, kebabCase) as object };
-    return { tree: {}, problem: this.problem('must be a mapping with the keys "server:" or "mmmq:"', 0) };
+    if (typeof content !== 'object' || Array.isArray(content))
+      return { tree: {}, problem: this.problem('must be a mapping with the keys "server:" or "mmmq:"', 0) };
+    // As in a Compose file, such keys only hold anchors.
+    const settings = Object.entries(content).filter(([key]) => !key.startsWith('x-'));
+    return { tree: treeOf(Object.fromEntries(settings), kebabCase) as object };
   }
 
   private problemOf(error: YAMLError): SettingProblem {
@@ -110,6 +116,7 @@ function parse(text: string, lineCounter: LineCounter): Document {
     schema: 'core',
     resolveKnownTags: false,
     stringKeys: true,
+    merge: true,
     prettyErrors: false,
     logLevel: 'error',
   } as const;
@@ -120,10 +127,11 @@ function parse(text: string, lineCounter: LineCounter): Document {
 function positionOf(document: Document, path: TreePath): number | undefined {
   let node: unknown = document.contents;
   let position: number | undefined;
-  for (const part of path) {
+  for (const [index, part] of path.entries()) {
     if (isAlias(node)) node = node.resolve(document);
     if (isMap(node)) {
-      const pair = node.items.find(({ key }) => isScalar(key) && kebabCase.property(String(key.value)) === part);
+      const { property } = keyStyleBelow(path.slice(0, index), kebabCase);
+      const pair = pairsOf(node, document).find(({ key }) => isScalar(key) && property(String(key.value)) === part);
       if (pair === undefined) return position;
       position = start(pair.key) ?? position;
       node = pair.value;
@@ -135,6 +143,17 @@ function positionOf(document: Document, path: TreePath): number | undefined {
     }
   }
   return position;
+}
+
+/** The pairs of a mapping, followed by those that it merges. */
+function pairsOf(given: unknown, document: Document, seen: Set<unknown> = new Set()): Pair[] {
+  const node = isAlias(given) ? given.resolve(document) : given;
+  if (seen.has(node)) return [];
+  seen.add(node);
+  if (isSeq(node)) return node.items.flatMap((item) => pairsOf(item, document, seen));
+  if (!isMap(node)) return [];
+  const merges = node.items.filter(({ key }) => isScalar(key) && key.source === '<<');
+  return [...node.items, ...merges.flatMap(({ value }) => pairsOf(value, document, seen))];
 }
 
 function start(node: unknown): number | undefined {

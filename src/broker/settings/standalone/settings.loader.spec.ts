@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
 import { itOnPosix } from '../../../../test/support/posix.js';
 import { ErrorCode, MmmqError } from '../../../core/index.js';
-import { InvalidSettingsError, type Settings } from '../index.js';
+import { InvalidSettingsError, type Settings, withKebabNames } from '../index.js';
 import { loadSettings } from './index.js';
 
 let cwd: string;
@@ -510,7 +510,8 @@ describe('an unknown key', () => {
     [
       'that is a path',
       'mmmq.broker.segment.max-bytes: 5',
-      '"mmmq.broker.segment.max-bytes" = 5: is unknown; expected one of server, mmmq',
+      '"mmmq.broker.segment.max-bytes" = 5: is unknown; expected one of server, mmmq; ' +
+        'write a nested group for each part before a dot',
     ],
     [
       'in camel case',
@@ -550,11 +551,6 @@ describe('an unknown key', () => {
       'server."port-1" = 5: is unknown; expected one of host, port, max-connections, tls; did you mean port?',
     ],
     ['that is empty', '"": 5', '"" = 5: is unknown; expected one of server, mmmq'],
-    [
-      'that is a YAML merge key',
-      'server: { <<: { port: 1 } }',
-      'server."<<" = {"port":1}: is unknown; expected one of host, port, max-connections, tls',
-    ],
   ])('is rejected %s', (_where, content, line) => {
     const [found, ...others] = errorLines(() => load(content));
     expect(others).toEqual([]);
@@ -571,6 +567,47 @@ describe('an unknown key', () => {
     ]);
     expect(Object.keys(Object.prototype)).toEqual([]);
     expect(({} as Record<string, unknown>)['polluted']).toBeUndefined();
+  });
+});
+
+describe('a merge key', () => {
+  const withDefaults = (value: string, fields: string) =>
+    `x-defaults: &defaults\n  timeout-ms: 5\n  max-resends: ${value}\n${dispatchers(dispatcher(fields))}`;
+
+  it.each(['*defaults', '[*defaults]'])('adds the settings of %s, unless the group has its own', (alias) => {
+    const [found] = load(withDefaults('7', `<<: ${alias}, timeout-ms: 9`)).dispatchers;
+    expect(found).toMatchObject({ maxResends: 7, timeoutMs: 9 });
+  });
+
+  it('has its problems reported at the line of the anchored setting', () => {
+    expect(errorLines(() => load(withDefaults('-1', '<<: *defaults')))).toEqual([
+      'mmmq.dispatchers[0].max-resends = -1: must be an integer from 0 to 1000 (config/mmmq.yaml:3)',
+    ]);
+  });
+
+  it('needs a mapping', () => {
+    expect(errorLines(() => load('server: { <<: 5 }'))).toEqual([expect.stringContaining('as in <<: *defaults')]);
+  });
+});
+
+describe("a problem keeps the file's spelling", () => {
+  const schedule = 'mmmq:\n  schedules:\n    - name: a\n      cron: 0 * * * *\n      topic: a\n      ';
+
+  it.each([
+    [dispatchers(dispatcher('headers: { X-Api-Key: "${UNSET}" }')), 'mmmq.dispatchers[0].headers.X-Api-Key = ', 3],
+    [`${schedule}content:\n        user: { lastName: "\${UNSET}" }`, 'mmmq.schedules[0].content.user.lastName = ', 7],
+    ['mmmq:\n  secrets:\n    a: env:A\n    crmToken: env:${UNSET}', 'mmmq.secrets.crmToken = ', 4],
+    [dispatchers(dispatcher('signing-secrets: [a]')), 'signing-secrets: the secret in signing-secrets is not in', 3],
+  ])('in %j', (content, text, line) => {
+    const [found] = errorLines(() => load(content));
+    expect(found).toContain(text);
+    expect(found).toContain(`(config/mmmq.yaml:${line})`);
+  });
+
+  it('in a message about the Kafka options', () => {
+    expect(withKebabNames('the option engine.maxTopics "aB": must be below maxRecordBytes in /etc/myCa')).toBe(
+      'the option engine.max-topics "aB": must be below max-record-bytes in /etc/myCa',
+    );
   });
 });
 

@@ -167,7 +167,8 @@ function accessProblems(
     const { problem } = accessOf(dispatcher, secrets, env);
     if (problem === undefined) return [];
     const path = ['mmmq', 'dispatchers', index, problem.property];
-    return [{ key: keyOf(path, kebabCase), rule: problem.rule, origin: origin(path) }];
+    const rule = problem.rule.replace(` in ${problem.property} `, ` in ${kebabCase.key(problem.property)} `);
+    return [{ key: keyOf(path, kebabCase), rule, origin: origin(path) }];
   });
 }
 
