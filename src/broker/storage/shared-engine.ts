@@ -1,6 +1,9 @@
 import type { Engine, MigrationTarget } from '../../core/index.js';
 import type { WithSecrets } from '../settings/index.js';
 
+/** A script that boots the application is gone by then. A shorter lease asks for faster reactions, and lowers it. */
+const BALANCE_AFTER_MS = 10_000;
+
 /** An engine that several nodes share. Neither method connects. */
 export interface SharedEngine {
   engine(): Engine;
@@ -16,7 +19,11 @@ export async function loadSharedEngine(settings: WithSecrets): Promise<SharedEng
     case 'postgres': {
       const { PostgresEngine, PostgresMigrationTarget } = await import('../../engines/postgres/index.js');
       const options = settings.postgres as NonNullable<typeof settings.postgres>;
-      return { engine: () => new PostgresEngine(options), migrationTarget: () => new PostgresMigrationTarget(options) };
+      const balanceAfterMs = Math.min(options.leaseMs, BALANCE_AFTER_MS);
+      return {
+        engine: () => new PostgresEngine({ ...options, balanceAfterMs }),
+        migrationTarget: () => new PostgresMigrationTarget(options),
+      };
     }
     case 'kafka': {
       const { KafkaEngine, kafkaEngineSettings, KafkaMigrationTarget } = await import('../../engines/kafka/index.js');

@@ -22,6 +22,7 @@ const CLAIMS_PER_CALL = 1000;
  */
 const MEMBERS_AND_EPOCHS = `SELECT name, memberships, NULL::bigint FROM nodes
   UNION ALL SELECT NULL, NULL, epoch FROM claims WHERE owner = $1`;
+const OTHER_MEMBERS = 'SELECT name, memberships FROM nodes WHERE name <> $1';
 /** The subquery reads the snapshot of the statement, which is from before the function changed the row. */
 const ACQUIRE = `SELECT o_topic, o_epoch, (SELECT owner IS NOT NULL FROM claims WHERE topic_id = o_topic AND name = $3)
   FROM acquire($1, $2, $3, $4)`;
@@ -44,6 +45,9 @@ export class Coordinator {
   private ranks: Ranks | undefined;
   /** The epochs of rows that this node owns and does not use. */
   private readonly unused = new Set<string>();
+  /** The groups that the other nodes know this one to be a member of. Only those get claims. */
+  private readonly offered = new WeakSet<Group>();
+  private readonly startedAtMs = performance.now();
   private round = 0;
   private needsSurvey = true;
   /** Set when a missing claim may have become available. */
@@ -115,7 +119,7 @@ export class Coordinator {
     const session = this.session.id;
     if (session === undefined || !this.session.isRenewed) return CHECK_MS;
     try {
-      if (this.needsSurvey) await this.survey(session);
+      if (this.needsSurvey || (!this.isNew && this.withheld.length > 0)) await this.survey(session);
       // The holder limits the wait for its release, because only it knows how long its calls may take.
       for (const group of this.groups.values())
         for (const lease of group.update(this.session.node, this.rankedMembers(group.name), this.topics))
@@ -145,11 +149,32 @@ export class Coordinator {
     return members.map((member) => ({ ...member, rank: ranks.get(member.node) }));
   }
 
+  private get isNew(): boolean {
+    return performance.now() - this.startedAtMs < (this.database.options.balanceAfterMs ?? 0);
+  }
+
+  private get withheld(): readonly Group[] {
+    return [...this.groups.values()].filter((group) => !this.offered.has(group));
+  }
+
+  /** A new node may be a script that is about to exit, so it offers only the work that no other node does. */
+  private async offers(): Promise<readonly Group[]> {
+    const mayWait = this.isNew && this.withheld.some(({ isRole }) => !isRole);
+    const others = membersOf(mayWait ? await this.call(OTHER_MEMBERS, [this.session.node]) : []);
+    for (const group of this.withheld) {
+      const covered = others.get(group.name)?.flatMap(({ patterns }) => patterns) ?? [];
+      if (covered.length === 0 || !group.patterns.every((pattern) => covered.includes(pattern)))
+        this.offered.add(group);
+    }
+    return [...this.groups.values()].filter((group) => this.offered.has(group));
+  }
+
   private async survey(session: string): Promise<void> {
     const { term } = this.session;
     this.needsSurvey = false;
     this.round += 1;
-    const joined = Object.fromEntries(Array.from(this.groups.values(), ({ name, patterns }) => [name, patterns]));
+    const offers = await this.offers();
+    const joined = Object.fromEntries(offers.map(({ name, patterns }) => [name, patterns]));
     const values = [session, this.round, JSON.stringify({ ...joined, [KNOWS_RANKS]: [] })];
     const isRegistered = (await this.call('SELECT 1 FROM survey($1, $2, $3) LIMIT 1', values)).length > 0;
     const rows = await this.call(MEMBERS_AND_EPOCHS, [session]);

@@ -11,6 +11,8 @@ export interface PostgresOptions {
   readonly leaseMs: number;
   readonly pollIntervalMs: number;
   readonly startupWaitMs?: number | undefined;
+  /** For this long after its start, a node leaves to the others the topics that they can deliver. Default 0. */
+  readonly balanceAfterMs?: number | undefined;
   /** Set by a tool that looks at an application's data. It does not create, migrate or convert, and is no node. */
   readonly isGuest?: boolean | undefined;
   /** Set for a guest that may not write. It cannot wait for a commit to be durable, because that takes a write. */
