@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { hostname } from 'node:os';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { Controller, Get, Module } from '@nestjs/common';
 import { ExpressAdapter } from '@nestjs/platform-express';
@@ -8,6 +9,7 @@ import { SignInLink } from '../../src/broker/operations/admin/index.js';
 import { OperationsModule } from '../../src/index.js';
 import { brokerApplication } from '../support/broker-application.js';
 import { MemoryEngine } from '../support/memory-engine.js';
+import { until } from '../support/until.js';
 
 const auth = { tokens: [{ name: 'ops', sha256: createHash('sha256').update('t').digest('hex'), scopes: ['read'] }] };
 
@@ -22,18 +24,20 @@ class FilesController {
 class StorageModule {}
 
 let app;
+const others = [];
 afterEach(async () => {
   jest.restoreAllMocks();
-  await app?.close();
+  for (const each of [app, ...others.splice(0)]) await each?.close();
   app = undefined;
 });
 
-async function start(options, adapter = new ExpressAdapter()) {
+async function start(options, adapter = new ExpressAdapter(), engine = new MemoryEngine()) {
+  if (app !== undefined) others.push(app);
   const lines: string[] = [];
   const record = (line) => void lines.push(String(line));
   const write = jest.spyOn(process.stdout, 'write').mockReturnValue(true);
   const started = await brokerApplication({
-    engine: new MemoryEngine(),
+    engine,
     adapter,
     metadata: { imports: [OperationsModule.forRoot(options), StorageModule] },
     configure: (application) => application.setGlobalPrefix('api'),
@@ -47,7 +51,7 @@ async function start(options, adapter = new ExpressAdapter()) {
     request(started.url)
       .get(`/api${options.path ?? ''}/admin/v1/topics`)
       .set(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` });
-  return { url: started.url, lines, printed, consoleUrl, token, get };
+  return { app, url: started.url, lines, printed, consoleUrl, token, get };
 }
 
 describe('devSignIn', () => {
@@ -62,6 +66,7 @@ describe('devSignIn', () => {
     await get(`${token}x`).expect(401);
     await request(url).get('/api/ops/metrics').expect(401);
     await get(token).set('x-forwarded-for', '192.0.2.1').expect(403);
+    await get(token).set('host', 'shop.example').expect(403);
     await request(url).post('/api/messages').send({ topic: 'a', content: 1 }).expect(200);
     expect(lines.join()).not.toContain(token);
   });
@@ -74,11 +79,43 @@ describe('devSignIn', () => {
 
   it('accepts its token only from a loopback address', () => {
     const link = new SignInLink();
-    const from = (remoteAddress) =>
-      link.principalOf({ headers: { authorization: `Bearer ${link.token}` }, socket: { remoteAddress } } as never);
+    const headers = { authorization: `Bearer ${link.token}`, host: '127.0.0.1:3000' };
+    const from = (remoteAddress, httpVersion = '1.1') =>
+      link.principalOf({ headers, httpVersion, socket: { remoteAddress } } as never);
+    // What nginx sends with nothing but `proxy_pass http://127.0.0.1:3000`.
+    expect(() => from('127.0.0.1', '1.0')).toThrow('not through a proxy');
     for (const address of ['127.0.0.1', '::1', '::ffff:127.0.0.1']) expect(from(address)?.has('admin')).toBe(true);
     for (const address of ['192.0.2.1', '::ffff:192.0.2.1', '2001:db8::1', undefined])
       expect(() => from(address)).toThrow('only on the machine that printed it');
+  });
+
+  it('accepts a link in every process on the machine, also after a reload, and stores no token', async () => {
+    const cluster = new MemoryEngine();
+    const remote = cluster.peer();
+    const node = async (engine = cluster.peer()) => {
+      const nodes = engine.nodes.bind(engine);
+      const hostOf = (id) => (id === remote.id ? 'another-machine' : hostname());
+      engine.nodes = async () => (await nodes()).map((each) => ({ ...each, host: hostOf(each.id) }));
+      const started = await start({ devSignIn: true }, new ExpressAdapter(), engine);
+      await until(() => engine.control.get(`report/${engine.id}`) !== undefined);
+      return started;
+    };
+    const [first, second, foreign] = [await node(), await node(), await node(remote)];
+    await first.get(second.token).expect(200);
+    await second.get(first.token).expect(200);
+    await second.get(foreign.token).expect(401);
+    await second.get(first.token).set('x-real-ip', '192.0.2.1').expect(403);
+    const stored = JSON.stringify(cluster.control.entries());
+    expect(stored).not.toContain(first.token.slice(-20));
+    await second.get(/"signIn":\["([^"]+)/.exec(stored)[1]).expect(401);
+
+    await others.shift().close();
+    const third = await node();
+    await third.get(first.token).expect(200);
+    for (const each of others.splice(0)) await each.close();
+    await third.app.close();
+    app = undefined;
+    await (await node()).get(first.token).expect(401);
   });
 
   it('is refused in production, with guards, and as text', () => {

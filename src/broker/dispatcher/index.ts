@@ -16,6 +16,7 @@ export {
   DispatcherSupervisor,
   NameLocks,
   NodeReports,
+  type ReportingNode,
   offsetsAt,
   TASK_NODE_PREFIX,
   waitingIn,

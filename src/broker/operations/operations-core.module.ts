@@ -1,7 +1,7 @@
 import { type DynamicModule, Module, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
 import { FailedStartModule, Unlogged } from '../../common/lifecycle/index.js';
 import { Authenticator, authProviders } from '../auth/index.js';
-import { DispatcherSupervisor } from '../dispatcher/index.js';
+import { DispatcherSupervisor, NodeReports } from '../dispatcher/index.js';
 import { AuditService } from '../management/index.js';
 import { OPERATIONS_SETTINGS, type OperationsSettings } from '../settings/index.js';
 import {
@@ -73,6 +73,11 @@ export class OperationsCoreModule {
           link,
         ),
     };
+    const linkSharing: Provider = {
+      provide: 'mmmq.sign-in-sharing',
+      inject: [NodeReports],
+      useFactory: (reports: NodeReports) => link?.shareThrough(reports),
+    };
     return {
       module: OperationsCoreModule,
       global: true,
@@ -87,6 +92,7 @@ export class OperationsCoreModule {
         QueueAttentionService,
         MetricsExporter,
         endpoint,
+        linkSharing,
       ],
       exports: [OPERATIONS_SETTINGS, Authenticator, ...CONTROLLER_DEPENDENCIES],
     };

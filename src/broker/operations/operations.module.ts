@@ -35,7 +35,8 @@ export interface OperationsRouteOptions extends RouteDecoratorOptions {
   readonly guards?: readonly (Type<CanActivate> | CanActivate)[] | undefined;
   /**
    * For development: startup prints a link that signs in to the console, with a token made for this run. It works only
-   * from the same machine. Startup fails if `NODE_ENV` is `production`. Default false.
+   * from the same machine, and in all processes of the application there. Startup fails if `NODE_ENV` is
+   * `production`. Default false.
    */
   readonly devSignIn?: boolean | undefined;
   /** Modules whose providers the guards or the factory need. */

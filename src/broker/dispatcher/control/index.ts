@@ -6,7 +6,7 @@ export type { ClusterView } from './dispatcher-reports.js';
 export { DispatcherSupervisor } from './dispatcher.supervisor.js';
 export { withHiddenValues, withStoredValues } from './hidden-values.js';
 export { NameLocks } from './name-locks.js';
-export { NodeReports } from './node-reports.js';
+export { NodeReports, type ReportingNode } from './node-reports.js';
 export { offsetsAt } from './positions.js';
 export { waitingIn } from './dispatcher-reports.js';
 export { isSecretValue, isStoredName, sealSecrets, withStoredSecrets, type StoredSecrets } from './stored-secrets.js';

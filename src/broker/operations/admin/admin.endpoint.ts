@@ -88,10 +88,12 @@ export class AdminEndpoint {
   private async authorize(request: IncomingMessage, scope: RequiredScope, user: unknown): Promise<Principal> {
     const { headers } = request;
     assertSameOrigin(headers, { origins: this.origins, needsToken: this.isAuthenticated });
+    await this.link?.lookUp(request);
     const linked = this.link?.principalOf(request);
     if (linked !== undefined) return linked;
     if (!this.authenticator.isEnabled) {
-      if (this.link !== undefined) throw AuthError.invalidToken('open the sign-in link that this process has printed');
+      if (this.link !== undefined)
+        throw AuthError.invalidToken('open the sign-in link that the application has printed');
       if (!this.isGuarded) assertLoopbackHost(headers);
       return new Principal(nameOf(user), ['admin', 'publish:**']);
     }

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { CONSOLE_HEADER } from '../../../admin-api/index.js';
 import { OperationError } from '../../../core/index.js';
 
-const LOOPBACK_HOST = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/i;
+export const LOOPBACK_HOST = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/i;
 
 /** How to recognize the console's origin when a proxy has rewritten `Host`. */
 export interface ProxyTrust {

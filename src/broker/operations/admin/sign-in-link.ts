@@ -1,17 +1,26 @@
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
+import { hostname } from 'node:os';
 import { LINK_TOKEN_PREFIX } from '../../../admin-api/index.js';
 import { OperationError, TOKEN_PREFIX } from '../../../core/index.js';
 import { Principal } from '../../auth/index.js';
+import type { NodeReports, ReportingNode } from '../../dispatcher/index.js';
+import { LOOPBACK_HOST } from './browser-checks.js';
 
 const LOOPBACK_ADDRESS = /^(?:::1|(?:::ffff:)?127(?:\.\d+){3})$/;
 const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via'];
+const SECTION = 'signIn';
+/** Limits a node's report. A link that is older than this many starts ends with its last process. */
+const MAX_REPORTED = 100;
 
-/** A token that ends with this process, and the link that signs in with it. */
+/** A token that ends with the application's last process, and the link that signs in with it. */
 export class SignInLink {
   /** Inspecting an object does not show this field. */
   readonly #token = `${TOKEN_PREFIX}${randomBytes(32).toString('base64url')}`;
   readonly #principal = new Principal('developer', ['admin', 'publish:**']);
+  /** Of the accepted `Authorization` headers. A hash is no secret, so the time of a lookup gives nothing away. */
+  readonly #hashes = new Set([hashOf(`Bearer ${this.#token}`)]);
+  #reports: NodeReports | undefined;
 
   get token(): string {
     return this.#token;
@@ -23,22 +32,52 @@ export class SignInLink {
   }
 
   /**
+   * Makes the link of each process work in the others on this machine. They exchange only hashes, and pass on those
+   * that they have learned, so that a link survives a rolling reload.
+   */
+  shareThrough(reports: NodeReports): void {
+    this.#reports = reports;
+    reports.add(SECTION, () => [
+      ...new Set([hashOf(`Bearer ${this.#token}`), ...[...this.#hashes].slice(-MAX_REPORTED)]),
+    ]);
+    reports.watch<readonly string[]>(SECTION, (others) => this.#learn(others));
+  }
+
+  /** Call it before {@link principalOf}, because the token may be from a process that has just started. */
+  async lookUp({ headers: { authorization = '' } }: IncomingMessage): Promise<void> {
+    if (authorization.startsWith(`Bearer ${TOKEN_PREFIX}`) && !this.#hashes.has(hashOf(authorization)))
+      this.#learn((await this.#reports?.nodes<readonly string[]>(SECTION).catch(() => [])) ?? []);
+  }
+
+  /**
    * A printed link can end up in a shared log, so it works only on this machine.
    * @returns undefined if the request does not have the token
    * @throws {OperationError} 403
    */
-  principalOf({ headers, socket }: IncomingMessage): Principal | undefined {
-    if (!timingSafeEqual(hashOf(headers.authorization ?? ''), hashOf(`Bearer ${this.#token}`))) return undefined;
-    if (LOOPBACK_ADDRESS.test(socket.remoteAddress ?? '') && !PROXY_HEADERS.some((name) => name in headers))
-      return this.#principal;
+  principalOf(request: IncomingMessage): Principal | undefined {
+    if (!this.#hashes.has(hashOf(request.headers.authorization ?? ''))) return undefined;
+    if (isDirect(request)) return this.#principal;
     throw new OperationError(
       403,
-      'the sign-in link works only on the machine that printed it, and not through a proxy or the published port of ' +
-        'a container; for those, configure auth with a token from "npx mmmq token create"',
+      'the sign-in link works only on the machine that printed it, at localhost, and not through a proxy or the ' +
+        'published port of a container; for those, configure auth with a token from "npx mmmq token create"',
     );
+  }
+
+  #learn(nodes: readonly ReportingNode<readonly string[]>[]): void {
+    for (const { node, section = [] } of nodes)
+      if (node.host === hostname()) for (const hash of section) this.#hashes.add(hash);
   }
 }
 
-function hashOf(text: string): Buffer {
-  return createHash('sha256').update(text).digest();
+/** By default nginx adds no header. It passes on the public `Host`, or rewrites it and speaks HTTP/1.0. */
+function isDirect({ headers, socket, httpVersion }: IncomingMessage): boolean {
+  if (!LOOPBACK_ADDRESS.test(socket.remoteAddress ?? '') || httpVersion === '1.0') return false;
+  return (
+    LOOPBACK_HOST.test(String(headers.host ?? headers[':authority'])) && !PROXY_HEADERS.some((name) => name in headers)
+  );
+}
+
+function hashOf(text: string): string {
+  return createHash('sha256').update(text).digest('base64url');
 }
