@@ -4,7 +4,7 @@ import { type HttpAnswer, rejectionResponse } from '../common/http/index.js';
 import { loadMessageTracing, SafeLogger } from '../common/telemetry/index.js';
 import { Acknowledgement } from '../core/index.js';
 import type { StoredMessage } from '../message/index.js';
-import type { ConsumerSettings } from './consumer.options.js';
+import { type ConsumerSettings, NoListener } from './consumer.options.js';
 import { DeliveryExchange } from './delivery-exchange.js';
 import { type DeliveryHeaders, InvalidDeliveryError, readBatch, readDelivery } from './delivery.reader.js';
 import { ListenerCalls } from './listener-calls.js';
@@ -33,6 +33,17 @@ export interface LocalAnswer extends HttpAnswer {
   readonly deferMs?: number | undefined;
 }
 
+/**
+ * A method with the option `broadcast`. Each has its own endpoint, so that it gets every message of its topics.
+ * @internal
+ */
+export interface BroadcastListener {
+  readonly name: string;
+  readonly patterns: readonly string[];
+  readonly endpoint: ConsumerEndpoint;
+  matches(topic: string): boolean;
+}
+
 const ACK = JSON.stringify({ acknowledgement: Acknowledgement.ACK });
 
 /**
@@ -49,6 +60,12 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
    * @internal
    */
   mayHaveNoListener = false;
+  /**
+   * Set before startup if only the broadcast listeners will be called.
+   * @internal
+   */
+  takesNoWork = false;
+  private broadcasts: readonly BroadcastListener[] | undefined;
   private readonly logger = new SafeLogger(new Logger('Consumer'));
   private readonly executor: MessageExecutor;
   private readonly calls: ListenerCalls;
@@ -58,7 +75,7 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
 
   /** @internal */
   constructor(
-    settings: ConsumerSettings,
+    private readonly settings: ConsumerSettings,
     private readonly explorer: ListenerSource,
     private readonly clock: Clock = systemClock,
   ) {
@@ -92,6 +109,27 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
     return byName;
   }
 
+  /**
+   * Read it after the explorer has been initialized.
+   * @internal
+   */
+  get broadcastListeners(): readonly BroadcastListener[] {
+    return (this.broadcasts ??= this.findBroadcasts());
+  }
+
+  private findBroadcasts(): readonly BroadcastListener[] {
+    const all = this.explorer.exploreBroadcasts?.() ?? [];
+    // A store that the processes share would let only one of them have a message.
+    const settings = { ...this.settings, noListener: NoListener.ACKNOWLEDGE, deduplication: undefined };
+    return Array.from(new Map(all.map(({ call, name }) => [call, name])), ([call, name]) => {
+      const own = all.filter((listener) => listener.call === call);
+      const patterns = own.flatMap((listener) => listener.patterns);
+      const endpoint = new ConsumerEndpoint(settings, { explore: () => own, reader: this.explorer.reader }, this.clock);
+      const matches = (topic: string): boolean => patterns.some((pattern) => pattern.matches(topic));
+      return { name, patterns: patterns.map(String), endpoint, matches };
+    });
+  }
+
   onModuleInit(): Promise<void> {
     return loadMessageTracing();
   }
@@ -101,14 +139,20 @@ export class ConsumerEndpoint implements OnModuleInit, OnApplicationBootstrap, O
    * @throws {MmmqError} if two listeners are ambiguous or a listener cannot be called
    */
   onApplicationBootstrap(): void {
-    this.calls.slots.expect(this.executor.start(this.mayHaveNoListener).map(({ options }) => options.name));
+    const listeners = this.executor.start(
+      this.mayHaveNoListener || this.broadcastListeners.length > 0,
+      this.takesNoWork,
+    );
+    this.calls.slots.expect(listeners.map(({ options }) => options.name));
+    for (const { endpoint } of this.broadcastListeners) endpoint.onApplicationBootstrap();
     this.hasStarted = true;
   }
 
   /** Starts no more calls. Running ones get `shutdownGraceMs` before their signals abort. It is idempotent. */
   onModuleDestroy(): Promise<void> {
     this.executor.stop();
-    return (this.stopped ??= this.calls.stop(this.clock));
+    const broadcasts = (this.broadcasts ?? []).map(({ endpoint }) => endpoint.onModuleDestroy());
+    return (this.stopped ??= Promise.all([this.calls.stop(this.clock), ...broadcasts]).then(() => undefined));
   }
 
   /** Never throws because of a listener. */

@@ -58,7 +58,9 @@ export { DeliveriesController } from './deliveries.controller.js';
 /** @internal */
 export { DeliveryBodyReader } from './delivery-body.reader.js';
 /** @internal */
-export type { Listener } from './listener.js';
+export { BROADCASTS, type Listener } from './listener.js';
+/** @internal */
+export type { BroadcastListener } from './consumer.endpoint.js';
 /** @internal */
 export { FarthestShutdownModule, NearestShutdownModule, STOP_FIRST } from './shutdown.modules.js';
 /** @internal */

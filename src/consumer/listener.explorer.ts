@@ -5,7 +5,7 @@ import { isDto, prepareDto } from '../common/typed-topic/index.js';
 import { type AnyContract, ContractCatalogue, Encoding, EventReader } from '../contracts/index.js';
 import { MmmqError, settingsError, TopicPattern } from '../core/index.js';
 import { INBOX, type InboxPort } from './inbox.port.js';
-import type { Listener, ListenerSource, Wrapper } from './listener.js';
+import { BROADCASTS, type Listener, type ListenerSource, type Wrapper } from './listener.js';
 import { ListenerPipeline } from './listener.pipeline.js';
 import { ListenerRouter } from './listener.router.js';
 import { declarationsOf } from './message-listener.decorator.js';
@@ -31,7 +31,12 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
    */
   async onModuleInit(): Promise<void> {
     if (this.reader !== undefined) return;
-    const listeners = this.explore();
+    const listeners = this.all();
+    const broadcast = listeners.find(isBroadcast);
+    if (broadcast !== undefined && !this.discovery.getProviders().some(({ token }) => token === BROADCASTS)) {
+      const why = 'a dispatcher or a Kafka group sends each message to only one process';
+      throw invalid(broadcast.name, `its option broadcast needs LocalModule from mmmq/local, because ${why}`);
+    }
     for (const { schema } of listeners) if (isDto(schema)) await prepareDto(schema);
     const reads = listeners.flatMap(({ contract }) => contract ?? []);
     if (reads.length === 0) return;
@@ -44,11 +49,19 @@ export class ListenerExplorer implements ListenerSource, OnModuleInit {
     this.reader = new EventReader(await ContractCatalogue.compile({ reads, tenancy: this.catalogue?.tenancy }));
   }
 
+  explore(): readonly Listener[] {
+    return this.all().filter((listener) => !isBroadcast(listener));
+  }
+
+  exploreBroadcasts(): readonly Listener[] {
+    return this.all().filter(isBroadcast);
+  }
+
   /**
    * Returns each method once, even if its object is provided under several tokens. Call it after all providers exist.
    * @throws {MmmqError} if a listener cannot be called, or one of its enhancers would not run
    */
-  explore(): readonly Listener[] {
+  private all(): readonly Listener[] {
     const seen = new Set<object>();
     const wrappers = [...this.discovery.getProviders(), ...this.discovery.getControllers()];
     // Class providers come first, because their module holds the enhancers.
@@ -110,6 +123,10 @@ export const listenerCheck: FactoryProvider<() => Promise<void>> = {
       if (inbox !== undefined) explorer.inbox?.register(inbox, contract);
   },
 };
+
+function isBroadcast({ options }: Listener): boolean {
+  return options.broadcast === true;
+}
 
 function invalid(name: string, problem: string): MmmqError {
   return settingsError(`${name} is a @MessageListener, but ${problem}`);

@@ -6,6 +6,9 @@ import type { InboxConsumer, InboxPort } from './inbox.port.js';
 import type { MessageContext } from './message-context.js';
 import type { MessageListenerOptions } from './message-listener.decorator.js';
 
+/** Nest token of what calls the broadcast listeners. It is registered, because both builds may be loaded. */
+export const BROADCASTS: symbol = Symbol.for('mmmq.broadcasts');
+
 /** Nest's record of a provider or controller. */
 export type Wrapper = ReturnType<DiscoveryService['getProviders']>[number];
 
@@ -38,7 +41,9 @@ export interface Listener {
 
 /** The listeners of an application, and what they need. */
 export interface ListenerSource {
+  /** Without the broadcast listeners. */
   explore(): readonly Listener[];
+  exploreBroadcasts?(): readonly Listener[];
   /** Present if a listener has a contract. */
   readonly reader?: EventReader | undefined;
   /** Present if a listener has an inbox. */

@@ -44,6 +44,12 @@ export interface MessageListenerOptions {
    * `InboxContext`. A string is short for `{ consumer }`. It needs `InboxModule` from `mmmq/inbox`.
    */
   readonly inbox?: string | ListenerInboxOptions | undefined;
+  /**
+   * Runs the listener in every process that has it, as for a cache. It gets the messages that are stored after its
+   * process has started, in each topic's order, with no retry or dead letter. It needs `LocalModule`. Not with `name`
+   * or `inbox`. Default false.
+   */
+  readonly broadcast?: boolean | undefined;
   /** With a contract: the topics to take its events from. By default they are taken from any topic. */
   readonly topics?: ListenerPatterns | undefined;
 }
@@ -93,9 +99,20 @@ const OPTIONS = [
   'raw',
   'name',
   'inbox',
+  'broadcast',
 ] as const satisfies readonly (keyof MessageListenerOptions)[];
-const CONTRACT_OPTIONS = ['name', 'inbox', 'topics'] as const satisfies readonly (keyof MessageListenerOptions)[];
-const TOPIC_OPTIONS = ['name', 'inbox', 'whitelist'] as const satisfies readonly (keyof MessageListenerOptions)[];
+const CONTRACT_OPTIONS = [
+  'name',
+  'inbox',
+  'topics',
+  'broadcast',
+] as const satisfies readonly (keyof MessageListenerOptions)[];
+const TOPIC_OPTIONS = [
+  'name',
+  'inbox',
+  'whitelist',
+  'broadcast',
+] as const satisfies readonly (keyof MessageListenerOptions)[];
 const CONSUMER_NAME = /^[\w.:-]{1,200}$/;
 const EFFECT = {
   effectVersion: { min: 1, max: 1_000_000, byDefault: 1 },
@@ -130,7 +147,7 @@ export function MessageListener(
  */
 export function MessageListener<Content>(
   topic: TypedTopic<unknown, Content>,
-  options?: Pick<MessageListenerOptions, 'name' | 'inbox' | 'whitelist'>,
+  options?: Pick<MessageListenerOptions, 'name' | 'inbox' | 'whitelist' | 'broadcast'>,
 ): TopicListenerDecorator<Content>;
 /**
  * Registers a method as the listener for the events of a contract, from any transport:
@@ -143,7 +160,7 @@ export function MessageListener<Content>(
  */
 export function MessageListener<C extends AnyContract>(
   contract: C,
-  options?: Pick<MessageListenerOptions, 'name' | 'inbox' | 'topics'>,
+  options?: Pick<MessageListenerOptions, 'name' | 'inbox' | 'topics' | 'broadcast'>,
 ): EventListenerDecorator<C>;
 export function MessageListener(
   subject: ListenerPatterns | TypedTopic | AnyContract,
@@ -230,7 +247,7 @@ function checked(
   topic?: TypedTopic,
 ): MessageListenerOptions {
   RULES.object('', options, known);
-  const { name, dto, whitelist, raw } = options;
+  const { name, dto, whitelist, raw, inbox, broadcast } = options;
   const problem = name === undefined ? undefined : nameProblem(name);
   if (problem !== undefined) throw RULES.invalid('name', name, problem);
   if (dto !== undefined && typeof dto !== 'function') throw RULES.invalid('dto', dto, 'must be a class');
@@ -241,5 +258,11 @@ function checked(
     throw RULES.invalid('raw', raw, 'cannot be combined with dto, because raw content is not parsed');
   if (whitelist === true && dto === undefined && !isDto(topic?.schema))
     throw RULES.invalid('whitelist', whitelist, topic === undefined ? 'requires dto' : 'requires a topic with a class');
+  if (broadcast !== undefined && typeof broadcast !== 'boolean')
+    throw RULES.invalid('broadcast', broadcast, 'must be true or false');
+  if (broadcast === true && name !== undefined)
+    throw RULES.invalid('name', name, 'cannot be combined with broadcast, which has no checkpoints or dead letters');
+  if (broadcast === true && inbox !== undefined)
+    throw RULES.invalid('inbox', undefined, 'cannot be combined with broadcast, because only one process would run it');
   return { ...options };
 }

@@ -45,14 +45,16 @@ export class MessageExecutor {
   /**
    * Discovers the listeners. Call it in `onApplicationBootstrap`.
    * @param mayHaveNone whether it is normal that this process has no listener
+   * @param isIdle whether no message will arrive, so that the log should not announce the listeners
    * @throws {MmmqError} if two listeners are ambiguous or a listener cannot be called
    */
-  start(mayHaveNone: boolean = false): readonly Listener[] {
+  start(mayHaveNone: boolean = false, isIdle: boolean = false): readonly Listener[] {
     if (this.router !== undefined) return this.router.listeners;
     const router = new ListenerRouter(this.source.explore(), this.source.reader);
-    for (const { name, patterns, contract, inbox } of router.listeners) {
+    for (const { name, patterns, contract, inbox, options } of router.listeners) {
       if (inbox !== undefined) this.source.inbox?.register(inbox, contract);
-      this.logger.log(`${name} listens to ${contract ? `the contract ${contract.contractId}` : patterns.join(', ')}`);
+      const subject = contract ? `the contract ${contract.contractId}` : patterns.join(', ');
+      if (!isIdle) this.logger.log(`${name} listens to ${subject}${options.broadcast === true ? ' (broadcast)' : ''}`);
     }
     if (router.listeners.length === 0 && !mayHaveNone)
       this.logger.warn('no @MessageListener method found; check that its class is a provider of a module');

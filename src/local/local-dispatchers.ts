@@ -11,19 +11,20 @@ const UNNAMED = String(LOCAL_TARGET);
 /**
  * Creates one dispatcher per listener name. It matches only its listeners' topics, so it never passes a message that a
  * later listener needs. Class and method names play no part, so a refactoring keeps the checkpoints.
- * @throws {MmmqError} if a delivery option is invalid, or on the file engine belongs to no listener
+ * @throws {MmmqError} if a delivery option is invalid, or belongs to no listener although this process has them all
  */
 export function localDispatchers(
   patternsByName: ReadonlyMap<string | undefined, readonly string[]>,
-  { broker, delivery, listeners }: LocalSettings,
+  { listen, hasAllListeners, delivery, listeners }: LocalSettings,
   client: ConsumerClient,
 ): readonly Dispatcher[] {
+  if (!listen) return [];
   const names = Array.from(patternsByName.keys(), (name) => name ?? UNNAMED);
   for (const name of listeners.keys()) {
     if (names.includes(name)) continue;
     const rule = `matches no @MessageListener name (found: ${names.join(', ') || 'none'})`;
-    if (broker.engine === 'file') throw new OptionRules('LocalModule').invalid(`listeners.${name}`, undefined, rule);
-    // On a shared engine, another process with the same settings may have the listener.
+    if (hasAllListeners) throw new OptionRules('LocalModule').invalid(`listeners.${name}`, undefined, rule);
+    // Another process with the same settings may have the listener.
     new SafeLogger(new Logger('LocalModule')).log(`listeners.${name} does not apply in this process: it ${rule}`);
   }
   return Array.from(patternsByName, ([name = UNNAMED, patterns]) => {

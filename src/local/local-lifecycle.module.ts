@@ -2,6 +2,8 @@ import { Inject, Module, type OnApplicationBootstrap, type OnModuleDestroy } fro
 import { ModulesContainer } from '@nestjs/core';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
+import { BROADCASTS } from '../consumer/index.js';
+import type { Broadcasts } from '../in-process/index.js';
 import { LocalConsumerClient } from './local.consumer-client.js';
 
 /**
@@ -15,6 +17,7 @@ export class LocalLifecycleModule implements OnApplicationBootstrap, OnModuleDes
   constructor(
     @Inject(ModulesContainer) modules: ModulesContainer,
     @Inject(LocalConsumerClient) private readonly client: LocalConsumerClient,
+    @Inject(BROADCASTS) private readonly broadcasts: Broadcasts,
   ) {
     for (const module of modules.values()) {
       if (module.providers.has(TopicQueueService)) module.distance = Number.POSITIVE_INFINITY;
@@ -24,6 +27,7 @@ export class LocalLifecycleModule implements OnApplicationBootstrap, OnModuleDes
 
   onApplicationBootstrap(): void {
     this.client.start();
+    this.broadcasts.start();
   }
 
   onModuleDestroy(): Promise<void> {

@@ -9,17 +9,18 @@ import {
 } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import { brokerOn } from '../broker/broker.module.js';
-import { DispatcherGroup, DispatcherRegistry } from '../broker/dispatcher/index.js';
+import { DispatcherDirectory, DispatcherGroup, NodeReports } from '../broker/dispatcher/index.js';
 import { publishPathOf, PublishService } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
-import { LOCK_WAIT_MS } from '../broker/storage/index.js';
+import { IS_GUEST, LOCK_WAIT_MS } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { systemClock } from '../common/async/index.js';
 import { decoratorsOf, type RouteDecoratorOptions } from '../common/http/index.js';
 import { Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions, OptionRules, providerFromFactory } from '../common/options/index.js';
-import { ConsumerEndpoint, consumerWithoutRoutes } from '../consumer/index.js';
-import { InProcessTransport } from '../in-process/index.js';
+import { BROADCASTS, ConsumerEndpoint, consumerWithoutRoutes } from '../consumer/index.js';
+import { ENGINE, type Engine } from '../core/index.js';
+import { Broadcasts, InProcessTransport } from '../in-process/index.js';
 import { ProducerModule, type ProducerOptions } from '../producer/index.js';
 import { localDispatchers } from './local-dispatchers.js';
 import { LocalLifecycleModule } from './local-lifecycle.module.js';
@@ -90,9 +91,19 @@ const dispatchers: FactoryProvider<DispatcherGroup> = {
   provide: DispatcherGroup,
   inject: [ConsumerEndpoint, LOCAL_SETTINGS, LocalConsumerClient],
   useFactory: (endpoint: ConsumerEndpoint, settings: LocalSettings, shared: LocalConsumerClient) => {
-    // On a shared engine, a web application only publishes.
-    endpoint.mayHaveNoListener = settings.broker.engine !== 'file';
+    endpoint.mayHaveNoListener = !settings.hasAllListeners;
+    endpoint.takesNoWork = !settings.listen;
     return new DispatcherGroup(() => localDispatchers(endpoint.patternsByName(), settings, shared));
+  },
+};
+
+const broadcasts: FactoryProvider<Broadcasts> = {
+  provide: BROADCASTS,
+  inject: [ENGINE, ConsumerEndpoint, LOCAL_SETTINGS, TopicQueueService],
+  useFactory: (engine: Engine, endpoint: ConsumerEndpoint, settings: LocalSettings, topicQueues: TopicQueueService) => {
+    const readers = new Broadcasts([engine], endpoint, settings.delivery.timeoutMs);
+    topicQueues.afterOpen = () => readers.open();
+    return readers;
   },
 };
 
@@ -107,10 +118,11 @@ function localOf(
     imports,
     providers: [
       provider,
+      { provide: IS_GUEST, inject, useFactory: ({ listen }: LocalSettings) => !listen },
       { provide: BROKER_SETTINGS, inject, useFactory: ({ broker }: LocalSettings) => broker },
       { provide: LOCK_WAIT_MS, inject, useFactory: ({ lockWaitMs }: LocalSettings) => lockWaitMs },
     ],
-    exports: [LOCAL_SETTINGS, BROKER_SETTINGS, LOCK_WAIT_MS],
+    exports: [LOCAL_SETTINGS, IS_GUEST, BROKER_SETTINGS, LOCK_WAIT_MS],
   });
   const consumer = consumerWithoutRoutes(
     [settings],
@@ -129,10 +141,10 @@ function localOf(
       ProducerModule.forRootAsync({
         global: true,
         imports: [settings],
-        inject: [LOCAL_SETTINGS, TopicQueueService, PublishService, ModuleRef],
+        inject: [LOCAL_SETTINGS, TopicQueueService, PublishService, DispatcherDirectory, NodeReports, ModuleRef],
         useFactory: producerOptions,
       }),
-      { module: LocalLifecycleModule, imports: [settings, consumer], providers: [client, dispatchers] },
+      { module: LocalLifecycleModule, imports: [settings, consumer], providers: [client, dispatchers, broadcasts] },
     ],
   };
 }
@@ -141,21 +153,19 @@ function producerOptions(
   { broker, producer }: LocalSettings,
   topicQueues: TopicQueueService,
   publishes: PublishService,
+  directory: DispatcherDirectory,
+  reports: NodeReports,
   moduleRef: ModuleRef,
 ): ProducerOptions {
   // Looked up late, because the listeners may depend on the producer.
-  const unheard = new UnheardTopics(() =>
-    moduleRef.get(ConsumerEndpoint, { strict: false }).isListening
-      ? moduleRef.get(DispatcherRegistry, { strict: false }).dispatchers
-      : undefined,
-  );
+  const endpoint = (): ConsumerEndpoint => moduleRef.get(ConsumerEndpoint, { strict: false });
+  const unheard = new UnheardTopics(directory, reports, endpoint);
   return {
     ...producer,
     broker: BROKER_URL,
     transport: new InProcessTransport(publishes),
     clock: topicQueues.clock,
-    // On a shared engine, another process may have the listener.
-    observer: broker.engine === 'file' ? unheard : undefined,
+    observer: unheard,
     batch: {
       maxMessages: Math.min(BATCH.maxMessages, broker.batch.maxMessages),
       maxBytes: Math.min(BATCH.maxBytes, broker.batch.maxBytes),

@@ -55,6 +55,11 @@ export interface LocalProducerOptions {
 
 /** Options of `LocalModule.forRoot`: those of the broker, and the following. All are optional. */
 export interface LocalOptions extends BrokerOptions {
+  /**
+   * False makes a process that only publishes, such as a script or a web server. It leaves listeners, schedules,
+   * delayed messages and retention to the other processes. Only its broadcast listeners run. Default true.
+   */
+  readonly listen?: boolean | undefined;
   /** Delivery options for all listeners. */
   readonly delivery?: LocalDeliveryOptions | undefined;
   /** Delivery options by listener name, which replace those of `delivery`. Listeners without a name are `local`. */
@@ -71,6 +76,9 @@ export interface LocalOptions extends BrokerOptions {
 /** The options with defaults applied. The consumer and the producer validate their own values. */
 export interface LocalSettings {
   readonly broker: BrokerSettings;
+  readonly listen: boolean;
+  /** Whether no other process can have listeners, so that a missing one is a mistake. */
+  readonly hasAllListeners: boolean;
   readonly delivery: LocalDeliveryOptions;
   readonly listeners: ReadonlyMap<string, LocalDeliveryOptions>;
   readonly consumer: ConsumerOptions;
@@ -127,11 +135,15 @@ export function localSettings(options: LocalOptions, origin: string): LocalSetti
   // The shared default would silently cap a listener's own concurrency.
   const hasOwnLimit = [delivery, ...Object.values(listeners)].some(({ concurrency }) => concurrency !== undefined);
   const concurrency = hasOwnLimit ? (consumer.concurrency ?? MAX_SHARED_CONCURRENCY) : consumer.concurrency;
-  const settings = brokerSettings(broker, origin);
+  const { listen = true, ...ofBroker } = broker;
+  if (typeof listen !== 'boolean') throw rules.invalid('listen', listen, 'must be true or false');
+  const settings = brokerSettings(ofBroker, origin);
   const { shutdownGraceMs } = settings;
   const lockWait = { ...LOCK_WAIT, byDefault: Math.min(shutdownGraceMs + LOCK_WAIT_MARGIN_MS, LOCK_WAIT.max) };
   return {
     broker: settings,
+    listen,
+    hasAllListeners: settings.engine === 'file' && listen,
     delivery,
     listeners: new Map(Object.entries(listeners)),
     consumer: { ...consumer, concurrency, shutdownGraceMs },

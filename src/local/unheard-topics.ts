@@ -1,27 +1,45 @@
 import { Logger } from '@nestjs/common';
-import type { Dispatcher } from '../broker/dispatcher/index.js';
+import type { DispatcherDirectory, NodeReports } from '../broker/dispatcher/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
+import type { ConsumerEndpoint } from '../consumer/index.js';
+import { TopicPattern } from '../core/index.js';
 import type { MessageEvent, ProducerObserver } from '../producer/index.js';
 
 /** Limits the memory and the log lines of an application that generates its topic names. */
 const MAX_TOPICS = 1000;
+/** The patterns of a node's broadcast listeners, which no dispatcher has. */
+const SECTION = 'broadcasts';
 
-/** Warns once about each published topic that nothing listens to, because that is usually a typing error. */
+/** Warns once about each published topic that no process listens to. That is usually a typing error. */
 export class UnheardTopics implements ProducerObserver {
   private readonly logger = new SafeLogger(new Logger('LocalModule'));
   private readonly checked = new Set<string>();
 
-  /** @param dispatchers returns undefined while they are not known */
-  constructor(private readonly dispatchers: () => readonly Dispatcher[] | undefined) {}
+  constructor(
+    private readonly directory: DispatcherDirectory,
+    private readonly reports: NodeReports,
+    private readonly endpoint: () => ConsumerEndpoint,
+  ) {
+    reports.add(SECTION, () => this.broadcastPatterns);
+  }
+
+  private get broadcastPatterns(): readonly string[] {
+    return this.endpoint().broadcastListeners.flatMap(({ patterns }) => patterns);
+  }
 
   acknowledged({ topic }: MessageEvent): void {
-    if (this.checked.has(topic) || this.checked.size >= MAX_TOPICS) return;
-    const dispatchers = this.dispatchers();
-    if (dispatchers === undefined) return;
+    if (this.checked.has(topic) || this.checked.size >= MAX_TOPICS || !this.endpoint().isListening) return;
     this.checked.add(topic);
-    if (dispatchers.some((dispatcher) => dispatcher.matches(topic))) return;
-    const [nearest] = dispatchers
-      .flatMap(({ patterns }) => patterns.map(String))
+    if (this.directory.all.some((dispatcher) => dispatcher.matches(topic))) return;
+    const patterns = [
+      ...this.directory.all.flatMap(({ settings }) => settings.patterns),
+      // With `listen: false` they are not declared, and the first worker may not have started yet.
+      ...[...this.endpoint().patternsByName().values()].flat(),
+      ...this.broadcastPatterns,
+      ...this.reports.others<readonly string[]>(SECTION).flatMap(({ section = [] }) => section),
+    ];
+    if (patterns.some((pattern) => TopicPattern.of(pattern).matches(topic))) return;
+    const [nearest] = patterns
       .map((pattern) => ({ pattern, edits: editsBetween(pattern, topic) }))
       .sort((a, b) => a.edits - b.edits);
     const hint = nearest === undefined ? '' : `; the nearest pattern is ${nearest.pattern}`;

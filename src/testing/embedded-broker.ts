@@ -1,7 +1,7 @@
 // Unlike the globals, these keep running under Jest's fake timers.
 import { performance } from 'node:perf_hooks';
 import { setImmediate, setTimeout } from 'node:timers/promises';
-import type { INestApplicationContext } from '@nestjs/common';
+import type { INestApplicationContext, Type } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import type { TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
@@ -10,8 +10,10 @@ import { SchedulesService } from '../broker/schedules/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { type Clock, systemClock } from '../common/async/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
+import { BROADCASTS } from '../consumer/index.js';
 import { ENGINE, ErrorCode, MmmqError, settingsError } from '../core/index.js';
 import { MemoryEngine } from '../engines/memory/index.js';
+import type { Broadcasts } from '../in-process/index.js';
 import { holdTestMemory } from '../queues/connection/index.js';
 import type { TestingClock } from './testing.clock.js';
 import { advanceInSteps, TimedMessages } from './timed-messages.js';
@@ -166,7 +168,7 @@ async function settled(
     await timed.publishDue();
     // A worker whose backoff has just ended needs a turn to show it.
     if (clock !== undefined) await setImmediate();
-    const undelivered = undeliveredOf(registry, topicQueues);
+    const undelivered = [...undeliveredOf(registry, topicQueues), ...unfinishedBroadcastOf(app)];
     const wakeAt = clock?.nextWakeAt ?? Infinity;
     const busy = undelivered.find(({ isBackingOff }) => !isBackingOff || wakeAt === Infinity);
     if (busy === undefined && timed.nextDueAt > topicQueues.clock.now())
@@ -174,6 +176,19 @@ async function settled(
     const hint = busy?.isBackingOff === true && clock === undefined ? BACKOFF_HINT : '';
     assertInTime(deadline, `${busy?.description ?? 'a delayed or scheduled message'}${hint}`);
     await setTimeout(POLL_MS);
+  }
+}
+
+function unfinishedBroadcastOf(app: INestApplicationContext): readonly Undelivered[] {
+  const description = providerOf<Broadcasts>(app, BROADCASTS)?.waiting;
+  return description === undefined ? [] : [{ description, isBackingOff: false }];
+}
+
+export function providerOf<Value>(app: INestApplicationContext, token: Type<Value> | symbol): Value | undefined {
+  try {
+    return app.get(token, { strict: false });
+  } catch {
+    return undefined;
   }
 }
 

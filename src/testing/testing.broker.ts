@@ -1,5 +1,4 @@
 import { setImmediate } from 'node:timers/promises';
-import type { INestApplicationContext, Type } from '@nestjs/common';
 import type { TestingModule, TestingModuleBuilder } from '@nestjs/testing';
 import { DelayService } from '../broker/delay/index.js';
 import { Dispatcher, type Subscription, WorkerState } from '../broker/dispatcher/index.js';
@@ -12,14 +11,14 @@ import {
   type ScheduleDefinition,
 } from '../broker/settings/index.js';
 import { type Backoff, systemClock } from '../common/async/index.js';
-import { ConsumerEndpoint } from '../consumer/index.js';
+import { BROADCASTS, ConsumerEndpoint } from '../consumer/index.js';
 import { DEAD_LETTER_PREFIX, ENGINE, ErrorCode, Host, MmmqError, settingsError, TopicPattern } from '../core/index.js';
 import { MemoryEngine } from '../engines/memory/index.js';
-import { InProcessTransport } from '../in-process/index.js';
+import { type Broadcasts, InProcessTransport } from '../in-process/index.js';
 import { messageOf } from '../message/index.js';
 import { type DelayOptions, Producer, type ProducerTransport } from '../producer/index.js';
 import { type ConsumerFault, ConsumerFaults, type FaultOptions } from './consumer-fault.js';
-import { keepJobsInMemory } from './embedded-broker.js';
+import { keepJobsInMemory, providerOf } from './embedded-broker.js';
 import {
   deadLetterIn,
   type TestingDeadLetter,
@@ -118,6 +117,7 @@ export class TestingBroker {
   private readonly attached: Attached[] = [];
   /** Dispatchers whose application is not initialized yet. They start at the first operation after it is. */
   private notStarted: Attached[] = [];
+  private readonly broadcasts: Broadcasts[] = [];
   private readonly publishing = new Set<Promise<unknown>>();
   private delivered: TestingDelivery[] = [];
   private isClosed = false;
@@ -193,6 +193,9 @@ export class TestingBroker {
     const engine = providerOf(module, ENGINE);
     // Nest's logger prints no warnings in tests.
     if (engine !== undefined && !(engine instanceof MemoryEngine)) process.emitWarning(REAL_STORAGE);
+    const broadcasts = providerOf<Broadcasts>(module, BROADCASTS);
+    broadcasts?.engines.push(this.topicQueues.memory);
+    if (broadcasts !== undefined) this.broadcasts.push(broadcasts);
     const endpoint = providerOf(module, ConsumerEndpoint);
     if (endpoint !== undefined) this.attach(endpoint, dispatchers ?? EVERYTHING);
     else if (dispatchers?.[0] !== undefined)
@@ -327,8 +330,12 @@ export class TestingBroker {
   }
 
   private startReadyDispatchers(): void {
-    for (const { dispatcher, endpoint } of this.notStarted)
-      if (endpoint.isListening) this.topicQueues.onTopicQueue((event) => dispatcher.onTopicQueueInitialized(event));
+    for (const { dispatcher, endpoint } of this.notStarted) {
+      if (!endpoint.isListening) continue;
+      this.topicQueues.onTopicQueue((event) => {
+        if (!isOnlyBroadcast(endpoint, event.topicQueue.topic)) dispatcher.onTopicQueueInitialized(event);
+      });
+    }
     this.notStarted = this.notStarted.filter(({ endpoint }) => !endpoint.isListening);
   }
 
@@ -352,7 +359,7 @@ export class TestingBroker {
   }
 
   private get isBusy(): boolean {
-    if (this.publishing.size > 0) return true;
+    if (this.publishing.size > 0 || this.broadcasts.some(({ waiting }) => waiting !== undefined)) return true;
     // A listener may have published it with no delay.
     if (!this.isClosed && (this.timed.delays.nextDueAt ?? Infinity) <= this.clock.now())
       return this.timed.delays.problems.length === 0;
@@ -384,14 +391,12 @@ export class TestingBroker {
   }
 }
 
-function waitsForClock({ dispatcher, client }: Attached): boolean {
-  return client.hasHungAttempt || (dispatcher.currentRun?.isPaced ?? false);
+/** A dispatcher would find no listener for such a topic, and make dead letters that `LocalModule` does not. */
+function isOnlyBroadcast(endpoint: ConsumerEndpoint, topic: string): boolean {
+  if (!endpoint.broadcastListeners.some((listener) => listener.matches(topic))) return false;
+  return ![...endpoint.patternsByName().values()].flat().some((pattern) => TopicPattern.of(pattern).matches(topic));
 }
 
-function providerOf<Value>(module: INestApplicationContext, token: Type<Value> | symbol): Value | undefined {
-  try {
-    return module.get(token, { strict: false });
-  } catch {
-    return undefined;
-  }
+function waitsForClock({ dispatcher, client }: Attached): boolean {
+  return client.hasHungAttempt || (dispatcher.currentRun?.isPaced ?? false);
 }

@@ -89,6 +89,7 @@ export class DispatcherRegistry implements OnModuleInit, OnModuleDestroy {
         for (const listener of this.attemptListeners) listener(dispatcher, seconds);
       },
     });
+    if (this.supervisor.isGuest) return logger.log('this process takes no work: other processes deliver its messages');
     logger.log(summaryOf(this.dispatchers));
     for (const dispatcher of this.dispatchers) warnAtStartup(dispatcher);
   }

@@ -49,6 +49,9 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
    */
   beforeOpen: (() => Promise<void>) | undefined;
 
+  /** @internal runs before the hooks of the application's modules, which may publish */
+  afterOpen: (() => Promise<void>) | undefined;
+
   /** @internal set only if metrics are on */
   onGroupCommit: GroupCommitListener | undefined;
   private readonly reportGroupCommit: GroupCommitListener = (topic, count, seconds) =>
@@ -303,6 +306,7 @@ export class TopicQueueService implements OnModuleInit, OnApplicationBootstrap, 
     await this.beforeOpen?.();
     this.engine.onTopic((log) => this.register(log));
     await this.engine.open();
+    await this.afterOpen?.();
     this.transition(TopicQueueServiceState.SERVING, TopicQueueServiceState.STARTING);
   }
 

@@ -84,6 +84,10 @@ export class DispatcherSupervisor {
     return this.all;
   }
 
+  get isGuest(): boolean {
+    return this.nodeReports.isGuest;
+  }
+
   /** Ignores case. */
   find(name: string): Dispatcher | undefined {
     return this.declared.get(name.toLowerCase()) ?? this.runTime.get(name.toLowerCase())?.dispatcher;
@@ -99,8 +103,8 @@ export class DispatcherSupervisor {
     const { records } = this;
     const runtime = this.withCurrentDirectives({ ...given, retries: this.retries, isolation: new Isolation() });
     for (const dispatcher of own) dispatcher.attach(runtime, this.secrets);
-    const declared = this.nodeReports.isGuest ? [] : own;
-    if (this.nodeReports.isGuest) this.idle = own;
+    const declared = this.isGuest ? [] : own;
+    if (this.isGuest) this.idle = own;
     this.runtime = runtime;
     this.declared = new Map(declared.map((dispatcher) => [dispatcher.name.toLowerCase(), dispatcher]));
     this.all = declared;
@@ -296,7 +300,7 @@ export class DispatcherSupervisor {
     const dispatcher = dispatcherOf(settings, client, 'api');
     const problem = client.isRefused ? FailureReason.hostNotAllowed : access.problem?.rule;
     // A guest sends nothing, and need not know the application's secrets and allowed hosts.
-    const block = this.nodeReports.isGuest ? undefined : problem;
+    const block = this.isGuest ? undefined : problem;
     if (block !== undefined) logger.warn(`dispatcher ${settings.name} sends nothing: ${block}`);
     dispatcher.attach(this.runtime, secrets);
     this.runTime.set(settings.name.toLowerCase(), { dispatcher, client, block, version });
