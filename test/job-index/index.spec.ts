@@ -78,7 +78,7 @@ describe('the index of job queues', () => {
     });
   });
 
-  it('keeps the settings of groups in memory, and applies them after a start', async () => {
+  it('applies the settings of groups after a start, and holds none of them in memory', async () => {
     const [log, index] = await filled(200);
     const first = await open(log, index);
     await first.call('drain', QUEUE, true);
@@ -90,7 +90,7 @@ describe('the index of job queues', () => {
     const take = async () => (await store.work('take', QUEUE, TAKER)).job?.id;
     expect([await take(), await take(), store.logged]).toEqual(['job 1', undefined, []]);
     const { state } = store.store;
-    expect([state.index !== undefined, state.queue(QUEUE).table('group-settings').inMemory.size]).toEqual([true, 2]);
+    expect([state.index !== undefined, state.queue(QUEUE).table('group-settings').inMemory.size]).toEqual([true, 0]);
   });
 
   it('stays valid through a compaction and a kill', async () => {
@@ -267,6 +267,6 @@ describe('the index of job queues', () => {
     expect(await store.call('count', QUEUE, ['completed'])).toEqual([501]);
     await store.call('pause', QUEUE, true);
     while (!(await store.call('obliterate', QUEUE, true, 1_000)));
-    expect([store.store.state.queues.has(QUEUE), store.logged]).toEqual([false, []]);
+    expect([store.store.state.find(QUEUE), store.logged]).toEqual([undefined, []]);
   });
 });

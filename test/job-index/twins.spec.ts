@@ -30,7 +30,7 @@ describe('a store with an index', () => {
     try {
       for (let step = 1; step <= STEPS; step += 1) {
         now += dice.oneIn(40) ? 50_000 : dice.below(15);
-        // Jobs with a group stay in memory, so the random calls alone may leave few rows to the index.
+        // The random calls alone may leave few rows to the index.
         const call = step % 100 === 1 ? ['addJobs', QUEUES[0], PLAIN_JOBS] : calls.next();
         const results = [];
         for (const store of [plain, indexed]) {
@@ -50,7 +50,7 @@ describe('a store with an index', () => {
           });
         }
         expect(results[1]).toEqual(results[0]);
-        evicted += indexed.store.state.queues.get(QUEUES[0])?.jobs.evictedCount ?? 0;
+        evicted += indexed.store.state.find(QUEUES[0])?.jobs.evictedCount ?? 0;
         if (step % 200 === 0) await Promise.all([plain.store.compact(), indexed.store.compact()]);
         if (step % 130 !== 0) continue;
         expect(dump(indexed.store.state)).toEqual(dump(await replayOf(logs[1])));

@@ -80,7 +80,7 @@ describe('the rows in memory', () => {
     expect(effects.slice(1)).toEqual([
       'adds are refused',
       'adds are refused, and the lines of job.log() are dropped',
-      'adds are refused, and no job starts',
+      'adds are refused, and queues that do not remove their finished jobs slow down',
     ]);
     expect([finished > 100, await store.call('count', QUEUE, ['waiting'])]).toEqual([true, [added - finished]]);
 

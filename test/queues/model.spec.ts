@@ -54,7 +54,7 @@ const OWN_LIMITS: Record<string, Record<string, GroupLimits>> = {
 
 /** Finds each group's next job by a scan of the rows, and compares that with the index. */
 function checkGroups(state: StoreState): void {
-  for (const queue of state.queues.values()) {
+  for (const queue of state.allQueues()) {
     const { waiting, prioritized, active, delayed } = queue.lists;
     const offers: [turn: number, id: string][] = [];
     for (const id of ['', 'x', 'y', 'z']) {
@@ -76,17 +76,19 @@ function checkGroups(state: StoreState): void {
       if (next !== undefined) offers.push([turn ?? 0, next.key]);
     }
     const first = waiting.first ?? prioritized.first;
-    const indexed = queue.groups?.open.slice().map(({ next }) => next?.key) ?? (first ? [first.key] : []);
+    const open = new Set();
+    queue.groups?.firstOpen((group) => !open.add(group));
+    const indexed = queue.groups ? [...open].map(({ next }) => next?.key) : first ? [first.key] : [];
     expect(indexed).toEqual(offers.toSorted(([a], [b]) => a - b).map(([, id]) => id));
   }
 }
 
 /** Makes a later read of the index by key fail, in the middle of whatever needs it. */
-function failLater({ index }: StoreState, reads: number): void {
+function failLater({ index }: StoreState, reads: number, isSpared: () => boolean): void {
   if (index === undefined) return;
   const { get } = index;
   index.get = (...args) => {
-    if ((reads -= 1) < 0) index.reportDamage('a read has failed');
+    if (!isSpared() && (reads -= 1) < 0) index.reportDamage('a read has failed');
     return get.apply(index, args);
   };
 }
@@ -96,7 +98,7 @@ afterEach(() => void jest.restoreAllMocks());
 describe('the store of job queues', () => {
   it.each(SEEDS)('keeps what it acknowledged through failures, compactions and restarts (seed %i)', async (seed) => {
     const random = seededRandom(seed);
-    let [nowMs, isFaulty] = [1_800_000_000_000, false];
+    let [nowMs, isFaulty, isChecking] = [1_800_000_000_000, false, false];
     jest.spyOn(Date, 'now').mockImplementation(() => nowMs);
     const log = unreliableLog(random, () => isFaulty);
     const hasGroups = seed % 2 === 0;
@@ -136,7 +138,7 @@ describe('the store of job queues', () => {
         if (hasGroups && step % 4 === 0)
           await store.call('pauseGroup', QUEUE, step % 16 < 8 ? 'y' : 'z', step % 8 === 0);
         isFaulty = true;
-        if (index !== undefined && step % 9 === 0) failLater(store.store.state, below(random, 40));
+        if (index !== undefined && step % 9 === 0) failLater(store.store.state, below(random, 40), () => isChecking);
         // Little free space makes a compaction take many steps.
         log.free = [2_000, 20_000, undefined][below(random, 3)];
         const compaction = random() < 0.3 ? store.store.compact().catch((error: MmmqError) => error) : undefined;
@@ -147,9 +149,11 @@ describe('the store of job queues', () => {
         const [rows, copy] = await atRest(store, log);
         const replayed = await replayOf(copy);
         expect(dump(replayed)).toEqual(rows);
+        isChecking = true;
         for (const state of [store.store.state, replayed]) checkGroups(state);
+        isChecking = false;
         await clients.ledger.check(copy);
-        for (const { jobs } of store.store.state.queues.values()) evicted += jobs.evictedCount;
+        for (const { jobs } of store.store.state.allQueues()) evicted += jobs.evictedCount;
       }
       expect([log.firstOffset, clients.ledger.finished.size]).not.toContain(0);
       expect(evicted > STEPS).toBe(index !== undefined);

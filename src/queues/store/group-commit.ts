@@ -37,6 +37,7 @@ const TIER_ORDER = Object.keys(RESERVE_TIERS) as ReserveTier[];
 const STUCK_MS = 100;
 /** Under fake timers, groups follow each other without yielding. After this many, the event loop gets a turn. */
 const MAX_GROUPS_PER_TURN = 10_000;
+const PRESSED_GROUP_CHANGES = 500;
 
 export interface Call<Result = unknown> {
   /** May run several times. Only the last run counts. */
@@ -182,9 +183,16 @@ export class GroupCommit {
   }
 
   #run(call: Pending): void {
+    // If the disk has got room for the index again, a save must show that before the call is refused.
+    if (this.#isOpenGroupFull || (this.state.isIndexFull && this.keeper.isSaveDue)) this.#backlog ??= [];
     if (this.#backlog === undefined) this.#runInOpenGroup(call);
     else this.#backlog.push(call);
     this.#startFlush();
+  }
+
+  /** Each call is bounded, but any number of them can arrive at once. Their rows leave memory only between groups. */
+  get #isOpenGroupFull(): boolean {
+    return this.#open.changes.length >= PRESSED_GROUP_CHANGES && this.keeper.isPressed;
   }
 
   #startFlush(): void {
@@ -210,6 +218,7 @@ export class GroupCommit {
       call.hasThrown = true;
     }
     for (const { name } of tx.queues) state.prune(state.queue(name));
+    state.unloadIdle();
     call.hasChanges = group.size > changeCount + eventCount;
     if (call.outcome instanceof BusyError) this.#waiting.push(call);
     else group.calls.push(call);
@@ -220,7 +229,7 @@ export class GroupCommit {
     do {
       this.#groupBeganAtMs = monotonicMs();
       await this.#nextTurn();
-      if (this.#backlog !== undefined) {
+      if (this.#backlog !== undefined && this.#open.calls.length === 0) {
         const hasCaughtUp = await this.#catchUp();
         if (hasCaughtUp) this.#runBacklog();
       }
@@ -337,9 +346,11 @@ export class GroupCommit {
   #runBacklog(): void {
     const backlog = this.#backlog ?? [];
     const count = this.#maxCalls === undefined ? Infinity : leadingCount(backlog, this.#maxCalls);
-    const calls = backlog.splice(0, count);
+    let ran = 0;
+    for (; ran < Math.min(count, backlog.length) && !this.#isOpenGroupFull; ran += 1)
+      this.#runInOpenGroup(backlog[ran] as Pending);
+    backlog.splice(0, ran);
     if (backlog.length === 0) this.#resumeRunning();
-    for (const call of calls) this.#runInOpenGroup(call);
     this.options.onSettled('undone');
   }
 

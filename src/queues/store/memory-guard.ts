@@ -7,6 +7,7 @@ import {
   type OperationName,
   OPERATIONS,
   type QueueState,
+  type Starts,
   type StoreState,
   type Transaction,
 } from '../model/index.js';
@@ -17,19 +18,25 @@ import { hasSqlite } from './row-index/index.js';
  * Each measure begins when the rows take this share of the heap. A job grows when it runs, so the accepted jobs need
  * memory beyond the limit for adds. The last share is below the one at which a store does not open.
  */
-const SHARES = { warn: 0.4, refuseAdds: 0.5, dropLogLines: 0.58, stopTakes: 0.66 } as const;
+const SHARES = { warn: 0.4, refuseAdds: 0.5, dropLogLines: 0.58, few: 0.66, retries: 0.69, none: 0.72 } as const;
 type Level = keyof typeof SHARES;
+/** While the index cannot grow, adds are refused from this share on. The rest is for the jobs that were accepted. */
+const FULL_DISK_SHARE = 0.3;
+const LIMITED_STARTS: readonly (Starts & Level)[] = ['none', 'retries', 'few'];
 /** A warning comes again only after the rows have shrunk to this part of its level. */
 const REARM = 0.9;
 /** Rows above the limit for adds take at most this share of the memory for requests, so that a removal still runs. */
 const MAX_SHARE_OF_REQUEST_MEMORY = 0.75;
 const MIB = 1024 * 1024;
+const DISK_REMEDY = 'remove jobs with queue.clean() or queue.drain(), or free disk space';
 
 const EFFECTS: Record<Level, string> = {
   warn: `adds will be refused at ${SHARES.refuseAdds * 100}%`,
   refuseAdds: 'adds are refused',
   dropLogLines: 'adds are refused, and the lines of job.log() are dropped',
-  stopTakes: 'adds are refused, and no job starts',
+  few: 'adds are refused, and queues that do not remove their finished jobs slow down',
+  retries: 'adds are refused, and no job starts for the first time',
+  none: 'adds are refused, and no job starts',
 };
 
 /** Keeps the rows in memory from filling the heap. They live in the application's own process. */
@@ -61,23 +68,38 @@ export class MemoryGuard {
     const before = state.heapBytes;
     if (name === 'addLog' && isWorker && this.#exceeds(before, 'dropLogLines'))
       return queue.table(LOG, args[0] as string).rows.size;
-    // The settings of a group stay in memory, and their number has no other limit.
-    const isGrowing = OPERATIONS[name][1] === 'add' || name === 'setLimitsOfGroup' || name === 'pauseGroup';
+    const [, tier] = OPERATIONS[name];
+    // The number of groups with settings has no other limit.
+    const isGrowing = tier === 'add' || name === 'setLimitsOfGroup' || name === 'pauseGroup';
     // BullMQ creates a queue with `setMeta`.
     const isAdding = name === 'setMeta' ? queue.isEmpty : isGrowing && !isWorker;
     const result = operation(tx, queue, ...args);
-    if (!isAdding || state.heapBytes <= before || !this.#exceeds(state.heapBytes, 'refuseAdds')) return result;
+    const after = state.heapBytes;
+    if (after <= before) return result;
+    // A deletion takes memory until the index has it. If it cannot be written at all, a compaction must come first.
+    const isRefusedByDisk = isAdding ? this.lacksDisk(state) : tier === 'remove' && this.#exceeds(after, 'none');
+    if (isRefusedByDisk && state.isIndexFull)
+      throw new MmmqError(
+        ErrorCode.DISK_FULL,
+        `the disk of the job queues is nearly full, and their index cannot grow, so nothing was stored; ${DISK_REMEDY}`,
+      );
+    if (!isAdding || !this.#exceeds(after, 'refuseAdds')) return result;
     throw new MmmqError(
       ErrorCode.QUEUE_LIMIT,
       `the job queues would take more than ${SHARES.refuseAdds * 100}% of ${this.#heap}, so nothing was ` +
-        `stored; ${remedy()}`,
+        `stored; ${remedy(state)}`,
     );
+  }
+
+  /** Whether adds are refused because the disk has no room for the index. */
+  lacksDisk({ isIndexFull, heapBytes }: StoreState): boolean {
+    return isIndexFull && heapBytes > FULL_DISK_SHARE * this.heapBytes;
   }
 
   /** Call when the size of the state has changed. */
   update(state: StoreState): void {
     const { heapBytes } = state;
-    state.isOutOfMemory = this.#exceeds(heapBytes, 'stopTakes');
+    state.starts = LIMITED_STARTS.find((level) => this.#exceeds(heapBytes, level)) ?? 'all';
     state.memoryUse = heapBytes / (SHARES.refuseAdds * this.heapBytes);
     const excess = Math.max(0, heapBytes - SHARES.refuseAdds * this.heapBytes);
     this.#takenFromRequests.set(Math.min(excess, MAX_SHARE_OF_REQUEST_MEMORY * REQUEST_MEMORY.maxBytes));
@@ -93,7 +115,8 @@ export class MemoryGuard {
     if (reached === undefined) return;
     const share = Math.round((100 * heapBytes) / this.heapBytes);
     this.logger.warn(
-      `the job queues take ${share}% of ${this.#heap}, with ${state.jobCount} jobs; ${EFFECTS[reached]}; ${remedy()}`,
+      `the job queues take ${share}% of ${this.#heap}, with ${state.jobCount} jobs; ` +
+        `${EFFECTS[reached]}; ${remedy(state)}`,
     );
   }
 
@@ -110,12 +133,13 @@ export class MemoryGuard {
 
   #exceeds(bytes: number, level: Level): boolean {
     // Jobs that were accepted under a larger budget still run.
-    const isOfLimit = level === 'stopTakes' && this.heapBytes === HEAP_BYTES;
+    const isOfLimit = SHARES[level] >= SHARES.few && this.heapBytes === HEAP_BYTES;
     return bytes > SHARES[level] * (isOfLimit ? HEAP_LIMIT_BYTES : this.heapBytes);
   }
 }
 
-function remedy(): string {
+function remedy({ isIndexFull }: StoreState): string {
+  if (isIndexFull) return `the disk has no room for their index, so ${DISK_REMEDY}`;
   const onDisk = hasSqlite() ? '' : ', or use Node 24, which keeps most jobs of a directory on disk';
   return (
     'remove finished jobs with queue.clean() and the option removeOnComplete, remove unused queues with ' +

@@ -37,6 +37,8 @@ export interface QueueCompactionOptions {
   readonly keeper: StateKeeper;
   /** Brings the index up to date, if there is one. */
   saveIndex(): Promise<void>;
+  /** Whether adds are refused because the index has no room, although the log still has some. */
+  lacksDisk(): boolean;
   /** Runs an operation that may take the last of the disk. */
   run<Result>(operation: (tx: Transaction) => Result): Promise<Result>;
 }
@@ -159,7 +161,7 @@ export class QueueCompaction {
     const atMost =
       clean === undefined ? Infinity : logBytes - clean.logBytes + Math.max(0, clean.liveBytes - liveBytes);
     // The estimate of the live bytes can hide more garbage than the whole reserve, so a full disk does not rely on it.
-    if (this.#isDiskFull) return atMost / MIN_GARBAGE_BYTES_ON_FULL_DISK;
+    if (this.#isDiskFull || this.options.lacksDisk()) return atMost / MIN_GARBAGE_BYTES_ON_FULL_DISK;
     // With as much garbage as live bytes, each byte is copied at most once per byte freed.
     return Math.min(atMost, logBytes - liveBytes) / Math.max(MIN_GARBAGE_BYTES, liveBytes);
   }
@@ -217,7 +219,7 @@ export class QueueCompaction {
       if (trimTo >= end) break;
       if (this.#isStopped || isEnough()) return;
       // A copy brings its row into memory, which only a write of the index frees.
-      if (keeper.state.isOutOfMemory && keeper.state.index !== undefined) throw new Error('the heap has no room');
+      if (keeper.state.starts === 'none' && keeper.state.isIndexFull) throw new Error('the index has no room');
       const stepBytes = Math.min(STEP_MAX_BYTES, freeBytes * STEP_MAX_FREE_SHARE);
       await this.#copy(pass, [...pass.late.splice(0), ...parts.take(stepBytes)]);
     }
@@ -227,7 +229,7 @@ export class QueueCompaction {
   async #copy(pass: Pass, parts: readonly OldPart[]): Promise<void> {
     const { texts, run } = this.options;
     const rowOf = (state: StoreState, part: OldPart): Row | undefined => {
-      const row = state.queues.get(part.queue)?.current(part.row);
+      const row = state.find(part.queue)?.current(part.row);
       return row !== undefined && needs(row, part) ? row : undefined;
     };
     const old = parts.flatMap((part) => (rowOf(this.options.keeper.state, part) && part.text) ?? []);

@@ -198,9 +198,7 @@ export class QueueErasure {
   /** Every change before this call is durable when it ends. @returns whether a later event has content to erase */
   async #eraseEvents(untilMs: number): Promise<boolean> {
     let isLeft = false;
-    const [names, lastSeq] = await this.#run(
-      ({ state }) => [state.allQueues().map(({ name }) => name), state.seq] as const,
-    );
+    const [names, lastSeq] = await this.#run(({ fullState }) => [[...fullState.queueNames()], fullState.seq] as const);
     for (const name of names) {
       let after: Position | undefined;
       // A busy queue adds events faster than these steps read them, so they stop at the events that existed at the

@@ -128,7 +128,9 @@ export class QueueStore implements QueueAccess {
     );
     const run = <Result>(operation: (tx: Transaction) => Result): Promise<Result> => this.#runUpkeep(operation);
     const saveIndex = (): Promise<void> => this.#commit.saveIndex();
-    this.#compaction = new QueueCompaction({ log, texts, logger, keeper: this.#commit.keeper, saveIndex, run });
+    const lacksDisk = (): boolean => this.#memory.lacksDisk(this.state);
+    const { keeper } = this.#commit;
+    this.#compaction = new QueueCompaction({ log, texts, logger, keeper, saveIndex, lacksDisk, run });
     this.#erasure = new QueueErasure({
       log,
       logger,
@@ -218,7 +220,7 @@ export class QueueStore implements QueueAccess {
   }
 
   waitForEvents(queue: string, after: EventId, timeoutMs: number, signal: WaitSignal): Promise<void> {
-    const readyInMs = (): number => (hasEventsAfter(this.state.queues.get(queue), after) ? 0 : Infinity);
+    const readyInMs = (): number => (hasEventsAfter(this.state.find(queue), after) ? 0 : Infinity);
     return this.#eventReaders.wait(queue, readyInMs, timeoutMs, signal);
   }
 
@@ -386,10 +388,11 @@ export class QueueStore implements QueueAccess {
   }
 
   #onSettled(outcome: Settled): void {
+    const { starts } = this.state;
     this.#memory.update(this.state);
     this.#compaction.onSettled(outcome);
     if (outcome !== 'undone' && outcome !== 'disk-full') this.#removals.start();
-    if (outcome !== 'undone') return;
+    if (outcome !== 'undone' && starts === this.state.starts) return;
     this.#workers.onChangeOfAll();
     this.#eventReaders.onChangeOfAll();
   }

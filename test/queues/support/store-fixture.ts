@@ -192,13 +192,14 @@ export class ScriptedLog implements QueueLog {
 export function dump(state: StoreState): string[] {
   const stored = (key: string, value: unknown): unknown =>
     key === 'cached' || key === 'expiresAtRunningMs' ? undefined : value;
-  const queues = [...state.queues.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  const tablesOf = new Map(queues.map((queue) => [queue, new Set<string>()]));
-  state.forEachRow((queue, row) => {
-    if (row instanceof MetadataRow) tablesOf.get(queue).add(JSON.stringify([row.table, row.owner]));
+  const tablesOf = new Map<string, Set<string>>();
+  state.forEachRow((name, row) => {
+    if (!tablesOf.has(name)) tablesOf.set(name, new Set());
+    if (row instanceof MetadataRow) tablesOf.get(name).add(JSON.stringify([row.table, row.owner]));
   });
-  const rows = queues.flatMap((queue) => {
-    const tables = [...tablesOf.get(queue)].map((names) => JSON.parse(names));
+  const rows = [...new Set([...tablesOf.keys(), ...state.queueNames()])].toSorted().flatMap((queueName) => {
+    const queue = state.queue(queueName);
+    const tables = [...tablesOf.get(queueName)].map((names) => JSON.parse(names));
     const lists = [
       ...Object.values(queue.lists).map((list) => list.slice()),
       ...tables.toSorted().map(([name, owner]) => queue.table(name, owner).rows.slice()),

@@ -16,7 +16,7 @@ export class TinyIndex {
   constructor(stepRows = 3) {
     const root = mkdtempSync(join(tmpdir(), 'mmmq-test-'));
     roots.push(root);
-    this.options = { directory: join(root, 'index'), startBytes: 4_000, stepRows, minFreeBytes: 0 };
+    this.options = { directory: join(root, 'index'), startBytes: 4_000, stepRows, minFreeBytes: 0, cacheBytes: 0 };
   }
 
   static ifEnabled(): TinyIndex | undefined {

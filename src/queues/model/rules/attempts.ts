@@ -49,6 +49,8 @@ function attemptOfRow(job: Job): { value: Stored; text: Text | undefined } | und
 }
 
 function store(tx: Transaction, queue: QueueState, owner: string, value: Stored, text: Text | undefined): void {
+  // Retries still run on a nearly full heap, so they must not grow.
+  if (tx.database === undefined && tx.fullState.starts !== 'all') return;
   const seq = tx.nextSeq();
   tx.putNote(queue, ATTEMPTS, String(seq), { owner, seq, value, text });
   const { rows } = queue.table(ATTEMPTS, owner);

@@ -1,6 +1,7 @@
 import {
   GROUP_WINDOWS,
   type GroupIndex,
+  groupIdOf,
   type Job,
   type JobGroup,
   type QueueState,
@@ -17,15 +18,15 @@ export function updateTurn(tx: Transaction, queue: QueueState, job: Job): void {
   const id = job.details?.group;
   // The database finds the groups among the rows that it writes.
   if (id === undefined || tx.database !== undefined) return;
-  const group = queue.groups?.byId.get(id);
+  const group = queue.groups?.get(id);
   if (group?.next === undefined) tx.delete(queue, queue.note(TURNS, id));
   else if (group.turn === undefined) tx.putNote(queue, TURNS, id, { value: 0 });
 }
 
 /** Call after a job has become active. Its group goes last, and the start counts against the group's rate. */
 export function endTurn(tx: Transaction, queue: QueueState, groups: GroupIndex, job: Job): void {
-  const id = job.details?.group ?? UNGROUPED;
-  const hasTurn = id === UNGROUPED ? groups.waitingCount > 0 : groups.byId.get(id)?.next !== undefined;
+  const id = groupIdOf(job);
+  const hasTurn = id === UNGROUPED ? groups.waitingCount > 0 : groups.get(id).next !== undefined;
   if (hasTurn) tx.putNote(queue, TURNS, id, { value: 0 });
   const rate = id === UNGROUPED ? undefined : groups.settingsOf(id).rate;
   if (rate === undefined) return;
@@ -35,33 +36,27 @@ export function endTurn(tx: Transaction, queue: QueueState, groups: GroupIndex, 
   tx.putNote(queue, GROUP_WINDOWS, id, { score, value: value + 1 });
 }
 
-/** Deletes the windows that have ended, which opens their groups. */
+/** Deletes the windows that have ended, which opens their groups. It also continues an unfinished search. */
 export function endWindows(tx: Transaction, queue: QueueState): void {
-  const { rows } = queue.table<number>(GROUP_WINDOWS);
-  if (rows.size === 0) return;
-  if (queue.groups !== undefined) shortenWindows(tx, queue, queue.groups);
-  for (const ended of rows.upTo(tx.now, SWEEP_MAX_WINDOWS)) tx.delete(queue, ended);
+  const { groups } = queue;
+  if (groups === undefined) return;
+  // After the clock was set back or a duration was shortened, a window starts in the future. It then starts now.
+  for (const { key, value } of groups.lateWindows(tx.now))
+    tx.putNote(queue, GROUP_WINDOWS, key, { score: tx.now + (groups.settingsOf(key).rate?.duration ?? 0), value });
+  for (const ended of queue.table(GROUP_WINDOWS).rows.upTo(tx.now, SWEEP_MAX_WINDOWS)) tx.delete(queue, ended);
+  groups.firstOpen();
 }
 
-/** After the clock was set back or a duration was shortened, a window starts in the future. It then starts now. */
-function shortenWindows(tx: Transaction, queue: QueueState, groups: GroupIndex): void {
-  for (let left = SWEEP_MAX_WINDOWS; left > 0; left -= 1) {
-    const { last } = groups.windowStarts;
-    if (last === undefined || last.score <= tx.now) return;
-    const score = tx.now + (groups.settingsOf(last.key).rate?.duration ?? 0);
-    tx.putNote(queue, GROUP_WINDOWS, last.key, { score, value: queue.note(GROUP_WINDOWS, last.key)?.value ?? 0 });
-  }
-}
-
-/** The time at which the end of a window may let a waiting job start. */
+/** The time at which {@link endWindows} may let a waiting job start. */
 export function nextWindowEnd(queue: QueueState): number {
-  if ((queue.groups?.waitingCount ?? 0) === 0) return Infinity;
-  return queue.table(GROUP_WINDOWS).rows.first?.score ?? Infinity;
+  const { groups } = queue;
+  if (groups === undefined || groups.waitingCount === 0) return Infinity;
+  return groups.isSearching ? 0 : (queue.table(GROUP_WINDOWS).rows.first?.score ?? Infinity);
 }
 
 /** Whether the limits and the pause of a waiting job's group let it start. */
 export function isGroupOpen({ groups }: QueueState, job: Job): boolean {
-  return groups === undefined || groups.byId.get(job.details?.group ?? UNGROUPED)?.isOpen === true;
+  return groups === undefined || groups.isOpen(groups.get(groupIdOf(job)));
 }
 
 /** The first job in the order of turns that passes the test. A group that keeps its order offers only its next job. */
@@ -70,6 +65,6 @@ export function firstInTurn(groups: GroupIndex, test: (job: Job) => boolean): Jo
     if (group.id === UNGROUPED || groups.settingsOf(group.id).concurrency !== 1) return group.find(test);
     return test(group.next as Job) ? group.next : undefined;
   };
-  const [group] = groups.open.filter((each) => offerOf(each) !== undefined, 1);
+  const group = groups.firstOpen((each) => offerOf(each) !== undefined);
   return group && offerOf(group);
 }

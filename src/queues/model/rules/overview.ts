@@ -115,13 +115,16 @@ function summaryOf(queue: QueueState, nowMs: number): Omit<QueueSummary, 'suspec
   };
 }
 
+/** Only one queue at a time needs to be in memory. */
+function* summariesOf(tx: Transaction, queue: QueueState): Generator<[QueueSummary, QueueState]> {
+  const suspectsOf = (each: QueueState): number => (tx.database ? 0 : suspectsIn(tx.fullState, each).length);
+  for (const each of queue.name === STORE_QUEUE ? tx.state.allQueues() : [queue])
+    if (!each.isEmpty) yield [{ ...summaryOf(each, tx.now), suspects: suspectsOf(each) }, each];
+}
+
 /** The summary of the queue if it exists. On {@link STORE_QUEUE}, those of all queues. */
 export function summarize(tx: Transaction, queue: QueueState): QueueSummary[] {
-  const queues = queue.name === STORE_QUEUE ? tx.state.allQueues() : [queue];
-  const suspectsOf = (each: QueueState): number => (tx.database ? 0 : suspectsIn(tx.fullState, each).length);
-  return queues
-    .filter(({ isEmpty }) => !isEmpty)
-    .map((each) => ({ ...summaryOf(each, tx.now), suspects: suspectsOf(each) }));
+  return Array.from(summariesOf(tx, queue), ([summary]) => summary);
 }
 
 export interface QueueDiagnosis extends QueueSummary {
@@ -139,8 +142,7 @@ export interface StoreDiagnosis {
 
 /** Like {@link summarize}, with what shows that an operator is needed. It reads two more rows of a queue. */
 export function diagnose(tx: Transaction, queue: QueueState): StoreDiagnosis {
-  const queues = summarize(tx, queue).map((summary): QueueDiagnosis => {
-    const { lists } = tx.state.queue(summary.name);
+  const queues = Array.from(summariesOf(tx, queue), ([summary, { lists }]): QueueDiagnosis => {
     const failed = summary.counts.failed === 0 ? undefined : lists.failed.last;
     const active = summary.counts.active === 0 ? undefined : lists.active.last;
     return { ...summary, lastFailureMs: failed && tx.now - failed.score, isWorking: tx.isValid(active?.lock) };

@@ -14,6 +14,8 @@ import { countStart, hasNoFreeSlot, isPaused, rateLimitedMs, rateLimitOf } from 
 import { apartUntil, beginHold, firstSuspect, startOf } from './stalls.js';
 
 const MAX_PROMOTIONS = 1_000;
+/** On a nearly full heap, a queue pauses after each start. The pause doubles until one of its jobs is removed. */
+const START_PAUSE = { initialMs: 1_000, maxMs: 3_600_000 };
 
 /** A job, or why there is none. Empty if the queue is empty, paused or at its concurrency. */
 export interface Taken {
@@ -27,12 +29,27 @@ export function promoteDue(tx: Transaction, queue: QueueState): void {
   for (const job of delayed.upTo(tx.now, MAX_PROMOTIONS)) endDelay(tx, queue, job);
 }
 
+/** The time from which the heap lets a job start that has not run yet. Only running one shows if it frees memory. */
+function firstRunsAt(state: StoreState, { name }: QueueState): number {
+  if (state.starts === 'all') return 0;
+  return state.starts === 'few' ? (state.queue(name).startPause?.endsAt ?? 0) : Infinity;
+}
+
+function pauseStarts({ fullState, now }: Transaction, { name }: QueueState): void {
+  const queue = fullState.queue(name);
+  const ms = Math.min(2 * (queue.startPause?.ms ?? 0) || START_PAUSE.initialMs, START_PAUSE.maxMs);
+  queue.startPause = { ms, endsAt: now + ms };
+}
+
 /** The job that is next and may start now. */
 function pick(state: StoreState, queue: QueueState, now: number): Job | undefined {
   const { lists, jobs, groups } = queue;
   const { waiting, prioritized } = lists;
-  if (state.isOutOfMemory) return undefined;
-  if (!state.hasSuspects) return groups === undefined ? (waiting.first ?? prioritized.first) : groups.open.first?.next;
+  // A job that has run before hardly grows any more. Finding one among evicted jobs would take too long, though.
+  const isOnlyRetries = now < firstRunsAt(state, queue);
+  if (isOnlyRetries && (state.starts === 'none' || state.index !== undefined)) return undefined;
+  if (!state.hasSuspects && !isOnlyRetries)
+    return groups === undefined ? (waiting.first ?? prioritized.first) : groups.firstOpen()?.next;
   const until = apartUntil(state, queue, now);
   if (now < until.other) return undefined;
   const first = firstSuspect(state, now)?.job;
@@ -40,21 +57,23 @@ function pick(state: StoreState, queue: QueueState, now: number): Job | undefine
     const isWaitingHere = first.state === 'waiting' && jobs.get(first.key) === first;
     return isWaitingHere && now >= until.suspect && isGroupOpen(queue, first) ? first : undefined;
   }
-  const mayStart = (job: Job): boolean => now >= startOf(job, until);
-  if (groups !== undefined) return firstInTurn(groups, (job) => job.state === 'prioritized' || mayStart(job));
-  return waiting.filter(mayStart, 1)[0] ?? prioritized.first;
+  const fits = (job: Job): boolean => !isOnlyRetries || job.processedOn !== undefined;
+  const mayStart = (job: Job): boolean => fits(job) && (job.state === 'prioritized' || now >= startOf(job, until));
+  if (groups !== undefined) return firstInTurn(groups, mayStart);
+  return waiting.filter(mayStart, 1)[0] ?? prioritized.filter(mayStart, 1)[0];
 }
 
 /** The time until a take would change something, unless the queue changes first. */
 export function workInMs(state: StoreState, name: string, now: number): number {
-  const queue = state.queues.get(name);
+  const queue = state.find(name);
   if (queue === undefined) return Infinity;
   const dueInMs = (queue.lists.delayed.first?.score ?? Infinity) - now;
   if (isPaused(queue) || hasNoFreeSlot(queue)) return dueInMs;
   if (pick(state, queue, now) !== undefined) return 0;
-  const apart = state.hasSuspects ? Object.values(apartUntil(state, queue, now)).filter((ms) => ms > now) : [];
+  const apart = state.hasSuspects ? Object.values(apartUntil(state, queue, now)) : [];
+  const pausesInMs = [...apart, firstRunsAt(state, queue)].filter((ms) => ms > now).map((ms) => ms - now);
   const turnEndsInMs = (firstSuspect(state, now)?.untilMs ?? Infinity) - now;
-  return Math.min(dueInMs, turnEndsInMs, nextWindowEnd(queue) - now, ...apart.map((untilMs) => untilMs - now));
+  return Math.min(dueInMs, turnEndsInMs, nextWindowEnd(queue) - now, ...pausesInMs);
 }
 
 /** As on Redis, a worker without a name leaves the name of the one before. */
@@ -78,6 +97,7 @@ export function claimNext(tx: Transaction, queue: QueueState, taker: Taker): Job
     return nextDueAt === undefined ? {} : { nextDueAt };
   }
   if (rateLimit !== undefined) countStart(tx, queue, rateLimit);
+  if (tx.fullState.starts === 'few' && tx.now >= firstRunsAt(tx.fullState, queue)) pauseStarts(tx, queue);
   const job = waiting.copy(workerDetails(waiting, taker));
   job.lock = tx.newLock(taker.token, taker.lockMs);
   job.processedOn = tx.now;

@@ -1,7 +1,7 @@
-import { GROUP_WINDOWS, GroupIndex } from './group-index.js';
-import { type RowIndex, textOfSetId } from './row-index.port.js';
+import { GROUP_WINDOWS, type GroupHome, GroupIndex } from './group-index.js';
+import { type ListSize, NOTES_OF_JOBS, type RowIndex, textOfSetId } from './row-index.port.js';
 import { JobSet, Table } from './row-set.js';
-import { type Job, JobRow, type Json, type MetadataRow, QUEUE_OWNER, type Row } from './rows.js';
+import { JOB_STATES, JobRow, type Json, type MetadataRow, QUEUE_OWNER, type Row } from './rows.js';
 import type { QueueState } from './rule-state.js';
 import { assertReadable } from './tiered-rows.js';
 
@@ -13,7 +13,7 @@ const MAX_RECOUNTED_ROWS = 1_000;
 const NO_TABLE = new Table({ name: '', index: undefined }, QUEUE_OWNER, '');
 
 /** What all queues of a state share. */
-export interface QueueHome {
+export interface QueueHome extends GroupHome {
   readonly index: RowIndex | undefined;
   tableCount: number;
 }
@@ -27,6 +27,9 @@ export class FullQueue implements QueueState {
   groups: GroupIndex | undefined = undefined;
   noteCount = 0;
   evictedNotesOfJobs = 0;
+  unsavedCount = 0;
+  /** Set by a start on a nearly full heap, until a job of the queue is removed. It is not stored. */
+  startPause: { readonly ms: number; readonly endsAt: number } | undefined = undefined;
 
   constructor(
     readonly name: string,
@@ -39,6 +42,11 @@ export class FullQueue implements QueueState {
 
   get isEmpty(): boolean {
     return this.jobs.size === 0 && this.noteCount === 0;
+  }
+
+  /** Whether the index has all of it, and nothing refers to its jobs as objects. */
+  get isIdle(): boolean {
+    return this.unsavedCount === 0 && this.jobs.inMemory.size === 0;
   }
 
   table<Value extends Json = Json>(name: string, owner: string = QUEUE_OWNER): Table<Value> {
@@ -111,18 +119,30 @@ export class FullQueue implements QueueState {
     this.home.tableCount -= 1;
   }
 
-  /** Call before the queue's first job with a group is put. */
-  indexGroups(): void {
-    const { jobs } = this;
-    const ready = (['waiting', 'prioritized'] as const).flatMap((state) =>
-      jobs.held(jobs.listOf({ state } as Job)).slice(),
-    );
-    this.groups = new GroupIndex(
-      (table, key) => this.note(table, key),
-      ready,
-      this.table(GROUP_WINDOWS).rows.slice(),
-      () => jobs.firstEvictedReady,
-    );
+  /** Call before a job with a group or a group's window is put. */
+  indexGroups(evictedWaitingCount: number = 0): void {
+    this.groups ??= new GroupIndex(this, this.home, evictedWaitingCount);
+  }
+
+  /** Makes a new queue count the rows that the index has of it. */
+  restoreSizes(sizes: readonly ListSize[]): void {
+    let inLanes = 0;
+    let waitingInLanes = 0;
+    for (const { set, list, size, total, logBytes } of sizes) {
+      const [, owner, name] = set;
+      if (list === NOTES_OF_JOBS) {
+        this.noteCount += size;
+        this.evictedNotesOfJobs = size;
+      } else if (owner === undefined) {
+        this.jobs.addEvicted(list, size);
+        inLanes += total;
+        if (JOB_STATES[list] !== 'delayed') waitingInLanes += total;
+      } else {
+        this.noteCount += size;
+        Object.assign(this.tableToChange(name as string, owner), { total, logBytes }).addEvicted(list, size);
+      }
+    }
+    if (inLanes > 0 || this.table(GROUP_WINDOWS).size > 0) this.indexGroups(waitingInLanes);
   }
 
   #mayHaveEvicted(owner: string): boolean {

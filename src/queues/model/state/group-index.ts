@@ -1,5 +1,7 @@
+import type { FullQueue } from './full-queue.js';
+import { type EvictedJobs, groupIdOf, JobGroup, laneOf, type Part, partOf, UNGROUPED } from './job-group.js';
 import type { Job, MetadataRow, Position } from './rows.js';
-import { earlier, SortedRows } from './sorted-rows.js';
+import { END, SortedRows } from './sorted-rows.js';
 
 /** One note, whose key is empty and whose value is the {@link GroupLimits}. */
 export const GROUP_LIMITS = 'group-limits';
@@ -11,8 +13,11 @@ export const GROUP_REFRESH = 'group-refresh';
 export const TURNS = 'turns';
 /** A note per group with an open window of its rate. The score is the window's end, and the value counts its starts. */
 export const GROUP_WINDOWS = 'group-windows';
-/** The jobs without a group take turns as one group with no limits. The id of a real group is never empty. */
-export const UNGROUPED = '';
+
+/** One search for an open group passes this many closed ones at most, so that it does not block the event loop. */
+const SEARCH_MAX_TURNS = 1_024;
+const SEARCH_PAGE_TURNS = 16;
+const CHECK_MAX_WINDOWS = 100;
 
 /** They apply to each group of a queue separately. */
 export type GroupLimits = {
@@ -25,10 +30,13 @@ export type GroupLimits = {
 /** What is set for one group. Each of its limits replaces that of the queue. */
 export type GroupSettings = GroupLimits & { readonly isPaused?: true | undefined };
 
-/** An open window. The score is its start, as follows from its end and its group's present duration. */
-type WindowStart = Position & { readonly key: string };
-
-type NoteOf = (table: string, key: string) => MetadataRow | undefined;
+/** What the groups of all queues share. */
+export interface GroupHome {
+  /** The groups in memory. */
+  groupCount: number;
+  listedGroupCount: number;
+  readonly maxListedGroups: number;
+}
 
 export function effectiveSettings(own: GroupSettings, ofQueue: GroupLimits): GroupSettings {
   return {
@@ -38,175 +46,220 @@ export function effectiveSettings(own: GroupSettings, ofQueue: GroupLimits): Gro
   };
 }
 
-/** The unfinished jobs of one group. */
-export class JobGroup {
-  readonly score = 0;
-  /** Its position among the open groups. */
-  seq = 0;
-  /** Whether it has a waiting job that its limits and its pause allow to start. */
-  isOpen = false;
-  /** The waiting jobs that have not run yet. */
-  readonly fresh = new SortedRows<Job>();
-  /** The waiting jobs that have run before. They go first. */
-  resumed: SortedRows<Job> | undefined = undefined;
-  activeCount = 0;
-  /** The delayed jobs that have run before. */
-  backingOffCount = 0;
-
-  constructor(
-    readonly id: string,
-    public turn: number | undefined,
-    public startCount: number,
-    /** Only jobs without a group leave memory while they wait. `fresh` lacks them. */
-    private readonly firstEvicted?: () => Job | undefined,
-  ) {}
-
-  get next(): Job | undefined {
-    return this.resumed?.first ?? earlier(this.fresh.first, this.firstEvicted?.());
-  }
-
-  /** Most groups never have a resumed job, so that list is created on first use. */
-  resumedToChange(): SortedRows<Job> {
-    this.resumed ??= new SortedRows();
-    return this.resumed;
-  }
-
-  /** @param test must treat all evicted jobs alike */
-  find(test: (job: Job) => boolean): Job | undefined {
-    const evicted = this.firstEvicted?.();
-    const fresh = earlier(this.fresh.filter(test, 1)[0], evicted !== undefined && test(evicted) ? evicted : undefined);
-    return this.resumed?.filter(test, 1)[0] ?? fresh;
-  }
-}
-
 /**
- * Finds the group whose turn it is, without a scan. It follows from the queue's rows alone, in whichever order they
- * arrive, so an undo and a replay restore it. Only a queue that has had a job with a group has one.
+ * Finds the group whose turn it is. It follows from the queue's rows alone, in whichever order they arrive, so an undo
+ * and a replay restore it. Only a queue that has had a job with a group has one.
+ *
+ * A group is open if it has a waiting job that its limits and its pause allow to start. The open groups are listed up
+ * to a horizon in the order of turns. Without an index, that is all of them. With one, the list is limited, and a
+ * search of the turns extends it when it runs out. A group that opens behind the horizon is listed at once, so no
+ * search passes a closed group twice unless the list has overflowed.
  */
 export class GroupIndex {
-  readonly byId = new Map<string, JobGroup>();
-  /** In the order of their turns. */
-  readonly open = new SortedRows<JobGroup>();
-  /** Durations differ between groups, so only this order shows which windows end too late. */
-  readonly windowStarts = new SortedRows<WindowStart>();
   /** The waiting jobs that have a group. */
-  waitingCount = 0;
-  readonly #startsByGroup = new Map<string, WindowStart>();
-  #lastStartSeq = 0;
+  waitingCount: number;
+  /** The groups that are listed or have jobs in memory. */
+  readonly #byId = new Map<string, JobGroup>();
+  readonly #open = new SortedRows<JobGroup>();
+  #horizon: number;
+  #evictedWaitingCount: number;
   #limits: GroupLimits;
+  /** No window starts later, except those before {@link #uncheckedBefore}. */
+  #latestStart = Infinity;
+  #uncheckedBefore: Position | undefined;
+  readonly #evicted: EvictedJobs = {
+    mayExist: (id, part) => this.#mayHaveEvicted(id, part),
+    first: (id, part, from) => this.queue.jobs.firstEvicted(laneOf(id, part), from),
+    isOutdated: ({ key }) => this.queue.jobs.unsaved?.has(key) === true,
+  };
 
-  /** @param ungrouped the jobs in memory that are waiting already */
+  /** @param evictedWaitingCount the waiting jobs with a group. None of them may be in memory yet. */
   constructor(
-    private readonly noteOf: NoteOf,
-    ungrouped: readonly Job[],
-    windows: readonly MetadataRow[],
-    private readonly firstEvicted: () => Job | undefined,
+    private readonly queue: FullQueue,
+    private readonly home: GroupHome,
+    evictedWaitingCount: number,
   ) {
+    this.waitingCount = evictedWaitingCount;
+    this.#evictedWaitingCount = evictedWaitingCount;
+    this.#horizon = queue.index === undefined ? Infinity : 0;
     this.#limits = this.#storedLimits();
-    for (const { key } of windows) this.#refreshStart(key);
-    for (const job of ungrouped) this.replaceJob(undefined, job);
-    this.onEvictedChange();
+    const ungrouped = this.#hold(UNGROUPED);
+    for (const state of ['waiting', 'prioritized'] as const)
+      for (const job of queue.jobs.held(queue.jobs.listOf({ state } as Job)).slice()) ungrouped.count(job, 'fresh', 1);
+    this.#refresh(ungrouped);
+  }
+
+  /** Whether {@link firstOpen} or {@link lateWindows} has stopped early, so that the next call may find more. */
+  get isSearching(): boolean {
+    return (this.#open.size === 0 && this.#horizon < Infinity) || this.#uncheckedBefore !== undefined;
+  }
+
+  /** Valid until the next change. */
+  get(id: string): JobGroup {
+    const held = this.#byId.get(id);
+    if (held !== undefined) return held;
+    const startCount = Number(this.queue.note(GROUP_WINDOWS, id)?.value ?? 0);
+    return new JobGroup(id, this.queue.note(TURNS, id)?.seq, startCount, this.#evicted);
   }
 
   /** The limits that apply to a group, and its pause. */
   settingsOf(id: string): GroupSettings {
-    const own = this.noteOf(GROUP_SETTINGS, id)?.value as GroupSettings | undefined;
+    const own = this.queue.note<GroupSettings>(GROUP_SETTINGS, id)?.value;
     return own === undefined ? this.#limits : effectiveSettings(own, this.#limits);
   }
 
-  onEvictedChange(): void {
-    this.#refresh(this.byId.get(UNGROUPED) ?? this.#add(UNGROUPED));
+  isOpen(group: JobGroup): boolean {
+    if (group.id === UNGROUPED) return group.next !== undefined;
+    const { concurrency = Infinity, rate, isPaused } = this.settingsOf(group.id);
+    if (isPaused === true) return false;
+    if (group.activeCount >= concurrency || group.startCount >= (rate?.max ?? Infinity)) return false;
+    // With a concurrency of 1, a group keeps its order. So later jobs wait while an earlier one waits for its retry.
+    return group.next !== undefined && !(concurrency === 1 && group.isBackingOff);
   }
 
-  replaceJob(previous: Job | undefined, next: Job | undefined): void {
-    const left = previous && this.#count(previous, -1);
-    const joined = next && this.#count(next, 1);
+  /** The first open group in the order of turns that passes the test. */
+  firstOpen(test?: (group: JobGroup) => boolean): JobGroup | undefined {
+    const find = (): JobGroup | undefined => (test === undefined ? this.#open.first : this.#open.filter(test, 1)[0]);
+    for (let searched = 0; ; searched += SEARCH_PAGE_TURNS) {
+      const found = find();
+      if (found !== undefined || searched >= SEARCH_MAX_TURNS) return found;
+      if (this.#horizon === Infinity) break;
+      const turns = this.queue.table(TURNS).rows.after({ score: 0, seq: this.#horizon }, SEARCH_PAGE_TURNS);
+      this.#horizon = turns[SEARCH_PAGE_TURNS - 1]?.seq ?? Infinity;
+      for (const { key } of turns) this.#refresh(this.#hold(key));
+    }
+    if (this.#evictedWaitingCount === 0) return undefined;
+    // Damage to the log can cost a group its turn. Its jobs then start when they are the oldest.
+    for (const job of [this.queue.lists.waiting.first, this.queue.lists.prioritized.first])
+      if (job !== undefined) this.#refresh(this.#hold(groupIdOf(job)));
+    return find();
+  }
+
+  /** Some of the windows that start after `now`, as follows from their end and their group's present duration. */
+  lateWindows(now: number): MetadataRow<number>[] {
+    if (now < this.#latestStart) this.#uncheckedBefore = END;
+    if (this.#uncheckedBefore === undefined) return [];
+    const hasOwnRates = this.queue.table(GROUP_SETTINGS).size > 0;
+    const shortestMs = hasOwnRates ? 0 : (this.#limits.rate?.duration ?? 0);
+    const { rows } = this.queue.table<number>(GROUP_WINDOWS);
+    const page = rows.before(this.#uncheckedBefore, CHECK_MAX_WINDOWS).filter(({ score }) => score > now + shortestMs);
+    this.#uncheckedBefore = page[CHECK_MAX_WINDOWS - 1];
+    this.#latestStart = now;
+    return page.filter((window) => this.#startOf(window) > now);
+  }
+
+  replaceJob(previous: Job | undefined, next: Job | undefined, wasEvicted: boolean): void {
+    const left = previous && this.#count(previous, -1, wasEvicted);
+    const joined = next && this.#count(next, 1, false);
     if (left !== undefined && left !== joined) this.#refresh(left);
     if (joined !== undefined) this.#refresh(joined);
+    this.#limitList();
   }
 
   /** @param note undefined if it was deleted */
   replaceNote(table: string, key: string, note: MetadataRow | undefined): void {
     if (table === GROUP_LIMITS) {
       this.#limits = this.#storedLimits();
-      for (const group of this.byId.values()) this.#refresh(group);
-      for (const id of this.#startsByGroup.keys()) this.#refreshStart(id);
+      this.#latestStart = Infinity;
+      if (this.queue.index !== undefined) this.#horizon = 0;
+      for (const group of this.#byId.values()) this.#refresh(group);
     }
-    if (table === GROUP_WINDOWS || table === GROUP_SETTINGS) this.#refreshStart(key);
-    else if (table !== TURNS) return;
-    const group = this.byId.get(key);
-    if (group === undefined) return;
+    if (table !== TURNS && table !== GROUP_WINDOWS && table !== GROUP_SETTINGS) return;
+    const window = table === TURNS ? undefined : this.queue.note(GROUP_WINDOWS, key);
+    if (window !== undefined) this.#latestStart = Math.max(this.#latestStart, this.#startOf(window));
+    const group = this.#hold(key);
     if (table === TURNS) group.turn = note?.seq;
-    else if (table === GROUP_WINDOWS) group.startCount = Number(note?.value ?? 0);
+    else group.startCount = Number(window?.value ?? 0);
     this.#refresh(group);
+    this.#limitList();
   }
 
-  #refreshStart(id: string): void {
-    const previous = this.#startsByGroup.get(id);
-    const window = this.noteOf(GROUP_WINDOWS, id);
-    const score = window && window.score - (this.settingsOf(id).rate?.duration ?? 0);
-    if (score === previous?.score) return;
-    if (previous !== undefined) this.windowStarts.remove(previous);
-    if (score === undefined) {
-      this.#startsByGroup.delete(id);
-      return;
-    }
-    this.#lastStartSeq += 1;
-    const start = { key: id, score, seq: this.#lastStartSeq };
-    this.#startsByGroup.set(id, start);
-    this.windowStarts.add(start);
+  /** A job has left memory, or else the index has lost its outdated version. */
+  onSaved(job: Job, isEvicted: boolean): void {
+    const part = partOf(job);
+    if (part === undefined) return;
+    const group = this.#hold(groupIdOf(job));
+    if (isEvicted) group.count(job, part, -1);
+    else group.outdatedCount -= 1;
+    if (isEvicted && isWaitingInGroup(group, part)) this.#evictedWaitingCount += 1;
+    group.onSaved(job, part, isEvicted);
+    this.#release(group);
+  }
+
+  /** Call when the queue leaves memory. */
+  drop(): void {
+    this.home.groupCount -= this.#byId.size;
+    this.home.listedGroupCount -= this.#open.size;
+  }
+
+  #startOf({ key, score }: MetadataRow): number {
+    return score - (this.settingsOf(key).rate?.duration ?? 0);
   }
 
   #storedLimits(): GroupLimits {
-    return (this.noteOf(GROUP_LIMITS, '')?.value ?? {}) as GroupLimits;
+    return this.queue.note<GroupLimits>(GROUP_LIMITS, '')?.value ?? {};
+  }
+
+  #mayHaveEvicted(id: string, part: Part): boolean {
+    const { jobs } = this.queue;
+    if (jobs.evictedCount === 0) return false;
+    if (id !== UNGROUPED) return (part === 'backing-off' ? jobs.evictedIn('delayed') : this.#evictedWaitingCount) > 0;
+    return part === 'fresh' && jobs.evictedIn('waiting') + jobs.evictedIn('prioritized') > this.#evictedWaitingCount;
   }
 
   /** @returns undefined if the job does not matter to its group */
-  #count(job: Job, change: 1 | -1): JobGroup | undefined {
-    const { state } = job;
-    const id = job.details?.group ?? UNGROUPED;
-    const isWaiting = state === 'waiting' || state === 'prioritized';
-    const hasRun = id !== UNGROUPED && job.processedOn !== undefined;
-    // A job's children may be in its own group. So a job that waits for them does not count against the group's limits.
-    if (!isWaiting && !(hasRun && (state === 'active' || state === 'delayed'))) return undefined;
-    const group = this.byId.get(id) ?? this.#add(id);
-    if (state === 'active') group.activeCount += change;
-    else if (state === 'delayed') group.backingOffCount += change;
-    else {
-      const rows = hasRun ? group.resumedToChange() : group.fresh;
-      if (change === 1) rows.add(job);
-      else rows.remove(job);
-      if (id !== UNGROUPED) this.waitingCount += change;
+  #count(job: Job, change: 1 | -1, isEvicted: boolean): JobGroup | undefined {
+    const part = partOf(job);
+    if (part === undefined) return undefined;
+    const group = this.#hold(groupIdOf(job));
+    if (isEvicted) group.outdatedCount += 1;
+    else group.count(job, part, change);
+    if (!isWaitingInGroup(group, part)) return group;
+    this.waitingCount += change;
+    if (isEvicted) this.#evictedWaitingCount += change;
+    return group;
+  }
+
+  /** Call {@link #refresh} or {@link #release} afterwards. */
+  #hold(id: string): JobGroup {
+    let group = this.#byId.get(id);
+    if (group === undefined) {
+      group = this.get(id);
+      this.#byId.set(id, group);
+      this.home.groupCount += 1;
     }
     return group;
   }
 
-  #add(id: string): JobGroup {
-    const turn = this.noteOf(TURNS, id)?.seq;
-    const startCount = Number(this.noteOf(GROUP_WINDOWS, id)?.value ?? 0);
-    const group = new JobGroup(id, turn, startCount, id === UNGROUPED ? this.firstEvicted : undefined);
-    this.byId.set(id, group);
-    return group;
+  /** The jobs without a group have no lane. Finding their first again could pass all others, so their group stays. */
+  #release(group: JobGroup): void {
+    if (group.id === UNGROUPED || !group.isDispensable) return;
+    this.#byId.delete(group.id);
+    this.home.groupCount -= 1;
   }
 
   #refresh(group: JobGroup): void {
-    const { next } = group;
-    const isOpen = next !== undefined && (group.id === UNGROUPED || this.#isWithinLimits(group));
-    const seq = group.turn ?? (group.id === UNGROUPED ? 0 : Math.abs(next?.seq ?? 0));
-    if (isOpen !== group.isOpen || seq !== group.seq) {
-      if (group.isOpen) this.open.remove(group);
-      group.isOpen = isOpen;
+    const seq = group.turn ?? (group.id === UNGROUPED ? 0 : Math.abs(group.next?.seq ?? 0));
+    const isListed = seq <= this.#horizon && this.isOpen(group);
+    if (isListed !== group.isListed || seq !== group.seq) {
+      if (group.isListed) this.#open.remove(group);
+      this.home.listedGroupCount += Number(isListed) - Number(group.isListed);
+      group.isListed = isListed;
       group.seq = seq;
-      if (isOpen) this.open.add(group);
+      if (isListed) this.#open.add(group);
     }
-    if (next === undefined && group.activeCount + group.backingOffCount === 0) this.byId.delete(group.id);
+    this.#release(group);
   }
 
-  #isWithinLimits({ id, activeCount, backingOffCount, resumed, startCount }: JobGroup): boolean {
-    const { concurrency = Infinity, rate, isPaused } = this.settingsOf(id);
-    if (isPaused === true) return false;
-    // With a concurrency of 1, a group keeps its order. So later jobs wait while an earlier one waits for its retry.
-    if (concurrency === 1 && backingOffCount > 0 && resumed?.first === undefined) return false;
-    return activeCount < concurrency && startCount < (rate?.max ?? Infinity);
+  #limitList(): void {
+    while (this.home.listedGroupCount > this.home.maxListedGroups && this.#open.size > 1) {
+      const last = this.#open.last as JobGroup;
+      this.#horizon = Math.min(this.#horizon, last.seq - 1);
+      this.#refresh(last);
+    }
   }
+}
+
+function isWaitingInGroup({ id }: JobGroup, part: Part): boolean {
+  return id !== UNGROUPED && (part === 'fresh' || part === 'resumed');
 }

@@ -10,8 +10,8 @@ export const HEAP_LIMIT_BYTES: number = MEMORY_LIMITS.heapBytes;
 export const QUEUE_HEAP_BYTES = 2_200;
 export const TABLE_HEAP_BYTES = 900;
 export const GROUP_HEAP_BYTES = 500;
-/** The note that a row differs from its version in the index, and that version. */
-export const UNSAVED_HEAP_BYTES = 400;
+/** The note that a row differs from its version in the index, without that version. */
+export const UNSAVED_HEAP_BYTES = 200;
 const JOB_BYTES = 345;
 const NOTE_BYTES = 260;
 const DETAILS_BYTES = 260;

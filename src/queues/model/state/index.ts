@@ -15,10 +15,9 @@ export {
   type GroupIndex,
   type GroupLimits,
   type GroupSettings,
-  type JobGroup,
   TURNS,
-  UNGROUPED,
 } from './group-index.js';
+export { groupIdOf, type JobGroup, UNGROUPED } from './job-group.js';
 export { assertWithin, DEFAULT_LIMITS, HIGHEST_LIMITS, isJobLimitError, type QueueLimits } from './limits.js';
 export {
   type Cancellation,
@@ -52,6 +51,7 @@ export { FullQueue } from './full-queue.js';
 export { CHARACTER_BYTES, HEAP_BYTES, HEAP_LIMIT_BYTES } from './heap.js';
 export {
   type IndexChange,
+  type IndexTotals,
   type Listed,
   type ListSize,
   NOTES_OF_JOBS,
@@ -60,7 +60,7 @@ export {
   type SetId,
   textOfSetId,
 } from './row-index.port.js';
-export { STORE_QUEUE, StoreState } from './store-state.js';
+export { type Starts, STORE_QUEUE, StoreState } from './store-state.js';
 export {
   BusyError,
   type Change,

@@ -19,6 +19,8 @@ export function textOfSetId(id: readonly string[]): string {
 export interface Listed {
   readonly row: Row;
   readonly list: number;
+  /** Names the part of its job group to which an evicted job belongs. */
+  readonly lane: string | undefined;
 }
 
 /** Replaces the version that the index has. At least one is set. */
@@ -33,9 +35,16 @@ export interface ListSize {
   readonly set: SetId;
   readonly list: number;
   size: number;
-  /** The sum of the values that are numbers. */
+  /** For notes, the sum of the values that are numbers. For jobs, the number of those with a lane. */
   total: number;
   logBytes: number;
+}
+
+/** What the index holds of all queues together. */
+export interface IndexTotals {
+  readonly jobCount: number;
+  readonly queuesWithJobs: number;
+  readonly logBytes: number;
 }
 
 /**
@@ -44,10 +53,18 @@ export interface ListSize {
  */
 export interface RowIndex {
   readonly damage: string | undefined;
+  readonly totals: IndexTotals;
   reportDamage(damage: string): void;
+  queueNames(): Iterable<string>;
+  /** The names of the queues that have resident jobs. */
+  busyQueueNames(): string[];
+  /** The sizes of a queue's lists, and its resident rows. */
+  load(queue: string): { readonly sizes: readonly ListSize[]; readonly rows: Iterable<Row> };
   get(set: string, key: string): Row | undefined;
   /** The rows of a list from a position on, including it. */
   scan(set: string, list: number, from: Position, isAscending: boolean): Iterable<Row>;
+  /** Like an ascending {@link scan}, for the jobs of a lane, or for those of a list that have no lane. */
+  scanLane(set: string, laneOrList: string | number, from: Position): Iterable<Row>;
   /** The row at the index `count`, counted in the given direction. */
   at(set: string, list: number, count: number, isAscending: boolean): Row | undefined;
   countBefore(set: string, list: number, position: Position): number;

@@ -1,5 +1,5 @@
 import { type RowIndex, type SetId, textOfSetId } from './row-index.port.js';
-import { type Job, JOB_STATES, type JobState, type Json, type MetadataRow, type Row } from './rows.js';
+import { type Job, JOB_STATES, type JobState, type Json, type MetadataRow, type Position, type Row } from './rows.js';
 import { SortedRows } from './sorted-rows.js';
 import { TieredRows } from './tiered-rows.js';
 
@@ -42,7 +42,7 @@ export abstract class RowSet<Item extends Row> {
   get(key: string): Item | undefined {
     const held = this.inMemory.get(key);
     if (held !== undefined || this.evictedCount === 0 || this.unsaved?.has(key) === true) return held;
-    return this.queue.index?.get(this.#text, key) as Item | undefined;
+    return this.queue.index?.get(this.idText, key) as Item | undefined;
   }
 
   has(key: string): boolean {
@@ -94,7 +94,7 @@ export abstract class RowSet<Item extends Row> {
   protected abstract rowsOf(list: number): AnyRows<Item>;
   protected abstract setRows(list: number, rows: TieredRows<Item>): void;
 
-  get #text(): string {
+  protected get idText(): string {
     this.#idText ??= textOfSetId(this.id);
     return this.#idText;
   }
@@ -104,7 +104,7 @@ export abstract class RowSet<Item extends Row> {
     const rows = this.rowsOf(list);
     if (rows instanceof TieredRows) return rows;
     const isOutdated = (key: string): boolean => this.unsaved?.has(key) === true;
-    const tiered = new TieredRows(rows, { index: this.queue.index as RowIndex, set: this.#text, list, isOutdated });
+    const tiered = new TieredRows(rows, { index: this.queue.index as RowIndex, set: this.idText, list, isOutdated });
     this.setRows(list, tiered);
     return tiered;
   }
@@ -125,11 +125,17 @@ export class JobSet extends RowSet<Job> {
     return [this.queue.name];
   }
 
-  /** The first evicted job that is ready to run. */
-  get firstEvictedReady(): Job | undefined {
-    const { waiting, prioritized } = this.byState;
-    const first = waiting instanceof TieredRows ? waiting.firstEvicted : undefined;
-    return first ?? (prioritized instanceof TieredRows ? prioritized.firstEvicted : undefined);
+  evictedIn(state: JobState): number {
+    const rows = this.byState[state];
+    return rows instanceof TieredRows ? rows.evictedCount : 0;
+  }
+
+  /** The first evicted job from a position on: that of a lane, or else a ready one without a group. */
+  firstEvicted(lane: string | undefined, from: Position): Job | undefined {
+    for (const source of lane === undefined ? [LIST_OF_STATE.waiting, LIST_OF_STATE.prioritized] : [lane])
+      for (const job of this.queue.index?.scanLane(this.idText, source, from) ?? [])
+        if (this.unsaved?.has(job.key) !== true) return job as Job;
+    return undefined;
   }
 
   listOf({ state }: Job): number {

@@ -36,8 +36,8 @@ export interface RuleState {
   /** Creates the queue if needed. Call {@link prune} afterwards. */
   queue(name: string): QueueState;
   prune(queue: QueueState): void;
-  /** Some of them may be empty. */
-  allQueues(): QueueState[];
+  /** Some of them may be empty. Each may leave memory when the next is asked for. */
+  allQueues(): Iterable<QueueState>;
   /** The number of queues with jobs once this one has a new row, or 0 if that adds none or stays within `maxQueues`. */
   queueCountWith(queue: QueueState, maxQueues: number, row: Row): number;
   /** An event id after every event of the queue so far, and before every later one. */

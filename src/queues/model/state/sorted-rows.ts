@@ -1,6 +1,8 @@
 import type { Position, RowList } from './rows.js';
 
 const CHUNK_MAX_ROWS = 128;
+export const START: Position = { score: -Infinity, seq: -Infinity };
+export const END: Position = { score: Infinity, seq: Infinity };
 
 export function isBefore(a: Position, b: Position): boolean {
   return a.score < b.score || (a.score === b.score && a.seq < b.seq);

@@ -2,13 +2,11 @@ import { ErrorCode, MmmqError } from '../../../core/index.js';
 import { HEAP_BYTES } from './heap.js';
 import type { RowIndex } from './row-index.port.js';
 import type { Position, Row, RowList } from './rows.js';
-import { earlier, isBefore, SortedRows } from './sorted-rows.js';
+import { earlier, END, isBefore, SortedRows, START } from './sorted-rows.js';
 
 /** One read may bring one row into memory for each such part of the heap. */
 const HEAP_BYTES_PER_READ_ROW = 4_000;
 const MAX_READ_ROWS = Math.floor(HEAP_BYTES / HEAP_BYTES_PER_READ_ROW);
-const START: Position = { score: -Infinity, seq: -Infinity };
-const END: Position = { score: Infinity, seq: Infinity };
 
 /** Where a list's rows are in the index. */
 export interface ListSource {
@@ -38,17 +36,13 @@ export class TieredRows<Item extends Row> implements RowList<Item> {
   }
 
   get first(): Item | undefined {
-    return earlier(this.inMemory.first, this.firstEvicted);
+    return earlier(this.inMemory.first, this.#end(true));
   }
 
   get last(): Item | undefined {
     const held: Item | undefined = this.inMemory.last;
     const evicted: Item | undefined = this.#end(false);
     return held === undefined || (evicted !== undefined && isBefore(held, evicted)) ? evicted : held;
-  }
-
-  get firstEvicted(): Item | undefined {
-    return this.#end(true);
   }
 
   /** An evicted row has been replaced or deleted in memory. */

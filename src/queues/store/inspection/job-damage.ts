@@ -76,10 +76,14 @@ export async function inspectJobs(
     await keeper.open();
     const { state } = keeper;
     const damage = { ...damageOf(state, isLost), lostChangesAt };
+    const counts = Object.fromEntries(JOB_STATES.map((name) => [name, 0])) as Record<JobState, number>;
+    let queueCount = 0;
+    for (const { lists } of state.allQueues()) {
+      queueCount += 1;
+      for (const name of JOB_STATES) counts[name] += lists[name].size;
+    }
     if (keeper.isDamaged) throw temporaryIndexError();
-    const queues = state.allQueues();
-    const counts = JOB_STATES.map((name) => [name, queues.reduce((sum, { lists }) => sum + lists[name].size, 0)]);
-    return { census: { queueCount: queues.length, counts: Object.fromEntries(counts) as JobCensus['counts'] }, damage };
+    return { census: { queueCount, counts }, damage };
   } finally {
     keeper.close();
     temporary?.remove();
@@ -92,14 +96,14 @@ function damageOf(state: StoreState, isLost: (text: StoredBlob) => boolean): Omi
   const affectedQueues = new Set<string>();
   state.forEachRow((queue, row) => {
     for (const text of row.storedTexts().filter(isLost)) {
-      const job = row instanceof JobRow ? row : queue.jobs.get(row.owner);
+      const job = row instanceof JobRow ? row : state.find(queue)?.jobs.get(row.owner);
       if (job === undefined) {
-        affectedQueues.add(queue.name);
+        affectedQueues.add(queue);
         continue;
       }
-      const key = JSON.stringify([queue.name, job.key]);
+      const key = JSON.stringify([queue, job.key]);
       if (!affectedKeys.has(key) && affectedKeys.size < MAX_LISTED_JOBS)
-        affected.set(key, { queue: queue.name, id: job.key, state: job.state, lost: [] });
+        affected.set(key, { queue, id: job.key, state: job.state, lost: [] });
       affectedKeys.add(key);
       const lost = affected.get(key)?.lost;
       const part = partOf(row, text);

@@ -1,8 +1,9 @@
 import { type LogEntry, type QueueLogger, QUEUES_LOG, type TopicLog } from '../../../core/index.js';
-import { type Change, RECORD_COPIES, StoreState } from '../../model/index.js';
+import { type Change, HEAP_BYTES, RECORD_COPIES, StoreState } from '../../model/index.js';
 import { applyRecord, decodeHeader, type EncodedGroup, type RecordHeader } from './record.codec.js';
 
-const READ_LIMITS = { maxCount: 4_000, maxBytes: 1024 * 1024 };
+/** Rows are saved only between reads. A deletion takes far more memory than log, so a small heap reads less. */
+const READ_LIMITS = { maxCount: 4_000, maxBytes: Math.min(1024 * 1024, Math.floor(HEAP_BYTES / 512)) };
 
 interface PartialGroup {
   readonly start: number;

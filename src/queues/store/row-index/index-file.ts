@@ -8,7 +8,7 @@ const FILE_NAME = 'index.db';
 const CACHE_KIB = Math.floor(MEMORY_BUDGETS.indexCache / 1024);
 const WAL_KEPT_BYTES = 16 * 1024 * 1024;
 
-type Value = string | number;
+type Value = string | number | null;
 
 /** The part of `node:sqlite` that the index uses. The types of Node 20 lack the module. */
 export interface Statement {
@@ -43,6 +43,12 @@ export function hasSqlite(): boolean {
 
 export function indexFileExists(directory: string): boolean {
   return existsSync(join(directory, FILE_NAME));
+}
+
+/** With its WAL. */
+export function indexFileBytes(directory: string): number {
+  const paths = [FILE_NAME, `${FILE_NAME}-wal`].map((name) => join(directory, name)).filter((path) => existsSync(path));
+  return paths.reduce((sum, path) => sum + statSync(path).size, 0);
 }
 
 export function removeIndexFile(directory: string): void {

@@ -2,29 +2,28 @@ import { crc32 } from 'node:zlib';
 import { errorMessage } from '../../../core/index.js';
 import {
   type IndexChange,
+  type IndexTotals,
   type Listed,
-  type ListSize,
-  logBytesOf,
-  NOTES_OF_JOBS,
-  numberOf,
   type Position,
-  QUEUE_OWNER,
   RESIDENT,
   type Row,
   type RowIndex,
-  type SetId,
   textOfSetId,
 } from '../../model/index.js';
 import { fieldsOf, rowFrom } from '../log/index.js';
 import { type Database, openIndexFile, type Statement } from './index-file.js';
+import { addToHead, emptyHead, type QueueHead, withHead } from './queue-head.js';
 
 /** An index of another version is rebuilt. Raise it with any change to the tables, the values or the resident rows. */
-const VERSION = 2;
+const VERSION = 3;
 const SQLITE_FULL = 13;
 const PAGE_BYTES = 4_096;
-/** The list and the set of the entries that hold a {@link ListSize}. No queue's set is empty. */
-const SIZES = -2;
-const SIZES_SET = '';
+/** The set of the entries that hold a {@link QueueHead}. No queue's set is empty. */
+const HEADS = '';
+/** Their lists. A busy queue has resident jobs, and is loaded at the start. */
+const IDLE = -2;
+const BUSY = -3;
+const NOWHERE: Position = { score: 0, seq: 0 };
 /** Most scans need only a row or two, so the first page is small and each later one is larger. */
 const FIRST_PAGE_ROWS = 2;
 const PAGE_GROWTH = 4;
@@ -39,19 +38,23 @@ const SHRINK_STEP_PAGES = 256;
  */
 const SCHEMA = `
   CREATE TABLE entries (id INTEGER PRIMARY KEY, set_id TEXT, key TEXT, list INTEGER, score REAL, seq REAL, oldest REAL,
-    sum INTEGER, value TEXT);
+    sum INTEGER, value TEXT, lane TEXT);
   CREATE UNIQUE INDEX by_key ON entries (set_id, key);
   CREATE INDEX by_position ON entries (list, set_id, score, seq);
+  CREATE INDEX by_lane ON entries (set_id, lane, score, seq) WHERE lane IS NOT NULL;
   CREATE INDEX by_age ON entries (oldest);
   CREATE TABLE checkpoint (id INTEGER PRIMARY KEY, sum INTEGER, value TEXT)`;
 
 const READ = 'SELECT id, sum, value FROM entries';
 const READ_WITH_SET = 'SELECT set_id, sum, value FROM entries';
 const IN_LIST = 'INDEXED BY by_position WHERE list = ? AND set_id = ?';
+const ASCENDING = 'AND (score, seq, id) > (?, ?, ?) ORDER BY score, seq, id LIMIT ?';
 const DESCENDING = 'ORDER BY score DESC, seq DESC, id DESC';
 const SQL = {
   get: `${READ} WHERE set_id = ? AND key = ?`,
-  ascend: `${READ} ${IN_LIST} AND (score, seq, id) > (?, ?, ?) ORDER BY score, seq, id LIMIT ?`,
+  ascend: `${READ} ${IN_LIST} ${ASCENDING}`,
+  inLane: `${READ} INDEXED BY by_lane WHERE lane = ? AND set_id = ? ${ASCENDING}`,
+  inNoLane: `${READ} ${IN_LIST} AND lane IS NULL ${ASCENDING}`,
   descend: `${READ} ${IN_LIST} AND (score, seq, id) < (?, ?, ?) ${DESCENDING} LIMIT ?`,
   fromStart: `${READ} ${IN_LIST} ORDER BY score, seq, id LIMIT 1 OFFSET ?`,
   fromEnd: `${READ} ${IN_LIST} ${DESCENDING} LIMIT 1 OFFSET ?`,
@@ -59,15 +62,19 @@ const SQL = {
   size: `SELECT count(*) AS number FROM entries ${IN_LIST}`,
   notes: `SELECT set_id, key, sum, value FROM entries INDEXED BY by_key
     WHERE (set_id, key) > (?, ?) AND set_id < ? AND list = 0 ORDER BY set_id, key LIMIT ${MAX_PAGE_ROWS}`,
-  list: `${READ_WITH_SET} WHERE list = ?`,
+  resident: `${READ_WITH_SET} INDEXED BY by_position WHERE list = ${RESIDENT} AND set_id >= ? AND set_id < ?`,
+  busy: `SELECT key, sum FROM entries ${IN_LIST}`,
+  keys: `SELECT key FROM entries INDEXED BY by_key WHERE set_id = ? AND key > ? ORDER BY key LIMIT ${MAX_PAGE_ROWS}`,
   pageEnd: `SELECT oldest AS number FROM entries WHERE oldest >= ? ORDER BY oldest LIMIT 1 OFFSET ${MAX_PAGE_ROWS}`,
   byAge: `${READ_WITH_SET} WHERE oldest >= ? AND oldest < ? ORDER BY oldest`,
   check: `SELECT set_id, sum, value,
       id IS (SELECT id FROM entries INDEXED BY by_key WHERE set_id = e.set_id AND key = e.key) AND
       EXISTS (SELECT 1 FROM entries INDEXED BY by_position
-        WHERE list = e.list AND set_id = e.set_id AND score = e.score AND seq = e.seq AND id = e.id) AS isFound
+        WHERE list = e.list AND set_id = e.set_id AND score = e.score AND seq = e.seq AND id = e.id) AND
+      (lane IS NULL OR EXISTS (SELECT 1 FROM entries INDEXED BY by_lane
+        WHERE lane = e.lane AND set_id = e.set_id AND score = e.score AND seq = e.seq AND id = e.id)) AS isFound
     FROM entries AS e INDEXED BY by_age WHERE oldest >= ? AND oldest < ?`,
-  insert: 'INSERT INTO entries (set_id, key, list, score, seq, oldest, sum, value) VALUES (?, ?, ?, ?, ?, ?, ?, ?)',
+  insert: 'INSERT INTO entries VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
   delete: 'DELETE FROM entries WHERE set_id = ? AND key = ? RETURNING list, oldest, sum, value',
   checkpoint: 'REPLACE INTO checkpoint VALUES (1, ?, ?)',
 } as const;
@@ -86,8 +93,8 @@ interface Entry {
 /** Sums of checksums, modulo 2^32. They show an entry that is missing, surplus or outdated. */
 interface Sums {
   all: number;
-  /** Of the entries that are read at the start. */
-  loaded: number;
+  /** Of the heads of the busy queues. */
+  busy: number;
 }
 
 /** A scan in progress. */
@@ -102,7 +109,8 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
   damage: string | undefined;
   /** What the last write was given. */
   checkpoint: Checkpoint | undefined;
-  #sums: Sums = { all: 0, loaded: 0 };
+  totals: IndexTotals = { jobCount: 0, queuesWithJobs: 0, logBytes: 0 };
+  #sums: Sums = { all: 0, busy: 0 };
   readonly #checks = new Set<Check>();
   readonly #sql: Record<keyof typeof SQL, Statement>;
   /** An operation usually reads a row and then replaces it, which reads it again. */
@@ -113,12 +121,13 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     private readonly onDamage: () => void,
   ) {
     if (this.#pragma('schema_version') === 0) database.exec(SCHEMA);
-    this.#sql = Object.fromEntries(Object.entries(SQL).map(([name, sql]) => [name, database.prepare(sql)])) as never;
     const entry = database.prepare('SELECT sum, value FROM checkpoint').get() as Entry | undefined;
-    const [version, sums, checkpoint] = entry === undefined ? [] : parse<[number, Sums, Checkpoint]>('', entry);
-    if (version !== VERSION) return;
-    this.#sums = sums as Sums;
-    this.checkpoint = checkpoint;
+    if (entry !== undefined) {
+      const [version, ...stored] = parse<[number, Sums, Checkpoint, IndexTotals]>('', entry);
+      if (version !== VERSION) throw new Error('it is of another version');
+      [this.#sums, this.checkpoint, this.totals] = stored;
+    }
+    this.#sql = Object.fromEntries(Object.entries(SQL).map(([name, sql]) => [name, database.prepare(sql)])) as never;
   }
 
   /** Opens the index, or creates an empty one. */
@@ -142,19 +151,28 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     this.onDamage();
   }
 
-  /** The sizes of the lists, and then the resident rows. */
-  *load(): Generator<ListSize | [queue: string, row: Row]> {
-    let sum = 0;
-    try {
-      for (const list of [SIZES, RESIDENT])
-        for (const entry of this.#sql.list.iterate(list) as Iterable<Entry>) {
-          sum = (sum + entry.sum) | 0;
-          yield list === SIZES ? parse<ListSize>(SIZES_SET, entry) : withQueue(entry);
-        }
-      if (sum !== this.#sums.loaded) throw new Error('its queues are incomplete');
-    } catch (error) {
-      this.reportDamage(errorMessage(error));
+  *queueNames(): Generator<string> {
+    let after: string | undefined = '';
+    while (after !== undefined) {
+      const from: string = after;
+      const entries = this.#guarded([], () => this.#sql.keys.all(HEADS, from) as Entry[]);
+      yield* this.#guarded([], () => entries.map(({ key }) => JSON.parse(key) as string));
+      after = entries[MAX_PAGE_ROWS - 1]?.key;
     }
+  }
+
+  busyQueueNames(): string[] {
+    return this.#guarded([], () => {
+      const entries = this.#sql.busy.all(BUSY, HEADS) as Entry[];
+      if (sumOf(entries) !== this.#sums.busy) throw new Error('its queues are incomplete');
+      return entries.map(({ key }) => JSON.parse(key) as string);
+    });
+  }
+
+  load(queue: string): ReturnType<RowIndex['load']> {
+    const key = JSON.stringify(queue);
+    const head = this.#guarded(emptyHead(), () => headOf(this.#sql.get.get(HEADS, key) as Entry | undefined));
+    return { sizes: Object.values(head.sizes), rows: this.#residentRows(key, head) };
   }
 
   get(set: string, key: string): Row | undefined {
@@ -169,19 +187,12 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     return row;
   }
 
-  *scan(set: string, list: number, from: Position, isAscending: boolean): Generator<Row> {
-    const statement = isAscending ? this.#sql.ascend : this.#sql.descend;
-    let cursor = [from.score, from.seq, isAscending ? -1 : Number.MAX_SAFE_INTEGER];
-    for (let count = FIRST_PAGE_ROWS; ; count = Math.min(PAGE_GROWTH * count, MAX_PAGE_ROWS)) {
-      const entries = this.#guarded([], () => statement.all(list, set, ...cursor, count) as Entry[]);
-      for (const entry of entries) {
-        const row = this.#guarded(undefined, () => rowOf(set, entry));
-        if (row === undefined) return;
-        cursor = [row.score, row.seq, entry.id];
-        yield row;
-      }
-      if (entries.length < count) return;
-    }
+  scan(set: string, list: number, from: Position, isAscending: boolean): Iterable<Row> {
+    return this.#scan(isAscending ? 'ascend' : 'descend', set, list, from);
+  }
+
+  scanLane(set: string, laneOrList: string | number, from: Position): Iterable<Row> {
+    return this.#scan(typeof laneOrList === 'string' ? 'inLane' : 'inNoLane', set, laneOrList, from);
   }
 
   at(set: string, list: number, count: number, isAscending: boolean): Row | undefined {
@@ -198,13 +209,11 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
   }
 
   *notesOf(queue: string, owner: string): Generator<Row> {
-    // After the prefix comes the name of a table, which begins with a quote. `#` is the next character, so it ends the
-    // range.
     const prefix = textOfSetId([queue, owner]);
     let last: Pick<Entry, 'set_id' | 'key'> | undefined = { set_id: prefix, key: '' };
     while (last !== undefined) {
       const after: Pick<Entry, 'set_id' | 'key'> = last;
-      const entries = this.#guarded([], () => this.#sql.notes.all(after.set_id, after.key, `${prefix}#`) as Entry[]);
+      const entries = this.#guarded([], () => this.#sql.notes.all(after.set_id, after.key, endOf(prefix)) as Entry[]);
       yield* this.#guarded([], () => entries.map((entry) => rowOf(entry.set_id, entry)));
       last = entries[MAX_PAGE_ROWS - 1];
     }
@@ -239,23 +248,28 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
    * @returns false if there was no room, or if it has set `damage`
    */
   write(changes: readonly IndexChange[], checkpoint: Checkpoint, roomBytes: number): boolean {
-    const sumsBefore = { ...this.#sums };
+    const before = [{ ...this.#sums }, this.totals] as const;
     const restsBefore = [...this.#checks].map((check) => [check, check.rest] as const);
     this.#lastRead = undefined;
     try {
       const newPages = Math.min(Math.floor(Math.max(0, roomBytes) / PAGE_BYTES), MAX_NEW_PAGES);
       const maxPages = this.#pragma('page_count') + newPages;
       this.database.exec(`PRAGMA max_page_count = ${maxPages}; BEGIN`);
-      const sizes = new Map<string, ListSize>();
-      for (const change of changes) this.#apply(change, sizes);
-      for (const [key, change] of sizes) this.#resize(key, change);
-      const value = JSON.stringify([VERSION, this.#sums, checkpoint]);
+      const heads = new Map<string, QueueHead>();
+      for (const change of changes) {
+        const [queue] = change.set;
+        const head = heads.get(queue) ?? this.#takeHead(queue);
+        heads.set(queue, head);
+        this.#apply(change, head);
+      }
+      for (const [queue, head] of heads) this.#putHead(queue, head);
+      const value = JSON.stringify([VERSION, this.#sums, checkpoint, this.totals]);
       this.#sql.checkpoint.run(checksum('', value), value);
       this.database.exec('COMMIT');
       this.checkpoint = checkpoint;
       return true;
     } catch (error) {
-      this.#sums = sumsBefore;
+      [this.#sums, this.totals] = before;
       for (const [check, rest] of restsBefore) check.rest = rest;
       if (!isFull(error)) this.reportDamage(errorMessage(error));
       try {
@@ -274,7 +288,12 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
       return this.#pragma('freelist_count') > 0;
     };
     while (this.#guarded(false, step)) yield;
-    this.#guarded(undefined, () => this.database.exec('PRAGMA wal_checkpoint(TRUNCATE)'));
+    this.emptyWal();
+  }
+
+  /** Gives the space of the WAL back to the disk. @returns false if the file had no room for its pages */
+  emptyWal(): boolean {
+    return this.#guarded(false, () => this.database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get() !== undefined);
   }
 
   /** Never throws. Later reads return nothing. */
@@ -298,6 +317,35 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     }
   }
 
+  *#scan(name: keyof typeof SQL, set: string, list: number | string, from: Position): Generator<Row> {
+    let cursor = [from.score, from.seq, name === 'descend' ? Number.MAX_SAFE_INTEGER : -1];
+    for (let count = FIRST_PAGE_ROWS; ; count = Math.min(PAGE_GROWTH * count, MAX_PAGE_ROWS)) {
+      const entries = this.#guarded([], () => this.#sql[name].all(list, set, ...cursor, count) as Entry[]);
+      for (const entry of entries) {
+        const row = this.#guarded(undefined, () => rowOf(set, entry));
+        if (row === undefined) return;
+        cursor = [row.score, row.seq, entry.id];
+        yield row;
+      }
+      if (entries.length < count) return;
+    }
+  }
+
+  /** A lost head or id counter would make the queue give out its ids again, so the two must agree. */
+  *#residentRows(prefix: string, head: QueueHead): Generator<Row> {
+    if (this.damage !== undefined) return;
+    let sum = 0;
+    try {
+      for (const entry of this.#sql.resident.iterate(prefix, endOf(prefix)) as Iterable<Entry>) {
+        sum = (sum + entry.sum) | 0;
+        yield rowOf(entry.set_id, entry);
+      }
+      if (sum !== head.residentSum) throw new Error('its queues are incomplete');
+    } catch (error) {
+      this.reportDamage(errorMessage(error));
+    }
+  }
+
   #pragma(name: string): number {
     return (this.database.prepare(`PRAGMA ${name}`).get() as Record<string, number>)[name] as number;
   }
@@ -316,34 +364,40 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     if (next === Infinity && check.rest !== 0) throw new Error('its rows do not match its checksum');
   }
 
-  #apply({ set, stored, next }: IndexChange, sizes: Map<string, ListSize>): void {
+  #apply({ set, stored, next }: IndexChange, head: QueueHead): void {
     const text = textOfSetId(set);
     const key = JSON.stringify(((stored ?? next) as Listed).row.key);
     if (stored !== undefined) {
       const deleted = this.#delete(text, key);
       if (deleted?.list !== stored.list) throw new Error('a row is missing');
-      addToSize(sizes, set, stored, -1);
+      addToHead(head, set, stored, deleted.sum, -1);
     }
     if (next === undefined) return;
-    const { row, list } = next;
+    const { row, list, lane } = next;
     let oldest = row.offset;
     for (const { offset } of row.storedTexts()) oldest = Math.min(oldest, offset);
-    this.#insert(text, key, list, row, oldest, JSON.stringify([row.offset, fieldsOf(row)]));
-    addToSize(sizes, set, next, 1);
+    const sum = this.#insert(text, key, list, row, oldest, JSON.stringify([row.offset, fieldsOf(row)]), lane);
+    addToHead(head, set, next, sum, 1);
   }
 
-  #resize(key: string, change: ListSize): void {
-    const entry = this.#delete(SIZES_SET, key);
-    const { size = 0, total = 0, logBytes = 0 } = entry === undefined ? {} : parse<ListSize>(SIZES_SET, entry);
-    const next = { ...change, size: size + change.size, total: total + change.total };
-    next.logBytes += logBytes;
-    if (next.size > 0) this.#insert(SIZES_SET, key, SIZES, { score: 0, seq: 0 }, -1, JSON.stringify(next));
+  #takeHead(queue: string): QueueHead {
+    const head = headOf(this.#delete(HEADS, JSON.stringify(queue)));
+    this.totals = withHead(this.totals, head, -1);
+    return head;
   }
 
-  #insert(set: string, key: string, list: number, { score, seq }: Position, oldest: number, value: string): void {
+  #putHead(queue: string, head: QueueHead): void {
+    this.totals = withHead(this.totals, head, 1);
+    const list = head.residentJobCount > 0 ? BUSY : IDLE;
+    if (head.rowCount > 0) this.#insert(HEADS, JSON.stringify(queue), list, NOWHERE, -1, JSON.stringify(head));
+  }
+
+  /** @returns the entry's checksum */
+  #insert(set: string, key: string, list: number, at: Position, oldest: number, value: string, lane?: string): number {
     const sum = checksum(set, value);
-    this.#sql.insert.run(set, key, list, score, seq, oldest, sum, value);
+    this.#sql.insert.run(set, key, list, at.score, at.seq, oldest, sum, value, lane ?? null);
     this.#addToSums(list, oldest, sum);
+    return sum;
   }
 
   #delete(set: string, key: string): Entry | undefined {
@@ -355,7 +409,7 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
   #addToSums(list: number, oldest: number, sum: number): void {
     const sums = this.#sums;
     sums.all = (sums.all + sum) | 0;
-    if (list < 0) sums.loaded = (sums.loaded + sum) | 0;
+    if (list === BUSY) sums.busy = (sums.busy + sum) | 0;
     for (const check of this.#checks) if (oldest >= check.from) check.rest = (check.rest + sum) | 0;
   }
 }
@@ -394,19 +448,11 @@ function withQueue(entry: Entry): [queue: string, row: Row] {
   return [JSON.parse(/^"(?:[^"\\]|\\.)*"/.exec(entry.set_id)?.[0] as string) as string, row];
 }
 
-/** Adds a row to the change in size of its list, or takes it away. */
-function addToSize(sizes: Map<string, ListSize>, given: SetId, { row, list: givenList }: Listed, sign: 1 | -1): void {
-  if (givenList === RESIDENT) return;
-  const isOfJob = given.length === 3 && given[1] !== QUEUE_OWNER;
-  const set: SetId = isOfJob ? [given[0]] : given;
-  const list = isOfJob ? NOTES_OF_JOBS : givenList;
-  const key = `${list}${textOfSetId(set)}`;
-  let size = sizes.get(key);
-  if (size === undefined) {
-    size = { set, list, size: 0, total: 0, logBytes: 0 };
-    sizes.set(key, size);
-  }
-  size.size += sign;
-  size.total += sign * numberOf(row);
-  size.logBytes += sign * logBytesOf(row);
+function headOf(entry: Entry | undefined): QueueHead {
+  return entry === undefined ? emptyHead() : parse(HEADS, entry);
+}
+
+/** In a set's id, only a quote can follow the prefix. `#` is the next character, so it ends the range. */
+function endOf(prefix: string): string {
+  return `${prefix}#`;
 }

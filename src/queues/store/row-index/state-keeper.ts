@@ -1,19 +1,27 @@
 import { crc32 } from 'node:zlib';
 import { monotonicMs, nextTurn, pauseInBackground } from '../../../common/async/index.js';
 import { ErrorCode, errorMessage, isTrimmed, MmmqError, type QueueLogger } from '../../../core/index.js';
-import { type Change, HEAP_BYTES, HEAP_LIMIT_BYTES, type StoreState } from '../../model/index.js';
+import { type Change, HEAP_BYTES, HEAP_LIMIT_BYTES, type IndexChange, type StoreState } from '../../model/index.js';
 import { type ReadableLog, type ReaderMark, Replay } from '../log/index.js';
-import { hasSqlite, indexFileExists, removeIndexFile } from './index-file.js';
+import { hasSqlite, indexFileBytes, indexFileExists, removeIndexFile } from './index-file.js';
 import { isFull, SqliteRowIndex } from './sqlite.row-index.js';
 
 const MIB = 1024 * 1024;
 /** A state that takes more of the heap is not loaded. */
 const MAX_LOADED_SHARE = 0.75;
+/** Above this share, rows are saved before further calls run. */
+const PRESSED_SHARE = 0.25;
 /** The index is brought up to date after this many entries of the log, so a start replays few. */
 const MAX_UNSAVED_ENTRIES = 20_000;
 /** A save goes on while more rows are unsaved than would fill `startBytes` at this size. */
 const SMALL_ROW_BYTES = 256;
 const RETRY_MS = 1_000;
+/** A row can change a page or two of each tree, in the WAL and in the file. So less free space makes a step smaller. */
+const FREE_BYTES_PER_STEP_ROW = 32 * 1024;
+/** A disk counts as nearly full below this multiple of `minFreeBytes`. */
+const LOW_FREE_SHARES = 4;
+/** Not even deletions and rebuilds take this share of it. */
+const LAST_FREE_SHARE = 1 / 16;
 /** An index up to this size is checked before it is used. A larger one is checked in the background. */
 const CHECK_FIRST_BYTES = 2 * MIB;
 const SLICE_MS = 5;
@@ -27,9 +35,17 @@ export interface IndexOptions {
   readonly stepRows?: number;
   /** The index does not grow into this much of the disk, which the log needs more. */
   readonly minFreeBytes?: number;
+  /** What idle queues may take of the heap. */
+  readonly cacheBytes?: number;
 }
 
-const INDEX_DEFAULTS = { startBytes: Math.min(32 * MIB, HEAP_BYTES / 8), stepRows: 1_000, minFreeBytes: 32 * MIB };
+const INDEX_DEFAULTS = {
+  startBytes: Math.min(32 * MIB, HEAP_BYTES / 8),
+  stepRows: 1_000,
+  // The disk's reserve has this size once it is released, and removals need half of it to be free.
+  minFreeBytes: 8 * MIB,
+  cacheBytes: HEAP_BYTES / 8,
+};
 
 export interface StateKeeperOptions {
   readonly log: ReadableLog & { freeBytes(): Promise<number | undefined> };
@@ -65,7 +81,10 @@ export class StateKeeper {
   #settings: Required<IndexOptions> | undefined;
   #index: SqliteRowIndex<Checkpoint> | undefined;
   #round: Round | undefined;
-  #retryAtMs = 0;
+  /** After a save has found no room, the next waits for this time or for this many unsaved rows. */
+  #retry: { readonly atMs: number; readonly unsavedCount: number } | undefined;
+  /** A rebuilt index may take the space of the old one, however full the disk is. Its rows fit nowhere else. */
+  #replacedBytes = 0;
   #isClosed = false;
 
   constructor(private readonly options: StateKeeperOptions) {
@@ -90,19 +109,24 @@ export class StateKeeper {
     return this.#isDue(this.replay);
   }
 
+  /** Whether further calls should wait for a save, because their rows could fill the heap. */
+  get isPressed(): boolean {
+    return this.#isPressed(this.state) && this.isSaveDue;
+  }
+
   /** @throws {MmmqError} QUEUE_LIMIT if the state does not fit the heap */
   async open(): Promise<void> {
-    const directory = this.#settings?.directory;
-    if (directory === undefined || !indexFileExists(directory)) return this.#rebuild(undefined);
+    const settings = this.#settings;
+    if (settings === undefined || !indexFileExists(settings.directory)) return this.#rebuild(undefined);
     if (hasSqlite()) {
-      const problem = await this.#resume(directory);
+      const problem = await this.#resume(settings);
       return problem === undefined ? undefined : this.#rebuild(problem);
     }
     // Without SQLite, the index would keep the jobs that this process removes, so it is deleted. That comes last, so
     // that a process that cannot open the queues leaves it intact.
     this.#settings = undefined;
     await this.#rebuild(undefined);
-    this.#dropIndex({ directory });
+    this.#dropIndex(settings);
   }
 
   /**
@@ -140,7 +164,7 @@ export class StateKeeper {
     const maxUnsaved = (this.#settings?.startBytes ?? 0) / SMALL_ROW_BYTES;
     while (this.isSaveDue) {
       await this.#saveStep(this.replay);
-      if (this.state.unsavedCount <= maxUnsaved) return;
+      if (this.state.unsavedCount <= maxUnsaved && !this.#isPressed(this.state)) return;
       await nextTurn();
     }
   }
@@ -170,13 +194,18 @@ export class StateKeeper {
       this.#index === undefined
         ? state.heapBytes > settings.startBytes
         : this.#round !== undefined ||
-          state.unsavedCount >= settings.stepRows ||
+          state.unsavedCount >= (this.#isPressed(state) ? 1 : settings.stepRows) ||
           lastRecord.offset - this.savedOffset > MAX_UNSAVED_ENTRIES;
-    return isDue && monotonicMs() >= this.#retryAtMs;
+    const retry = this.#retry;
+    return isDue && (retry === undefined || state.unsavedCount >= retry.unsavedCount || monotonicMs() >= retry.atMs);
+  }
+
+  #isPressed({ heapBytes }: StoreState): boolean {
+    return heapBytes > PRESSED_SHARE * (this.options.heapBytes ?? HEAP_BYTES);
   }
 
   /** @returns why the index cannot be used */
-  async #resume(directory: string): Promise<string | undefined> {
+  async #resume({ directory, cacheBytes }: Required<IndexOptions>): Promise<string | undefined> {
     const { log, logger } = this.options;
     let index: SqliteRowIndex<Checkpoint>;
     try {
@@ -185,7 +214,7 @@ export class StateKeeper {
       return errorMessage(error);
     }
     const { checkpoint } = index;
-    if (checkpoint === undefined || checkpoint.complete === null) return 'it is incomplete, or of another version';
+    if (checkpoint === undefined || checkpoint.complete === null) return 'it is incomplete';
     const [offset, checksum] = checkpoint.lastRecord;
     if (checkpoint.complete.recordOffset < log.firstOffset) return 'the log has been compacted without it';
     const payload = offset < log.nextOffset && (await log.read(offset, { maxCount: 1, maxBytes: MIB }))[0]?.payload;
@@ -195,7 +224,7 @@ export class StateKeeper {
     const replay = new Replay(log, logger, checkpoint.complete);
     replay.state.seq = checkpoint.seq;
     replay.state.eventMs = checkpoint.eventMs;
-    replay.state.restore(index, index.load(), () => this.#assertFits(replay.state));
+    replay.state.restore(index, cacheBytes, () => this.#assertFits(replay.state));
     // The index may already have rows from after the mark. Its checkpoint must keep naming the last of their records,
     // so nothing is saved until the replay has passed that record.
     await this.#read(replay, offset);
@@ -216,9 +245,10 @@ export class StateKeeper {
     if (problem !== undefined)
       logger.warn(`rebuilding the index of the job queues from their log, since ${problem}; no job is lost`);
     for (;;) {
+      this.#replacedBytes = this.#settings === undefined ? 0 : indexFileBytes(this.#settings.directory);
       this.#dropIndex(this.#settings);
       const replay = new Replay(log, logger);
-      await this.#read(replay, 0);
+      await this.#read(replay, 0).finally(() => (this.#replacedBytes = 0));
       const damage = replay.state.index?.damage;
       if (damage === undefined) {
         this.replay = replay;
@@ -237,6 +267,7 @@ export class StateKeeper {
         await this.#saveStep(replay);
         await nextTurn();
       }
+      state.unloadIdle();
       this.#assertFits(state);
       return state.index?.damage === undefined;
     };
@@ -244,51 +275,76 @@ export class StateKeeper {
     await replay.readOn(undefined, afterRead).finally(() => (this.loading = undefined));
   }
 
-  #assertFits({ heapBytes: bytes }: StoreState): void {
+  #assertFits({ heapBytes: bytes, isIndexFull }: StoreState): void {
     const heapBytes = this.options.heapBytes ?? HEAP_LIMIT_BYTES;
     if (bytes <= MAX_LOADED_SHARE * heapBytes) return;
     const remedy = hasSqlite() ? '' : ', or use Node 24, which keeps most jobs on disk';
+    const forIndex = isIndexFull ? 'free disk space for their index, ' : '';
     throw new MmmqError(
       ErrorCode.QUEUE_LIMIT,
       `the job queues do not fit this process's heap of ${Math.round(heapBytes / MIB)} MB, so it has not opened ` +
-        `them; no job is lost; raise its --max-old-space-size, start a process with a larger heap first${remedy}`,
+        `them; no job is lost; ${forIndex}raise its --max-old-space-size, start a process with a larger heap ` +
+        `first${remedy}`,
     );
   }
 
   async #saveStep(replay: Replay): Promise<void> {
     const freeBytes = (await this.options.log.freeBytes().catch(() => undefined)) ?? Infinity;
+    if (this.#index === undefined && !hasSqlite()) this.#settings = undefined;
     const settings = this.#settings;
     const { state, mark, lastRecord } = replay;
     if (settings === undefined || mark === undefined || lastRecord === undefined) return;
-    const roomBytes = freeBytes - settings.minFreeBytes;
+    const { minFreeBytes, stepRows } = settings;
+    // New pages are in the WAL and in the file for a moment, so they may take only half of the space.
+    const roomLeaving = (bytes: number): number => (freeBytes - bytes) / 2;
+    const lastRoomBytes = roomLeaving(LAST_FREE_SHARE * minFreeBytes);
+    const ownBytes = Math.min(this.#replacedBytes - (this.#index?.fileBytes ?? 0), lastRoomBytes);
+    const roomBytes = Math.max(roomLeaving(minFreeBytes), ownBytes);
     const index = this.#index ?? (roomBytes > 0 ? this.#createIndex(settings, state) : undefined);
-    if (index === undefined) return this.#retryLater();
+    const count = Math.min(stepRows, Math.ceil(freeBytes / FREE_BYTES_PER_STEP_ROW));
+    const save = (maxBytes: number, only?: 'deleted' | 'stored'): boolean =>
+      index !== undefined && count > 0 && this.#write(index, replay, count, maxBytes, only);
+    const isSavedInOrder = save(roomBytes);
+    // Without room, new rows must not hold up the changes of removals and compactions, which free the disk.
+    const isSaved = isSavedInOrder || save(lastRoomBytes, 'deleted') || save(roomLeaving(minFreeBytes / 2), 'stored');
+    // On a nearly full disk, the log needs the space of the WAL. If its pages do not fit the file, only a rebuild helps.
+    const isWalStuck = count > 0 && freeBytes < LOW_FREE_SHARES * minFreeBytes && index?.emptyWal() === false;
+    if (isWalStuck) index.reportDamage('the disk has no room for its last changes');
+    state.isIndexFull = !isSavedInOrder && this.#settings !== undefined;
+    this.#retry = isSaved ? undefined : { atMs: monotonicMs() + RETRY_MS, unsavedCount: state.unsavedCount + stepRows };
+  }
+
+  #write(
+    index: SqliteRowIndex<Checkpoint>,
+    replay: Replay,
+    count: number,
+    roomBytes: number,
+    only?: 'deleted' | 'stored',
+  ): boolean {
+    const { state } = replay;
+    const mark = replay.mark as ReaderMark;
+    const { offset, payload } = replay.lastRecord as NonNullable<Replay['lastRecord']>;
     this.#round ??= newRound(state, mark);
     const round = this.#round;
-    const isSaved = state.save(settings.stepRows, (changes, nextGeneration) => {
+    const write = (changes: IndexChange[], nextGeneration: number): boolean => {
       const isRoundOver = nextGeneration > round.generation;
       const complete = nextGeneration === Infinity ? mark : isRoundOver ? round.mark : index.checkpoint?.complete;
       const { seq, eventMs } = state;
-      const last = [lastRecord.offset, crc32(lastRecord.payload)] as const;
-      const isWritten = index.write(changes, { complete: complete ?? null, lastRecord: last, seq, eventMs }, roomBytes);
+      const lastRecord = [offset, crc32(payload)] as const;
+      const isWritten = index.write(changes, { complete: complete ?? null, lastRecord, seq, eventMs }, roomBytes);
       if (isWritten && isRoundOver) this.#round = undefined;
       return isWritten;
-    });
-    if (!isSaved) this.#retryLater();
+    };
+    return state.save(count, write, only);
   }
 
-  #retryLater(): void {
-    this.#retryAtMs = monotonicMs() + RETRY_MS;
-  }
-
-  #createIndex({ directory }: IndexOptions, state: StoreState): SqliteRowIndex<Checkpoint> | undefined {
-    if (!hasSqlite()) {
-      this.#settings = undefined;
-      return undefined;
-    }
+  #createIndex(
+    { directory, cacheBytes }: Required<IndexOptions>,
+    state: StoreState,
+  ): SqliteRowIndex<Checkpoint> | undefined {
     try {
       removeIndexFile(directory);
-      state.attach(this.#openIndex(directory));
+      state.attach(this.#openIndex(directory), cacheBytes);
     } catch (error) {
       if (!isFull(error)) this.#giveUp(errorMessage(error));
     }
@@ -307,7 +363,7 @@ export class StateKeeper {
     this.#index?.close();
     this.#index = undefined;
     this.#round = undefined;
-    this.#retryAtMs = 0;
+    this.#retry = undefined;
     try {
       if (settings !== undefined && indexFileExists(settings.directory)) removeIndexFile(settings.directory);
     } catch (error) {
