@@ -124,7 +124,7 @@ export class QueueCompaction {
   async compactAll(): Promise<void> {
     while (this.#running !== undefined) await this.#running;
     const { keeper, log, saveIndex } = this.options;
-    await this.#start(() => false);
+    await this.#start(undefined);
     // The index may have been created or rebuilt since the pass last saved it.
     if (keeper.savedOffset < log.firstOffset) await saveIndex();
     if (keeper.savedOffset >= log.firstOffset || this.#isStopped) return;
@@ -174,7 +174,8 @@ export class QueueCompaction {
     });
   }
 
-  #start(isEnough: () => boolean): Promise<void> {
+  /** @param isEnough ends the pass early. An erasure has none. */
+  #start(isEnough: (() => boolean) | undefined): Promise<void> {
     const pass = this.#compact(isEnough);
     const onSuccess = (): void => {
       this.#hasFailed = false;
@@ -189,7 +190,7 @@ export class QueueCompaction {
     return pass;
   }
 
-  async #compact(isEnough: () => boolean): Promise<void> {
+  async #compact(isEnough: (() => boolean) | undefined): Promise<void> {
     const { log, texts, run, keeper, saveIndex } = this.options;
     const isStopped = (): boolean => this.#isStopped;
     this.#clean = undefined;
@@ -209,7 +210,7 @@ export class QueueCompaction {
     for (;;) {
       if (keeper.savedOffset < oldest()) await saveIndex();
       // The last trim marks an erasure as complete, so the removed rows must leave the index file before it.
-      if (oldest() >= end) await keeper.shrink(isStopped);
+      if (oldest() >= end) await keeper.shrink(isStopped, isEnough === undefined);
       await texts.settled();
       const trimTo = oldest();
       if (this.#pass !== pass || keeper.isDamaged) return this.#compact(isEnough);
@@ -217,7 +218,7 @@ export class QueueCompaction {
       const freeBytes = (await log.freeBytes()) ?? Infinity;
       if (oldest() >= end && freeBytes >= AMPLE_FREE_BYTES) this.#isDiskFull = false;
       if (trimTo >= end) break;
-      if (this.#isStopped || isEnough()) return;
+      if (this.#isStopped || isEnough?.() === true) return;
       // A copy brings its row into memory, which only a write of the index frees.
       if (keeper.state.starts === 'none' && keeper.state.isIndexFull) throw new Error('the index has no room');
       const stepBytes = Math.min(STEP_MAX_BYTES, freeBytes * STEP_MAX_FREE_SHARE);

@@ -51,6 +51,10 @@ export function indexFileBytes(directory: string): number {
   return paths.reduce((sum, path) => sum + statSync(path).size, 0);
 }
 
+export function openIndexPages(directory: string): number {
+  return openSync(join(directory, FILE_NAME), 'r+');
+}
+
 export function removeIndexFile(directory: string): void {
   rmSync(directory, { recursive: true, force: true });
 }

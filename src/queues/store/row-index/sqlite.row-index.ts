@@ -1,3 +1,4 @@
+import { closeSync, fdatasyncSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
 import { errorMessage } from '../../../core/index.js';
 import {
@@ -11,13 +12,13 @@ import {
   textOfSetId,
 } from '../../model/index.js';
 import { fieldsOf, rowFrom } from '../log/index.js';
-import { type Database, openIndexFile, type Statement } from './index-file.js';
+import { type Database, openIndexFile, openIndexPages, type Statement } from './index-file.js';
+import { clearGaps, MAX_CLEARED_PAGES, PAGE_BYTES } from './page-gaps.js';
 import { addToHead, emptyHead, type QueueHead, withHead } from './queue-head.js';
 
 /** An index of another version is rebuilt. Raise it with any change to the tables, the values or the resident rows. */
 const VERSION = 3;
 const SQLITE_FULL = 13;
-const PAGE_BYTES = 4_096;
 /** The set of the entries that hold a {@link QueueHead}. No queue's set is empty. */
 const HEADS = '';
 /** Their lists. A busy queue has resident jobs, and is loaded at the start. */
@@ -115,8 +116,11 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
   readonly #sql: Record<keyof typeof SQL, Statement>;
   /** An operation usually reads a row and then replaces it, which reads it again. */
   #lastRead: { readonly set: string; readonly key: string; readonly row: Row | undefined } | undefined;
+  /** Closing it would end SQLite's lock on the file, so it stays open. */
+  #pages: number | undefined;
 
   private constructor(
+    private readonly directory: string,
     private readonly database: Database,
     private readonly onDamage: () => void,
   ) {
@@ -134,7 +138,7 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
   static open<Checkpoint>(directory: string, onDamage: () => void): SqliteRowIndex<Checkpoint> {
     const database = openIndexFile(directory);
     try {
-      return new SqliteRowIndex(database, onDamage);
+      return new SqliteRowIndex(directory, database, onDamage);
     } catch (error) {
       database.close();
       throw error;
@@ -291,6 +295,21 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     this.emptyWal();
   }
 
+  /** Overwrites the copies of removed rows that deleting them has left. It pauses after each step. */
+  *erase(): Generator<void> {
+    const step = (from: number): boolean => {
+      const pageCount = this.#pragma('page_count');
+      if (pageCount > MAX_CLEARED_PAGES || !this.emptyWal()) return false;
+      this.#pages ??= openIndexPages(this.directory);
+      clearGaps(this.#pages, from, Math.min(from + SHRINK_STEP_PAGES, pageCount));
+      this.database.exec('PRAGMA shrink_memory');
+      if (from + SHRINK_STEP_PAGES < pageCount) return true;
+      fdatasyncSync(this.#pages);
+      return false;
+    };
+    for (let from = 1; this.#guarded(false, () => step(from)); from += SHRINK_STEP_PAGES) yield;
+  }
+
   /** Gives the space of the WAL back to the disk. @returns false if the file had no room for its pages */
   emptyWal(): boolean {
     return this.#guarded(false, () => this.database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get() !== undefined);
@@ -301,6 +320,7 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     this.damage ??= 'it is closed';
     try {
       this.database.close();
+      if (this.#pages !== undefined) closeSync(this.#pages);
     } catch {
       // The next start checks what is left.
     }

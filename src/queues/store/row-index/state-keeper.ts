@@ -174,8 +174,10 @@ export class StateKeeper {
     if (this.#index !== undefined) await runSteps(this.#index.check(), nextTurn, isStopped);
   }
 
-  async shrink(isStopped: () => boolean): Promise<void> {
+  /** @param isErasure whether no trace of a removed row may stay */
+  async shrink(isStopped: () => boolean, isErasure: boolean): Promise<void> {
     if (this.#index !== undefined) await runSteps(this.#index.shrink(), nextTurn, isStopped);
+    if (this.#index !== undefined && isErasure) await runSteps(this.#index.erase(), nextTurn, isStopped);
   }
 
   /** Never throws. */
