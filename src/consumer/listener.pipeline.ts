@@ -1,4 +1,4 @@
-import { Inject, Injectable } from '@nestjs/common';
+import { Inject, Injectable, Logger } from '@nestjs/common';
 import {
   ApplicationConfig,
   type ContextId,
@@ -10,15 +10,21 @@ import {
 } from '@nestjs/core';
 import { REQUEST_CONTEXT_ID } from '@nestjs/core/router/request/request-constants.js';
 import { isObservable, lastValueFrom } from 'rxjs';
+import { SafeLogger } from '../common/telemetry/index.js';
+import { errorMessage } from '../core/index.js';
 import { CONSUMER_SETTINGS, type ConsumerSettings } from './consumer.options.js';
 import { assertEnhancersApply, enhancersOf, hasFilters } from './listener.enhancers.js';
 import type { Listener, ListenerMethod, Wrapper } from './listener.js';
 import type { MessageContext } from './message-context.js';
+import { Reject } from './reject.error.js';
+import { RetryLater } from './retry-later.error.js';
+import { readable } from './verdict.js';
 
 type Handler = (...args: unknown[]) => Promise<unknown>;
 
 /** What `ExecutionContext.getType()` returns. */
 const CONTEXT_TYPE = 'mmmq';
+const PROGRAMMING_ERRORS: ReadonlySet<unknown> = new Set(['TypeError', 'ReferenceError', 'RangeError']);
 const PARAMETERS = 'mmmq:listener-parameters';
 /** Pipes see only the content, as the parameter type `body`, which is 3 in Nest's enumeration. */
 const CONTENT_PARAMETER = { '3:0': { index: 0, pipes: [] } };
@@ -29,6 +35,8 @@ const CONTENT_FACTORY = { exchangeKeyForValue: (_type: number, _data: unknown, [
 export class ListenerPipeline {
   /** The source of global enhancers. It is empty unless the application has opted in. */
   private readonly globals: ApplicationConfig;
+  private readonly logger = new SafeLogger(new Logger('Consumer'));
+  private readonly withCrashedFilter = new Set<string>();
 
   constructor(
     @Inject(CONSUMER_SETTINGS) private readonly settings: ConsumerSettings,
@@ -97,11 +105,24 @@ export class ListenerPipeline {
           { guards: false, interceptors: false, filters: true },
           CONTEXT_TYPE,
         );
-        const result = await settled(filter(content, context));
+        const result = await settled(filter(content, context)).catch((thrown: unknown) => {
+          if (replaces(thrown, error)) throw thrown;
+          this.reportCrash(listener, thrown);
+        });
         if (result === undefined) throw error;
         if (result instanceof Error) throw result;
       }
     };
+  }
+
+  /** Logs it once for each listener, because a filter that is written for HTTP crashes on every failure. */
+  private reportCrash({ name }: ListenerMethod, thrown: unknown): void {
+    if (this.withCrashedFilter.has(name)) return;
+    this.withCrashedFilter.add(name);
+    this.logger.warn(
+      `an exception filter of ${name} failed (${errorMessage(readable(thrown))}), so the listener's own error counts; ` +
+        "a filter for HTTP should rethrow the error if host.getType() is 'mmmq'",
+    );
   }
 
   /** The injectable creator always applies global enhancers, so this one gets its own view of the container. */
@@ -122,6 +143,17 @@ export class ListenerPipeline {
       ...globals.getGlobalRequestFilters(),
     ];
   }
+}
+
+/** Tells a filter's deliberate error from its crash. Only a verdict replaces a verdict, and a bug replaces nothing. */
+function replaces(thrown: unknown, original: unknown): boolean {
+  if (thrown === original || isVerdict(thrown)) return true;
+  const isBug = PROGRAMMING_ERRORS.has((thrown as Partial<Error> | null | undefined)?.name);
+  return !isBug && !isVerdict(original);
+}
+
+function isVerdict(error: unknown): boolean {
+  return error instanceof Reject || error instanceof RetryLater;
 }
 
 function moduleRefOf({ host }: Wrapper): ModuleRef {
