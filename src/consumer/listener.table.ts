@@ -43,9 +43,18 @@ function compare(one: Entry, other: Entry): void {
   if (isOtherSpecial) one.rank += 1;
   if (isOneSpecial !== isOtherSpecial || one.listener === other.listener) return;
   const why = isOneSpecial ? 'the patterns are equivalent' : 'neither pattern is more specific';
-  const isTwice = one.listener.name === other.listener.name ? '; is its class a provider of two modules?' : '';
   throw settingsError(
     `${one.listener.name} ("${a}") and ${other.listener.name} ("${b}") both listen to ${topic}, ` +
-      `but only the listener with the most specific pattern is called and ${why}; change one of them${isTwice}`,
+      `but only the listener with the most specific pattern is called and ${why}; ${remedyOf(one, other)}`,
+  );
+}
+
+function remedyOf(one: Entry, { listener, pattern }: Entry): string {
+  if (listener.name.startsWith('@EventPattern')) return 'change one of them';
+  const isTwice = one.listener.name === listener.name ? '; is its class a provider of two modules?' : '';
+  return (
+    `to call both, give the newer one its own name, as in @MessageListener('${pattern}', { name: 'audit' }); ` +
+    'over HTTP or Kafka, that name needs its own dispatcher or subscription; ' +
+    `a new name also gets the stored messages, unless it has start: 'end'${isTwice}`
   );
 }

@@ -30,7 +30,8 @@ export class ${LISTENER_CLASS} {
   // To publish, inject Producer from 'mmmq/producer' and call:
   //   await producer.produce('order.created', { id: 7 });
   // Returning acknowledges the message. Throwing retries it.
-  @MessageListener('order.created')
+  // Progress is stored under the name. Give another listener for this topic another name.
+  @MessageListener('order.created', { name: 'orders' })
   onCreated(order: { id: number }): void {
     this.logger.log(\`order \${order.id} was created\`);
   }

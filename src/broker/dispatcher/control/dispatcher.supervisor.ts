@@ -14,6 +14,7 @@ import { DispatcherDirectory } from './dispatcher-directory.js';
 import { DispatcherRecords, type StoredDefinition } from './dispatcher-records.js';
 import { DispatcherReports } from './dispatcher-reports.js';
 import { NameLocks } from './name-locks.js';
+import { logIfNewListener } from './new-listener.notice.js';
 import { NodeReports } from './node-reports.js';
 import { NodeWatch } from './node-watch.js';
 import { DirectiveFinisher } from './directive-finisher.js';
@@ -116,6 +117,9 @@ export class DispatcherSupervisor {
       else await this.forget(name, 1).catch(() => undefined);
     }
     for (const { definedAs } of declared) await this.recordStart(definedAs);
+    // Only a log line depends on it.
+    for (const each of declared)
+      await logIfNewListener(each, this.topicQueues.topicQueues(), this.engine).catch(() => undefined);
     const names = (): string[] => [...declared.map((dispatcher) => dispatcher.name), ...records.definedNames];
     for (const name of names()) await this.limitMove(name);
     const syncLater = (name: string): void =>
