@@ -5,6 +5,7 @@ import { CallDeadline } from './call-deadline.js';
 import { CallSlots } from './call-slots.js';
 import type { ConsumerSettings } from './consumer.options.js';
 import { type Delivery, inboundMessageOf, isResendOf } from './delivery.reader.js';
+import { KeyOrderWatch } from './key-order.watch.js';
 import { LateVerdicts } from './late-verdicts.js';
 import { ListenerCall } from './listener-call.js';
 import { describeMessage, type MessageExecutor } from './message.executor.js';
@@ -29,6 +30,7 @@ export class ListenerCalls {
   readonly late = new LateVerdicts();
   abandoned = 0;
   private readonly logger = new SafeLogger(new Logger('Consumer'));
+  private readonly keyOrder = new KeyOrderWatch();
   private readonly unfinished = new Set<ListenerCall>();
   private readonly byPosition = new Map<string, ListenerCall>();
   /** The lanes that a call holds, each with the calls that wait for it. */
@@ -117,6 +119,7 @@ export class ListenerCalls {
 
   private async execute(call: ListenerCall): Promise<Verdict> {
     const { delivery, index, clock } = call;
+    this.keyOrder.noteStart(call);
     const deadline = (call.deadline = new CallDeadline({
       clock,
       timeoutMs: delivery.timeoutMs,
