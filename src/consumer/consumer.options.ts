@@ -3,6 +3,7 @@ import { decoratorsOf, type RouteDecoratorOptions } from '../common/http/index.j
 import { OptionRules, type IntegerRule } from '../common/options/index.js';
 import { ABANDON_AFTER_TIMEOUTS } from './call-deadline.js';
 import type { Deduplication } from './deduplication.port.js';
+import { assertErrorHook, type ListenerErrorOptions } from './listener-errors.js';
 import { signingKeysOf } from './signature.verifier.js';
 
 const MIB = 1024 * 1024;
@@ -27,7 +28,7 @@ export const NoListener = {
 export type NoListener = (typeof NoListener)[keyof typeof NoListener];
 
 /** Message handling options. All are optional. */
-export interface ConsumerOptions {
+export interface ConsumerOptions extends ListenerErrorOptions {
   /**
    * Maximum concurrent requests; others are queued. A batch counts as one. 1 to 10,000, default 32. The queue holds
    * 10,000 requests and 64 MiB of bodies: less in a small container, and four times `maxBodyBytes` if that is raised.
@@ -79,7 +80,7 @@ export interface ConsumerRouteOptions extends RouteDecoratorOptions {
 }
 
 /** Validated options with defaults applied. */
-export interface ConsumerSettings {
+export interface ConsumerSettings extends ListenerErrorOptions {
   readonly concurrency: number;
   readonly abandonAfterTimeouts: number;
   readonly shutdownGraceMs: number;
@@ -112,6 +113,7 @@ const OPTIONS = [
   'offsetIdsBefore',
   'globalEnhancers',
   'signingSecrets',
+  'onListenerError',
 ] as const satisfies readonly (keyof ConsumerOptions)[];
 const ROUTE_OPTIONS = [
   'path',
@@ -135,11 +137,13 @@ export function consumerSettings(options: ConsumerOptions, origin: string): Cons
     throw rules.invalid('deduplication', deduplication, 'must be an object with a method once(id, work)');
   if (typeof globalEnhancers !== 'boolean')
     throw rules.invalid('globalEnhancers', globalEnhancers, 'must be true or false');
+  assertErrorHook(options, rules);
   return {
     ...rules.integers<keyof typeof NUMBERS>('', options, NUMBERS),
     noListener,
     deduplication,
     globalEnhancers,
+    onListenerError: options.onListenerError,
     signingKeys: options.signingSecrets === undefined ? undefined : signingKeysOf(options.signingSecrets, rules),
   };
 }

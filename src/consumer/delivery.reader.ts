@@ -27,6 +27,8 @@ export interface Delivery extends Send {
   /** The dispatcher's settings. An older broker does not state them. */
   readonly timeoutMs?: number | undefined;
   readonly order?: 'topic' | 'key' | 'none' | undefined;
+  /** The value of `CallHeader.LAST_ATTEMPT`. */
+  readonly lastAttempt?: string | undefined;
   /** The id of the job that sends the messages, if they are not live. */
   readonly redrive?: string | undefined;
   readonly replay?: string | undefined;
@@ -121,13 +123,17 @@ export function inboundMessageOf(
   message: ReadMessage,
   deadline: CallDeadline,
 ): InboundMessage {
-  const { topic, offset, attempt, dispatcher, redrive, replay } = delivery;
+  const { topic, offset, attempt, dispatcher, redrive, replay, lastAttempt } = delivery;
   const { id, key, timestamp, deliverAt, traceparent, tracestate, content } = message;
   const headers = Object.create(null) as Record<string, string>;
   for (const [name, value] of message.headers ?? []) headers[name] = value;
   return {
     content,
     deadline,
+    isLastAttempt: ({ kind }) => {
+      if (kind === 'retry') return lastAttempt === 'any';
+      return kind !== 'error' || lastAttempt === 'any' || index < Number(lastAttempt);
+    },
     context: {
       transport: 'mmmq',
       topic,
@@ -182,6 +188,7 @@ function deliveryOf(
     // A newer broker may have another order.
     order: order === 'topic' || order === 'key' || order === 'none' ? order : undefined,
     pass: idHeader(headers, CallHeader.PASS),
+    lastAttempt: idHeader(headers, CallHeader.LAST_ATTEMPT),
     messages,
     parsed,
   };

@@ -21,6 +21,8 @@ export interface InboundMessage {
   readonly alternativeId?: string | undefined;
   /** The listener's effects are in a Kafka transaction. An abort undoes them, so a repeated message is no duplicate. */
   readonly isTransactional?: boolean | undefined;
+  /** Whether the transport gives up on the message after this failure. If absent, it always does. */
+  readonly isLastAttempt?: ((failure: Outcome) => boolean) | undefined;
 }
 
 /** What became of a message. A `reason` has at most 1000 characters. A `stack` must not leave the process. */

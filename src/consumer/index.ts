@@ -14,6 +14,7 @@ export { ConsumerEndpoint, type DeliveryRequest } from './consumer.endpoint.js';
 export { ConsumerModule, type ConsumerModuleAsyncOptions, type ConsumerModuleOptions } from './consumer.module.js';
 /** @internal */
 export { consumerWithoutRoutes } from './consumer.module.js';
+export type { ListenerErrorContext, ListenerErrorOptions } from './listener-errors.js';
 export { NoListener, type ConsumerOptions, type ConsumerRouteOptions } from './consumer.options.js';
 export type { Deduplication } from './deduplication.port.js';
 export type { DeliveryHeaders } from './delivery.reader.js';

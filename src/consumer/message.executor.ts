@@ -11,6 +11,7 @@ import { InMemoryDeduplication } from './in-memory.deduplication.js';
 import type { InboundMessage, Outcome, Result } from './inbound-message.js';
 import { inboxClaimOf } from './inbox-claim.js';
 import type { InboxPort } from './inbox.port.js';
+import { reportError } from './listener-errors.js';
 import type { Listener, ListenerSource } from './listener.js';
 import { ListenerRouter } from './listener.router.js';
 import type { InboxContext, MessageContext } from './message-context.js';
@@ -38,7 +39,10 @@ export class MessageExecutor {
   private isStopping = false;
 
   constructor(
-    private readonly settings: Pick<ConsumerSettings, 'noListener' | 'deduplication' | 'offsetIdsBefore'>,
+    private readonly settings: Pick<
+      ConsumerSettings,
+      'noListener' | 'deduplication' | 'offsetIdsBefore' | 'onListenerError'
+    >,
     private readonly source: ListenerSource,
   ) {}
 
@@ -75,7 +79,10 @@ export class MessageExecutor {
     const known = { listener: listener?.name, inbox: listener?.inbox, event };
     if (problem !== undefined) {
       this.logger.warn(`${describeMessage(context)}: the message is rejected: ${truncate(problem)}`);
-      return { kind: 'invalid', reason: truncate(problem), ...known };
+      const invalid = { kind: 'invalid', reason: truncate(problem), ...known } as const;
+      if (listener !== undefined)
+        void reportError(this.settings, new Reject(problem), message, { ...invalid, listener: listener.name });
+      return invalid;
     }
     if (listener === undefined) return this.withoutListener(context, contractId);
     const work = (): Promise<Result> => this.callOnce(listener, message, event);
@@ -168,7 +175,11 @@ export class MessageExecutor {
       this.logger.warn(`${describeMessage(context)}: ${listener.name}: ${result.reason}`);
       return { kind: result.kind, reason: truncate(result.reason) };
     } catch (thrown) {
-      return this.failed(`${describeMessage(context)}: ${listener.name}`, readable(thrown), signal, isRead);
+      const failure = this.failed(`${describeMessage(context)}: ${listener.name}`, readable(thrown), signal, isRead);
+      // After a shutdown, the next process tries again.
+      const failed = this.isStopping ? { ...message, isLastAttempt: () => false } : message;
+      void reportError(this.settings, thrown, failed, { ...failure, listener: listener.name, event });
+      return failure;
     }
   }
 

@@ -8,6 +8,11 @@ export const CallHeader = {
   ORDER: 'mmmq-order',
   /** Changes when an operator makes the dispatcher go over messages again. */
   PASS: 'mmmq-pass',
+  /**
+   * The number of leading messages that become dead letters after a NACK. `any` if the request's only message becomes
+   * one after any failure. Absent if all would be sent again.
+   */
+  LAST_ATTEMPT: 'mmmq-last-attempt',
   /** Marks a request that only asks for the verdict of a call that is `running`. */
   JOIN: 'mmmq-join',
 } as const;

@@ -3,8 +3,10 @@ import { createServer, type AddressInfo } from 'node:net';
 import { Test } from '@nestjs/testing';
 import { describe, expect, it } from '@jest/globals';
 import { Registry } from 'prom-client';
+import { SILENT } from '../../test/support/broker-application.js';
 import { recordingLogger } from '../../test/support/disk-queue.js';
 import { until } from '../../test/support/until.js';
+import { MessageExecutor, MessageListener } from '../consumer/index.js';
 import { consumerStatusOf, subscriptionStatusOf, type ProblemCode } from './consumer-status.js';
 import {
   KafkaConsumer,
@@ -23,6 +25,26 @@ function optionsOf(changes: object = {}, subscription: object = {}): KafkaConsum
 }
 
 describe('the options', () => {
+  it('give onListenerError to the executor', async () => {
+    const [error, errors] = [new Error('boom'), [] as unknown[]];
+    class Billing {
+      @MessageListener('orders')
+      on(): void {
+        throw error;
+      }
+    }
+    const useFactory = () => optionsOf({ onListenerError: (thrown: unknown) => errors.push(thrown) });
+    const imports = [KafkaConsumerModule.forRootAsync({ useFactory })];
+    const module = await Test.createTestingModule({ imports, providers: [Billing] })
+      .setLogger(SILENT)
+      .compile();
+    const executor = module.get(MessageExecutor);
+    executor.start();
+    const context = { transport: 'kafka', topic: 'orders', signal: new AbortController().signal };
+    await executor.execute({ context, content: Buffer.from('1') });
+    expect(errors).toEqual([error]);
+  });
+
   it.each([
     [{ subscriptions: [] }, {}, 'subscriptions of KafkaConsumerModule'],
     [{ groupId: 'a' }, {}, /groupId .*is unknown/],

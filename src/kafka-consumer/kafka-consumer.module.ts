@@ -9,7 +9,7 @@ import {
 } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { HOLD_STORE, REPLAY_SOURCE, type HoldStore } from '../common/inbound/index.js';
-import { FailedStartModule } from '../common/lifecycle/index.js';
+import { FailedStartModule, Unlogged } from '../common/lifecycle/index.js';
 import { distinctModule, importedWithoutOptions } from '../common/options/index.js';
 import { executorModule, MessageExecutor, STOP_FIRST } from '../consumer/index.js';
 import { ContractCatalogue, EventEncoder } from '../contracts/index.js';
@@ -28,6 +28,10 @@ export interface KafkaConsumerModuleAsyncOptions
 const OPTIONS = Symbol('mmmq.kafka-consumer.options');
 const SETTINGS = Symbol('mmmq.kafka-consumer.settings');
 const STARTER = Symbol('mmmq.kafka-consumer.starter');
+
+@Unlogged()
+@Module({})
+class KafkaConsumerOptionsModule {}
 
 /**
  * Passes Kafka records to the `@MessageListener` methods of all providers and controllers:
@@ -58,11 +62,18 @@ export class KafkaConsumerModule {
     rules.object('', options, ['imports', 'inject', 'useFactory']);
     const { imports = [], inject = [], useFactory } = options;
     if (typeof useFactory !== 'function') throw rules.invalid('useFactory', undefined, 'must be a function');
+    const providers = [{ provide: OPTIONS, inject, useFactory }];
+    const given = distinctModule({ module: KafkaConsumerOptionsModule, imports, providers, exports: [OPTIONS] });
+    const executor = executorModule(
+      [given],
+      { inject: [OPTIONS], useFactory: (own?: KafkaConsumerOptions) => ({ onListenerError: own?.onListenerError }) },
+      'KafkaConsumerModule',
+    );
     return distinctModule({
       module: KafkaConsumerModule,
       global: true,
-      imports: [...imports, executorModule([], { useFactory: () => ({}) }, 'KafkaConsumerModule')],
-      providers: [{ provide: OPTIONS, inject, useFactory }, ...PROVIDERS, KafkaConsumerHealthIndicator],
+      imports: [...imports, given, executor],
+      providers: [...PROVIDERS, KafkaConsumerHealthIndicator],
       exports: [KafkaConsumer, KafkaConsumerHealthIndicator],
     });
   }

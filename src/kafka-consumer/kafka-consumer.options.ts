@@ -2,11 +2,12 @@ import type { LoggerService } from '@nestjs/common';
 import type { HoldStore } from '../common/inbound/index.js';
 import type { MetricsRegistry } from '../common/telemetry/index.js';
 import type { MessageContext } from '../consumer/index.js';
+import type { ListenerErrorOptions } from '../consumer/index.js';
 import type { EventDraft, PayloadByVersion, UntypedEventDraft } from '../contracts/index.js';
 import type { KafkaConnectionOptions } from '../kafka/settings/index.js';
 
 /** Options of `KafkaConsumerModule.forRoot`. Numbers are integers. Names ending in `Ms` are milliseconds. */
-export interface KafkaConsumerOptions extends KafkaConnectionOptions {
+export interface KafkaConsumerOptions extends KafkaConnectionOptions, ListenerErrorOptions {
   readonly subscriptions: readonly KafkaSubscription[];
   /**
    * Maximum listener calls at a time, over all partitions: 1 to 10,000; 8 by default. With several subscriptions or

@@ -88,6 +88,7 @@ const OPTION_NAMES = [
   'holds',
   'metrics',
   'logger',
+  'onListenerError',
 ];
 const SUBSCRIPTION_NAMES = [
   'id',

@@ -31,6 +31,25 @@ function after(earlier: ModelPartition, options: ModelOptions = {}): ModelPartit
   return partition;
 }
 
+describe('the last attempt', () => {
+  const retryTopics = [{ topic: 'orders.retry', delayMs: 1000 }];
+
+  it.each<[string, Outcome, ModelOptions, boolean[]]>([
+    ['maxAttempts', ERROR, { retry: { maxAttempts: 3 } }, [false, false, true]],
+    ['maxElapsedMs', { kind: 'retry', reason: 'later', ms: 5000 }, { retry: { maxElapsedMs: 1000 } }, [false, true]],
+    ['a rejection', { kind: 'rejected', reason: 'no' }, {}, [true]],
+    ['a retry topic', ERROR, { retryTopics }, [false]],
+  ])('is known during the call, with %s', async (_, failure, options, expected) => {
+    const partition = partitionOf(options);
+    const answers: unknown[] = [];
+    partition.listener = ({ context, isLastAttempt }) =>
+      context.offset === 0 ? (answers.push(isLastAttempt?.(failure)), failure) : APPLIED;
+    await partition.start();
+    await partition.pass(3);
+    expect(answers).toEqual(expected);
+  });
+});
+
 describe('a slow listener', () => {
   it('gets more time with context.extend', async () => {
     const partition = partitionOf();

@@ -131,6 +131,7 @@ export class RecordAttempts {
         attempt: inbound.earlierAttempts + calls + 1,
         aloneMs: crashes > 0 ? this.isolationMs(crashes) : undefined,
         beforeCall: crashes > 0 ? markRunning : undefined,
+        isLastAttempt: (failure) => !isCancelled && this.nextAfter(failure) === 'give-up',
         onCancel,
         onLate: (late) => (this.late ??= this.successOf(late)),
       });
@@ -155,23 +156,39 @@ export class RecordAttempts {
   /** Sets the wait before the next call, or the verdict. */
   private countFailure(outcome: Extract<Outcome, { readonly reason: string }>): void {
     const { inbound } = this;
-    const { position, hasNextTopic } = this.context;
+    const { position } = this.context;
     const { clock, subscription } = this.deps;
-    const { maxAttempts, backoff, maxElapsedMs } = subscription.retry;
+    const next = this.nextAfter(outcome);
     const defect = { code: FAILURE_CODES[outcome.kind], reason: outcome.reason };
     const errors = this.note.errors + (outcome.kind === 'error' ? 1 : 0);
     const failingSince = this.note.failingSince || clock.now();
     this.add(storedReasonOf(defect, inbound, subscription), { errors, failingSince, crashes: 0 });
-    const nowMs = clock.monotonicMs();
-    this.endMs ??= nowMs + maxElapsedMs - Math.max(0, clock.now() - failingSince);
-    const isTransient = outcome.kind === 'retry' || outcome.kind === 'error';
-    const isRetried = isTransient && hasNextTopic && toleratesReordering(inbound, outcome);
-    if (!isTransient || isRetried || errors >= maxAttempts || nowMs >= this.endMs) {
-      position.verdict = { ...this.failureOf(defect), isRetried };
+    if (next !== 'repeat') {
+      position.verdict = { ...this.failureOf(defect), isRetried: next === 'retry-topic' };
       return;
     }
     const retryAfterMs = outcome.kind === 'retry' ? (outcome.ms ?? 0) : 0;
-    this.waitFor(Math.min(Math.ceil(this.endMs - nowMs), backoffMs(this.note.calls, backoff, { retryAfterMs })));
+    const waitMs = backoffMs(this.note.calls, subscription.retry.backoff, { retryAfterMs });
+    this.waitFor(Math.min(Math.ceil(this.retryMsLeft()), waitMs));
+  }
+
+  /** What follows a failure that has not been counted yet. */
+  private nextAfter(outcome: Outcome): 'repeat' | 'retry-topic' | 'give-up' {
+    if (outcome.kind === 'retry' && outcome.isStoreOutage === true) return 'repeat';
+    if (outcome.kind !== 'retry' && outcome.kind !== 'error') return 'give-up';
+    if (this.context.hasNextTopic && toleratesReordering(this.inbound, outcome)) return 'retry-topic';
+    const errors = this.note.errors + (outcome.kind === 'error' ? 1 : 0);
+    return errors >= this.deps.subscription.retry.maxAttempts || this.retryMsLeft() === 0 ? 'give-up' : 'repeat';
+  }
+
+  /** What is left of `maxElapsedMs`, which starts at the first failure. */
+  private retryMsLeft(): number {
+    const { clock, subscription } = this.deps;
+    const { failingSince } = this.note;
+    const nowMs = clock.monotonicMs();
+    const failingMs = failingSince === 0 ? 0 : Math.max(0, clock.now() - failingSince);
+    this.endMs ??= nowMs + subscription.retry.maxElapsedMs - failingMs;
+    return Math.max(0, this.endMs - nowMs);
   }
 
   /** An outage is no fault of the record, so it counts as no attempt, and `maxElapsedMs` starts again after it. */

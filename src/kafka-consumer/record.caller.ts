@@ -33,6 +33,8 @@ export interface CallRequest {
   readonly aloneMs: number | undefined;
   /** Awaited when the call may start. */
   readonly beforeCall: (() => Promise<void>) | undefined;
+  /** Whether this failure would end the record's attempts. */
+  readonly isLastAttempt: (failure: Outcome) => boolean;
   /** A revocation has stopped waiting for the call. */
   readonly onCancel: () => void;
   /** The listener has returned after it was abandoned. */
@@ -104,7 +106,8 @@ export class RecordCaller {
     return this.run.untilRevoked(work).catch(() => Promise.reject(new RevokedError()));
   }
 
-  private async callWithDeadline({ inbound, attempt, onCancel, onLate }: CallRequest): Promise<Outcome> {
+  private async callWithDeadline(request: CallRequest): Promise<Outcome> {
+    const { inbound, attempt, onCancel, onLate } = request;
     const { subscription, clock, execute, observer, logger } = this.deps;
     const { listenerTimeoutMs: timeoutMs, abandonAfterTimeouts } = subscription;
     const { name } = this.run;
@@ -117,12 +120,16 @@ export class RecordCaller {
     const deadline = new CallDeadline({ clock, timeoutMs, abandonAfterTimeouts, timeoutReason, onTimeout, onAbandon });
     this.deadline = deadline;
     this.onCancel = onCancel;
+    // Otherwise a listener that is always too slow would count as a dependency that is down.
+    const counted = (outcome: Outcome): Outcome =>
+      outcome.kind === 'retry' && deadline.aborted ? { ...outcome, kind: 'error', reason: timeoutReason } : outcome;
+    // An abandoned call has been counted already.
+    const isLastAttempt = (failure: Outcome): boolean => !ended.aborted && request.isLastAttempt(counted(failure));
     let outage: string | undefined;
     try {
-      const running = execute(messageOf(inbound, subscription, attempt, deadline));
-      let outcome = await untilAborted(running, ended);
-      // Otherwise a listener that is always too slow would count as a dependency that is down.
-      if (outcome?.kind === 'retry' && deadline.aborted) outcome = { ...outcome, kind: 'error', reason: timeoutReason };
+      const running = execute(Object.assign(messageOf(inbound, subscription, attempt, deadline), { isLastAttempt }));
+      const returned = await untilAborted(running, ended);
+      const outcome = returned && counted(returned);
       if (outcome?.kind === 'retry' && outcome.isStoreOutage === true) outage = outcome.reason;
       const durationMs = clock.monotonicMs() - startedMs;
       observer.emit('called', { subscription: subscription.id, outcome: outcome?.kind ?? 'abandoned', durationMs });

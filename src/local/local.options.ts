@@ -8,7 +8,7 @@ import {
 } from '../broker/settings/index.js';
 import type { Backoff } from '../common/async/index.js';
 import { isObject, OptionRules, suggestionFor } from '../common/options/index.js';
-import type { ConsumerOptions, Deduplication } from '../consumer/index.js';
+import type { ConsumerOptions, Deduplication, ListenerErrorOptions } from '../consumer/index.js';
 import type { LossyContent } from '../producer/index.js';
 
 /** How messages are delivered to listeners. The options and defaults are those of a dispatcher. */
@@ -30,7 +30,7 @@ export interface LocalDeliveryOptions extends ConcurrencyOptions, ExpiryOptions 
 }
 
 /** The options of `ConsumerModule` that apply in process. */
-export interface LocalConsumerOptions {
+export interface LocalConsumerOptions extends ListenerErrorOptions {
   /** Maximum concurrent deliveries over all listeners, 1 to 10,000. Default 32, unless a listener sets its own. */
   readonly concurrency?: number | undefined;
   /** After this many timeouts, a listener that has not returned is abandoned. 1 to 1,000,000, default 10. */
@@ -108,7 +108,7 @@ const DELIVERY = [
   'expired',
 ];
 const MAX_SHARED_CONCURRENCY = 10_000;
-const CONSUMER = ['concurrency', 'abandonAfterTimeouts', 'deduplication', 'globalEnhancers'];
+const CONSUMER = ['concurrency', 'abandonAfterTimeouts', 'deduplication', 'globalEnhancers', 'onListenerError'];
 const PRODUCER = ['timeoutMs', 'deadlineMs', 'pendingMaxBytes', 'lossyContent'];
 
 /**

@@ -12,7 +12,6 @@ import {
   type DeliveryRequest,
   type SendResult,
   type SenderDependencies,
-  type Suspect,
 } from './sender.js';
 import { batchVerdictsOf, type Verdicts } from './verdict.js';
 
@@ -46,9 +45,9 @@ export class BatchSender extends Sender {
     this.size = new BatchSize(batch.maxMessages);
   }
 
-  override async send(offset: number, suspect?: Suspect): Promise<SendResult> {
+  override async send(...args: Parameters<Sender['send']>): Promise<SendResult> {
     try {
-      return await super.send(offset, suspect);
+      return await super.send(...args);
     } finally {
       this.shrinkReservation(0);
     }

@@ -44,7 +44,7 @@ export {
 } from './dispatcher.module.js';
 export { DispatcherRegistry } from './dispatcher.registry.js';
 export { Dispatcher, targetOf, type DispatcherOptions } from './dispatcher.js';
-export { exhaustionOf } from './max-attempts.js';
+export { exhaustionOf, lastAttemptHeaders } from './max-attempts.js';
 export type { SideSuspect } from './dispatcher-run.js';
 export { crashLimitOf, crashText } from './retries/crash-rules.js';
 export { MAX_RESPONSE_BYTES } from './message.sender.js';

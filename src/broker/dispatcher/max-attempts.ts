@@ -1,3 +1,4 @@
+import { CallHeader } from '../../core/index.js';
 import { isAbandoned, isBrokersOwn } from './consumer-client/index.js';
 import type { InvalidResponseVerdict, NackVerdict } from './verdict.js';
 
@@ -17,4 +18,23 @@ export function exhaustionOf(
   // An abandoned call is always that of a batch's first message.
   const isUnattributed = count > 1 && !isAbandoned(verdict.reason);
   return isUnattributed || isBrokersOwn(verdict.reason) ? undefined : `${limit}: ${verdict.reason}`;
+}
+
+/**
+ * Tells a consumer which of its failures would be final.
+ * @param nacks those of the request's first message
+ * @param attemptsOf the attempts of the message at an index that count toward `maxAttempts`, with this one
+ */
+export function lastAttemptHeaders(
+  { maxResends, maxAttempts = Infinity }: { readonly maxResends: number; readonly maxAttempts?: number | undefined },
+  count: number,
+  nacks: number,
+  attemptsOf: (index: number) => number,
+): Record<string, string> | undefined {
+  if (count === 1 && attemptsOf(0) >= maxAttempts) return { [CallHeader.LAST_ATTEMPT]: 'any' };
+  const isLast = (index: number): boolean =>
+    (index === 0 ? nacks : 0) >= maxResends || attemptsOf(index) >= maxAttempts;
+  let lastCount = 0;
+  while (lastCount < count && isLast(lastCount)) lastCount += 1;
+  return lastCount === 0 ? undefined : { [CallHeader.LAST_ATTEMPT]: String(lastCount) };
 }

@@ -13,6 +13,7 @@ import type { TopicQueue } from '../topic-queue/index.js';
 import { deliveryHeaders } from './delivery-headers.js';
 import type { HeaderFilter } from './header-filter.js';
 import { isHalted } from './directives.js';
+import { lastAttemptHeaders } from './max-attempts.js';
 import type { Pacer } from './pacer.js';
 import type { Call } from './permits.js';
 import { SendCounts } from './send-counts.js';
@@ -25,6 +26,8 @@ export interface SenderDependencies {
     readonly name: string;
     readonly host: DeliveryTarget;
     readonly timeoutMs: number;
+    readonly maxResends: number;
+    readonly maxAttempts?: number | undefined;
     readonly ttlMs?: number | undefined;
     readonly headerFilter?: HeaderFilter | undefined;
   };
@@ -84,6 +87,14 @@ export interface Suspect {
   isolate(): Promise<void>;
 }
 
+/** What the first message of a request has used of its limits. */
+interface FailureCounts {
+  readonly nacks: number;
+  readonly excused: number;
+}
+
+const NO_FAILURES: FailureCounts = { nacks: 0, excused: 0 };
+
 /** Reads messages of one topic, sends them to a consumer and parses the verdicts in the response. */
 export abstract class Sender {
   private sends = new SendCounts();
@@ -110,7 +121,7 @@ export abstract class Sender {
    * @throws {Superseded} if the dispatcher is paused, or a wait for the pacer was interrupted
    * @throws {Error} if the message cannot be read; the caller should retry
    */
-  async send(offset: number, suspect?: Suspect): Promise<SendResult> {
+  async send(offset: number, suspect?: Suspect, failures: FailureCounts = NO_FAILURES): Promise<SendResult> {
     // Also checked before the read, so that a seek can get past a message that cannot be read.
     this.assertMaySend();
     const request = await this.buildRequest(offset, suspect !== undefined);
@@ -129,7 +140,7 @@ export abstract class Sender {
       const { count } = request;
       call = permits.beginCall();
       const startedAt = this.deps.runtime.clock.now();
-      const reply = await this.post(request, offset, this.sends.add(offset, count));
+      const reply = await this.post(request, offset, this.sends.add(offset, count), failures);
       noteReply(group, reply);
       return { count, verdicts: this.verdictsOf(reply, count), reply, startedAt };
     } finally {
@@ -174,9 +185,10 @@ export abstract class Sender {
   }
 
   private post(
-    { path, headers: extraHeaders, body, parsed, maxAnswerBytes }: DeliveryRequest,
+    { path, headers: extraHeaders, body, parsed, count, maxAnswerBytes }: DeliveryRequest,
     offset: number,
     attempt: number,
+    { nacks, excused }: FailureCounts,
   ): Promise<ConsumerReply> {
     const { dispatcher, topicQueue, client, group } = this.deps;
     const { signal } = group.aborting;
@@ -185,6 +197,9 @@ export abstract class Sender {
     const headers = Object.assign(
       deliveryHeaders({ dispatcher: name, topic: topicQueue.topic, offset, attempt }),
       extraHeaders,
+      lastAttemptHeaders(dispatcher, count, nacks, (index) =>
+        index === 0 ? attempt - excused : this.sends.of(offset + index),
+      ),
     );
     const request = { host, path, headers, body, parsed, timeoutMs, maxAnswerBytes, detectsCrash: true, signal };
     return postSafely(client, request);

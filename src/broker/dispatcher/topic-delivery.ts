@@ -172,7 +172,8 @@ export class TopicDelivery {
   }
 
   private send(offset: number, suspect?: Failures): Promise<SendResult> {
-    if (this.lane !== undefined) return this.sender.send(offset, suspect);
+    const failures = this.failures?.offset === offset ? this.failures : undefined;
+    if (this.lane !== undefined) return this.sender.send(offset, suspect, failures);
     const { share, stopping } = this.deps;
     return this.retrier.forever('reading failed', async () => {
       if (!share.tryAcquire()) {
@@ -180,7 +181,7 @@ export class TopicDelivery {
         if (!(await share.acquire(stopping))) throw new Stopped();
       }
       try {
-        return await this.sender.send(offset, suspect);
+        return await this.sender.send(offset, suspect, failures);
       } catch (error) {
         throw await this.supersededIfTrimmed(error, offset);
       } finally {

@@ -106,12 +106,7 @@ export class TaskDelivery {
       suspects.setRunning(true);
       await this.waits.commit(this.progress);
     };
-    const sending = sender.send(
-      items,
-      head.attempts,
-      this.waits.ending,
-      crashes > 0 ? { crashes, onAlone } : undefined,
-    );
+    const sending = sender.send(items, head, this.waits.ending, crashes > 0 ? { crashes, onAlone } : undefined);
     const verdicts = await untilAborted(sending, this.waits.abandoning);
     suspects.setRunning(false);
     const reply = verdicts && sender.lastReply;

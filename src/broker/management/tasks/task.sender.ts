@@ -5,13 +5,14 @@ import {
   BatchSize,
   batchVerdictsOf,
   deliveryHeaders,
+  type Dispatcher,
   jsonOf,
+  lastAttemptHeaders,
   MAX_RESPONSE_BYTES,
   maxBatchResponseBytes,
   messageHeaders,
-  verdictOf,
-  type Dispatcher,
   type SideSuspect,
+  verdictOf,
   type Verdicts,
 } from '../../dispatcher/index.js';
 import type { TaskItem, TaskMessage } from './task-items.js';
@@ -51,7 +52,7 @@ export class TaskSender {
    */
   async send(
     items: readonly TaskItem[],
-    attempt: number,
+    { attempts: attempt, nacks }: { readonly attempts: number; readonly nacks: number },
     signal: WaitSignal,
     suspect?: SideSuspect,
   ): Promise<Verdicts> {
@@ -61,15 +62,17 @@ export class TaskSender {
       ...deliveryHeaders({ dispatcher: dispatcher.name, topic: first.topic, offset: first.offset, attempt }),
       [`mmmq-${task.kind}`]: task.id,
     };
+    const lastOf = (count: number): object | undefined =>
+      lastAttemptHeaders(dispatcher, count, nacks, (index) => (index === 0 ? attempt : 1));
     if (dispatcher.batch === undefined) {
       const { payload: body } = first;
-      const headers = { ...common, ...messageHeaders(body) };
+      const headers = { ...common, ...messageHeaders(body), ...lastOf(1) };
       const request = { path: '/messages', headers, body, maxAnswerBytes: MAX_RESPONSE_BYTES };
       return singleVerdictsOf(await this.post(request, signal, suspect), clock.now());
     }
     const { body, count } = this.batchOf(suspect ? items.slice(0, 1) : items, first, dispatcher.batch.maxBytes);
     this.lastCount = count;
-    const headers = { ...common, ...batchHeaders(count) };
+    const headers = { ...common, ...batchHeaders(count), ...lastOf(count) };
     const request = { path: '/messages/batch', headers, body, maxAnswerBytes: maxBatchResponseBytes(count) };
     const reply = await this.post(request, signal, suspect);
     const verdicts = batchVerdictsOf(reply, count, clock.now());
