@@ -62,6 +62,9 @@ mmmq:
       # Whether startup warns of a data directory that will not survive a deploy.
       # Must be true or false. Set by MMMQ_BROKER_STORAGE_WARN_IF_EPHEMERAL.
       warn-if-ephemeral: true
+      # Guarantees one process, even in a deploy, so that a mount without a lock between machines is accepted.
+      # Must be true or false. Set by MMMQ_BROKER_STORAGE_SINGLE_PROCESS.
+      single-process: false
     segment:
       # Size in bytes at which a new segment starts; the last message of a segment may exceed it.
       # Must be an integer from 1 to 1099511627776. Set by MMMQ_BROKER_SEGMENT_MAX_BYTES.

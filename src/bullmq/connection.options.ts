@@ -1,5 +1,5 @@
 import type { KeepJobs } from 'bullmq';
-import { directoryProblem, realPathOf } from '../common/file-system/index.js';
+import { directoryProblem, guaranteeSingleProcess, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, isObject, OptionRules } from '../common/options/index.js';
 import { BROKER_SCHEMA, brokerSchemaProblem, postgresUrlProblem } from '../core/index.js';
 import type { Location } from '../queues/connection/index.js';
@@ -31,6 +31,11 @@ export interface DirectoryConnection extends CommonConnectionOptions {
   readonly lockWaitMs?: number | undefined;
   /** Whether to warn of a directory that will not survive a deploy, as in a container. Default true. */
   readonly warnIfEphemeral?: boolean | undefined;
+  /**
+   * Guarantees that only one process ever uses the directory, even during a deploy. A mount whose lock does not reach
+   * other machines, such as Cloud Storage FUSE or NFS with `nolock`, is then accepted. Default false.
+   */
+  readonly singleProcess?: boolean | undefined;
   readonly memory?: undefined;
   readonly url?: undefined;
   readonly postgres?: undefined;
@@ -127,7 +132,7 @@ const LIMIT_RULES = Object.fromEntries(
 
 /** The options that go with each kind of connection. */
 const KINDS = {
-  dir: ['serve', 'lockWaitMs', 'warnIfEphemeral'],
+  dir: ['serve', 'lockWaitMs', 'warnIfEphemeral', 'singleProcess'],
   memory: [],
   url: ['token', 'retryForMs'],
   postgres: [],
@@ -195,12 +200,13 @@ function nameOf(option: string, name: unknown, rules: OptionRules): string {
 }
 
 function directoryOf(options: DirectoryConnection, rules: OptionRules): Location {
-  const { dir, serve = true, lockWaitMs, warnIfEphemeral = true } = options;
+  const { dir, serve = true, lockWaitMs, warnIfEphemeral = true, singleProcess = false } = options;
   const problem = directoryProblem(nameOf('dir', dir, rules));
   if (problem !== undefined)
     throw rules.invalid('dir', dir, `${problem}; set dir to a directory that this process can write to or create`);
-  for (const [option, value] of Object.entries({ serve, warnIfEphemeral }))
+  for (const [option, value] of Object.entries({ serve, warnIfEphemeral, singleProcess }))
     if (typeof value !== 'boolean') throw rules.invalid(option, value, 'must be true or false');
+  if (singleProcess) guaranteeSingleProcess(dir);
   return { dir: realPathOf(dir), serve, lockWaitMs: rules.integer('lockWaitMs', lockWaitMs, LOCK_WAIT) };
 }
 

@@ -1,6 +1,6 @@
 import * as bullmq from 'bullmq';
 import type { BackendFactory, IQueueBackend, QueueBaseOptions } from 'bullmq';
-import { ephemeralWarning } from '../common/file-system/index.js';
+import { assertLockReaches, ephemeralWarning, pm2WatchWarning } from '../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 import { testMemory } from '../queues/connection/index.js';
 import { AttemptSupervisor } from './attempt-supervisor.js';
@@ -60,8 +60,8 @@ export const createMmmqBackend: BackendFactory<IQueueBackend, MmmqConnectionOpti
 };
 
 function warnOfDirectory(dir: string, { warnIfEphemeral = true }: DirectoryConnection): void {
-  const warning = ephemeralWarning(dir, warnIfEphemeral, 'warnIfEphemeral of the connection to false');
-  if (warning !== undefined) console.warn(`[mmmq] ${warning}`);
+  const ephemeral = ephemeralWarning(dir, warnIfEphemeral, 'warnIfEphemeral of the connection to false');
+  for (const warning of [ephemeral, pm2WatchWarning(dir)]) if (warning !== undefined) console.warn(`[mmmq] ${warning}`);
 }
 
 /** The default factory that {@link mmmqConnection} installed last. */
@@ -74,7 +74,9 @@ let installed: BackendFactory | undefined;
  */
 export function mmmqConnection(options: MmmqConnectionOptions): MmmqConnection {
   assertBullmq6();
-  connectionSettings(options, 'mmmqConnection');
+  const { location } = connectionSettings(options, 'mmmqConnection');
+  // The first call would be refused too, but by then a deploy has replaced the previous instance.
+  if ('dir' in location && location.serve === true && testMemory() === undefined) assertLockReaches(location.dir);
   const others: BackendFactory = bullmq.getDefaultBackendFactory();
   if (others !== installed) {
     installed = function (this: unknown, name, given, kind) {

@@ -17,6 +17,7 @@ import { addMigrateCommand } from './migrate.command.js';
 import { addOutboxCommands } from './outbox.commands.js';
 import { addQueueImportCommand } from './queue-import.command.js';
 import { repairCommand, type RepairOptions } from './repair.command.js';
+import { addSingleProcessOptions } from './single-process.js';
 import { startCommand } from './start.command.js';
 import type { Terminal } from './terminal.js';
 import { addTokenCommands } from './token.command.js';
@@ -139,6 +140,7 @@ function createProgram(
   addCompletionCommand(program, terminal);
   addAdminCommands(program, { fileSystem, terminal, shell }, setExitCode);
   addQueueImportCommand(program, fileSystem, terminal, shell, setExitCode);
+  addSingleProcessOptions(program);
   return program;
 }
 

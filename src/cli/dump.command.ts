@@ -44,6 +44,7 @@ export async function dumpCommand(
     fileSystem,
     rootDir,
     () => DataDirectory.read(fileSystem, rootDir, work),
+    'read',
     liveCommand,
   );
 }

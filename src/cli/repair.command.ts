@@ -34,7 +34,7 @@ export async function repairCommand(
 ): Promise<ExitCode> {
   const rootDir = resolve(dir);
   const { progress } = terminal;
-  return DataDirectory.whileLocked(fileSystem, rootDir, async () => {
+  const repair = async (): Promise<ExitCode> => {
     const { topics, plans } = await DataDirectory.read(fileSystem, rootDir, async (directory) => {
       const selected = selectTopics(rootDir, (await directory.list()).topics, options.topic);
       return { topics: selected, plans: await planRepair(directory, selected, progress, options.acceptLoss) };
@@ -69,7 +69,8 @@ export async function repairCommand(
     if (report.topics.some(({ unreadable }) => unreadable !== undefined)) return ExitCode.FAILED;
     const isAccepted = report.topics.every(({ refusals }) => refusals.length === 0);
     return isFullyRepairable && isAccepted ? ExitCode.OK : ExitCode.FINDINGS;
-  });
+  };
+  return DataDirectory.whileLocked(fileSystem, rootDir, repair, options.write ? 'write' : 'read');
 }
 
 function selectTopics(rootDir: string, found: readonly string[], selected: string | undefined): readonly string[] {

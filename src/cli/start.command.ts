@@ -10,9 +10,10 @@ const VARIABLES = {
   port: 'SERVER_PORT',
   adminPort: 'MMMQ_ADMIN_PORT',
   dataDir: 'MMMQ_BROKER_STORAGE_ROOT_DIR',
+  singleProcess: 'MMMQ_BROKER_STORAGE_SINGLE_PROCESS',
 } as const;
 
-type StartOptions = Partial<Record<keyof typeof VARIABLES, string>>;
+type StartOptions = Partial<Record<keyof typeof VARIABLES, string | true>>;
 
 /** `mmmq start`. The broker is loaded only when the command runs. */
 export function startCommand(): Command {
@@ -22,6 +23,7 @@ export function startCommand(): Command {
     .option('-p, --port <port>', 'the port to listen on; 0 picks a free one (default: 8080)', port)
     .option('--admin-port <port>', 'the port of the admin API, the console and the metrics (default: none)', port)
     .option('-d, --data-dir <dir>', 'the data directory (default: ./data)', path)
+    .option('--single-process', 'accept a mount without a lock between machines; nothing else may use the directory')
     .action(start);
 }
 
@@ -36,7 +38,7 @@ export async function runStartCommand(args: readonly string[]): Promise<void> {
 async function start(options: StartOptions): Promise<void> {
   for (const [flag, variable] of Object.entries(VARIABLES)) {
     const value = options[flag as keyof StartOptions];
-    if (value !== undefined) process.env[variable] = value;
+    if (value !== undefined) process.env[variable] = String(value);
   }
   enlargeThreadPool();
   await import('../main.js');

@@ -38,7 +38,7 @@ export async function verifyCommand(
   }
   const report = live
     ? await DataDirectory.readLive(fileSystem, dir, work)
-    : await DataDirectory.whileLocked(fileSystem, dir, () => DataDirectory.read(fileSystem, dir, work));
+    : await DataDirectory.whileLocked(fileSystem, dir, () => DataDirectory.read(fileSystem, dir, work), 'read');
   await terminal.print(options.json ? formatJson(report, 2) : formatVerification(report));
   for (const { topic, unreadable } of report.topics)
     if (unreadable !== undefined)

@@ -137,6 +137,7 @@ export class DiskQueueStore {
     const { writer } = this;
     const { syncEvery, maxBytesPerFile } = this.deps.settings;
     const bytes = LENGTH_BYTES + (messages[0]?.length ?? 0);
+    if (this.deps.directory.isCheckDue) await this.deps.directory.assertHeld();
     // Uncertain metadata may be on disk and cover rolled-back records. Replace it before writing over them.
     const mustSync =
       this.changes >= syncEvery || writer.unsyncedBytes + bytes > MAX_UNSYNCED_BYTES || !this.metadata.isCertain;
@@ -158,16 +159,22 @@ export class DiskQueueStore {
   /** Writes the messages counted by {@link prepare}. If this throws, none of them is in the queue. */
   async write(messages: readonly Uint8Array[]): Promise<void> {
     const { position } = this.writer;
-    const { syncEvery } = this.deps.settings;
+    const {
+      directory,
+      settings: { syncEvery },
+    } = this.deps;
     const bytes = messages.reduce((sum, { length }) => sum + LENGTH_BYTES + length, 0);
+    if (directory.isCheckDue) await directory.assertHeld();
     await this.writer.append(encodeRecords(messages, bytes), this.changes + messages.length >= syncEvery);
     this.changes += messages.length;
     this.hidden = messages.length;
     try {
       if (this.changes >= syncEvery) await this.sync();
+      if (directory.isCheckDue) await directory.assertHeld();
     } catch (error) {
       this.changes -= messages.length;
-      await this.writer.rollBackTo(position);
+      // Truncating would remove what another process has written there.
+      if (!directory.isLost) await this.writer.rollBackTo(position);
       throw error;
     } finally {
       this.hidden = 0;
@@ -181,6 +188,7 @@ export class DiskQueueStore {
     try {
       await this.deps.directory.assertHeld();
       await this.writer.sync();
+      if (this.deps.directory.isCheckDue) await this.deps.directory.assertHeld();
       await this.consumed.quarantineBefore(this.removedTo);
       const { file, position } = this.writer;
       const { changes, removals } = this;

@@ -35,6 +35,11 @@ export interface DiskQueueOptions {
   readonly syncEvery?: number | undefined;
   /** Maximum time in milliseconds from a change to the start of its sync: 1 to 3,600,000, default 2000. */
   readonly syncTimeoutMs?: number | undefined;
+  /**
+   * Guarantees that only one process ever uses the directory, even during a deploy. A mount whose lock does not reach
+   * other machines, such as Cloud Storage FUSE or NFS with `nolock`, is then accepted. Default false.
+   */
+  readonly singleProcess?: boolean | undefined;
   /** The file system, for tests. Defaults to the real one. */
   readonly fileSystem?: FileSystem | undefined;
   /** Receives recovery findings, repairs, quarantined files and sync failures. Defaults to Nest's logger. */
@@ -65,16 +70,17 @@ const NUMBERS = {
   syncTimeoutMs: { min: 1, max: 3_600_000, byDefault: 2000 },
 } as const satisfies Record<string, IntegerRule>;
 
-const OTHERS = ['dir', 'name', 'fileSystem', 'logger'];
+const OTHERS = ['dir', 'name', 'singleProcess', 'fileSystem', 'logger'];
 const NAME = /^[A-Za-z0-9._:#-]{1,200}$/;
 
 /** @throws {InvalidValueError} naming the option, its value and the rule it breaks */
 export function diskQueueSettings(options: DiskQueueOptions): DiskQueueSettings {
   RULES.object('', options, [...OTHERS, ...Object.keys(NUMBERS)], ['clock']);
-  const { dir, name } = options;
+  const { dir, name, singleProcess = false } = options;
   if (typeof dir !== 'string' || dir === '') throw RULES.invalid('dir', dir, 'must be a directory path');
   if (typeof name !== 'string' || !NAME.test(name))
     throw RULES.invalid('name', name, 'must be 1 to 200 ASCII letters, digits or . _ - : #');
+  if (typeof singleProcess !== 'boolean') throw RULES.invalid('singleProcess', singleProcess, 'must be true or false');
   const settings = { dir: resolve(dir), name, ...RULES.integers<keyof typeof NUMBERS>('', options, NUMBERS) };
   if (settings.minMessageBytes > settings.maxMessageBytes)
     throw RULES.invalid(

@@ -1,7 +1,13 @@
 import { isUint8Array } from 'node:util/types';
 import { Logger, type LoggerService } from '@nestjs/common';
 import { systemClock, type Clock } from '../common/async/index.js';
-import { CachedWrites, NodeFileSystem, type FileSystem } from '../common/file-system/index.js';
+import {
+  CachedWrites,
+  type FileSystem,
+  guaranteeSingleProcess,
+  NodeFileSystem,
+  pm2WatchWarning,
+} from '../common/file-system/index.js';
 import { SafeLogger } from '../common/telemetry/index.js';
 import { errorMessage, InvalidValueError } from '../core/index.js';
 import { DiskQueueStore } from './disk-queue-store.js';
@@ -81,6 +87,9 @@ export class DiskQueue implements AsyncIterable<Buffer> {
     const settings = diskQueueSettings(options);
     const fileSystem = options.fileSystem ?? REAL_DISK;
     const logger = new SafeLogger(options.logger ?? new Logger('DiskQueue'));
+    const warning = pm2WatchWarning(settings.dir);
+    if (warning !== undefined) logger.warn(warning);
+    if (options.singleProcess === true) guaranteeSingleProcess(settings.dir);
     const directory = await QueueDirectory.acquire(fileSystem, settings.dir, settings.name);
     try {
       const store = await DiskQueueStore.open({ fileSystem, directory, settings, logger });

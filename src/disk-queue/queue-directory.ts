@@ -1,10 +1,12 @@
+import { monotonicMs } from '../common/async/index.js';
 import {
   DataDirectoryLock,
   DataDirectoryLockedError,
   ensureDirectory,
   type FileSystem,
+  LOCK_CHECK_MS,
+  lostLockError,
 } from '../common/file-system/index.js';
-import { ErrorCode, MmmqError } from '../core/index.js';
 import { DiskQueueLockedError } from './disk-queue.errors.js';
 
 /** A directory that this process holds while any of its queues is open. */
@@ -22,6 +24,11 @@ const claims = new WeakMap<FileSystem, Map<string, Claim>>();
 
 /** One queue's share of the exclusive lock on its directory. */
 export class QueueDirectory {
+  /** When the last successful check began. */
+  private checkedAtMs = -Infinity;
+  /** Whether a check has failed. The files may then be another process's. */
+  isLost = false;
+
   private constructor(
     private readonly fileSystem: FileSystem,
     private readonly dir: string,
@@ -57,17 +64,21 @@ export class QueueDirectory {
     return this.lock.sign();
   }
 
+  /** Whether {@link assertHeld} must pass before the queue writes, or confirms a write. */
+  get isCheckDue(): boolean {
+    return this.isLost || monotonicMs() - this.checkedAtMs >= LOCK_CHECK_MS;
+  }
+
   /**
-   * Removing the lock file or moving the directory lets another process in, whose writes this one cannot know.
+   * Removing the lock file, moving the directory or mounting it elsewhere lets another process in, whose writes this
+   * one cannot know.
    * @throws {MmmqError} LOCKED
    */
   async assertHeld(): Promise<void> {
-    if (await this.lock.isHeld()) return;
-    throw new MmmqError(
-      ErrorCode.LOCKED,
-      `the lock file of ${this.dir} was removed, or the directory was moved, while the disk queue ${this.queue} ` +
-        'was open: another process may have written there, so this one has stopped writing; stop both, then start one',
-    );
+    const beganAtMs = monotonicMs();
+    if (!(await this.lock.isHeld())) this.isLost = true;
+    if (this.isLost) throw lostLockError(this.dir);
+    this.checkedAtMs = beganAtMs;
   }
 
   /** Releases this queue's share. The last queue of the directory releases the lock. */

@@ -92,6 +92,11 @@ export interface SpoolOptions {
   readonly name?: string | undefined;
   /** 1 to 1,000,000,000 (the default). Beyond it, a message fails as it would without a spool. */
   readonly maxMessages?: number | undefined;
+  /**
+   * Guarantees that only one process ever uses the directory, even during a deploy. A mount whose lock does not reach
+   * other machines, such as Cloud Storage FUSE or NFS with `nolock`, is then accepted. Default false.
+   */
+  readonly singleProcess?: boolean | undefined;
   /** Replaces the file system, for tests. */
   readonly fileSystem?: FileSystem | undefined;
 }

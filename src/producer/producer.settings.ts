@@ -61,7 +61,7 @@ const OTHERS = [
   'transport',
   'lossyContent',
 ];
-const SPOOL_FIELDS = ['dir', 'name', 'maxMessages', 'fileSystem'];
+const SPOOL_FIELDS = ['dir', 'name', 'maxMessages', 'singleProcess', 'fileSystem'];
 const SPOOL_NAME = /^[A-Za-z0-9._:#-]{1,200}$/;
 
 const HEADER_NAME = /^[!#$%&'*+.^_`|~0-9a-z-]+$/;
@@ -213,11 +213,14 @@ function checkCa({ ca, agent }: ProducerOptions): void {
 
 function spoolOf(spool: SpoolOptions): SpoolSettings {
   RULES.object('spool', spool, SPOOL_FIELDS);
-  const { dir, name = 'producer', fileSystem } = spool;
+  const { dir, name = 'producer', singleProcess, fileSystem } = spool;
   if (typeof dir !== 'string' || dir === '') throw RULES.invalid('spool.dir', dir, 'must be the path of a directory');
   if (typeof name !== 'string' || !SPOOL_NAME.test(name))
     throw RULES.invalid('spool.name', name, 'must be 1 to 200 characters of A-Z a-z 0-9 . _ - : #');
-  return { dir, name, fileSystem, maxMessages: RULES.integer('spool.maxMessages', spool.maxMessages, SPOOL_MESSAGES) };
+  if (singleProcess !== undefined && typeof singleProcess !== 'boolean')
+    throw RULES.invalid('spool.singleProcess', singleProcess, 'must be true or false');
+  const maxMessages = RULES.integer('spool.maxMessages', spool.maxMessages, SPOOL_MESSAGES);
+  return { dir, name, singleProcess, fileSystem, maxMessages };
 }
 
 function batchOf(batch: object): BatchLimits {

@@ -89,6 +89,12 @@ export const BROKER_ROWS = {
     meaning: 'Whether startup warns of a data directory that will not survive a deploy',
     variables: ['MMMQ_BROKER_STORAGE_WARN_IF_EPHEMERAL'],
   },
+  'mmmq.broker.storage.single-process': {
+    default: false,
+    rule: boolean(),
+    meaning: 'Guarantees one process, even in a deploy, so that a mount without a lock between machines is accepted',
+    variables: ['MMMQ_BROKER_STORAGE_SINGLE_PROCESS'],
+  },
   'mmmq.broker.segment.max-bytes': {
     default: 67_108_864,
     rule: integer(1, TIB),

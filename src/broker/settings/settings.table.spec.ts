@@ -48,6 +48,7 @@ describe('the settings table', () => {
       'mmmq.broker.storage.root-dir': './data',
       'mmmq.broker.storage.reserve-bytes': 4 * 1024 * 1024,
       'mmmq.broker.storage.warn-if-ephemeral': true,
+      'mmmq.broker.storage.single-process': false,
       'mmmq.broker.shutdown-grace-ms': 5000,
       'mmmq.broker.segment.max-bytes': 64 * 1024 * 1024,
       'mmmq.broker.message.max-bytes': 1024 * 1024,

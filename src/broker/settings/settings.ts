@@ -83,6 +83,13 @@ export class StorageSettings {
   /** Whether startup warns of a data directory that will not survive a deploy, as in a container. Default true. */
   @Checked('mmmq.broker.storage.warn-if-ephemeral')
   readonly warnIfEphemeral: boolean = SETTINGS['mmmq.broker.storage.warn-if-ephemeral'].default;
+
+  /**
+   * Guarantees that only one process ever uses the directory, even during a deploy. A mount whose lock does not reach
+   * other machines, such as Cloud Storage FUSE or NFS with `nolock`, is then accepted. Default false.
+   */
+  @Checked('mmmq.broker.storage.single-process')
+  readonly singleProcess: boolean = SETTINGS['mmmq.broker.storage.single-process'].default;
 }
 
 export class SegmentSettings {

@@ -1,11 +1,13 @@
 import { Logger, Module, type DynamicModule } from '@nestjs/common';
 import {
   ephemeralWarning,
+  type FileSystem,
+  guaranteeSingleProcess,
   maxIdleFilesUnder,
   NodeFileSystem,
   openFileLimit,
   OpenFiles,
-  type FileSystem,
+  pm2WatchWarning,
 } from '../../common/file-system/index.js';
 import { Unlogged } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
@@ -80,7 +82,8 @@ export class StorageModule {
             if (given !== undefined) return asNode(given);
             const shared = await insteadOfFiles(await loadSharedEngine(broker), files.fileSystem, broker);
             if (shared !== undefined) return asNode(shared);
-            warnIfEphemeral(broker);
+            warnOfDirectory(broker);
+            if (broker.storage.singleProcess) guaranteeSingleProcess(broker.storage.rootDir);
             const engine = new SharingFileEngine(
               {
                 fileSystem: files.fileSystem,
@@ -117,10 +120,11 @@ export class StorageModule {
   }
 }
 
-function warnIfEphemeral({ storage }: BrokerSettings): void {
+function warnOfDirectory({ storage }: BrokerSettings): void {
   const off = 'mmmq.broker.storage.warn-if-ephemeral (embedded: storage.warnIfEphemeral) to false';
-  const warning = ephemeralWarning(storage.rootDir, storage.warnIfEphemeral, off);
-  if (warning !== undefined) new SafeLogger(new Logger('Storage')).warn(warning);
+  const ephemeral = ephemeralWarning(storage.rootDir, storage.warnIfEphemeral, off);
+  for (const warning of [ephemeral, pm2WatchWarning(storage.rootDir)])
+    if (warning !== undefined) new SafeLogger(new Logger('Storage')).warn(warning);
 }
 
 async function insteadOfFiles(

@@ -1,19 +1,40 @@
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import { OpenMode, type File, type FileSystem } from './file-system.port.js';
 import { FileError } from './file.error.js';
+import { assertLockReaches } from './lock-reach.js';
 import { readFully, writeFully } from './positional-io.js';
+import { realPathOf } from './real-path.js';
 import { withFile } from './with-file.js';
+import { SIGNATURE_BYTES, WriterMark } from './writer-mark.js';
 
 /** The leading dot prevents a collision with a topic name. */
 export const LOCK_FILE_NAME = '.mmmq.lock';
 
-const MAX_OWNER_BYTES = 64;
 /** Follows the process ID after a clean shutdown. Its absence marks a crash, so that a full disk cannot hide one. */
 const CLOSED = 'closed';
 /** Follows the process ID while job queues hold the lock without a broker. */
 const QUEUES = 'queues';
 const OWNER = new RegExp(`^(\\d+)(?:$|( ${QUEUES}))`);
+const SIGNED_OFF = new RegExp(`^(\\d+ ${CLOSED})?$`);
+
+/** A reader is never refused for its mount, and takes the directory from no writer. */
+export type LockPurpose = 'read' | 'write';
+
+/** The real paths that another writer has taken. Taking one back would make the two stop each other in turns. */
+const overtaken = new Set<string>();
+
+export function lostLockError(rootDir: string): MmmqError {
+  return new MmmqError(
+    ErrorCode.LOCKED,
+    overtaken.has(realPathOf(rootDir))
+      ? `another process has opened the data directory ${rootDir} through a mount that the lock does not reach, so ` +
+          'this one has stopped writing: end it; to run several instances, use PostgreSQL'
+      : `the lock file of the data directory ${rootDir} was removed, or the directory was moved, while ` +
+          'this process was using it: another process may have written there, so this one has stopped writing; ' +
+          'stop both, then start one',
+  );
+}
 
 /** The data directory is locked by another broker or an offline tool. */
 export class DataDirectoryLockedError extends MmmqError {
@@ -70,10 +91,29 @@ export class DataDirectoryLock {
     private readonly fileSystem: FileSystem,
     private readonly file: File,
     private readonly createdFile: boolean,
+    private readonly mark: WriterMark,
   ) {}
 
-  /** @throws {DataDirectoryLockedError} the lock is already held; nothing was changed */
-  static async acquire(fileSystem: FileSystem, rootDir: string): Promise<DataDirectoryLock> {
+  /**
+   * @throws {DataDirectoryLockedError} the lock is already held; nothing was changed
+   * @throws {MmmqError} INVALID_VALUE if the lock does not reach other machines; LOCKED if a writer there has taken over
+   */
+  static async acquire(
+    fileSystem: FileSystem,
+    rootDir: string,
+    purpose: LockPurpose = 'write',
+  ): Promise<DataDirectoryLock> {
+    if (purpose === 'read') return DataDirectoryLock.lockFile(fileSystem, rootDir);
+    assertLockReaches(rootDir);
+    if (overtaken.has(realPathOf(rootDir))) throw lostLockError(rootDir);
+    const lock = await DataDirectoryLock.lockFile(fileSystem, rootDir);
+    await lock.mark.place(() => textOf(lock.file).then((text) => [text, SIGNED_OFF.test(text)]));
+    if (!lock.mark.isPlaced || !(await lock.isOvertaken())) return lock;
+    await lock.release();
+    throw lostLockError(rootDir);
+  }
+
+  private static async lockFile(fileSystem: FileSystem, rootDir: string): Promise<DataDirectoryLock> {
     const path = join(rootDir, LOCK_FILE_NAME);
     for (;;) {
       const { file, created } = await openLockFile(fileSystem, path).catch((error: unknown) => {
@@ -83,7 +123,8 @@ export class DataDirectoryLock {
       try {
         if (!(await file.tryLock())) throw new DataDirectoryLockedError(rootDir, ...(await ownerOf(file)));
         // The previous holder may have removed the file between our open and lock. Locking an unlinked file is useless.
-        if (await file.isAtItsPath()) return new DataDirectoryLock(fileSystem, file, created);
+        if (await file.isAtItsPath())
+          return new DataDirectoryLock(fileSystem, file, created, await WriterMark.of(fileSystem, file));
       } catch (error) {
         await file.close();
         throw error;
@@ -113,9 +154,11 @@ export class DataDirectoryLock {
   }
 
   private async write(line: string): Promise<void> {
+    if (await this.isOvertaken()) return;
+    const { isPlaced } = this.mark;
     try {
-      await this.file.truncate(0);
-      await writeFully(this.file, Buffer.from(`${line}\n`), 0);
+      if (!isPlaced) await this.file.truncate(0);
+      await writeFully(this.file, Buffer.from(`${line}\n`.padEnd(isPlaced ? SIGNATURE_BYTES : 0)), 0);
     } catch {
       // Disk full: the lock works without a process ID.
     }
@@ -132,21 +175,32 @@ export class DataDirectoryLock {
     await writeFully(this.file, Buffer.from(`${process.pid} ${CLOSED}\n`), 0).catch(() => undefined);
   }
 
-  /** Whether the locked file is still the one another broker would open. A disk error does not count as a lost lock. */
-  isHeld(): Promise<boolean> {
-    return this.file.isAtItsPath().catch(() => true);
+  /**
+   * Whether the locked file is still the one another broker would open, and no other writer has marked it. A disk error
+   * does not count as a lost lock. {@link lostLockError} gives the reason.
+   */
+  async isHeld(): Promise<boolean> {
+    return (await this.file.isAtItsPath().catch(() => true)) && !(await this.isOvertaken());
+  }
+
+  private async isOvertaken(): Promise<boolean> {
+    const isOvertaken = await this.mark.isReplaced();
+    if (isOvertaken) overtaken.add(realPathOf(dirname(this.file.path)));
+    return isOvertaken;
   }
 
   /** Releases the lock and keeps the file. */
-  release(): Promise<void> {
-    return this.file.close();
+  async release(): Promise<void> {
+    await this.mark.free();
+    await this.file.close();
   }
 
   /** Releases the lock after a failed startup. Removes the file, if possible, when `acquire` created it. */
   async withdraw(): Promise<void> {
     // A leftover file is harmless, and this error must not hide the reason why startup failed.
-    if (this.createdFile) await this.fileSystem.remove(this.file.path).catch(() => undefined);
-    await this.file.close();
+    if (this.createdFile && !(await this.isOvertaken()))
+      await this.fileSystem.remove(this.file.path).catch(() => undefined);
+    await this.release();
   }
 }
 
@@ -165,7 +219,7 @@ async function ownerOf(file: File): Promise<[owner: string, isQueues: boolean]> 
 }
 
 async function textOf(file: File): Promise<string> {
-  const bytes = Buffer.alloc(MAX_OWNER_BYTES);
+  const bytes = Buffer.alloc(SIGNATURE_BYTES);
   // On Windows, the lock of an earlier version or without the addon also blocks reading.
   const length = await readFully(file, bytes, 0).catch(() => 0);
   return bytes.toString('latin1', 0, length).trim();

@@ -1,5 +1,4 @@
-import { readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { isCloudRun, isWithin, type Machine, mountAt, thisMachine } from './mounts.js';
 import { realPathOf } from './real-path.js';
 
 /**
@@ -13,6 +12,7 @@ const PLATFORMS: Readonly<Record<string, string>> = {
   FLY_MACHINE_ID: 'Fly.io',
   K_REVISION: 'Cloud Run or Knative',
   CLOUD_RUN_EXECUTION: 'Cloud Run',
+  CLOUD_RUN_WORKER_POOL: 'Cloud Run',
   GAE_INSTANCE: 'App Engine',
   AWS_LAMBDA_RUNTIME_API: 'AWS Lambda',
   ECS_CONTAINER_METADATA_URI_V4: 'Amazon ECS',
@@ -34,22 +34,6 @@ const CONTAINER_LAYERS = ['overlay', 'aufs', 'fuse.fuse-overlayfs'];
 const CONTAINER_SUBVOLUME = /\/(?:docker|containers\/storage)\/btrfs\/subvolumes\//;
 const IN_MEMORY = ['tmpfs', 'ramfs'];
 
-/** What the decision is made from. */
-export interface Machine {
-  /** The text of `/proc/self/mountinfo`. Empty on other systems than Linux. */
-  readonly mounts: string;
-  readonly env: Readonly<Record<string, string | undefined>>;
-  /** A real path. */
-  readonly temporaryDir: string;
-}
-
-interface Mount {
-  /** The directory of the file system that is mounted. */
-  readonly source: string;
-  readonly point: string;
-  readonly type: string;
-}
-
 /** The directories that have been checked. */
 const seen = new Set<string>();
 
@@ -62,9 +46,12 @@ export function ephemeralWarning(dir: string, isWanted: boolean, off: string): s
   const reason = isWanted && !seen.has(path) ? ephemeralReason(path, thisMachine()) : undefined;
   seen.add(path);
   if (reason === undefined) return undefined;
+  const remedy = isCloudRun(process.env)
+    ? 'use PostgreSQL, since the volumes of Cloud Run have no lock between instances'
+    : 'put it on a persistent volume, or use PostgreSQL';
   return (
     `the data directory ${path} will not survive a deploy, because ${reason}: its messages and jobs will be lost; ` +
-    `put it on a persistent volume, or use PostgreSQL; if the loss is intended, set ${off}`
+    `${remedy}; if the loss is intended, set ${off}`
   );
 }
 
@@ -73,47 +60,18 @@ export function ephemeralReason(dir: string, { mounts, env, temporaryDir }: Mach
   const isProduction = env['NODE_ENV'] === 'production';
   const isDevelopment =
     ['development', 'test'].includes(env['NODE_ENV'] ?? '') || DEVELOPMENT.some((name) => env[name]);
-  const mount = mountOf(dir, mounts);
+  const mount = mountAt(dir, mounts);
   if (mount === undefined || (isDevelopment && !isProduction)) return undefined;
   const platform = Object.entries(PLATFORMS).find(([variable]) => env[variable])?.[1];
   // Scripts and tests choose the temporary directory on purpose.
   if (platform === undefined && !isProduction && isWithin(dir, temporaryDir)) return undefined;
 
   if (IN_MEMORY.includes(mount.type)) return `it is in memory (${mount.type} at ${mount.point})`;
-  if (mount.source.includes('/kubernetes.io~empty-dir/')) return 'it is on an emptyDir volume, which ends with its pod';
+  if (mount.root.includes('/kubernetes.io~empty-dir/')) return 'it is on an emptyDir volume, which ends with its pod';
   // Lambda's only writable disk is a mount of its own.
   if (platform !== undefined && (mount.point === '/' || (platform === 'AWS Lambda' && mount.point === '/tmp')))
     return `it is on no volume, and ${platform} discards an instance's own disk`;
-  if (mount.point === '/' && (CONTAINER_LAYERS.includes(mount.type) || CONTAINER_SUBVOLUME.test(mount.source)))
+  if (mount.point === '/' && (CONTAINER_LAYERS.includes(mount.type) || CONTAINER_SUBVOLUME.test(mount.root)))
     return "it is in the container's own file system, and on no volume";
   return undefined;
-}
-
-function thisMachine(): Machine {
-  const machine = { env: process.env, temporaryDir: realPathOf(tmpdir()) };
-  try {
-    return { ...machine, mounts: process.platform === 'linux' ? readFileSync('/proc/self/mountinfo', 'utf8') : '' };
-  } catch {
-    return { ...machine, mounts: '' };
-  }
-}
-
-/** The innermost mount that holds the directory. Of several at one point, the last hides the others. */
-function mountOf(dir: string, mounts: string): Mount | undefined {
-  let found: Mount | undefined;
-  for (const line of mounts.split('\n')) {
-    const [, source, point, type] = /^(?:\S+ ){3}(\S+) (\S+) .*? - (\S+)/.exec(line)?.map(unescaped) ?? [];
-    if (source === undefined || point === undefined || type === undefined || !isWithin(dir, point)) continue;
-    if (point.length >= (found?.point.length ?? 0)) found = { source, point, type };
-  }
-  return found;
-}
-
-/** The kernel writes a space, a tab, a line break and a backslash in octal. */
-function unescaped(field: string): string {
-  return field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCodePoint(Number.parseInt(octal, 8)));
-}
-
-function isWithin(path: string, parent: string): boolean {
-  return parent === '/' || path === parent || path.startsWith(`${parent}/`);
 }

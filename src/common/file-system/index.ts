@@ -1,6 +1,12 @@
 export { avoidThreadPool } from './blocking-calls.js';
 export { CachedWrites } from './cached-writes.js';
-export { DataDirectoryLock, DataDirectoryLockedError, LOCK_FILE_NAME } from './data-directory.lock.js';
+export {
+  DataDirectoryLock,
+  DataDirectoryLockedError,
+  LOCK_FILE_NAME,
+  type LockPurpose,
+  lostLockError,
+} from './data-directory.lock.js';
 export { ensureDirectory } from './ensure-directory.js';
 export { ephemeralWarning } from './ephemeral-directory.js';
 export { FileStore } from './file-store.js';
@@ -15,11 +21,13 @@ export {
 } from './file-system.port.js';
 export { FileError, ignoreMissing } from './file.error.js';
 export { keepDirectoryOwner, otherUserOf } from './inherited-owner.js';
+export { assertLockReaches, guaranteeSingleProcess } from './lock-reach.js';
 export { type PrivateListener, SilentListenerError } from './named-pipes.js';
 export { NodeFileSystem } from './node-file-system.js';
 export { openFileLimit } from './open-file-limit.js';
 export { MAX_IDLE_OPEN_FILES, maxIdleFilesUnder, OpenFiles } from './open-files.js';
 export { pathIn } from './path-in.js';
+export { pm2WatchWarning } from './pm2-watch.js';
 export { readFully, writeFully } from './positional-io.js';
 export { ForeignSocketsError, PrivateSockets } from './private-sockets.js';
 export { hideFromProject } from './project-ignore.js';
@@ -28,3 +36,4 @@ export { directoryProblem, realPathOf } from './real-path.js';
 export { removeTree } from './remove-tree.js';
 export { isStray } from './stray-files.js';
 export { withFile } from './with-file.js';
+export { LOCK_CHECK_MS } from './writer-mark.js';

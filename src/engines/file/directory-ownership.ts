@@ -6,11 +6,12 @@ import {
   ensureDirectory,
   FileError,
   type FileSystem,
+  LOCK_CHECK_MS,
+  lostLockError,
 } from '../../common/file-system/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 
 const LOCK_POLL_MS = 50;
-const OWNERSHIP_CHECK_MS = 1_000;
 
 /** The lock of a data directory, which an engine may share with others in its process. */
 export type HeldLock = Pick<DataDirectoryLock, 'followsCrash' | 'isHeld' | 'sign' | 'signOff' | 'release' | 'withdraw'>;
@@ -48,21 +49,15 @@ async function waitForLock<T>(attempt: () => Promise<T>, { clock, waitMs, signal
   }
 }
 
-export function lostLockError(rootDir: string): MmmqError {
-  return new MmmqError(
-    ErrorCode.LOCKED,
-    `the lock file of the data directory ${rootDir} was removed, or the directory was moved, while ` +
-      'this process was using it: another process may have written there, so this one has stopped writing; ' +
-      'stop both, then start one',
-  );
-}
-
 /** One broker's hold on its data directory, from startup to shutdown. */
 export class DirectoryOwnership {
   /** Whether the previous broker left the directory without closing it. Set by {@link take}. */
   followsCrash = false;
   private lock: HeldLock | undefined;
-  private ownership: { readonly checkedAtMs: number; readonly isLost: boolean } = { checkedAtMs: 0, isLost: false };
+  private checkedAtMs = 0;
+  /** The check in flight. Never rejects. */
+  private checking: Promise<void> | undefined;
+  private isLost = false;
 
   constructor(
     private readonly deps: OwnershipDependencies,
@@ -73,15 +68,18 @@ export class DirectoryOwnership {
 
   /**
    * Creates the directory if needed, locks it and runs the startup. If that fails, the lock is withdrawn.
+   * @param startup after long reads, it calls its argument before it writes
    * @throws {DataDirectoryLockedError} another broker holds the directory
    */
-  async take(startup: () => Promise<void>): Promise<void> {
+  async take(startup: (assertHeld: () => Promise<void>) => Promise<void>): Promise<void> {
     await this.ensureRootDirectory();
     const lock = await this.acquireLock().catch((error: unknown) => {
       throw error instanceof FileError ? lockError(error) : error;
     });
     try {
-      await startup();
+      await startup(async () => {
+        if (!(await lock.isHeld())) throw lostLockError(this.rootDir);
+      });
     } catch (error) {
       await lock.withdraw();
       throw error;
@@ -96,7 +94,7 @@ export class DirectoryOwnership {
     const { lock } = this;
     this.lock = undefined;
     if (lock === undefined) return;
-    if (!this.ownership.isLost && (await lock.isHeld())) {
+    if (!this.isLost && (await lock.isHeld())) {
       await lastWrite();
       await lock.signOff();
     }
@@ -104,28 +102,31 @@ export class DirectoryOwnership {
   }
 
   /**
-   * Removing the lock file or moving the data directory lets another broker in. This broker cannot know what the other
-   * wrote, so it stops writing for good. The check costs two system calls and runs at most once a second. The loss is
-   * logged here, once, because responses to producers contain no paths.
+   * Removing the lock file, moving the data directory or mounting it elsewhere lets another broker in. This broker
+   * cannot know what the other wrote, so it stops writing for good. The check costs a few system calls and runs at most
+   * once a second. The loss is logged here, once, because responses to producers contain no paths.
    * @param maxAgeMs maximum age of the cached result
    * @throws {MmmqError} LOCKED, or CLOSED after a clean shutdown
    */
-  async assertOwned(maxAgeMs = OWNERSHIP_CHECK_MS): Promise<void> {
-    const { lock, ownership } = this;
+  async assertOwned(maxAgeMs = LOCK_CHECK_MS): Promise<void> {
+    const { lock } = this;
     if (lock === undefined) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopped');
+    // Its result is not known yet, and the previous one has expired.
+    if (this.checking !== undefined) await this.checking;
     const nowMs = this.clock.now();
-    const sinceCheckMs = nowMs - ownership.checkedAtMs;
+    const sinceCheckMs = nowMs - this.checkedAtMs;
     // Also check if the clock moved backwards.
-    if (!ownership.isLost && (sinceCheckMs >= maxAgeMs || sinceCheckMs < 0)) {
-      this.ownership = { checkedAtMs: nowMs, isLost: false };
-      const isLost = !(await lock.isHeld());
-      // A concurrent check may have detected the loss already.
-      if (isLost && !this.ownership.isLost) {
-        this.ownership = { checkedAtMs: nowMs, isLost };
-        this.deps.logger.error(lostLockError(this.rootDir).message);
-      }
+    if (!this.isLost && (sinceCheckMs >= maxAgeMs || sinceCheckMs < 0)) {
+      this.checking ??= this.check(lock, nowMs).finally(() => (this.checking = undefined));
+      await this.checking;
     }
-    if (this.ownership.isLost) throw lostLockError(this.rootDir);
+    if (this.isLost) throw lostLockError(this.rootDir);
+  }
+
+  private async check(lock: HeldLock, nowMs: number): Promise<void> {
+    this.isLost = !(await lock.isHeld());
+    this.checkedAtMs = nowMs;
+    if (this.isLost) this.deps.logger.error(lostLockError(this.rootDir).message);
   }
 
   private acquireLock(): Promise<HeldLock> {

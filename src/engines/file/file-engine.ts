@@ -123,9 +123,9 @@ export class FileEngine implements Engine {
    * @throws {StartRefusedError} listing every problem found
    */
   async open(): Promise<readonly FileTopicLog[]> {
-    await this.ownership.take(async () => {
+    await this.ownership.take(async (assertHeld) => {
       try {
-        await this.deps.fileSystem.inStart(() => this.recover());
+        await this.deps.fileSystem.inStart(() => this.recover(assertHeld));
       } catch (error) {
         await this.deps.files.closeAll();
         throw withRemedy(error);
@@ -144,11 +144,12 @@ export class FileEngine implements Engine {
     return [...this.logs.values()];
   }
 
-  private async recover(): Promise<void> {
+  private async recover(assertHeld: () => Promise<void>): Promise<void> {
     await this.synced.read();
     await this.extents.read();
     const hasOnlyQueues = this.options.hasOnlyQueues === true;
     const topics = await this.recovery.inspectTopics(hasOnlyQueues);
+    await assertHeld();
     await this.deps.fileSystem.syncDirectory(this.rootDir);
     const logs = await forEachTopic(topics, (topic) => this.recovery.recoverTopic(topic));
     for (const log of logs) this.logs.set(log.topic, log);

@@ -111,10 +111,10 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
     private readonly topicDir: string,
     found: Pick<TopicFindings, 'segments' | 'checkpoints' | 'dispatchersWithState'> & { readonly isSynced: boolean },
   ) {
-    const { fileSystem, stores, reserve } = deps;
+    const { fileSystem, stores, reserve, assertOwned } = deps;
     this.isJournal = JOURNAL_LOGS.some((name) => name === topic);
     const segmentMaxBytes = Math.min(deps.segmentMaxBytes, this.isJournal ? reserve.journalSegmentBytes : Infinity);
-    this.chain = SegmentChain.of(fileSystem, stores, { topicDir, segmentMaxBytes }, found.segments);
+    this.chain = SegmentChain.of(fileSystem, stores, { topicDir, segmentMaxBytes, assertOwned }, found.segments);
     this.checkpoints = new TopicCheckpoints(deps, this, topicDir, found);
     this.recordedSegmentOffset = this.chain.lastSegmentOffset;
     // Counts as an unfinished change.
@@ -251,7 +251,11 @@ export class FileTopicLog implements TopicLog, CheckpointedLog {
   }
 
   private withAppendPermit(change: () => Promise<void>): Promise<void> {
-    return this.deps.appendPermits.run(() => this.trackChange(change));
+    return this.deps.appendPermits.run(async () => {
+      // The wait for the permit may have been long.
+      await this.deps.assertOwned();
+      await this.trackChange(change);
+    });
   }
 
   private async preallocate(): Promise<void> {

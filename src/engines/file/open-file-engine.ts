@@ -1,8 +1,8 @@
 import type { LoggerService } from '@nestjs/common';
-import { type FileSystem, NodeFileSystem, OpenFiles } from '../../common/file-system/index.js';
+import { type FileSystem, lostLockError, NodeFileSystem, OpenFiles } from '../../common/file-system/index.js';
 import { type Engine, GROUP_COMMIT_MAX_BYTES } from '../../core/index.js';
 import { CheckpointStore } from './checkpoint/index.js';
-import { type HeldLock, lostLockError } from './directory-ownership.js';
+import type { HeldLock } from './directory-ownership.js';
 import { FileEngine, type FileEngineDependencies } from './file-engine.js';
 import { OffsetIndexStore, SegmentStore } from './segment/index.js';
 

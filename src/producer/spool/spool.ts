@@ -22,6 +22,7 @@ export interface SpoolSettings {
   readonly dir: string;
   readonly name: string;
   readonly maxMessages: number;
+  readonly singleProcess?: boolean | undefined;
   readonly fileSystem: FileSystem | undefined;
 }
 
@@ -67,13 +68,14 @@ export class Spool implements SpoolSource {
    * @throws what `DiskQueue.open` throws
    */
   static async open(deps: SpoolDependencies): Promise<Spool> {
-    const { dir, name, fileSystem } = deps.settings;
+    const { dir, name, singleProcess, fileSystem } = deps.settings;
     const { logger } = deps;
     const queue = await DiskQueue.open({
       dir,
       name,
       maxMessageBytes: MAX_RECORD_BYTES,
       syncEvery: 1,
+      singleProcess,
       fileSystem,
       logger,
     });

@@ -1,7 +1,12 @@
 // The thread that owns a shared directory, so that its process can be busy. See docs/internals/job-owner.md.
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { monotonicMs } from '../../common/async/index.js';
-import { avoidThreadPool, DataDirectoryLockedError, NodeFileSystem } from '../../common/file-system/index.js';
+import {
+  avoidThreadPool,
+  DataDirectoryLockedError,
+  guaranteeSingleProcess,
+  NodeFileSystem,
+} from '../../common/file-system/index.js';
 import { errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
 import { DirectoryOwner } from './directory-owner.js';
@@ -91,4 +96,6 @@ port.on('message', (message: ToThread) => {
     });
 });
 avoidThreadPool();
+// Its process has held the lock, so the mount is accepted already.
+guaranteeSingleProcess(dir);
 inOrder(claim);

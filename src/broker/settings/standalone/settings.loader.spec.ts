@@ -109,7 +109,7 @@ describe('loadSettings', () => {
       ...defaults,
       broker: {
         ...defaults.broker,
-        storage: { rootDir: join(cwd, 'data'), reserveBytes: 4194304, warnIfEphemeral: true },
+        storage: { rootDir: join(cwd, 'data'), reserveBytes: 4194304, warnIfEphemeral: true, singleProcess: false },
       },
     });
   });
@@ -152,7 +152,12 @@ mmmq:
       broker: {
         engine: 'file',
         shutdownGraceMs: 5000,
-        storage: { rootDir: resolve(cwd, '/srv/messages'), reserveBytes: 0, warnIfEphemeral: false },
+        storage: {
+          rootDir: resolve(cwd, '/srv/messages'),
+          reserveBytes: 0,
+          warnIfEphemeral: false,
+          singleProcess: false,
+        },
         segment: { maxBytes: 1 },
         message: { maxBytes: 8388608 },
         batch: { maxMessages: 1, maxBytes: 8388608 },

@@ -2,13 +2,14 @@ import { basename, dirname, join, resolve } from 'node:path';
 import {
   DataDirectoryLock,
   DataDirectoryLockedError,
+  type DirectoryEntry,
   FileError,
+  type FileSystem,
   isStray,
   LOCK_FILE_NAME,
+  type LockPurpose,
   OpenFiles,
   ReadOnlyFileSystem,
-  type DirectoryEntry,
-  type FileSystem,
 } from '../../../common/file-system/index.js';
 import { ErrorCode, isInternalLog, MmmqError, shellWord, topicProblem } from '../../../core/index.js';
 import { CheckpointStore } from '../checkpoint/index.js';
@@ -88,12 +89,13 @@ export class DataDirectory {
     fileSystem: FileSystem,
     dir: string,
     work: () => Promise<T>,
+    purpose: LockPurpose = 'write',
     liveCommand = `verify ${shellWord(resolve(dir))} --live`,
   ): Promise<T> {
     const rootDir = resolve(dir);
     // Check before locking: the lock file itself marks a data directory.
     await assertDataDirectory(fileSystem, rootDir);
-    const lock = await acquire(fileSystem, rootDir, liveCommand);
+    const lock = await acquire(fileSystem, rootDir, purpose, liveCommand);
     try {
       return await work();
     } finally {
@@ -161,9 +163,14 @@ async function dataDirectoryProblem(fileSystem: FileSystem, rootDir: string): Pr
   return `${rootDir} is not a broker data directory: it contains no topic and no ${LOCK_FILE_NAME} file`;
 }
 
-async function acquire(fileSystem: FileSystem, rootDir: string, liveCommand: string): Promise<DataDirectoryLock> {
+async function acquire(
+  fileSystem: FileSystem,
+  rootDir: string,
+  purpose: LockPurpose,
+  liveCommand: string,
+): Promise<DataDirectoryLock> {
   try {
-    return await DataDirectoryLock.acquire(fileSystem, rootDir);
+    return await DataDirectoryLock.acquire(fileSystem, rootDir, purpose);
   } catch (error) {
     const liveHint = `"npx mmmq ${liveCommand}" reads without the lock`;
     if (error instanceof DataDirectoryLockedError) {

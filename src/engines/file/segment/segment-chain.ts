@@ -19,6 +19,8 @@ export interface SegmentChainOptions {
   readonly topicDir: string;
   /** A segment of at least this size accepts no more messages. Its last append may exceed the limit. */
   readonly segmentMaxBytes: number;
+  /** See {@link Segment.append}. */
+  readonly assertOwned?: () => Promise<void>;
 }
 
 /**
@@ -90,7 +92,7 @@ export class SegmentChain {
     while (next < payloads.length) {
       const segment = this.writable ?? (await this.rotate());
       const end = this.endOfRun(payloads, next, segment.endPosition);
-      await segment.append(payloads.slice(next, end));
+      await segment.append(payloads.slice(next, end), this.options.assertOwned);
       next = end;
     }
   }

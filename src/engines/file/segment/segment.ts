@@ -93,22 +93,31 @@ export class Segment {
   /**
    * Appends in the order that makes an acknowledgement safe: write entries, sync, write positions, sync. Only then do
    * the messages become visible.
+   * @param assertOwned runs before each write and at the end, as another writer may take over during any wait. If it
+   *   throws, nothing is rolled back, because the files are no longer this writer's.
    * @throws {LogUntrustedError} if the segment must be reopened before the next append
    * @throws {FileError} if the append was rolled back and the next one may proceed
    * @throws {MmmqError} APPEND_FAILED if memory allocation failed; nothing was written
    */
-  append(payloads: readonly Payload[]): Promise<void> {
-    return this.withFiles((files) => this.appendTo(files, payloads));
+  append(payloads: readonly Payload[], assertOwned?: () => Promise<void>): Promise<void> {
+    return this.withFiles((files) => this.appendTo(files, payloads, assertOwned));
   }
 
-  private async appendTo(files: SegmentFiles, payloads: readonly Payload[]): Promise<void> {
+  private async appendTo(
+    files: SegmentFiles,
+    payloads: readonly Payload[],
+    assertOwned?: () => Promise<void>,
+  ): Promise<void> {
     const { segment, offsetIndex } = files;
     const { bytes, positions } = entriesOf(payloads, this.endPosition);
     await this.requireNotTruncated(files);
+    await assertOwned?.();
     await this.orRollBack(files, () => writeFully(segment, bytes, this.endPosition));
     await orUntrusted(() => segment.sync());
+    await assertOwned?.();
     await this.orRollBack(files, () => writePositions(offsetIndex, positions, this.count));
     await orUntrusted(() => offsetIndex.sync());
+    await assertOwned?.();
     this.durable = { count: this.count + payloads.length, endPosition: this.endPosition + bytes.length };
     this.segmentEnd = Math.max(this.segmentEnd, this.endPosition);
     this.offsetIndexEnd = Math.max(this.offsetIndexEnd, this.indexedBytes);
