@@ -88,12 +88,14 @@ const ALLOWED_IN_QUEUES = {
   erase: ['model', 'connection'],
 };
 
-/** The engines know nothing of each other. Those of one node share a control log, and the others the balancing. */
+/** Only `directory` builds on another engine. Those of one thread share a control log and a table of claims. */
 const ALLOWED_IN_ENGINES = {
   control: [],
   balance: [],
-  file: ['control'],
-  memory: ['control'],
+  claims: [],
+  file: ['control', 'claims'],
+  directory: ['control', 'claims', 'file'],
+  memory: ['control', 'claims'],
   postgres: ['balance'],
   kafka: ['balance'],
 };
@@ -208,7 +210,7 @@ module.exports = {
     ),
     rule(
       'only-the-file-engine-has-files',
-      { path: '^src/engines/', pathNot: ['^src/engines/file/'] },
+      { path: '^src/engines/', pathNot: ['^src/engines/(file|directory)/'] },
       { path: '^src/common/file-system/' },
     ),
     rule('the-lowest-layers-import-no-package', { path: '^src/(core|admin-api)/' }, { path: '(^|/)node_modules/' }),

@@ -21,13 +21,13 @@ import {
   type TopicLog,
 } from '../../core/index.js';
 import { CHECKPOINTS_DIRECTORY } from './checkpoint/index.js';
+import { ClaimTable, seatedAt } from '../claims/index.js';
 import { CONTROL_LOG, LogControlStore } from '../control/index.js';
 import { DirectoryOwnership, type OwnershipDependencies } from './directory-ownership.js';
 import { DirectoryRecovery, type RecoveryDependencies } from './directory-recovery.js';
 import { DiskReserve, mayUseReserve } from './disk-reserve.js';
 import type { FileTopicLog, FileTopicLogDependencies } from './file-topic-log.js';
 import { forEachTopic } from './for-each-topic.js';
-import { LocalClaims } from './local-claims.js';
 import { LogExtents, SyncedTopics } from './recovery/index.js';
 
 export interface FileEngineOptions {
@@ -59,6 +59,7 @@ export const MAX_FILES_IN_USE = 3 * 2 * MAX_CONCURRENT_OPERATIONS;
 /** Stores each topic in a directory of segment files, offset indexes and checkpoints. */
 export class FileEngine implements Engine {
   readonly control: LogControlStore;
+  readonly claimTable: ClaimTable = new ClaimTable('fewest');
   private readonly rootDir: string;
   private readonly reserve: DiskReserve;
   private readonly synced: SyncedTopics;
@@ -71,7 +72,7 @@ export class FileEngine implements Engine {
   private readonly topics = new Map<string, FileTopicLog>();
   private readonly creations = new Map<string, Promise<FileTopicLog>>();
   private readonly topicListeners: Listeners<[TopicLog]>;
-  private readonly claims: LocalClaims;
+  private readonly own: ReturnType<typeof seatedAt>;
   /** The last failed topic creation. Cleared by a successful creation or when the disk is healthy again. */
   private creationProblem: EngineProblem | undefined;
   private readonly startedAtMs: number;
@@ -97,7 +98,16 @@ export class FileEngine implements Engine {
     this.extents = new LogExtents(fileSystem, this.rootDir);
     this.control = new LogControlStore({ logs: this, logger, location: join(this.rootDir, CONTROL_LOG) });
     this.topicListeners = new Listeners((error) => logger.error(`a topic listener failed: ${errorMessage(error)}`));
-    this.claims = new LocalClaims(logger);
+    const logOf = (topic: string): FileTopicLog => this.topics.get(topic) as FileTopicLog;
+    this.own = seatedAt(
+      this.claimTable,
+      {
+        logOf,
+        load: ({ topic, offer }) => logOf(topic).checkpoints.load(offer.group),
+        commit: ({ topic, offer }, checkpoint) => logOf(topic).checkpoints.commit(offer.group, checkpoint),
+      },
+      logger,
+    );
     const logDeps: FileTopicLogDependencies = {
       fileSystem,
       stores: { segments, offsetIndexes },
@@ -135,12 +145,15 @@ export class FileEngine implements Engine {
     this.deps.logger.log(
       `the data directory ${this.rootDir} has ${topics.length} topic${topics.length === 1 ? '' : 's'}`,
     );
-    if (this.ownership.followsCrash) this.claims.suspect(topics.flatMap((log) => log.checkpoints.stored));
+    // A holder loads its checkpoint before it delivers, so only claims with a checkpoint can have caused a crash.
+    if (this.ownership.followsCrash)
+      for (const { dispatcher, topic } of topics.flatMap((log) => log.checkpoints.stored))
+        this.claimTable.suspects.add(`${dispatcher}/${topic}`);
     for (const log of topics) this.announce(log);
     return topics;
   }
 
-  private get allLogs(): FileTopicLog[] {
+  get allLogs(): FileTopicLog[] {
     return [...this.logs.values()];
   }
 
@@ -170,7 +183,7 @@ export class FileEngine implements Engine {
     if (isInternalLog(log.topic)) return;
     this.topics.set(log.topic, log);
     this.topicListeners.emit(log);
-    this.claims.add(log);
+    this.claimTable.addTopic(log.topic);
   }
 
   /** Durably creates the directories of a topic. The first append creates its first segment. */
@@ -222,11 +235,11 @@ export class FileEngine implements Engine {
   }
 
   async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
-    return this.claims.join(dispatcher, patterns, onClaim);
+    return this.own.claims.join(dispatcher, patterns, onClaim);
   }
 
   async lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
-    return this.claims.lead(role, onLead);
+    return this.own.claims.lead(role, onLead);
   }
 
   /** No other node writes here. */
@@ -234,7 +247,7 @@ export class FileEngine implements Engine {
 
   async nodes(): Promise<readonly EngineNode[]> {
     const host = hostname();
-    return [{ id: host, host, startedAtMs: this.startedAtMs, isSelf: true, ...this.claims.held }];
+    return [{ id: host, host, startedAtMs: this.startedAtMs, isSelf: true, ...this.claimTable.heldAt(this.own.seat) }];
   }
 
   async checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
@@ -278,7 +291,7 @@ export class FileEngine implements Engine {
   }
 
   async close(): Promise<void> {
-    this.claims.close();
+    this.own.claims.close();
     await this.control.close();
     await Promise.allSettled(this.creations.values());
     // Closing a log truncates its last segment, which must not belong to another broker by now.

@@ -1,11 +1,9 @@
 import { Logger } from '@nestjs/common';
 import { Listeners } from '../../common/async/index.js';
 import {
-  dispatcherNameProblem,
   errorMessage,
   InvalidValueError,
   isInternalLog,
-  TopicPattern,
   topicProblem,
   type Claim,
   type Engine,
@@ -16,10 +14,9 @@ import {
   type StoredCheckpoint,
   type TopicLog,
 } from '../../core/index.js';
+import { ClaimTable, roleGroupOf, seatedAt } from '../claims/index.js';
 import { LogControlStore } from '../control/index.js';
 import { MemoryControlView } from './memory.control.js';
-import { MemoryGroup, type MemoryMember } from './memory.group.js';
-import { MemoryRole, type MemoryCandidate } from './memory.role.js';
 import { MemoryLogData, MemoryTopicLog, type MemoryLogFaults } from './memory.topic-log.js';
 
 export { MemoryTopicLog };
@@ -38,8 +35,7 @@ interface MemoryEngineFaults extends MemoryLogFaults {
 interface Cluster {
   readonly nodes: MemoryEngine[];
   readonly data: Map<string, MemoryLogData>;
-  readonly groups: Map<string, MemoryGroup>;
-  readonly roles: Map<string, MemoryRole>;
+  readonly table: ClaimTable;
   readonly control: LogControlStore;
   opening?: Promise<void>;
 }
@@ -60,8 +56,7 @@ export class MemoryEngine implements Engine {
   isClosed = false;
   private isOpen = false;
   private readonly cluster: Cluster;
-  private readonly members = new Map<string, MemoryMember>();
-  private readonly candidacies = new Map<string, MemoryCandidate>();
+  private readonly own: ReturnType<typeof seatedAt>;
   private readonly startedAtMs = Date.now();
   private readonly topicListeners = new Listeners<[TopicLog]>((error) => logger.error(errorMessage(error)));
   private readonly sharedListeners = new Listeners<[]>((error) => logger.error(errorMessage(error)));
@@ -70,12 +65,22 @@ export class MemoryEngine implements Engine {
     this.cluster = peer?.cluster ?? {
       nodes: [],
       data: new Map(),
-      groups: new Map(),
-      roles: new Map(),
+      table: new ClaimTable('turns'),
       control: this.newControlStore(),
     };
     this.id = `node-${this.cluster.nodes.push(this)}`;
     this.control = new MemoryControlView(this.cluster.control);
+    const logOf = (topic: string): MemoryTopicLog => this.logs.get(topic) as MemoryTopicLog;
+    this.own = seatedAt(
+      this.cluster.table,
+      {
+        logOf,
+        load: async ({ topic, offer }) => logOf(topic).load(offer.group),
+        commit: (claim, checkpoint) =>
+          logOf(claim.topic).store(claim.offer.group, checkpoint, () => claim.assertNotEnded()),
+      },
+      logger,
+    );
     for (const [name, data] of this.cluster.data) this.addView(name, data);
     if (this.cluster.nodes.length === 2) peer?.sharedListeners.emit();
   }
@@ -98,7 +103,7 @@ export class MemoryEngine implements Engine {
   /** A claim that is still held follows a crash there. Close this engine first for a clean restart. */
   restarted(): MemoryEngine {
     const engine = new MemoryEngine();
-    for (const [name, group] of this.cluster.groups) engine.cluster.groups.set(name, group.afterCrash());
+    for (const suspect of this.cluster.table.suspectsAfterCrash) engine.cluster.table.suspects.add(suspect);
     for (const [name, data] of this.cluster.data) engine.add(name, data.copy());
     return engine;
   }
@@ -110,22 +115,22 @@ export class MemoryEngine implements Engine {
 
   /** Asks the holder of a claim to release it. The next node that has joined then gets it, or the same one again. */
   revoke(dispatcher: string, topic: string): void {
-    this.cluster.groups.get(dispatcher)?.revoke(topic);
+    this.cluster.table.revoke(dispatcher, topic);
   }
 
   /** Like {@link revoke}, but the claim ends at once, as for a node that was cut off. */
   fence(dispatcher: string, topic: string): void {
-    this.cluster.groups.get(dispatcher)?.fence(topic);
+    this.cluster.table.fence(dispatcher, topic);
   }
 
   /** Asks the leader to release a role. The next node that has offered then gets it, or the same one again. */
   revokeRole(role: string): void {
-    this.cluster.roles.get(role)?.revoke();
+    this.cluster.table.revoke(roleGroupOf(role));
   }
 
   /** Like {@link revokeRole}, but the role ends at once, as for a node that was cut off. */
   fenceRole(role: string): void {
-    this.cluster.roles.get(role)?.fence();
+    this.cluster.table.fence(roleGroupOf(role));
   }
 
   async open(): Promise<readonly TopicLog[]> {
@@ -154,26 +159,11 @@ export class MemoryEngine implements Engine {
   }
 
   async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
-    const problem = this.members.has(dispatcher) ? 'it has already joined' : dispatcherNameProblem(dispatcher);
-    if (problem !== undefined) throw new InvalidValueError('dispatcher name', dispatcher, problem);
-    const member = { logs: this.logs, patterns: patterns.map((pattern) => TopicPattern.of(pattern)), onClaim };
-    const group = this.cluster.groups.get(dispatcher) ?? new MemoryGroup(dispatcher);
-    this.cluster.groups.set(dispatcher, group);
-    this.members.set(dispatcher, member);
-    group.join(member);
-    return { leave: async () => this.leave(dispatcher, member) };
+    return this.own.claims.join(dispatcher, patterns, onClaim);
   }
 
   async lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
-    const isTaken = this.candidacies.has(role);
-    const problem = isTaken ? 'this node has already offered to lead it' : dispatcherNameProblem(role);
-    if (problem !== undefined) throw new InvalidValueError('role', role, problem);
-    const candidate = { onLead };
-    const election = this.cluster.roles.get(role) ?? new MemoryRole();
-    this.cluster.roles.set(role, election);
-    this.candidacies.set(role, candidate);
-    election.join(candidate);
-    return { leave: async () => this.resign(role, candidate) };
+    return this.own.claims.lead(role, onLead);
   }
 
   async refresh(): Promise<void> {
@@ -184,7 +174,7 @@ export class MemoryEngine implements Engine {
 
   async nodes(): Promise<readonly EngineNode[]> {
     await this.faults.nodes?.();
-    const { nodes, groups, roles } = this.cluster;
+    const { nodes, table } = this.cluster;
     return nodes
       .filter((node) => node.isOpen && !node.isClosed)
       .map((node) => ({
@@ -192,10 +182,7 @@ export class MemoryEngine implements Engine {
         host: 'memory',
         startedAtMs: node.startedAtMs,
         isSelf: node === this,
-        roles: [...node.candidacies].filter(([role, each]) => roles.get(role)?.leader === each).map(([role]) => role),
-        claims: [...node.members].flatMap(([dispatcher, member]) =>
-          (groups.get(dispatcher)?.heldBy(member) ?? []).map((topic) => ({ dispatcher, topic })),
-        ),
+        ...table.heldAt(node.own.seat),
       }));
   }
 
@@ -229,26 +216,13 @@ export class MemoryEngine implements Engine {
     await this.faults.close?.();
     if (this.cluster.nodes.every((node) => node === this || node.isClosed)) await this.cluster.control.close();
     this.isClosed = true;
-    for (const [dispatcher, member] of this.members) this.leave(dispatcher, member);
-    for (const [role, candidate] of this.candidacies) this.resign(role, candidate);
-  }
-
-  private resign(role: string, candidate: MemoryCandidate): void {
-    if (this.candidacies.get(role) !== candidate) return;
-    this.candidacies.delete(role);
-    this.cluster.roles.get(role)?.leave(candidate);
-  }
-
-  private leave(dispatcher: string, member: MemoryMember): void {
-    if (this.members.get(dispatcher) !== member) return;
-    this.members.delete(dispatcher);
-    this.cluster.groups.get(dispatcher)?.leave(member);
+    this.own.claims.close();
   }
 
   private add(name: string, data: MemoryLogData): MemoryTopicLog {
     this.cluster.data.set(name, data);
     for (const node of this.cluster.nodes) node.addView(name, data);
-    for (const group of this.cluster.groups.values()) group.assign(name);
+    if (!isInternalLog(name)) this.cluster.table.addTopic(name);
     return this.mapOf(name).get(name) as MemoryTopicLog;
   }
 

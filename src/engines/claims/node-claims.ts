@@ -1,0 +1,230 @@
+import { WaitEnd } from '../../common/async/index.js';
+import {
+  type Checkpoint,
+  type Claim,
+  dispatcherNameProblem,
+  ErrorCode,
+  errorMessage,
+  fencedError,
+  InvalidValueError,
+  type Leadership,
+  type Membership,
+  MmmqError,
+  type TopicLog,
+  TopicPattern,
+} from '../../core/index.js';
+import { type ClaimTable, type KeptClaim, type Offer, roleGroupOf, type Seat, type SeatEvents } from './claim-table.js';
+
+const REVOKED = new MmmqError(ErrorCode.FENCED, 'the claim was revoked');
+
+/** What a node asks of its `ClaimTable`. None of them rejects. */
+export interface TableCalls {
+  join(offer: Offer): void | Promise<void>;
+  leave(offer: number): void | Promise<void>;
+  release(serial: number): void;
+}
+
+/** How a node's claims reach their checkpoints. */
+export interface ClaimStorage {
+  logOf(topic: string): TopicLog;
+  load(claim: HeldClaim): Promise<Checkpoint>;
+  commit(claim: HeldClaim, checkpoint: Checkpoint): Promise<void>;
+}
+
+/** What a node tells a new table. */
+export interface Holdings {
+  readonly lastSerial: number;
+  readonly offers: readonly Offer[];
+  /** `offsets` are the checkpoints that the node may have left there. Any other is the work of another node. */
+  readonly claims: readonly (KeptClaim & { readonly offsets: readonly number[] })[];
+}
+
+interface OwnOffer extends Offer {
+  readonly onGrant: (claim: Claim) => void;
+  /** A new table does not know what the node has released without being asked to. */
+  readonly declined: Set<string>;
+}
+
+/** One node's offers and claims. They outlive a table, so that a takeover interrupts no delivery. */
+export class NodeClaims implements SeatEvents {
+  /** Defined while it is unknown which claims this node still has. */
+  doubt: { readonly ended: Promise<void>; end(): void } | undefined;
+  readonly #offers = new Map<number, OwnOffer>();
+  readonly #claims = new Map<number, HeldClaim>();
+  #lastOffer = 0;
+  #lastSerial = 0;
+
+  constructor(
+    private readonly table: TableCalls,
+    readonly storage: ClaimStorage,
+    private readonly logger: { error(message: string): void },
+  ) {}
+
+  get holdings(): Holdings {
+    return {
+      lastSerial: this.#lastSerial,
+      offers: Array.from(this.#offers.values(), ({ id, group, patterns }) => ({ id, group, patterns })),
+      claims: Array.from(this.#claims.values(), (claim) => claim.listing),
+    };
+  }
+
+  /** See `Engine.join`. */
+  async join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
+    const problem = this.#hasOffered(dispatcher) ? 'it has already joined' : dispatcherNameProblem(dispatcher);
+    if (problem !== undefined) throw new InvalidValueError('dispatcher name', dispatcher, problem);
+    for (const pattern of patterns) TopicPattern.of(pattern);
+    return this.#offer(dispatcher, patterns, onClaim);
+  }
+
+  /** See `Engine.lead`. */
+  async lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
+    const group = roleGroupOf(role);
+    const problem = this.#hasOffered(group) ? 'this node has already offered to lead it' : dispatcherNameProblem(role);
+    if (problem !== undefined) throw new InvalidValueError('role', role, problem);
+    return this.#offer(group, [], onLead);
+  }
+
+  grant(id: number, serial: number, topic: string, followsCrash: boolean): void {
+    const offer = this.#offers.get(id);
+    this.#lastSerial = serial;
+    if (offer === undefined) return;
+    if (offer.declined.has(topic)) return this.table.release(serial);
+    const claim = new HeldClaim(this, offer, serial, topic, followsCrash);
+    this.#claims.set(serial, claim);
+    try {
+      offer.onGrant(claim);
+    } catch (error) {
+      const work = topic === '' ? 'its role' : `topic ${topic}`;
+      this.logger.error(`${offer.group} cannot take ${work}: ${errorMessage(error)}`);
+    }
+  }
+
+  revoke(serial: number, hasEnded: boolean): void {
+    const claim = this.#claims.get(serial);
+    if (hasEnded) this.#claims.delete(serial);
+    claim?.revoked.end();
+  }
+
+  has(serial: number): boolean {
+    return this.#claims.has(serial);
+  }
+
+  release({ serial, offer, topic, revoked }: HeldClaim): void {
+    if (!this.#claims.delete(serial)) return;
+    if (!revoked.aborted) offer.declined.add(topic);
+    this.table.release(serial);
+  }
+
+  /** Call it when the table is lost. */
+  beginDoubt(): void {
+    if (this.doubt !== undefined) return;
+    let end!: () => void;
+    this.doubt = { ended: new Promise<void>((resolve) => (end = resolve)), end };
+  }
+
+  /** Call it when a new table has revoked what this node has lost. */
+  endDoubt(): void {
+    this.doubt?.end();
+    this.doubt = undefined;
+  }
+
+  /** Ends all claims, as if no table would confirm them. The offers stay. */
+  giveUp(): void {
+    for (const serial of Array.from(this.#claims.keys())) this.revoke(serial, true);
+    this.endDoubt();
+  }
+
+  close(): void {
+    for (const id of Array.from(this.#offers.keys())) void this.#leave(id);
+    this.endDoubt();
+  }
+
+  #hasOffered(group: string): boolean {
+    return [...this.#offers.values()].some((offer) => offer.group === group);
+  }
+
+  async #offer(group: string, patterns: readonly string[], onGrant: (claim: Claim) => void): Promise<Membership> {
+    const offer = { id: (this.#lastOffer += 1), group, patterns };
+    this.#offers.set(offer.id, { ...offer, onGrant, declined: new Set() });
+    await this.table.join(offer);
+    return { leave: () => this.#leave(offer.id) };
+  }
+
+  async #leave(id: number): Promise<void> {
+    if (!this.#offers.delete(id)) return;
+    for (const [serial, { offer }] of this.#claims) if (offer.id === id) this.#claims.delete(serial);
+    await this.table.leave(id);
+  }
+}
+
+/** The claims of a node whose table is in the same thread. */
+export function seatedAt(
+  table: ClaimTable,
+  storage: ClaimStorage,
+  logger: { error(message: string): void },
+): { readonly claims: NodeClaims; readonly seat: Seat } {
+  const calls: TableCalls = {
+    join: (offer) => table.join(seat, offer),
+    leave: (offer) => table.leave(seat, offer),
+    release: (serial) => table.release(seat, serial),
+  };
+  const claims = new NodeClaims(calls, storage, logger);
+  const seat: Seat = table.seat(claims, Date.now());
+  return { claims, seat };
+}
+
+/** A claim on a topic, or a role, which has neither a log nor a checkpoint. */
+export class HeldClaim implements Claim {
+  readonly revoked: WaitEnd = new WaitEnd(REVOKED);
+  /** The checkpoint that was last loaded or stored, and those of commits whose outcome is unknown. */
+  #offsets: readonly number[] = [];
+
+  constructor(
+    private readonly node: NodeClaims,
+    readonly offer: OwnOffer,
+    readonly serial: number,
+    readonly topic: string,
+    readonly followsCrash: boolean,
+  ) {}
+
+  get log(): TopicLog {
+    return this.node.storage.logOf(this.topic);
+  }
+
+  get listing(): Holdings['claims'][number] {
+    const { serial, offer, topic, revoked } = this;
+    return { serial, offer: offer.id, topic, isRevoked: revoked.aborted, offsets: this.#offsets };
+  }
+
+  isHeld(): boolean {
+    return this.node.doubt === undefined && this.node.has(this.serial);
+  }
+
+  async confirm(): Promise<boolean> {
+    while (this.node.doubt !== undefined && this.node.has(this.serial)) await this.node.doubt.ended;
+    return this.isHeld();
+  }
+
+  async load(): Promise<Checkpoint> {
+    this.assertNotEnded();
+    const checkpoint = await this.node.storage.load(this);
+    this.#offsets = [checkpoint.nextOffset];
+    return checkpoint;
+  }
+
+  async commit(checkpoint: Checkpoint): Promise<void> {
+    const { nextOffset } = checkpoint;
+    this.assertNotEnded();
+    if (!this.#offsets.includes(nextOffset)) this.#offsets = [...this.#offsets, nextOffset];
+    await this.node.storage.commit(this, checkpoint);
+    this.#offsets = [nextOffset];
+  }
+
+  release(): void {
+    this.node.release(this);
+  }
+
+  assertNotEnded(): void {
+    if (!this.node.has(this.serial)) throw fencedError(this.offer.group, this.topic);
+  }
+}
