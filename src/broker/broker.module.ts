@@ -116,7 +116,14 @@ export class BrokerModule implements OnModuleInit {
 }
 
 /** The options that only `LocalModule` has. */
-const LOCAL_OPTIONS: ReadonlySet<string> = new Set(['delivery', 'listeners', 'consumer', 'producer', 'lockWaitMs']);
+const LOCAL_OPTIONS: ReadonlySet<string> = new Set([
+  'delivery',
+  'listeners',
+  'consumer',
+  'producer',
+  'lockWaitMs',
+  'shared',
+]);
 
 /** Lets a web application use the settings object of its workers. Anything but an object is left to validation. */
 function withoutLocalOptions(options: BrokerOptions): BrokerOptions {

@@ -28,8 +28,8 @@ export interface Engine {
   readonly isGuest?: boolean;
   /**
    * For an engine that can begin alone. Calls the listener once, when `isShared` of the engine and of all its logs has
-   * become true, which is final. That happens before another node's first write, and with no append in flight that
-   * began on a log that was not shared. Use {@link whenShared}.
+   * become true, which is final. That happens before another node's first write. An append that began earlier is
+   * stored before any of theirs. Use {@link whenShared}.
    * @returns a function that unsubscribes
    */
   onShared?(listener: () => void): () => void;

@@ -12,7 +12,7 @@ import { brokerOn } from '../broker/broker.module.js';
 import { DispatcherDirectory, DispatcherGroup, NodeReports } from '../broker/dispatcher/index.js';
 import { publishPathOf, PublishService } from '../broker/publish/index.js';
 import { BROKER_SETTINGS } from '../broker/settings/index.js';
-import { IS_GUEST, LOCK_WAIT_MS } from '../broker/storage/index.js';
+import { IS_GUEST, LOCK_WAIT_MS, SHARES_DIRECTORY } from '../broker/storage/index.js';
 import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { systemClock } from '../common/async/index.js';
 import { decoratorsOf, type RouteDecoratorOptions } from '../common/http/index.js';
@@ -121,8 +121,9 @@ function localOf(
       { provide: IS_GUEST, inject, useFactory: ({ listen }: LocalSettings) => !listen },
       { provide: BROKER_SETTINGS, inject, useFactory: ({ broker }: LocalSettings) => broker },
       { provide: LOCK_WAIT_MS, inject, useFactory: ({ lockWaitMs }: LocalSettings) => lockWaitMs },
+      { provide: SHARES_DIRECTORY, inject, useFactory: ({ shared }: LocalSettings) => shared },
     ],
-    exports: [LOCAL_SETTINGS, IS_GUEST, BROKER_SETTINGS, LOCK_WAIT_MS],
+    exports: [LOCAL_SETTINGS, IS_GUEST, BROKER_SETTINGS, LOCK_WAIT_MS, SHARES_DIRECTORY],
   });
   const consumer = consumerWithoutRoutes(
     [settings],

@@ -60,6 +60,12 @@ export interface LocalOptions extends BrokerOptions {
    * delayed messages and retention to the other processes. Only its broadcast listeners run. Default true.
    */
   readonly listen?: boolean | undefined;
+  /**
+   * Lets several processes of one machine use the data directory at the same time, as in pm2's cluster mode. Each must
+   * set it. All of them publish, and those with the same listener share its topics. It changes nothing on the other
+   * engines. Default false.
+   */
+  readonly shared?: boolean | undefined;
   /** Delivery options for all listeners. */
   readonly delivery?: LocalDeliveryOptions | undefined;
   /** Delivery options by listener name, which replace those of `delivery`. Listeners without a name are `local`. */
@@ -77,6 +83,7 @@ export interface LocalOptions extends BrokerOptions {
 export interface LocalSettings {
   readonly broker: BrokerSettings;
   readonly listen: boolean;
+  readonly shared: boolean;
   /** Whether no other process can have listeners, so that a missing one is a mistake. */
   readonly hasAllListeners: boolean;
   readonly delivery: LocalDeliveryOptions;
@@ -135,15 +142,17 @@ export function localSettings(options: LocalOptions, origin: string): LocalSetti
   // The shared default would silently cap a listener's own concurrency.
   const hasOwnLimit = [delivery, ...Object.values(listeners)].some(({ concurrency }) => concurrency !== undefined);
   const concurrency = hasOwnLimit ? (consumer.concurrency ?? MAX_SHARED_CONCURRENCY) : consumer.concurrency;
-  const { listen = true, ...ofBroker } = broker;
+  const { listen = true, shared = false, ...ofBroker } = broker;
   if (typeof listen !== 'boolean') throw rules.invalid('listen', listen, 'must be true or false');
+  if (typeof shared !== 'boolean') throw rules.invalid('shared', shared, 'must be true or false');
   const settings = brokerSettings(ofBroker, origin);
   const { shutdownGraceMs } = settings;
   const lockWait = { ...LOCK_WAIT, byDefault: Math.min(shutdownGraceMs + LOCK_WAIT_MARGIN_MS, LOCK_WAIT.max) };
   return {
     broker: settings,
     listen,
-    hasAllListeners: settings.engine === 'file' && listen,
+    shared,
+    hasAllListeners: settings.engine === 'file' && listen && !shared,
     delivery,
     listeners: new Map(Object.entries(listeners)),
     consumer: { ...consumer, concurrency, shutdownGraceMs },

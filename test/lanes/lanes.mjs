@@ -146,6 +146,7 @@ export const LANES = {
       ...DAMAGE_FILES,
       ...SLOW_ON_FILES,
       ...SLOW_UNITS,
+      ...specs('conformance/directory.conformance'),
       RELEASED_TYPES,
       RELEASED_INDEX,
       RELEASED_PROCESSES,
@@ -165,7 +166,12 @@ export const LANES = {
     ],
   },
   e2e: {
-    include: ['test/e2e/', ...specs('counts/direct-route'), ...NEED_BUILD, ...SLOW_UNITS],
+    include: [
+      'test/e2e/',
+      ...specs('counts/direct-route', 'conformance/directory.conformance'),
+      ...NEED_BUILD,
+      ...SLOW_UNITS,
+    ],
     exclude: QUICK_E2E,
     gate: [
       ...specs(

@@ -13,7 +13,7 @@ import { mmmqConnection } from '../../src/bullmq/index.js';
 import { WaitEnd } from '../../src/common/async/index.js';
 import { JOB_STREAM_HEADER, JOB_STREAM_TYPE } from '../../src/core/index.js';
 import { HttpStream } from '../../src/queues/protocol/http-stream.js';
-import { readFrames, writeFrame } from '../../src/queues/protocol/index.js';
+import { readFrames, writeFrame } from '../../src/common/socket/index.js';
 import { ISSUER, signingKey, tokenSettings } from '../support/access.js';
 import { brokerApplication, type BrokerApplicationOptions } from '../support/broker-application.js';
 import { nodeProcesses } from '../support/node-process.js';

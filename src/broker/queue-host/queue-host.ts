@@ -23,7 +23,7 @@ import type { Client, Location, SharedConnection } from '../../queues/connection
 import type { QueueAccess, QueueLimits } from '../../queues/model/index.js';
 import type * as Protocol from '../../queues/protocol/index.js';
 import { BROKER_SETTINGS, type BrokerSettings, NO_QUEUES_ON_KAFKA } from '../settings/index.js';
-import { SharingFileEngine } from '../storage/index.js';
+import { DirectoryEngine } from '../storage/index.js';
 
 export type ProtocolCode = typeof Protocol;
 
@@ -32,6 +32,9 @@ export const GIVEN_QUEUES = Symbol('mmmq.given-queues');
 
 /** An application's job queues, which a tool serves in place of its own. The tool closes them. */
 export type GivenQueues = Pick<QueueHost, 'queues' | 'hasQueues' | 'limits'>;
+
+/** How long the first use of a shared directory's queues waits for their owner. */
+const OWNER_WAIT_MS = 15_000;
 
 interface Joined {
   readonly connection: SharedConnection;
@@ -114,9 +117,10 @@ export class QueueHost implements BeforeApplicationShutdown {
 
   /** Undefined for an engine in memory. */
   #storedLocation(): Location | undefined {
-    // The broker holds the directory's lock, so there is nothing to wait for.
-    if (innerEngineOf(this.engine) instanceof SharingFileEngine)
-      return { dir: realPathOf(this.settings.storage.rootDir), lockWaitMs: 0 };
+    const inner = innerEngineOf(this.engine);
+    // A broker that holds the directory's lock has nothing to wait for.
+    if (inner instanceof DirectoryEngine)
+      return { dir: realPathOf(this.settings.storage.rootDir), lockWaitMs: inner.isExclusive ? 0 : OWNER_WAIT_MS };
     const { engine, postgres } = this.settings;
     if (engine === 'postgres' && postgres !== undefined && this.engine.isShared === true)
       return { postgres: { ...postgres, maxConnections: postgres.maxJobConnections } };

@@ -4,8 +4,7 @@ import { describe, expect, it } from '@jest/globals';
 import { Test } from '@nestjs/testing';
 import { settingsModule } from '../../../test/support/settings-module.js';
 import { temporaryDirectories } from '../../../test/support/temporary-directory.js';
-import { ENGINE } from '../../core/index.js';
-import type { FileEngine } from '../../engines/file/file-engine.js';
+import { type Engine, ENGINE } from '../../core/index.js';
 import { StorageModule } from './storage.module.js';
 
 const newDirectory = temporaryDirectories();
@@ -15,12 +14,12 @@ describe('StorageModule', () => {
     const rootDir = await newDirectory();
     const maxBytes = 1024 * 1024;
     const settings = settingsModule({ storage: { rootDir, reserveBytes: 5000 }, segment: { maxBytes } });
-    const importer = { provide: 'importer', useFactory: (engine: FileEngine) => engine, inject: [ENGINE] };
+    const importer = { provide: 'importer', useFactory: (engine: Engine) => engine, inject: [ENGINE] };
     const module = await Test.createTestingModule({
       imports: [StorageModule.register(settings)],
       providers: [importer],
     }).compile();
-    const engine = module.get<FileEngine>('importer');
+    const engine = module.get<Engine>('importer');
     await engine.open();
     const topic = await engine.create('t');
     for (const offset of [0, 1]) expect((await topic.append([Buffer.alloc(maxBytes)])).offsets).toEqual([offset]);

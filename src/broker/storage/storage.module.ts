@@ -1,25 +1,16 @@
-import { Logger, Module, type DynamicModule } from '@nestjs/common';
+import { Logger, type LoggerService, Module, type DynamicModule } from '@nestjs/common';
 import {
   ephemeralWarning,
   type FileSystem,
   guaranteeSingleProcess,
-  maxIdleFilesUnder,
   NodeFileSystem,
-  openFileLimit,
-  OpenFiles,
   pm2WatchWarning,
 } from '../../common/file-system/index.js';
 import { Unlogged } from '../../common/lifecycle/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import { ENGINE, type Engine, GuestEngine } from '../../core/index.js';
-import {
-  assertNothingLeftBehind,
-  checkMovedTo,
-  CheckpointStore,
-  OffsetIndexStore,
-  SegmentStore,
-  SharingFileEngine,
-} from '../../engines/file/index.js';
+import { type DirectoryDependencies, DirectoryEngine } from '../../engines/directory/index.js';
+import { assertNothingLeftBehind, checkMovedTo, DEFAULT_STORAGE } from '../../engines/file/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { loadSharedEngine, type SharedEngine } from './shared-engine.js';
 
@@ -29,6 +20,9 @@ export const FILE_SYSTEM = Symbol('mmmq.file-system');
 /** Optional Nest token: how long startup waits for another broker to release the data directory. */
 export const LOCK_WAIT_MS = Symbol('mmmq.lock-wait-ms');
 
+/** Optional Nest token: true lets other processes with this token use the data directory at the same time. */
+export const SHARES_DIRECTORY = Symbol('mmmq.shares-directory');
+
 /** Optional Nest token: true makes this broker a guest. See {@link GuestEngine}. */
 export const IS_GUEST = Symbol('mmmq.is-guest');
 
@@ -36,8 +30,8 @@ export const IS_GUEST = Symbol('mmmq.is-guest');
 export const GIVEN_ENGINE = Symbol('mmmq.given-engine');
 
 /**
- * Provides the engine that the settings select, and the file engine's segment, offset index and checkpoint stores.
- * Exports only {@link ENGINE}. The standalone broker also looks up {@link FILE_SYSTEM} to enable inline writes.
+ * Provides the engine that the settings select, and exports only {@link ENGINE}. The standalone broker also looks up
+ * {@link FILE_SYSTEM} to enable inline writes.
  */
 @Unlogged()
 @Module({})
@@ -50,74 +44,59 @@ export class StorageModule {
       providers: [
         { provide: FILE_SYSTEM, useClass: NodeFileSystem },
         {
-          provide: OpenFiles,
-          useFactory: async (fileSystem: FileSystem) =>
-            new OpenFiles(fileSystem, maxIdleFilesUnder(await openFileLimit())),
-          inject: [FILE_SYSTEM],
-        },
-        { provide: SegmentStore, useFactory: (files: OpenFiles) => new SegmentStore(files), inject: [OpenFiles] },
-        {
-          provide: OffsetIndexStore,
-          useFactory: (files: OpenFiles) => new OffsetIndexStore(files),
-          inject: [OpenFiles],
-        },
-        {
-          provide: CheckpointStore,
-          useFactory: (files: OpenFiles) => new CheckpointStore(files.fileSystem, files),
-          inject: [OpenFiles],
-        },
-        {
           provide: ENGINE,
           useFactory: async (
             broker: BrokerSettings,
-            files: OpenFiles,
-            segments: SegmentStore,
-            offsetIndexes: OffsetIndexStore,
-            checkpoints: CheckpointStore,
+            fileSystem: FileSystem,
             lockWaitMs: number | undefined,
             isGuest: boolean | undefined,
             given: Engine | undefined,
+            sharesDirectory: boolean | undefined,
           ) => {
             const asNode = (engine: Engine): Engine => (isGuest === true ? new GuestEngine(engine) : engine);
             if (given !== undefined) return asNode(given);
-            const shared = await insteadOfFiles(await loadSharedEngine(broker), files.fileSystem, broker);
+            const shared = await insteadOfFiles(await loadSharedEngine(broker), fileSystem, broker);
             if (shared !== undefined) return asNode(shared);
             warnOfDirectory(broker);
             if (broker.storage.singleProcess) guaranteeSingleProcess(broker.storage.rootDir);
-            const engine = new SharingFileEngine(
-              {
-                fileSystem: files.fileSystem,
-                files,
-                segments,
-                offsetIndexes,
-                checkpoints,
-                logger: new SafeLogger(new Logger('Storage')),
-                serveQueues: async (dir) => (await import('../../queues/connection/index.js')).serveDirectory(dir),
-              },
-              {
-                rootDir: broker.storage.rootDir,
-                reserveBytes: broker.storage.reserveBytes,
-                segmentMaxBytes: broker.segment.maxBytes,
-                lockWaitMs,
-              },
-            );
-            return asNode(engine);
+            const storage = {
+              rootDir: broker.storage.rootDir,
+              reserveBytes: broker.storage.reserveBytes,
+              segmentMaxBytes: broker.segment.maxBytes,
+              lockWaitMs,
+            };
+            const access = sharesDirectory === true ? 'shared' : isGuest === true ? 'guest' : 'exclusive';
+            return asNode(new DirectoryEngine(dependenciesOn(fileSystem), storage, access));
           },
           inject: [
             BROKER_SETTINGS,
-            OpenFiles,
-            SegmentStore,
-            OffsetIndexStore,
-            CheckpointStore,
+            FILE_SYSTEM,
             { token: LOCK_WAIT_MS, optional: true },
             { token: IS_GUEST, optional: true },
             { token: GIVEN_ENGINE, optional: true },
+            { token: SHARES_DIRECTORY, optional: true },
           ],
         },
       ],
       exports: [ENGINE],
     };
   }
+}
+
+/** A tool's engine on an application's directory. It creates the directory if that is missing. */
+export function directoryGuest(rootDir: string, logger: LoggerService): DirectoryEngine {
+  return new DirectoryEngine({ fileSystem: new NodeFileSystem(), logger }, { ...DEFAULT_STORAGE, rootDir }, 'guest');
+}
+
+function dependenciesOn(fileSystem: FileSystem): DirectoryDependencies {
+  const logger = new SafeLogger(new Logger('Storage'));
+  const connection = () => import('../../queues/connection/index.js');
+  return {
+    fileSystem,
+    logger,
+    serveQueues: async (dir, signal) => (await connection()).serveDirectory(dir, signal),
+    loadThreads: async (dir, storage) => (await connection()).topicsThreadsOf(dir, storage, logger),
+  };
 }
 
 function warnOfDirectory({ storage }: BrokerSettings): void {

@@ -28,9 +28,13 @@ export let calls: Calls = fs;
  * Makes every `NodeFileSystem` of this thread block instead of using the thread pool. All threads of a process share
  * that pool, so an application that fills it, as with password hashes or images, would hold up a worker thread's files.
  * A hung disk then blocks this thread, so call this only if it has no work that is independent of its disk.
+ * @param except the calls that stay in the pool
  */
-export function avoidThreadPool(): void {
-  const blocking = NAMES.map((name) => [name, withCallback(fs[`${name}Sync`] as (...args: unknown[]) => unknown)]);
+export function avoidThreadPool(except: readonly (keyof Calls)[] = []): void {
+  const blocking = NAMES.map((name) => [
+    name,
+    except.includes(name) ? fs[name] : withCallback(fs[`${name}Sync`] as (...args: unknown[]) => unknown),
+  ]);
   calls = Object.fromEntries(blocking) as Calls;
 }
 

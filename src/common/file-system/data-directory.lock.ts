@@ -77,8 +77,8 @@ function holderAndRemedy(owner: string, isQueues: boolean, waitedMs: number | un
       'embedded: storage.rootDir of BrokerModule)'
     );
   return (
-    `${holder}: only one process can use it, so stop the other. For several instances, as in pm2's cluster mode, ` +
-    "give LocalModule engine: 'postgres' or 'kafka'. A higher lockWaitMs helps only if the other is about to exit"
+    `${holder}: only one process can use it, unless both set shared: true in LocalModule.forRoot, as pm2's cluster ` +
+    'mode needs. Otherwise stop the other. A higher lockWaitMs helps only if the other is about to exit'
   );
 }
 

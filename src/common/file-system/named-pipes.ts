@@ -14,8 +14,8 @@ const { setTimeout, clearTimeout } = timers;
 
 const SECRET_BYTES = 32;
 
-/** Who listens: the process that serves the job queues, or a broker that waits to start. */
-export type SocketKind = 'queues' | 'broker';
+/** Who listens: the owner of the job queues, of the topics, of topics for guests only, or a broker that waits. */
+export type SocketKind = 'queues' | 'topics' | 'guests' | 'broker';
 
 export interface PrivateListener {
   /** Whether others can still find the socket. */
@@ -37,7 +37,7 @@ export interface PipeSystem {
   keyFile(): string;
   addressOf(id: string): string;
   /** How long the other side may take for the handshake. */
-  readonly handshakeMs: Readonly<Record<SocketKind, number>>;
+  readonly handshakeMs: Readonly<Record<'queues' | 'broker', number>>;
 }
 
 const WINDOWS: PipeSystem = {
@@ -104,7 +104,7 @@ export class NamedPipes {
         continue;
       }
       const pipe = await this.#find(name);
-      const outcome = pipe && (await connectTo(pipe, this.system.handshakeMs[kind]));
+      const outcome = pipe && (await connectTo(pipe, this.system.handshakeMs[kind === 'broker' ? kind : 'queues']));
       if (outcome === 'silent') silence = new SilentListenerError(pid);
       else if (outcome !== undefined) return outcome;
     }

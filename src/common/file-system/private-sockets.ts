@@ -30,8 +30,8 @@ export class PrivateSockets {
   readonly path: string;
   readonly #pipes: NamedPipes | undefined;
 
-  constructor(rootDir: string) {
-    this.path = join(rootDir, SOCKETS_DIRECTORY_NAME);
+  constructor(rootDir: string, name: string = SOCKETS_DIRECTORY_NAME) {
+    this.path = join(rootDir, name);
     this.#pipes = process.platform === 'win32' ? new NamedPipes(this.path) : undefined;
   }
 
@@ -157,8 +157,8 @@ async function connectTo(path: string, kind: SocketKind): Promise<Socket | undef
     return socket.unref();
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
-    // A waiting broker listens again if its socket is removed by mistake.
-    if (code === 'ECONNREFUSED' && kind === 'broker') await unlink(path).catch(ignore);
+    // These listen again if their socket is removed by mistake.
+    if (code === 'ECONNREFUSED' && kind !== 'queues') await unlink(path).catch(ignore);
     // EAGAIN: the backlog of a paused process is full.
     if (['ECONNREFUSED', 'ECONNRESET', 'ENOENT', 'EAGAIN'].includes(code)) return undefined;
     throw error;

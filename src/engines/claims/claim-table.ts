@@ -91,6 +91,10 @@ export class ClaimTable {
     return [...this.suspects, ...held];
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
   addTopic(topic: string): void {
     this.#topics.push(topic);
     for (const group of Array.from(this.#groups.values())) if (!group.isRole) this.#assign(group, topic);

@@ -20,6 +20,7 @@ const RESPONSE_MS = 1_000;
 export class BrokerPriority {
   readonly #sockets: PrivateSockets;
   #listener: PrivateListener | undefined;
+  #wasRequested: boolean | undefined;
 
   constructor(rootDir: string) {
     this.#sockets = new PrivateSockets(rootDir);
@@ -66,12 +67,15 @@ export class BrokerPriority {
     const listener = this.#listener;
     this.#listener = undefined;
     await listener?.close();
+    // The broker would take its own directory for a request to open job queues.
+    if (listener !== undefined && this.#wasRequested === false) await this.#sockets.withdraw();
   }
 
   /** @returns whether the queues can see the request */
   async announce(): Promise<boolean> {
     if (await this.#listener?.exists()) return true;
     await this.end();
+    this.#wasRequested = await this.#sockets.isRequested();
     this.#listener = await this.#sockets.listen('broker', (socket) => socket.end('!')).catch(() => undefined);
     return this.#listener !== undefined;
   }

@@ -69,7 +69,7 @@ export class DiskReserve {
   /**
    * @param bytes the configured size; 0 disables the reserve, so it never rejects a publish
    * @param journalRecordBytes no record in a journal is larger
-   * @param hasOnlyQueues `bytes` is then only a default, and a file that exists keeps its size
+   * @param keepsSize `bytes` is then only a default, and a file that exists keeps its size
    */
   constructor(
     private readonly fileSystem: FileSystem,
@@ -78,6 +78,7 @@ export class DiskReserve {
     private bytes: number,
     private readonly journalRecordBytes: () => number,
     private readonly hasOnlyQueues = false,
+    private readonly keepsSize = hasOnlyQueues,
   ) {
     this.words = hasOnlyQueues ? QUEUES_WORDS : BROKER_WORDS;
     this.currentBytes = bytes;
@@ -127,7 +128,7 @@ export class DiskReserve {
         if (size !== undefined) await this.fileSystem.remove(this.path);
         return;
       }
-      if (this.hasOnlyQueues && size !== undefined && size > 0)
+      if (this.keepsSize && size !== undefined && size > 0)
         [this.bytes, this.keptBytes] = [Math.min(this.bytes, size), size];
       const { neededBytes } = this;
       this.isFilled = size !== undefined && size >= this.bytes;

@@ -40,6 +40,8 @@ export interface FileEngineOptions {
   readonly lockWaitMs?: number | undefined;
   /** Opens only the log of job queues, and leaves all that a broker keeps in the directory as it is. */
   readonly hasOnlyQueues?: boolean;
+  /** A guest does not know the application's settings, so a reserve that exists keeps its size. */
+  readonly isGuest?: boolean;
 }
 
 export interface FileEngineDependencies extends RecoveryDependencies, OwnershipDependencies {
@@ -93,6 +95,7 @@ export class FileEngine implements Engine {
       options.reserveBytes,
       () => Math.max(...JOURNAL_LOGS.map((name) => this.logs.get(name)?.largestSegmentBytes ?? 0)),
       options.hasOnlyQueues,
+      options.hasOnlyQueues === true || options.isGuest === true,
     );
     this.synced = new SyncedTopics(fileSystem, logger, this.rootDir);
     this.extents = new LogExtents(fileSystem, this.rootDir);

@@ -3,11 +3,14 @@ import { type FileSystem, lostLockError, NodeFileSystem, OpenFiles } from '../..
 import { type Engine, GROUP_COMMIT_MAX_BYTES } from '../../core/index.js';
 import { CheckpointStore } from './checkpoint/index.js';
 import type { HeldLock } from './directory-ownership.js';
-import { FileEngine, type FileEngineDependencies } from './file-engine.js';
+import { FileEngine, type FileEngineDependencies, type FileEngineOptions } from './file-engine.js';
 import { OffsetIndexStore, SegmentStore } from './segment/index.js';
 
 /** The broker's defaults. */
-const QUEUES_STORAGE = { segmentMaxBytes: 64 * 1024 * 1024, reserveBytes: 4 * 1024 * 1024 };
+export const DEFAULT_STORAGE: Pick<FileEngineOptions, 'segmentMaxBytes' | 'reserveBytes'> = {
+  segmentMaxBytes: 64 * 1024 * 1024,
+  reserveBytes: 4 * 1024 * 1024,
+};
 
 /** Locks and recovers a data directory as a broker does, for a tool that reads it and appends nothing. */
 export async function openFileEngine(fileSystem: FileSystem, rootDir: string, logger: LoggerService): Promise<Engine> {
@@ -40,14 +43,19 @@ export async function openQueuesEngine(
   };
   const engine = new FileEngine(
     { ...dependenciesOn(new NodeFileSystem(), { ...logger, log: nothing }), acquireLock: async () => borrowed },
-    { rootDir, ...QUEUES_STORAGE, hasOnlyQueues: true },
+    { rootDir, ...DEFAULT_STORAGE, hasOnlyQueues: true },
   );
   await engine.open();
   return engine;
 }
 
-function dependenciesOn(fileSystem: FileSystem, logger: LoggerService): FileEngineDependencies {
-  const files = new OpenFiles(fileSystem);
+/** For one engine: its files cannot be opened again after it has closed. */
+export function dependenciesOn(
+  fileSystem: FileSystem,
+  logger: LoggerService,
+  maxIdleFiles?: number,
+): FileEngineDependencies {
+  const files = new OpenFiles(fileSystem, maxIdleFiles);
   return {
     fileSystem: files.fileSystem,
     files,

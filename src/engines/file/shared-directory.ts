@@ -1,5 +1,5 @@
 import * as timers from 'node:timers';
-import { afterPredecessor, Semaphore } from '../../common/async/index.js';
+import { afterPredecessor, Semaphore, WaitEnd, type WaitSignal } from '../../common/async/index.js';
 import {
   DataDirectoryLock,
   DataDirectoryLockedError,
@@ -41,7 +41,13 @@ export class SharedDirectory {
   brokerEngine: FileEngine | undefined;
   /** Waits for the queues' operations in flight, and closes their own engine. Call it only during a handover. */
   recallQueues: (() => Promise<void>) | undefined;
+  /** Set by a broker that can move to a thread with the queues. See `OwnerThreads.start`. */
+  moveBroker: (() => Promise<boolean> | undefined) | undefined;
+  /** Set while the queues have an owner here, which must follow such a move. */
+  onMove: (() => void) | undefined;
   readonly #users = new Set<User>();
+  /** Neither a guest nor a broker that is moving keeps the directory from other processes. */
+  #broker: 'staying' | 'moving' | 'guest' | undefined;
 
   private constructor(
     readonly path: string,
@@ -49,7 +55,7 @@ export class SharedDirectory {
   ) {}
 
   /** @throws {DataDirectoryLockedError} another process holds the directory, or another user of this kind does */
-  static join(fileSystem: FileSystem, rootDir: string, user: User): Promise<SharedDirectory> {
+  static join(fileSystem: FileSystem, rootDir: string, user: User, isGuest: boolean = false): Promise<SharedDirectory> {
     const path = realPathOf(rootDir);
     return inOrder(path, async () => {
       let directory = held.get(path);
@@ -57,8 +63,10 @@ export class SharedDirectory {
       if (directory === undefined || directory.#users.has(user) || !(await directory.lock.isHeld())) {
         directory = new SharedDirectory(path, await DataDirectoryLock.acquire(fileSystem, rootDir));
         held.set(path, directory);
-        if (user === 'queues') await directory.lock.signForQueues(true);
+        // A guest hands the directory over as job queues do, and keeps the record of a crash.
+        if (user === 'queues' || isGuest) await directory.lock.signForQueues(true);
       }
+      if (user === 'broker') directory.#broker = isGuest ? 'guest' : 'staying';
       directory.#users.add(user);
       return directory;
     });
@@ -67,7 +75,30 @@ export class SharedDirectory {
   /** Whether a broker of this process holds the directory, or is recovering it. */
   static hasBroker(realPath: string): boolean {
     const directory = held.get(realPath);
-    return directory !== undefined && directory.#users.has('broker');
+    return directory !== undefined && directory.#broker === 'staying';
+  }
+
+  /** Defined while this thread holds the lock. */
+  static at(realPath: string): SharedDirectory | undefined {
+    return held.get(realPath);
+  }
+
+  get hasJobOwner(): boolean {
+    return this.onMove !== undefined;
+  }
+
+  get isGuestOnly(): boolean {
+    return this.#broker === 'guest' && !this.hasJobOwner;
+  }
+
+  get isMoving(): boolean {
+    return this.#broker === 'moving';
+  }
+
+  /** Call it when the broker's thread has claimed the directory. */
+  beginMove(): void {
+    this.#broker = 'moving';
+    this.onMove?.();
   }
 
   /** @param hasFailed whether the user failed to start, and so must leave no lock file that it has created */
@@ -76,7 +107,9 @@ export class SharedDirectory {
       if (!this.#users.delete(user)) return;
       if (this.#users.has('broker')) return;
       const hasQueues = this.#users.has('queues');
-      if (hasQueues || user === 'queues') await this.lock.signForQueues(hasQueues);
+      const wasGuest = this.#broker === 'guest';
+      this.#broker = this.moveBroker = undefined;
+      if (hasQueues || wasGuest || user === 'queues') await this.lock.signForQueues(hasQueues);
       if (hasQueues) return;
       if (held.get(this.path) === this) held.delete(this.path);
       await (hasFailed ? this.lock.withdraw() : this.lock.release());
@@ -84,9 +117,22 @@ export class SharedDirectory {
   }
 }
 
+/**
+ * Opens the job queues of a directory, which then serve other processes.
+ * @param signal aborts when they are no longer needed
+ * @returns a function that ends that
+ */
+export type ServeQueues = (realPath: string, signal: WaitSignal) => Promise<() => Promise<void>>;
+
 export interface SharingDependencies extends FileEngineDependencies {
-  /** Opens the job queues of the directory, which then serve other processes. Resolves to a function that ends that. */
-  readonly serveQueues?: (realPath: string) => Promise<() => Promise<void>>;
+  readonly serveQueues?: ServeQueues | undefined;
+  /** Runs before the recovery. It must not reject. */
+  onLocked(directory: SharedDirectory): Promise<void>;
+}
+
+export interface SharingOptions extends FileEngineOptions {
+  /** Fails at once if the lock is held, because the caller has other ways to reach the directory. */
+  readonly triesOnce: boolean;
 }
 
 /**
@@ -98,30 +144,36 @@ export class SharingFileEngine extends FileEngine {
   readonly #priority: BrokerPriority;
   readonly #deps: SharingDependencies;
   readonly #options: FileEngineOptions;
+  readonly #servingEnd = new WaitEnd();
   #requestTimer: NodeJS.Timeout | undefined;
   /** The last check for a request. Never rejects. */
   #checked: Promise<void> | undefined;
   #stopServing: (() => Promise<void>) | undefined;
   #lastProblem: string | undefined;
 
-  constructor(deps: SharingDependencies, options: FileEngineOptions) {
+  constructor(deps: SharingDependencies, options: SharingOptions) {
     const joined: { directory?: SharedDirectory | undefined } = {};
     const priority = new BrokerPriority(realPathOf(options.rootDir));
     const acquireLock = async (rootDir: string): Promise<HeldLock> => {
       let wasHeldHere = false;
-      const directory = await afterPredecessor(
-        () => {
-          wasHeldHere = SharedDirectory.hasBroker(realPathOf(rootDir));
-          return priority.acquire(() => SharedDirectory.join(deps.fileSystem, rootDir, 'broker'));
-        },
-        // With `lockWaitMs`, the engine waits for any holder.
-        (error) => options.lockWaitMs === undefined && error instanceof DataDirectoryLockedError && wasHeldHere,
-      );
+      const join = (): Promise<SharedDirectory> =>
+        SharedDirectory.join(deps.fileSystem, rootDir, 'broker', options.isGuest);
+      const directory = await (options.triesOnce
+        ? join()
+        : afterPredecessor(
+            () => {
+              wasHeldHere = SharedDirectory.hasBroker(realPathOf(rootDir));
+              return priority.acquire(join);
+            },
+            // With `lockWaitMs`, the engine waits for any holder.
+            (error) => options.lockWaitMs === undefined && error instanceof DataDirectoryLockedError && wasHeldHere,
+          ));
       await priority.end();
       await directory.handover.acquire();
       joined.directory = directory;
       await directory.recallQueues?.();
-      return brokerLockOf(directory);
+      await deps.onLocked(directory);
+      return brokerLockOf(directory, options.isGuest === true);
     };
     super({ ...deps, acquireLock }, options);
     [this.#joined, this.#priority, this.#deps, this.#options] = [joined, priority, deps, options];
@@ -173,7 +225,7 @@ export class SharingFileEngine extends FileEngine {
     const { path, lock } = this.#joined.directory as SharedDirectory;
     if (!(await new PrivateSockets(path).isRequested()) || !(await lock.isHeld())) return REQUEST_POLL_MS;
     try {
-      this.#stopServing = await this.#deps.serveQueues?.(path);
+      this.#stopServing = await this.#deps.serveQueues?.(path, this.#servingEnd);
       return undefined;
     } catch (error) {
       const problem = `cannot serve the job queues in ${path} to other processes: ${errorMessage(error)}`;
@@ -186,6 +238,7 @@ export class SharingFileEngine extends FileEngine {
   async #endServing(): Promise<void> {
     clearTimeout(this.#requestTimer);
     this.#requestTimer = undefined;
+    this.#servingEnd.end();
     await this.#checked;
     const stop = this.#stopServing;
     this.#stopServing = undefined;
@@ -195,13 +248,13 @@ export class SharingFileEngine extends FileEngine {
   }
 }
 
-function brokerLockOf(directory: SharedDirectory): HeldLock {
+function brokerLockOf(directory: SharedDirectory, isGuest: boolean): HeldLock {
   const { lock } = directory;
   return {
     followsCrash: () => lock.followsCrash(),
     isHeld: () => lock.isHeld(),
-    sign: () => lock.sign(),
-    signOff: () => lock.signOff(),
+    sign: async () => (isGuest ? undefined : lock.sign()),
+    signOff: async () => (isGuest ? undefined : lock.signOff()),
     release: () => directory.leave('broker', false),
     withdraw: () => directory.leave('broker', true),
   };

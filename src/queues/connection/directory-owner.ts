@@ -2,14 +2,15 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { clearTimeout, keptAlive, setTimeout, WaitEnd, type WaitSignal } from '../../common/async/index.js';
 import { type PrivateListener, PrivateSockets } from '../../common/file-system/index.js';
+import { hold } from '../../common/socket/index.js';
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
+import { GuestService } from '../../engines/directory/index.js';
 import { BrokerPriority, JOBS_INDEX_DIRECTORY, SharedDirectory } from '../../engines/file/index.js';
 import { type ClientOptions, endsAttempt, type QueueCall } from '../model/index.js';
 import { QueueServer, serveSocket } from '../protocol/index.js';
 import { QueueStore } from '../store/index.js';
 import { watchForBlocks } from './block-watch.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
-import { hold } from './held-connection.js';
 
 const CHECK_MS = 200;
 
@@ -42,6 +43,7 @@ export class DirectoryOwner {
   readonly end: WaitEnd = new WaitEnd(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
   store!: QueueStore;
   readonly #sockets: PrivateSockets;
+  readonly #guests: GuestService;
   readonly #connections = new Set<Socket>();
   /** The connections that wait for the store to open or to move, each with the function that ends its wait. */
   readonly #held = new Map<Socket, () => void>();
@@ -64,6 +66,8 @@ export class DirectoryOwner {
     private readonly options: OwnerOptions,
   ) {
     this.#sockets = new PrivateSockets(directory.path);
+    this.#guests = new GuestService(directory.path, options.logger);
+    directory.onMove = () => this.#considerMoving();
   }
 
   /**
@@ -151,6 +155,8 @@ export class DirectoryOwner {
     clearTimeout(this.#timer);
     this.#endWatch?.();
     await this.#checked;
+    await this.#guests.close();
+    this.directory.onMove = undefined;
     await this.#listener?.close();
     await this.#sockets.withdraw();
     for (const socket of this.#connections) socket.destroy();
@@ -200,7 +206,8 @@ export class DirectoryOwner {
   }
 
   #considerMoving(): void {
-    if (this.#thread !== undefined || this.#connections.size === 0) return;
+    if (this.#thread !== undefined || this.end.aborted) return;
+    if (this.#connections.size === 0 && !this.directory.isMoving) return;
     const ready = this.options.startThread?.();
     if (ready === undefined) return;
     this.#thread = 'starting';
@@ -231,9 +238,9 @@ export class DirectoryOwner {
     else this.options.onUnwanted();
   }
 
-  /** The store cannot move while a broker runs in this process. A blocked event loop is then logged instead. */
+  /** The store cannot move beside a broker that does not share its topics. A blocked event loop is logged instead. */
   #watchWhile(isNeeded: boolean): void {
-    if (!isNeeded) {
+    if (!isNeeded || this.options.host !== undefined) {
       this.#endWatch?.();
       this.#endWatch = undefined;
       return;
@@ -241,8 +248,8 @@ export class DirectoryOwner {
     this.#endWatch ??= watchForBlocks((blockedMs) =>
       this.options.logger.warn(
         `this process was blocked or paused for ${blockedMs} ms, and the other processes that use the job queues in ` +
-          `${this.directory.path} had to wait, because its broker serves them; run CPU-heavy work in a process ` +
-          'without LocalModule or BrokerModule, or in a sandboxed processor',
+          `${this.directory.path} had to wait, because its broker serves them; give LocalModule shared: true, or ` +
+          'run CPU-heavy work in a process without a broker, or in a sandboxed processor',
       ),
     );
   }
@@ -263,6 +270,7 @@ export class DirectoryOwner {
     if (this.end.aborted) return;
     if (isUnwanted && !hasBroker()) return this.options.onUnwanted();
     if (!isReachable && (await this.#sockets.isRequested())) await this.#listen();
+    await (hasBroker() ? this.#guests.close() : this.#guests.check());
     if (this.end.aborted) return;
     // A broker may have stopped, or a test may have restored its timers.
     this.#considerMoving();

@@ -6,6 +6,7 @@ import {
   WaitEnd,
   type WaitSignal,
 } from '../../common/async/index.js';
+import { OwnerLink } from '../../common/socket/index.js';
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import type { ClientOptions, ConnectedClient, EventId, QueueAccess, QueueCall } from '../model/index.js';
 import { type QueueTransport, RemoteQueues, TransportError } from '../protocol/index.js';
@@ -13,7 +14,6 @@ import type { QueueStore } from '../store/index.js';
 import { DirectoryOwner, either } from './directory-owner.js';
 import { elect, type ElectionOptions } from './election.js';
 import type { DirectoryLocation } from './location.js';
-import { OwnerLink } from './owner-link.js';
 import { OwnerThreads } from './owner-threads.js';
 import { isHeapFailure, RecentHeapFailure } from './recent-heap-failure.js';
 

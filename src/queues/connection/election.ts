@@ -10,11 +10,12 @@ import {
   PrivateSockets,
   SilentListenerError,
 } from '../../common/file-system/index.js';
+import { OwnerLink } from '../../common/socket/index.js';
 import { ErrorCode, errorMessage, MmmqError } from '../../core/index.js';
+import { nodeSocketsOf } from '../../engines/directory/index.js';
 import { BrokerPriority, SharedDirectory } from '../../engines/file/index.js';
 import { DirectoryOwner, MOVED, type OwnerOptions } from './directory-owner.js';
-import { OwnerLink } from './owner-link.js';
-import type { OwnerThreads } from './owner-threads.js';
+import { HOST_KEY, type OwnerThreads } from './owner-threads.js';
 import type { RecentHeapFailure } from './recent-heap-failure.js';
 
 const POLL_MS = 25;
@@ -23,6 +24,8 @@ const QUIET_MS = 2_000;
 const SLOW_POLL_MS = 200;
 /** An owner that was opening may be moving to its thread. The wait goes on this long, however short `waitMs` is. */
 const MOVE_MS = 5_000;
+/** A process with topics would take the directory from one with only jobs, so it gets this long to take it first. */
+const HEAD_START_MS = 300;
 
 export interface ElectionOptions extends OwnerOptions {
   /** A real path. */
@@ -62,7 +65,12 @@ export async function elect(options: ElectionOptions): Promise<DirectoryOwner | 
   let isMoving = false;
   for (;;) {
     const expectsOwner = isMoving && monotonicMs() - beganAtMs < QUIET_MS;
-    const outcome = await attempt(options, endMs, expectsOwner)
+    const outcome = await attempt(
+      options,
+      endMs,
+      expectsOwner,
+      !options.isFirst && monotonicMs() - beganAtMs < HEAD_START_MS,
+    )
       .catch((error: unknown) => {
         throw error instanceof FileError ? unusableError(error, options) : error;
       })
@@ -90,8 +98,16 @@ export async function elect(options: ElectionOptions): Promise<DirectoryOwner | 
   }
 }
 
-/** @param expectsOwner whether an owner has just ended, as one does that moves to its thread */
-async function attempt(options: ElectionOptions, endMs: number, expectsOwner: boolean): Promise<Outcome> {
+/**
+ * @param expectsOwner whether an owner has just ended, as one does that moves to its thread
+ * @param yields whether a process that shares topics goes first
+ */
+async function attempt(
+  options: ElectionOptions,
+  endMs: number,
+  expectsOwner: boolean,
+  yields: boolean,
+): Promise<Outcome> {
   const { dir, threads, heapFailure } = options;
   const fileSystem = new NodeFileSystem();
   const sockets = new PrivateSockets(dir);
@@ -108,7 +124,7 @@ async function attempt(options: ElectionOptions, endMs: number, expectsOwner: bo
           remedy: 'start a broker there or a process without that option, or raise lockWaitMs if it starts later',
         }
       );
-    if (await BrokerPriority.isClaimed(sockets))
+    if ((yields && (await nodeSocketsOf(dir).isRequested())) || (await BrokerPriority.isClaimed(sockets)))
       return { reason: "a broker or the owner's thread is taking the directory over", remedy: 'raise lockWaitMs' };
   }
   if (heapFailure.error !== undefined) {
@@ -136,7 +152,7 @@ async function attempt(options: ElectionOptions, endMs: number, expectsOwner: bo
 /** Waits without a limit for an owner that responds while it opens. @returns undefined if no process listens */
 async function reach(
   sockets: PrivateSockets,
-  { dir, logger, signal, threads, onWait, onOpening }: ElectionOptions,
+  { dir, logger, signal, onWait, onOpening }: ElectionOptions,
   endMs: number,
 ): Promise<Exclude<Outcome, DirectoryOwner> | undefined> {
   let socket: Socket | undefined;
@@ -151,7 +167,7 @@ async function reach(
   if (socket === undefined) return undefined;
   const ownerOf = async (): Promise<string> =>
     processName(link.pid ?? (await DataDirectoryLock.signerOf(new NodeFileSystem(), dir)));
-  const link: OwnerLink = new OwnerLink(socket, threads.hostKey, {
+  const link: OwnerLink = new OwnerLink(socket, HOST_KEY, {
     onSilence: async (isSilent) =>
       logger.warn(
         isSilent

@@ -58,6 +58,12 @@ export class OwnerThread {
     this.#post({ kind: 'open', ownLocks });
   }
 
+  /** Call it when this process has closed the topics. @param suspects see `ClaimTable.suspects` */
+  openTopics(suspects: readonly string[]): void {
+    this.hasTurn = true;
+    this.#post({ kind: 'open-topics', suspects });
+  }
+
   /** See `QueueStore.onWorkersClosed`. Call it only before the thread has ended. */
   onWorkersClosed(queue: string): Promise<void> {
     this.#lastId += 1;

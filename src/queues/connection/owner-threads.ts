@@ -2,14 +2,20 @@ import { randomUUID } from 'node:crypto';
 import { areTimersFake } from '../../common/async/index.js';
 import { isEarlyBun } from '../../common/packaging/index.js';
 import { errorMessage, type QueueLogger } from '../../core/index.js';
-import { SharedDirectory } from '../../engines/file/index.js';
+import type { TopicsThreads } from '../../engines/directory/index.js';
+import { type FileEngineOptions, SharedDirectory } from '../../engines/file/index.js';
 import { HEAP_BYTES, HEAP_LIMIT_BYTES } from '../model/index.js';
 import { OwnerThread } from './owner-thread.js';
-import { isHeapFailure, type RecentHeapFailure } from './recent-heap-failure.js';
+import { isHeapFailure, RecentHeapFailure } from './recent-heap-failure.js';
 
 /** After this many threads have failed, the store stays where it works. */
 const MAX_FAILURES = 3;
 const INSTALL_REMEDY = 'if it is bundled, install mmmq beside the bundle or mark it as external';
+
+/** See `ThreadInput.hostKey`. */
+export const HOST_KEY: string = randomUUID();
+/** The threads that have a directory's topics, by real path. The job queues of this process move there too. */
+const topicsThreads = new Map<string, OwnerThread>();
 
 export interface ThreadsOptions {
   /** A real path. */
@@ -18,12 +24,17 @@ export interface ThreadsOptions {
   readonly heapFailure: RecentHeapFailure;
   /** False while a connection of this process has `serve: false`. */
   mayServe(): boolean;
+  /** See `ThreadInput.topics`. */
+  readonly topics?: FileEngineOptions;
+}
+
+/** For the `DirectoryEngine` of a shared directory. @param dir a real path */
+export function topicsThreadsOf(dir: string, topics: FileEngineOptions, logger: QueueLogger): TopicsThreads {
+  return new OwnerThreads({ dir, topics, logger, heapFailure: new RecentHeapFailure(), mayServe: () => true });
 }
 
 /** Decides whether the store of a shared directory moves to a thread, and looks after that thread. */
 export class OwnerThreads {
-  /** See `ThreadInput.hostKey`. */
-  readonly hostKey: string = randomUUID();
   #thread: OwnerThread | undefined;
   #failures = 0;
 
@@ -34,6 +45,9 @@ export class OwnerThreads {
    * @returns whether the thread has claimed the directory, or undefined if the store stays for now
    */
   start(): Promise<boolean> | undefined {
+    const { dir, logger, topics } = this.options;
+    const moveBroker = topics === undefined ? SharedDirectory.at(dir)?.moveBroker : undefined;
+    if (moveBroker !== undefined) return moveBroker();
     if (this.#thread !== undefined || this.#failures >= MAX_FAILURES || !this.#isWanted) return undefined;
     // A thread would not follow the fake timers of a test.
     if (areTimersFake()) return undefined;
@@ -41,9 +55,9 @@ export class OwnerThreads {
       this.#cannotStart('this Bun may crash when one ends', 'use Bun 1.5 or later');
       return undefined;
     }
-    const { dir, logger } = this.options;
     try {
-      const thread = new OwnerThread({ dir, hostKey: this.hostKey }, logger);
+      const thread = new OwnerThread({ dir, hostKey: HOST_KEY, topics }, logger);
+      if (topics !== undefined) topicsThreads.set(dir, thread);
       this.#thread = thread;
       void thread.ended.then((failure) => this.#onEnded(thread, failure));
       return thread.ready;
@@ -58,14 +72,19 @@ export class OwnerThreads {
    * @param ownLocks from `QueueStore.handOver`
    */
   takeOver(ownLocks: readonly string[]): void {
+    topicsThreads.get(this.options.dir)?.open(ownLocks);
     if (this.#thread?.hasTurn !== false) return;
     if (this.#isWanted) this.#thread.open(ownLocks);
     else void this.close(true);
   }
 
+  openTopics(suspects: readonly string[]): void {
+    this.#thread?.openTopics(suspects);
+  }
+
   /** See `QueueStore.onWorkersClosed`. */
   async onWorkersClosed(queue: string): Promise<void> {
-    await this.#thread?.onWorkersClosed(queue);
+    await (topicsThreads.get(this.options.dir) ?? this.#thread)?.onWorkersClosed(queue);
   }
 
   /** Never rejects. @param isHandover whether this process's workers go on as clients of the next owner */
@@ -75,12 +94,18 @@ export class OwnerThreads {
 
   /** A broker in this process shares its engine with the store, so they need the same thread. */
   get #isWanted(): boolean {
-    return this.options.mayServe() && !SharedDirectory.hasBroker(this.options.dir);
+    const { dir, topics } = this.options;
+    return topics !== undefined || (this.options.mayServe() && !SharedDirectory.hasBroker(dir));
+  }
+
+  get #contents(): string {
+    return `the ${this.options.topics === undefined ? '' : 'topics and '}job queues in ${this.options.dir}`;
   }
 
   #onEnded(thread: OwnerThread, failure: Error | undefined): void {
     const { dir, logger, heapFailure } = this.options;
     this.#thread = undefined;
+    if (topicsThreads.get(dir) === thread) topicsThreads.delete(dir);
     if (failure === undefined) return;
     // A thread has only the budget. A store that was filled with a larger one may still fit the main thread.
     if (isHeapFailure(failure) && HEAP_BYTES < HEAP_LIMIT_BYTES)
@@ -89,7 +114,7 @@ export class OwnerThreads {
     if (!thread.hasTurn) return this.#cannotStart(failure);
     this.#failures += 1;
     logger.error(
-      `the thread of the job queues in ${dir} has failed (${errorMessage(failure)}): no stored job is lost and the ` +
+      `the thread of ${this.#contents} has failed (${errorMessage(failure)}): no stored job is lost and the ` +
         'queues open again, but the jobs that are active in this process may run twice' +
         (this.#failures < MAX_FAILURES ? '' : '; until it restarts, this process uses its main thread for them'),
     );
@@ -99,7 +124,7 @@ export class OwnerThreads {
     this.#failures = MAX_FAILURES;
     const [cause] = errorMessage(error).split('\n');
     this.options.logger.warn(
-      `cannot move the job queues in ${this.options.dir} to a thread (${cause}), so other processes wait whenever ` +
+      `cannot move ${this.#contents} to a thread (${cause}), so other processes wait whenever ` +
         `this one is busy; ${remedy}`,
     );
   }

@@ -1,4 +1,4 @@
-import { type WaitSignal, WaitEnd } from '../../common/async/index.js';
+import { untilAborted, type WaitSignal, WaitEnd } from '../../common/async/index.js';
 import type { QueueLogger } from '../../core/index.js';
 import type { QueueAccess } from '../model/index.js';
 import { HttpQueueTransport, RemoteQueues } from '../protocol/index.js';
@@ -103,13 +103,14 @@ export class SharedConnection {
 
 /**
  * Keeps the job queues of a broker's directory open, so that they serve other processes.
+ * @param signal ends the wait for them to open
  * @returns a function that ends that
  */
-export async function serveDirectory(dir: string): Promise<() => Promise<void>> {
+export async function serveDirectory(dir: string, signal: WaitSignal = new WaitEnd()): Promise<() => Promise<void>> {
   const location = { dir, lockWaitMs: 0 };
   const [connection, client] = SharedConnection.join(location);
   try {
-    await connection.store(location, new WaitEnd());
+    await untilAborted(connection.store(location, new WaitEnd()), signal);
   } catch (error) {
     await connection.leave(client);
     throw error;

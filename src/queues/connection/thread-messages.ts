@@ -1,7 +1,9 @@
+import type { FileEngineOptions } from '../../engines/file/index.js';
+
 /* What a process and the thread of its store tell each other. Calls to the store go through the socket instead. */
 
 /** A bundle may find the thread's file in an installed mmmq of another version. Raise this when a message changes. */
-export const THREAD_PROTOCOL = 1;
+export const THREAD_PROTOCOL = 2;
 
 export interface ThreadInput {
   readonly protocol: number;
@@ -9,10 +11,13 @@ export interface ThreadInput {
   readonly dir: string;
   /** Tells the connection of the thread's own process from the others. */
   readonly hostKey: string;
+  /** Set if the thread takes the topics too. It then opens the job queues on demand, as a broker does. */
+  readonly topics: FileEngineOptions | undefined;
 }
 
 export type ToThread =
   | { readonly kind: 'open'; readonly ownLocks: readonly string[] }
+  | { readonly kind: 'open-topics'; readonly suspects: readonly string[] }
   | { readonly kind: 'close'; readonly isHandover: boolean }
   | { readonly kind: 'workers-closed'; readonly queue: string; readonly id: number }
   | { readonly kind: 'pong' };

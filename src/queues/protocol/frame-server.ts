@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { pause, WaitEnd, type WaitSignal } from '../../common/async/index.js';
-import { LONG_FRAME_BYTES, PING, readFrameBytes, writeFrame } from './frames.js';
+import { LONG_FRAME_BYTES, PING, readFrameBytes, writeFrame } from '../../common/socket/index.js';
 import { Reservation, UPLOAD_MEMORY } from './memory-budget.js';
 import type { QueueServer } from './queue-server.js';
 

@@ -1,7 +1,7 @@
 import type { ClientRequest } from 'node:http';
 import { clearTimeout, setTimeout, type WaitSignal } from '../../common/async/index.js';
 import { JOB_STREAM_TYPE } from '../../core/index.js';
-import { HEADER_BYTES, PING, readFrames, writeFrame } from './frames.js';
+import { HEADER_BYTES, PING, readFrames, writeFrame } from '../../common/socket/index.js';
 import { STATUS } from './protocol.js';
 import { TransportError } from './queue-transport.port.js';
 import { type Answer, answerFrom } from './stream-format.js';

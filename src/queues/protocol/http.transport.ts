@@ -3,7 +3,7 @@ import * as https from 'node:https';
 import { backoffMs, monotonicMs, type WaitSignal } from '../../common/async/index.js';
 import { isNoRouteStatus, retryAfterMs, USER_AGENT } from '../../common/http-client/index.js';
 import { Acknowledgement, ErrorCode, JOB_STREAM_HEADER, JOB_STREAM_TYPE } from '../../core/index.js';
-import { LONG_FRAME_BYTES } from './frames.js';
+import { LONG_FRAME_BYTES } from '../../common/socket/index.js';
 import { HttpStream, type StreamEnd } from './http-stream.js';
 import { RESPONSE_START, STATUS } from './protocol.js';
 import { type FailureKind, NotSentError, type QueueTransport, TransportError } from './queue-transport.port.js';

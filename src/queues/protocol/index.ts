@@ -1,7 +1,6 @@
 export { NoRoomError } from '../model/index.js';
 export { allowancesOf, runWithin, waitingForRoom } from './budgeted-calls.js';
 export { serveFrames, serveSocket } from './frame-server.js';
-export { HEADER_BYTES, ID_AT, PING, readFrames, writeFrame } from './frames.js';
 export { HttpQueueTransport } from './http.transport.js';
 export { REQUEST_MEMORY, Reservation } from './memory-budget.js';
 export { DONE, FAILED, type Outcome, parse, RequestError, stringify, wireErrorOf } from './protocol.js';

@@ -2,13 +2,13 @@ import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { monotonicMs, pauseInBackground, WaitEnd, type WaitSignal } from '../../../common/async/index.js';
 import { NodeFileSystem, type PrivateListener, PrivateSockets } from '../../../common/file-system/index.js';
+import { hold } from '../../../common/socket/index.js';
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../../core/index.js';
 import { BrokerPriority, JOBS_INDEX_DIRECTORY, SharedDirectory } from '../../../engines/file/index.js';
 import { QueueServer } from '../../protocol/index.js';
 import { QueueStore } from '../../store/index.js';
 import { either } from '../directory-owner.js';
 import { DirectoryQueueLog } from '../directory.queue-log.js';
-import { hold } from '../held-connection.js';
 
 const CHECK_MS = 50;
 /** A process that has just missed the socket gets this long to take the lock first. */

@@ -7,10 +7,10 @@ import {
   otherUserOf,
   PrivateSockets,
 } from '../../../common/file-system/index.js';
+import { OwnerLink } from '../../../common/socket/index.js';
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger, QUEUES_LOG } from '../../../core/index.js';
-import { BrokerPriority } from '../../../engines/file/index.js';
+import { BrokerPriority, SharedDirectory } from '../../../engines/file/index.js';
 import { type QueueTransport, TransportError } from '../../protocol/index.js';
-import { OwnerLink } from '../owner-link.js';
 import { RecentHeapFailure } from '../recent-heap-failure.js';
 import { GuestStore } from './guest-store.js';
 
@@ -103,7 +103,9 @@ export class GuestTransport implements QueueTransport {
     if (!entries.some(({ name }) => name === QUEUES_LOG))
       throw new TransportError(ErrorCode.IO, `${this.description} were removed; start the application`, 'permanent');
     await this.#sockets.request();
-    const socket = await this.#sockets.connect('queues');
+    // A guest of this process that has the topics shares its lock, and would take a connection for a demand.
+    const isHeldHere = SharedDirectory.at(dir)?.isGuestOnly === true;
+    const socket = isHeldHere ? undefined : await this.#sockets.connect('queues');
     if (socket !== undefined) {
       const link = new OwnerLink(socket, '', { onSilence: () => undefined, onSlowOpening: () => undefined });
       this.#heapFailure.forget();

@@ -1,5 +1,6 @@
 import { constants } from 'node:buffer';
 import type { Readable, Writable } from 'node:stream';
+import type { Payload } from '../../core/index.js';
 
 /*
  * A frame is the length of its text (4 bytes), an id (4 bytes) and the text in UTF-8. The client numbers its requests
@@ -7,6 +8,8 @@ import type { Readable, Writable } from 'node:stream';
  * Id 0 is a ping from the client, or the owner's process id, which it sends first and in response to each ping.
  */
 export const PING = 0;
+/** The id of a frame that the owner of topics sends without a request. Its frames may hold any bytes. */
+export const PUSHED = 0xff_ff_ff_ff;
 
 /** The offset of the id in a frame. */
 export const ID_AT = 4;
@@ -18,16 +21,17 @@ export const LONG_FRAME_BYTES = 64 * 1024;
  * @param onWritten called when the frame has left this process, or the connection has failed
  * @returns the length of the text in bytes
  */
-export function writeFrame(output: Writable, id: number, text: string, onWritten?: () => void): number {
+export function writeFrame(output: Writable, id: number, text: string | Payload, onWritten?: () => void): number {
   if (output.writableEnded || output.destroyed) {
     onWritten?.();
     return 0;
   }
-  const length = Buffer.byteLength(text);
+  const length = typeof text === 'string' ? Buffer.byteLength(text) : text.length;
   const frame = Buffer.allocUnsafe(HEADER_BYTES + length);
   frame.writeUInt32BE(length, 0);
   frame.writeUInt32BE(id, ID_AT);
-  frame.write(text, HEADER_BYTES);
+  if (typeof text === 'string') frame.write(text, HEADER_BYTES);
+  else text.copy(frame, HEADER_BYTES);
   output.write(frame, onWritten);
   return length;
 }

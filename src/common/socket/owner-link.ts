@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
-import { clearInterval, setInterval, type WaitSignal } from '../../common/async/index.js';
-import { PING, readFrames, writeFrame } from '../protocol/index.js';
+import { clearInterval, setInterval, type WaitSignal } from '../async/index.js';
+import type { Payload } from '../../core/index.js';
+import { PING, PUSHED, readFrameBytes, writeFrame } from './frames.js';
 
 export const PING_MS = 1_000;
 /** Follows the process id of an owner that does not serve yet. An older client takes it as part of the id. */
@@ -8,13 +9,14 @@ export const OPENING = ' (opening)';
 /** Time in which this process could not run is not the owner's fault, so silence is counted in pings. */
 const SILENT_PINGS = 5;
 const SLOW_BEATS = 6;
-const MAX_ID = 0xff_ff_ff_ff;
+const MAX_ID = PUSHED - 1;
 
 export interface LinkEvents {
   /** Called when the owner stops responding, and with false when it responds again. */
   onSilence(isSilent: boolean): void;
   /** Called once if the owner has been opening its store for several seconds. */
   onSlowOpening(): void;
+  onPush?(bytes: Buffer): void;
 }
 
 /** A connection to the process that owns a directory. It keeps this process alive only while a request is open. */
@@ -24,7 +26,7 @@ export class OwnerLink {
   /** Whether the owner's store is open. Until then, the owner reads no request. */
   isServing = false;
   readonly ended: Promise<void>;
-  readonly #open = new Map<number, (response: string | undefined) => void>();
+  readonly #open = new Map<number, (response: Buffer | undefined) => void>();
   #lastId = PING;
   #silentPings = 0;
   #openingBeats = 0;
@@ -40,15 +42,17 @@ export class OwnerLink {
     this.ended = new Promise((resolve) => {
       socket.once('close', () => {
         clearInterval(timer);
-        for (const settle of this.#open.values()) settle(undefined);
+        for (const id of this.#open.keys()) this.#settle(id, undefined);
         this.#onGreeting?.();
         resolve();
       });
     });
-    readFrames(socket, (id, text) => {
+    readFrameBytes(socket, (id, bytes) => {
       if (this.isSilent) events.onSilence(false);
       this.#silentPings = 0;
-      if (id !== PING) return this.#open.get(id)?.(text);
+      if (id === PUSHED) return events.onPush?.(bytes);
+      if (id !== PING) return this.#settle(id, bytes);
+      const text = bytes.toString();
       this.isServing = !text.endsWith(OPENING);
       this.pid = text.replace(OPENING, '');
       if (!this.isServing) {
@@ -80,30 +84,37 @@ export class OwnerLink {
 
   /** @returns undefined if the connection or the signal ended first. The request may then have run or not. */
   send(request: string, signal: WaitSignal): Promise<string | undefined> {
-    const { socket } = this;
     if (!this.isOpen || signal.aborted) return Promise.resolve(undefined);
     return new Promise((resolve) => {
-      this.#lastId = (this.#lastId % MAX_ID) + 1;
-      const id = this.#lastId;
-      const settle = (response: string | undefined): void => {
-        signal.removeEventListener('abort', cancel);
-        const wasOpen = this.#open.delete(id);
-        if (wasOpen && this.#open.size === 0) socket.unref();
-        resolve(response);
-      };
       const cancel = (): void => {
-        writeFrame(socket, id, '');
-        settle(undefined);
+        writeFrame(this.socket, id, '');
+        this.#settle(id, undefined);
       };
       signal.addEventListener('abort', cancel);
-      this.#open.set(id, settle);
-      if (this.#open.size === 1) socket.ref();
-      writeFrame(socket, id, request);
+      const id = this.request(request, (response) => {
+        signal.removeEventListener('abort', cancel);
+        resolve(response?.toString());
+      });
     });
+  }
+
+  /** Like {@link send}, for bytes. After {@link ended}, there is no response at all. @returns the request's id */
+  request(request: string | Payload, onResponse: (response: Buffer | undefined) => void): number {
+    const id = (this.#lastId = (this.#lastId % MAX_ID) + 1);
+    this.#open.set(id, onResponse);
+    if (this.#open.size === 1) this.socket.ref();
+    writeFrame(this.socket, id, request);
+    return id;
   }
 
   close(): void {
     this.socket.destroy();
+  }
+
+  #settle(id: number, response: Buffer | undefined): void {
+    const onResponse = this.#open.get(id);
+    if (this.#open.delete(id) && this.#open.size === 0) this.socket.unref();
+    onResponse?.(response);
   }
 
   #ping(): void {

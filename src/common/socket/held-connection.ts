@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../common/async/index.js';
-import { HEADER_BYTES, ID_AT, PING, writeFrame } from '../protocol/index.js';
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../async/index.js';
+import { HEADER_BYTES, ID_AT, PING, writeFrame } from './frames.js';
 import { OPENING, PING_MS } from './owner-link.js';
 
 /** An older client pings only after a second, and its `lockWaitMs` counts until it is greeted. */

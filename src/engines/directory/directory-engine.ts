@@ -1,0 +1,253 @@
+import { randomBytes } from 'node:crypto';
+import { hostname } from 'node:os';
+import { endsWithin, Listeners, monotonicMs, pause, Semaphore } from '../../common/async/index.js';
+import { DataDirectoryLockedError } from '../../common/file-system/index.js';
+import {
+  assertCheckpoint,
+  type Claim,
+  type ControlEntry,
+  type Engine,
+  type EngineNode,
+  type EngineProblem,
+  ErrorCode,
+  errorMessage,
+  InvalidValueError,
+  isInternalLog,
+  type Leadership,
+  type Membership,
+  MmmqError,
+  type StoredCheckpoint,
+  type TopicLog,
+  topicProblem,
+} from '../../core/index.js';
+import { NodeClaims } from '../claims/index.js';
+import type { FileEngineOptions } from '../file/index.js';
+import { isWrittenByOwner } from './engine-server.js';
+import { MirroredControl, MirroredLog, type MirroringNode } from './mirrors.js';
+import { type ConnectionDependencies, OwnerConnection } from './owner-connection.js';
+import { type Access, type Call, type Extent, PROTOCOL } from './protocol.js';
+
+/** The owner keeps the responses that a blocked node does not read, so a node has only this many reads in flight. */
+const MAX_REMOTE_READS = 16;
+/** Longer than a takeover, which must not make a process unready. */
+const PROBLEMS_WAIT_MS = 2_000;
+const PREDECESSOR_POLL_MS = 25;
+
+/** The real paths of the directories that a node of this process shares. */
+const SHARED_HERE = new Set<string>();
+
+export interface DirectoryDependencies extends ConnectionDependencies {
+  /** Replaced in tests, which run several nodes in one process. */
+  readonly sharedHere?: Set<string>;
+}
+
+/**
+ * One node on a data directory. The node that holds the lock is the owner, and serves its `FileEngine` to the others.
+ * See docs/internals/job-owner.md.
+ */
+export class DirectoryEngine implements Engine {
+  readonly control: MirroredControl;
+  readonly #node: { -readonly [Key in keyof MirroringNode]: MirroringNode[Key] };
+  readonly #connection: OwnerConnection;
+  readonly #claims: NodeClaims;
+  /** Topics and internal logs. */
+  readonly #logs = new Map<string, MirroredLog>();
+  readonly #topicListeners: Listeners<[TopicLog]>;
+  readonly #sharedListeners: Listeners<[]>;
+  readonly #sharedHere: Set<string>;
+  #state: 'new' | 'open' | 'closed' = 'new';
+  #closing: Promise<void> | undefined;
+
+  constructor(
+    deps: DirectoryDependencies,
+    private readonly storage: FileEngineOptions,
+    private readonly access: Access,
+  ) {
+    const { logger } = deps;
+    const onError = (error: unknown): void => logger.error(`a listener of the engine failed: ${errorMessage(error)}`);
+    const call: Call = (name, ...args) => this.#connection.call(name, ...args);
+    const reads = new Semaphore(MAX_REMOTE_READS);
+    this.#node = {
+      isShared: access === 'guest',
+      call,
+      read: (...args) => (this.#connection.isDirect ? call('read', ...args) : reads.run(() => call('read', ...args))),
+      logger,
+    };
+    this.#sharedHere = deps.sharedHere ?? SHARED_HERE;
+    this.#topicListeners = new Listeners(onError);
+    this.#sharedListeners = new Listeners(onError);
+    this.control = new MirroredControl(this.#node, new Listeners(onError));
+    const claims = new NodeClaims(
+      {
+        join: (offer) => call('join', offer),
+        leave: (offer) => call('leave', offer),
+        release: (serial) => void call('release', serial),
+      },
+      {
+        logOf: (topic) => this.#logs.get(topic) as TopicLog,
+        load: ({ serial }) => call('load', serial),
+        commit: ({ serial }, checkpoint) => (assertCheckpoint(checkpoint), call('commit', serial, checkpoint)),
+      },
+      logger,
+    );
+    this.#claims = claims;
+    const host = hostname();
+    const id = access === 'exclusive' ? host : `${host}-${process.pid}-${randomBytes(3).toString('hex')}`;
+    this.#connection = new OwnerConnection(
+      deps,
+      storage,
+      { protocol: PROTOCOL, id, host, startedAtMs: Date.now(), access },
+      {
+        share: () => this.#share(),
+        welcome: (logs, entries) => this.#welcome(logs, entries),
+        log: (name, extent) => this.#update(name, extent),
+        control: (key, entry) => this.control.update(key, entry),
+        grant: (...args) => claims.grant(...args),
+        revoke: (...args) => claims.revoke(...args),
+      },
+      claims,
+    );
+  }
+
+  get isShared(): boolean {
+    return this.#node.isShared;
+  }
+
+  /** Whether this process holds the directory's lock for as long as the engine is open. */
+  get isExclusive(): boolean {
+    return this.access === 'exclusive';
+  }
+
+  onShared(listener: () => void): () => void {
+    return this.#sharedListeners.add(listener);
+  }
+
+  /** It may be called again after a failure. */
+  async open(): Promise<readonly TopicLog[]> {
+    const { dir } = this.#connection;
+    if (this.access === 'shared') await this.#awaitPredecessor();
+    try {
+      await this.#connection.open();
+    } catch (error) {
+      if (this.access === 'shared') this.#sharedHere.delete(dir);
+      throw error;
+    }
+    this.#state = 'open';
+    return this.#topics;
+  }
+
+  onTopic(listener: (log: TopicLog) => void): () => void {
+    for (const log of this.#topics) this.#topicListeners.call(listener, log);
+    return this.#topicListeners.add(listener);
+  }
+
+  async create(topic: string): Promise<TopicLog> {
+    const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
+    if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
+    await this.#node.call('create', topic);
+    return this.#logs.get(topic) as TopicLog;
+  }
+
+  async internalLog(name: string): Promise<TopicLog | undefined> {
+    if (!isInternalLog(name)) return undefined;
+    const mayBeStale = isWrittenByOwner(name) || (this.isShared && !this.#logs.has(name));
+    if (mayBeStale && this.#state === 'open') await this.#node.call('refresh', name);
+    return this.#logs.get(name);
+  }
+
+  join(dispatcher: string, patterns: readonly string[], onClaim: (claim: Claim) => void): Promise<Membership> {
+    return this.#claims.join(dispatcher, patterns, onClaim);
+  }
+
+  lead(role: string, onLead: (leadership: Leadership) => void): Promise<Membership> {
+    return this.#claims.lead(role, onLead);
+  }
+
+  refresh(): Promise<void> {
+    return this.control.refresh();
+  }
+
+  nodes(): Promise<readonly EngineNode[]> {
+    return this.#node.call('nodes');
+  }
+
+  checkpoints(topic?: string): Promise<readonly StoredCheckpoint[]> {
+    return this.#node.call('checkpoints', topic);
+  }
+
+  forget(dispatcher: string, topic?: string): Promise<void> {
+    return this.#node.call('forget', dispatcher, topic);
+  }
+
+  freeBytes(): Promise<number | undefined> {
+    return this.#node.call('freeBytes').catch(() => undefined);
+  }
+
+  async problems(): Promise<readonly EngineProblem[]> {
+    const problems = this.#node.call('problems').catch((error: unknown) => [{ reason: errorMessage(error) }]);
+    if (this.#connection.isDirect || (await endsWithin(problems, PROBLEMS_WAIT_MS))) return problems;
+    return [{ reason: this.#connection.problem }];
+  }
+
+  /** Resolves once a guest does not hold the directory. A later call takes it again. */
+  release(): Promise<void> {
+    return this.#connection.release();
+  }
+
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    const wasSharing = this.access === 'shared' && this.#state === 'open';
+    this.#state = 'closed';
+    this.#claims.close();
+    try {
+      await this.#connection.close();
+    } finally {
+      if (wasSharing) this.#sharedHere.delete(this.#connection.dir);
+    }
+  }
+
+  get #topics(): MirroredLog[] {
+    return [...this.#logs.values()].filter(({ topic }) => !isInternalLog(topic));
+  }
+
+  /** A second application in one process is a mistake, unless hot reload is still closing the first. */
+  async #awaitPredecessor(): Promise<void> {
+    const { dir } = this.#connection;
+    const { lockWaitMs = 0 } = this.storage;
+    for (const endMs = monotonicMs() + lockWaitMs; this.#sharedHere.has(dir); await pause(PREDECESSOR_POLL_MS))
+      if (monotonicMs() >= endMs) throw new DataDirectoryLockedError(dir, String(process.pid), false, lockWaitMs);
+    this.#sharedHere.add(dir);
+  }
+
+  #share(): void {
+    if (this.#node.isShared) return;
+    this.#node.isShared = true;
+    this.#sharedListeners.emit();
+  }
+
+  #welcome(logs: readonly (readonly [string, Extent])[], entries: readonly ControlEntry[]): void {
+    const ends = new Map(logs.map(([name, { nextOffset }]) => [name, nextOffset]));
+    const lost = [...this.#logs.values()].find(
+      ({ topic, nextOffset }) => !isWrittenByOwner(topic) && (ends.get(topic) ?? 0) < nextOffset,
+    );
+    if (lost !== undefined) {
+      const problem =
+        `the data directory ${this.#connection.dir} lacks messages of ${lost.topic} that this process has seen: it ` +
+        'was replaced or restored while in use, so this process has stopped using it; restart the process';
+      return this.#connection.fail(new MmmqError(ErrorCode.LOCKED, problem));
+    }
+    this.control.replace(entries);
+    for (const [name, extent] of logs) this.#update(name, extent);
+  }
+
+  #update(name: string, extent: Extent): void {
+    const known = this.#logs.get(name);
+    if (known !== undefined) return known.update(extent);
+    const log = new MirroredLog(this.#node, name, extent);
+    this.#logs.set(name, log);
+    if (!isInternalLog(name)) this.#topicListeners.emit(log);
+  }
+}

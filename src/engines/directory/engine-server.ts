@@ -1,0 +1,254 @@
+import { clearInterval, setInterval } from '../../common/async/index.js';
+import { ErrorCode, MmmqError, QUEUES_LOG } from '../../core/index.js';
+import type { Holdings, Seat } from '../claims/index.js';
+import { CONTROL_LOG } from '../control/index.js';
+import type { FileEngine, FileTopicLog } from '../file/index.js';
+import {
+  type Access,
+  type Call,
+  type EngineCalls,
+  type Hello,
+  type NodeEvents,
+  type Obstacle,
+  PROTOCOL,
+} from './protocol.js';
+import { IdMemory, ServedLog } from './served-log.js';
+
+/** How long the nodes of the previous owner have to list their claims. */
+const DOUBT_MS = 250;
+/** A node that has connected by then is only slow, and gets up to this many such periods. */
+const MAX_DOUBT_PERIODS = 4;
+const BALANCE_MS = 1_000;
+
+/** One node's connection to the server. */
+export interface Session {
+  readonly call: Call;
+  /** The claims that the node has not given back count as those of a crash. */
+  close(): void;
+}
+
+interface Node {
+  readonly hello: Hello;
+  readonly events: NodeEvents;
+  readonly seat: Seat;
+  hasResumed: boolean;
+}
+
+/** Serves an open file engine to the nodes of a directory. It knows nothing of sockets. */
+export class EngineServer {
+  isClosing = false;
+  readonly #nodes = new Set<Node>();
+  readonly #logs = new Map<string, ServedLog>();
+  readonly #ids = new IdMemory();
+  #inFlight = 0;
+  #onIdle: (() => void) | undefined;
+  #doubtTimer: NodeJS.Timeout | undefined;
+  #balanceTimer: NodeJS.Timeout | undefined;
+
+  /** @param isTakeover whether nodes may still hold the claims of a previous owner */
+  constructor(
+    private readonly engine: FileEngine,
+    private readonly access: Access,
+    isTakeover: boolean,
+  ) {
+    for (const log of engine.allLogs) if (!isWrittenByOwner(log.topic)) this.#serve(log);
+    // A node must hear of a topic before the table grants it.
+    engine.onTopic((log) => this.#serve(log as FileTopicLog));
+    engine.control.onChange((key, entry) => {
+      for (const { events } of this.#nodes) events.control(key, entry);
+    });
+    if (isTakeover) this.#awaitSurvivors();
+  }
+
+  get nodeCount(): number {
+    return this.#nodes.size;
+  }
+
+  /** For a node in another thread or process. */
+  refusalOf({ protocol, access }: Hello): Obstacle | undefined {
+    const holder = `is in use by process ${process.pid}`;
+    if (protocol !== PROTOCOL)
+      return {
+        reason: `${holder}, whose version of mmmq cannot share it with this one (protocol ${PROTOCOL}, not ${protocol})`,
+        remedy: 'stop that process, or run the same version in both',
+      };
+    if (access === 'guest' || this.access === 'shared') return undefined;
+    return {
+      reason: `${holder}, which does not set shared: true`,
+      remedy:
+        'set that option in LocalModule.forRoot of both processes, or stop the other; BrokerModule and ' +
+        '"mmmq start" share a directory only with listen: false',
+    };
+  }
+
+  attach(hello: Hello, events: NodeEvents): Session {
+    const table = this.engine.claimTable;
+    const node: Node = { hello, events, seat: table.seat(events, hello.startedAtMs), hasResumed: false };
+    this.#nodes.add(node);
+    if (this.#nodes.size > 1) {
+      for (const each of this.#nodes) each.events.share();
+      this.#balanceTimer ??= setInterval(() => table.balance(), BALANCE_MS).unref();
+    }
+    const logs = Array.from(this.#logs, ([name, { file }]) => [name, file] as const);
+    events.welcome(
+      logs.sort(([one], [other]) => (one < other ? -1 : 1)),
+      this.engine.control.entries(),
+    );
+    const calls = this.#callsOf(node);
+    const call: Call = (name, ...args) => {
+      const result = (calls[name] as (...args: unknown[]) => Promise<unknown>)(...args);
+      this.#inFlight += 1;
+      result.then(this.#onAnswer, this.#onAnswer);
+      return result as never;
+    };
+    const close = (): void => {
+      this.#nodes.delete(node);
+      for (const offer of Array.from(node.seat.members.keys())) table.leave(node.seat, offer, !this.isClosing);
+    };
+    return { call, close };
+  }
+
+  /** Waits for the calls in flight. The nodes keep their claims, and list them at the next owner. */
+  async drain(): Promise<void> {
+    this.isClosing = true;
+    clearInterval(this.#doubtTimer);
+    clearInterval(this.#balanceTimer);
+    this.engine.claimTable.pause();
+    if (this.#inFlight > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+  }
+
+  /** Call it when the directory is free for the next owner. */
+  dismiss(): void {
+    for (const { events } of this.#nodes) events.farewell();
+  }
+
+  readonly #onAnswer = (): void => {
+    this.#inFlight -= 1;
+    if (this.#inFlight === 0) this.#onIdle?.();
+  };
+
+  #awaitSurvivors(): void {
+    let periods = 0;
+    this.engine.claimTable.pause();
+    this.#doubtTimer = setInterval(() => {
+      periods += 1;
+      if (periods < MAX_DOUBT_PERIODS && [...this.#nodes].some(({ hasResumed }) => !hasResumed)) return;
+      clearInterval(this.#doubtTimer);
+      this.engine.claimTable.resume();
+    }, DOUBT_MS);
+  }
+
+  #serve(file: FileTopicLog): ServedLog {
+    const known = this.#logs.get(file.topic);
+    if (known !== undefined) return known;
+    const log = new ServedLog(file, this.#ids);
+    this.#logs.set(file.topic, log);
+    if (!isWrittenByOwner(file.topic)) file.onArrival(() => this.#announce(file));
+    this.#announce(file);
+    return log;
+  }
+
+  #announce(file: FileTopicLog): void {
+    for (const { events } of this.#nodes) events.log(file.topic, file);
+  }
+
+  #log(name: string): ServedLog {
+    const log = this.#logs.get(name);
+    if (log === undefined) throw new MmmqError(ErrorCode.IO, `the log ${name} was removed from the data directory`);
+    return log;
+  }
+
+  /** A node that was away for long may list a claim that another has had meanwhile. */
+  #resume(node: Node, { lastSerial, offers, claims }: Holdings): void {
+    const { seat, events } = node;
+    seat.lastSerial = lastSerial;
+    node.hasResumed = true;
+    for (const offer of offers) {
+      const kept = claims.filter(({ offer: id, serial, topic, offsets }) => {
+        if (id !== offer.id) return false;
+        const all = this.#logs.get(topic)?.file.checkpoints.stored;
+        const stored = all?.find(({ dispatcher }) => dispatcher === offer.group);
+        const isOwn = offsets.length === 0 || (stored !== undefined && offsets.includes(stored.nextOffset));
+        if (!isOwn) events.revoke(serial, true);
+        return isOwn;
+      });
+      this.engine.claimTable.join(seat, offer, kept);
+    }
+  }
+
+  #callsOf(node: Node): EngineCalls {
+    const { engine } = this;
+    const { seat, events } = node;
+    const table = engine.claimTable;
+    const withClaim = <Result>(serial: number, work: (file: FileTopicLog, name: string) => Promise<Result>) => {
+      const grant = seat.grants.get(serial);
+      if (grant === undefined) throw new MmmqError(ErrorCode.FENCED, 'this process no longer holds the claim');
+      const log = this.#log(grant.topic);
+      const { name } = grant.member.group;
+      return log.inTurn(name, () => work(log.file, name));
+    };
+    return {
+      resume: async (holdings) => this.#resume(node, holdings),
+      join: async (offer) => table.join(seat, offer),
+      leave: async (offer) => table.leave(seat, offer),
+      release: async (serial) => table.release(seat, serial),
+      load: async (serial) => withClaim(serial, (file, name) => file.checkpoints.load(name)),
+      commit: async (serial, checkpoint) =>
+        withClaim(serial, (file, name) => file.checkpoints.commit(name, checkpoint)),
+      create: async (name) => void this.#serve(await engine.create(name)),
+      refresh: async (name) => {
+        const file = name !== undefined && isWrittenByOwner(name) ? await engine.internalLog(name) : undefined;
+        if (file !== undefined) events.log(file.topic, this.#serve(file).file);
+      },
+      append: async (name, payloads, ids, options) => this.#log(name).append(payloads, ids, options),
+      read: async (name, offset, limits) => {
+        const { file } = this.#log(name);
+        try {
+          return await file.read(offset, limits);
+        } catch (error) {
+          // The trim that has deleted the offset may still be running.
+          events.log(name, file);
+          throw error;
+        }
+      },
+      tailOffset: async (name, maxCount, maxBytes) => this.#log(name).file.tailOffset(maxCount, maxBytes),
+      offsetAt: async (name, timeMs) => this.#log(name).file.offsetAt(timeMs),
+      trim: async (name, offset) => {
+        const { file } = this.#log(name);
+        return file.trim(offset).finally(() => this.#announce(file));
+      },
+      committed: async (name, dispatcher) => {
+        const log = this.#log(name);
+        return log.inTurn(dispatcher, () => log.file.committed(dispatcher));
+      },
+      commitUnfenced: async (name, dispatcher, nextOffset) => {
+        const log = this.#log(name);
+        return log.inTurn(dispatcher, () => log.file.commit(dispatcher, nextOffset));
+      },
+      put: async (key, json, options) => engine.control.put(key, json && JSON.parse(json), options),
+      nodes: async () =>
+        Array.from(this.#nodes, (each) => {
+          const { id, host, startedAtMs } = each.hello;
+          // After a takeover, a live node may not have connected yet.
+          const isJoining = each === node && table.isPaused;
+          return {
+            id,
+            host,
+            startedAtMs,
+            isSelf: each === node,
+            ...(isJoining && { isJoining }),
+            ...table.heldAt(each.seat),
+          };
+        }),
+      checkpoints: (topic) => engine.checkpoints(topic),
+      forget: (dispatcher, topic) => engine.forget(dispatcher, topic),
+      freeBytes: () => engine.freeBytes(),
+      problems: () => engine.problems(),
+    };
+  }
+}
+
+/** No node follows these logs, so their appends are not announced. */
+export function isWrittenByOwner(name: string): boolean {
+  return name === QUEUES_LOG || name === CONTROL_LOG;
+}

@@ -1,0 +1,97 @@
+// An application on a shared directory. Its argument is JSON. On SIGUSR2 it runs the command in its command file.
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+
+const { dir, history, name, root, commandFile, listeners = [], works, options } = JSON.parse(process.argv[2]);
+const load = (subpath) => import(join(root, subpath, 'index.js'));
+const [{ MessageListener }, { LocalModule }, { Producer }] = await Promise.all(
+  ['consumer', 'local', 'producer'].map(load),
+);
+
+/** Synchronous, so that neither a block nor a kill can hold a line back. */
+const record = (line) => appendFileSync(history, `${name} ${line}\n`);
+let thread;
+process.on('worker', (started) => {
+  thread = started.once('exit', () => record('thread ended'));
+  record('thread started');
+});
+
+async function handle(what, { text, holdUntil, blocksUntil, kills }) {
+  record(`got ${what} ${text}`);
+  if (holdUntil !== undefined) while (!existsSync(holdUntil)) await setTimeout(10);
+  if (blocksUntil !== undefined)
+    while (!existsSync(blocksUntil)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+  if (kills) process.kill(process.pid, 'SIGKILL');
+}
+
+class Listeners {}
+for (const [listener, pattern] of listeners) {
+  const descriptor = { value: (content, { topic }) => handle(topic, content), configurable: true };
+  Object.defineProperty(Listeners.prototype, listener, descriptor);
+  MessageListener(pattern, { name: listener })(Listeners.prototype, listener, descriptor);
+}
+class AppModule {}
+Module({ imports: [LocalModule.forRoot({ storage: { rootDir: dir }, ...options })], providers: [Listeners] })(
+  AppModule,
+);
+const logger = { log() {}, warn: (text) => record(`warn ${text}`), error: (text) => record(`error ${text}`) };
+const app = await NestFactory.createApplicationContext(AppModule, { logger, abortOnError: false }).catch((error) => {
+  console.log(`refused ${error.code} ${error.message}`);
+  process.exit(1);
+});
+const producer = app.get(Producer);
+
+let queue;
+let worker;
+async function openJobs() {
+  const [{ Queue, Worker }, { mmmqConnection }] = [await import('bullmq'), await load('bullmq')];
+  const connection = mmmqConnection({ dir });
+  const report = ({ message }) => record(`error ${message}`);
+  queue = new Queue('mail', { connection }).on('error', report);
+  if (works) worker = new Worker('mail', ({ data }) => handle('job', data), { connection }).on('error', report);
+}
+if (works) await openJobs();
+
+let streaming;
+let isStreaming = false;
+const alive = setInterval(() => undefined, 60_000);
+const commands = {
+  publish: async (topic, content, more) => (await producer.produce(topic, content, more)).offset,
+  publishAll: async (messages) => void (await producer.produceBatch(messages)),
+  /** Publishes one message after the other, and records each acknowledgement. */
+  stream(topic) {
+    isStreaming = true;
+    streaming = (async () => {
+      for (let n = 0; isStreaming; n += 1) {
+        await producer.produce(topic, { text: `${name}-${n}` });
+        record(`sent ${name}-${n}`);
+        await setTimeout(5);
+      }
+    })().catch(({ message }) => record(`failed ${message}`));
+  },
+  endStream: () => ((isStreaming = false), streaming),
+  async addJob(data) {
+    if (queue === undefined) await openJobs();
+    await queue.add('job', data);
+  },
+  killThread: () => thread.terminate(),
+  async close() {
+    await commands.endStream();
+    await app.close();
+    await Promise.all([worker?.close(), queue?.close()]);
+    clearInterval(alive);
+  },
+};
+
+process.on('SIGUSR2', async () => {
+  const [id, command, ...args] = JSON.parse(readFileSync(commandFile, 'utf8'));
+  try {
+    console.log(`result ${id} ${JSON.stringify({ value: await commands[command](...args) })}`);
+  } catch ({ code, message }) {
+    console.log(`result ${id} ${JSON.stringify({ error: { code, message } })}`);
+  }
+});
+console.log('started');

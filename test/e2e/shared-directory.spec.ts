@@ -1,0 +1,313 @@
+import { readFileSync } from 'node:fs';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { readStored } from '../../src/message/index.js';
+import { releasedSource } from '../queues/support/released-source.js';
+import { directoryNode } from '../support/directory-engine.js';
+import { readAll } from '../support/file-engine.js';
+import { nodeProcesses } from '../support/node-process.js';
+import { type SmallDisk, smallDisks } from '../support/small-disk.js';
+import { temporaryDirectories } from '../support/temporary-directory.js';
+import { untilTrue } from '../support/until.js';
+
+jest.setTimeout(180_000);
+
+const PROGRAM = resolve('test/e2e/shared-directory.program.mjs');
+const CLEAN = { code: 0, signal: null };
+const ORDERS = [['orders', 'order.*']];
+
+// Declared in cleanup order: the users of the disk, the disk, then its parent directory.
+const newProcess = nodeProcesses();
+const disks: SmallDisk[] = [];
+afterEach(() => disks.splice(0).forEach((disk) => disk.remove()));
+const newDirectory = temporaryDirectories();
+
+interface Options {
+  /** The name and the pattern of each. */
+  readonly listeners?: readonly (readonly string[])[];
+  readonly works?: boolean;
+  readonly options?: object;
+  readonly root?: string;
+}
+
+/** Processes on one directory, and the lines that they record. */
+async function application(dataParent?: string) {
+  const parent = await newDirectory();
+  const [dir, history] = [join(dataParent ?? parent, 'data'), join(parent, 'history')];
+  await writeFile(history, '');
+  const lines = (pattern: RegExp): string[] =>
+    readFileSync(history, 'utf8')
+      .split('\n')
+      .filter((line) => pattern.test(line));
+  const seen = (pattern: RegExp, count = 1) =>
+    untilTrue(() => lines(pattern).length >= count).catch(() => {
+      throw new Error(
+        `no ${count} of ${pattern} in:\n${lines(/ (?!sent)/)
+          .slice(-40)
+          .join('\n')}`,
+      );
+    });
+  const launch = (name: string, given: Options = {}) => {
+    const commandFile = join(parent, `${name}.command`);
+    const input = { dir, history, name, commandFile, root: resolve('dist'), options: { shared: true }, ...given };
+    const program = newProcess(PROGRAM, { cwd: process.cwd(), arguments: [JSON.stringify(input)] });
+    let lastId = 0;
+    const run = async <Result>(...command: unknown[]): Promise<Result> => {
+      const id = (lastId += 1);
+      await writeFile(commandFile, JSON.stringify([id, ...command]));
+      program.kill('SIGUSR2');
+      const [, text = ''] = await program.printed(new RegExp(`result ${id} (.*)\n`));
+      const { value, error } = JSON.parse(text) as { value: Result; error?: object };
+      if (error !== undefined) throw error;
+      return value;
+    };
+    const close = async () => (await run('close'), expect(await program.ended()).toEqual(CLEAN));
+    return Object.assign(program, { run, close });
+  };
+  const start = async (name: string, options?: Options) => {
+    const program = launch(name, options);
+    await program.printed(/started/);
+    return program;
+  };
+  /** The texts in a topic, which a guest reads. */
+  const stored = async (topic: string): Promise<string[]> => {
+    const guest = directoryNode(dir, { access: 'guest' });
+    const log = (await guest.open()).find((each) => each.topic === topic);
+    const entries = await readAll(log!, 0, { maxCount: 1000, maxBytes: 1e6 }).finally(() => guest.close());
+    return entries.map(({ payload }) => JSON.parse(String(readStored(payload!)?.content)).text);
+  };
+  const sent = (name: string) => lines(new RegExp(`^${name} sent `)).map((line) => line.split(' ')[2]);
+  const sendsMore = (name: string) => seen(new RegExp(`^${name} sent `), sent(name).length + 20);
+  return { dir, lines, seen, launch, start, stored, sent, sendsMore, fileOf: (name: string) => join(parent, name) };
+}
+
+describe('processes that share a directory', () => {
+  it('have no socket and no thread while one is alone, and leave no socket behind', async () => {
+    const { dir, start, seen, lines } = await application();
+    const worker = await start('worker', { listeners: ORDERS });
+    await worker.run('publish', 'order.a', { text: 'alone' });
+    await seen(/worker got order.a alone/);
+    const entries = await readdir(dir);
+    expect([entries.filter((name) => /nodes|sockets/.test(name)), lines(/thread/)]).toEqual([[], []]);
+
+    const web = await start('web');
+    expect(lines(/thread/)).toEqual(['worker thread started']);
+    expect(await web.run('publish', 'order.a', { text: 'once' }, { id: 'x' })).toBe(1);
+    expect(await worker.run('publish', 'order.a', { text: 'once' }, { id: 'x' })).toBe(1);
+    await web.run('publish', 'order.b', { text: 'delayed' }, { delayMs: 50 });
+    await seen(/worker got order.b delayed/);
+    await web.close();
+    await worker.close();
+
+    expect(lines(/ got order.a/)).toEqual(['worker got order.a alone', 'worker got order.a once']);
+    expect((await readdir(dir)).filter((name) => /nodes|sockets|queues/.test(name))).toEqual([]);
+    expect(lines(/ error /)).toEqual([]);
+  });
+
+  it.each(['is killed', 'exits', 'loses its thread'])('lose no publish when the owner %s', async (end) => {
+    const { start, seen, lines, stored, sent, sendsMore } = await application();
+    const owner = await start('owner');
+    const [first, second] = await Promise.all([start('first', { listeners: ORDERS }), start('second')]);
+    for (const each of [first, second]) await each.run('stream', 'order.a');
+    await sendsMore('second');
+
+    if (end === 'is killed') await owner.end('SIGKILL');
+    else await (end === 'exits' ? owner.close() : owner.run('killThread'));
+    await seen(/thread started/, 2);
+    for (const name of ['first', 'second']) await sendsMore(name);
+    for (const each of [first, second]) await each.run('endStream');
+
+    const texts = await stored('order.a');
+    for (const name of ['first', 'second']) expect(texts.filter((text) => text.startsWith(name))).toEqual(sent(name));
+    await seen(/first got/, texts.length);
+    await seen(new RegExp(`first got order.a ${texts.at(-1)}$`));
+    // The listener's process has survived, so it repeats nothing.
+    expect(lines(/first got/).map((line) => line.split(' ')[3])).toEqual(texts);
+    expect(lines(/^\w+ failed /)).toEqual([]);
+    for (const each of [first, second]) await each.close();
+  });
+
+  it('keep a delivery that is running during a takeover, and repeat that of the dead owner', async () => {
+    const { start, seen, lines, fileOf } = await application();
+    const both = [...ORDERS, ['mails', 'mail']];
+    const owner = await start('owner', { listeners: [['mails', 'mail']] });
+    const holder = await start('holder', { listeners: both });
+    const holdUntil = fileOf('go');
+    await holder.run('publish', 'order.a', { text: 'slow', holdUntil });
+    await holder.run('publish', 'mail', { text: 'cut', holdUntil });
+    await seen(/ got /, 2);
+    await start('other', { listeners: ORDERS });
+
+    await owner.end('SIGKILL');
+    await seen(/holder got mail cut/);
+    await writeFile(holdUntil, '');
+    await holder.run('publish', 'order.a', { text: 'next' });
+    await seen(/got order.a next/);
+
+    expect(lines(/got order.a slow/)).toEqual(['holder got order.a slow']);
+    expect(lines(/got mail/)).toEqual(['owner got mail cut', 'holder got mail cut']);
+  });
+
+  it("go on with topics and jobs while the owner's event loop is blocked", async () => {
+    const { start, seen, lines, fileOf } = await application();
+    const owner = await start('owner', { listeners: [['slow', 'slow']] });
+    await owner.run('addJob', { text: 'early' });
+    const other = await start('other', { listeners: ORDERS, works: true });
+    await other.run('publish', 'slow', { text: 'block', blocksUntil: fileOf('go') });
+    await seen(/owner got slow block/);
+
+    await other.run('publish', 'order.a', { text: 'meanwhile' });
+    await other.run('publish', 'slow', { text: 'after' });
+    await other.run('addJob', { text: 'meanwhile' });
+    await seen(/other got (order.a|job) meanwhile/, 2);
+    expect(lines(/got slow/)).toHaveLength(1);
+
+    await writeFile(fileOf('go'), '');
+    await seen(/owner got slow after/);
+    await owner.run('addJob', { text: 'late' });
+    await seen(/other got job late/);
+    for (const each of [owner, other]) await each.close();
+    expect([lines(/thread started/)[0], lines(/ error /)]).toEqual(['owner thread started', []]);
+  });
+
+  it('move topics and jobs to one thread when a process with only jobs connects', async () => {
+    const { dir, start, seen, lines, fileOf } = await application();
+    const owner = await start('owner', { listeners: ORDERS, works: true });
+    await owner.run('addJob', { text: 'running', holdUntil: fileOf('go') });
+    await seen(/owner got job running/);
+    const { Queue } = await import('bullmq');
+    const { mmmqConnection } = await import('../../src/bullmq/index.js');
+    const queue = new Queue('mail', { connection: mmmqConnection({ dir, serve: false }) });
+    try {
+      expect(await queue.getActiveCount()).toBe(1);
+      await owner.run('publish', 'order.a', { text: 'block', blocksUntil: fileOf('go') }).catch(() => undefined);
+      await seen(/owner got order.a block/);
+      await queue.add('job', { text: 'meanwhile' });
+      await writeFile(fileOf('go'), '');
+      await untilTrue(async () => (await queue.getCompletedCount()) === 2);
+    } finally {
+      await queue.close();
+    }
+    await owner.close();
+    expect(lines(/got job|thread started| error /)).toEqual([
+      'owner got job running',
+      'owner thread started',
+      'owner got job meanwhile',
+    ]);
+  });
+
+  it('keep topics and jobs when the owner of both is killed', async () => {
+    const { start, seen } = await application();
+    const owner = await start('owner');
+    const [worker, web] = await Promise.all([start('worker', { listeners: ORDERS, works: true }), start('web')]);
+    await web.run('addJob', { text: 'before' });
+    await seen(/worker got job before/);
+
+    await owner.end('SIGKILL');
+    await web.run('addJob', { text: 'after' });
+    await web.run('publish', 'order.a', { text: 'after' });
+
+    await seen(/worker got (job|order.a) after/, 2);
+    for (const each of [worker, web]) await each.close();
+  });
+
+  it('make a dead letter of a message that kills each process that gets it', async () => {
+    const { start, launch, seen, lines } = await application();
+    const options = { shared: true, delivery: { maxCrashes: 2 } };
+    const web = await start('web', { listeners: [['dead', 'dlq.**']] });
+    await web.run('publish', 'order.a', { text: 'poison', kills: true });
+    for (let round = 0; lines(/web got dlq/).length === 0; round += 1) {
+      expect(round).toBeLessThan(6);
+      await Promise.race([launch('worker', { listeners: ORDERS, options }).ended(), seen(/web got dlq/).catch(String)]);
+    }
+    expect(lines(/worker got order.a poison/).length).toBeGreaterThan(1);
+  });
+
+  it('deliver 1,000 topics through a move and a takeover', async () => {
+    const { start, seen, lines } = await application();
+    const all = (text: string) => Array.from({ length: 1000 }, (_, n) => ({ topic: `order.t${n}`, content: { text } }));
+    const owner = await start('owner');
+    await owner.run('publishAll', all('first'));
+    const worker = await start('worker', { listeners: ORDERS });
+    await seen(/worker got \S+ first/, 1000);
+
+    await owner.end('SIGKILL');
+    await worker.run('publishAll', all('second'));
+
+    await seen(/worker got \S+ second/, 1000);
+    await worker.close();
+    expect(lines(/worker got/)).toHaveLength(2000);
+  });
+
+  const small = smallDisks();
+  const onSmallDisk = 'isMounted' in small && small.isMounted ? it : it.skip;
+
+  onSmallDisk('reject publishes on a full disk, take over there, and go on when there is space', async () => {
+    const disk = await (small as Extract<typeof small, { kind: string }>).create(await newDirectory());
+    disks.push(disk);
+    const { dir, start, seen, lines, stored } = await application(disk.dir);
+    const options = {
+      shared: true,
+      storage: { rootDir: dir, reserveBytes: 32 * 1024 },
+      producer: { deadlineMs: 3000 },
+    };
+    const owner = await start('owner', { options });
+    const [worker, web] = await Promise.all([
+      start('worker', { listeners: ORDERS, options }),
+      start('web', { options }),
+    ]);
+    const accepted: string[] = [];
+    const publish = async (text: string) => {
+      await web.run('publish', 'order.a', { text, filler: 'x'.repeat(8000) });
+      accepted.push(text);
+    };
+    const fill = async () => {
+      for (let n = 0; n < 100; n += 1) await publish(`m${n}`);
+    };
+    await expect(fill()).rejects.toMatchObject({ message: expect.stringMatching(/disk|507/) });
+
+    await owner.end('SIGKILL');
+    expect(await stored('order.a')).toEqual(accepted);
+    await disk.addSpace(undefined as never);
+    await publish('later');
+
+    await seen(/worker got order.a later/);
+    expect(lines(/worker got/).map((line) => line.split(' ')[3])).toEqual(accepted);
+    for (const each of [worker, web]) await each.close();
+  });
+});
+
+describe('a process that may not share a directory', () => {
+  it.each([
+    [false, true, /is in use by process PID, which does not set shared: true/],
+    [true, false, /\(process PID\).*unless both set shared: true/],
+  ])('fails if the owner has shared: %s and it has %s', async (ownerShares, shared, message) => {
+    const { start, launch } = await application();
+    const owner = await start('owner', { listeners: ORDERS, options: { shared: ownerShares } });
+    const second = launch('second', { listeners: ORDERS, options: { shared, lockWaitMs: 3000 } });
+    const [refusal] = await second.printed(/refused MMMQ_LOCKED .*/);
+    expect(refusal).toMatch(new RegExp(message.source.replace('PID', String(owner.pid))));
+    expect(await owner.run('publish', 'order.a', { text: 'still' })).toBe(0);
+  });
+
+  it('fails beside version 0.3.0, which opens the directory after it was shared', async () => {
+    const { start, launch, seen, lines } = await application();
+    const source = join(await newDirectory(), 'release');
+    await mkdir(source);
+    const root = dirname((await releasedSource('86050e8a', source)).index);
+    const [owner, web] = [await start('owner', { listeners: ORDERS }), await start('web')];
+    await web.run('publish', 'order.a', { text: 'handled' });
+    await seen(/owner got order.a handled/);
+    await owner.close();
+    await web.run('publish', 'order.a', { text: 'left' });
+    await web.end('SIGKILL');
+
+    const old = await start('old', { listeners: ORDERS, options: {}, root });
+    await seen(/old got/);
+    const [refusal] = await launch('new', { options: { shared: true, lockWaitMs: 0 } }).printed(/refused .*/);
+
+    expect(refusal).toMatch(new RegExp(`MMMQ_LOCKED .* in use by process ${old.pid} .* without the option shared`));
+    expect(lines(/^old /)).toEqual(['old got order.a left']);
+  });
+});

@@ -1,0 +1,24 @@
+import { type FileSystem, NodeFileSystem } from '../../src/common/file-system/index.js';
+import { DirectoryEngine } from '../../src/engines/directory/index.js';
+import type { Access } from '../../src/engines/directory/protocol.js';
+import type { FileEngineOptions } from '../../src/engines/file/index.js';
+
+export interface DirectoryNodeOptions extends Partial<FileEngineOptions> {
+  readonly access?: Access;
+  readonly fileSystem?: FileSystem;
+  /** Nodes with the same set count as one process. */
+  readonly sharedHere?: Set<string>;
+}
+
+/** A node that acts as if it had its own process. An owner stays in this thread, and serves its real socket. */
+export function directoryNode(rootDir: string, options: DirectoryNodeOptions = {}) {
+  const { access = 'shared', fileSystem = new NodeFileSystem(), sharedHere = new Set(), ...storage } = options;
+  const warnings: string[] = [];
+  const note = (message: string) => void warnings.push(message);
+  const engine = new DirectoryEngine(
+    { fileSystem, logger: { log: () => undefined, warn: note, error: note }, sharedHere },
+    { rootDir, segmentMaxBytes: 200, reserveBytes: 0, lockWaitMs: 20_000, ...storage },
+    access,
+  );
+  return Object.assign(engine, { warnings });
+}
