@@ -648,6 +648,10 @@ BEGIN
       h.events_watched_until := v_clock + 3000;
     END IF;
     h.last_id := h.last_id + (p ->> 'ids')::bigint;
+    v_list := coalesce(p -> 'erasedJobs', '[]');
+    FOR i IN 0 .. jsonb_array_length(v_list) - 1 LOOP
+      DELETE FROM job_notes WHERE queue_id = h.id AND owner = v_list ->> i;
+    END LOOP;
     h := job_write_rows(h, p, p_blob, p_version);
     IF p ? 'hasSettings' THEN h := job_read_settings(h); END IF;
     v_list := coalesce(p -> 'groups', '[]');
@@ -675,6 +679,18 @@ BEGIN
         v_at integer := 0;
         v_claim record;
       BEGIN
+        IF h.is_paused THEN
+          DELETE FROM job_notes WHERE queue_id = h.id AND owner = '' AND name = 'drain' AND score < p_now - 600000 AND v -> 4 IS NULL;
+          IF FOUND THEN
+            h := job_read_settings(h);
+            o_has_changed := true;
+          ELSIF EXISTS (SELECT FROM job_notes WHERE queue_id = h.id AND owner = '' AND name = 'drain') THEN
+            v_is_empty := false;
+            v_claims := v_claims || ARRAY(SELECT format('"%s":{"value":{"isDraining":true}}', t -> 0)
+              FROM jsonb_array_elements(v_takers) t);
+            CONTINUE;
+          END IF;
+        END IF;
         WHILE v_at < jsonb_array_length(v_takers) LOOP
           IF h.counts[3] > 0 AND h.low_scores[3] <= p_now THEN
             v_out := job_promote(h, p_now, p_version);
@@ -716,6 +732,11 @@ BEGIN
       DELETE FROM job_notes WHERE ctid = ANY (ARRAY(
         SELECT ctid FROM job_notes WHERE list = job_note_list(h.id, '', v ->> 2) AND score <= (v ->> 3)::float8
         ORDER BY score, seq LIMIT (v ->> 4)::integer));
+    WHEN 'trim-log' THEN
+      DELETE FROM job_notes WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM job_notes WHERE list = job_note_list(h.id, v ->> 2, 'log')
+        ORDER BY score DESC, seq DESC OFFSET (v ->> 3)::bigint));
+      o_has_changed := true;
     WHEN 'trim' THEN
       v_count := h.event_count;
       h := job_trim_events(h, (v ->> 2)::float8);
@@ -1186,6 +1207,9 @@ CREATE FUNCTION job_find_ready_at(INOUT h job_queues)
 RETURNS job_queues LANGUAGE plpgsql AS $f$
 BEGIN
   h.ready_at := CASE WHEN h.counts[3] > 0 THEN h.low_scores[3] END;
+  IF h.is_paused THEN
+    IF EXISTS (SELECT FROM job_notes WHERE queue_id = h.id AND owner = '' AND name = 'drain') THEN h.ready_at := NULL; END IF;
+  END IF;
   IF h.first_window_end = 0 THEN
     IF NOT EXISTS (SELECT FROM job_notes WHERE queue_id = h.id AND owner = '' AND name = 'group-refresh' AND key = 'pending') THEN h.first_window_end := NULL; END IF;
   END IF;
@@ -1710,7 +1734,7 @@ DECLARE
 BEGIN
   SELECT jsonb_object_agg(key, substring(value FROM '^" *(-?[0-9]{1,30}([.][0-9]{1,30})?) *"$')) INTO v_meta
   FROM job_notes WHERE list = job_note_list(h.id, '', 'meta');
-  h.is_paused := v_meta -> 'paused' IS NOT NULL;
+  h.is_paused := v_meta -> 'paused' IS NOT NULL OR EXISTS (SELECT FROM job_notes WHERE queue_id = h.id AND owner = '' AND name = 'drain');
   h.concurrency := v_meta ->> 'concurrency';
   h.rate_max := v_meta ->> 'max';
   h.rate_ms := v_meta ->> 'duration';

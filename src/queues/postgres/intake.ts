@@ -220,6 +220,7 @@ export class Intake implements JobTransactions {
       limits: NO_LIMITS,
       inlineBytes: WRITE_INLINE_BYTES,
       waitsForIntake: false,
+      waitsForDrains: true,
     };
     const problem = await submit(call, batcherName);
     if (problem !== undefined)

@@ -22,12 +22,14 @@ const PAGE_ROWS = 2_000;
 /** Once a run has removed this many rows of a list, it counts the stored ones up to a power of two. */
 const ROUNDED_COUNT_FROM = 16;
 const PENDING = 'pending';
+const STARTED: ReadonlySet<JobState> = new Set(['active', 'completed', 'failed'] as const);
 const MAX = Number.MAX_SAFE_INTEGER;
 
 /** What a queue needs from its state. */
 export interface Asker {
   /** The size up to which texts come with their rows. */
   readonly inlineBytes: number;
+  readonly queuesWithUnstarted: Set<QueueState>;
   ask(kind: QuestionKind, queue: string, args: readonly unknown[], guess?: string): Question;
   /** Whether the id is a placeholder, or a number of this run. No stored row has it. */
   isNew(id: string): boolean;
@@ -184,6 +186,8 @@ type Ancestor = readonly [id: string, pendingCount: number];
 interface Slot {
   readonly stored: Row | undefined;
   current: Row | undefined;
+  /** Whether the stored job has been deleted, also if a new one has its id. The database then deletes its notes. */
+  isErased?: boolean;
 }
 
 /** The rows of one queue that a run has asked for, and its changes to them. */
@@ -195,6 +199,8 @@ export class PartialQueue implements QueueState {
   readonly #notes = new Map<string, Map<string, Slot>>();
   readonly #tables = new Map<string, PartialList<MetadataRow>>();
   readonly #changed = new Set<Slot>();
+  /** The version of each stored job at its deletion. */
+  readonly #erased = new Map<Slot, Row>();
   /** By job, the number of its pending children that a hint has given. */
   readonly #expectedPending = new Map<string, number>();
 
@@ -205,8 +211,8 @@ export class PartialQueue implements QueueState {
     const lists = JOB_STATES.map((_, state) => this.#jobList(state));
     this.lists = Object.fromEntries(JOB_STATES.map((state, index) => [state, lists[index]])) as PartialQueue['lists'];
     this.jobs = {
-      get: (id) => this.#jobSlot(id).current as Job | undefined,
-      has: (id) => this.#jobSlot(id).current !== undefined,
+      get: (id) => this.#found(this.#jobSlot(id).current as Job | undefined),
+      has: (id) => this.jobs.get(id) !== undefined,
       get size() {
         return lists.reduce((sum, { size }) => sum + size, 0);
       },
@@ -271,6 +277,7 @@ export class PartialQueue implements QueueState {
       if (next === slot.stored) list.removed.delete(next.key);
       else list.added.add(next);
     }
+    if (slot.stored instanceof JobRow) this.#trackErasure(slot, previous, next);
     slot.current = next;
     if (next === slot.stored) this.#changed.delete(slot);
     else this.#changed.add(slot);
@@ -294,6 +301,24 @@ export class PartialQueue implements QueueState {
       this.#jobSlot(id);
       child = id;
     }
+  }
+
+  #trackErasure(slot: Slot, previous: Row | undefined, next: Row | undefined): void {
+    if (next === undefined && slot.isErased !== true) {
+      slot.isErased = true;
+      this.#erased.set(slot, previous as Row);
+    } else if (next !== undefined && next === this.#erased.get(slot)) {
+      // An undo. The notes that have counted as missing meanwhile must be asked for again.
+      slot.isErased = false;
+      const notes = this.#slotsOf(next.key);
+      for (const [id, { stored, current }] of notes) if ((stored ?? current) === undefined) notes.delete(id);
+    }
+  }
+
+  #found<Found extends Job | undefined>(job: Found): Found {
+    if (job !== undefined && !STARTED.has(job.state) && !this.asker.isNew(job.key))
+      this.asker.queuesWithUnstarted.add(this);
+    return job;
   }
 
   #ask(kind: QuestionKind, args: readonly unknown[], guess?: string): Question {
@@ -331,10 +356,10 @@ export class PartialQueue implements QueueState {
     return slots;
   }
 
-  /** A job's notes are deleted with it, so one that is not stored has none. */
+  /** A job's notes are deleted with it, so one that is not stored, or no longer, has none. */
   #isNewOwner(owner: string): boolean {
     const slot = this.#jobs.get(owner);
-    return slot !== undefined && slot.stored === undefined;
+    return slot !== undefined && (slot.stored === undefined || slot.isErased === true);
   }
 
   /** The rules compare rows by identity, so a row that two answers have is the same object in both. */
@@ -353,7 +378,8 @@ export class PartialQueue implements QueueState {
 
   #jobList(state: number): PartialList<JobRow> {
     return new PartialList({
-      read: (range) => this.#jobsFrom(this.#ask('jobs', [state, range, this.asker.inlineBytes])),
+      read: (range) =>
+        this.#jobsFrom(this.#ask('jobs', [state, range, this.asker.inlineBytes])).map((job) => this.#found(job)),
       sizeUpTo: (maxCount) => Math.min(maxCount, Number(this.#ask('size', [state], '0').answer.value)),
       countBefore: (score, seq) => Number(this.#ask('jobs-before', [state, score, seq], '0').answer.value),
     });

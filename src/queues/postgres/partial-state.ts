@@ -17,6 +17,7 @@ import {
 import type { Answers, Question, QuestionKind } from './answers.js';
 import { type Asker, PartialQueue } from './partial-queue.js';
 import { escaped, keyOf, RowText, unescaped } from './row.codec.js';
+import { DRAIN } from './schema/index.js';
 
 /** A run counts its numbers from here, so they sort after all stored ones. The database shifts them into place. */
 const RELATIVE_SEQ = 2 ** 52;
@@ -33,7 +34,7 @@ const FIRST_ID_BASE = 1;
 /** A decision that the database makes at the commit. See `job_apply`. */
 export interface Action {
   readonly queue: string;
-  readonly kind: 'claim' | 'drained' | 'keep' | 'metrics' | 'sweep' | 'trim' | 'event-id' | 'clear';
+  readonly kind: 'claim' | 'drained' | 'keep' | 'metrics' | 'sweep' | 'trim' | 'trim-log' | 'event-id' | 'clear';
   readonly args: readonly unknown[];
 }
 
@@ -77,6 +78,8 @@ export class PartialState implements RuleState, DatabaseRules, Asker {
   readonly ids: { readonly queue: string; count: number }[] = [];
   /** The rows of `job_intake` that the step deletes. */
   readonly takenIn: string[] = [];
+  /** The queues in which the current call has found a job that a drain may be about to delete. */
+  readonly queuesWithUnstarted = new Set<QueueState>();
   /** The bytes of texts and hints that the run has needed and not had. With any, it is not sent as a step. */
   missingBytes = 0;
 
@@ -217,6 +220,14 @@ export class PartialState implements RuleState, DatabaseRules, Asker {
       }
     }
     this.#act(queue, 'sweep', table, maxScore, maxCount);
+  }
+
+  trimLog(queue: QueueState, id: string, keepCount: number): void {
+    this.#act(queue, 'trim-log', keyOf(id), Math.max(0, Math.floor(keepCount)));
+  }
+
+  isDraining(queue: QueueState): boolean {
+    return queue.note(DRAIN, '') !== undefined;
   }
 
   trimEvents(queue: QueueState, maxCount: number): Deferred {

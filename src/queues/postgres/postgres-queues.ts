@@ -2,18 +2,17 @@ import type { WaitSignal } from '../../common/async/index.js';
 import { ErrorCode, MmmqError } from '../../core/index.js';
 import type { EngineLogger, PostgresOptions } from '../../engines/postgres/queues/index.js';
 import {
+  BusyError,
   type CleanArguments,
   type CleanProgress,
   cleanStep,
   type ClientOptions,
   type ConnectedClient,
   continueGroupRefresh,
-  drainStep,
-  type DrainTask,
-  drainTaskOf,
   endsAttempt,
   type EventId,
   expiredJobs,
+  HIGHEST_LIMITS,
   isRead,
   type Operation,
   type OperationName,
@@ -32,6 +31,7 @@ import { WRITE_INLINE_BYTES } from './answers.js';
 import { CallBatcher } from './call-batcher.js';
 import { CallOrder } from './call-order.js';
 import { NotReadyError } from './conversion.js';
+import { beginDrain, type DrainRule, finishDrain } from './drains.js';
 import { DEFERRABLE, Intake } from './intake.js';
 import { JobDatabase } from './job-database.js';
 import { NodeRegistry } from './node-registry.js';
@@ -71,6 +71,8 @@ export class PostgresQueues implements QueueAccess {
   readonly #batchers = new Map<string, CallBatcher>();
   readonly #clients = new Set<ConnectedClient>();
   readonly #running = new Set<Promise<unknown>>();
+  /** By queue, the wait for a drain that all calls of this node share. */
+  readonly #drains = new Map<string, Promise<void>>();
   #closing: Promise<void> | undefined;
 
   private constructor(
@@ -166,7 +168,7 @@ export class PostgresQueues implements QueueAccess {
 
   async #close(): Promise<void> {
     for (const batcher of this.#batchers.values()) batcher.close();
-    await Promise.allSettled(this.#running);
+    await Promise.allSettled([...this.#running, ...this.#drains.values()]);
     await this.transactions.close();
     await Promise.all([this.#watch.stop(), this.#nodes.stop()]);
     await this.#database.close();
@@ -196,7 +198,7 @@ export class PostgresQueues implements QueueAccess {
 
     if (name === 'take') return this.#take(queue, options, () => run(operation) as Promise<Taken>);
     if (name === 'recoverStalled') return recoverStalled(run, this.#database, args[0] as number);
-    if (name === 'drain') return drainInSteps(run, args[0] as boolean);
+    if (name === 'drain') return this.#drain(run, queue, args[0] as boolean);
     if (name === 'clean') return cleanInSteps(run, args as unknown as CleanArguments);
     const result = name === 'setGroupLimits' ? setGroupLimitsInSteps(run, operation) : run(operation);
     // During an upgrade, the jobs are still in the log. Some calls can be stored for later instead of waiting.
@@ -210,6 +212,8 @@ export class PostgresQueues implements QueueAccess {
     // A worker asks again right after each job, and the response with that job has shown whether there is another.
     if (options.waitsForWork?.() === true && this.#watch.hasJustRunOut(queue)) return {};
     const taken = await take();
+    // The drain's caller may have died. The end of the drain wakes the worker.
+    if (taken.isDraining === true) this.#untilDrained(queue).catch(() => undefined);
     // A running worker is woken when the jobs of transactions have been taken in.
     if (taken.job !== undefined || options.waitsForWork?.() === true || !this.#watch.hasIntake(queue)) return taken;
     // The queue is empty, but committed transactions have added jobs.
@@ -217,10 +221,36 @@ export class PostgresQueues implements QueueAccess {
     return take();
   }
 
+  async #drain(run: RunRule, queue: string, withDelayed: boolean): Promise<false> {
+    const hasMore = await run((tx, state) => beginDrain(tx, state, withDelayed), { waitsForDrains: false });
+    if (hasMore) await finishDrain((rule) => this.#stepOfDrain(queue, rule), true);
+    return false;
+  }
+
+  #untilDrained(queue: string): Promise<void> {
+    const step = async (rule: DrainRule): Promise<unknown> => {
+      if (this.#closing !== undefined) throw new MmmqError(ErrorCode.CLOSED, 'the job queues are closed');
+      return this.#stepOfDrain(queue, rule);
+    };
+    const wait = this.#drains.get(queue) ?? finishDrain(step, false).finally(() => this.#drains.delete(queue));
+    this.#drains.set(queue, wait);
+    return wait;
+  }
+
+  /** It has its own batcher, because a batch of writes may wait for an intake that waits for the drain. */
+  #stepOfDrain(queue: string, rule: DrainRule): Promise<unknown> {
+    const call = { queue, limits: HIGHEST_LIMITS, inlineBytes: 0, waitsForIntake: false };
+    return this.#submit({ ...call, rule: (tx) => rule(tx, tx.queue(queue)) }, `drain ${queue}`, false);
+  }
+
   #submit(call: Call, name: string, isReading: boolean): Promise<unknown> {
     const batcher = this.#batchers.get(name) ?? this.#addBatcher(name, isReading);
     // A batch serves many callers.
-    return this.inBackground(() => batcher.submit(call));
+    return this.inBackground(() => batcher.submit(call)).catch(async (error: unknown) => {
+      if (!(error instanceof BusyError)) throw error;
+      await this.#untilDrained(error.queue);
+      return this.#submit(call, name, isReading);
+    });
   }
 
   #addBatcher(name: string, isReading: boolean): CallBatcher {
@@ -279,18 +309,6 @@ async function setGroupLimitsInSteps(run: RunRule, setLimits: Rule<unknown>): Pr
   while (await run(continueGroupRefresh, { callId: undefined }));
 }
 
-async function drainInSteps(run: RunRule, includesDelayed: boolean): Promise<false> {
-  const finalResult = (rest: DrainTask | undefined): { value: false } | undefined =>
-    rest ? undefined : { value: false };
-  let task: DrainTask | undefined = drainTaskOf(includesDelayed, Infinity);
-  // The repeat of a call that has ended gets a `Replayed` instead.
-  while (task !== undefined && !(task instanceof Replayed)) {
-    const earlier: DrainTask = task;
-    task = await run((tx, state) => drainStep(tx, state, earlier), { finalResult });
-  }
-  return false;
-}
-
 async function cleanInSteps(run: RunRule, given: CleanArguments): Promise<unknown> {
   const finalResult = ({ isDone, ids }: CleanProgress): { value: unknown } | undefined =>
     isDone === true ? { value: ids } : undefined;
@@ -325,6 +343,7 @@ function callOf(name: OperationName, queue: string, options: ClientOptions): Omi
     inlineBytes,
     waitsForIntake: !isWork || isByHand,
     waitsForLinks: isWork,
+    waitsForDrains: !isWork && !isRead(name),
     isDeferrable: DEFERRABLE.has(name),
   };
 }

@@ -1,5 +1,6 @@
 import {
   type Allowance,
+  BusyError,
   type CallId,
   type Change,
   ChangeSet,
@@ -33,6 +34,8 @@ export interface Call {
   readonly waitsForIntake: boolean;
   /** Whether it must see at least those that are linked to what it reads. */
   readonly waitsForLinks?: boolean | undefined;
+  /** Whether it is rejected with a `BusyError` if it finds a job that a drain may be about to delete. */
+  readonly waitsForDrains?: boolean | undefined;
   readonly storageRetry?: StorageRetry | undefined;
   /** Set if a repeat must get the same result. */
   readonly callId?: CallId | undefined;
@@ -83,10 +86,12 @@ export class RuleRun<Pending extends Call> {
         callIds.add(callId);
       }
       const from = changes.length;
+      const fromAction = state.actions.length;
       this.ran.push(this.#run(call));
       for (let index = from; index < changes.length; index += 1) textBytes += newTextBytesOf(changes[index] as Change);
-      // The database clears a queue after the writes, so it would delete those of a later call.
-      if (changes.length > MAX_CHANGES || textBytes > MAX_TEXT_BYTES || state.actions.at(-1)?.kind === 'clear') break;
+      // The database deletes these rows after the writes, so it would delete those of a later call.
+      const deletesLast = state.actions.slice(fromAction).some(({ kind }) => kind === 'clear' || kind === 'trim-log');
+      if (changes.length > MAX_CHANGES || textBytes > MAX_TEXT_BYTES || deletesLast) break;
     }
   }
 
@@ -118,6 +123,7 @@ export class RuleRun<Pending extends Call> {
     let outcome: unknown;
     let hasThrown = false;
     state.inlineBytes = call.inlineBytes;
+    state.queuesWithUnstarted.clear();
     try {
       outcome = typeof stored === 'string' ? replayReceipt(tx, call, stored) : call.rule(tx, state);
       // Nothing awaits it unless this run is the last.
@@ -127,6 +133,12 @@ export class RuleRun<Pending extends Call> {
       outcome = error;
       hasThrown = true;
     }
+    const draining = call.waitsForDrains && [...state.queuesWithUnstarted].find((each) => state.isDraining(each));
+    if (draining) {
+      undo();
+      outcome = new BusyError(draining.name);
+    }
+    if (outcome instanceof BusyError) return { call, isPostponed: false, hasThrown: true, outcome };
     const isHeld = ({ queue: name, previous, next }: Change): boolean =>
       leavesActive(previous, next) && state.isHeld(state.queue(name), previous);
     const isPostponed = state.assumptions.held.size > 0 && changeSet.changes.slice(changeCount).some(isHeld);

@@ -17,10 +17,11 @@ import type { Question, QuestionKind } from './answers.js';
 import { linkOfQuestion } from './intake-links.js';
 import type { Action, PartialState } from './partial-state.js';
 import { encodeJob, encodeNote, KEY_MAX_LENGTH, keyOf, noteKeyOf, PlanBuffer, textsOf } from './row.codec.js';
+import { DRAIN } from './schema/index.js';
 import type { SharedLocks } from './shared-locks.js';
 
 /** The heads and `job_groups` have what follows from these tables. */
-const SETTINGS: ReadonlySet<string> = new Set(['meta', GROUP_LIMITS, GROUP_REFRESH, GROUP_SETTINGS]);
+const SETTINGS: ReadonlySet<string> = new Set(['meta', GROUP_LIMITS, GROUP_REFRESH, GROUP_SETTINGS, DRAIN]);
 
 /** A minute, to delete all notes of a queue. */
 const CLEAR_BYTES = 60 * 1024 * 1024;
@@ -41,7 +42,7 @@ type EventBatch = readonly [lastSeq: Seq, count: number, text: PlanText];
 type PlannedTaker = readonly [action: number, ...tokenLockMsAndName: unknown[]];
 /** `PartialState` gives each kind its arguments. */
 type PlannedAction =
-  | readonly [kind: 'claim', number: number, rate: unknown, takers: readonly PlannedTaker[]]
+  | readonly [kind: 'claim', number: number, rate: unknown, takers: readonly PlannedTaker[], continuesDrains: true]
   | readonly [kind: Exclude<Action['kind'], 'claim'>, number: number, ...args: unknown[]];
 type PlannedQuestion = readonly [kind: QuestionKind, queue: number, assumed: string | null, ...args: unknown[]];
 export type EndedAttempt = readonly [queue: string, job: Job];
@@ -65,6 +66,8 @@ interface RowsPlan {
 /** The argument of `job_apply`. Only a queue that the rules have changed has a name. */
 interface QueuePlan extends RowsPlan {
   name?: string;
+  /** The keys of the jobs whose stored notes are deleted first. */
+  erasedJobs?: string[];
   /** How many ids the step gives out. */
   ids?: number;
   events?: EventBatch[];
@@ -171,7 +174,7 @@ function planActions(actions: readonly Action[]): Map<string, PlannedAction[]> {
     const key = `${String(rate)} ${queue}`;
     if (claim?.key !== key) {
       claim = { key, takers: [] };
-      plan.push([kind, number, rate, claim.takers]);
+      plan.push([kind, number, rate, claim.takers, true]);
     }
     claim.takers.push([number, ...taker]);
   }
@@ -268,7 +271,7 @@ export class Step {
   constructor(state: PartialState, { events }: ChangeSet, options: StepOptions) {
     const { marker, answers } = state.assumptions;
     this.marker = marker;
-    this.extraBytes = state.actions.some(({ kind }) => kind === 'clear') ? CLEAR_BYTES : 0;
+    this.extraBytes = state.actions.some(({ kind }) => kind === 'clear' || kind === 'trim-log') ? CLEAR_BYTES : 0;
     const plans = new Map<string, QueuePlan>();
     const planOf = (queue: string, isChanged: boolean): QueuePlan => {
       const plan = plans.get(queue) ?? {};
@@ -290,6 +293,8 @@ export class Step {
     for (const { queue, count } of state.ids) if (count > 0) planOf(queue, true).ids = count;
     for (const { name, changes } of state.queues.values()) {
       if (changes.length > 0) Object.assign(planOf(name, true), planRows(changes, encoding));
+      const erased = changes.flatMap(({ stored, isErased }) => (stored && isErased ? keyOf(stored.key) : []));
+      if (erased.length > 0) planOf(name, true).erasedJobs = erased;
       for (const { stored, current } of changes) {
         if (leavesActive(stored, current)) this.endedAttempts.push([name, stored]);
         const key = current?.key ?? '';

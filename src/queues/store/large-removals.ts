@@ -48,7 +48,7 @@ export class LargeRemovals {
     if (caller.name === 'extendLocks' || (!keepsOrder && isPlainAdd(caller))) return;
     this.#awaited.set(queue, keepsOrder || caller.keepsOrder);
     if (isPending) queueMicrotask(() => this.start());
-    throw new BusyError();
+    throw new BusyError(queue);
   }
 
   /** Keeps the queue busy until {@link endSteps}. */

@@ -138,8 +138,8 @@ function store(tx: Transaction, queue: QueueState, key: string, given: ImportedJ
   job.processedOn = given.processedOn;
   if (result !== undefined) job.result = tx.text(result, "the job's result");
   place(tx, queue, job, state, given.score);
-  clearLogs(tx, queue, key, 0);
   for (const line of given.logs) addLog(tx, queue, key, line, 0);
+  clearLogs(tx, queue, key, given.logs.length);
   mergeChildren(tx, queue, key, given.children);
   releaseIfReady(tx, queue, key);
   // The child may have finished at the source after its parent was read.

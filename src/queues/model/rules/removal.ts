@@ -81,7 +81,8 @@ function deleteNotes(tx: Transaction, queue: QueueState, task: NotesTask): Task 
 export function clearLogs(tx: Transaction, queue: QueueState, id: string, keepCount: number): void {
   const { rows } = queue.table(LOG, id);
   const count = Math.ceil(rows.size - keepCount);
-  if (count <= FEW_NOTES || tx.database !== undefined) for (const note of rows.slice(0, count)) tx.remove(queue, note);
+  if (count <= FEW_NOTES) for (const note of rows.slice(0, count)) tx.remove(queue, note);
+  else if (tx.database !== undefined) tx.database.trimLog(queue, id, keepCount);
   else {
     const maxSeq = rows.slice(count - 1, count)[0]?.seq ?? tx.state.seq;
     perform(tx, queue, { kind: 'notes', owner: id, tables: [LOG], maxSeq });

@@ -22,11 +22,16 @@ export interface Taken {
   readonly job?: JobView;
   readonly rateLimitedMs?: number;
   readonly nextDueAt?: number;
+  /** Only on PostgreSQL: a drain has steps left. */
+  readonly isDraining?: true;
 }
 
 export function promoteDue(tx: Transaction, queue: QueueState): void {
   const { delayed } = queue.lists;
-  for (const job of delayed.upTo(tx.now, MAX_PROMOTIONS)) endDelay(tx, queue, job);
+  const due = delayed.upTo(tx.now, MAX_PROMOTIONS);
+  // With a new position, a job would escape the drain.
+  if (due.length > 0 && tx.database?.isDraining(queue) === true) return;
+  for (const job of due) endDelay(tx, queue, job);
 }
 
 /** The time from which the heap lets a job start that has not run yet. Only running one shows if it frees memory. */

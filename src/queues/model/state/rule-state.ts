@@ -18,7 +18,10 @@ export interface QueueState {
   /** A table that does not exist is empty. Ask again after a change. */
   table<Value extends Json = Json>(name: string, owner?: string): { readonly rows: RowList<MetadataRow<Value>> };
   note<Value extends Json = Json>(table: string, key: string, owner?: string): MetadataRow<Value> | undefined;
-  /** @param maxCount the result may end after so many */
+  /**
+   * PostgreSQL deletes the stored notes of a deleted job itself, so it may leave them out.
+   * @param maxCount the result may end after so many
+   */
   notesOf(owner: string, maxCount?: number): MetadataRow[];
   /** The present version of a row. */
   current(row: Row): Row | undefined;
@@ -79,6 +82,10 @@ export interface DatabaseRules {
   countFinished(queue: QueueState, state: JobState, maxPoints: number): void;
   /** Deletes a table's first notes with a score of at most `maxScore`. */
   sweep(queue: QueueState, table: string, maxScore: number, maxCount: number): void;
+  /** Deletes all but a job's last log lines. */
+  trimLog(queue: QueueState, id: string, keepCount: number): void;
+  /** Whether a drain has begun and has steps left. */
+  isDraining(queue: QueueState): boolean;
   trimEvents(queue: QueueState, maxCount: number): Deferred;
   /** The id of the event that was emitted last. */
   eventId(queue: QueueState): Deferred;

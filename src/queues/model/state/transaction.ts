@@ -16,7 +16,11 @@ const STEP_BYTES = 64 * 1024;
 const CROWDED = { groupSteps: 16, share: 1 / 16 };
 
 /** The operation has reached a queue that is busy with a removal. It is undone, and runs again after that. */
-export class BusyError extends Error {}
+export class BusyError extends Error {
+  constructor(readonly queue: string) {
+    super(`${queue} is busy with a removal`);
+  }
+}
 
 export interface Change {
   readonly queue: string;

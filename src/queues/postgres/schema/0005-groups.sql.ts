@@ -1,4 +1,5 @@
 import { SLOT, STATE } from './0004-names.js';
+import { IS_DRAINING } from './0005-removals.sql.js';
 
 /** The notes of a queue whose groups do not all follow its new limits yet. A node writes `pending`. */
 const GROUP_REFRESH = { table: 'group-refresh', pending: 'pending', cursor: 'cursor' } as const;
@@ -28,7 +29,7 @@ DECLARE
 BEGIN
   SELECT jsonb_object_agg(key, substring(value FROM '^" *(-?[0-9]{1,30}([.][0-9]{1,30})?) *"$')) INTO v_meta
   FROM job_notes WHERE list = job_note_list(h.id, '', 'meta');
-  h.is_paused := v_meta -> 'paused' IS NOT NULL;
+  h.is_paused := v_meta -> 'paused' IS NOT NULL OR ${IS_DRAINING};
   h.concurrency := v_meta ->> 'concurrency';
   h.rate_max := v_meta ->> 'max';
   h.rate_ms := v_meta ->> 'duration';
@@ -92,12 +93,15 @@ BEGIN
   RETURN v_has_changed;
 END $f$;
 `,
-  // The refresh may open a closed group, so a waiting worker must ask again now. The rest is that of 0004.
+  // The refresh may open a closed group, so a waiting worker must ask again now. A drain promotes no job.
   `
 -- workInMs.
 CREATE OR REPLACE FUNCTION job_find_ready_at(INOUT h job_queues) LANGUAGE plpgsql AS $f$
 BEGIN
   h.ready_at := CASE WHEN h.counts[${SLOT.delayed}] > 0 THEN h.low_scores[${SLOT.delayed}] END;
+  IF h.is_paused THEN
+    IF ${IS_DRAINING} THEN h.ready_at := NULL; END IF;
+  END IF;
   IF h.first_window_end = 0 THEN
     IF NOT ${IS_REFRESHING} THEN h.first_window_end := NULL; END IF;
   END IF;

@@ -1,4 +1,5 @@
 import { JOB_STEP } from './0004-job-step.sql.js';
+import { BEFORE_IN_APPLY } from './0005-removals.sql.js';
 
 const FUNCTION_END = 'END $f$;';
 
@@ -13,7 +14,7 @@ function revised(name: string, edits: readonly (readonly [before: string, after:
   return `\nCREATE OR REPLACE ${sql}\n`;
 }
 
-/** Long functions in which only a line changes. */
+/** Long functions in which only a few lines change. */
 export const JOB_REVISIONS: string = [
   revised('job_step', [
     [
@@ -27,5 +28,6 @@ export const JOB_REVISIONS: string = [
       'SELECT (SELECT xid FROM job_intake WHERE queue_key = h.key AND xid >= h.intake_from ORDER BY xid LIMIT 1)',
       'SELECT job_first_intake(h) OFFSET 0',
     ],
+    ...BEFORE_IN_APPLY.map(([passage, added]) => [passage, added + passage] as const),
   ]),
 ].join('');
