@@ -79,6 +79,17 @@ describe('a job scheduler', () => {
     expect(startsMs.slice(count)).toEqual([60_000, 120_000, 180_000]);
     expect(await queue.getJobCounts('completed', 'delayed')).toEqual({ completed: count + 3, delayed: 1 });
   });
+
+  it('keeps its promoted job if the same pattern is upserted in a paused queue', async () => {
+    const [queue, [processor, startsMs]] = [memory.queue(), timed()];
+    await queue.pause();
+    await (await queue.upsertJobScheduler('report', EACH_MINUTE)).promote();
+    for (let start = 0; start < 2; start += 1) await queue.upsertJobScheduler('report', EACH_MINUTE);
+    await queue.resume();
+    memory.worker(processor);
+    await pass(120_000);
+    expect(startsMs).toEqual([0, 60_000, 120_000]);
+  });
 });
 
 describe("BullMQ 5's option repeat", () => {

@@ -373,12 +373,13 @@ export const COMMANDS: Record<string, Command> = {
       ]);
       const template = { data: { n: s.next() }, opts: s.dice.pick([{}, { priority: 2 }, { attempts: 2 }]) };
       const queue = s.queue();
-      // Redis leaves the former job in a paused queue. mmmq replaces it, as in any other queue.
-      if (await queue.isPaused()) return undefined;
       const id = s.say(s.dice.pick(['s', 't']));
       // Redis drops a missed run of a pattern. mmmq keeps it.
       const { pattern, next = Infinity } = (await queue.getJobScheduler(id)) ?? {};
       if (pattern !== undefined && pattern === repeat.pattern && next <= Date.now()) return undefined;
+      // Redis rejects the upsert if a paused queue has the pattern's promoted job. mmmq keeps that and adds another.
+      const isPromoted = (await queue.getJobState(`repeat:${id}:${next}`)) === 'waiting';
+      if (repeat.pattern !== undefined && isPromoted && (await queue.isPaused())) return undefined;
       const job = await queue.upsertJobScheduler(id, s.say(repeat), s.say(template));
       return [job.id, job.delay];
     },

@@ -128,6 +128,28 @@ export function connectionTests(shortRuns: number, newStore: () => Promise<Store
     expect((await queue.getWaiting()).map(({ name }) => name)).toEqual(['last']);
   });
 
+  it.each([
+    [{ every: 60_000, startDate: 1_900_000_000_000 }, {}],
+    [{ every: 60_000, startDate: 1_900_000_000_000 }, { priority: 1 }],
+    [{ pattern: '0 0 1 1 *' }, {}],
+  ])('treats the promoted job of a paused queue like Redis, in an upsert from %j with %j', async (repeat, opts) => {
+    jest.spyOn(Date, 'now').mockReturnValue(1_800_000_000_000);
+    const onRedis = keep(
+      new Queue(JSON.stringify([repeat, opts]).replaceAll(':', ''), { connection: redis.connection }),
+    );
+    const results = [];
+    for (const queue of [onRedis, (await openQueue()).queue]) {
+      await queue.pause();
+      await (await queue.upsertJobScheduler('report', repeat, { data: 1, opts })).promote();
+      const changed = repeat.pattern === undefined ? repeat : { pattern: '0 0 2 1 *' };
+      for (const data of [2, 3]) await queue.upsertJobScheduler('report', changed, { data, opts });
+      const jobs = await queue.getJobs(['waiting', 'prioritized', 'delayed']);
+      results.push(await Promise.all(jobs.map(async (job) => [job.id, job.data, await job.getState()])));
+    }
+    expect(results[1]).toEqual(results[0]);
+    expect(results[0].map(([, data]) => data)).toEqual(opts.priority === undefined ? [1, 3] : [3]);
+  });
+
   // Redis has none of the following, so the expected values are written out.
   it('lets groups take turns, within their concurrency', async () => {
     const { queue, newWorker } = await openQueue();

@@ -10,6 +10,7 @@ import { type NewJob, newRow } from './adding.js';
 import { nextId } from './job-ids.js';
 import { orUndefined } from './job-view.js';
 import { placeNew } from './placement.js';
+import { isPaused } from './queue-settings.js';
 import { rangeWithin } from './ranges.js';
 import { RefusedError } from './refused.error.js';
 import { erase } from './removal.js';
@@ -89,10 +90,16 @@ function schedule(
   return [jobId, delay];
 }
 
-/** Removes the next job of a scheduler, unless it has started. @returns whether it did */
+/** As on Redis, an upsert leaves a waiting job in a paused queue. It may have been promoted by hand. */
+function staysInPause(queue: QueueState, jobId: string): boolean {
+  return queue.jobs.get(jobId)?.state === 'waiting' && isPaused(queue);
+}
+
+/** Removes the next job of a scheduler, unless it has started or stays. @returns whether it did */
 function withdraw(tx: Transaction, queue: QueueState, jobId: string): boolean {
   const job = queue.jobs.get(jobId);
   if (job?.state !== 'delayed' && job?.state !== 'waiting' && job?.state !== 'prioritized') return false;
+  if (staysInPause(queue, jobId)) return false;
   erase(tx, queue, job);
   return true;
 }
@@ -146,7 +153,8 @@ export function upsertScheduler(
     if (every !== undefined) {
       atMs += every;
       if (queue.jobs.has(scheduledIdOf(id, atMs))) throw new RefusedError('scheduler-slots-taken', id);
-    } else if (!wasWithdrawn) throw new RefusedError('scheduler-id-taken', id);
+    } else if (!wasWithdrawn && !staysInPause(queue, scheduledIdOf(id, atMs)))
+      throw new RefusedError('scheduler-id-taken', id);
   }
   if (!wasWithdrawn) assertWithin(tx.limits, 'maxJobs', tx.state.jobCount + 1, 'the number of jobs');
   return schedule(tx, queue, [id, scheduler, tx.text(template.data, "the job's data")], atMs, iteration);
