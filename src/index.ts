@@ -75,4 +75,9 @@ export {
   TopicQueueState,
   type TopicQueue,
 } from './broker/topic-queue/index.js';
-export { TransactionalPublisher, type StagedReceipt } from './broker/transactions/index.js';
+export {
+  TransactionalPublisher,
+  type StagedReceipt,
+  type TypedMessageDraft,
+  type TypedMessageDrafts,
+} from './broker/transactions/index.js';

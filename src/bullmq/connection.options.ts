@@ -1,7 +1,8 @@
 import type { KeepJobs } from 'bullmq';
 import { directoryProblem, guaranteeSingleProcess, realPathOf } from '../common/file-system/index.js';
 import { type IntegerRule, isObject, OptionRules } from '../common/options/index.js';
-import { BROKER_SCHEMA, brokerSchemaProblem, postgresUrlProblem } from '../core/index.js';
+import type { CurrentTransaction } from '../common/postgres/index.js';
+import { BROKER_SCHEMA, brokerSchemaProblem, CURRENT_TRANSACTION_RULE, postgresUrlProblem } from '../core/index.js';
 import type { Location } from '../queues/connection/index.js';
 import { DEFAULT_LIMITS, HIGHEST_LIMITS, type KeepRule, type QueueLimits } from '../queues/model/index.js';
 
@@ -15,6 +16,11 @@ export interface CommonConnectionOptions {
   readonly removeOnComplete?: boolean | number | KeepJobs | undefined;
   /** The same for failed jobs, including those that this connection cancels. */
   readonly removeOnFail?: boolean | number | KeepJobs | undefined;
+  /**
+   * Lets `inTransaction` and `completeInTransaction` work without a handle, as inside `@Transactional()`:
+   * `() => typeOrmTransaction(txHost.tx)`. `queue.add` never joins a transaction.
+   */
+  readonly currentTransaction?: CurrentTransaction | undefined;
 }
 
 /** Jobs in a data directory. Several processes of one machine may name the same one. */
@@ -100,6 +106,7 @@ export interface ConnectionSettings {
   readonly location: Location;
   readonly limits: QueueLimits;
   readonly retention: Retention;
+  readonly currentTransaction?: CurrentTransaction | undefined;
 }
 
 /** Marks the result of `mmmqConnection`. Options get copied, so it is an ordinary property. */
@@ -139,7 +146,7 @@ const KINDS = {
 } as const;
 type Kind = keyof typeof KINDS;
 const KIND_NAMES = Object.keys(KINDS) as Kind[];
-const COMMON = ['limits', 'removeOnComplete', 'removeOnFail'];
+const COMMON = ['limits', 'removeOnComplete', 'removeOnFail', 'currentTransaction'];
 
 /** @throws {InvalidValueError} with the invalid option and the remedy */
 export function connectionSettings(given: unknown, origin: string): ConnectionSettings {
@@ -159,10 +166,13 @@ export function connectionSettings(given: unknown, origin: string): ConnectionSe
     if (stray !== undefined) throw rules.invalid(stray, undefined, `applies only with ${other}; remove it`);
   }
   const options = given as MmmqConnectionOptions;
-  const { limits = {} } = options;
+  const { limits = {}, currentTransaction } = options;
+  if (currentTransaction !== undefined && typeof currentTransaction !== 'function')
+    throw rules.invalid('currentTransaction', undefined, CURRENT_TRANSACTION_RULE);
   rules.object('limits', limits, Object.keys(LIMIT_RULES));
   return {
     location: locationOf(options, rules),
+    currentTransaction,
     limits: rules.integers('limits', limits, LIMIT_RULES),
     retention: {
       removeOnComplete: keptOf('removeOnComplete', options.removeOnComplete, rules),

@@ -28,6 +28,7 @@ export {
 export { completeInTransaction, inTransaction, type InTransaction, type JobProducer } from './transactions.js';
 export {
   type AppendValue,
+  type CurrentTransaction,
   type DrizzleSql,
   type DrizzleTransaction,
   drizzleTransaction,

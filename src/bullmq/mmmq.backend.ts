@@ -9,7 +9,7 @@ import type {
   RepeatableOptions,
   RetryOptions,
 } from 'bullmq';
-import type { OutboxTransaction } from '../common/postgres/index.js';
+import type { CurrentTransaction, OutboxTransaction } from '../common/postgres/index.js';
 import type { Attempt, CancelResult, GroupLimits, Iteration, Json, QueueCall } from '../queues/model/index.js';
 import { addedJobOf, delayOf, finite, groupOf, keepRuleOf, listNameOf, priorityOf } from './conversions.js';
 import { asBullmqError, codeOf } from './errors.js';
@@ -23,6 +23,10 @@ const DEFAULT_BATCH = 1_000;
 export class MmmqBackend extends WorkingBackend implements IQueueBackend {
   forQueue(queueName: string, prefix?: string): MmmqBackend {
     return new MmmqBackend(this.session, false, queueName, prefix ?? this.prefix, this.options);
+  }
+
+  get currentTransaction(): CurrentTransaction | undefined {
+    return this.session.currentTransaction;
   }
 
   /** Runs a method of the producer that adds jobs, and stores them in the transaction. */

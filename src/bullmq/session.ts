@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { hostname } from 'node:os';
 import { backoffMs, clearTimeout, setTimeout, systemClock, untilAborted, WaitEnd } from '../common/async/index.js';
 import { MarkedTransaction } from '../common/postgres/marked-transaction.js';
-import type { OutboxTransaction } from '../common/postgres/outbox-transaction.js';
+import type { CurrentTransaction, OutboxTransaction } from '../common/postgres/outbox-transaction.js';
 import { ErrorCode, errorMessage, InvalidValueError, MmmqError } from '../core/index.js';
 import { type Client, SharedConnection } from '../queues/connection/index.js';
 import type {
@@ -141,6 +141,10 @@ export class Session extends EventEmitter {
 
   get retention(): Retention {
     return this.settings.retention;
+  }
+
+  get currentTransaction(): CurrentTransaction | undefined {
+    return this.settings.currentTransaction;
   }
 
   /**

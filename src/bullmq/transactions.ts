@@ -1,7 +1,9 @@
 import type { Job } from 'bullmq';
 import type { OutboxTransaction } from '../common/postgres/index.js';
-import { InvalidValueError } from '../core/index.js';
+import { currentTransactionOf, InvalidValueError, isTransaction } from '../core/index.js';
 import { backendOf, type MmmqQueue } from './extensions.js';
+
+const OWNER = 'mmmqConnection';
 
 /** The methods of a `Queue` or a `FlowProducer` that add jobs. */
 export type InTransaction<Producer extends JobProducer> = Pick<Producer, 'add' | 'addBulk'>;
@@ -12,6 +14,8 @@ export interface JobProducer extends MmmqQueue {
   addBulk(...args: never[]): Promise<unknown>;
 }
 
+/** Adds jobs in the connection's `currentTransaction`. Each add reads it again, so the result can be kept. */
+export function inTransaction<Producer extends JobProducer>(producer: Producer): InTransaction<Producer>;
 /**
  * Adds jobs in the application's own transaction. They exist if and only if it commits. It needs the connection
  * `{ postgres }`, in the same database. `{ memory }` adds them immediately, for tests.
@@ -25,16 +29,24 @@ export interface JobProducer extends MmmqQueue {
 export function inTransaction<Producer extends JobProducer>(
   producer: Producer,
   transaction: OutboxTransaction,
-): InTransaction<Producer> {
+): InTransaction<Producer>;
+export function inTransaction(producer: JobProducer, ...given: [] | [OutboxTransaction]): InTransaction<JobProducer> {
   const backend = backendOf(producer, 'inTransaction');
   if (typeof producer.add !== 'function')
     throw new InvalidValueError('the first argument of inTransaction', undefined, 'must be a Queue or a FlowProducer');
+  const run = async (add: () => Promise<unknown>): Promise<unknown> => {
+    // A handle that is undefined by mistake must not select another transaction, so only a missing argument does.
+    const transaction = given.length === 0 ? currentTransactionOf(backend.currentTransaction, OWNER) : given[0];
+    return backend.inTransaction(producer, transaction, add);
+  };
   return {
-    add: (...args: never[]) => backend.inTransaction(producer, transaction, () => producer.add(...args)),
-    addBulk: (...args: never[]) => backend.inTransaction(producer, transaction, () => producer.addBulk(...args)),
-  } as InTransaction<Producer>;
+    add: (...args: never[]) => run(() => producer.add(...args)),
+    addBulk: (...args: never[]) => run(() => producer.addBulk(...args)),
+  };
 }
 
+/** Completes an active job in the connection's `currentTransaction`, and otherwise as with a handle. */
+export function completeInTransaction<Result>(job: Job<unknown, Result, string>, result?: Result): Promise<void>;
 /**
  * Completes an active job in the application's own transaction, so its effects in the database happen once. If the
  * transaction commits, the job completes with this result, however its processor ends. After a rollback, the
@@ -43,15 +55,22 @@ export function inTransaction<Producer extends JobProducer>(
  * `await completeInTransaction(job, pgTransaction(client), result)`
  * @throws {MmmqError} FENCED if the attempt has lost its lock. The transaction can then only roll back.
  */
-export async function completeInTransaction<Result>(
+export function completeInTransaction<Result>(
   job: Job<unknown, Result, string>,
   transaction: OutboxTransaction,
   result?: Result,
-): Promise<void> {
+): Promise<void>;
+export async function completeInTransaction(job: Job, ...rest: unknown[]): Promise<void> {
   const owner = (job as unknown as { queue?: MmmqQueue } | undefined)?.queue;
   if (owner === undefined || typeof job.token !== 'string') {
     const rule = 'must be the job that a processor has received; a sandboxed processor has only a copy';
     throw new InvalidValueError('the first argument of completeInTransaction', undefined, rule);
   }
-  await backendOf(owner, 'completeInTransaction').completeInTransaction(job as Job, transaction, result);
+  const backend = backendOf(owner, 'completeInTransaction');
+  const current = backend.currentTransaction;
+  // A result is JSON, so it has no method `query`.
+  const isResultOnly = rest.length === 1 && current !== undefined && !isTransaction(rest[0]);
+  const [transaction, result] =
+    rest.length === 0 || isResultOnly ? [currentTransactionOf(current, OWNER), ...rest] : rest;
+  await backend.completeInTransaction(job, transaction as OutboxTransaction, result);
 }

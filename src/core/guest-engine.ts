@@ -25,7 +25,8 @@ export class GuestEngine implements Engine {
     const staging = stagingOf(this.inner);
     return (
       staging && {
-        stage: (transaction, messages) => staging.stage(transaction, messages),
+        stage: (...call) => staging.stage(...call),
+        waitingTopic: () => staging.waitingTopic(),
         drain: () => NOTHING,
         rejections: () => staging.rejections(),
       }

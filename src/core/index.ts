@@ -109,5 +109,7 @@ export {
   type StagedPublisher,
   type Staging,
   type StagingTransaction,
+  type Validation,
 } from './staging.port.js';
 export { withoutCredentials } from './url-credentials.js';
+export { CURRENT_TRANSACTION_RULE, currentTransactionOf, isTransaction } from './current-transaction.js';

@@ -26,10 +26,17 @@ export interface StagedPublisher<M extends CommittedMessage> {
   publish(messages: readonly M[]): Promise<readonly PromiseSettledResult<unknown>[]>;
 }
 
+export type Validation = () => Promise<void>;
+
 /** What an engine offers if it can share a transaction with the application. */
 export interface Staging {
-  /** Writes the messages in the transaction that is open now. It takes no lock that another publisher needs. */
-  stage(transaction: StagingTransaction, messages: readonly StagedMessage[]): Promise<void>;
+  /**
+   * Writes the messages in the transaction that is open now. It takes no lock that another publisher needs.
+   * @param validate runs before the write. If it rejects, nothing is written.
+   */
+  stage(transaction: StagingTransaction, messages: readonly StagedMessage[], validate: Validation): Promise<void>;
+  /** The topic of the oldest committed message that is not published yet, if any. */
+  waitingTopic(): Promise<string | undefined>;
   /** Offers to publish the messages of committed transactions. One node does so at a time. */
   drain<M extends CommittedMessage>(publisher: StagedPublisher<M>): Membership;
   /** Describes the committed messages that were rejected and are still kept, with the remedy. Undefined if none. */

@@ -60,6 +60,7 @@ export {
   typeOrmTransaction,
   type TypeOrmManager,
   type AppendValue,
+  type CurrentTransaction,
   type OutboxTransaction,
 } from '../common/postgres/index.js';
 export {

@@ -11,10 +11,11 @@ import { TopicQueueService } from '../broker/topic-queue/index.js';
 import { type Clock, systemClock } from '../common/async/index.js';
 import { type IntegerRule, OptionRules } from '../common/options/index.js';
 import { BROADCASTS } from '../consumer/index.js';
-import { ENGINE, ErrorCode, MmmqError, settingsError } from '../core/index.js';
+import { ENGINE, type Engine, ErrorCode, MmmqError, settingsError, stagingOf } from '../core/index.js';
 import { MemoryEngine } from '../engines/memory/index.js';
 import type { Broadcasts } from '../in-process/index.js';
 import { holdTestMemory } from '../queues/connection/index.js';
+import { MemoryStaging } from './memory.staging.js';
 import type { TestingClock } from './testing.clock.js';
 import { advanceInSteps, TimedMessages } from './timed-messages.js';
 
@@ -47,6 +48,8 @@ const BUILDERS_WITH_JOBS_IN_MEMORY = new WeakSet<TestingModuleBuilder>();
  *
  * From `compile()` until the application closes, each new connection of `mmmq/bullmq` keeps its jobs in memory too.
  * Applications that are open at the same time share those jobs.
+ *
+ * `TransactionalPublisher` and `inTransaction` ignore the transaction, so a rollback undoes neither.
  * @throws {MmmqError} if `backoffOnClock` is given without `clock`
  */
 export function withMemoryStorage(
@@ -55,7 +58,8 @@ export function withMemoryStorage(
 ): TestingModuleBuilder {
   if (backoffOnClock && clock === undefined)
     throw settingsError('backoffOnClock of withMemoryStorage needs a test clock; add clock: new TestingClock()');
-  builder.overrideProvider(ENGINE).useFactory({ factory: () => new MemoryEngine() });
+  const factory = (): Engine => Object.assign(new MemoryEngine(), { staging: new MemoryStaging() });
+  builder.overrideProvider(ENGINE).useFactory({ factory });
   keepJobsInMemory(builder);
   if (clock === undefined) return builder;
   const brokerClock: Clock = { ...systemClock, now: () => clock.now(), isSimulated: true };
@@ -113,8 +117,8 @@ export async function advanceClock(
 
 /**
  * Waits until the dispatchers of the application's `LocalModule` or `BrokerModule` have delivered or dead-lettered
- * every stored message. That includes delayed and scheduled messages that are due. Backoffs take real time,
- * unless {@link withMemoryStorage} has `backoffOnClock`.
+ * every stored message. That includes the messages of committed transactions, and delayed and scheduled messages that
+ * are due. Backoffs take real time, unless {@link withMemoryStorage} has `backoffOnClock`.
  * @throws {MmmqError} after `timeoutMs`, naming a message that is still waiting
  */
 export async function untilDelivered(app: INestApplicationContext, options: UntilDeliveredOptions = {}): Promise<void> {
@@ -171,10 +175,11 @@ async function settled(
     const undelivered = [...undeliveredOf(registry, topicQueues), ...unfinishedBroadcastOf(app)];
     const wakeAt = clock?.nextWakeAt ?? Infinity;
     const busy = undelivered.find(({ isBackingOff }) => !isBackingOff || wakeAt === Infinity);
-    if (busy === undefined && timed.nextDueAt > topicQueues.clock.now())
+    const committed = busy === undefined ? await committedMessage(app, topicQueues) : undefined;
+    if (busy === undefined && committed === undefined && timed.nextDueAt > topicQueues.clock.now())
       return { retry: undelivered[0]?.description, nextAt: Math.min(timed.nextDueAt, wakeAt) };
     const hint = busy?.isBackingOff === true && clock === undefined ? BACKOFF_HINT : '';
-    assertInTime(deadline, `${busy?.description ?? 'a delayed or scheduled message'}${hint}`);
+    assertInTime(deadline, `${busy?.description ?? committed ?? 'a delayed or scheduled message'}${hint}`);
     await setTimeout(POLL_MS);
   }
 }
@@ -190,6 +195,23 @@ export function providerOf<Value>(app: INestApplicationContext, token: Type<Valu
   } catch {
     return undefined;
   }
+}
+
+/** Describes a message of a committed transaction that the dispatchers did not have when this call began, if any. */
+async function committedMessage(
+  app: INestApplicationContext,
+  topicQueues: TopicQueueService,
+): Promise<string | undefined> {
+  const engine = app.get<Engine>(ENGINE, { strict: false });
+  const staging = stagingOf(engine);
+  if (staging === undefined) return undefined;
+  const countStored = (): number => topicQueues.topicQueues().reduce((sum, { count }) => sum + count, 0);
+  const stored = countStored();
+  const topic = await staging.waitingTopic();
+  if (topic !== undefined) return `a committed message for topic ${topic} is not published yet`;
+  // The message may have just moved to its topic, before this node has learned of the append.
+  await engine.refresh();
+  return countStored() === stored ? undefined : 'messages are still being published';
 }
 
 function undeliveredOf({ dispatchers }: DispatcherRegistry, topicQueues: TopicQueueService): readonly Undelivered[] {

@@ -1,3 +1,5 @@
+import type { CurrentTransaction } from '../../common/postgres/index.js';
+import { CURRENT_TRANSACTION_RULE } from '../../core/index.js';
 import type { SettingProblem } from './invalid-settings.error.js';
 import type { AdminSettings, AuthSettings, OperationsSettings } from './operations.settings.js';
 import { FixedSchedules, type ScheduleSettings } from './schedule.settings.js';
@@ -48,6 +50,11 @@ export type BrokerOptions = DeepPartial<Omit<BrokerSettings, 'retention' | 'post
   readonly secrets?: Readonly<Record<string, string>> | undefined;
   /** Messages to publish at fixed times: `[{ name: 'report', cron: '0 9 * * *', topic: 'report.due' }]`. */
   readonly schedules?: readonly ScheduleDefinition[] | undefined;
+  /**
+   * Lets `TransactionalPublisher` work without a handle, as inside `@Transactional()`:
+   * `() => typeOrmTransaction(txHost.tx)`. `produce` never joins a transaction.
+   */
+  readonly currentTransaction?: CurrentTransaction | undefined;
 };
 
 /** Broker settings, with their secrets and schedules and, on the `kafka` engine, its connection. */
@@ -55,6 +62,7 @@ export type WithSecrets = BrokerSettings & {
   readonly secrets?: Secrets;
   readonly schedules?: FixedSchedules;
   readonly kafka?: object;
+  readonly currentTransaction?: CurrentTransaction;
 };
 
 /** The settings of a dispatcher that adapt it to an HTTP endpoint, and select what it sends. */
@@ -105,12 +113,14 @@ export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'u
  * @throws {InvalidSettingsError} with keys such as `segment.maxBytes`
  */
 export function brokerSettings(options: BrokerOptions, origin: string): WithSecrets {
-  // These three are not part of `mmmq.broker`. Anything but an object with one of them goes to validation as it is.
-  const [secrets, schedules] = [options?.secrets, options?.schedules];
+  // These four are not part of `mmmq.broker`. Anything but an object with one of them goes to validation as it is.
+  const [secrets, schedules, currentTransaction] = [options?.secrets, options?.schedules, options?.currentTransaction];
   const kafka = options?.kafka ?? undefined;
-  const own = [secrets, schedules, kafka].every((each) => each === undefined)
+  const own = [secrets, schedules, kafka, currentTransaction].every((each) => each === undefined)
     ? options
-    : { ...options, secrets: undefined, schedules: undefined, kafka: undefined };
+    : { ...options, secrets: undefined, schedules: undefined, kafka: undefined, currentTransaction: undefined };
+  if (currentTransaction !== undefined && typeof currentTransaction !== 'function')
+    assertValid([{ key: 'currentTransaction', rule: CURRENT_TRANSACTION_RULE, origin }]);
   // A function is no setting, so validation must not see it.
   const { password, ...postgres } = options?.postgres ?? {};
   if (password !== undefined && typeof password !== 'function')
@@ -124,6 +134,7 @@ export function brokerSettings(options: BrokerOptions, origin: string): WithSecr
     ...(secrets !== undefined && { secrets: secretsOf(secrets, origin) }),
     ...(schedules !== undefined && { schedules: schedulesOf(schedules, origin) }),
     ...(kafka !== undefined && { kafka }),
+    ...(currentTransaction !== undefined && { currentTransaction }),
     ...(password && broker.postgres && { postgres: Object.assign(broker.postgres, { password }) }),
   };
 }

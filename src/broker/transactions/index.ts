@@ -1,1 +1,2 @@
 export { TransactionalPublisher, type StagedReceipt } from './transactional.publisher.js';
+export type { TypedMessageDraft, TypedMessageDrafts } from './drafts.js';

@@ -1,20 +1,18 @@
-import { randomUUID } from 'node:crypto';
-import { types } from 'node:util';
 import { Inject, Injectable, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import {
+  currentTransactionOf,
   ENGINE,
-  InvalidValueError,
   settingsError,
   stagingOf,
   type Engine,
   type Membership,
-  type StagedMessage,
   type StagingTransaction,
 } from '../../core/index.js';
-import { type Message, type MessageDraft, messageOf, PublishRefusedError, readPublish } from '../../message/index.js';
+import { type Message, type MessageDraft, PublishRefusedError, readPublish } from '../../message/index.js';
 import { DelayService } from '../delay/index.js';
-import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
+import { BROKER_SETTINGS, type WithSecrets } from '../settings/index.js';
 import { TopicQueueService } from '../topic-queue/index.js';
+import { checkedDraft, type TypedMessageDraft, type TypedMessageDrafts, validateContents } from './drafts.js';
 
 /** Identifies a message that gets its offset after the commit. */
 export interface StagedReceipt {
@@ -23,8 +21,9 @@ export interface StagedReceipt {
   readonly id: string;
 }
 
-const DRAFT_FIELDS = ['topic', 'content', 'id', 'key', 'headers', 'deliverAt', 'delayMs', 'ttlMs', 'lossyContent'];
+const OWNERS = 'LocalModule or BrokerModule';
 
+type Call<Drafts> = [Drafts] | [StagingTransaction, Drafts];
 type MessageWithId = Message & { readonly id: string };
 
 /**
@@ -32,6 +31,8 @@ type MessageWithId = Message & { readonly id: string };
  * commits. It needs the `postgres` engine in the same database.
  *
  * `await publisher.publish(typeOrmTransaction(manager), { topic: 'order.created', content: order })`
+ *
+ * With the module's option `currentTransaction`, it needs no handle: `await publisher.publish({ topic, content })`.
  */
 @Injectable()
 export class TransactionalPublisher implements OnApplicationBootstrap, OnModuleDestroy {
@@ -42,31 +43,46 @@ export class TransactionalPublisher implements OnApplicationBootstrap, OnModuleD
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(TopicQueueService) private readonly topicQueues: TopicQueueService,
     @Inject(DelayService) private readonly delays: DelayService,
-    @Inject(BROKER_SETTINGS) private readonly settings: Pick<BrokerSettings, 'message' | 'delay'>,
+    @Inject(BROKER_SETTINGS) private readonly settings: Pick<WithSecrets, 'message' | 'delay' | 'currentTransaction'>,
   ) {}
 
   /**
-   * @param transaction from an adapter of `mmmq/outbox`, such as `pgTransaction(client)`
+   * Publishes in the transaction that the option `currentTransaction` returns.
    * @throws {PublishRefusedError} if the message is invalid; nothing was written, and the transaction is still usable
-   * @throws {MmmqError} if the engine, the transaction or its database cannot be used; or the driver's error
+   * @throws {MmmqError} if there is no transaction, or it or the engine cannot be used; or the driver's error
    */
-  async publish(transaction: StagingTransaction, draft: MessageDraft): Promise<StagedReceipt> {
-    return (await this.publishAll(transaction, [draft]))[0] as StagedReceipt;
+  publish<Content = unknown>(draft: TypedMessageDraft<Content>): Promise<StagedReceipt>;
+  /** @param transaction from an adapter of `mmmq/outbox`, such as `pgTransaction(client)` */
+  publish<Content = unknown>(
+    transaction: StagingTransaction,
+    draft: TypedMessageDraft<Content>,
+  ): Promise<StagedReceipt>;
+  // Mocking libraries see only the last signature, so it is one without a type parameter.
+  publish(transaction: StagingTransaction, draft: MessageDraft): Promise<StagedReceipt>;
+  async publish(...call: Call<TypedMessageDraft>): Promise<StagedReceipt> {
+    const receipts = call.length === 1 ? this.publishAll([call[0]]) : this.publishAll(call[0], [call[1]]);
+    return (await receipts)[0] as StagedReceipt;
   }
 
   /** Like {@link publish}, for several messages with one insert. If one is invalid, none is written. */
-  async publishAll(transaction: StagingTransaction, drafts: readonly MessageDraft[]): Promise<StagedReceipt[]> {
+  publishAll<Contents extends readonly unknown[]>(drafts: TypedMessageDrafts<Contents>): Promise<StagedReceipt[]>;
+  publishAll<Contents extends readonly unknown[]>(
+    transaction: StagingTransaction,
+    drafts: TypedMessageDrafts<Contents>,
+  ): Promise<StagedReceipt[]>;
+  publishAll(transaction: StagingTransaction, drafts: readonly MessageDraft[]): Promise<StagedReceipt[]>;
+  async publishAll(...call: Call<readonly TypedMessageDraft[]>): Promise<StagedReceipt[]> {
     const staging = stagingOf(this.engine);
     if (staging === undefined) {
       const rule = 'set mmmq.broker.engine (embedded: engine) to postgres, or use mmmq/outbox';
       throw settingsError(`this engine cannot publish in a transaction; ${rule}`);
     }
-    if (typeof transaction?.query !== 'function')
-      throw new InvalidValueError('transaction', undefined, 'it must come from an adapter such as pgTransaction');
-    const identified = drafts.map((draft) => ({ ...draft, id: draft.id ?? randomUUID() }));
-    const messages = identified.map((draft) => this.checked(draft));
-    if (messages.length > 0) await staging.stage(transaction, messages);
-    return identified.map(({ topic, id }) => ({ topic, id }));
+    const [transaction, drafts] =
+      call.length === 1 ? [currentTransactionOf(this.settings.currentTransaction, OWNERS), call[0]] : call;
+    const messages = drafts.map((draft) => checkedDraft(draft, this.settings));
+    const staged = messages.map((message) => message.staged);
+    if (staged.length > 0) await staging.stage(transaction, staged, () => validateContents(messages));
+    return messages.map(({ id, staged: { topic } }) => ({ topic, id }));
   }
 
   onApplicationBootstrap(): void {
@@ -75,26 +91,6 @@ export class TransactionalPublisher implements OnApplicationBootstrap, OnModuleD
 
   async onModuleDestroy(): Promise<void> {
     await this.membership?.leave();
-  }
-
-  /** Checks what can be checked before the commit, because a later rejection cannot reach the caller. */
-  private checked(draft: MessageDraft): StagedMessage {
-    const { topic, delay } = messageOf(draft);
-    const unknown = Object.keys(draft).find((field) => !DRAFT_FIELDS.includes(field));
-    if (unknown !== undefined)
-      throw new PublishRefusedError(400, unknown, `unknown field; expected one of ${DRAFT_FIELDS.join(', ')}`);
-    const { id, key, headers, delayMs, ttlMs, content } = draft;
-    const deliverAt = types.isDate(draft.deliverAt) ? draft.deliverAt.getTime() : draft.deliverAt;
-    const body = JSON.stringify({ topic, id, key, headers, deliverAt, delayMs, ttlMs, content });
-    const { maxBytes } = this.settings.message;
-    if (Buffer.byteLength(body) > maxBytes)
-      throw new PublishRefusedError(413, undefined, `the message exceeds message.max-bytes, which is ${maxBytes}`);
-    const { maxMs } = this.settings.delay;
-    if (delay !== undefined && (delay.deliverAt === undefined ? delay.delayMs : delay.deliverAt - Date.now()) > maxMs) {
-      const field = delay.deliverAt === undefined ? 'delayMs' : 'deliverAt';
-      throw new PublishRefusedError(400, field, `the delay is longer than delay.max-ms, which is ${maxMs}`);
-    }
-    return { topic, isDelayed: delay !== undefined, body };
   }
 
   private async publishCommitted(messages: readonly Message[]): Promise<PromiseSettledResult<unknown>[]> {

@@ -67,8 +67,8 @@ const CLOSED_HANDLE = [
 
 /** What to tell the caller if {@link hasTransactionEnded}. */
 export const TRANSACTION_ENDED =
-  'it has ended or never began, so nothing was written; await the call before you commit or roll back, also to a ' +
-  "savepoint, and pass the transaction's own handle, not a pool";
+  'it has ended or never began, so nothing was written; make the call inside @Transactional() or pass the ' +
+  "transaction's own handle, not a pool, and await it before you commit or roll back, also to a savepoint";
 
 /** Whether a write of a `MarkedTransaction` was rejected because that transaction was no longer open. */
 export function hasTransactionEnded(error: unknown): boolean {

@@ -1,5 +1,6 @@
 export {
   type AppendValue,
+  type CurrentTransaction,
   type DrizzleSql,
   drizzleTransaction,
   type DrizzleTransaction,

@@ -16,6 +16,12 @@ export interface OutboxTransaction {
   query(text: string, values: readonly AppendValue[]): Promise<unknown>;
 }
 
+/**
+ * Returns the transaction of the running request, or undefined if it has none. Each call without a handle reads it
+ * synchronously. It may return an adapter of the plain client outside a transaction: the call then rejects too.
+ */
+export type CurrentTransaction = () => OutboxTransaction | undefined;
+
 /** The text of the error of a call that has outlived its transaction. */
 export const CALL_OUTLIVED = 'mmmq: the transaction in which this call began has ended';
 

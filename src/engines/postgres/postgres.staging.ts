@@ -13,6 +13,8 @@ import {
   type Engine,
   ErrorCode,
   errorMessage,
+  InvalidValueError,
+  isTransaction,
   type Leadership,
   type Membership,
   MmmqError,
@@ -20,6 +22,7 @@ import {
   type StagedPublisher,
   type Staging,
   type StagingTransaction,
+  type Validation,
 } from '../../core/index.js';
 import { textArray } from './array-values.js';
 import type { LogContext } from './postgres.topic-log.js';
@@ -38,6 +41,8 @@ const NEXT_ROWS = `SELECT id, queue, topic, is_delayed, encode(body, 'hex') FROM
       SELECT id, ${QUEUE} AS queue, topic, is_delayed, body FROM staged
       WHERE rejection IS NULL AND ${QUEUE} <> ALL ($1) AND id >= $2 ORDER BY id LIMIT ${PASS.count}) first_rows
   ) sized WHERE earlier_bytes < ${PASS.bytes} ORDER BY id`;
+
+const WAITING_TOPIC = 'SELECT topic FROM staged WHERE rejection IS NULL ORDER BY id LIMIT 1';
 
 /** A direct publish with the same id may have deleted the row in its append, so it is written again if needed. */
 const REJECT = `INSERT INTO staged (id, topic, is_delayed, body, rejection) OVERRIDING SYSTEM VALUE
@@ -76,7 +81,13 @@ export class PostgresStaging implements Staging {
     private readonly engine: Pick<Engine, 'lead'>,
   ) {}
 
-  async stage(transaction: StagingTransaction, messages: readonly StagedMessage[]): Promise<void> {
+  async stage(
+    transaction: StagingTransaction,
+    messages: readonly StagedMessage[],
+    validate: Validation,
+  ): Promise<void> {
+    if (!isTransaction(transaction))
+      throw new InvalidValueError('transaction', undefined, 'it must come from an adapter such as pgTransaction');
     const { schema } = this.context.database.options;
     const insert = (isMarked: string): string => `WITH inserted AS (
         INSERT INTO "${schema}".staged (topic, is_delayed, body)
@@ -86,6 +97,8 @@ export class PostgresStaging implements Staging {
       SELECT 1 AS n FROM inserted LIMIT 1`;
     const marked = new MarkedTransaction(transaction);
     this.followServer();
+    // A schema may be asynchronous, so the mark comes first.
+    await validate().finally(() => marked.idle());
     try {
       await marked.write(insert, [JSON.stringify(messages)], this.server);
     } catch (error) {
@@ -104,6 +117,11 @@ export class PostgresStaging implements Staging {
     this.loop.start();
     this.followServer();
     return { leave: () => this.stop() };
+  }
+
+  async waitingTopic(): Promise<string | undefined> {
+    const [row] = await this.context.database.query(WAITING_TOPIC);
+    return row?.[0] ?? undefined;
   }
 
   async rejections(): Promise<string | undefined> {

@@ -1,4 +1,4 @@
-import { MarkedTransaction, type OutboxTransaction } from '../../common/postgres/index.js';
+import { type CurrentTransaction, MarkedTransaction, type OutboxTransaction } from '../../common/postgres/index.js';
 import { SafeObserver } from '../../common/telemetry/index.js';
 import type {
   EventDetails,
@@ -7,8 +7,9 @@ import type {
   PayloadByVersion,
   UntypedEventDraft,
 } from '../../contracts/index.js';
+import { currentTransactionOf } from '../../core/index.js';
 import type { EventTracing } from '../../publication/index.js';
-import { OutboxDisabledError, OutboxFullError } from './append.errors.js';
+import { OutboxDisabledError, OutboxFullError, OutboxTransactionError } from './append.errors.js';
 import { toAppendError, type CommittedHash } from './append.error-mapping.js';
 import { appendText, appendValues, type AppendSettings } from './append.statement.js';
 
@@ -32,6 +33,7 @@ export interface OutboxDependencies {
   readonly committedHash: CommittedHash;
   /** @returns why appends are rejected, or undefined if they are allowed */
   readonly rejectionReason: () => string | undefined;
+  readonly currentTransaction?: CurrentTransaction | undefined;
   readonly observer?: AppendObserver | undefined;
   /** Adds the active trace to an event whose draft has none. */
   readonly tracing?: Pick<EventTracing, 'traced'> | undefined;
@@ -55,6 +57,11 @@ export class Outbox {
     this.observer = new SafeObserver(deps?.observer);
   }
 
+  /** Appends in the transaction that the option `currentTransaction` returns, and otherwise as with a handle. */
+  append<Payloads = PayloadByVersion, Latest extends keyof Payloads = keyof Payloads>(
+    draft: EventDraft<Payloads, Latest>,
+  ): Promise<AppendedEvent>;
+  append(draft: UntypedEventDraft): Promise<AppendedEvent>;
   /**
    * Validates the draft against its contract, serializes it and writes it. It runs two statements, and writes only
    * in the transaction that is open when it is called. Roll back after any error: a database error has already aborted
@@ -73,13 +80,17 @@ export class Outbox {
     draft: EventDraft<Payloads, Latest>,
   ): Promise<AppendedEvent>;
   append(transaction: OutboxTransaction, draft: UntypedEventDraft): Promise<AppendedEvent>;
-  async append(transaction: OutboxTransaction, draft: EventDetails): Promise<AppendedEvent> {
+  async append(...call: [EventDetails] | [OutboxTransaction, EventDetails]): Promise<AppendedEvent> {
     if (this.deps === undefined) throw new OutboxDisabledError('append');
-    const { encoder, settings, committedHash, rejectionReason, tracing } = this.deps;
+    const { encoder, settings, committedHash, rejectionReason, tracing, currentTransaction } = this.deps;
     try {
       const full = rejectionReason();
       if (full !== undefined) throw new OutboxFullError(full);
-      const event = encoder.encode(draft as UntypedEventDraft);
+      const event = encoder.encode(call.at(-1) as UntypedEventDraft);
+      const errorOf = (problem: string): Error =>
+        new OutboxTransactionError(event.eventId, `cannot append event ${event.eventId}: ${problem}`);
+      const transaction =
+        call.length === 1 ? currentTransactionOf(currentTransaction, 'OutboxModule', errorOf) : call[0];
       try {
         const values = appendValues(tracing?.traced(event) ?? event, settings);
         await new MarkedTransaction(transaction).write((isMarked) => `${this.text} WHERE ${isMarked}`, values);

@@ -69,6 +69,7 @@ export class OutboxRuntime {
         maximumAutomaticAgeMs: maximumAutomaticPublicationAgeMs,
       },
       committedHash: committedHashOf(database),
+      currentTransaction: options.currentTransaction,
       rejectionReason: () => admission.rejectionReason,
       observer: metrics,
       tracing,

@@ -1,4 +1,4 @@
-import type { DatabasePassword, OutboxTransaction } from '../../common/postgres/index.js';
+import type { CurrentTransaction, DatabasePassword, OutboxTransaction } from '../../common/postgres/index.js';
 import type { MetricsRegistry } from '../../common/telemetry/index.js';
 import type { MessagePublisher } from '../../publication/index.js';
 import type { WhenFull } from '../backlog/index.js';
@@ -130,6 +130,8 @@ export interface OutboxModuleOptions {
    * database.
    */
   readonly applicationConnection?: OutboxTransaction | undefined;
+  /** Lets `append` work without a handle, as inside `@Transactional()`: `() => typeOrmTransaction(txHost.tx)`. */
+  readonly currentTransaction?: CurrentTransaction | undefined;
   /** Maximum number of in-flight best-effort publishes: 1 to 10,000; 64 by default. */
   readonly bestEffortMaximumInFlight?: number | undefined;
   /** The `prom-client` registry for the outbox metrics. */

@@ -1,5 +1,6 @@
 import { isObject, OptionRules } from '../../common/options/index.js';
 import { checkedSchemaName, STARTUP_WAIT, type DatabaseOptions } from '../../common/postgres/index.js';
+import { CURRENT_TRANSACTION_RULE } from '../../core/index.js';
 import { WhenFull } from '../backlog/index.js';
 import { ConnectClient, type CdcSettings } from '../cdc/index.js';
 import type { OperatorAuthorizer } from '../operator/index.js';
@@ -76,6 +77,7 @@ const OPTION_NAMES = [
   'backlog',
   'cdc',
   'applicationConnection',
+  'currentTransaction',
   'bestEffortMaximumInFlight',
   'metrics',
 ];
@@ -93,6 +95,8 @@ export function outboxSettings(options: OutboxModuleOptions): OutboxSettings | u
   if (!Object.values(Activation).includes(activation))
     throw RULES.invalid('activation', activation, 'must be set to ACTIVE or DISABLED');
   if (activation === Activation.DISABLED) return undefined;
+  if (options.currentTransaction !== undefined && typeof options.currentTransaction !== 'function')
+    throw RULES.invalid('currentTransaction', undefined, CURRENT_TRANSACTION_RULE);
 
   const hasRelay = relay !== false;
   if (hasRelay && publisher === undefined)
