@@ -132,10 +132,11 @@ describe('processes that share a directory', () => {
     const { start, seen, lines, fileOf } = await application();
     const both = [...ORDERS, ['mails', 'mail']];
     const owner = await start('owner', { listeners: [['mails', 'mail']] });
-    const holder = await start('holder', { listeners: both });
     const holdUntil = fileOf('go');
+    await owner.run('publish', 'mail', { text: 'cut', holdUntil });
+    await seen(/owner got mail cut/);
+    const holder = await start('holder', { listeners: both });
     await holder.run('publish', 'order.a', { text: 'slow', holdUntil });
-    await holder.run('publish', 'mail', { text: 'cut', holdUntil });
     await seen(/ got /, 2);
     await start('other', { listeners: ORDERS });
 
@@ -181,7 +182,7 @@ describe('processes that share a directory', () => {
     const queue = new Queue('mail', { connection: mmmqConnection({ dir, serve: false }) });
     try {
       expect(await queue.getActiveCount()).toBe(1);
-      await owner.run('publish', 'order.a', { text: 'block', blocksUntil: fileOf('go') }).catch(() => undefined);
+      await owner.run('publish', 'order.a', { text: 'block', blocksUntil: fileOf('go') }, { delayMs: 100 });
       await seen(/owner got order.a block/);
       await queue.add('job', { text: 'meanwhile' });
       await writeFile(fileOf('go'), '');

@@ -28,6 +28,12 @@ const SLOW_ON_FILES = [
   'src/engines/file/recovery/segment.inspection.spec.ts',
   'src/producer/spool/spool.spec.ts',
 ];
+/** Nodes on one directory wait for each other's polls, which is too slow for the quick lane. */
+const SHARED_DIRECTORY = [
+  'src/engines/directory/directory-engine.spec.ts',
+  'test/conformance/directory.conformance.spec.ts',
+];
+
 /** Other slow specs next to the source: large bodies, many requests, commands. The gate runs them in the e2e lane. */
 const SLOW_UNITS = [
   'src/broker/dispatcher/consumer-client/consumer-client.spec.ts',
@@ -146,7 +152,7 @@ export const LANES = {
       ...DAMAGE_FILES,
       ...SLOW_ON_FILES,
       ...SLOW_UNITS,
-      ...specs('conformance/directory.conformance'),
+      ...SHARED_DIRECTORY,
       RELEASED_TYPES,
       RELEASED_INDEX,
       RELEASED_PROCESSES,
@@ -166,12 +172,7 @@ export const LANES = {
     ],
   },
   e2e: {
-    include: [
-      'test/e2e/',
-      ...specs('counts/direct-route', 'conformance/directory.conformance'),
-      ...NEED_BUILD,
-      ...SLOW_UNITS,
-    ],
+    include: ['test/e2e/', ...specs('counts/direct-route'), ...SHARED_DIRECTORY, ...NEED_BUILD, ...SLOW_UNITS],
     exclude: QUICK_E2E,
     gate: [
       ...specs(

@@ -92,7 +92,7 @@ export class DirectoryEngine implements Engine {
     );
     this.#claims = claims;
     const host = hostname();
-    const id = access === 'exclusive' ? host : `${host}-${process.pid}-${randomBytes(3).toString('hex')}`;
+    const id = `${host}-${process.pid}-${randomBytes(3).toString('hex')}`;
     this.#connection = new OwnerConnection(
       deps,
       storage,

@@ -195,7 +195,8 @@ export class OwnerConnection {
       await this.#host?.close();
     } finally {
       if (this.#threads !== undefined) await keptAlive(this.#threads.close(true));
-      if (this.#host === undefined && this.#hasHadOwner) await this.#withdraw();
+      // The other nodes of a shared directory need its sockets, which a full disk may not allow to create again.
+      if (this.#isGuest && this.#hasHadOwner) await this.#withdraw();
     }
   }
 
