@@ -60,7 +60,7 @@ export interface Overview {
   readonly published: number;
   /** Messages acknowledged by consumers since the broker started. */
   readonly delivered: number;
-  /** Includes the dispatchers that no live node has, which `dispatchers` omits. */
+  /** Includes the dispatchers that are stopped. */
   readonly lag: number;
   /** The age of the oldest message in `lag`. */
   readonly oldestAgeMs: number;

@@ -51,7 +51,7 @@ export function nestAdd({ sourceRoot = 'src' }: { sourceRoot?: string }): (tree:
     const modulePath = posix.join(sourceRoot, `${file.replace(/\.[jt]s$/, '')}.ts`);
     const listenerPath = posix.join(posix.dirname(modulePath), `${LISTENER_FILE}.ts`);
     const dataDir = dataDirOf(tree, sourceRoot);
-    const call = `LocalModule.forRoot({ storage: { rootDir: './${dataDir}' } })`;
+    const call = `LocalModule.forRoot({ shared: true, storage: { rootDir: './${dataDir}' } })`;
 
     const module = new SourceEditor(textOf(tree, modulePath));
     if (!module.addToModule(name, 'imports', call))

@@ -24,6 +24,7 @@ const SERVERS: [string, RegExp][] = [
   [guide('webhooks'), /^\/hooks received \{"id":7\}$/m],
   [guide('microservices'), /^received order 7 from order\.created at offset 0$/m],
   [guide('delayed-delivery'), /^reminder for cart 8$/m],
+  [guide('several-processes'), /^(?=.*^mailing order 1$)(?=.*^mailing order 2$)/ms],
   [guide('schedules'), /^creating the status report$/m],
   [guide('dead-letters'), /^dead letter for order\.created at offset 0: no such customer$/m],
 ];

@@ -10,7 +10,7 @@ import { compile, install, pack, REPOSITORY } from './installed-package.js';
 type Files = Record<string, string>;
 
 const NEST = join(REPOSITORY, 'node_modules/@nestjs/cli/bin/nest.js');
-const CALL = "LocalModule.forRoot({ storage: { rootDir: './data' } })";
+const CALL = "LocalModule.forRoot({ shared: true, storage: { rootDir: './data' } })";
 const COMMON = "import { Module } from '@nestjs/common';\n";
 const mainOf = (extension: string): string => `import { NestFactory } from '@nestjs/core';
 import { Producer } from 'mmmq/producer';
