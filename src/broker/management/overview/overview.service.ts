@@ -97,7 +97,8 @@ export class OverviewService implements OnApplicationBootstrap {
   private async absentProblem({ name: dispatcher, paused, lag }: DispatcherView): Promise<OverviewProblem> {
     const state = `runs on no live node${paused ? ' and is paused' : ''}`;
     const message = `${dispatcher} ${state}, with ${counted(lag, 'message')} waiting`;
-    const advice = `Start its application. If it is gone for good, run "mmmq dispatchers remove ${dispatcher} --forget".`;
+    const forget = `mmmq dispatchers remove ${dispatcher} --forget`;
+    const advice = `Start its application. If it is gone for good, run "${forget}".`;
     const detail = await this.dispatchers.get(dispatcher, { limit: 1 }).catch(() => undefined);
     const severity = paused ? 'warning' : 'error';
     return { kind: 'absent', severity, message, advice, dispatcher, topic: detail?.topics.items[0]?.topic };

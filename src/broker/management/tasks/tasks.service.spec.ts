@@ -230,7 +230,7 @@ describe('a redrive', () => {
     expect((await broker.letters())[6]?.letter).toMatchObject({ redriveOf: 1, answer: { body: REJECT } });
   });
 
-  it('waits for a stopped dispatcher, and is cancelled once that is forgotten, whose letters can still be discarded', async () => {
+  it('waits for a stopped dispatcher until that is forgotten, and its letters can still be discarded', async () => {
     await start();
     await broker.addLetters(2);
     respond = at(1, status(500));
