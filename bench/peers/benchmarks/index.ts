@@ -7,6 +7,7 @@ import { cdc } from './cdc.benchmark.js';
 import { concurrent } from './concurrent.benchmark.js';
 import { delivery } from './delivery.benchmark.js';
 import { encodings } from './encodings.benchmark.js';
+import { eventFleet } from './event-fleet.benchmark.js';
 import { fleet } from './fleet.benchmark.js';
 import { jobCommit } from './job-commit.benchmark.js';
 import { jobContention } from './job-contention.benchmark.js';
@@ -39,6 +40,7 @@ export const BENCHMARKS: Readonly<Record<string, (subjects: readonly Subject[], 
   'many-jobs': manyJobs,
   'job-workers': jobWorkers,
   fleet: (subjects, options) => fleet(subjects, options.fleet),
+  'event-fleet': eventFleet,
   'job-producers': jobProducers,
   'job-contention': jobContention,
   'job-rows': jobRows,
@@ -69,6 +71,7 @@ export const NEEDED_PEERS: Readonly<Record<string, readonly PeerName[]>> = {
   'many-jobs': ['BullMQ'],
   'job-workers': ['BullMQ', 'PostgreSQL'],
   fleet: ['BullMQ', 'PostgreSQL'],
+  'event-fleet': ['BullMQ'],
   'job-producers': ['PostgreSQL'],
   'job-contention': ['PostgreSQL'],
   'job-rows': ['PostgreSQL'],

@@ -32,12 +32,12 @@ async function addInTransaction(pool: Pool): Promise<string> {
   return id;
 }
 
-async function addUntilStopped(pool: Pool | undefined): Promise<void> {
+async function addUntilStopped(pool: Pool | undefined, pauseMs: number): Promise<void> {
   while (!stop.signal.aborted) {
     const startMs = machineMs();
     const id = await (pool === undefined ? library.add() : addInTransaction(pool));
     adds.push({ id, startMs, endMs: machineMs() });
-    await setTimeout(ADD_PAUSE_MS);
+    if (pauseMs > 0) await setTimeout(pauseMs);
   }
 }
 
@@ -68,9 +68,10 @@ serveCalls<FleetCalls>({
       await Promise.all([new Promise<void>((resolve) => (onCompleted = resolve)), library.add()]);
   },
 
-  startAdding(transactionUrl) {
-    const pool = transactionUrl ? new Pool({ connectionString: transactionUrl, max: ADD_LOOPS }) : undefined;
-    loops = Promise.all(Array.from({ length: ADD_LOOPS }, () => addUntilStopped(pool)));
+  addOne: library.add,
+  startAdding({ transactionUrl, loops: { count, pauseMs } = { count: ADD_LOOPS, pauseMs: ADD_PAUSE_MS } }) {
+    const pool = transactionUrl ? new Pool({ connectionString: transactionUrl, max: count }) : undefined;
+    loops = Promise.all(Array.from({ length: count }, () => addUntilStopped(pool, pauseMs)));
   },
   async stopAdding() {
     stop.abort();

@@ -14,6 +14,9 @@ export const ADD_LOOPS = 16;
 /** From the end of a loop's add to the start of its next one. */
 export const ADD_PAUSE_MS = 5;
 
+/** Workers that start nothing for this long have stopped. */
+const PROGRESS_MS = 2_000;
+
 /** A span of time, by {@link machineMs}. */
 export interface Period {
   readonly startMs: number;
@@ -40,6 +43,13 @@ export interface FleetFigures extends AddFigures {
   readonly period: Period;
 }
 
+export interface Adding {
+  /** If set, each add has a transaction of its own in this database. */
+  readonly transactionUrl?: string | undefined;
+  /** By default {@link ADD_LOOPS} and {@link ADD_PAUSE_MS}. */
+  readonly loops?: { readonly count: number; readonly pauseMs: number } | undefined;
+}
+
 /** One program serves as the web process and as a worker. */
 export interface FleetCalls {
   readonly work: () => Promise<void>;
@@ -51,8 +61,8 @@ export interface FleetCalls {
   readonly runOneAtATime: (count: number) => Promise<void>;
   /** The jobs that this worker's processor has received. */
   readonly startedIds: () => readonly string[];
-  /** @param transactionUrl if set, each add has a transaction of its own in this database */
-  readonly startAdding: (transactionUrl?: string) => void;
+  readonly addOne: () => Promise<string>;
+  readonly startAdding: (adding: Adding) => void;
   /** Waits for the adds in flight. */
   readonly stopAdding: () => Promise<void>;
   /** The latencies are those of all adds that were in flight during the period. */
@@ -98,7 +108,9 @@ export async function measureFleet(bench: Workbench, fleet: Fleet): Promise<Flee
   const [web, ...others] = await Promise.all([start(), ...Array.from({ length: fleet.workerCount - 1 }, start)]);
   const workers = [first, ...others];
   await Promise.all(workers.map((worker) => worker.call('work')));
-  await web.call('startAdding', fleet.isInTransaction ? url : undefined);
+  // A web process of events starts its application at its first publish.
+  await web.call('addOne');
+  await web.call('startAdding', { transactionUrl: fleet.isInTransaction ? url : undefined });
   await setTimeout(warmUpMs);
 
   const rounds: Round[] = [];
@@ -137,13 +149,17 @@ export async function measureFleet(bench: Workbench, fleet: Fleet): Promise<Flee
  */
 async function checkNoneLost(web: FleetProcess, workers: readonly FleetProcess[]): Promise<void> {
   const added = await web.call('addedIds');
-  const unfinished = await web.call('unfinishedIds');
-  const started = await Promise.all(workers.map((worker) => worker.call('startedIds')));
-  const found = new Set([unfinished, ...started].flat());
-  // Deleting also catches two adds that returned the same id.
-  const lost = added.filter((id) => !found.delete(id));
-  if (lost.length > 0)
-    throw new Error(`${lost.length} of ${added.length} added jobs neither ran nor are stored, such as ${lost[0]}`);
+  for (let lostBefore = Infinity; ; await setTimeout(PROGRESS_MS)) {
+    const unfinished = await web.call('unfinishedIds');
+    const started = await Promise.all(workers.map((worker) => worker.call('startedIds')));
+    const found = new Set([unfinished, ...started].flat());
+    // Deleting also catches two adds that returned the same id.
+    const lost = added.filter((id) => !found.delete(id));
+    if (lost.length === 0) return;
+    if (lost.length >= lostBefore)
+      throw new Error(`${lost.length} of ${added.length} added jobs neither ran nor are stored, such as ${lost[0]}`);
+    lostBefore = lost.length;
+  }
 }
 
 function databaseUrlOf(system: JobSystem): string | undefined {

@@ -31,6 +31,8 @@ export interface Library {
 
 export function openLibrary(system: JobSystem): Promise<Library> {
   switch (system.kind) {
+    case 'events':
+      return import('./shared-events.js').then(({ sharedEvents }) => sharedEvents(system, DATA));
     case 'pg-boss':
       return pgBoss(system.url);
     case 'graphile-worker':

@@ -5,11 +5,13 @@ import { PROGRAM_TIMEOUT_MS } from '../../harness/program.js';
 import { sum } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import type { JobStore } from './job-store.js';
+import type { SharedEvents } from './shared-events.js';
 
 const POLL_MS = 20;
 
-/** BullMQ on a store, or another job library on a PostgreSQL database. Passed to the program as JSON. */
-export type JobSystem = JobStore | { readonly kind: 'pg-boss' | 'graphile-worker'; readonly url: string };
+/** BullMQ on a store, another job library on a PostgreSQL database, or events. Passed to the program as JSON. */
+export type JobSystem =
+  JobStore | SharedEvents | { readonly kind: 'pg-boss' | 'graphile-worker'; readonly url: string };
 
 export interface Progress {
   readonly completed: number;

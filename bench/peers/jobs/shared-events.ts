@@ -1,0 +1,61 @@
+import { join } from 'node:path';
+import { type INestApplicationContext, Module, type Provider } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { PACKAGE_DIST } from '../../harness/package-dist.js';
+import type { Library, Work } from './library.js';
+
+type Consumer = typeof import('../../../dist/consumer/index.js');
+type Local = typeof import('../../../dist/local/index.js');
+type Producers = typeof import('../../../dist/producer/index.js');
+
+const { MessageListener } = (await import(join(PACKAGE_DIST, 'consumer/index.js'))) as Consumer;
+const { LocalModule } = (await import(join(PACKAGE_DIST, 'local/index.js'))) as Local;
+const { Producer } = (await import(join(PACKAGE_DIST, 'producer/index.js'))) as Producers;
+
+const KEY_COUNT = 1_000;
+
+/** Events in a directory that several processes share. */
+export interface SharedEvents {
+  readonly kind: 'events';
+  readonly dir: string;
+  readonly topicCount: number;
+}
+
+/** A publish stands for an add, and a listener for a worker. The first call decides which of the two this process is. */
+export function sharedEvents({ dir, topicCount }: SharedEvents, content: object): Library {
+  let publisher: Promise<Producers['Producer']['prototype']> | undefined;
+  let count = 0;
+  return {
+    async add() {
+      publisher ??= openApplication(dir, { listen: false }, []).then((app) => app.get(Producer));
+      count += 1;
+      const [topic, key] = [`bench.t${count % topicCount}`, `k${count % KEY_COUNT}`];
+      return (await (await publisher).produce(topic, content, { key })).id;
+    },
+    addBulk: () => Promise.reject(new Error('the event fleet publishes singly')),
+    work({ concurrency, processor, onCompleted }: Work) {
+      class Listener {
+        @MessageListener('bench.*')
+        async handle(_content: unknown, { id }: { readonly id?: string | undefined }): Promise<void> {
+          await processor(String(id));
+          onCompleted();
+        }
+      }
+      const options = { delivery: { order: 'key', concurrency }, consumer: { concurrency } } as const;
+      return openApplication(dir, options, [Listener]);
+    },
+    // A topic also keeps its delivered messages, so the fleet waits until the listeners have them all.
+    unfinishedIds: async () => [],
+  };
+}
+
+function openApplication(
+  rootDir: string,
+  options: Parameters<typeof LocalModule.forRoot>[0],
+  providers: Provider[],
+): Promise<INestApplicationContext> {
+  @Module({ imports: [LocalModule.forRoot({ ...options, storage: { rootDir }, shared: true })], providers })
+  class AppModule {}
+
+  return NestFactory.createApplicationContext(AppModule, { logger: ['error'] });
+}
