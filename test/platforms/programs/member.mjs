@@ -7,6 +7,8 @@ import { DiskQueue } from 'mmmq/disk-queue';
 const dir = process.argv.at(-1);
 let queue;
 let disk;
+let events;
+const heard = [];
 const workers = [];
 const mail = () => (queue ??= new Queue('mail', { connection: mmmqConnection({ dir }) }));
 
@@ -29,6 +31,27 @@ const COMMANDS = {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
     });
   },
+  /** Starts a Nest application that shares the directory's topics. */
+  async events(listens) {
+    const modules = ['@nestjs/common', '@nestjs/core', 'mmmq/local', 'mmmq/consumer', 'mmmq/producer'];
+    const [{ Module }, { NestFactory }, { LocalModule }, { MessageListener }, { Producer }] = await Promise.all(
+      modules.map((name) => import(name)),
+    );
+    class Listener {
+      handle(number) {
+        heard.push(number);
+      }
+    }
+    const { prototype } = Listener;
+    MessageListener('orders')(prototype, 'handle', Object.getOwnPropertyDescriptor(prototype, 'handle'));
+    const local = LocalModule.forRoot({ storage: { rootDir: dir }, shared: true });
+    const AppModule = class {};
+    Module({ imports: [local], providers: listens ? [Listener] : [] })(AppModule);
+    const app = await NestFactory.createApplicationContext(AppModule, { logger: ['error'], abortOnError: false });
+    events = { app, producer: app.get(Producer) };
+  },
+  publish: async (number) => (await events.producer.produce('orders', number)).offset,
+  heard: () => heard,
   async lock() {
     disk = await DiskQueue.open({ dir, name: 'orders', syncEvery: 1, maxBytesPerFile: 64 });
   },
@@ -38,7 +61,7 @@ const COMMANDS = {
   },
   async close() {
     await Promise.all(workers.map((worker) => worker.close()));
-    await Promise.all([queue?.close(), disk?.close()]);
+    await Promise.all([queue?.close(), disk?.close(), events?.app.close()]);
   },
 };
 

@@ -142,6 +142,21 @@ const SCENARIOS = {
     }
   },
 
+  async events() {
+    const [owner, web, worker] = ['addons', 'bare', 'addons'].map((kind) => member(kind));
+    for (const each of [owner, web, worker]) await each.ask('events', each === worker);
+    assert.equal(await owner.ask('publish', 0), 0);
+    await web.ask('add', 1);
+    if (HAS_THREAD) await owner.block();
+    assert.equal(await web.ask('publish', 1), 1);
+    await owner.kill();
+    assert.equal(await web.ask('publish', 2), 2);
+    await until('three messages', async () => (await worker.ask('heard')).includes(2));
+    assert.deepEqual([...new Set(await worker.ask('heard'))], [0, 1, 2]);
+    assert.equal((await worker.ask('counts')).waiting, 1);
+    for (const each of [web, worker]) await each.close();
+  },
+
   async crowd() {
     const members = ['bare', 'addons', 'bare', 'addons'].map((kind) => member(kind));
     // All have loaded before any opens the directory.

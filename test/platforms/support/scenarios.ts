@@ -15,6 +15,7 @@ const SCENARIOS = {
   "excludes a second process, whichever has the lock's addon": 'lock',
   'never takes the lock from a holder that does not run': 'paused',
   'shares a directory, also while its owner is blocked and after it is killed': 'share',
+  'shares topics next to jobs, also while the owner is blocked and after it is killed': 'events',
   'elects one owner among processes that start at once': 'crowd',
   'keeps a copy of a directory apart from the original': 'copy',
   'hands a directory to a broker, and takes it back': 'broker',
