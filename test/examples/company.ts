@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Gate } from '../support/gate.js';
 import type { NodeProcess, NodeProcessOptions } from '../support/node-process.js';
 
-const ORDERS = join(import.meta.dirname, '../../examples/dist/orders');
+const EXAMPLE = join(import.meta.dirname, '../../examples/dist/three-services');
 
 /** The line that each application logs when it is ready. */
 const READY = {
@@ -46,7 +46,7 @@ export class Company {
   }
 
   get brokerDir(): string {
-    return join(this.dir, 'examples/orders/data/broker');
+    return join(this.dir, 'examples/three-services/data/broker');
   }
 
   /** Starts an application and waits until it is ready. */
@@ -60,7 +60,7 @@ export class Company {
       MAILER_URL: mailer,
       NO_COLOR: '1',
     };
-    const application = this.newProcess(join(ORDERS, name, 'main.js'), { cwd: this.dir, env });
+    const application = this.newProcess(join(EXAMPLE, name, 'main.js'), { cwd: this.dir, env });
     this.running.set(name, application);
     this.urls[name] = (await application.printed(READY[name]))[1] ?? '';
     if (name === 'shop') this.shop.open();
@@ -119,7 +119,7 @@ export class Company {
   }
 
   private get mailServerDir(): string {
-    return join(this.dir, 'examples/orders/data/mail-server');
+    return join(this.dir, 'examples/three-services/data/mail-server');
   }
 
   private get mailFile(): string {

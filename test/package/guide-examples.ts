@@ -4,6 +4,17 @@ import { basename, join } from 'node:path';
 import { afterAll, beforeAll } from '@jest/globals';
 import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
 
+/** What the guides tell their readers to install, apart from mmmq's peers. */
+const OTHER_PACKAGES = [
+  '@nestjs-cls/transactional',
+  '@nestjs-cls/transactional-adapter-typeorm',
+  '@nestjs/bullmq',
+  '@nestjs/typeorm',
+  'nestjs-cls',
+  'typeorm',
+  'zod',
+];
+
 /** The first code block of a language on a page. */
 export async function firstExample(page: string, language: 'ts' | 'sh' | 'json'): Promise<string> {
   const text = await readFile(join(REPOSITORY, page), 'utf8');
@@ -26,8 +37,7 @@ export function compiledExamples(
     app = await mkdtemp(join(tmpdir(), 'mmmq-test-'));
     await writeFile(join(app, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
     await install(await pack(app), app);
-    await link(app, '@nestjs/bullmq');
-    await link(app, 'zod');
+    for (const name of OTHER_PACKAGES) await link(app, name);
     await mkdir(join(app, 'src'));
     for (const page of pages)
       await writeFile(join(app, 'src', `${basename(page, '.md')}.ts`), await adapt(await firstExample(page, 'ts')));

@@ -58,6 +58,7 @@ const COMPILED = [
   guide('outbox'),
   guide('events-to-jobs'),
   guide('job-transactions'),
+  guide('transactional'),
 ];
 /** Its command is run by test/queues/import.spec.ts. */
 const NEEDS_REDIS = guide('import-from-redis');
@@ -167,7 +168,7 @@ describe('the first example of a page', () => {
     }
   });
 
-  it.each(['events-to-jobs', 'job-transactions'])('runs the job of a commit in the guide %s', async (name) => {
+  it.each(['events-to-jobs', 'job-transactions', 'transactional'])('handles a commit in the guide %s', async (name) => {
     const server = await PostgresServer.start();
     try {
       const env = { DATABASE_URL: await server.createDatabase() };

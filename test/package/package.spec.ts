@@ -255,7 +255,7 @@ describe('the package, installed from its tarball', () => {
   });
 
   it('compiles and runs in a Nest application that publishes, receives and exits with 0', async () => {
-    for (const example of ['demo', 'orders'])
+    for (const example of ['demo', 'three-services'])
       await cp(join(REPOSITORY, 'examples', example), join(app, 'src', example), { recursive: true });
     // The demo's own spec needs the default ports, and may run at the same time.
     const main = join(app, 'src/demo/main.ts');
