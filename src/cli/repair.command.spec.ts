@@ -135,7 +135,7 @@ describe('repair', () => {
     });
     const output =
       `${TOPIC}:\n  some messages remain damaged and will be skipped; ` +
-      'run mmmq verify to list them\nNothing to repair.\n';
+      `run "npx mmmq verify ${rootDir}" to list them\nNothing to repair.\n`;
     expect(await mmmq(['repair', rootDir, '--write'])).toEqual({ code: 0, output, notes: '' });
   });
 

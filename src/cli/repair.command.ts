@@ -81,6 +81,7 @@ function selectTopics(rootDir: string, found: readonly string[], selected: strin
 
 function formatPlans(rootDir: string, plans: readonly TopicPlan[], isWriting: boolean): string {
   const lines: string[] = [];
+  const runVerify = `run "npx mmmq verify ${shellWord(rootDir)}"`;
   for (const { topic, steps, losses, unresolved, hasDamaged } of plans) {
     if (steps.length + losses.length + unresolved.length === 0 && !hasDamaged) continue;
     lines.push(`${topic}:`);
@@ -92,8 +93,8 @@ function formatPlans(rootDir: string, plans: readonly TopicPlan[], isWriting: bo
       lines.push(`  ${isCertain ? 'lost' : 'may be lost'}: ${description}`);
     const hasJobs = topic === QUEUES_LOG;
     if (hasJobs && losses.length > 0) lines.push(`  these entries held changes to jobs: ${LOST_CHANGES}`);
-    if (hasDamaged && hasJobs) lines.push('  some entries remain damaged; run mmmq verify to list the affected jobs');
-    else if (hasDamaged) lines.push('  some messages remain damaged and will be skipped; run mmmq verify to list them');
+    if (hasDamaged && hasJobs) lines.push(`  some entries remain damaged; ${runVerify} to list the affected jobs`);
+    else if (hasDamaged) lines.push(`  some messages remain damaged and will be skipped; ${runVerify} to list them`);
     for (const { reason, remedy } of unresolved) lines.push(`  not repaired: ${reason}`, `    what to do: ${remedy}`);
     if (unresolved.length > 0 && steps.length === 0) lines.push(`  nothing in ${join(rootDir, topic)} is changed`);
   }

@@ -135,7 +135,7 @@ function binarySchemaProblem(
   if (typeof schema === 'string' || (schema === undefined && !isProduced)) return undefined;
   const file = `v${payloadVersion}.${encoding === Encoding.AVRO ? 'avsc' : 'proto'}`;
   const cause = schema === undefined ? `is missing: the encoding ${encoding} needs` : 'must be the text of';
-  return `${cause} ${file}; put that file next to v${payloadVersion}.schema.json, and run mmmq contracts generate`;
+  return `${cause} ${file}; put that file next to v${payloadVersion}.schema.json, and run "mmmq contracts generate"`;
 }
 
 function isAscending(versions: readonly number[]): boolean {

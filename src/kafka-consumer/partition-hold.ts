@@ -64,7 +64,11 @@ export class PartitionHold {
     while (this.latest?.state === HoldState.HOLD) {
       const { offset, code, reason } = this.latest;
       if (code === FailureCode.OFFSET_OUT_OF_RANGE) this.run.report(ProblemCode.OFFSET_OUT_OF_RANGE, reason);
-      else this.run.report(ProblemCode.HELD, `offset ${offset} waits for "mmmq inbox decide" after ${code}: ${reason}`);
+      else
+        this.run.report(
+          ProblemCode.HELD,
+          `offset ${offset} waits for a decision ("mmmq inbox holds") after ${code}: ${reason}`,
+        );
       await this.run.sleep(this.checkIntervalMs);
       // A failed check changes nothing: the partition stays held.
       this.latest = await this.read().catch(() => this.latest);

@@ -7,6 +7,6 @@ export function warnIfOpenToNetwork({ server, operations: { auth } }: Settings):
   if (isLoopback(server.host) || auth.tokens.length > 0 || auth.jwt !== undefined) return;
   new SafeLogger(new Logger('Broker')).warn(
     `server.host is ${server.host} and authentication is off, so anyone who reaches the port can publish; ` +
-      'run "mmmq token create" to require tokens',
+      'run "mmmq token create --name operator --scope admin" to require tokens',
   );
 }

@@ -166,7 +166,7 @@ async function problemsOf(shop: CdcShop): Promise<string[]> {
 async function expectRecovery(shop: CdcShop, lost: readonly string[], ...rollbackOptions: string[]): Promise<void> {
   expect(await shop.run('rollback', ...rollbackOptions)).toMatchObject({
     code: 1,
-    output: expect.stringContaining('run "mmmq outbox cdc backfill"'),
+    output: expect.stringContaining('run "mmmq outbox cdc backfill --'),
   });
   expect(await shop.run('cutover')).toMatchObject({ code: 1, output: expect.stringContaining('UNMET    gap') });
   expect(await shop.succeed('backfill', '--dry-run')).toContain(`${lost.length} events are not in their topics`);

@@ -136,7 +136,7 @@ export class Journal<State extends JournalState = JournalState> {
     const { logger, corruptionEffect } = this.options;
     logger.error(
       `skipping the corrupt record at offset ${offset} of ${this.log.topic} (${corruption}): ` +
-        `${corruptionEffect}; run "mmmq verify"`,
+        `${corruptionEffect}; run "mmmq verify <dir> --live"`,
     );
   }
 

@@ -27,6 +27,8 @@ import { ConsoleAnnouncement } from './console/index.js';
 import { MetricsExporter } from './metrics/index.js';
 import { OperationsCoreModule, PROTECTED_CONTROLLERS, PUBLIC_CONTROLLERS } from './operations-core.module.js';
 
+const SET_AUTH = 'set auth (create a token with "npx mmmq token create --name operator --scope admin") or guards';
+
 /** Where the routes are, and who may call them. */
 export interface OperationsRouteOptions extends RouteDecoratorOptions {
   /** A prefix for `/admin/v1`, `/metrics`, `/console` and `/docs`, such as `/mmmq`. Default: none. */
@@ -115,7 +117,7 @@ function settingsOf(
   if (devSignIn || guards.length > 0 || tokens.length > 0 || jwt !== undefined) return settings;
   throw settingsError(
     `${origin}: anyone who reaches the application could read and delete messages; ` +
-      'set auth (create a token with "npx mmmq token create") or guards, or devSignIn in development',
+      `${SET_AUTH}, or devSignIn in development`,
   );
 }
 
@@ -155,8 +157,11 @@ function signInLinkOf(devSignIn: unknown, isGuarded: boolean, rules: OptionRules
   if (devSignIn === false) return undefined;
   if (devSignIn !== true) throw rules.invalid('devSignIn', devSignIn, 'must be true or false');
   if (process.env['NODE_ENV']?.trim().toLowerCase() === 'production') {
-    const remedy = 'set auth (create a token with "npx mmmq token create") or guards instead';
-    throw rules.invalid('devSignIn', undefined, `prints an admin token, and NODE_ENV is production; ${remedy}`);
+    throw rules.invalid(
+      'devSignIn',
+      undefined,
+      `prints an admin token, and NODE_ENV is production; ${SET_AUTH} instead`,
+    );
   }
   if (!isGuarded) return new SignInLink();
   throw rules.invalid('devSignIn', undefined, 'cannot be combined with guards, which do not know its token; set one');

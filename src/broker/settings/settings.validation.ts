@@ -335,7 +335,7 @@ export class SettingsValidation {
     if (typeof host === 'string' && !isLoopback(host) && jwt === undefined && this.groupsAt(TOKENS).length === 0) {
       const rule =
         `must be a loopback address, unless ${this.nameOf(TOKENS)} or ${this.nameOf(JWT)} ` +
-        `protects the admin API; run "mmmq token create"`;
+        `protects the admin API; run "mmmq token create --name operator --scope admin"`;
       problems.push(this.given(ADMIN_HOST, rule));
     }
     return problems;

@@ -55,7 +55,7 @@ export function startProblem(start: string): string | undefined {
 
 export function sha256Problem(hash: string): string | undefined {
   if (/^[0-9a-f]{64}$/i.test(hash)) return undefined;
-  return 'must be the SHA-256 hash of the token (64 hexadecimal digits), not the token; see "mmmq token create"';
+  return 'must be the SHA-256 hash of the token (64 hexadecimal digits), not the token; see "mmmq token create -h"';
 }
 
 /** Whoever can replace the keys in transit can sign any token, so plain HTTP is only for this machine. */

@@ -65,7 +65,7 @@ async function add(context: Context<SettingOptions>, name: string): Promise<void
   if ((context.options.host ?? context.options.endpoint) === undefined)
     throw new CommandError('give --host or --endpoint');
   if ((await find(context, name)) !== undefined)
-    throw new CommandError(`dispatcher ${name} already exists; change it with "mmmq dispatchers set"`);
+    throw new CommandError(`dispatcher ${name} already exists; change it with "mmmq dispatchers set ${name}"`);
   const detail = await put(context, name, { patterns: [] });
   await context.output.result(detail, () => [`Added ${name}, with ${counted(detail.lag, 'message')} waiting.`]);
 }

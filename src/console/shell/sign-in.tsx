@@ -60,7 +60,8 @@ export function SignIn(): VNode {
         </Button>
       </form>
       <p class="hint">
-        No token yet? Create one with <code>mmmq token create</code>, or use one that the application's guards accept.
+        No token yet? Create one with <code>npx mmmq token create --name operator --scope admin</code>, or use one that
+        the application's guards accept.
       </p>
     </Gate>
   );

@@ -48,7 +48,7 @@ export async function checkContractFiles(files: ContractFiles): Promise<Contract
     // Generated files can be compared only if the contracts compile.
     for (const folder of folders) problems.push(...(await sourceProblems(folder, files)));
     if (!isChanged && files.get(MANIFEST)?.toString('utf8') !== manifestText(known, current))
-      problems.push({ subject: MANIFEST, pointer: '', rule: 'is out of date: run mmmq contracts generate' });
+      problems.push({ subject: MANIFEST, pointer: '', rule: 'is out of date: run "mmmq contracts generate"' });
   }
   return {
     contracts: folders.length,
@@ -203,7 +203,7 @@ async function sourceProblems(folder: ContractFolder, files: ContractFiles): Pro
     {
       subject: path,
       pointer: '',
-      rule: `${files.has(path) ? 'is out of date' : 'is missing'}: run mmmq contracts generate`,
+      rule: `${files.has(path) ? 'is out of date' : 'is missing'}: run "mmmq contracts generate"`,
     },
   ];
 }

@@ -69,7 +69,7 @@ export function changedSchemas(
         pointer: '',
         rule:
           'was published and must not change: restore it and make the change in a new version. If it is not ' +
-          `in use anywhere yet, run mmmq contracts generate --replace ${contractId}@${version}`,
+          `in use anywhere yet, run "mmmq contracts generate --replace ${contractId}@${version}"`,
       },
     ];
   });

@@ -96,7 +96,7 @@ export class SchemaRegistry implements FrameDecoder {
           pointer: '',
           rule:
             `must be in the schema registry, under the subject ${subject}: ` +
-            `run mmmq contracts register --topic ${contract.logicalDestination}=${topic}`,
+            `run "mmmq contracts register --topic ${contract.logicalDestination}=${topic} --registry <url>"`,
         });
     }
     if (problems.length > 0) throw new InvalidContractError(problems);

@@ -70,7 +70,7 @@ export class PostgresEngine implements Engine {
       await (isGuest ? inspectSchema(database) : prepareSchema(database, this.logger));
       const [row] = await database.query('SELECT is_importing FROM cluster');
       if (row?.[0] === 't')
-        throw unusable(database, `has an unfinished migration in schema ${schema}; run "mmmq migrate" again`);
+        throw unusable(database, `has an unfinished migration in schema ${schema}; run "mmmq migrate <dir>" again`);
       // A migration cannot start once the node is registered.
       if (!isGuest) await this.coordinator.start();
       await this.feed.start();

@@ -90,14 +90,14 @@ export async function toAppendError(
       return new MmmqError(
         ErrorCode.OUTBOX_CDC,
         `cannot append event ${eventId}: ${event.contractId} needs aggregate order, which CDC does not keep; ` +
-          'set its ordering to NONE, or return to polling with "mmmq outbox cdc rollback"',
+          'set its ordering to NONE, or return to polling with "mmmq outbox cdc rollback --operator <id>"',
         cause,
       );
     case NO_CDC_ROUTE:
       return new MmmqError(
         ErrorCode.OUTBOX_CDC,
         `cannot append event ${eventId}: the connector has no route for destination ${event.logicalDestinationId}, ` +
-          `revision ${event.destinationBindingRevision}; add it with "mmmq outbox cdc route"`,
+          `revision ${event.destinationBindingRevision}; to add it, see "mmmq outbox cdc route --help"`,
         cause,
       );
     case UNIQUE_VIOLATION:

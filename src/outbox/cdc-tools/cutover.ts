@@ -160,7 +160,7 @@ async function drainRelay(context: CdcContext, { id }: Stream): Promise<void> {
   await waitFor(context, async () => {
     const { count, stopped } = await takeSnapshot(database, undefined, 0);
     if (count === 0) return undefined;
-    const hint = stopped === 0 ? '' : ` (${stopped} need "mmmq outbox dispose")`;
+    const hint = stopped === 0 ? '' : ` (${stopped} need "mmmq outbox dispose <event> <disposition>")`;
     return `the relay to publish ${count} events${hint}`;
   });
   await rows(

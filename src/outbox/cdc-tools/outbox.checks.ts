@@ -29,7 +29,7 @@ export async function outboxChecks(database: PostgresDatabase, setup: Setup): Pr
     ...(await orderingChecks(database, contracts)),
     requiring(stopped === 0, 'backlog', {
       message: `${stopped} deliveries are EXHAUSTED or on HOLD`,
-      remedy: 'resolve them with "mmmq outbox list" and "mmmq outbox dispose"',
+      remedy: 'resolve them with "mmmq outbox list" and "mmmq outbox dispose <event> <disposition>"',
     }),
     ...gaps.map(({ message }) => failed('gap', message, 'run "mmmq outbox cdc backfill"')),
     ...leftovers.map((slot) =>
@@ -73,7 +73,7 @@ export function contractChecks(contracts: readonly EmittedContract[], { routes }
       failed(
         'instances',
         `the connector has no route for ${unrouted.contractId} to ${unrouted.topic}`,
-        'roll back the unfinished cutover and begin again, or use "mmmq outbox cdc route" after a complete one',
+        'roll back the unfinished cutover and begin again, or see "mmmq outbox cdc route --help" after a complete one',
       ),
     );
   if (contracts.some(({ relayProviderId }) => relayProviderId === 'mmmq-broker'))

@@ -4,7 +4,8 @@ import type { ConnectorConfig, ConnectorStatus, StoredOffset } from './connect.c
 import { latestLsn, type Lsn, lsnText } from './lsn.js';
 import type { Slot } from './replication.catalog.js';
 
-export const GAP_REMEDY = 'run "mmmq outbox cdc rollback", then "mmmq outbox cdc backfill"';
+export const BACKFILL = '"mmmq outbox cdc backfill --reason <text> --change <reference> --operator <id>"';
+export const GAP_REMEDY: string = `run "mmmq outbox cdc rollback --operator <id>", then ${BACKFILL}`;
 /** Heartbeats advance the offset of an idle database too. This is three of Connect's default flush intervals. */
 const STALE_OFFSET_MS = 180_000;
 /** The share of `max_slot_wal_keep_size` that leaves time to react. */

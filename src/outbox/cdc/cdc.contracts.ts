@@ -61,7 +61,7 @@ export async function checkCdcContracts(queries: Queries, contracts: readonly Em
   if (ordered.length > 0)
     throw settingsError(
       `the outbox publishes by CDC, which keeps commit order but not the aggregate order of ${ordered.join(', ')}; ` +
-        'set ordering to NONE, or return to polling with "mmmq outbox cdc rollback"',
+        'set ordering to NONE, or return to polling with "mmmq outbox cdc rollback --operator <id>"',
     );
   const known = await routes(queries);
   const unrouted = contracts.find((contract) => !known.some((route) => isSameRoute(route, contract)));
@@ -69,7 +69,7 @@ export async function checkCdcContracts(queries: Queries, contracts: readonly Em
   const { contractId, destination, revision, topic } = unrouted;
   throw settingsError(
     `the outbox publishes by CDC, and the connector has no route for ${contractId} to topic ${topic}; ` +
-      `run "mmmq outbox cdc route ${[destination, revision, topic].map(shellWord).join(' ')}"`,
+      `run "mmmq outbox cdc route ${[destination, revision, topic].map(shellWord).join(' ')} --operator <id>"`,
   );
 }
 

@@ -1,5 +1,12 @@
 import type { PostgresDatabase } from '../../common/postgres/index.js';
-import { GAP_REMEDY, gapSigns, readinessProblems, type ConnectorFacts, type StreamFacts } from './cdc.assessment.js';
+import {
+  BACKFILL,
+  GAP_REMEDY,
+  gapSigns,
+  readinessProblems,
+  type ConnectorFacts,
+  type StreamFacts,
+} from './cdc.assessment.js';
 import { CdcError, type CdcProblem } from './cdc.error.js';
 import {
   activeEpoch,
@@ -53,7 +60,7 @@ export async function inspectCdc(database: Database, connectOf: (url: string) =>
   const gaps = (await openGaps(database)).map(({ code, message, detectedAt }) => ({
     code,
     message: `${message} (first seen ${detectedAt.toISOString()})`,
-    remedy: before === undefined ? 'run "mmmq outbox cdc backfill"' : GAP_REMEDY,
+    remedy: before === undefined ? `run ${BACKFILL}` : GAP_REMEDY,
   }));
   const problems = [...gaps, ...(seen === undefined ? [] : problemsOf(seen))];
   const settled = seen === undefined ? 'INACTIVE' : 'READY';
@@ -119,7 +126,7 @@ function unfinished(procedure: string, step: string): CdcProblem {
   return {
     code: `${procedure.toUpperCase()}_UNFINISHED`,
     message: `a ${procedure} has completed its steps up to "${step}"`,
-    remedy: `run "mmmq outbox cdc ${procedure}" again, unless it is still running`,
+    remedy: `run "mmmq outbox cdc ${procedure} --operator <id>" again, unless it is still running`,
   };
 }
 

@@ -108,7 +108,7 @@ export class RetryJournal {
       });
     return await journal.readRows(rowsOf, ({ message }, { offset, payload }) => {
       if (payload !== undefined) return [(decodeRetryRecord(payload, offset) as NoteRecord).note];
-      logger.error(`the record at offset ${offset} of @retry is corrupt; run "mmmq verify"`);
+      logger.error(`the record at offset ${offset} of @retry is corrupt; run "mmmq verify <dir> --live"`);
       journal.state.remove(name, message);
       return [];
     });

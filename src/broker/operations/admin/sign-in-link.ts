@@ -60,7 +60,8 @@ export class SignInLink {
     throw new OperationError(
       403,
       'the sign-in link works only on the machine that printed it, at localhost, and not through a proxy or the ' +
-        'published port of a container; for those, configure auth with a token from "npx mmmq token create"',
+        'published port of a container; for those, configure auth with a token from ' +
+        '"npx mmmq token create --name operator --scope admin"',
     );
   }
 

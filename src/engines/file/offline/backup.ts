@@ -8,7 +8,7 @@ import {
   withFile,
   type FileSystem,
 } from '../../../common/file-system/index.js';
-import { ErrorCode, isDeadLetterTopic, JOURNAL_LOGS, MmmqError } from '../../../core/index.js';
+import { ErrorCode, isDeadLetterTopic, JOURNAL_LOGS, MmmqError, shellWord } from '../../../core/index.js';
 import { CHECKPOINTS_DIRECTORY, decodeCheckpoint, parseCheckpointFileName } from '../checkpoint/index.js';
 import { CONTROL_LOG } from '../../control/index.js';
 import { extentLine, EXTENTS_FILE_NAME, type LogExtents, wholeExtent } from '../recovery/index.js';
@@ -64,7 +64,7 @@ export async function backUp(
       const report = await DataDirectory.read(fileSystem, targetDir, (copy) =>
         verify(copy, { live: false, progress, extents }),
       );
-      assertStartable(report);
+      assertStartable(report, sourceDir);
       await target.write(EXTENTS_FILE_NAME, [extentsOfCopy(extents, report)]);
       await target.complete();
       return { report, hasKeptAccess: target.hasKeptAccess };
@@ -86,7 +86,7 @@ function extentsOfCopy(original: LogExtents, { topics }: VerificationReport): Bu
   return Buffer.from([...extents].map(([name, extent]) => extentLine(name, extent)).join(''));
 }
 
-function assertStartable({ topics }: VerificationReport): void {
+function assertStartable({ topics }: VerificationReport, sourceDir: string): void {
   for (const { unreadable, refusals } of topics) {
     if (unreadable !== undefined) throw new MmmqError(ErrorCode.IO, unreadable);
     const [refusal] = refusals;
@@ -94,7 +94,7 @@ function assertStartable({ topics }: VerificationReport): void {
     throw new MmmqError(
       ErrorCode.CORRUPT,
       `a broker could not start on the copy (${refusal.file}, byte ${refusal.position}: ${refusal.reason}). ` +
-        'Check the original with "mmmq verify --live"',
+        `Check the original with "npx mmmq verify ${shellWord(sourceDir)} --live"`,
     );
   }
 }

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { shellWord } from '../../../core/index.js';
 import { CONTROL_LOG, decodeRecord } from '../../control/index.js';
 import { moveAwayCommand } from './blocking-entry.js';
 import type { DataDirectory } from './data-directory.js';
@@ -38,6 +39,6 @@ export function startWithoutControlLog(rootDir: string): string {
   return (
     `start without it: ${moveAwayCommand(rootDir, join(rootDir, CONTROL_LOG))}. No message or checkpoint is lost. ` +
     'Paused dispatchers resume, run-time dispatchers and jobs are gone, and resolved dead letters are open again. ' +
-    `Before you move it, "mmmq dump" of ${CONTROL_LOG} prints the readable records`
+    `Before you move it, "npx mmmq dump ${shellWord(rootDir)} ${CONTROL_LOG}" prints the readable records`
   );
 }

@@ -1,5 +1,5 @@
 import type { DirectoryEntry } from '../../../common/file-system/index.js';
-import { ErrorCode, MmmqError } from '../../../core/index.js';
+import { ErrorCode, MmmqError, shellWord } from '../../../core/index.js';
 
 /** The first file that a backup creates in its target. It is removed once the copy is synced and verified. */
 export const INCOMPLETE_BACKUP_FILE_NAME = '.mmmq.incomplete-backup';
@@ -15,6 +15,6 @@ export function assertNoIncompleteBackup(rootDir: string, entries: readonly Dire
     ErrorCode.INVALID_VALUE,
     `${rootDir} is an incomplete backup: "mmmq backup" is still writing it, failed or was interrupted, so messages ` +
       `may be missing. Use another backup. To use this one regardless, remove ${INCOMPLETE_BACKUP_FILE_NAME} from it ` +
-      'and run "mmmq repair"',
+      `and run "npx mmmq repair ${shellWord(rootDir)}"`,
   );
 }

@@ -58,5 +58,5 @@ export async function prepareQueues(
     [QUEUES_LOG],
   );
   if (row?.[0] === 't')
-    throw unusable(database, `has an unfinished migration in schema ${schema}; run "mmmq migrate" again`);
+    throw unusable(database, `has an unfinished migration in schema ${schema}; run "mmmq migrate <dir>" again`);
 }

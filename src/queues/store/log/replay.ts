@@ -142,7 +142,7 @@ export class GroupReader {
     this.#corruptAt = undefined;
     this.logger.error(
       `${QUEUES_LOG} is corrupt at offset ${this.lostAt}, and changes to jobs are lost: a job that was added there ` +
-        'is missing, and one that finished there runs again; all other jobs continue; run "mmmq verify"',
+        'is missing, and one that finished there runs again; all other jobs continue; run "mmmq verify <dir> --live"',
     );
   }
 }
