@@ -45,8 +45,8 @@ const ALLOWED = {
  */
 const ALLOWED_FILES = {
   console: ['^src/common/text/'],
-  server: ['^src/app\\.'],
-  cli: ['^src/(main|server/thread-pool|server/jobs-console/index|kafka/topic-reader/index)\\.ts$'],
+  server: ['^src/app\\.', '^src/engines/postgres/index\\.ts$'],
+  cli: ['^src/(main|server/thread-pool|server/guest/index|kafka/topic-reader/index)\\.ts$'],
 };
 
 /** What each folder of the broker may import. Only `storage` chooses the engine. */

@@ -108,4 +108,6 @@ export interface JobView {
   readonly reason?: string | undefined;
   /** Why a running job is waiting. */
   readonly problem?: string | undefined;
+  /** Set by `mmmq console` and the commands, which run no job, while the application is stopped. */
+  readonly waitsForApplication?: boolean | undefined;
 }

@@ -16,7 +16,8 @@ export interface OverviewProblem {
     | 'failed-jobs'
     | 'no-worker'
     | 'job-limit'
-    | 'jobs-unknown';
+    | 'jobs-unknown'
+    | 'topics-unknown';
   readonly severity: 'error' | 'warning';
   readonly message: string;
   /** What to change. */
@@ -94,6 +95,8 @@ export interface Session {
   readonly scopes: readonly string[];
   /** False if the broker asks for no token. */
   readonly isAuthenticated: boolean;
-  /** Set by `mmmq console`, which has no broker and serves only the overview and the job queues. */
+  /** Set by `mmmq console` if the application has job queues, and no topics or listeners. */
   readonly hasOnlyQueues?: boolean | undefined;
+  /** Set by `mmmq console` if it cannot write. It then refuses every action with 403. */
+  readonly readOnlyReason?: string | undefined;
 }

@@ -7,6 +7,7 @@ import type { Page, PageQuery } from './page.js';
  * GET  queues             QueueListQuery      QueueList
  * GET  queues/detail      QueueQuery          QueueDetail
  * GET  queues/schedulers  QueuePageQuery      Page<QueueSchedulerView>
+ * GET  queues/all-schedulers   PageQuery   Page<QueueSchedulerView>
  * GET  queues/jobs        QueueJobsQuery      Page<QueueJobSummary>
  * GET  queues/errors      QueueQuery          QueueErrors
  * GET  queues/job         QueueJobQuery       QueueJobDetail
@@ -154,6 +155,8 @@ export interface QueueGroupLimitsRequest extends QueueGroupRequest {
 }
 
 export interface QueueSchedulerView {
+  /** Set in the list of all queues' schedulers. */
+  readonly queue?: string | undefined;
   readonly id: string;
   /** The name of its jobs. */
   readonly name: string;

@@ -2,11 +2,20 @@ import { Command, CommanderError, Option } from 'commander';
 import type { FileSystem } from '../common/file-system/index.js';
 import { installedRequire, packageFile } from '../common/packaging/index.js';
 import { errorStack, MmmqError } from '../core/index.js';
-import { addAdminCommands, CommandError, offset, ProcessShell, type Shell } from './admin/index.js';
+import {
+  addAdminCommands,
+  CommandError,
+  offset,
+  ProcessShell,
+  type Shell,
+  type Suggest,
+  suggester,
+} from './admin/index.js';
 import { addBackupCommand } from './backup.command.js';
 import { addCompletionCommand } from './completion.command.js';
 import { addConsoleCommand } from './console.command.js';
 import { contractsCommand } from './contracts/index.js';
+import { withDirOption } from './dir-option.js';
 import { dumpCommand, type DumpOptions } from './dump.command.js';
 import { addEraseCommand } from './erase.command.js';
 import { ExitCode } from './exit-code.js';
@@ -31,7 +40,7 @@ A broker that cannot start exits with 1.`;
 /** Runs a command line and returns the exit code. */
 export async function runCommandLine(
   args: readonly string[],
-  terminal: Terminal,
+  given: Terminal,
   fileSystem: FileSystem,
   shell: Shell = new ProcessShell(),
 ): Promise<ExitCode> {
@@ -39,8 +48,19 @@ export async function runCommandLine(
   const setExitCode = (outcome: ExitCode): void => {
     exitCode = outcome;
   };
+  let suggest: Suggest = (text) => text;
+  // The other commands print stored content as plain text, and complete their own suggestions.
+  const printsNoContent = ['contracts', 'outbox', 'inbox'].includes(args[0] ?? '');
+  const terminal: Terminal = {
+    print: (text) => given.print(printsNoContent && typeof text === 'string' ? suggest(text) : text),
+    note: (line) => given.note(suggest(line)),
+    progress: given.progress,
+    progressOfPrinting: given.progressOfPrinting,
+  };
   try {
-    await createProgram(fileSystem, terminal, shell, setExitCode).parseAsync(args, { from: 'user' });
+    await createProgram(fileSystem, terminal, shell, setExitCode)
+      .hook('preAction', (_, running) => void (suggest = suggester(running, shell)))
+      .parseAsync(args, { from: 'user' });
     return exitCode;
   } catch (error) {
     // Commander has already printed the error or the requested help.
@@ -54,7 +74,7 @@ export async function runCommandLine(
   }
 }
 
-function createProgram(
+export function createProgram(
   fileSystem: FileSystem,
   terminal: Terminal,
   shell: Shell,
@@ -62,7 +82,7 @@ function createProgram(
 ): Command {
   const program = new Command('mmmq')
     .description(
-      "Look at an application's jobs, " +
+      "Look at an application's events and jobs, " +
         'run and operate an mmmq broker, verify and repair the data directory of a stopped one, ' +
         'generate and check event contracts, ' +
         'and inspect and manage an outbox and an inbox.',
@@ -127,7 +147,7 @@ function createProgram(
 
   addBackupCommand(program, fileSystem, terminal, setExitCode);
   addEraseCommand(program, fileSystem, terminal, shell);
-  addMigrateCommand(program, fileSystem, terminal, shell.env, setExitCode);
+  addMigrateCommand(program, fileSystem, terminal, shell, setExitCode);
 
   const contracts = contractsCommand(fileSystem, terminal, setExitCode);
   // Commands attached with `addCommand` do not inherit the program's settings.
@@ -141,6 +161,7 @@ function createProgram(
   addAdminCommands(program, { fileSystem, terminal, shell }, setExitCode);
   addQueueImportCommand(program, fileSystem, terminal, shell, setExitCode);
   addSingleProcessOptions(program);
+  for (const command of program.commands) if (command.registeredArguments[0]?.name() === 'dir') withDirOption(command);
   return program;
 }
 

@@ -1,46 +1,60 @@
+import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { CommandError, SCHEMA_OPTION, serveJobs, type Surroundings, targetOf } from './admin/index.js';
+import {
+  CommandError,
+  type GuestTarget,
+  SCHEMA_OPTION,
+  serveTarget,
+  suggester,
+  type Surroundings,
+  targetOf,
+} from './admin/index.js';
 import { formatLines } from './format-lines.js';
 import { port } from './start.command.js';
 
 /** SIGHUP means that the terminal was closed. */
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-interface Options {
-  readonly database?: string | true;
-  readonly schema?: string;
+interface Options extends GuestTarget {
   readonly port?: string;
 }
 
 export function addConsoleCommand(program: Command, surroundings: Surroundings): void {
   program
     .command('console')
-    .description('open the web console on the jobs of a running or stopped application, on loopback')
+    .description('open the web console on the topics and jobs of a running or stopped application, on loopback')
     .argument('[target]', 'a data directory or a PostgreSQL URL (default: ./data)')
+    .option('--dir <dir>', 'a data directory as the target')
     .option('--database [url]', 'a PostgreSQL URL as the target (without a value: DATABASE_URL)')
     .option(...SCHEMA_OPTION)
     .option('-p, --port <port>', 'the port to listen on (default: a free one)', port)
-    .action((given: string | undefined, options: Options) => runConsole(given, options, surroundings));
+    .action((given: string | undefined, _, command: Command) => runConsole(given, command, surroundings));
 }
 
-async function runConsole(given: string | undefined, options: Options, surroundings: Surroundings): Promise<void> {
-  const { database, schema } = options;
-  if (given !== undefined && database !== undefined) throw new CommandError('give a target or --database, not both');
+async function runConsole(given: string | undefined, command: Command, surroundings: Surroundings): Promise<void> {
+  const options = command.opts<Options>();
+  const named = [given, options.dir, options.database].filter((each) => each !== undefined);
+  if (named.length > 1) throw new CommandError('give only one of a target, --dir and --database');
   const print = (...lines: string[]): Promise<unknown> => surroundings.terminal.print(formatLines(lines));
-  const target = { ...(database === undefined ? targetOf(given ?? './data') : { database }), schema };
-  const served = await serveJobs(target, surroundings, {
+  const target = { ...options, ...((options.dir ?? options.database) === undefined && targetOf(given ?? './data')) };
+  const served = await serveTarget(target, surroundings, {
+    purpose: 'console',
+    // The operator may paste a command into a terminal in another folder.
+    suggest: suggester(command, surroundings.shell, { ...target, dir: target.dir && resolve(target.dir) }),
     port: Number(options.port ?? 0),
-    onAction: (act, queue) => void print(`${new Date().toISOString()} ${act} ${queue}`).catch(() => undefined),
+    onAction: (act, subject) => void print(`${new Date().toISOString()} ${act} ${subject}`).catch(() => undefined),
   });
   // Ctrl-Z would freeze the process while it holds the directory, and the application could then not start.
   const suspend = (): void => void served.release().then(() => process.kill(process.pid, 'SIGSTOP'));
   let stop!: () => void;
-  const stopped = new Promise<void>((resolve) => (stop = resolve));
+  const stopped = new Promise<void>((onStop) => (stop = onStop));
   for (const signal of STOP_SIGNALS) process.on(signal, stop);
   process.on('SIGTSTP', suspend);
   try {
     await print(
-      `The console shows the jobs in ${served.description}. This link signs you in until you press Ctrl-C:`,
+      `The console shows ${served.description}.`,
+      ...(served.readOnlyReason === undefined ? [] : [`It only reads, because ${served.readOnlyReason}.`]),
+      'This link signs you in until you press Ctrl-C:',
       '',
       `  ${served.link.to(`${served.url}/console/`)}`,
       '',

@@ -3,12 +3,13 @@ import type { Command } from 'commander';
 import type { MigrationReport } from '../broker/migration/index.js';
 import { NO_PROGRESS, pluralize, type Progress } from '../engines/file/offline/index.js';
 import type { FileSystem } from '../common/file-system/index.js';
+import { CommandError, type GuestTarget, postgresOf, SCHEMA_OPTION, type Shell } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson, formatLines } from './format-lines.js';
 import { censusLine, jobLines } from './job-damage.js';
 import type { Terminal } from './terminal.js';
 
-interface MigrateOptions {
+interface MigrateOptions extends GuestTarget {
   readonly config?: string;
   readonly undo: boolean;
   readonly json: boolean;
@@ -18,17 +19,23 @@ export function addMigrateCommand(
   program: Command,
   fileSystem: FileSystem,
   terminal: Terminal,
-  env: Readonly<Record<string, string | undefined>>,
+  shell: Shell,
   setExitCode: (outcome: ExitCode) => void,
 ): void {
   program
     .command('migrate')
-    .description('copy the data directory of a stopped broker to the engine in the settings; run it again to resume')
+    .description('copy the data directory of a stopped broker to another engine; run it again to resume')
     .argument('<dir>', 'the data directory')
     .option('-c, --config <file>', 'the settings file of the new nodes (default: config/mmmq.yaml, if it exists)')
+    .option(
+      '--database [url]',
+      'copy to this PostgreSQL URL, whatever the settings say (without a value: DATABASE_URL)',
+    )
+    .option(...SCHEMA_OPTION)
     .option('--undo', 'let a broker start on a moved directory again; nothing is copied back', false)
     .option('--json', 'print the report as one JSON document', false)
-    .action(async (dir: string, { config, undo, json }: MigrateOptions) => {
+    .action(async (dir: string, options: MigrateOptions) => {
+      const { undo, json } = options;
       // The other commands do not load Nest.
       const { configuredTarget, migrate, undoMigration } = await import('../broker/migration/index.js');
       const rootDir = resolve(dir);
@@ -42,11 +49,7 @@ export function addMigrateCommand(
       const report = await migrate({
         fileSystem,
         rootDir,
-        newTarget: await configuredTarget(
-          process.cwd(),
-          config === undefined ? env : { ...env, MMMQ_CONFIG_FILE: config },
-          warn,
-        ),
+        newTarget: await configuredTarget(process.cwd(), variablesOf(options, shell), warn),
         progress: terminal.progress === NO_PROGRESS ? progressInLines(terminal) : terminal.progress,
         warn,
       });
@@ -54,6 +57,21 @@ export function addMigrateCommand(
       const isDamaged = (report.moved?.corrupt ?? 0) > 0 || report.jobDamage !== undefined;
       setExitCode(isDamaged ? ExitCode.FINDINGS : ExitCode.OK);
     });
+}
+
+/** Each flag sets a variable, so it outranks the settings file. */
+function variablesOf(options: MigrateOptions, shell: Shell): Shell['env'] {
+  const { config, database, schema } = options;
+  if (database === undefined && schema !== undefined) throw new CommandError('--schema applies only with --database');
+  return {
+    ...shell.env,
+    ...(config !== undefined && { MMMQ_CONFIG_FILE: config }),
+    ...(database !== undefined && {
+      MMMQ_BROKER_ENGINE: 'postgres',
+      MMMQ_BROKER_POSTGRES_URL: postgresOf(options, shell).url,
+    }),
+    ...(schema !== undefined && { MMMQ_BROKER_POSTGRES_SCHEMA: schema }),
+  };
 }
 
 /** A migration often runs as a job without a terminal, whose log should show that it advances. */

@@ -9,6 +9,8 @@ export function addSingleProcessOptions(parent: Command): void {
   for (const command of parent.commands) {
     // Its `--dir` holds no stored data.
     if (command.name() === 'contracts') continue;
+    // It passes the option on as a setting.
+    if (command.name() === 'start') continue;
     addSingleProcessOptions(command);
     const isNamed = parent.parent === null && WRITERS.includes(command.name());
     if (!isNamed && !command.options.some(({ long }) => long === '--dir')) continue;

@@ -1,4 +1,4 @@
-import { Command, InvalidArgumentError } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { enlargeThreadPool } from '../server/thread-pool.js';
 import { ExitCode } from './exit-code.js';
 
@@ -11,6 +11,9 @@ const VARIABLES = {
   adminPort: 'MMMQ_ADMIN_PORT',
   dataDir: 'MMMQ_BROKER_STORAGE_ROOT_DIR',
   singleProcess: 'MMMQ_BROKER_STORAGE_SINGLE_PROCESS',
+  dir: 'MMMQ_BROKER_STORAGE_ROOT_DIR',
+  database: 'MMMQ_BROKER_POSTGRES_URL',
+  schema: 'MMMQ_BROKER_POSTGRES_SCHEMA',
 } as const;
 
 type StartOptions = Partial<Record<keyof typeof VARIABLES, string | true>>;
@@ -24,6 +27,13 @@ export function startCommand(): Command {
     .option('--admin-port <port>', 'the port of the admin API, the console and the metrics (default: none)', port)
     .option('-d, --data-dir <dir>', 'the data directory (default: ./data)', path)
     .option('--single-process', 'accept a mount without a lock between machines; nothing else may use the directory')
+    .addOption(new Option('--dir <dir>', 'the same as --data-dir').argParser(path).conflicts('dataDir'))
+    .addOption(
+      new Option('--database [url]', 'store everything in PostgreSQL (without a value: DATABASE_URL)')
+        .preset('')
+        .argParser(database),
+    )
+    .option('--schema <name>', 'the schema in PostgreSQL (default: mmmq_broker)')
     .action(start);
 }
 
@@ -40,6 +50,7 @@ async function start(options: StartOptions): Promise<void> {
     const value = options[flag as keyof StartOptions];
     if (value !== undefined) process.env[variable] = String(value);
   }
+  if (options.database !== undefined) process.env['MMMQ_BROKER_ENGINE'] = 'postgres';
   enlargeThreadPool();
   await import('../main.js');
 }
@@ -48,6 +59,12 @@ export function port(text: string): string {
   if (!/^\d+$/.test(text) || Number(text) > MAX_PORT)
     throw new InvalidArgumentError(`a port must be an integer from 0 to ${MAX_PORT}.`);
   return String(Number(text));
+}
+
+function database(text: string): string {
+  const url = text || process.env['DATABASE_URL'];
+  if (!url) throw new InvalidArgumentError('pass a PostgreSQL URL, or set DATABASE_URL.');
+  return url;
 }
 
 /** An unset shell variable leaves an empty argument, or makes the next flag the argument. */

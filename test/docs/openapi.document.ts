@@ -99,6 +99,12 @@ const ROUTES = [
     { query: 'QueuePageQuery', response: 'QueueSchedulerView[]' },
   ],
   [
+    'GET /queues/all-schedulers',
+    'read',
+    'List the job schedulers of all queues',
+    { query: 'PageQuery', response: 'QueueSchedulerView[]' },
+  ],
+  [
     'GET /queues/jobs',
     'read',
     "List or search a queue's jobs",

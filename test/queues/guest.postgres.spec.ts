@@ -27,7 +27,7 @@ it('retries jobs in another schema than the default, and is no worker', async ()
   const postgres = { url: await server.createDatabase(), schema: 'shop' };
   const application = await shop({ postgres, fails: ['a', 'b'] });
   const { errors } = await run(['console', postgres.url]);
-  expect(errors).toContain('no job queues in schema mmmq_broker; pass --schema with one that has: shop');
+  expect(errors).toContain('no job queues or topics in schema mmmq_broker; pass --schema with one that has: shop');
 
   const { call, program } = await openConsole([postgres.url, '--schema', 'shop']);
   expect(await call(MAIL)).toMatchObject({ workers: 1, counts: { failed: 2 } });

@@ -135,13 +135,22 @@ describe('mmmq console on a stopped application', () => {
     expect(await readdir(dir)).toEqual([]);
   });
 
-  it('listens on loopback, needs its token, and has no routes of a broker', async () => {
-    const { url, call } = await openConsole([await stoppedShop()]);
+  it('listens on loopback, needs its token, and creates no store for topics', async () => {
+    const dir = await stoppedShop();
+    const stores = async () => (await readdir(dir)).filter((name) => !name.startsWith('.'));
+    const before = await stores();
+    const { url, call } = await openConsole([dir]);
     expect(new URL(url).hostname).toBe('127.0.0.1');
     for (const headers of [{}, { authorization: 'Bearer mmmq_other' }] as Record<string, string>[])
       expect((await fetch(`${url}/admin/v1/queues`, { headers })).status).toBe(401);
     for (const route of ['topics', 'dispatchers', 'schedules', 'audit'])
-      expect(await call(route)).toMatchObject({ status: 404 });
+      expect(await call(route)).toMatchObject({ status: 200, items: [] });
+    expect(await call('session')).toMatchObject({ hasOnlyQueues: true });
+    expect(await call('queues/pause', { queue: 'mail' })).toMatchObject({ isPaused: true });
+    const refusal = expect.stringContaining('holds no topics');
+    expect(await call('messages', { topic: 'a', content: 1 })).toMatchObject({ detail: refusal });
+    expect(await run(['publish', 'a', '1', '--dir', dir])).toMatchObject({ code: 2, errors: refusal });
+    expect(await stores()).toEqual(before);
     const second = await run(['console', await stoppedShop(), '--port', new URL(url).port]);
     expect(second).toMatchObject({ code: 2, errors: expect.stringMatching(/^mmmq: cannot open port .* --port\n$/) });
   });
@@ -209,7 +218,7 @@ describe('a target without jobs', () => {
   it.each([
     ['missing/data', 'does not exist'],
     ['file', 'is not a directory'],
-    ['.', 'holds no job queues'],
+    ['.', 'holds no topics or job queues'],
   ])('%s is named, and nothing is created', async (name, problem) => {
     const parent = await newDirectory();
     await writeFile(join(parent, 'file'), '');

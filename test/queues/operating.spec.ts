@@ -234,6 +234,7 @@ describe('an action', () => {
     await ok('queues cancel mail h');
     await until(async () => (await queue.getJobState('h')) === 'failed');
     expect(await ok('queues schedulers mail')).toMatch(/^yearly +yearly +0 9 29 2 \*/m);
+    expect(await ok('queues schedulers')).toMatch(/^mail +yearly +yearly/m);
   });
 
   it('pauses and resumes a queue', async () => {

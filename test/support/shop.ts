@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { nodeProcesses } from './node-process.js';
 
 const SHOP = resolve('test/support/shop.program.mjs');
+const EVENTS_SHOP = resolve('test/support/events-shop.program.mjs');
 const CLI = resolve('dist/cli/main.js');
 
 /** Starts an application and the built command line. Call at the top of a spec. */
@@ -9,12 +10,15 @@ export function shops() {
   const start = nodeProcesses();
   const cli = (words: string[], env = {}, program = CLI) =>
     start(program, { cwd: process.cwd(), arguments: words, env });
+  const ready = async (path: string, options: object, env = {}) => {
+    const program = start(path, { cwd: process.cwd(), arguments: [JSON.stringify(options)], env });
+    await program.printed(/^ready$/m);
+    return program;
+  };
   return {
-    shop: async (options: object, env = {}) => {
-      const program = start(SHOP, { cwd: process.cwd(), arguments: [JSON.stringify(options)], env });
-      await program.printed(/^ready$/m);
-      return program;
-    },
+    shop: (options: object, env = {}) => ready(SHOP, options, env),
+    eventsShop: (options: object) => ready(EVENTS_SHOP, options),
+    follow: cli,
     run: async (words: string[], env = {}) => {
       const program = cli(words, env);
       const { code } = await program.ended();

@@ -1,7 +1,7 @@
 export { AuditService } from './audit/audit.service.js';
 export { DeadLettersService } from './dead-letters/index.js';
 export { dispatcherSettingsOf, DispatchersService } from './dispatchers/index.js';
-export { TasksService } from './tasks/index.js';
+export { TASKS_ROLE, TasksService } from './tasks/index.js';
 export { ManagementModule } from './management.module.js';
 export { NodesService } from './overview/nodes.service.js';
 export { counted, OverviewService } from './overview/overview.service.js';

@@ -16,7 +16,6 @@ export async function configuredTarget(
   const shared = await loadSharedEngine(loadSettings({ cwd, env }).broker);
   if (shared !== undefined) return () => shared.migrationTarget();
   throw settingsError(
-    'the settings name no engine to migrate to: set mmmq.broker.engine to postgres or kafka, for example with ' +
-      'MMMQ_BROKER_ENGINE=postgres and MMMQ_BROKER_POSTGRES_URL',
+    'the settings name no engine to migrate to: set mmmq.broker.engine to postgres or kafka, or pass --database',
   );
 }

@@ -10,6 +10,8 @@ import {
   BrokerController,
   DelayedController,
   DispatchersController,
+  GUEST_ACCESS,
+  type GuestAccess,
   JobsController,
   QueuesController,
   SchedulesController,
@@ -57,12 +59,19 @@ export class OperationsCoreModule {
   ): DynamicModule {
     const endpoint: Provider = {
       provide: AdminEndpoint,
-      inject: [Authenticator, AuditService, DispatcherSupervisor, OPERATIONS_SETTINGS],
+      inject: [
+        Authenticator,
+        AuditService,
+        DispatcherSupervisor,
+        OPERATIONS_SETTINGS,
+        { token: GUEST_ACCESS, optional: true },
+      ],
       useFactory: (
         authenticator: Authenticator,
         audit: AuditService,
         supervisor: DispatcherSupervisor,
         { admin }: OperationsSettings,
+        guest: GuestAccess | undefined,
       ) =>
         new AdminEndpoint(
           authenticator,
@@ -71,12 +80,14 @@ export class OperationsCoreModule {
           isGuarded,
           (admin.origins ?? []).map((origin) => new URL(origin).origin),
           link,
+          guest,
         ),
     };
     const linkSharing: Provider = {
       provide: 'mmmq.sign-in-sharing',
-      inject: [NodeReports],
-      useFactory: (reports: NodeReports) => link?.shareThrough(reports),
+      inject: [NodeReports, { token: GUEST_ACCESS, optional: true }],
+      // The link of `mmmq console` must not sign in to the application.
+      useFactory: (reports: NodeReports, guest?: GuestAccess) => guest ?? link?.shareThrough(reports),
     };
     return {
       module: OperationsCoreModule,

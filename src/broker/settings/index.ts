@@ -32,6 +32,7 @@ export type { ScheduleSettings } from './schedule.settings.js';
 export { HIDDEN } from './secret-values.js';
 export { Secrets, type Secret } from './secrets.js';
 export { withKebabNames } from './settings-tree.js';
+export { MAX_AGE_MS } from './setting-row.js';
 export { SETTINGS } from './settings.table.js';
 export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
 export { DispatcherSettings, JobSettings, type DispatcherBatch, type DispatcherRate } from './dispatcher.settings.js';

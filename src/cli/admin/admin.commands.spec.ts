@@ -564,7 +564,7 @@ describe('mmmq queues', () => {
   });
 
   it('finds none, and names the queue that is missing', async () => {
-    expect(await json('queues list')).toEqual({ items: [], next: null });
+    for (const list of ['list', 'schedulers']) expect(await json(`queues ${list}`)).toEqual({ items: [], next: null });
     const onQueue = ['show', 'schedulers', 'jobs', 'errors', 'groups', 'pause', 'resume'].map((verb) => `${verb} mail`);
     const onGroup = ['group', 'pause-group', 'resume-group', 'limit-group --reset'].map((verb) => `${verb} mail a`);
     const onJob = ['job', 'logs', 'children', 'retry', 'promote', 'cancel', 'remove'].map((verb) => `${verb} mail 1`);

@@ -85,7 +85,7 @@ export function addBrokerCommands(program: Command, commands: Commands): void {
 
 async function status({ client, output }: Context): Promise<ExitCode> {
   const overview = await client.get<Overview>('overview');
-  const { problems, disk, dispatchers, journals = [] } = overview;
+  const { problems, disk, dispatchers } = overview;
   const daysLeft = disk?.daysLeft === undefined ? '' : `, full in about ${counted(disk.daysLeft, 'day')}`;
   const { queues, problem } = await queuesOf(client);
   await output.result({ ...overview, queues }, async () => [
@@ -93,28 +93,38 @@ async function status({ client, output }: Context): Promise<ExitCode> {
       ? ['No problems.']
       : fieldLines(
           problems.flatMap(({ severity, message, advice }): Field[] => [
-            [severity, message],
-            ['', advice],
+            [severity, output.suggest(message)],
+            ['', advice && output.suggest(advice)],
           ]),
         )),
     '',
     ...fieldLines([
-      ['Topics', amount(overview.topics)],
-      ['Stored', `${counted(overview.messages, 'message')}, ${size(overview.bytes)}`],
-      ['Journals', journals.map(({ contents, bytes }) => `${size(bytes)} of ${contents}`).join(', ') || undefined],
-      ['Published', amount(overview.published)],
-      ['Delivered', `${amount(overview.delivered)} since the broker started`],
-      ['Lag', counted(overview.lag, 'message')],
-      ['Dead letters', `${amount(overview.deadLettersOpen)} open`],
+      ...topicFields(overview),
       ['Job queues', queues === undefined ? problem : queuesText(queues)],
       ['Disk', disk === null ? undefined : `${size(disk.freeBytes)} free${daysLeft}`],
     ]),
     ...(await output.section(STATUS_COLUMNS, dispatchers.slice(0, MAX_DISPATCHERS))),
-    ...(dispatchers.length > MAX_DISPATCHERS ? ['"mmmq dispatchers list --all" shows the other dispatchers.'] : []),
+    ...(dispatchers.length > MAX_DISPATCHERS
+      ? [output.suggest('"mmmq dispatchers list --all" shows the other dispatchers.')]
+      : []),
     ...(await output.section(QUEUE_COLUMNS, queues?.items ?? [])),
-    ...((queues?.total ?? 0) > MAX_QUEUES ? ['"mmmq queues list --all" shows the other queues.'] : []),
+    ...((queues?.total ?? 0) > MAX_QUEUES ? [output.suggest('"mmmq queues list --all" shows the other queues.')] : []),
   ]);
   return problems.some(({ severity }) => severity === 'error') ? ExitCode.FINDINGS : ExitCode.OK;
+}
+
+function topicFields(overview: Overview): Field[] {
+  const { problems, journals = [] } = overview;
+  if (problems.some(({ kind }) => kind === 'topics-unknown')) return [['Topics', 'unknown']];
+  return [
+    ['Topics', amount(overview.topics)],
+    ['Stored', `${counted(overview.messages, 'message')}, ${size(overview.bytes)}`],
+    ['Journals', journals.map(({ contents, bytes }) => `${size(bytes)} of ${contents}`).join(', ') || undefined],
+    ['Published', amount(overview.published)],
+    ['Delivered', `${amount(overview.delivered)} since the broker started`],
+    ['Lag', counted(overview.lag, 'message')],
+    ['Dead letters', `${amount(overview.deadLettersOpen)} open`],
+  ];
 }
 
 /** Queues that cannot be read must not hide the rest of the status. An older broker has no such route. */

@@ -1,15 +1,17 @@
 import type { Command } from 'commander';
+import type { GuestServer } from '../../server/guest/index.js';
 import { ExitCode } from '../exit-code.js';
 import { escapeControls } from '../format-lines.js';
 import { type Address, addressOf, type AddressOptions, ADMIN_PORT, type Port } from './address.js';
 import { time } from './arguments.js';
 import { BrokerClient } from './broker.client.js';
 import { CommandError } from './command.error.js';
-import { type JobTarget, SCHEMA_OPTION, type ServedJobs, serveJobs, type Surroundings } from './job-target.js';
+import { type GuestTarget, SCHEMA_OPTION, serveTarget, type Surroundings } from './guest-target.js';
 import { Output } from './output.js';
 import type { Shell } from './shell.js';
+import { type Suggest, suggester } from './suggestions.js';
 
-interface CommonOptions extends AddressOptions {
+interface CommonOptions extends AddressOptions, GuestTarget {
   readonly json?: boolean;
   readonly yes?: boolean;
 }
@@ -26,11 +28,11 @@ export const YES = ['-y, --yes', 'do not ask for confirmation; required without 
 
 /** Gives the commands that call a broker their common options and their context. */
 export class Commands {
-  /** @param areForQueues whether the commands also work without a broker, on a data directory or PostgreSQL */
+  /** @param purpose `queues` if the commands need only the job queues of an application */
   constructor(
     private readonly surroundings: Surroundings,
     private readonly setExitCode: (outcome: ExitCode) => void,
-    private readonly areForQueues: boolean = false,
+    private readonly purpose: 'admin' | 'queues' = 'admin',
   ) {}
 
   /** Parses the value of an option that is a time. */
@@ -53,19 +55,22 @@ export class Commands {
       .option('--url <url>', `the ${name}, with any path prefix (default: ${variable} or ${defaultUrl})`)
       .option('--token-file <file>', 'a file that holds the token (default: MMMQ_TOKEN or MMMQ_TOKEN_FILE)')
       .option('--ca-file <file>', "the PEM certificates to trust instead of Node's own");
-    if (this.areForQueues)
-      command
-        .optionsGroup('Without a broker:')
-        .option('--dir <dir>', "a running or stopped application's data directory")
-        .option('--database [url]', 'a PostgreSQL connection URL (without a value: DATABASE_URL)')
-        .option(...SCHEMA_OPTION);
+    command
+      .optionsGroup('Without an admin API:')
+      .option('--dir <dir>', "a running or stopped application's data directory")
+      .option('--database [url]', 'a PostgreSQL connection URL (without a value: DATABASE_URL)')
+      .option(...SCHEMA_OPTION);
     command.action(async () => {
       const options = command.opts() as Options & CommonOptions;
-      const served = this.areForQueues ? await this.serve(options) : undefined;
-      const address =
-        served === undefined ? await addressOf(this.portFor(portOf(options)), options, shell) : addressAt(served);
+      const suggest = suggester(command, shell);
+      const port = portOf(options);
+      const served = await this.serve(options, port, suggest);
+      const address: Address =
+        served === undefined
+          ? await addressOf(port, options, shell)
+          : { port, url: served.url, token: served.link.token, ca: undefined };
       const client = await BrokerClient.of(address);
-      const output = new Output(terminal, shell, options.json === true);
+      const output = new Output(terminal, shell, options.json === true, suggest);
       try {
         const exitCode = await run({ client, output, shell, options }, ...(command.processedArgs as Arguments));
         this.setExitCode(exitCode ?? ExitCode.OK);
@@ -77,24 +82,20 @@ export class Commands {
     });
   }
 
-  private portFor(port: Port): Port {
-    return this.areForQueues ? { ...port, remedy: `without a broker, pass --dir or --database; ${port.remedy}` } : port;
-  }
-
   /** @returns undefined if the options name a broker */
-  private async serve(options: AddressOptions & JobTarget): Promise<ServedJobs | undefined> {
+  private async serve(options: CommonOptions, port: Port, suggest: Suggest): Promise<GuestServer | undefined> {
     const { url, dir, database, schema } = options;
     if ([url, dir, database].filter((target) => target !== undefined).length > 1)
       throw new CommandError('give only one of --url, --dir and --database');
-    if (dir !== undefined || database !== undefined) return serveJobs(options, this.surroundings);
+    if (dir !== undefined || database !== undefined)
+      return serveTarget(options, this.surroundings, {
+        purpose: port === ADMIN_PORT ? this.purpose : 'publish',
+        suggest,
+      });
     if (schema !== undefined) throw new CommandError('--schema applies only with --database');
     if (url?.startsWith('postgres') === true) throw new CommandError('pass a PostgreSQL URL with --database');
     return undefined;
   }
-}
-
-function addressAt({ url, link }: ServedJobs): Address {
-  return { port: ADMIN_PORT, url, token: link.token, ca: undefined };
 }
 
 /**

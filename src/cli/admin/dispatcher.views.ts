@@ -95,9 +95,10 @@ export function answerText(answer: DeliveryProblem['answer']): string | undefine
   return answer?.isLocal === true ? answer.body : answer && `${answer.status} ${answer.body}`;
 }
 
-function stateOf({ blocked, paused, stuckTopics, overdueCalls }: DispatcherView): string {
+function stateOf({ blocked, paused, stopped, stuckTopics, overdueCalls }: DispatcherView): string {
   if (blocked !== undefined) return 'blocked';
   if (paused) return 'paused';
+  if (stopped === true) return 'stopped';
   if (stuckTopics > 0) return 'stuck';
   return overdueCalls > 0 ? 'slow' : 'running';
 }

@@ -25,12 +25,17 @@ export function startsJob(command: Command): Command {
     .option('--idempotency-key <key>', 'a repeated command with this key starts no second job', idempotencyKey);
 }
 
-/** Starts a job, and waits for it unless the operator declined. */
+/** Starts a job, and waits for it unless the operator declined or the application is stopped. */
 export async function runJob(context: Context<JobOptions>, path: string, body: object): Promise<ExitCode> {
   const job = await postOnce<JobView>(context, path, body, 'the job may have started, so see "mmmq jobs list" or');
-  if (context.options.wait) return waitForJob(context, job);
-  await context.output.result(job, () => [`Started ${job.kind} ${job.id}. Follow it with "mmmq jobs wait ${job.id}".`]);
-  return ExitCode.OK;
+  const { output, options } = context;
+  const isStored = job.waitsForApplication === true;
+  if (options.wait && !isStored) return waitForJob(context, job);
+  const state = isStored
+    ? `Stored ${job.kind} ${job.id}. It waits for the application, which is not running`
+    : `Started ${job.kind} ${job.id}`;
+  await output.result(job, () => [output.suggest(`${state}. Follow it with "mmmq jobs wait ${job.id}".`)]);
+  return options.wait ? ExitCode.FINDINGS : ExitCode.OK;
 }
 
 export async function waitForJob(context: Context, started: JobView): Promise<ExitCode> {

@@ -1,6 +1,7 @@
 import { escapeControls, formatLines, jsonOnOneLine } from '../format-lines.js';
 import type { Terminal } from '../terminal.js';
 import type { Shell } from './shell.js';
+import type { Suggest } from './suggestions.js';
 import { type Column, tableLines } from './table.js';
 
 export type Field = readonly [label: string, value: string | number | undefined];
@@ -11,6 +12,7 @@ export class Output {
     private readonly terminal: Terminal,
     private readonly shell: Shell,
     readonly isJson: boolean,
+    readonly suggest: Suggest,
   ) {}
 
   get nowMs(): number {

@@ -57,6 +57,11 @@ export const SCHEDULER_COLUMNS: readonly Column<QueueSchedulerView>[] = [
   { title: 'ITERATIONS', kind: 'number', of: ({ iterations }) => amount(iterations) },
 ];
 
+export const ALL_SCHEDULER_COLUMNS: readonly Column<QueueSchedulerView>[] = [
+  { title: 'QUEUE', of: ({ queue }) => queue },
+  ...SCHEDULER_COLUMNS,
+];
+
 function rateOf({ rateLimit }: QueueGroupLimits): string | undefined {
   return rateLimit && `${counted(rateLimit.max, 'job')} in ${age(rateLimit.durationMs)}`;
 }
@@ -141,7 +146,10 @@ export async function queueLines(queue: QueueDetail, output: Output): Promise<st
       ['Rate limit', rateOf(queue)],
       ['Group concurrency', groupLimits.concurrency],
       ['Group rate limit', rateOf(groupLimits)],
-      ['Paused groups', pausedGroups && `${amount(pausedGroups)}; see "mmmq queues groups"`],
+      [
+        'Paused groups',
+        pausedGroups && `${amount(pausedGroups)}; ${output.suggest('see "mmmq queues groups"', [queue.name])}`,
+      ],
       ['Schedulers', amount(queue.schedulers)],
       ['Workers', amount(queue.workers)],
     ]),
@@ -168,8 +176,18 @@ export async function queueJobLines(job: QueueJobDetail, output: Output): Promis
       ['Worker', job.worker],
       ['Attempts', job.attemptsMade],
       ['Parent', parent && `${parent.id} in ${parent.queue}`],
-      ['Children', hasChildren ? `${listed(children)}; see "mmmq queues children"` : undefined],
-      ['Log', logs === 0 ? undefined : `${counted(logs, 'line')}; see "mmmq queues logs"`],
+      [
+        'Children',
+        hasChildren
+          ? `${listed(children)}; ${output.suggest('see "mmmq queues children"', [job.queue, job.id])}`
+          : undefined,
+      ],
+      [
+        'Log',
+        logs === 0
+          ? undefined
+          : `${counted(logs, 'line')}; ${output.suggest('see "mmmq queues logs"', [job.queue, job.id])}`,
+      ],
       ['Options', job.options],
       ['Data', job.data],
       ['Progress', job.progress],

@@ -25,6 +25,7 @@ import {
   QUEUE_JOB_COLUMNS,
   queueJobLines,
   queueLines,
+  ALL_SCHEDULER_COLUMNS,
   SCHEDULER_COLUMNS,
 } from './queue.views.js';
 import { addQueueGroupCommands } from './queue-groups.commands.js';
@@ -63,12 +64,12 @@ export function addQueueCommands(program: Command, commands: Commands): void {
   );
   commands.define(command('show <queue>', "show a queue's counts, rates, limits and workers"), show);
   commands.define(
-    paged(command('schedulers <queue>', "list a queue's job schedulers, the next one first")),
-    (context: Context<PageOptions>, queue: string) =>
+    paged(command('schedulers [queue]', 'list the job schedulers of a queue or of all, the next one first')),
+    (context: Context<PageOptions>, queue: string | undefined) =>
       printList(context, {
-        path: 'queues/schedulers',
+        path: queue === undefined ? 'queues/all-schedulers' : 'queues/schedulers',
         query: { queue },
-        columns: SCHEDULER_COLUMNS,
+        columns: queue === undefined ? ALL_SCHEDULER_COLUMNS : SCHEDULER_COLUMNS,
         noun: 'schedulers',
       }),
   );

@@ -22,7 +22,10 @@ export function connectionError(error: unknown, { url, port }: Address): Command
   const reason = errorMessage(error).trim() || code;
   const setUrl = `set --url or ${port.variable}`;
   if (code === 'ECONNREFUSED')
-    return new CommandError(`nothing listens at ${url}; ${port.remedy}, or ${setUrl}`, ExitCode.UNAVAILABLE);
+    return new CommandError(
+      `nothing listens at ${url}; ${port.remedy}, or ${setUrl}; without a broker, pass --dir or --database`,
+      ExitCode.UNAVAILABLE,
+    );
   if (/CERT|SIGNATURE|ISSUER/.test(code))
     return new CommandError(`the certificate of ${url} is not trusted (${reason}); check its name, or pass --ca-file`);
   if (/^ERR_SSL|^EPROTO$/.test(code))

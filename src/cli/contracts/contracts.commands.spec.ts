@@ -110,7 +110,7 @@ describe('mmmq contracts', () => {
     const { dir, run, check } = await contracts();
     await addSecondVersion(dir);
     expect((await check()).output).toMatch(
-      /contract.ts: is out of date: run mmmq contracts generate\n- manifest.json: is out of date/,
+      /contract.ts: is out of date: run "mmmq contracts generate[^"]*"\n- manifest.json: is out of date/,
     );
     expect(await run('generate')).toMatchObject({
       code: 0,
@@ -147,7 +147,7 @@ describe('mmmq contracts', () => {
       expect(result.output).toMatch(
         new RegExp(
           'v1.schema.json: was published and must not change: restore it[^]*' +
-            'not in use anywhere yet, run mmmq contracts generate --replace order.placed@1',
+            'not in use anywhere yet, run "mmmq contracts generate --replace order.placed@1 --dir ',
         ),
       );
     }

@@ -33,7 +33,7 @@ export function CurrentScreen(): VNode {
     case 'dead-letters':
       return name === undefined ? <DeadLetterGroupsScreen /> : <DeadLettersScreen dispatcher={name} />;
     case 'scheduled':
-      return <ScheduledScreen showsSchedules={name === 'schedules'} />;
+      return <ScheduledScreen tab={name} />;
     case 'queues': {
       const { queue, job } = query;
       if (!queue) return <QueuesScreen />;

@@ -13,7 +13,7 @@ const SECTIONS: readonly { readonly screen: string; readonly title: string; read
 ];
 
 export function hasScreen(screen: string): boolean {
-  return !hasOnlyQueues() || screen === '' || screen === 'queues';
+  return !hasOnlyQueues() || ['', 'scheduled', 'queues'].includes(screen);
 }
 
 export function sections(): typeof SECTIONS {

@@ -26,6 +26,7 @@ export function TopBar({
       <span class="optional">
         <Badge tone={isOnline ? 'good' : 'danger'}>{isOnline ? 'Connected' : 'Offline'}</Badge>
       </span>
+      {session.readOnlyReason !== undefined && <Badge tone="warning">Read-only</Badge>}
       <Button
         icon={isDark ? 'sun' : 'moon'}
         label={`Use the ${isDark ? 'light' : 'dark'} theme`}

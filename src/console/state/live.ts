@@ -1,8 +1,9 @@
-import type { DispatcherView, Overview } from '../../admin-api/index.js';
+import type { DispatcherView, Overview, Session } from '../../admin-api/index.js';
 import { get } from '../api/client.js';
 import { type Loaded, useLoad } from '../api/use-load.js';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
+import { hasOnlyQueues, session } from './session.js';
 
 /** The broker's history has the older samples. */
 const KEEP_MS = 120_000;
@@ -33,6 +34,8 @@ export function useLivePolling(): Loaded<Live> {
   return useLoad<Live>('live', async (signal, previous) => {
     const overview = await get<Overview>('overview', {}, signal);
     const { at, published } = overview;
+    // The application may have begun to use topics.
+    if (hasOnlyQueues()) session.set(await get<Session>('session', {}, signal));
     clockSkewMs = at - Date.now();
     const kept = (previous?.samples ?? []).filter((sample) => sample.at > at - KEEP_MS && sample.at <= at);
     // A reload after an action may follow a poll closely, and a rate over so short a time is noise.

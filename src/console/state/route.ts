@@ -43,6 +43,7 @@ export const links = {
     withQuery(name === undefined ? '#/dead-letters' : `#/dead-letters/${encodeURIComponent(name)}`, more),
   delayed: (topic?: string, id?: string): string => withQuery('#/scheduled', { topic, id }),
   schedules: '#/scheduled/schedules',
+  jobSchedulers: '#/scheduled/jobs',
   // The name of a queue and the id of a job are any text, even `..`, so they are parameters.
   queues: '#/queues',
   queue: (queue: string, more?: Parameters): string => withQuery('#/queues', { queue, ...more }),

@@ -37,9 +37,14 @@ function withTabStorage<Result>(use: (storage: Storage) => Result): Result | und
   }
 }
 
-/** True under `mmmq console`, which has no topics, dispatchers or audit log. */
+/** True under `mmmq console` while the application has no topics or listeners. */
 export function hasOnlyQueues(): boolean {
   return typeof session.value === 'object' && session.value.hasOnlyQueues === true;
+}
+
+/** Why `mmmq console` can change nothing. */
+export function readOnlyReason(): string | undefined {
+  return typeof session.value === 'object' ? session.value.readOnlyReason : undefined;
 }
 
 export function signOut(): void {

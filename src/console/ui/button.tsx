@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { asError } from '../api/client.js';
-import { type Scope, useScope } from '../state/session.js';
+import { readOnlyReason, type Scope, useScope } from '../state/session.js';
 import { Icon, type IconName } from './icon.js';
 import { toast } from './toasts.js';
 
@@ -26,7 +26,9 @@ export function Button(props: ButtonProps): VNode {
   const { onClick, children, icon, label, tone = '', scope = 'read' } = props;
   const [isBusy, setBusy] = useState(false);
   const isAllowed = useScope(scope) || scope === 'read';
-  const reason = isAllowed ? props.unavailable : `Your token lacks the ${scope} scope.`;
+  const isRefused = scope !== 'read' && readOnlyReason() !== undefined;
+  const unavailable = isRefused ? `This console only reads, because ${readOnlyReason()}.` : props.unavailable;
+  const reason = isAllowed ? unavailable : `Your token lacks the ${scope} scope.`;
   const isDisabled = reason !== undefined || isBusy || props.isDisabled === true;
 
   const click = async (event: MouseEvent): Promise<void> => {

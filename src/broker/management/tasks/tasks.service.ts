@@ -25,7 +25,7 @@ import { DeadLetterLogs, DeadLettersService } from '../dead-letters/index.js';
 import { check, checkedPage } from '../request-checks.js';
 import { TrimLock } from '../retention/trim-lock.js';
 import { TaskExecutor, type ExecutorRuntime } from './task.executor.js';
-import { TaskPlacement } from './task-placement.js';
+import { TaskPlacement, TASKS_ROLE } from './task-placement.js';
 import { checkedRate, checkedReason, checkedReplay, checkedSelection, planLetters, planReplay } from './task-plans.js';
 import { applyResolved } from './task-progress.js';
 import { viewOf, type TaskPlan, type TaskRecord } from './task.record.js';
@@ -192,6 +192,8 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
 
   private async cancelElsewhere(id: string): Promise<void> {
     await this.store.requestCancel(id);
+    // The application is stopped, and finishes the cancellation when it starts.
+    if (this.reports.isGuest && this.reports.otherHolderOf(TASKS_ROLE) === undefined) return;
     const ended = new WaitEnd();
     const endIfDone = (): void => {
       if (this.stopping.aborted || this.store.get(id)?.record.state !== 'running') ended.end();

@@ -9,6 +9,7 @@ import type { DispatcherSupervisor } from '../../dispatcher/index.js';
 import type { AuditService } from '../../management/index.js';
 import { AdminExchange } from './admin.exchange.js';
 import { assertLoopbackHost, assertSameOrigin } from './browser-checks.js';
+import type { GuestAccess } from './guest-access.js';
 import { problemResponse, problemResponseOf } from './problem.js';
 import { AdminBody, newBodyBudget } from './request-body.js';
 import type { SignInLink } from './sign-in-link.js';
@@ -44,6 +45,7 @@ export class AdminEndpoint {
     private readonly isGuarded: boolean,
     private readonly origins: readonly string[],
     private readonly link?: SignInLink,
+    readonly guest?: GuestAccess,
   ) {}
 
   /** Whether requests need a token. */
@@ -51,11 +53,16 @@ export class AdminEndpoint {
     return this.authenticator.isEnabled || this.link !== undefined;
   }
 
+  /** See {@link GuestAccess.suggest}. */
+  suggest(text: string): string {
+    return this.guest?.suggest(text) ?? text;
+  }
+
   /** @param work returns the JSON of the response, or nothing for 204 */
   json(response: PlatformResponse, scope: RequiredScope, work: (exchange: AdminExchange) => unknown): Promise<void> {
     return this.respond(response, scope, async (exchange) => {
       // The previous request may have gone to another node. A sign-in must also work during an outage.
-      if (scope !== 'any') await this.supervisor.refresh();
+      if (scope !== 'any' && this.guest === undefined) await this.supervisor.refresh();
       const result = await work(exchange);
       return result === undefined
         ? { status: 204, body: '' }
@@ -75,7 +82,9 @@ export class AdminEndpoint {
     const body = new AdminBody(request, this.bodyBudget);
     let result: HttpAnswer;
     try {
-      result = await work(new AdminExchange(request, await this.authorize(request, scope, user), this.audit, body));
+      const caller = await this.authorize(request, scope, user);
+      await this.guest?.admit(request, () => this.supervisor.refresh());
+      result = await work(new AdminExchange(request, caller, this.guest?.audit(this.audit) ?? this.audit, body));
     } catch (error) {
       result = problemResponseOf(error) ?? this.unexpected(error);
     } finally {

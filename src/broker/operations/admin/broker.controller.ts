@@ -1,5 +1,5 @@
 import { Controller, Get, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
-import { type Overview, pageByName, type Session } from '../../../admin-api/index.js';
+import { type Overview, type OverviewProblem, pageByName, type Session } from '../../../admin-api/index.js';
 import type { PlatformResponse } from '../../../common/http/index.js';
 import { AdminController } from './admin.controller.js';
 import { ADMIN_PATH } from './admin.services.js';
@@ -10,10 +10,11 @@ import { HISTORY_QUERY, NOTHING, PAGE_QUERY } from './requests.js';
 export class BrokerController extends AdminController {
   @Get('session')
   session(@Res() response: PlatformResponse): Promise<void> {
-    return this.endpoint.json(response, 'any', ({ caller: { name, scopes } }): Session => ({
+    return this.endpoint.json(response, 'any', async ({ caller: { name, scopes } }): Promise<Session> => ({
       actor: name,
       scopes,
       isAuthenticated: this.endpoint.isAuthenticated,
+      ...(await this.endpoint.guest?.session()),
     }));
   }
 
@@ -21,8 +22,17 @@ export class BrokerController extends AdminController {
   overview(@Res() response: PlatformResponse): Promise<void> {
     const { overview, schedules, queueAttention } = this.services;
     return this.endpoint.json(response, 'read', async (): Promise<Overview> => {
+      const { endpoint } = this;
+      const topicsProblem = endpoint.guest?.topicsProblem;
       const { problems, attention } = await queueAttention.get();
-      return { ...(await overview.get([...schedules.problems(), ...problems])), queues: attention };
+      const found =
+        topicsProblem === undefined
+          ? await overview.get([...schedules.problems(), ...problems])
+          : withoutTopics(topicsProblem, problems);
+      const completed = found.problems.map(({ message, advice, ...rest }) => {
+        return { ...rest, message: endpoint.suggest(message), advice: advice && endpoint.suggest(advice) };
+      });
+      return { ...found, problems: completed, queues: attention };
     });
   }
 
@@ -52,4 +62,12 @@ export class BrokerController extends AdminController {
       );
     });
   }
+}
+
+/** Silence would say that the topics have no problem. */
+function withoutTopics(reason: string, others: readonly OverviewProblem[]): Overview {
+  const message = `The topics, listeners and dead letters could not be checked: ${reason}`;
+  const problems: OverviewProblem[] = [{ kind: 'topics-unknown', severity: 'error', message }, ...others];
+  const totals = { topics: 0, messages: 0, bytes: 0, published: 0, delivered: 0, lag: 0, deadLettersOpen: 0 };
+  return { at: Date.now(), problems, ...totals, oldestAgeMs: 0, disk: null, dispatchers: [] };
 }

@@ -1,6 +1,6 @@
 import { Controller, Delete, Get, Param, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import type { PlatformResponse } from '../../../common/http/index.js';
-import type { Field } from '../../management/index.js';
+import { type Field, TASKS_ROLE } from '../../management/index.js';
 import { AdminController } from './admin.controller.js';
 import { ADMIN_PATH } from './admin.services.js';
 import type { JobView } from '../../../admin-api/index.js';
@@ -44,12 +44,15 @@ export class JobsController extends AdminController {
 
   @Get('jobs')
   list(@Res() response: PlatformResponse): Promise<void> {
-    return this.endpoint.json(response, 'read', (exchange) => this.services.tasks.list(exchange.query(PAGE_QUERY)));
+    return this.endpoint.json(response, 'read', async (exchange) => {
+      const { items, next } = this.services.tasks.list(exchange.query(PAGE_QUERY));
+      return { items: await this.explained(...items), next };
+    });
   }
 
   @Get('jobs/:id')
   get(@Param('id') id: string, @Res() response: PlatformResponse): Promise<void> {
-    return this.endpoint.json(response, 'read', () => this.services.tasks.get(id));
+    return this.endpoint.json(response, 'read', async () => (await this.explained(this.services.tasks.get(id)))[0]);
   }
 
   @Delete('jobs/:id')
@@ -70,7 +73,18 @@ export class JobsController extends AdminController {
       const parameters = await exchange.body(shape);
       const key = IDEMPOTENCY_KEY(exchange.request.headers['idempotency-key'], 'idempotency-key');
       exchange.status = 202;
-      return exchange.audited({ act, target: name, parameters }, () => run(parameters, key));
+      const job = await exchange.audited({ act, target: name, parameters }, () => run(parameters, key));
+      return (await this.explained(job))[0];
     });
+  }
+
+  /** A guest only stores a task. A node of the application runs it. */
+  private async explained(...jobs: JobView[]): Promise<JobView[]> {
+    if (this.endpoint.guest === undefined) return jobs;
+    const isRunning = (await this.services.nodes.all()).some(({ roles }) => roles.includes(TASKS_ROLE));
+    const problem = 'the application is not running; the job continues when it starts';
+    return jobs.map((job) =>
+      isRunning || job.state !== 'running' ? job : { ...job, problem, waitsForApplication: true },
+    );
   }
 }

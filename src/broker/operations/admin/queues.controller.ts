@@ -1,6 +1,7 @@
 import { Controller, Get, Post, Res, VERSION_NEUTRAL } from '@nestjs/common';
 import {
   MAX_PAGE_LIMIT,
+  type PageQuery,
   QUEUE_JOB_STATES,
   type QueueAction,
   type QueueActionRequest,
@@ -75,6 +76,13 @@ export class QueuesController extends AdminController {
   schedulers(@Res() response: PlatformResponse): Promise<void> {
     return this.endpoint.json(response, 'read', (exchange) =>
       this.services.queues.schedulers(exchange.query(PAGE_QUERY)),
+    );
+  }
+
+  @Get('all-schedulers')
+  allSchedulers(@Res() response: PlatformResponse): Promise<void> {
+    return this.endpoint.json(response, 'read', (exchange) =>
+      this.services.queues.allSchedulers(exchange.query(object<PageQuery>(page))),
     );
   }
 

@@ -15,7 +15,11 @@ export class SchedulesController extends AdminController {
     return this.endpoint.json(response, 'read', async (exchange) => {
       const query = exchange.query(PAGE_QUERY);
       await this.services.schedules.refresh();
-      return pageByName(this.services.schedules.all(), ({ name }) => name, query);
+      const { items, next } = pageByName(this.services.schedules.all(), ({ name }) => name, query);
+      const completed = items.map(({ failure, ...rest }) => {
+        return { ...rest, failure: failure && { ...failure, remedy: this.endpoint.suggest(failure.remedy) } };
+      });
+      return { items: completed, next };
     });
   }
 

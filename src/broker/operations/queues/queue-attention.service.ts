@@ -19,7 +19,8 @@ const NOTHING: QueueFindings = { problems: [] };
 export class QueueAttentionService {
   private latest = NOTHING;
   private latestAtMs = -Infinity;
-  private hasQueues = false;
+  /** Undefined until the engine has answered. */
+  private hasQueues: boolean | undefined;
   private validUntilMs = 0;
   private actedAtMs = 0;
   private refreshing: Promise<void> | undefined;
@@ -61,7 +62,7 @@ export class QueueAttentionService {
   /** Silence would say that the queues have no problem. */
   private unknown(reason: string): QueueFindings {
     const message = `The job queues could not be checked: ${reason}`;
-    return this.hasQueues ? { problems: [{ kind: 'jobs-unknown', severity: 'warning', message }] } : NOTHING;
+    return this.hasQueues === false ? NOTHING : { problems: [{ kind: 'jobs-unknown', severity: 'warning', message }] };
   }
 
   private async find(): Promise<QueueFindings> {

@@ -127,6 +127,21 @@ export class QueuesService {
     return { items: (await Promise.all(ids.map(read))).flat(), next: to < summary.schedulers ? String(to) : null };
   }
 
+  /** By the name of the queue. */
+  async allSchedulers(page: PageQuery): Promise<Page<QueueSchedulerView>> {
+    const [from, to] = rangeOf(page);
+    const items: QueueSchedulerView[] = [];
+    let passed = 0;
+    for (const { name: queue, schedulers } of (await this.all()).sort(byName(({ name }) => name))) {
+      const [first, end] = [Math.max(from - passed, 0), Math.min(to - passed, schedulers)];
+      passed += schedulers;
+      if (first >= end) continue;
+      const found = await this.schedulers({ queue, cursor: String(first), limit: end - first });
+      items.push(...found.items.map((each) => ({ queue, ...each })));
+    }
+    return { items, next: to < passed ? String(to) : null };
+  }
+
   /**
    * @param response set if it will show a whole job, whose memory is then held until it has been sent
    * @throws {OperationError} 404, so that a mistyped name creates no queue, or 501

@@ -5,7 +5,9 @@ import { toast } from '../../ui/toasts.js';
 
 const VERBS: Record<JobView['kind'], string> = { redrive: 'Redriving', discard: 'Discarding', replay: 'Replaying' };
 
-export function announceJob({ kind, total }: JobView): void {
+export function announceJob({ kind, total, waitsForApplication }: JobView): void {
   const what = plural(total, kind === 'replay' ? 'message' : 'dead letter');
-  toast(`${VERBS[kind]} ${what}.`, 'ok', { href: links.activity, text: 'View progress' });
+  const link = { href: links.activity, text: 'View progress' };
+  if (waitsForApplication) toast(`The ${kind} of ${what} waits for the application to start.`, 'warning', link);
+  else toast(`${VERBS[kind]} ${what}.`, 'ok', link);
 }

@@ -16,6 +16,7 @@ export function DispatcherActions({ dispatcher }: { readonly dispatcher: Dispatc
     toast(`${paused ? 'Resumed' : 'Paused'} ${name}.`);
   };
   const noTopic = dispatcher.topicCount === 0 ? 'No topic matches this dispatcher yet.' : undefined;
+  const stopped = dispatcher.stopped ? 'Start its application before you seek.' : undefined;
   const fixed = source === 'api' ? undefined : `This dispatcher is defined in the ${source}. Change it there.`;
   return (
     <>
@@ -25,7 +26,7 @@ export function DispatcherActions({ dispatcher }: { readonly dispatcher: Dispatc
       <Button
         icon="seek"
         scope="operate"
-        unavailable={noTopic ?? (paused ? undefined : 'Pause the dispatcher before you seek.')}
+        unavailable={noTopic ?? stopped ?? (paused ? undefined : 'Pause the dispatcher before you seek.')}
         onClick={() => dialog.set(<SeekDialog dispatcher={dispatcher} />)}
       >
         Seek

@@ -27,13 +27,16 @@ const COLUMNS: readonly Column<NodeView>[] = [
   { title: 'Started', isOptional: true, cell: ({ startedAt }) => <Time at={startedAt} isRelative /> },
 ];
 
-/** The live nodes and the work of each. */
-export function Nodes(): VNode {
+/** The live nodes and the work of each. A directory usually has one, which needs no list. */
+export function Nodes({ hasDisk }: { readonly hasDisk: boolean }): VNode | null {
+  const loaded = useGet<Page<NodeView>>('nodes');
+  if (hasDisk && (loaded.data?.items.length ?? 0) <= 1) return null;
+  const empty = <p class="card-body muted">No process of the application is running.</p>;
   return (
     <Card title="Nodes">
-      <WhenLoaded loaded={useGet<Page<NodeView>>('nodes')}>
+      <WhenLoaded loaded={loaded}>
         {({ items }) => (
-          <Table isStacked label="Nodes" columns={COLUMNS} rows={items} keyOf={({ id }) => id} empty={null} />
+          <Table isStacked label="Nodes" columns={COLUMNS} rows={items} keyOf={({ id }) => id} empty={empty} />
         )}
       </WhenLoaded>
     </Card>

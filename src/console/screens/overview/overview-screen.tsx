@@ -18,7 +18,8 @@ import { Problems } from './problems.js';
 const SHOWN_DISPATCHERS = 8;
 
 export function OverviewScreen(): VNode {
-  return hasOnlyQueues() ? <QueuesOverview /> : <BrokerOverview />;
+  const areTopicsUnknown = useLive().overview.problems.some(({ kind }) => kind === 'topics-unknown');
+  return hasOnlyQueues() || areTopicsUnknown ? <QueuesOverview /> : <BrokerOverview />;
 }
 
 function QueuesOverview(): VNode {
@@ -81,8 +82,7 @@ function BrokerOverview(): VNode {
         <DispatchersTable dispatchers={dispatchers.slice(0, SHOWN_DISPATCHERS)} />
       </Card>
       <QueuesByAge />
-      {/* An engine with a disk of its own has one node. */}
-      {overview.disk === null && <Nodes />}
+      <Nodes hasDisk={overview.disk !== null} />
     </Screen>
   );
 }

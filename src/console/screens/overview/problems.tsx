@@ -27,6 +27,7 @@ const TITLES: Record<OverviewProblem['kind'], string> = {
   'no-worker': 'No worker',
   'job-limit': 'Job limit',
   'jobs-unknown': 'Job queues',
+  'topics-unknown': 'Topics',
 };
 
 const QUEUE_LINKS: Partial<Record<OverviewProblem['kind'], (queue: string) => string>> = {

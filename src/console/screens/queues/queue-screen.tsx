@@ -1,17 +1,15 @@
 import type { VNode } from 'preact';
-import type { Page, QueueDetail, QueueSchedulerView, QueueWorkerView } from '../../../admin-api/index.js';
+import type { QueueDetail, QueueWorkerView } from '../../../admin-api/index.js';
 import { send } from '../../api/client.js';
 import { useGet } from '../../api/use-load.js';
 import { count, plural } from '../../format/numbers.js';
-import { duration } from '../../format/time.js';
 import { visible } from '../../format/visible.js';
 import { useLive } from '../../state/live.js';
-import { links, useRoute } from '../../state/route.js';
+import { links } from '../../state/route.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
 import { Empty } from '../../ui/empty.js';
 import { Notice } from '../../ui/notice.js';
-import { PAGE_SIZE, Pager } from '../../ui/pager.js';
 import { Screen } from '../../ui/screen.js';
 import { type Column, Table } from '../../ui/table.js';
 import { Tabs } from '../../ui/tabs.js';
@@ -22,29 +20,12 @@ import { ErrorGroups } from './error-groups.js';
 import { JobGroups } from './job-groups.js';
 import { JobList } from './job-list.js';
 import { limitsText, QueueBadge, QueueStats } from './queue-numbers.js';
+import { Schedulers } from './schedulers.js';
 
 const WORKER_COLUMNS: readonly Column<QueueWorkerView>[] = [
   { title: 'Worker', cell: ({ name }) => (name ? visible(name) : <span class="muted">Unnamed</span>) },
   { title: 'Runs in', cell: ({ address }) => visible(address ?? '–') },
   { title: 'Connected', kind: 'number', cell: ({ connectedAt }) => <Time at={connectedAt} isRelative /> },
-];
-
-const SCHEDULER_COLUMNS: readonly Column<QueueSchedulerView>[] = [
-  { title: 'Scheduler', cell: ({ id }) => <strong>{visible(id)}</strong> },
-  { title: 'Job name', isOptional: true, cell: ({ name }) => visible(name) },
-  {
-    title: 'Repeats',
-    cell: ({ pattern, timezone, everyMs = 0 }) =>
-      pattern === undefined ? (
-        `every ${duration(everyMs)}`
-      ) : (
-        <>
-          <code>{visible(pattern)}</code> <span class="muted">{visible(timezone ?? '')}</span>
-        </>
-      ),
-  },
-  { title: 'Jobs added', kind: 'number', isOptional: true, cell: ({ iterations }) => count(iterations) },
-  { title: 'Next', kind: 'number', cell: ({ nextAt }) => <Time at={nextAt} isRelative /> },
 ];
 
 export function QueueScreen({ name, tab }: { readonly name: string; readonly tab: string | undefined }): VNode {
@@ -130,23 +111,4 @@ function Workers({ workers }: { readonly workers: readonly QueueWorkerView[] }):
     </Empty>
   );
   return <Table label="Workers" columns={WORKER_COLUMNS} rows={workers} keyOf={(_row, index) => index} empty={empty} />;
-}
-
-function Schedulers({ queue }: { readonly queue: string }): VNode {
-  const query = { queue, cursor: useRoute().query['cursor'], limit: PAGE_SIZE };
-  const empty = (
-    <Empty icon="scheduled" title="No schedulers">
-      Call queue.upsertJobScheduler() to add a job at an interval or on a cron pattern.
-    </Empty>
-  );
-  return (
-    <WhenLoaded loaded={useGet<Page<QueueSchedulerView>>('queues/schedulers', query)}>
-      {({ items, next }) => (
-        <>
-          <Table label="Schedulers" columns={SCHEDULER_COLUMNS} rows={items} keyOf={({ id }) => id} empty={empty} />
-          <Pager next={next} />
-        </>
-      )}
-    </WhenLoaded>
-  );
 }

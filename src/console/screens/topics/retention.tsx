@@ -39,7 +39,8 @@ export function Retention({ topic: { retention, retentionConflict, heldBy } }: {
           />
           {retention === null && (
             <p class="hint">
-              To delete old messages, add a policy to <code>mmmq.broker.retention</code>.
+              To delete old messages, add a policy to <code>mmmq.broker.retention</code>. The policies of a stopped
+              application are not shown.
             </p>
           )}
         </div>

@@ -1,0 +1,93 @@
+import type { GivenQueues } from '../../broker/queue-host/index.js';
+import { brokerSettings } from '../../broker/settings/index.js';
+import { type DirectoryEngine, directoryGuest } from '../../broker/storage/index.js';
+import { NodeFileSystem } from '../../common/file-system/index.js';
+import { isInternalLog, postgresAddress, type QueueLogger, QUEUES_LOG, topicProblem } from '../../core/index.js';
+import { type Guest, type GuestLocation, openAsGuest } from '../../queues/connection/guest/index.js';
+import { HIGHEST_LIMITS } from '../../queues/model/index.js';
+import type { TopicStore } from './late-engine.js';
+
+/** Each request refreshes the engine, so the poll serves only the actions that wait for a node. */
+const POLL_INTERVAL_MS = 250;
+const MAX_CONNECTIONS = 4;
+
+/** An application's topics and job queues, as a tool reaches them. It creates neither. */
+export interface GuestStores extends TopicStore, GivenQueues {
+  /** Set if nothing can be written. */
+  readonly readOnlyReason?: string | undefined;
+  /** Resolves once this process does not hold the directory. The next request may take it again. */
+  release(): Promise<void>;
+  /** Closes all but the engine. */
+  close(): Promise<void>;
+}
+
+/** The application's limits are unknown, and no route adds a job. */
+const limits: GivenQueues['limits'] = async () => HIGHEST_LIMITS;
+
+/** @throws {MmmqError} with the remedy, if this process can use nothing there */
+export function openStores(location: GuestLocation, logger: QueueLogger): Promise<GuestStores> {
+  return 'dir' in location ? openDirectory(location.dir, logger) : openSchema(location, logger);
+}
+
+async function openDirectory(dir: string, logger: QueueLogger): Promise<GuestStores> {
+  const jobs = await openAsGuest({ dir }, logger);
+  const has = async (isWanted: (name: string) => boolean): Promise<boolean> =>
+    (await new NodeFileSystem().list(dir)).some(({ name, kind }) => kind === 'directory' && isWanted(name));
+  let hasQueues = false;
+  let topics: DirectoryEngine | undefined;
+  return {
+    description: dir,
+    hasTopics: () => has(isOfTopics),
+    newEngine: () => (topics = directoryGuest(dir, { ...logger, log: () => undefined })),
+    // Queues that were removed are a problem to report.
+    hasQueues: async () => (hasQueues ||= await has((name) => name === QUEUES_LOG)),
+    queues: async () => jobs.queues,
+    limits,
+    release: async () => void (await Promise.all([jobs.release(), topics?.release()])),
+    close: () => jobs.queues.close(),
+  };
+}
+
+async function openSchema(
+  location: Exclude<GuestLocation, { dir: string }>,
+  logger: QueueLogger,
+): Promise<GuestStores> {
+  const { Database, inspectSchema, PostgresEngine } = await import('../../engines/postgres/index.js');
+  const { url, schema } = location.postgres;
+  const postgres = { url, schema, pollIntervalMs: POLL_INTERVAL_MS, maxConnections: MAX_CONNECTIONS };
+  const settings = brokerSettings({ engine: 'postgres', postgres }, 'the command line');
+  const options = { ...(settings.postgres as NonNullable<typeof settings.postgres>), isGuest: true };
+  const quiet = { ...logger, log: () => undefined };
+  const database = new Database({ ...options, maxConnections: 1 }, quiet);
+  const found = await inspectSchema(database).catch(async (error: unknown) => {
+    await database.close();
+    throw error;
+  });
+  const isReadOnly = found.readOnlyReason !== undefined;
+  let { hasQueues } = found;
+  let jobs: Promise<Guest> | undefined;
+  return {
+    description: `schema ${options.schema} of PostgreSQL at ${postgresAddress(url)}`,
+    readOnlyReason: found.readOnlyReason,
+    hasTopics: async () => true,
+    newEngine: () => new PostgresEngine({ ...options, isReadOnly }, quiet),
+    hasQueues: async () => (hasQueues ||= (await inspectSchema(database)).hasQueues),
+    queues: async () => {
+      jobs ??= openAsGuest(location, logger, isReadOnly).catch((error: unknown) => {
+        jobs = undefined;
+        throw error;
+      });
+      return (await jobs).queues;
+    },
+    limits,
+    release: async () => undefined,
+    close: async () => {
+      await (await jobs?.catch(() => undefined))?.queues.close();
+      await database.close();
+    },
+  };
+}
+
+function isOfTopics(name: string): boolean {
+  return name !== QUEUES_LOG && (isInternalLog(name) || topicProblem(name) === undefined);
+}

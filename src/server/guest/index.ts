@@ -1,0 +1,1 @@
+export { type GuestServer, type GuestServerOptions, serveGuest } from './guest.server.js';

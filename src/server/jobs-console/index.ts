@@ -1,1 +1,0 @@
-export { type JobsConsole, serveJobsConsole } from './jobs-console.js';
