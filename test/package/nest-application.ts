@@ -44,10 +44,23 @@ export class NestApplication {
     const app = new NestApplication(dir, databaseUrl);
     const packages = [...(major < 12 ? OLDER_PEERS : []), ...OPTIONAL_PEERS, `@nestjs/platform-fastify@${major}`];
     packages.push(...queuePackages(major));
-    await app.run(['npm', 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', tarball, ...packages], {
+    await app.add([tarball, ...packages]);
+    return app;
+  }
+
+  /** An empty project with the compiler options of Nest 12, and only these packages from the registry. */
+  static async withPackages(dir: string, packages: readonly string[]): Promise<NestApplication> {
+    await cp(join(FIXTURES, 'nest-12/tsconfig.json'), join(dir, 'tsconfig.json'));
+    await writeFile(join(dir, 'package.json'), JSON.stringify({ private: true }));
+    const app = new NestApplication(dir, '');
+    await app.add(packages);
+    return app;
+  }
+
+  private async add(packages: readonly string[]): Promise<void> {
+    await this.run(['npm', 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', ...packages], {
       timeoutMs: INSTALL_TIMEOUT_MS,
     });
-    return app;
   }
 
   /** The ES module variant that Nest 12 offers, in a subfolder that shares the installed packages. */
