@@ -136,6 +136,7 @@ export class Broadcasts {
       'mmmq-topic': reader.log.topic,
       'mmmq-offset': String(offset),
       'mmmq-attempt': '1',
+      [CallHeader.LAST_ATTEMPT]: 'any',
       [CallHeader.TIMEOUT]: String(this.timeoutMs),
     };
     const request = { isBatch: false, headers, body: payload, signal };

@@ -56,6 +56,17 @@ function logged(level: 'warn' | 'error'): () => string {
 }
 
 describe('a broadcast listener', () => {
+  it('has its errors logged with their causes, and passed to onListenerError as last attempts', async () => {
+    const [errors, reports] = [logged('error'), []];
+    const thrown = [new Error('a', { cause: new Error('b') }), new RetryLater(1)];
+    const consumer = { onListenerError: (error, { isLastAttempt }) => reports.push([error, isLastAttempt]) };
+    const app = await node(new MemoryEngine(), [listener((index) => Promise.reject(thrown[index]))], { consumer });
+    await publish(app, 'cache.a', 0, 1);
+    await untilDelivered(app);
+    expect(reports).toEqual(thrown.map((error) => [error, true]));
+    expect(errors()).toContain('failed: a; caused by: b');
+  });
+
   it('gets what is stored after its start, in order and in every process, beside an ordinary listener', async () => {
     const engine = new MemoryEngine();
     const [first, second, third, once] = [[], [], [], []];
