@@ -120,8 +120,8 @@ export class ListenerPipeline {
     if (this.withCrashedFilter.has(name)) return;
     this.withCrashedFilter.add(name);
     this.logger.warn(
-      `an exception filter of ${name} failed (${errorMessage(readable(thrown))}), so the listener's own error counts; ` +
-        "a filter for HTTP should rethrow the error if host.getType() is 'mmmq'",
+      `an exception filter of ${name} failed (${errorMessage(readable(thrown))}), so the listener's own error ` +
+        "counts; a filter for HTTP should rethrow the error if host.getType() is 'mmmq'",
     );
   }
 

@@ -34,7 +34,7 @@ export function withoutQueryValues(text: string): string {
   return text.includes('Failed query: ') ? text.replace(QUERY_VALUES, '') : text;
 }
 
-/** Truncates a reason to `maxLength` characters. It cuts the longest errors of a chain, so that the last one remains. */
+/** Truncates a reason to `maxLength` characters. It cuts the longest errors of a chain, so the last one remains. */
 export function truncateReason(reason: string, maxLength: number): string {
   if (reason.length <= maxLength) return reason;
   const parts = reason.split(CAUSED_BY, MAX_CAUSES + 1).map((part) => Array.from(part.slice(0, 2 * maxLength)));
