@@ -73,6 +73,7 @@ export const SLOW_SPECS = specs(
   'kafka/producer-chaos.kafka',
   'kafka/security.kafka',
   'kafka/whole-path.kafka',
+  'package/host-application',
   'package/nest-majors',
   'package/package',
   'queues/faults',
