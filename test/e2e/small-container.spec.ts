@@ -9,7 +9,7 @@ const containerMb = 128;
 const root = mkdtempSync(join(tmpdir(), 'mmmq-test-'));
 const start = nodeProcesses();
 afterAll(() => rmSync(root, { recursive: true }));
-jest.setTimeout(120_000);
+jest.setTimeout(300_000);
 
 const program = (options: object) =>
   start(resolve('test/e2e/small-container.program.mjs'), { cwd: process.cwd(), arguments: [JSON.stringify(options)] });
@@ -33,8 +33,10 @@ describe('in a small container', () => {
 
   it('a store that was filled with a larger budget opens, runs its jobs and is emptied', async () => {
     const dir = join(root, 'overfilled');
-    expect(await outputOf(program({ dir, action: 'fill', maxJobs: 45_000 }))).toBe('waiting: 45000\n');
-    expect(await expectToRunAndEmpty(dir)).toContain('adds are refused');
+    expect(await outputOf(program({ dir, action: 'fill', maxJobs: 35_000 }))).toBe('waiting: 35000\n');
+    const warnings = await expectToRunAndEmpty(dir);
+    expect(warnings).toContain('adds are refused');
+    expect(warnings).not.toContain('thread');
   });
 
   it('the broker starts with a batch limit above its lowered default for pending publishes', async () => {

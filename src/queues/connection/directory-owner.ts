@@ -6,13 +6,15 @@ import { hold } from '../../common/socket/index.js';
 import { ErrorCode, errorMessage, MmmqError, type QueueLogger } from '../../core/index.js';
 import { GuestService } from '../../engines/directory/index.js';
 import { BrokerPriority, JOBS_INDEX_DIRECTORY, SharedDirectory } from '../../engines/file/index.js';
-import { type ClientOptions, endsAttempt, type QueueCall } from '../model/index.js';
+import { type ClientOptions, endsAttempt, HEAP_BYTES, HEAP_LIMIT_BYTES, type QueueCall } from '../model/index.js';
 import { QueueServer, serveSocket } from '../protocol/index.js';
 import { QueueStore } from '../store/index.js';
 import { watchForBlocks } from './block-watch.js';
 import { DirectoryQueueLog } from './directory.queue-log.js';
 
 const CHECK_MS = 200;
+/** With more of their budget, the rows would keep the jobs in a thread from starting. */
+const MAX_MOVED_SHARE = 0.66;
 
 /** Why an owner has not opened: its thread was ready first, and reads the log instead. */
 export const MOVED: MmmqError = new MmmqError(ErrorCode.CLOSED, 'the job queues move to a thread');
@@ -208,11 +210,18 @@ export class DirectoryOwner {
   #considerMoving(): void {
     if (this.#thread !== undefined || this.end.aborted) return;
     if (this.#connections.size === 0 && !this.directory.isMoving) return;
+    if (this.#isOverBudget && !this.directory.isMoving) return;
     const ready = this.options.startThread?.();
     if (ready === undefined) return;
     this.#thread = 'starting';
     this.#beginMove();
     void ready.then((isReady) => this.#onThreadStarted(isReady));
+  }
+
+  /** A thread has only the budget, and a second copy of such a store may not fit the container. */
+  get #isOverBudget(): boolean {
+    const heapBytes = (this.store as QueueStore | undefined)?.state.heapBytes ?? 0;
+    return HEAP_BYTES < HEAP_LIMIT_BYTES && heapBytes > MAX_MOVED_SHARE * HEAP_BYTES;
   }
 
   #beginMove(): void {
