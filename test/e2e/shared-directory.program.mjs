@@ -65,7 +65,8 @@ const commands = {
   stream(topic) {
     isStreaming = true;
     streaming = (async () => {
-      for (let n = 0; isStreaming; n += 1) {
+      for (let n = 0; ; n += 1) {
+        if (!isStreaming) return;
         await producer.produce(topic, { text: `${name}-${n}` });
         record(`sent ${name}-${n}`);
         await setTimeout(5);

@@ -240,11 +240,12 @@ describe('processes that share a directory', () => {
     await worker.close();
     expect(lines(/worker got/)).toHaveLength(2000);
   });
+});
 
-  const small = smallDisks();
-  const onSmallDisk = 'isMounted' in small && small.isMounted ? it : it.skip;
+const small = smallDisks();
 
-  onSmallDisk('reject publishes on a full disk, take over there, and go on when there is space', async () => {
+('isMounted' in small && small.isMounted ? describe : describe.skip)('processes on a full disk', () => {
+  it('reject publishes, take over there, and go on when there is space', async () => {
     const disk = await (small as Extract<typeof small, { kind: string }>).create(await newDirectory());
     disks.push(disk);
     const { dir, start, seen, lines, stored } = await application(disk.dir);

@@ -205,6 +205,7 @@ export const LANES = {
       'src/testing/',
       'test/counts/',
       'test/package/',
+      'test/queues/support/released-source.ts',
     ],
     builds: ['package'],
     engine: 'memory',

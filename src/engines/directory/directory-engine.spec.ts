@@ -21,7 +21,7 @@ import { TopicsElection } from './topics-election.js';
 const closers: (() => Promise<void>)[] = [];
 afterEach(async () => {
   jest.restoreAllMocks();
-  for (const close of closers.splice(0).reverse()) await close();
+  for (const close of closers.splice(0).toReversed()) await close();
 });
 const newDirectory = temporaryDirectories();
 
@@ -96,6 +96,13 @@ describe('the owner of a directory', () => {
     expect((await appendId(node.t, 'x', 0)).voided).toEqual(new Set([0]));
     expect(await appendId(node.t, 'y', 0)).toEqual({ offsets: [1] });
     expect(await appendId(journal, 'x', 0)).toMatchObject({ offsets: [], failure: { code: ErrorCode.APPEND_FAILED } });
+  });
+
+  it('creates only one of two topics that differ in case', async () => {
+    const dir = await newDirectory();
+    const [owner, node] = [await open(dir), await open(dir)];
+    const outcomes = await Promise.allSettled([owner.create('order'), node.create('Order')]);
+    expect(outcomes).toMatchObject([{ status: 'fulfilled' }, { reason: { code: ErrorCode.REFUSED } }]);
   });
 
   it('merges the events of a node that does not read', async () => {
@@ -209,8 +216,10 @@ describe('a node', () => {
     expect(failure).toMatchObject({ code: ErrorCode.LOCKED, message: expect.stringContaining('restart the process') });
     expect(await readTexts((await open(dir)).t)).toEqual([]);
   });
+});
 
-  (process.geteuid?.() === 0 ? it : it.skip)('does not use the sockets of another user', async () => {
+(process.geteuid?.() === 0 ? describe : describe.skip)('a node of another user', () => {
+  it('does not use the sockets', async () => {
     const dir = await newDirectory();
     await open(dir);
     await open(dir);

@@ -20,6 +20,7 @@ import {
   type TopicLog,
   topicProblem,
 } from '../../core/index.js';
+import { PublishRefusedError } from '../../message/index.js';
 import { NodeClaims } from '../claims/index.js';
 import type { FileEngineOptions } from '../file/index.js';
 import { isWrittenByOwner } from './engine-server.js';
@@ -144,7 +145,10 @@ export class DirectoryEngine implements Engine {
   async create(topic: string): Promise<TopicLog> {
     const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
     if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
-    await this.#node.call('create', topic);
+    await this.#node.call('create', topic).catch((error: MmmqError) => {
+      // The socket keeps an error's code, but not its class.
+      throw error.code === ErrorCode.REFUSED ? new PublishRefusedError(409, 'topic', error.message) : error;
+    });
     return this.#logs.get(topic) as TopicLog;
   }
 

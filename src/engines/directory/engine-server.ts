@@ -39,6 +39,8 @@ export class EngineServer {
   isClosing = false;
   readonly #nodes = new Set<Node>();
   readonly #logs = new Map<string, ServedLog>();
+  /** The logs that exist or are being created, by their names in lower case. */
+  readonly #spellings = new Map<string, string>();
   readonly #ids = new IdMemory();
   #inFlight = 0;
   #onIdle: (() => void) | undefined;
@@ -69,7 +71,7 @@ export class EngineServer {
     const holder = `is in use by process ${process.pid}`;
     if (protocol !== PROTOCOL)
       return {
-        reason: `${holder}, whose version of mmmq cannot share it with this one (protocol ${PROTOCOL}, not ${protocol})`,
+        reason: `${holder}, whose version of mmmq has protocol ${PROTOCOL} instead of ${protocol}`,
         remedy: 'stop that process, or run the same version in both',
       };
     if (access === 'guest' || this.access === 'shared') return undefined;
@@ -138,11 +140,30 @@ export class EngineServer {
     }, DOUBT_MS);
   }
 
+  /** Each node checks the case too, but cannot see another's creation. On macOS, the two would share their files. */
+  async #create(name: string): Promise<void> {
+    const key = name.toLowerCase();
+    const other = this.#spellings.get(key) ?? name;
+    if (other !== name && !this.#logs.has(name))
+      throw new MmmqError(
+        ErrorCode.REFUSED,
+        `topic ${other} exists, which differs only in case; publish to that topic`,
+      );
+    this.#spellings.set(key, name);
+    try {
+      this.#serve(await this.engine.create(name));
+    } catch (error) {
+      if (!this.#logs.has(name)) this.#spellings.delete(key);
+      throw error;
+    }
+  }
+
   #serve(file: FileTopicLog): ServedLog {
     const known = this.#logs.get(file.topic);
     if (known !== undefined) return known;
     const log = new ServedLog(file, this.#ids);
     this.#logs.set(file.topic, log);
+    this.#spellings.set(file.topic.toLowerCase(), file.topic);
     if (!isWrittenByOwner(file.topic)) file.onArrival(() => this.#announce(file));
     this.#announce(file);
     return log;
@@ -195,7 +216,7 @@ export class EngineServer {
       load: async (serial) => withClaim(serial, (file, name) => file.checkpoints.load(name)),
       commit: async (serial, checkpoint) =>
         withClaim(serial, (file, name) => file.checkpoints.commit(name, checkpoint)),
-      create: async (name) => void this.#serve(await engine.create(name)),
+      create: (name) => this.#create(name),
       refresh: async (name) => {
         const file = name !== undefined && isWrittenByOwner(name) ? await engine.internalLog(name) : undefined;
         if (file !== undefined) events.log(file.topic, this.#serve(file).file);

@@ -240,10 +240,11 @@ export class OwnerConnection {
     this.#link = link;
     this.#hadFarewell = false;
     this.#watchOutages();
-    void link.ended.then(() => {
+    const onEnded = (): void => {
       this.#yieldsUntilMs = monotonicMs() + YIELD_MS;
       this.#replace();
-    });
+    };
+    void link.ended.then(onEnded);
     void this.call('resume', this.claims.holdings).then(() => this.#link === link && this.claims.endDoubt());
   }
 

@@ -29,7 +29,11 @@ const fileSystem = new NodeFileSystem();
 const topicsHost =
   topics &&
   new DirectoryHost(
-    { fileSystem, logger: { ...logger, log: () => undefined }, serveQueues },
+    {
+      fileSystem,
+      logger: { ...logger, log: (message: string) => post({ kind: 'log', level: 'log', message }) },
+      serveQueues,
+    },
     // The process may have changed its working directory.
     { storage: { ...topics, rootDir: dir, lockWaitMs: undefined }, access: 'shared', isTakeover: true },
   );

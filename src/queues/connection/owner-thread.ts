@@ -21,7 +21,7 @@ export class OwnerThread {
   #lastId = 0;
 
   /** @throws if the file or the permission for threads is missing */
-  constructor(input: Omit<ThreadInput, 'protocol'>, logger: QueueLogger) {
+  constructor(input: Omit<ThreadInput, 'protocol'>, logger: QueueLogger & { log?(message: string): void }) {
     const workerData: ThreadInput = { ...input, protocol: THREAD_PROTOCOL };
     // A thread would report a missing file only after its start, for which the newcomer waits.
     const file = installedRequire().resolve(codeFile(PROGRAM));
@@ -39,7 +39,7 @@ export class OwnerThread {
       void this.ended.then(() => resolve(false));
       worker.on('message', (message: FromThread) => {
         if (message.kind === 'ping') this.#post({ kind: 'pong' });
-        else if (message.kind === 'log') logger[message.level](message.message);
+        else if (message.kind === 'log') logger[message.level]?.(message.message);
         else if (message.kind === 'done') this.#open.get(message.id)?.();
         else if (message.kind === 'ready') resolve(true);
         else if (message.kind === 'ended') hasEnded = true;

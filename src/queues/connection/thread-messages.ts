@@ -25,7 +25,7 @@ export type ToThread =
 export type FromThread =
   /** It has claimed the directory, so no other process takes it when it is released. */
   | { readonly kind: 'ready' }
-  | { readonly kind: 'log'; readonly level: 'warn' | 'error'; readonly message: string }
+  | { readonly kind: 'log'; readonly level: 'log' | 'warn' | 'error'; readonly message: string }
   | { readonly kind: 'done'; readonly id: number }
   | { readonly kind: 'ping' }
   /** It has closed or never had the store, and ends now. */
