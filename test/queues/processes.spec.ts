@@ -298,13 +298,13 @@ describe('a broker in one of the processes', () => {
     await eventually(() => app.lines('ran').includes('first a'));
   });
 
-  it('points a second instance with LocalModule to a shared engine', async () => {
+  it('points a second instance with LocalModule to the option shared', async () => {
     const app = await application();
     const first = await app.start('first', { broker: 'module' });
     const second = app.launch('second', { broker: 'local', lockWaitMs: 100 });
     await second.ended();
     expect(second.errors).toContain(`(process ${first.pid}) or an offline tool after 100 ms: only one process`);
-    expect(second.errors).toMatch(/several instances.*pm2.*engine: 'postgres'.*lockWaitMs helps only/);
+    expect(second.errors).toMatch(/unless both set shared: true.*pm2.*lockWaitMs helps only/);
     expect(second.errors).not.toMatch(/BrokerModule|own directory/);
   });
 });
