@@ -96,7 +96,7 @@ export class DataDirectoryLock {
 
   /**
    * @throws {DataDirectoryLockedError} the lock is already held; nothing was changed
-   * @throws {MmmqError} INVALID_VALUE if the lock does not reach other machines; LOCKED if a writer there has taken over
+   * @throws {MmmqError} INVALID_VALUE if the lock does not reach other machines; LOCKED if another writer took over
    */
   static async acquire(
     fileSystem: FileSystem,
