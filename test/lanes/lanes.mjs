@@ -64,6 +64,7 @@ export const SLOW_SPECS = specs(
   'cluster/cluster.postgres',
   'crash/disk-queue',
   'crash/kill',
+  'crash/shared-directory',
   'crash/sweep',
   'deploy/image',
   'inbox/transfers.postgres',

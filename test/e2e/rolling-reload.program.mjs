@@ -1,0 +1,62 @@
+// A web application in a cluster of two. SIGUSR2 replaces its processes one by one, as `pm2 reload` does.
+import cluster from 'node:cluster';
+import { once } from 'node:events';
+import { writeSync } from 'node:fs';
+
+async function fork() {
+  const worker = cluster.fork();
+  const [{ port }] = await once(worker, 'listening');
+  console.log(`listening on ${port}`);
+  return worker;
+}
+
+if (cluster.isPrimary) {
+  // Both start at the same moment, and race for the directory.
+  const workers = await Promise.all([fork(), fork()]);
+  cluster.on('exit', (_, code, signal) => console.log(`exited with ${signal ?? code}`));
+  process.on('SIGUSR2', async () => {
+    for (const old of workers.splice(0)) {
+      workers.push(await fork());
+      old.process.kill('SIGINT');
+      await once(old, 'exit');
+    }
+    console.log('reloaded');
+  });
+  console.log('started');
+} else {
+  const { Controller, Inject, Module, Param, Post } = await import('@nestjs/common');
+  const { NestFactory } = await import('@nestjs/core');
+  const { MessageListener } = await import('../../dist/consumer/index.js');
+  const { OperationsModule } = await import('../../dist/index.js');
+  const { LocalModule } = await import('../../dist/local/index.js');
+  const { Producer } = await import('../../dist/producer/index.js');
+
+  class Orders {
+    constructor(producer) {
+      this.producer = producer;
+    }
+
+    async place(id) {
+      await this.producer.produce('order.created', id);
+      return { pid: process.pid };
+    }
+
+    mail(id) {
+      writeSync(1, `handled ${id}\n`);
+    }
+  }
+  const { prototype } = Orders;
+  const decorate = (method, decorator) =>
+    decorator(prototype, method, Object.getOwnPropertyDescriptor(prototype, method));
+  Inject(Producer)(Orders, undefined, 0);
+  Param('id')(prototype, 'place', 0);
+  decorate('place', Post(':id'));
+  decorate('mail', MessageListener('order.created'));
+  Controller('orders')(Orders);
+
+  class AppModule {}
+  const imports = [LocalModule.forRoot({ shared: true }), OperationsModule.forRoot({ devSignIn: true })];
+  Module({ imports, controllers: [Orders] })(AppModule);
+  const app = await NestFactory.create(AppModule, { logger: ['error'] });
+  await app.enableShutdownHooks().listen(Number(process.env.PORT), '127.0.0.1');
+}
