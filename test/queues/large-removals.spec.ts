@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { jobReportOf } from '../../src/broker/migration/job-report.js';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { DEFAULT_LIMITS, JOB_STATES, JobRow, STORE_QUEUE } from '../../src/queues/model/index.js';
 import { type Caller, outcomeOf, QUEUES, type RandomCall, RandomCalls, stateOf } from './support/random-calls.js';
@@ -212,6 +213,7 @@ describe('a removal of many rows', () => {
     await store.call('drain', QUEUE, true);
     await expect(store.call('count', QUEUE, ['waiting'])).rejects.toThrow('injected');
     expect(await store.call('count', OTHER, ['waiting'])).toEqual([0]);
+    await expect(jobReportOf(source as never)).rejects.toThrow('run "mmmq erase"');
     const taking = store.work('take', QUEUE, TAKER);
     source.tear = () => undefined;
     expect([await taking, rowsOf(store)]).toEqual([{}, []]);

@@ -1,4 +1,4 @@
-import { errorMessage, type LogEntry, MmmqError, type TopicLog } from '../../core/index.js';
+import { ErrorCode, errorMessage, type LogEntry, MmmqError, type TopicLog } from '../../core/index.js';
 import type { JobCensus, JobDamage } from '../../queues/store/inspection/index.js';
 
 const BATCH = { maxCount: 4_000, maxBytes: 1024 * 1024 };
@@ -10,18 +10,27 @@ export interface JobReport {
   readonly jobDamage?: JobDamage;
 }
 
-/** Replays the log of job queues, if there is one, and changes nothing. */
+/**
+ * Replays the log of job queues, if there is one, and changes nothing.
+ * @throws {MmmqError} if a removal is pending. PostgreSQL would not finish it, and so bring removed jobs back.
+ */
 export async function jobReportOf(log: TopicLog | undefined): Promise<JobReport> {
   if (log === undefined) return {};
   const { inspectJobs } = await import('../../queues/store/inspection/index.js');
-  try {
-    const { census, damage } = await inspectJobs(log.firstOffset, entriesOf(log));
-    const isDamaged = damage.affectedCount + damage.affectedQueues.length + damage.lostChangesAt.length > 0;
-    return { queues: census, ...(isDamaged && { jobDamage: damage }) };
-  } catch (error) {
+  const found = await inspectJobs(log.firstOffset, entriesOf(log)).catch((error: unknown) => {
     if (!(error instanceof MmmqError)) throw error;
-    return { queues: { unknown: errorMessage(error) } };
-  }
+    return error;
+  });
+  if (found instanceof MmmqError) return { queues: { unknown: errorMessage(found) } };
+  const { census, damage, isRemoving } = found;
+  if (isRemoving)
+    throw new MmmqError(
+      ErrorCode.OPERATION_REJECTED,
+      'the last process ended during a large removal of jobs, so nothing was moved; ' +
+        'run "mmmq erase" on the directory, which finishes it, and try again',
+    );
+  const isDamaged = damage.affectedCount + damage.affectedQueues.length + damage.lostChangesAt.length > 0;
+  return { queues: census, ...(isDamaged && { jobDamage: damage }) };
 }
 
 async function* entriesOf(log: TopicLog): AsyncGenerator<LogEntry> {

@@ -1,6 +1,14 @@
 import { tmpdir } from 'node:os';
 import { ErrorCode, type LogEntry, MmmqError } from '../../../core/index.js';
-import { JOB_STATES, JobRow, type JobState, type Row, type StoredBlob, type StoreState } from '../../model/index.js';
+import {
+  hasPendingRemovals,
+  JOB_STATES,
+  JobRow,
+  type JobState,
+  type Row,
+  type StoredBlob,
+  type StoreState,
+} from '../../model/index.js';
 // An import of only the store's parts would split its chunk, and every application would load one more file.
 import { offsetsOf, StateKeeper, temporaryIndex } from '../index.js';
 
@@ -43,7 +51,7 @@ export interface JobCensus {
 export async function inspectJobs(
   firstOffset: number,
   entries: AsyncIterator<LogEntry>,
-): Promise<{ readonly census: JobCensus; readonly damage: JobDamage }> {
+): Promise<{ readonly census: JobCensus; readonly damage: JobDamage; readonly isRemoving: boolean }> {
   const corrupt = new Set<number>();
   const lostChangesAt: number[] = [];
   let next = await entries.next();
@@ -83,7 +91,7 @@ export async function inspectJobs(
       for (const name of JOB_STATES) counts[name] += lists[name].size;
     }
     if (keeper.isDamaged) throw temporaryIndexError();
-    return { census: { queueCount, counts }, damage };
+    return { census: { queueCount, counts }, damage, isRemoving: hasPendingRemovals(state) };
   } finally {
     keeper.close();
     temporary?.remove();
