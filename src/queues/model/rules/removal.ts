@@ -34,7 +34,7 @@ const DRAINED_JOBS = 1_000;
  */
 type NotesTask = { kind: 'notes'; owner: string; tables: readonly string[]; maxSeq: number };
 type OldestTask = { kind: 'oldest'; state: Finished; keptCount: number; maxScore?: number };
-type TreeTask = { kind: 'tree'; id: string; isPendingOnly: boolean; path: Path };
+type TreeTask = { kind: 'tree'; id: string; timestamp: number; isPendingOnly: boolean; path: Path };
 export type DrainTask = {
   kind: 'drain';
   states: readonly JobState[];
@@ -182,7 +182,8 @@ function removeMember(tx: Transaction, queue: QueueState, id: string): void {
 
 function removeTree(tx: Transaction, queue: QueueState, task: TreeTask): Task | undefined {
   const job = queue.jobs.get(task.id);
-  if (job === undefined) return undefined;
+  // After a crash, an older version may have given the id to another job.
+  if (job?.timestamp !== task.timestamp) return undefined;
   const path = [...task.path];
   for (const member of membersOf(tx, { queue, job }, task.isPendingOnly, path)) {
     removeMember(tx, member.queue, member.job.key);
@@ -199,7 +200,7 @@ function removeFlow(tx: Transaction, queue: QueueState, job: Job, isPendingOnly:
     if (tx.isValid(member.job.lock)) return false;
     queues.add(member.queue.name);
   }
-  perform(tx, queue, { kind: 'tree', id: job.key, isPendingOnly, path: [] }, queues);
+  perform(tx, queue, { kind: 'tree', id: job.key, timestamp: job.timestamp, isPendingOnly, path: [] }, queues);
   return true;
 }
 
