@@ -1,11 +1,12 @@
 import { describe, expect, it } from '@jest/globals';
+import { hasPendingRemovals } from '../../src/queues/model/index.js';
 import { crashImages } from '../crash/crash-images.js';
 import { type DiskState, powerCut } from '../crash/disk-state.js';
 import { below, seededRandom } from '../crash/seeded-random.js';
 import { ROOT_DIR } from '../crash/simulated-broker.js';
 import { SimulatedDisk } from '../crash/simulated-disk.js';
 import { ManualClock } from '../support/manual-clock.js';
-import { type Ledger, RandomClients } from './support/job-ledger.js';
+import { type Ledger, RandomClients, TINY_STEP_BYTES } from './support/job-ledger.js';
 import { dump, newJob, QUEUE, replayOf, TestStore } from './support/store-fixture.js';
 import { damaged, type IndexImage, TinyIndex } from './support/tiny-index.js';
 
@@ -21,7 +22,12 @@ const IMAGES = { combinationsUpTo: 4, randomCount: 2, isTornEverywhere: false };
 const LIMIT_MS = 3_600_000;
 
 function openOn(disk: SimulatedDisk, index: TinyIndex | undefined, clock = new ManualClock()): Promise<TestStore> {
-  return TestStore.onFiles(ROOT_DIR, { fileSystem: disk, clock, segmentMaxBytes: 3_000 }, index?.options);
+  return TestStore.onFiles(
+    ROOT_DIR,
+    { fileSystem: disk, clock, segmentMaxBytes: 3_000 },
+    index?.options,
+    TINY_STEP_BYTES,
+  );
 }
 
 async function workload(store: TestStore, clients: RandomClients): Promise<void> {
@@ -29,7 +35,8 @@ async function workload(store: TestStore, clients: RandomClients): Promise<void>
   store.log.freeBytes = async () => (TinyIndex.isEnabled ? 40_000 : 16_000);
   for (let step = 1; step <= 6; step += 1) {
     const compaction = step % 3 === 0 ? store.store.compact().catch(() => undefined) : undefined;
-    await clients.step(store, 7);
+    const removal = step % 2 === 1 && clients.removeInSteps(store, (['drain', 'clean', 'remove'] as const)[step % 3]);
+    await Promise.all([clients.step(store, 7), removal]);
     await compaction;
   }
 }
@@ -39,6 +46,9 @@ async function checkAfterRestart(state: DiskState, ledger: Ledger, image: IndexI
   const index = image && Object.assign(new TinyIndex(50), { image });
   const store = await openOn(SimulatedDisk.of(state, SEED), index);
   try {
+    // These calls wait for the removals that the crash has interrupted.
+    for (const queue of [...ledger.removals.keys(), 'bull:a', 'bull:b', 'bull:c']) await store.call('count', queue, []);
+    expect(hasPendingRemovals(store.store.state)).toBe(false);
     if (index !== undefined) expect(dump(store.store.state)).toEqual(dump(await replayOf(store.log)));
     await ledger.check(store.log);
     const [id] = await store.call('addJobs', QUEUE, [newJob('new', '{}')]);

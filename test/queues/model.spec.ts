@@ -4,7 +4,7 @@ import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import type { GroupLimits, GroupSettings, Job, Position, StoreState } from '../../src/queues/model/state/index.js';
 import { SortedRows } from '../../src/queues/model/state/sorted-rows.js';
 import { below, type Random, seededRandom } from '../crash/seeded-random.js';
-import { RandomClients, textFor } from './support/job-ledger.js';
+import { RandomClients, textFor, TINY_STEP_BYTES } from './support/job-ledger.js';
 import { dump, finishOf, newJob, QUEUE, replayOf, ScriptedLog, TAKER, TestStore } from './support/store-fixture.js';
 import { damaged, TinyIndex } from './support/tiny-index.js';
 
@@ -104,7 +104,7 @@ describe('the store of job queues', () => {
     const hasGroups = seed % 2 === 0;
     const clients = new RandomClients(random, 0.03, true, hasGroups);
     const index = TinyIndex.ifEnabled();
-    const open = () => TestStore.open(log, true, { index: index?.options });
+    const open = () => TestStore.open(log, true, { index: index?.options, stepBytes: TINY_STEP_BYTES });
     let [store, olderImage, evicted] = [await open(), new Map(), 0];
     try {
       for (const [queue, limits] of hasGroups ? Object.entries(GROUP_LIMITS) : [])
@@ -142,7 +142,9 @@ describe('the store of job queues', () => {
         // Little free space makes a compaction take many steps.
         log.free = [2_000, 20_000, undefined][below(random, 3)];
         const compaction = random() < 0.3 ? store.store.compact().catch((error: MmmqError) => error) : undefined;
-        await clients.step(store, 1 + below(random, 10));
+        const removal =
+          step % 5 === 0 && clients.removeInSteps(store, (['drain', 'clean', 'remove'] as const)[step % 3]);
+        await Promise.all([clients.step(store, 1 + below(random, 10)), removal]);
         // The index cannot grow into that little space.
         expect((await compaction)?.message ?? 'injected').toMatch(index ? /injected|index still has/ : /injected/);
         isFaulty = false;

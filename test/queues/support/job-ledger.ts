@@ -1,8 +1,22 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { MmmqError, type QueueLog } from '../../../src/core/index.js';
-import type { EventId, JobView, NewJob, Taken } from '../../../src/queues/model/index.js';
-import type { Text } from '../../../src/queues/model/state/index.js';
+import {
+  continueRemovals,
+  DEFAULT_LIMITS,
+  type EventId,
+  hasPendingRemovals,
+  type JobView,
+  type NewJob,
+  type Taken,
+} from '../../../src/queues/model/index.js';
+import {
+  ChangeSet,
+  STORE_QUEUE,
+  type StoreState,
+  type Text,
+  Transaction,
+} from '../../../src/queues/model/state/index.js';
 import { BlobCache } from '../../../src/queues/store/log/index.js';
 import { below, type Random } from '../../crash/seeded-random.js';
 import { finishOf, newJob, replayOf, TAKER, type TestStore } from './store-fixture.js';
@@ -11,6 +25,19 @@ import { finishOf, newJob, replayOf, TAKER, type TestStore } from './store-fixtu
 const QUEUES = ['bull:a', 'bull:b'];
 /** For schedulers and deduplication, which create and drop jobs by their own rules. */
 const UNTRACKED = 'bull:c';
+
+/** Each long removal has a queue of its own, whose name begins with this. */
+const EMPTIED = 'bull:emptied';
+const OLD_JOBS = 6;
+/** For the store's option. Two or three rows fit in one step. */
+export const TINY_STEP_BYTES = 150;
+
+/** A removal of several steps, and an add with the id of one of its jobs that follows it. */
+interface Removal {
+  /** A `clean` is not. */
+  readonly isAtomic: boolean;
+  stage: 'adding' | 'added' | 'removing' | 'removed' | 'added-again';
+}
 
 /** The text that belongs to a name such as `j7-300`: JSON of about 300 characters. */
 export function textFor(name: string, kind: string): string {
@@ -31,6 +58,8 @@ export class Ledger {
   cancelled = new Set<string>();
   /** By name, the number of acknowledged log lines. */
   lines = new Map<string, number>();
+  /** By queue. */
+  removals = new Map<string, Removal>();
   /** The id of the newest event that has been read. */
   lastEvent: EventId = [0, 0];
 
@@ -41,6 +70,10 @@ export class Ledger {
   /** Compares all this with what a restart would find in the log. */
   async check(log: QueueLog): Promise<void> {
     const state = await replayOf(log);
+    // A store does this before it answers a call.
+    while (hasPendingRemovals(state))
+      continueRemovals(new Transaction(state, new ChangeSet(), { limits: DEFAULT_LIMITS } as never));
+    this.#checkRemovals(state);
     const cache = new BlobCache(log);
     const read = async (text: Text | undefined) => (text === undefined ? text : (await cache.load([text]))[0]);
     const found = new Map<string, string>();
@@ -61,7 +94,7 @@ export class Ledger {
           demand((await read(text)) === textFor(child, 'result'), `the result of the child ${child}`);
         const lines = queue.table('log', job.key).rows.slice();
         for (const { text } of lines) demand((await read(text)) === textFor(key, 'line'), `a log line of ${key}`);
-        if (queue.name === UNTRACKED) return;
+        if (queue.name === UNTRACKED || queue.name.startsWith(EMPTIED)) return;
         demand(lines.length >= (this.lines.get(name) ?? 0), `${name} has lost a log line`);
         demand(!found.has(name), `${name} exists twice`);
         demand((this.keys.get(name) ?? key) === key, `${name} has another id`);
@@ -88,6 +121,21 @@ export class Ledger {
     demand(new Set(all.values()).size === all.size, 'an id was given out twice');
     demand(!isBefore([state.eventMs, state.seq], this.lastEvent), 'a new event would precede an old one');
     assert.equal(wrong.join('; '), '');
+  }
+
+  #checkRemovals(state: StoreState): void {
+    for (const { name, tables, jobs } of state.queues.values())
+      for (const owner of name === STORE_QUEUE ? [] : tables.keys())
+        assert(owner === '' || jobs.has(owner), `${name}:${owner} has left notes`);
+    for (const [name, { isAtomic, stage }] of this.removals) {
+      const queue = state.queue(name);
+      const jobs = [...queue.jobs.inMemory.values()];
+      const [old, fresh] = [true, false].map((isOld) => jobs.filter(({ timestamp }) => (timestamp === 1) === isOld));
+      const counts = { adding: [0, OLD_JOBS], added: [OLD_JOBS], removing: [0, OLD_JOBS] }[stage] ?? [0];
+      assert(counts.includes(old.length) || (stage === 'removing' && !isAtomic), `${name} is half ${stage}`);
+      assert(stage !== 'added-again' || fresh.length === 1, `${name} has lost the add with an old id`);
+      for (const { key } of fresh) assert.deepEqual(queue.notesOf(key), [], `${name}:${key} has inherited notes`);
+    }
   }
 }
 
@@ -127,6 +175,48 @@ export class RandomClients {
     });
     await Promise.all(calls);
     for (const name of this.#cancelling.splice(0)) this.ledger.cancelled.add(name);
+  }
+
+  /** Removes a flow or empties a queue in several steps. A take and an add with an old id arrive meanwhile. */
+  async removeInSteps({ call, work }: TestStore, how: 'drain' | 'clean' | 'remove'): Promise<void> {
+    const queue = `${EMPTIED}${this.ledger.removals.size}`;
+    const removal: Removal = { isAtomic: how !== 'clean', stage: 'adding' };
+    const reach = (stage: Removal['stage']): void => {
+      removal.stage = stage;
+      this.onAnswer();
+    };
+    const jobOf = (id: string, more = {}) => newJob('job-0', textFor('job-0', 'data'), { id, timestamp: 1, ...more });
+    const moreOf = (n: number) => {
+      if (how === 'remove') return n === 0 ? { waitsForChildren: true } : { parent: { queue, id: 'old0' } };
+      return { delay: how === 'drain' ? n % 2 : 0 };
+    };
+    this.ledger.removals.set(queue, removal);
+    try {
+      await call(
+        'addJobs',
+        queue,
+        Array.from({ length: OLD_JOBS }, (_, n) => jobOf(`old${n}`, moreOf(n))),
+      );
+      reach('added');
+      await Promise.all(
+        [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].map(() =>
+          call('addLog', queue, 'old4', textFor(`${queue}:old4`, 'line'), 0),
+        ),
+      );
+    } catch (error) {
+      if (!(error instanceof MmmqError)) throw error;
+      return;
+    }
+    reach('removing');
+    const args = { drain: [true], clean: ['waiting', 1, 0], remove: ['old0', true] }[how];
+    const [removed, taken, added] = await Promise.allSettled([
+      call(how, queue, ...(args as never)).then(() => reach('removed')),
+      work('take', queue, TAKER),
+      call('addJobs', queue, [jobOf('old4', { timestamp: 2, delay: 1e15 })]),
+    ]);
+    if (removed.status === 'rejected') return;
+    assert.equal(taken['value']?.job, undefined, 'a removed job has started');
+    if (added.status === 'fulfilled') reach('added-again');
   }
 
   #pick<Item>(items: readonly Item[]): Item {

@@ -81,7 +81,12 @@ export class TestStore {
     );
   }
 
-  static async onFiles(rootDir: string, options: TestEngineOptions, index?: IndexOptions): Promise<TestStore> {
+  static async onFiles(
+    rootDir: string,
+    options: TestEngineOptions,
+    index?: IndexOptions,
+    stepBytes?: number,
+  ): Promise<TestStore> {
     const { engine } = fileEngine(rootDir, options);
     await engine.open();
     const log = await engine.create(QUEUES_LOG).catch(async (error: unknown) => {
@@ -109,7 +114,7 @@ export class TestStore {
         close: () => engine.close(),
       },
       false,
-      { index },
+      { index, stepBytes },
     );
   }
 
