@@ -15,7 +15,7 @@ import { addBackupCommand } from './backup.command.js';
 import { addCompletionCommand } from './completion.command.js';
 import { addConsoleCommand } from './console.command.js';
 import { contractsCommand } from './contracts/index.js';
-import { withDirOption } from './dir-option.js';
+import { addDirOptions } from './dir-option.js';
 import { dumpCommand, type DumpOptions } from './dump.command.js';
 import { addEraseCommand } from './erase.command.js';
 import { ExitCode } from './exit-code.js';
@@ -161,7 +161,7 @@ export function createProgram(
   addAdminCommands(program, { fileSystem, terminal, shell }, setExitCode);
   addQueueImportCommand(program, fileSystem, terminal, shell, setExitCode);
   addSingleProcessOptions(program);
-  for (const command of program.commands) if (command.registeredArguments[0]?.name() === 'dir') withDirOption(command);
+  addDirOptions(program);
   return program;
 }
 

@@ -64,6 +64,11 @@ describe('a suggested command', () => {
   });
 });
 
+it.each(['dump a --dir data', 'dump --dir data a', 'dump --live --dir=data a', 'backup a --dir data'])(
+  'mmmq %s has the directory as its first argument',
+  async (line) => expect((await parsed(line.split(' '))).processedArgs).toEqual(['data', 'a']),
+);
+
 /** These name a command, and do not ask the reader to run it. */
 const MENTIONS = /(?:printed by|Written by|another|allow only|incomplete backup:|of a queue, see) "mmmq [a-z ]+"/g;
 /** What the source computes, where one word does not stand for it. */

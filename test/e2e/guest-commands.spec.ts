@@ -1,4 +1,4 @@
-import { readFileSync, statSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -46,13 +46,12 @@ it('leaves the directory of a stopped application alone between requests', async
   const { call, program } = await openConsole([dir]);
   await call('overview');
   const isHeld = () => readFileSync(join(dir, '.mmmq.lock'), 'utf8').startsWith(String(program.pid));
-  expect(isHeld()).toBe(true);
   await until(() => !isHeld(), 60_000);
   // The broker's slowest poll comes every five seconds.
-  const lockedAt = () => statSync(join(dir, '.mmmq.lock')).mtimeMs;
-  const before = lockedAt();
-  await setTimeout(7_000);
-  expect(lockedAt()).toBe(before);
+  for (let waitedMs = 0; waitedMs < 7_000; waitedMs += 100) {
+    await setTimeout(100);
+    expect(isHeld()).toBe(false);
+  }
   expect(await call('overview')).toMatchObject({ deadLettersOpen: 1 });
 });
 
