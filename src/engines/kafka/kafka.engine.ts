@@ -187,7 +187,8 @@ export class KafkaEngine implements Engine {
       throw client.asIoError(error.cause instanceof Error ? error.cause : error);
     });
     if ((log.get(MIGRATION_KEY)?.value as MigrationEntry | undefined)?.isFinished === false) {
-      const reason = `namespace ${client.names.namespace} holds an unfinished migration; run "mmmq migrate <dir>" again`;
+      const { namespace } = client.names;
+      const reason = `namespace ${namespace} holds an unfinished migration; run "mmmq migrate <dir>" again`;
       throw new MmmqError(ErrorCode.LOCKED, reason);
     }
     await catalog.open();

@@ -212,8 +212,8 @@ class TopicPlanner {
     return {
       reason: `${this.files.dir}: ${reason}`,
       remedy:
-        'copy the directory again with "npx mmmq backup <dir> <target>" or while nothing uses it, or restore a backup; ' +
-        `or give up what is missing: ${this.acceptLossCommand}`,
+        'copy the directory again with "npx mmmq backup <dir> <target>" or while nothing uses it, ' +
+        `or restore a backup; or give up what is missing: ${this.acceptLossCommand}`,
     };
   }
 
