@@ -81,7 +81,8 @@ describe('the round trips of a call on a flow', () => {
       roundTrips.push((await costOf(work)).roundTrips);
       expect(await jobCount()).toBe(left);
     }
-    expect(roundTrips[1]).toBe(roundTrips[0]);
+    // With many answers, the last guesses are read before the step instead of with it.
+    expect([0, 1]).toContain(roundTrips[1] - roundTrips[0]);
     expect(roundTrips[1]).toBeLessThanOrEqual(10);
   });
 
