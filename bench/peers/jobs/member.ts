@@ -5,9 +5,15 @@ import { PROGRAM_TIMEOUT_MS } from '../../harness/program.js';
 import { sum } from '../../harness/statistics.js';
 import type { Workbench } from '../../harness/workbench.js';
 import type { JobStore } from './job-store.js';
-import type { SharedEvents } from './shared-events.js';
 
 const POLL_MS = 20;
+
+/** Events in a directory that several processes share. */
+export interface SharedEvents {
+  readonly kind: 'events';
+  readonly dir: string;
+  readonly topicCount: number;
+}
 
 /** BullMQ on a store, another job library on a PostgreSQL database, or events. Passed to the program as JSON. */
 export type JobSystem =

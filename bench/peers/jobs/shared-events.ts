@@ -2,7 +2,8 @@ import { join } from 'node:path';
 import { type INestApplicationContext, Module, type Provider } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { PACKAGE_DIST } from '../../harness/package-dist.js';
-import type { Library, Work } from './library.js';
+import type { Library, Work } from './library.port.js';
+import type { SharedEvents } from './member.js';
 
 type Consumer = typeof import('../../../dist/consumer/index.js');
 type Local = typeof import('../../../dist/local/index.js');
@@ -14,14 +15,7 @@ const { Producer } = (await import(join(PACKAGE_DIST, 'producer/index.js'))) as 
 
 const KEY_COUNT = 1_000;
 
-/** Events in a directory that several processes share. */
-export interface SharedEvents {
-  readonly kind: 'events';
-  readonly dir: string;
-  readonly topicCount: number;
-}
-
-/** A publish stands for an add, and a listener for a worker. The first call decides which of the two this process is. */
+/** A publish stands for an add, and a listener for a worker. The first call decides the process's role. */
 export function sharedEvents({ dir, topicCount }: SharedEvents, content: object): Library {
   let publisher: Promise<Producers['Producer']['prototype']> | undefined;
   let count = 0;
