@@ -177,7 +177,7 @@ module.exports = {
     ),
     rule(
       'only-the-cli-imports-tools',
-      { path: '^src/', pathNot: ['^src/(cli|broker/migration)/'] },
+      { path: '^src/', pathNot: ['^src/(cli|broker/migration|server/guest)/'] },
       { path: TOOL_ENTRY_POINTS },
     ),
     rule(
@@ -232,7 +232,7 @@ module.exports = {
           // Input files may be links or pipes.
           '^src/cli/admin/process-shell\\.ts$',
           // SQLite opens the files of the job index itself, and nothing durable depends on them.
-          '^src/queues/store/row-index/index-file\\.ts$',
+          '^src/queues/store/row-index/(index-file|page-gaps|sqlite\\.row-index)\\.ts$',
         ],
       },
       { path: '^(node:)?fs(/promises)?$' },

@@ -1,6 +1,6 @@
-import type { FullQueue } from './full-queue.js';
 import { type EvictedJobs, groupIdOf, JobGroup, laneOf, type Part, partOf, UNGROUPED } from './job-group.js';
-import type { Job, MetadataRow, Position } from './rows.js';
+import type { JobSet, Table } from './row-set.js';
+import type { Job, Json, MetadataRow, Position } from './rows.js';
 import { END, SortedRows } from './sorted-rows.js';
 
 /** One note, whose key is empty and whose value is the {@link GroupLimits}. */
@@ -29,6 +29,15 @@ export type GroupLimits = {
 
 /** What is set for one group. Each of its limits replaces that of the queue. */
 export type GroupSettings = GroupLimits & { readonly isPaused?: true | undefined };
+
+/** What the groups read of their queue. */
+interface GroupedQueue {
+  readonly jobs: JobSet;
+  readonly lists: JobSet['byState'];
+  readonly index: object | undefined;
+  table<Value extends Json = Json>(name: string): Table<Value>;
+  note<Value extends Json = Json>(table: string, key: string): MetadataRow<Value> | undefined;
+}
 
 /** What the groups of all queues share. */
 export interface GroupHome {
@@ -75,7 +84,7 @@ export class GroupIndex {
 
   /** @param evictedWaitingCount the waiting jobs with a group. None of them may be in memory yet. */
   constructor(
-    private readonly queue: FullQueue,
+    private readonly queue: GroupedQueue,
     private readonly home: GroupHome,
     evictedWaitingCount: number,
   ) {
