@@ -1,4 +1,4 @@
-import { describe, expect, it } from '@jest/globals';
+import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { ErrorCode } from '../../src/core/index.js';
 import { DEFAULT_LIMITS, type NewJob } from '../../src/queues/model/index.js';
 import { Replay } from '../../src/queues/store/log/index.js';
@@ -12,6 +12,8 @@ const newDirectory = temporaryDirectories();
 const { start, finish } = smallHeaps(...(hasSqlite() ? ['--no-experimental-sqlite'] : []));
 const LIMIT = { code: ErrorCode.QUEUE_LIMIT };
 const TEXT = '"a text that is too long to stay in its row"';
+
+afterEach(() => void jest.restoreAllMocks());
 
 const times = <Item>(count: number, make: (n: number) => Item): Item[] =>
   Array.from({ length: count }, (_, n) => make(n));
@@ -90,6 +92,30 @@ describe('the rows in memory', () => {
     expect(await store.call('clean', QUEUE, 'completed', Date.now(), 0)).toHaveLength(finished);
     while (await runOne(store, 0, false));
     await add(store, 20);
+    await store.close();
+  });
+
+  it('do not stop the jobs that would free them: retries, and queues that remove finished jobs', async () => {
+    let now = Date.now();
+    jest.spyOn(Date, 'now').mockImplementation(() => now);
+    const store = await TestStore.open(new ScriptedLog(), false, { heapBytes: 2_000_000 });
+    const other = 'bull:other';
+    const take = async (queue: string) => (await store.work('take', queue, TAKER)).job;
+    await store.call('addJobs', other, [newJob('job', '1'), newJob('job', '2')]);
+    await add(store, 1_200, (n) => ({ group: `group-${n % 3}` }));
+    const failure = { fromMs: now, delayMs: 60_000, countsAsAttempt: true, next: undefined };
+    for (let job = await take(QUEUE); job; job = await take(QUEUE))
+      await store.work('delayActive', QUEUE, job.id, TAKER.token, failure);
+    expect([store.store.state.starts, (await store.call('count', QUEUE, ['waiting']))[0] > 0]).toEqual(['few', true]);
+
+    expect([(await take(other))?.id, await take(other)]).toEqual(['1', undefined]);
+    expect(await store.work('complete', other, finishOf('1', false, TAKER), '0')).toMatchObject({ job: { id: '2' } });
+    now += 60_000;
+    // This start begins a pause, during which only retries run.
+    await store.work('delayActive', QUEUE, (await take(QUEUE)).id, TAKER.token, failure);
+    let finished = 0;
+    while (await runOne(store, 0, false)) finished += 1;
+    expect([finished, store.store.state.starts]).toEqual([1_200, 'all']);
     await store.close();
   });
 

@@ -75,6 +75,8 @@ export interface GroupCommitOptions {
   onChange(tx: Transaction): void;
   /** Called before a row is put that a failed append has left in the log. */
   onRead(change: Change): void;
+  /** Called when rows may have moved to the index, before the calls run that have waited for that. */
+  onSaved(): void;
   /** Called after changes were stored, undone or read from the log. */
   onSettled(outcome: Settled): void;
 }
@@ -331,6 +333,7 @@ export class GroupCommit {
     try {
       await keeper.catchUp(onRead);
       await keeper.save();
+      this.options.onSaved();
       this.#hasCatchUpFailed = false;
       return true;
     } catch (error) {

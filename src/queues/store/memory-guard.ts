@@ -22,6 +22,8 @@ const SHARES = { warn: 0.4, refuseAdds: 0.5, dropLogLines: 0.58, few: 0.66, retr
 type Level = keyof typeof SHARES;
 /** While the index cannot grow, adds are refused from this share on. The rest is for the jobs that were accepted. */
 const FULL_DISK_SHARE = 0.3;
+/** Nothing else takes the rows this far, so removals are refused only if their own deletions pile up. */
+const REMOVAL_SHARE = 0.8;
 const LIMITED_STARTS: readonly (Starts & Level)[] = ['none', 'retries', 'few'];
 /** A warning comes again only after the rows have shrunk to this part of its level. */
 const REARM = 0.9;
@@ -77,7 +79,7 @@ export class MemoryGuard {
     const after = state.heapBytes;
     if (after <= before) return result;
     // A deletion takes memory until the index has it. If it cannot be written at all, a compaction must come first.
-    const isRefusedByDisk = isAdding ? this.lacksDisk(state) : tier === 'remove' && this.#exceeds(after, 'none');
+    const isRefusedByDisk = isAdding ? this.lacksDisk(state) : tier === 'remove' && before > this.#maxBytesForRemovals;
     if (isRefusedByDisk && state.isIndexFull)
       throw new MmmqError(
         ErrorCode.DISK_FULL,
@@ -122,6 +124,10 @@ export class MemoryGuard {
 
   close(): void {
     this.#takenFromRequests.release();
+  }
+
+  get #maxBytesForRemovals(): number {
+    return REMOVAL_SHARE * (this.heapBytes === HEAP_BYTES ? HEAP_LIMIT_BYTES : this.heapBytes);
   }
 
   get #heap(): string {

@@ -220,7 +220,9 @@ export class QueueCompaction {
       if (trimTo >= end) break;
       if (this.#isStopped || isEnough?.() === true) return;
       // A copy brings its row into memory, which only a write of the index frees.
-      if (keeper.state.starts === 'none' && keeper.state.isIndexFull) throw new Error('the index has no room');
+      const { starts, isIndexFull } = keeper.state;
+      if (isIndexFull && (starts === 'retries' || starts === 'none'))
+        throw new Error('the disk has no room for its index, so remove jobs or free disk space');
       const stepBytes = Math.min(STEP_MAX_BYTES, freeBytes * STEP_MAX_FREE_SHARE);
       await this.#copy(pass, [...pass.late.splice(0), ...parts.take(stepBytes)]);
     }

@@ -121,6 +121,7 @@ export class QueueStore implements QueueAccess {
       seal: (changeSet) => this.#seal(changeSet),
       onChange: (tx) => this.#onChange(tx),
       onRead: (change) => this.#compaction.observeRead(change),
+      onSaved: () => this.#measure(),
       onSettled: (outcome) => this.#onSettled(outcome),
     });
     this.#removals = new LargeRemovals(this.#commit, (step) =>
@@ -387,12 +388,18 @@ export class QueueStore implements QueueAccess {
     this.#hadSuspects = this.state.hasSuspects;
   }
 
-  #onSettled(outcome: Settled): void {
+  #measure(): void {
     const { starts } = this.state;
     this.#memory.update(this.state);
+    if (starts !== this.state.starts) this.#workers.onChangeOfAll();
+  }
+
+  #onSettled(outcome: Settled): void {
+    // Rows that are about to be saved must not stop jobs.
+    if (!this.#commit.keeper.isPressed) this.#measure();
     this.#compaction.onSettled(outcome);
     if (outcome !== 'undone' && outcome !== 'disk-full') this.#removals.start();
-    if (outcome !== 'undone' && starts === this.state.starts) return;
+    if (outcome !== 'undone') return;
     this.#workers.onChangeOfAll();
     this.#eventReaders.onChangeOfAll();
   }

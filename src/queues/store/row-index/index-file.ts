@@ -1,4 +1,4 @@
-import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, statSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { keepDirectoryOwner } from '../../../common/file-system/index.js';
@@ -45,10 +45,13 @@ export function indexFileExists(directory: string): boolean {
   return existsSync(join(directory, FILE_NAME));
 }
 
-/** With its WAL. */
+/** With its WAL and its spare file. */
 export function indexFileBytes(directory: string): number {
-  const paths = [FILE_NAME, `${FILE_NAME}-wal`].map((name) => join(directory, name)).filter((path) => existsSync(path));
-  return paths.reduce((sum, path) => sum + statSync(path).size, 0);
+  try {
+    return readdirSync(directory).reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
+  } catch {
+    return 0;
+  }
 }
 
 export function openIndexPages(directory: string): number {

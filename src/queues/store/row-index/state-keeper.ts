@@ -4,11 +4,14 @@ import { ErrorCode, errorMessage, isTrimmed, MmmqError, type QueueLogger } from 
 import { type Change, HEAP_BYTES, HEAP_LIMIT_BYTES, type IndexChange, type StoreState } from '../../model/index.js';
 import { type ReadableLog, type ReaderMark, Replay } from '../log/index.js';
 import { hasSqlite, indexFileBytes, indexFileExists, removeIndexFile } from './index-file.js';
+import { SpareFile } from './spare-file.js';
 import { isFull, SqliteRowIndex } from './sqlite.row-index.js';
 
 const MIB = 1024 * 1024;
 /** A state that takes more of the heap is not loaded. */
 const MAX_LOADED_SHARE = 0.75;
+/** Rather than let a state that is being loaded grow beyond this share, the index takes the last of the disk. */
+const CRAMPED_SHARE = 0.68;
 /** Above this share, rows are saved before further calls run. */
 const PRESSED_SHARE = 0.25;
 /** The index is brought up to date after this many entries of the log, so a start replays few. */
@@ -80,6 +83,7 @@ export class StateKeeper {
   /** Undefined once the index has proved unusable. */
   #settings: Required<IndexOptions> | undefined;
   #index: SqliteRowIndex<Checkpoint> | undefined;
+  readonly #spare: SpareFile | undefined;
   #round: Round | undefined;
   /** After a save has found no room, the next waits for this time or for this many unsaved rows. */
   #retry: { readonly atMs: number; readonly unsavedCount: number } | undefined;
@@ -90,6 +94,7 @@ export class StateKeeper {
   constructor(private readonly options: StateKeeperOptions) {
     this.replay = new Replay(options.log, options.logger);
     this.#settings = options.index && { ...INDEX_DEFAULTS, ...options.index };
+    this.#spare = this.#settings?.minFreeBytes ? new SpareFile(this.#settings.directory) : undefined;
   }
 
   get state(): StoreState {
@@ -177,6 +182,7 @@ export class StateKeeper {
   /** @param isErasure whether no trace of a removed row may stay */
   async shrink(isStopped: () => boolean, isErasure: boolean): Promise<void> {
     if (this.#index !== undefined) await runSteps(this.#index.shrink(), nextTurn, isStopped);
+    this.#spare?.fit(this.#index?.fileBytes ?? 0, 0);
     if (this.#index !== undefined && isErasure) await runSteps(this.#index.erase(), nextTurn, isStopped);
   }
 
@@ -200,6 +206,10 @@ export class StateKeeper {
           lastRecord.offset - this.savedOffset > MAX_UNSAVED_ENTRIES;
     const retry = this.#retry;
     return isDue && (retry === undefined || state.unsavedCount >= retry.unsavedCount || monotonicMs() >= retry.atMs);
+  }
+
+  get #heapLimitBytes(): number {
+    return this.options.heapBytes ?? HEAP_LIMIT_BYTES;
   }
 
   #isPressed({ heapBytes }: StoreState): boolean {
@@ -278,7 +288,7 @@ export class StateKeeper {
   }
 
   #assertFits({ heapBytes: bytes, isIndexFull }: StoreState): void {
-    const heapBytes = this.options.heapBytes ?? HEAP_LIMIT_BYTES;
+    const heapBytes = this.#heapLimitBytes;
     if (bytes <= MAX_LOADED_SHARE * heapBytes) return;
     const remedy = hasSqlite() ? '' : ', or use Node 24, which keeps most jobs on disk';
     const forIndex = isIndexFull ? 'free disk space for their index, ' : '';
@@ -301,7 +311,8 @@ export class StateKeeper {
     const roomLeaving = (bytes: number): number => (freeBytes - bytes) / 2;
     const lastRoomBytes = roomLeaving(LAST_FREE_SHARE * minFreeBytes);
     const ownBytes = Math.min(this.#replacedBytes - (this.#index?.fileBytes ?? 0), lastRoomBytes);
-    const roomBytes = Math.max(roomLeaving(minFreeBytes), ownBytes);
+    const isCramped = replay === this.loading && state.heapBytes > CRAMPED_SHARE * this.#heapLimitBytes;
+    const roomBytes = isCramped ? lastRoomBytes : Math.max(roomLeaving(minFreeBytes), ownBytes);
     const index = this.#index ?? (roomBytes > 0 ? this.#createIndex(settings, state) : undefined);
     const count = Math.min(stepRows, Math.ceil(freeBytes / FREE_BYTES_PER_STEP_ROW));
     const save = (maxBytes: number, only?: 'deleted' | 'stored'): boolean =>
@@ -312,6 +323,7 @@ export class StateKeeper {
     // On a nearly full disk, the log needs the space of the WAL. If its pages do not fit the file, only a rebuild helps.
     const isWalStuck = count > 0 && freeBytes < LOW_FREE_SHARES * minFreeBytes && index?.emptyWal() === false;
     if (isWalStuck) index.reportDamage('the disk has no room for its last changes');
+    if (index !== undefined && isSavedInOrder) this.#spare?.fit(index.fileBytes, roomLeaving(minFreeBytes));
     state.isIndexFull = !isSavedInOrder && this.#settings !== undefined;
     this.#retry = isSaved ? undefined : { atMs: monotonicMs() + RETRY_MS, unsavedCount: state.unsavedCount + stepRows };
   }
@@ -333,7 +345,10 @@ export class StateKeeper {
       const complete = nextGeneration === Infinity ? mark : isRoundOver ? round.mark : index.checkpoint?.complete;
       const { seq, eventMs } = state;
       const lastRecord = [offset, crc32(payload)] as const;
-      const isWritten = index.write(changes, { complete: complete ?? null, lastRecord, seq, eventMs }, roomBytes);
+      const checkpoint = { complete: complete ?? null, lastRecord, seq, eventMs };
+      let isWritten = index.write(changes, checkpoint, roomBytes);
+      const freedBytes = isWritten || only === undefined ? 0 : (this.#spare?.release() ?? 0);
+      if (freedBytes > 0) isWritten = index.write(changes, checkpoint, Math.max(0, roomBytes) + freedBytes / 2);
       if (isWritten && isRoundOver) this.#round = undefined;
       return isWritten;
     };
