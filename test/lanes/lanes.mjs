@@ -68,6 +68,7 @@ export const SLOW_SPECS = specs(
   'crash/sweep',
   'deploy/image',
   'inbox/transfers.postgres',
+  'job-index/emptying',
   'job-index/small-heap',
   'kafka/cdc.kafka',
   'kafka/consumer-transfers.kafka',

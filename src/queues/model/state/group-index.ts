@@ -137,8 +137,8 @@ export class GroupIndex {
       this.#horizon = turns[SEARCH_PAGE_TURNS - 1]?.seq ?? Infinity;
       for (const { key } of turns) this.#refresh(this.#hold(key));
     }
-    if (this.#evictedWaitingCount === 0) return undefined;
-    // Damage to the log can cost a group its turn. Its jobs then start when they are the oldest.
+    if (this.#evictedWaitingCount === 0 || this.queue.lists.active.size > 0) return undefined;
+    // Damage to the log can cost a group its turn. Its jobs then start when they are the oldest, and nothing else runs.
     for (const job of [this.queue.lists.waiting.first, this.queue.lists.prioritized.first])
       if (job !== undefined) this.#refresh(this.#hold(groupIdOf(job)));
     return find();
