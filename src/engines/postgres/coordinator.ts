@@ -47,7 +47,7 @@ export class Coordinator {
   private readonly unused = new Set<string>();
   /** The groups that the other nodes know this one to be a member of. Only those get claims. */
   private readonly offered = new WeakSet<Group>();
-  private readonly startedAtMs = performance.now();
+  private startedAtMs = Infinity;
   private round = 0;
   private needsSurvey = true;
   /** Set when a missing claim may have become available. */
@@ -73,6 +73,7 @@ export class Coordinator {
 
   async start(): Promise<void> {
     await this.session.start();
+    this.startedAtMs = performance.now();
     this.loop.start();
   }
 
