@@ -214,14 +214,10 @@ describe("the owner's thread", () => {
 
   it("logs through its process's logger", async () => {
     const app = await application();
-    for (const name of ['first', 'second']) {
-      const program = await app.start(name, { works: true });
-      if (name === 'first') await program.run('add', 'job', { holdUntil: app.file('never') });
-      await app.seen(new RegExp(`${name} ran job`));
-      await program.end('SIGKILL');
-    }
+    // Each owner warns of this when it opens the directory.
+    await mkdir(join(app.dir, '.mmmq.reserve'), { recursive: true });
     const owner = await app.start('a');
-    const notices = (): number => owner.errors.split('[mmmq] recovery of the job queues').length - 1;
+    const notices = (): number => owner.errors.split('[mmmq] cannot reserve disk space').length - 1;
     await eventually(() => notices() === 1);
     await app.client();
     await eventually(() => notices() === 2);
