@@ -320,7 +320,7 @@ export class StateKeeper {
     const isSavedInOrder = save(roomBytes);
     // Without room, new rows must not hold up the changes of removals and compactions, which free the disk.
     const isSaved = isSavedInOrder || save(lastRoomBytes, 'deleted') || save(roomLeaving(minFreeBytes / 2), 'stored');
-    // On a nearly full disk, the log needs the space of the WAL. If its pages do not fit the file, only a rebuild helps.
+    // On a nearly full disk, the log needs the space of the WAL. If the file cannot take its pages, a rebuild helps.
     const isWalStuck = count > 0 && freeBytes < LOW_FREE_SHARES * minFreeBytes && index?.emptyWal() === false;
     if (isWalStuck) index.reportDamage('the disk has no room for its last changes');
     if (index !== undefined && isSavedInOrder) this.#spare?.fit(index.fileBytes, roomLeaving(minFreeBytes));
