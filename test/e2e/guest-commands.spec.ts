@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { expect, it, jest } from '@jest/globals';
@@ -41,11 +41,11 @@ it('reads a stopped application without jobs, and changes no log', async () => {
   expect(await logs()).toEqual(before);
 });
 
-it('leaves the directory of a stopped application alone between requests', async () => {
+it('leaves the directory of a stopped application alone between requests, and does not bring it back', async () => {
   const dir = await stoppedShop();
   const { call, program } = await openConsole([dir]);
   await call('overview');
-  const isHeld = () => readFileSync(join(dir, '.mmmq.lock'), 'utf8').startsWith(String(program.pid));
+  const isHeld = () => readFileSync(join(dir, '.mmmq.lock'), 'utf8').startsWith(`${program.pid} queues`);
   await until(() => !isHeld(), 60_000);
   // The broker's slowest poll comes every five seconds.
   for (let waitedMs = 0; waitedMs < 7_000; waitedMs += 100) {
@@ -53,6 +53,14 @@ it('leaves the directory of a stopped application alone between requests', async
     expect(isHeld()).toBe(false);
   }
   expect(await call('overview')).toMatchObject({ deadLettersOpen: 1 });
+
+  await until(() => !isHeld(), 60_000);
+  // A guest keeps asking for an owner's socket, which creates a hidden folder.
+  await rm(dir, { recursive: true, maxRetries: 10 });
+  await mkdir(dir);
+  expect(await call('topics')).toMatchObject({ status: 503, detail: expect.stringContaining('were removed') });
+  await program.end();
+  expect(await readdir(dir)).toEqual([]);
 });
 
 it('says that it cannot see the topics while their owner has no socket for them', async () => {

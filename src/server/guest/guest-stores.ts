@@ -33,7 +33,7 @@ async function openDirectory(dir: string, logger: QueueLogger): Promise<GuestSto
   const jobs = await openAsGuest({ dir }, logger);
   const has = async (isWanted: (name: string) => boolean): Promise<boolean> =>
     (await new NodeFileSystem().list(dir)).some(({ name, kind }) => kind === 'directory' && isWanted(name));
-  let hasQueues = false;
+  let hasQueues = await has((name) => name === QUEUES_LOG);
   let topics: DirectoryEngine | undefined;
   return {
     description: dir,

@@ -5,8 +5,10 @@ import {
   type Engine,
   type EngineNode,
   type EngineProblem,
+  ErrorCode,
   errorMessage,
   type Membership,
+  MmmqError,
   OperationError,
   type Staging,
   stagingOf,
@@ -141,8 +143,10 @@ export class LateEngine implements Engine {
    * so it waits for the next request.
    */
   private async whenNeeded(): Promise<Engine | undefined> {
-    if (this.requests === 0 && this.isAlone && !this.isClosed)
+    if (this.requests === 0 && this.isAlone && !this.isClosed) {
       await new Promise<void>((resolve) => this.paused.push(resolve));
+      await this.connect();
+    }
     return this.isClosed ? undefined : this.inner;
   }
 
@@ -156,7 +160,12 @@ export class LateEngine implements Engine {
   }
 
   private async openInner(): Promise<void> {
-    if (this.inner !== undefined || this.isClosed || !(await this.store.hasTopics())) return;
+    if (this.isClosed) return;
+    const hasTopics = await this.store.hasTopics();
+    // The engine's next call would create the store again.
+    if (this.inner !== undefined && !hasTopics)
+      throw new MmmqError(ErrorCode.IO, `the topics in ${this.store.description} were removed; run this command again`);
+    if (this.inner !== undefined || !hasTopics) return;
     const engine = this.store.newEngine();
     await engine.open().catch(async (error: unknown) => {
       await engine.close();
