@@ -1,6 +1,7 @@
 import {
   type CanActivate,
   type DynamicModule,
+  type ExecutionContext,
   type FactoryProvider,
   Inject,
   Module,
@@ -29,11 +30,16 @@ import { OperationsCoreModule, PROTECTED_CONTROLLERS, PUBLIC_CONTROLLERS } from 
 
 const SET_AUTH = 'set auth (create a token with "npx mmmq token create --name operator --scope admin") or guards';
 
+type Guards = readonly (Type<CanActivate> | CanActivate)[];
+
 /** Where the routes are, and who may call them. */
 export interface OperationsRouteOptions extends RouteDecoratorOptions {
   /** A prefix for `/admin/v1`, `/metrics`, `/console` and `/docs`, such as `/mmmq`. Default: none. */
   readonly path?: string | undefined;
-  /** Guards for the admin API and the metrics. Without `auth`, a request that they admit has every scope. */
+  /**
+   * Guards for the admin API and the metrics. Without `auth`, a request that they admit has every scope. With
+   * `decorators`, they must admit it twice: first without the decorators' metadata, and then with it.
+   */
   readonly guards?: readonly (Type<CanActivate> | CanActivate)[] | undefined;
   /**
    * For development: startup prints a link that signs in to the console, with a token made for this run. It works only
@@ -129,6 +135,9 @@ function operationsOf(
   if (!Array.isArray(guards)) throw new OptionRules(origin).invalid('guards', undefined, 'must be a list of guards');
   const prefix = path === undefined ? '' : `${publishPathOf(path, origin)}/`;
   const allDecorators = [Unlogged(), ...decoratorsOf({ decorators }, origin)];
+  const runsGuardsTwice = guards.length > 0 && decorators !== undefined && decorators.length > 0;
+  const guardsOf = (controller: Type): Guards =>
+    runsGuardsTwice ? withoutAndWithDecorators(guards, mounted(controller, prefix, [], [])) : guards;
   const link = signInLinkOf(devSignIn, guards.length > 0, new OptionRules(origin));
   const announcement: Provider = {
     provide: ConsoleAnnouncement,
@@ -146,7 +155,7 @@ function operationsOf(
     module: OperationsModule,
     imports: [...imports, OperationsCoreModule.register(settings, imports, guards.length > 0, link)],
     controllers: [
-      ...PROTECTED_CONTROLLERS.map((controller) => mounted(controller, prefix, guards, allDecorators)),
+      ...PROTECTED_CONTROLLERS.map((controller) => mounted(controller, prefix, guardsOf(controller), allDecorators)),
       ...PUBLIC_CONTROLLERS.map((controller) => mounted(controller, prefix, [], allDecorators)),
     ],
     providers: [bodyClaim, announcement],
@@ -167,12 +176,23 @@ function signInLinkOf(devSignIn: unknown, isGuarded: boolean, rules: OptionRules
   throw rules.invalid('devSignIn', undefined, 'cannot be combined with guards, which do not know its token; set one');
 }
 
-function mounted(
-  controller: Type,
-  prefix: string,
-  guards: readonly (Type<CanActivate> | CanActivate)[],
-  decorators: readonly ClassDecorator[],
-): Type {
+/**
+ * A login guard that sees `Public()` admits everyone, and so does a role guard that does not see its role. So a request
+ * must pass the guards both ways. Nest runs a route's guards in order, on one context.
+ */
+function withoutAndWithDecorators(guards: Guards, undecorated: Type): Guards {
+  const handlers = undecorated.prototype as Record<string, unknown>;
+  const hide = (context: ExecutionContext): boolean => {
+    const handler = handlers[context.getHandler().name];
+    Object.assign(context, { getClass: () => undecorated, getHandler: () => handler });
+    return true;
+  };
+  const show = (context: ExecutionContext): boolean =>
+    Reflect.deleteProperty(context, 'getClass') && Reflect.deleteProperty(context, 'getHandler');
+  return [{ canActivate: hide }, ...guards, { canActivate: show }, ...guards];
+}
+
+function mounted(controller: Type, prefix: string, guards: Guards, decorators: readonly ClassDecorator[]): Type {
   const path = prefix + String(Reflect.getMetadata('path', controller));
   return mountedController(controller, { name: `Mmmq${controller.name}`, path, guards, decorators });
 }

@@ -97,6 +97,31 @@ describe('the option decorators', () => {
     expect(calls).toBe(1);
   });
 
+  it.each(['getHandler', 'getClass'] as const)('cannot open the admin API past guards that read %s', async (target) => {
+    const userOf = (context: ExecutionContext) => context.switchToHttp().getRequest().headers['x-user'];
+    class LoginGuard {
+      canActivate = (context: ExecutionContext) => isPublic(context[target]()) || userOf(context) !== undefined;
+    }
+    const roleGuard: CanActivate = {
+      canActivate: (context) => [undefined, userOf(context)].includes(Reflect.getMetadata('role', context[target]())),
+    };
+    const decorators = [Public(), SetMetadata('role', 'admin')];
+    const app = await start(
+      [BrokerModule.forRoot(), OperationsModule.forRoot({ guards: [LoginGuard, roleGuard], decorators })],
+      (each) => each.useGlobalGuards(new LoginGuard()),
+    );
+    const loginOnly = await start(
+      [BrokerModule.forRoot(), OperationsModule.forRoot({ guards: [LoginGuard], decorators })],
+      (each) => each.useGlobalGuards(new LoginGuard()),
+    );
+    for (const path of ['/admin/v1/topics', '/metrics']) {
+      await request(loginOnly.getHttpServer()).get(path).expect(403);
+      await request(app.getHttpServer()).get(path).set('x-user', 'ann').expect(403);
+      await request(app.getHttpServer()).get(path).set('x-user', 'admin').expect(200);
+    }
+    await request(loginOnly.getHttpServer()).get('/docs').expect(200);
+  });
+
   it.each([[Public()], [[Public]], [['public']], [null]])('rejects %p', (decorators) => {
     expect(() => ConsumerModule.forRoot({ decorators })).toThrow(
       'the option decorators of ConsumerModule.forRoot: must be a list of class decorators, each already called',
