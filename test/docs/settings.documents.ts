@@ -83,10 +83,10 @@ An embedded broker reads neither the file nor the variables. It takes the settin
 - \`\${NAME}\` is a variable of the environment or \`.env\`. Startup fails if it is not set.
 - \`\${NAME:default}\` has a default, and \`\${NAME:-default}\` also uses it if the variable is empty.
 - \`$\${\` is a literal \`\${\`.
+- \`~/\` starts a path in the home directory.
 
 The file may use anchors and merge keys (\`<<: *defaults\`). Top-level keys that start with \`x-\` are ignored, so
 they can hold anchors.
-- \`~/\` starts a path in the home directory.
 
 If a directory whose name literally contains the \`~\` or the placeholder already holds topics, the broker keeps using
 it and logs a warning.
