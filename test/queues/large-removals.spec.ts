@@ -271,6 +271,27 @@ describe.each<RandomCall>([
   });
 });
 
+describe('removals in queues that share flows', () => {
+  it('end if each of two cleans reaches the queue of the other', async () => {
+    const { call } = await open();
+    const queues = [QUEUE, OTHER];
+    for (const queue of queues)
+      await call('addJobs', queue, [newJob('parent', '0', { id: 'p', waitsForChildren: true })]);
+    for (const [at, queue] of queues.entries()) {
+      const child = () => newJob('child', '0', { parent: { queue: queues[1 - at], id: 'p' } });
+      // The first step of a clean must not reach the child, at whichever end it begins.
+      await call(
+        'addJobs',
+        queue,
+        times(ROWS, (n) => (n === ROWS / 2 ? child() : newJob('old', '0'))),
+      );
+    }
+    const cleaned = await Promise.all(queues.map((queue) => call('clean', queue, 'waiting', Infinity, 0)));
+    expect(cleaned.map((ids) => ids.length)).toEqual([ROWS, ROWS]);
+    for (const queue of queues) expect(await call('listIds', queue, ['waiting'], 0, -1, true)).toEqual([['p']]);
+  });
+});
+
 describe('a store that removes one row in each step', () => {
   const STEPPED = new Set(['drain', 'clean', 'remove', 'removePendingChildren', 'clearLogs']);
   /** A job that a keep rule frees in a later step would be taken by the next call instead. */

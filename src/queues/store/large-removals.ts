@@ -13,6 +13,8 @@ import type { GroupCommit } from './group-commit.js';
 /** What decides whether a client's call may use a busy queue. Each call has its own. */
 export interface Caller {
   readonly name: OperationName;
+  /** The queue that was called. A flow can lead the call to others. */
+  readonly queue: string;
   readonly args: readonly unknown[];
   /** Whether later adds must not overtake it. */
   readonly keepsOrder: boolean;
@@ -41,8 +43,9 @@ export class LargeRemovals {
     const isPending = isBusy(tx.fullState, queue);
     if (!isPending && this.#stepping.size + this.#awaited.size === 0) return;
     if (tx.busyQueues.includes(queue)) return;
-    const stepping = this.#stepping.get(queue);
-    const mustWait = stepping === undefined ? this.#awaited.has(queue) : stepping !== caller;
+    // Two calls with steps could wait for each other forever, so one that has begun waits only for pending removals.
+    const hasBegun = this.#stepping.get(caller.queue) === caller;
+    const mustWait = !hasBegun && (this.#stepping.has(queue) || this.#awaited.has(queue));
     if (!isPending && !mustWait) return;
     const keepsOrder = this.#awaited.get(queue) === true;
     if (caller.name === 'extendLocks' || (!keepsOrder && isPlainAdd(caller))) return;
@@ -51,14 +54,14 @@ export class LargeRemovals {
     throw new BusyError(queue);
   }
 
-  /** Keeps the queue busy until {@link endSteps}. */
-  beginSteps(queue: string, caller: Caller): void {
-    this.#stepping.set(queue, caller);
+  /** Keeps the caller's queue busy until {@link endSteps}. */
+  beginSteps(caller: Caller): void {
+    this.#stepping.set(caller.queue, caller);
   }
 
-  endSteps(queue: string, caller: Caller): void {
-    if (this.#stepping.get(queue) !== caller) return;
-    this.#stepping.delete(queue);
+  endSteps(caller: Caller): void {
+    if (this.#stepping.get(caller.queue) !== caller) return;
+    this.#stepping.delete(caller.queue);
     this.#resume();
   }
 

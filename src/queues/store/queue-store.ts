@@ -188,7 +188,7 @@ export class QueueStore implements QueueAccess {
       const reserveTier = isWorker && listedTier === 'add' ? 'work' : listedTier;
       const callId = this.#isClosed ? undefined : options.callId?.();
       const allowance = options.allowance?.();
-      const caller = { name, args, keepsOrder: !isWorker && !isRead(name) };
+      const caller = { name, queue, args, keepsOrder: !isWorker && !isRead(name) };
       const submit = (operation: Operation): Promise<unknown> => {
         if (this.#isClosed) return Promise.reject(new MmmqError(ErrorCode.CLOSED, 'the job queues are closed'));
         const apply = (tx: Transaction): unknown => {
@@ -196,7 +196,7 @@ export class QueueStore implements QueueAccess {
           tx.admit = (each) => this.#removals.admit(tx, each, caller);
           const result = this.#memory.run(tx, tx.queue(queue), name, operation, args, isWorker);
           if (mayUse !== undefined) assertMayUse(tx, name, firstChange, mayUse);
-          if (result instanceof Unfinished && !this.#isClosed) this.#removals.beginSteps(queue, caller);
+          if (result instanceof Unfinished && !this.#isClosed) this.#removals.beginSteps(caller);
           return result;
         };
         const run =
@@ -210,7 +210,7 @@ export class QueueStore implements QueueAccess {
       const result =
         firstStep === undefined
           ? submit(rule)
-          : runSteps(firstStep, submit).finally(() => this.#removals.endSteps(queue, caller));
+          : runSteps(firstStep, submit).finally(() => this.#removals.endSteps(caller));
       if (reserveTier !== 'remove') return result as Promise<never>;
       return result.then((value) => this.#untilDeleted(queue, name).then(() => value)) as Promise<never>;
     };
@@ -311,7 +311,8 @@ export class QueueStore implements QueueAccess {
   /** A removal is answered when its rows are gone. It has taken effect before, so a failing disk does not reject it. */
   async #untilDeleted(queue: string, name: OperationName): Promise<void> {
     if (!isBusy(this.state, queue)) return;
-    const run = (tx: Transaction): void => this.#removals.admit(tx, queue, { name, args: [], keepsOrder: false });
+    const caller = { name, queue, args: [], keepsOrder: false };
+    const run = (tx: Transaction): void => this.#removals.admit(tx, queue, caller);
     await this.#run(run, 'copy').catch(() => undefined);
   }
 
