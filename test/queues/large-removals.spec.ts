@@ -253,6 +253,19 @@ describe.each<RandomCall>([
     expect(await store.call('listIds', QUEUE, ['waiting'], 0, -1, true)).toEqual([['old0', 'old399', '403']]);
   });
 
+  it('keeps the order of calls to another queue, if one of them reaches it through a flow', async () => {
+    const store = await open();
+    const { call } = store;
+    await call('addJobs', OTHER, [newJob('parent', '0', { id: 'p', waitsForChildren: true })]);
+    await addMany(store, () => ({ parent: { queue: OTHER, id: 'p' } }));
+    await Promise.all([
+      (call as Caller)(...removal),
+      call('remove', OTHER, 'p', true),
+      call('addJobs', OTHER, [newJob('new', '0', { id: 'p' })]),
+    ]);
+    expect(rowsOf(store)).toEqual(['p']);
+  });
+
   it('does not hold up other queues, plain adds and renewals', async () => {
     const store = await open();
     await add(store, { id: 'active' });

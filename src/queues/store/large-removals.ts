@@ -50,6 +50,8 @@ export class LargeRemovals {
     const keepsOrder = this.#awaited.get(queue) === true;
     if (caller.name === 'extendLocks' || (!keepsOrder && isPlainAdd(caller))) return;
     this.#awaited.set(queue, keepsOrder || caller.keepsOrder);
+    // Otherwise an add could overtake a removal of its id that waits for another queue of a flow.
+    if (caller.keepsOrder) this.#awaited.set(caller.queue, true);
     if (isPending) queueMicrotask(() => this.start());
     throw new BusyError(queue);
   }
