@@ -59,6 +59,12 @@ describe('a suggested command', () => {
     expect(await logs('-7')).toBe('"mmmq queues logs --database -- mail -7"');
   });
 
+  it('names the directory once', async () => {
+    const repair = '"npx mmmq repair data --write"';
+    expect(await suggested('verify --dir data', repair)).toBe(repair);
+    expect(await suggested('verify --dir data', '"mmmq erase"')).toBe('"mmmq erase --dir data"');
+  });
+
   it('is left alone in JSON', async () => {
     expect(await suggested('status --dir data', JSON.stringify([WAIT]))).toBe(JSON.stringify([WAIT]));
   });

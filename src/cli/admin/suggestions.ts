@@ -51,7 +51,10 @@ export function suggester(running: Command, { env }: Shell, given: Record<string
       // The option comes back below, with its value if that is known.
       const line = suggested.replace(' --operator <id>', '');
       const words = line.split(' ');
-      const missing = commandOf(root, words).options.filter(({ long = '' }) => !words.includes(long));
+      const { options, registeredArguments } = commandOf(root, words);
+      // `--dir` stands for the first argument, so a command with both is refused.
+      if (registeredArguments[0]?.name() === 'dir' && /^[^-]/.test(words[1] ?? '')) words.push('--dir');
+      const missing = options.filter(({ long = '' }) => !words.includes(long));
       const [flags, quoted] = [missing.flatMap(wordsFor), names.map(shellWord)];
       const rest = names.some((name) => name.startsWith('-')) ? [...flags, '--', ...quoted] : [...quoted, ...flags];
       return `"${npx}${['mmmq', line, ...rest].join(' ')}"`;
