@@ -98,6 +98,16 @@ describe('the owner of a directory', () => {
     expect(await appendId(journal, 'x', 0)).toMatchObject({ offsets: [], failure: { code: ErrorCode.APPEND_FAILED } });
   });
 
+  it('keeps the directory from a process that does not share while it moves to its thread', async () => {
+    const dir = await newDirectory();
+    const thread = await nodeSocketsOf(dir).listen('topics', (socket) => socket.resume());
+    closers.push(() => thread.close());
+    const exclusive = { access: 'exclusive', lockWaitMs: 0 } as const;
+    await expect(open(dir, exclusive)).rejects.toThrow(/unless both set shared: true/);
+    await thread.close();
+    await open(dir, exclusive);
+  });
+
   it('creates only one of two topics that differ in case', async () => {
     const dir = await newDirectory();
     const [owner, node] = [await open(dir), await open(dir)];

@@ -107,6 +107,7 @@ export class DirectoryHost {
       {
         ...dependenciesOn(fileSystem, logger, maxIdleFilesUnder(await openFileLimit())),
         serveQueues: isGuest ? undefined : serveQueues,
+        hasOwner: access === 'exclusive' ? () => this.#hasOwner() : undefined,
         // Nodes then know whom they wait for during the recovery.
         onLocked: async (directory) => {
           this.directory = directory;
@@ -167,6 +168,13 @@ export class DirectoryHost {
       if (closed.length > 0) await endsWithin(Promise.all(closed), FAREWELL_MS);
       for (const socket of this.#connections) socket.destroy();
     }
+  }
+
+  /** The lock is free for a moment while an owner moves to its thread, but that thread listens already. */
+  async #hasOwner(): Promise<boolean> {
+    const socket = await this.#sockets.connect('topics').catch(() => undefined);
+    socket?.destroy();
+    return socket !== undefined;
   }
 
   #onConnection(socket: Socket): void {

@@ -126,6 +126,8 @@ export type ServeQueues = (realPath: string, signal: WaitSignal) => Promise<() =
 
 export interface SharingDependencies extends FileEngineDependencies {
   readonly serveQueues?: ServeQueues | undefined;
+  /** Whether a live owner has the directory, even if its lock is free at this moment. It must not reject. */
+  readonly hasOwner?: (() => Promise<boolean>) | undefined;
   /** Runs before the recovery. It must not reject. */
   onLocked(directory: SharedDirectory): Promise<void>;
 }
@@ -156,8 +158,11 @@ export class SharingFileEngine extends FileEngine {
     const priority = new BrokerPriority(realPathOf(options.rootDir));
     const acquireLock = async (rootDir: string): Promise<HeldLock> => {
       let wasHeldHere = false;
-      const join = (): Promise<SharedDirectory> =>
-        SharedDirectory.join(deps.fileSystem, rootDir, 'broker', options.isGuest);
+      const join = async (): Promise<SharedDirectory> => {
+        if ((await deps.hasOwner?.()) === true)
+          throw new DataDirectoryLockedError(rootDir, await DataDirectoryLock.signerOf(deps.fileSystem, rootDir));
+        return SharedDirectory.join(deps.fileSystem, rootDir, 'broker', options.isGuest);
+      };
       const directory = await (options.triesOnce
         ? join()
         : afterPredecessor(
