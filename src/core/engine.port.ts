@@ -33,6 +33,8 @@ export interface Engine {
    * @returns a function that unsubscribes
    */
   onShared?(listener: () => void): () => void;
+  /** Defined on a data directory: whether this process holds its lock for as long as the engine is open. */
+  readonly isExclusive?: boolean;
   /**
    * Opens and recovers the log.
    * @returns the existing topics, sorted by name, without internal logs

@@ -78,6 +78,8 @@ const commands = {
     if (queue === undefined) await openJobs();
     await queue.add('job', data);
   },
+  /** From now on, only mmmq can keep the process running. */
+  idle: () => clearInterval(alive),
   killThread: () => thread.terminate(),
   async close() {
     await commands.endStream();

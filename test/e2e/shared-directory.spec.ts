@@ -280,6 +280,29 @@ const small = smallDisks();
   });
 });
 
+describe('a process with nothing else to do', () => {
+  it('waits for messages if it shares the directory and has a listener, also while it is alone', async () => {
+    const { start, seen } = await application();
+    const worker = await start('worker', { listeners: ORDERS });
+    await worker.run('idle');
+    await (await start('web')).run('publish', 'order.a', { text: 'later' });
+    await seen(/worker got order.a later/);
+    await worker.close();
+  });
+
+  it('exits if it does not listen, and so does the application that it has published to', async () => {
+    const { start, seen } = await application();
+    const owner = await start('owner', { listeners: ORDERS, options: {} });
+    const script = await start('script', { listeners: ORDERS, options: { listen: false } });
+    await script.run('publish', 'order.a', { text: 'seed' });
+    await seen(/owner got order.a seed/);
+    for (const each of [script, owner]) {
+      await each.run('idle');
+      expect(await each.ended()).toEqual(CLEAN);
+    }
+  });
+});
+
 describe('a process that may not share a directory', () => {
   it.each([
     [false, true, /is in use by process PID, which does not set shared: true/],

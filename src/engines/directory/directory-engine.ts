@@ -114,7 +114,6 @@ export class DirectoryEngine implements Engine {
     return this.#node.isShared;
   }
 
-  /** Whether this process holds the directory's lock for as long as the engine is open. */
   get isExclusive(): boolean {
     return this.access === 'exclusive';
   }

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Loop, systemClock } from '../../../common/async/index.js';
+import { Loop, systemClock, unreferencedClock } from '../../../common/async/index.js';
 import { ENGINE, type ControlEntry, type Engine, type EngineNode, whenShared } from '../../../core/index.js';
 
 const PREFIX = 'report/';
@@ -35,10 +35,7 @@ export class NodeReports {
   /** Rises whenever what is known of the nodes may have changed, so that a reader can cache what it derives. */
   revision = 0;
   private readonly sections = new Map<string, () => unknown>();
-  /** The engine reports its own outage, and the next round tries again. */
-  private readonly loop = new Loop(() => this.report().then(() => REPORT_EVERY_MS), {
-    onFailure: () => REPORT_EVERY_MS,
-  });
+  private readonly loop: Loop;
   private self: EngineNode | undefined;
   private readonly preparations: (() => Promise<void>)[] = [];
   /** By key: the versions of the reports whose nodes were gone at the last look. */
@@ -49,7 +46,14 @@ export class NodeReports {
   private isAwaited = false;
   private firstReports: Promise<void> | undefined;
 
-  constructor(@Inject(ENGINE) private readonly engine: Engine) {}
+  constructor(@Inject(ENGINE) private readonly engine: Engine) {
+    this.loop = new Loop(() => this.report().then(() => REPORT_EVERY_MS), {
+      // A guest's visit must keep neither the guest nor its host from exiting.
+      clock: engine.isGuest === true || engine.isExclusive === true ? unreferencedClock : systemClock,
+      // The engine reports its own outage, and the next round tries again.
+      onFailure: () => REPORT_EVERY_MS,
+    });
+  }
 
   get isShared(): boolean {
     return this.engine.isShared === true;
