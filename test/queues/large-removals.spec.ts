@@ -1,7 +1,11 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { jobReportOf } from '../../src/broker/migration/job-report.js';
 import { ErrorCode, MmmqError } from '../../src/core/index.js';
 import { DEFAULT_LIMITS, JOB_STATES, JobRow, STORE_QUEUE } from '../../src/queues/model/index.js';
+import { QueueCompaction } from '../../src/queues/store/queue-compaction.js';
+import { Gate } from '../support/gate.js';
+import { until } from '../support/until.js';
 import { type Caller, outcomeOf, QUEUES, type RandomCall, RandomCalls, stateOf } from './support/random-calls.js';
 import { finishOf, newJob, QUEUE, ScriptedLog, TAKER, TestStore } from './support/store-fixture.js';
 import { TinyIndex } from './support/tiny-index.js';
@@ -345,5 +349,57 @@ describe('a store that removes one row in each step', () => {
       expect(results[1]).toEqual(results[0]);
     }
     expect(logs[1].appendCount - logs[0].appendCount).toBeGreaterThan(20);
+  });
+});
+
+describe('a removal that meets a full disk', () => {
+  it('is not overtaken while it waits for a compaction', async () => {
+    const disk = new ScriptedLog();
+    const store = await open(disk);
+    await add(store, { id: 'job' });
+    const failAt = disk.appendCount + 1;
+    const failure = new MmmqError(ErrorCode.DISK_FULL, 'no space');
+    disk.tear = () => (disk.appendCount === failAt ? { kept: 0, failure } : undefined);
+    const compaction = new Gate();
+    const reclaim = jest.spyOn(QueueCompaction.prototype, 'reclaim').mockImplementation(() => compaction.opened);
+    const removed = store.call('remove', QUEUE, 'job', true);
+    await until(() => reclaim.mock.calls.length > 0);
+    const added = add(store, { id: 'job' });
+    await store.call('count', OTHER, ['waiting']);
+    compaction.open();
+    await Promise.all([removed, added]);
+    expect(rowsOf(store)).toEqual(['job']);
+  });
+
+  it.each([1, 2, 3, 4, 5, 6])('is not overtaken by later calls, with %i other removals before it', async (count) => {
+    for (let failingAppend = 1; failingAppend <= 4; failingAppend += 1) {
+      const disk = new ScriptedLog();
+      const store = await open(disk);
+      await addMany(store);
+      const others = times(count, (n) => `bull:other${n}`);
+      for (const [n, queue] of others.entries())
+        await store.call(
+          'addJobs',
+          queue,
+          times(10 * n + 1, () => newJob('job', '0')),
+        );
+      const failAt = disk.appendCount + failingAppend;
+      const failure = new MmmqError(ErrorCode.DISK_FULL, 'no space');
+      disk.tear = () => (disk.appendCount === failAt ? { kept: 0, failure } : undefined);
+      const cleaned = others.slice(1).map((queue) => store.call('clean', queue, 'waiting', Infinity, 0));
+      while (disk.appendCount < failAt - 1 && cleaned.length > 0 && rowsOf(store).length > ROWS + 1)
+        await setImmediate();
+
+      const [drained, taken, added] = await Promise.allSettled([
+        store.call('drain', QUEUE, true),
+        store.work('take', QUEUE, TAKER),
+        add(store, { id: 'old7', delay: 1e9 }),
+        ...cleaned,
+      ]);
+
+      expect([drained.status, taken]).toEqual(['fulfilled', { status: 'fulfilled', value: {} }]);
+      const expected = added.status === 'fulfilled' ? 1 : 0;
+      expect(await store.call('count', QUEUE, ['waiting', 'active', 'delayed'])).toEqual([0, 0, expected]);
+    }
   });
 });

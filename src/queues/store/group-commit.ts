@@ -48,6 +48,8 @@ export interface Call<Result = unknown> {
 }
 
 interface Pending extends Call {
+  /** Counts the calls in the order of their arrival. */
+  readonly number: number;
   readonly resolve: (result: unknown) => void;
   readonly reject: (error: unknown) => void;
   hasChanges: boolean;
@@ -107,6 +109,7 @@ export class GroupCommit {
   /** The calls that have reached a busy queue. */
   #waiting: Pending[] = [];
   #retryTimer: NodeJS.Timeout | undefined;
+  #callCount = 0;
   #failures = 0;
   #hasCatchUpFailed = false;
   #groupsThisTurn = 0;
@@ -146,7 +149,9 @@ export class GroupCommit {
 
   submit<Result>({ run, reserveTier, context, storageRetry }: Call<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
+      this.#callCount += 1;
       this.#run({
+        number: this.#callCount,
         run,
         reserveTier,
         context,
@@ -175,11 +180,12 @@ export class GroupCommit {
    * @param failure why the removal cannot go on. They are then rejected or held.
    */
   resumeWaiting(failure?: Error): void {
-    const calls = this.#waiting.splice(0);
+    // After a failed append, the removal for which these calls have waited runs again, and must still come first.
+    const calls = this.#waiting.splice(0).toSorted(byArrival);
     if (failure !== undefined) for (const call of calls) this.#rejectOrHold(call, failure);
     else if (this.#backlog === undefined) for (const call of calls) this.#run(call);
     else if (calls.length > 0) {
-      this.#backlog = calls.concat(this.#backlog);
+      this.#backlog = calls.concat(this.#backlog).toSorted(byArrival);
       this.#startFlush();
     }
   }
@@ -369,6 +375,10 @@ export class GroupCommit {
     if (!call.hasReported) storageRetry.onError(failure);
     call.hasReported = true;
   }
+}
+
+function byArrival(a: Pending, b: Pending): number {
+  return a.number - b.number;
 }
 
 function release({ hasThrown, outcome, resolve, reject }: Pending): void {

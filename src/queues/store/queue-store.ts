@@ -39,7 +39,7 @@ import {
 } from '../model/index.js';
 import { assertMayUse, Receipts } from '../protocol/index.js';
 import { type Call, GroupCommit, isDiskFull, type Settled } from './group-commit.js';
-import { LargeRemovals } from './large-removals.js';
+import { type Caller, LargeRemovals } from './large-removals.js';
 import { BlobCache } from './log/index.js';
 import { MemoryGuard } from './memory-guard.js';
 import { QueueCompaction } from './queue-compaction.js';
@@ -204,15 +204,14 @@ export class QueueStore implements QueueAccess {
             ? apply
             : (tx: Transaction) => this.#receipts.once(tx, queue, callId, apply);
         const call = { run, reserveTier, context: allowance ? { ...context, allowance } : context, storageRetry };
-        return reserveTier === 'remove' ? this.#remove(call) : this.#submit(call);
+        return reserveTier === 'remove' ? this.#remove(call, caller) : this.#submit(call);
       };
       const firstStep = firstStepOf(name, args);
-      const result =
-        firstStep === undefined
-          ? submit(rule)
-          : runSteps(firstStep, submit).finally(() => this.#removals.endSteps(caller));
+      const result = firstStep === undefined ? submit(rule) : runSteps(firstStep, submit);
       if (reserveTier !== 'remove') return result as Promise<never>;
-      return result.then((value) => this.#untilDeleted(queue, name).then(() => value)) as Promise<never>;
+      return result
+        .finally(() => this.#removals.endSteps(caller))
+        .then((value) => this.#untilDeleted(queue, name).then(() => value)) as Promise<never>;
     };
   }
 
@@ -298,10 +297,14 @@ export class QueueStore implements QueueAccess {
     });
   }
 
-  /** A series of removals can fill the disk before a compaction frees their space. A removal then waits and retries. */
-  #remove(call: Call): Promise<unknown> {
+  /**
+   * A series of removals can fill the disk before a compaction frees their space. A removal then waits and retries.
+   * Its queue is busy meanwhile, so that no later call overtakes it.
+   */
+  #remove(call: Call, caller: Caller): Promise<unknown> {
     return this.#submit(call).catch(async (error: unknown) => {
       if (!isDiskFull(error)) throw error;
+      if (!this.#isClosed) this.#removals.beginSteps(caller);
       await this.#compaction.reclaim();
       if (this.#isClosed) throw error;
       return this.#submit(call);
