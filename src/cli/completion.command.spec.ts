@@ -7,7 +7,7 @@ describe('mmmq completion', () => {
   itOnPosix.each([
     ['d', ['dump', 'dispatchers', 'dead-letters', 'delayed']],
     ['dispatchers re', ['remove', 'resume', 'retry']],
-    ['dead-letters list orders --s', ['--since', '--state', '--schema']],
+    ['dead-letters list orders --s', ['--since', '--state', '--schema', '--single-process']],
     ['dead-letters list orders --state d', ['discarded']],
     ['replay topics list --no', ['--no-wait']],
     ['start --admin', ['--admin-port']],
