@@ -232,7 +232,7 @@ module.exports = {
           // Input files may be links or pipes.
           '^src/cli/admin/process-shell\\.ts$',
           // SQLite opens the files of the job index itself, and nothing durable depends on them.
-          '^src/queues/store/row-index/(index-file|page-gaps|sqlite\\.row-index)\\.ts$',
+          '^src/queues/store/row-index/(index-file|page-gaps|spare-file|sqlite\\.row-index)\\.ts$',
         ],
       },
       { path: '^(node:)?fs(/promises)?$' },
