@@ -300,11 +300,12 @@ export class QueueStore implements QueueAccess {
   /**
    * A series of removals can fill the disk before a compaction frees their space. A removal then waits and retries.
    * Its queue is busy meanwhile, so that no later call overtakes it.
+   * @param caller undefined for a step of a pending removal, whose queues are busy already
    */
-  #remove(call: Call, caller: Caller): Promise<unknown> {
+  #remove(call: Call, caller?: Caller): Promise<unknown> {
     return this.#submit(call).catch(async (error: unknown) => {
       if (!isDiskFull(error)) throw error;
-      if (!this.#isClosed) this.#removals.beginSteps(caller);
+      if (caller !== undefined && !this.#isClosed) this.#removals.beginSteps(caller);
       await this.#compaction.reclaim();
       if (this.#isClosed) throw error;
       return this.#submit(call);
