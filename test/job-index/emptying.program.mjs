@@ -110,7 +110,10 @@ const SCENARIOS = {
   /** Adds work again once a compaction has returned the space. The keep rule then removes the last long log. */
   async resume() {
     for (const queue of [backlog, flows, groups]) await queue.obliterate();
-    const isRefused = (error) => error.code === 'MMMQ_DISK_FULL' || Promise.reject(error);
+    const isRefused = (error) => {
+      if (error.code !== 'MMMQ_DISK_FULL') throw error;
+      return true;
+    };
     while (await addJobs(logs, BULK, () => ({})).catch(isRefused)) await setTimeout(20);
     await work(logs, async () => undefined, hasNone(logs, 'waiting', 'active'), { removeOnComplete: { count: 10 } });
     const counts = await logs.getJobCounts('completed', 'failed');
