@@ -8,6 +8,7 @@ import {
   CONSUMER_OPTION_NAMES,
   CONSUMER_SETTINGS,
   consumerSettings,
+  factorySettings,
   routeSettings,
   type ConsumerOptions,
   type ConsumerRouteOptions,
@@ -55,7 +56,7 @@ export class ConsumerModule {
   static forRootAsync({ inject = [], useFactory, ...route }: ConsumerModuleAsyncOptions): DynamicModule {
     const origin = 'ConsumerModule.forRootAsync';
     const settings = providerFromFactory(CONSUMER_SETTINGS, { inject, useFactory }, (options) =>
-      consumerSettings(options, `the useFactory of ${origin}`),
+      factorySettings(options, `the useFactory of ${origin}`),
     );
     return consumerOf(routeSettings(route, ['inject', 'useFactory'], origin), settings);
   }

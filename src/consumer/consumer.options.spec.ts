@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { ConsumerModule } from './consumer.module.js';
-import { consumerSettings } from './consumer.options.js';
+import { consumerSettings, factorySettings } from './consumer.options.js';
 
 describe('ConsumerModule options', () => {
   it('have defaults', () => {
@@ -42,5 +42,9 @@ describe('ConsumerModule options', () => {
   it('are rejected when passed next to useFactory', () => {
     const options = { useFactory: () => ({}), concurrency: 3 };
     expect(() => ConsumerModule.forRootAsync(options)).toThrow(/the option concurrency of ConsumerModule.forRootAsync/);
+  });
+
+  it('of the routes are rejected with their place when a factory returns them', () => {
+    expect(() => factorySettings({ decorators: [] } as never, 'here')).toThrow('pass it next to useFactory');
   });
 });

@@ -148,6 +148,13 @@ export function consumerSettings(options: ConsumerOptions, origin: string): Cons
   };
 }
 
+/** Like {@link consumerSettings}, for the result of a factory. Nest needs the routes before it calls one. */
+export function factorySettings(options: ConsumerOptions, origin: string): ConsumerSettings {
+  const misplaced = ROUTE_OPTIONS.find((name) => name in Object(options));
+  if (misplaced === undefined) return consumerSettings(options, origin);
+  throw new OptionRules(origin).invalid(misplaced, undefined, 'is an option of the routes; pass it next to useFactory');
+}
+
 /**
  * Separates the route options from the others.
  * @param more names of the other allowed options
