@@ -209,6 +209,7 @@ describe('the admin API', () => {
         await queue.addJobLog('c', 'line');
         for (const route of ['schedulers?queue=q', 'jobs?queue=q', 'logs?queue=q&id=c', 'children?queue=q&id=p'])
           expect((await ok(`GET /queues/${route}`)).items).not.toEqual([]);
+        expect((await ok('GET /queues/all-schedulers')).items).toHaveLength(1);
         expect(await ok('GET /queues/detail?queue=q')).toMatchObject({ name: 'q', schedulers: 1 });
         expect(await ok('GET /queues/job?queue=q&id=c')).toMatchObject({ parent: { queue: 'q', id: 'p' } });
         expect(await ok('GET /queues/errors?queue=q')).toEqual({ failed: 0, grouped: 0, groups: 0, items: [] });
