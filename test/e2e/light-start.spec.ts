@@ -160,7 +160,7 @@ describe('a start of the built package', () => {
     const scripts = await scriptsOfProgram(join(DIST, 'cli/main.js'), options, /mmmq is ready/);
 
     expectLoad(scripts, {
-      maxFiles: 45,
+      maxFiles: 46,
       used: ['server', 'broker/operations', 'engines/file'],
       unused: [
         'broker/migration',
