@@ -104,7 +104,8 @@ describe('delayed messages over HTTP', () => {
     expect(results.map(({ status, body }) => `${status} ${body.field}`)).toEqual(
       ['delayMs', 'deliverAt', 'deliverAt', 'ttlMs', 'topic', 'id', 'id'].map((field) => `400 ${field}`),
     );
-    expect((await readdir(rootDir)).filter((name) => !name.startsWith('.'))).toEqual([]);
+    // The broker declares its dispatcher in `@control`.
+    expect((await readdir(rootDir)).filter((name) => !name.startsWith('.') && name !== '@control')).toEqual([]);
   });
 
   it('are cancelled only with a publish scope for their topic', async () => {
