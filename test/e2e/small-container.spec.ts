@@ -36,7 +36,9 @@ describe('in a small container', () => {
     expect(await outputOf(program({ dir, action: 'fill', maxJobs: 35_000 }))).toBe('waiting: 35000\n');
     const warnings = await expectToRunAndEmpty(dir);
     expect(warnings).toContain('adds are refused');
-    expect(warnings).not.toContain('thread');
+    // A thread has only the budget, so the store stays in the main thread instead of exhausting it.
+    expect(warnings).toContain('they exceed their memory budget');
+    expect(warnings).not.toContain('has failed');
   });
 
   it('the broker starts with a batch limit above its lowered default for pending publishes', async () => {
