@@ -179,7 +179,7 @@ describe('a removal of many rows', () => {
     source.before = () => void sizes.push(sizeOf());
     while (!(await store.call('obliterate', QUEUE, true, 1e9)));
 
-    expect(store.store.state.queues.has(QUEUE)).toBe(false);
+    expect(store.store.state.find(QUEUE)).toBeUndefined();
     expect(Math.max(...sizes.slice(1).map((size, at) => sizes[at] - size))).toBeLessThan(ROWS);
   });
 
