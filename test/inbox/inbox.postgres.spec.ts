@@ -135,7 +135,7 @@ describe('a transaction', () => {
         throw errors.shift();
       }),
     );
-    expect(await deliver(app, { id: 'a' })).toEqual(deadLetter('no'));
+    expect(await deliver(app, { id: 'a' })).toEqual(deadLetter('no; caused by: 08006'));
     expect(await deliver(app, { id: 'a' })).toMatchObject({ status: 503, reason: 'later' });
     expect([await ordersIn(client), await remembered()]).toEqual([[], []]);
   });
