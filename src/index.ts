@@ -81,3 +81,12 @@ export {
   type TypedMessageDraft,
   type TypedMessageDrafts,
 } from './broker/transactions/index.js';
+export type { AppendValue, CurrentTransaction, OutboxTransaction } from './common/postgres/index.js';
+export type {
+  ContentSchema,
+  NotInferred,
+  StandardIssue,
+  StandardResult,
+  StandardSchema,
+  TypedTopic,
+} from './common/typed-topic/index.js';

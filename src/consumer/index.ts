@@ -72,3 +72,4 @@ export type { InboundMessage, Outcome } from './inbound-message.js';
 export { INBOX, type InboxClaim, type InboxConsumer, type InboxPort, type InboxResult } from './inbox.port.js';
 /** @internal */
 export { MessageExecutor } from './message.executor.js';
+export type { RouteDecoratorOptions } from '../common/http/index.js';

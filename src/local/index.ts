@@ -7,7 +7,15 @@ export type {
   ScheduleDefinition,
 } from '../broker/settings/index.js';
 export type { Backoff } from '../common/async/index.js';
-export type { Deduplication } from '../consumer/index.js';
+export type { RouteDecoratorOptions } from '../common/http/index.js';
+export type { AppendValue, CurrentTransaction, OutboxTransaction } from '../common/postgres/index.js';
+export type {
+  Deduplication,
+  ListenerErrorContext,
+  ListenerErrorOptions,
+  MessageContext,
+  RecordSchema,
+} from '../consumer/index.js';
 export type { LossyContent } from '../producer/index.js';
 export { LocalModule, type LocalModuleAsyncOptions, type LocalRouteOptions } from './local.module.js';
 export type {

@@ -9,3 +9,4 @@ export { MmmqClient, type MmmqClientOptions } from './mmmq.client.js';
 export { MmmqRecord } from './mmmq.record.js';
 export { MMMQ_TRANSPORT, MmmqServer } from './mmmq.server.js';
 export type { MmmqServerOptions } from './server.options.js';
+export type { RouteDecoratorOptions } from '../common/http/index.js';

@@ -146,3 +146,4 @@ export {
   type RetentionOptions,
 } from './settings/index.js';
 export type { IndicatorResult } from '../common/health/index.js';
+export type { RouteDecoratorOptions } from '../common/http/index.js';
