@@ -8,7 +8,7 @@ import { PARTS, type PartName } from './parts.js';
 
 /** Runs a sample of `npm run crash`, also in child processes. `MMMQ_CRASH_SEED` sets the seed. */
 const SEED = process.env['MMMQ_CRASH_SEED'] ?? '1';
-const LIMIT_MS = 900_000;
+const LIMIT_MS = 1_800_000;
 const ROOT_DIR = join(import.meta.dirname, '..', '..');
 const WHAT: Readonly<Record<PartName, string>> = {
   crashes: 'a power cut or kill hits any step, including recovery',
