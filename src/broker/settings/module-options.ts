@@ -114,7 +114,9 @@ export type DispatcherDefinition = Pick<DispatcherSettings, 'name' | 'host' | 'u
  */
 export function brokerSettings(options: BrokerOptions, origin: string): WithSecrets {
   // These four are not part of `mmmq.broker`. Anything but an object with one of them goes to validation as it is.
-  const [secrets, schedules, currentTransaction] = [options?.secrets, options?.schedules, options?.currentTransaction];
+  const secrets = options?.secrets;
+  const schedules = options?.schedules;
+  const currentTransaction = options?.currentTransaction;
   const kafka = options?.kafka ?? undefined;
   const own = [secrets, schedules, kafka, currentTransaction].every((each) => each === undefined)
     ? options

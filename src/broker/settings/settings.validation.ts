@@ -95,7 +95,8 @@ export class SettingsValidation {
 
   /** A small container lowers the default of `pending.maxBytes`. That must not make a batch limit invalid. */
   private fitPendingToBatch(): void {
-    const [pending, batch] = [PENDING_BYTES, BATCH_BYTES].map((path) => valueAt(this.document, path));
+    const pending = valueAt(this.document, PENDING_BYTES);
+    const batch = valueAt(this.document, BATCH_BYTES);
     if (valueAt(this.tree, PENDING_BYTES) !== undefined || typeof pending !== 'number' || typeof batch !== 'number')
       return;
     const fullBytes = SETTINGS['mmmq.broker.pending.max-bytes'].default;

@@ -55,7 +55,8 @@ export function suggester(running: Command, { env }: Shell, given: Record<string
       // `--dir` stands for the first argument, so a command with both is refused.
       if (registeredArguments[0]?.name() === 'dir' && /^[^-]/.test(words[1] ?? '')) words.push('--dir');
       const missing = options.filter(({ long = '' }) => !words.includes(long));
-      const [flags, quoted] = [missing.flatMap(wordsFor), names.map(shellWord)];
+      const flags = missing.flatMap(wordsFor);
+      const quoted = names.map(shellWord);
       const rest = names.some((name) => name.startsWith('-')) ? [...flags, '--', ...quoted] : [...quoted, ...flags];
       return `"${npx}${['mmmq', line, ...rest].join(' ')}"`;
     });

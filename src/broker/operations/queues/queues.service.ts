@@ -133,7 +133,8 @@ export class QueuesService {
     const items: QueueSchedulerView[] = [];
     let passed = 0;
     for (const { name: queue, schedulers } of (await this.all()).sort(byName(({ name }) => name))) {
-      const [first, end] = [Math.max(from - passed, 0), Math.min(to - passed, schedulers)];
+      const first = Math.max(from - passed, 0);
+      const end = Math.min(to - passed, schedulers);
       passed += schedulers;
       if (first >= end) continue;
       const found = await this.schedulers({ queue, cursor: String(first), limit: end - first });
