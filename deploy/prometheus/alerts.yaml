@@ -65,14 +65,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.dispatcher }} is over ten minutes behind. It may be slow, paused or not running.'
-          runbook: docs/guides/dispatchers.md
+          runbook: docs/events/dispatchers.md
       - alert: MmmqDeadLetters
         expr: max by (job, dispatcher) (mmmq_dead_letters_open) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.dispatcher }} has dead letters that nobody has redriven or discarded.'
-          runbook: docs/guides/dead-letters.md
+          runbook: docs/events/dead-letters.md
       - alert: MmmqMessagesLost
         expr: increase(mmmq_deliveries_total{outcome=~"corrupt|lost_to_retention"}[15m]) > 0
         labels: { severity: critical }
@@ -88,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A job of queue {{ or $labels.queue "(other)" }} has been ready for over ten minutes.
-          runbook: docs/operations/job-queues.md#jobs-wait
+          runbook: docs/jobs/operating.md#jobs-wait
       - alert: MmmqJobsFailing
         expr: >-
           max by (job, queue) (rate(mmmq_queue_events_total{event="failed"}[15m]))
@@ -97,14 +97,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: In queue {{ or $labels.queue "(other)" }}, more than one job fails for ten that complete.
-          runbook: docs/operations/job-queues.md#jobs-fail
+          runbook: docs/jobs/operating.md#jobs-fail
       - alert: MmmqQueuePaused
         expr: max by (job, queue) (mmmq_queue_paused) > 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: Queue {{ or $labels.queue "(other)" }} has been paused for an hour.
-          runbook: docs/operations/job-queues.md#a-queue-stays-paused
+          runbook: docs/jobs/operating.md#a-queue-stays-paused
   # These metrics come from applications with KafkaConsumerModule.
   - name: mmmq-kafka-consumer
     rules:

@@ -42,7 +42,7 @@ export interface InFlightMessage {
  * Iterating takes each message, waits for the next, and ends when the queue is closed. With several consumers, each
  * message goes to exactly one.
  *
- * See docs/guides/disk-queue.md for durability, crash recovery and errors.
+ * See docs/events/disk-queue.md for durability, crash recovery and errors.
  */
 export class DiskQueue implements AsyncIterable<Buffer> {
   private readonly work: WorkQueue;

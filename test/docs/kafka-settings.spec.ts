@@ -24,7 +24,7 @@ interface SettingsFile {
 }
 
 async function pageSettings(): Promise<SettingsFile> {
-  const page = await readFile(join(ROOT, 'docs/guides/migrating-to-kafka.md'), 'utf8');
+  const page = await readFile(join(ROOT, 'docs/kafka/migrating.md'), 'utf8');
   return parse(/^```yaml\n(.*?)^```$/ms.exec(page)?.[1] ?? '') as SettingsFile;
 }
 
@@ -70,14 +70,14 @@ async function attestationOf(options: KafkaOptions, replicas: number, minInSyncR
 
 describe('the documented Kafka settings', () => {
   it.each([
-    ['docs/guides/migrating-to-kafka.md', pageSettings],
+    ['docs/kafka/migrating.md', pageSettings],
     ['config/mmmq.yaml', exampleSettings],
   ])("in %s accept a topic with Kafka's defaults", async (_file, read) => {
     expect(await attestationOf(await optionsOf(await read()), 3, 2)).toEqual(['ATTESTED']);
   });
 
   it("accept the topic that the guide's command creates, whatever the brokers' defaults", async () => {
-    const page = await readFile(join(ROOT, 'docs/guides/migrating-to-kafka.md'), 'utf8');
+    const page = await readFile(join(ROOT, 'docs/kafka/migrating.md'), 'utf8');
     const given = new Map([...page.matchAll(/--config ([\w.]+)=(\S+)/g)].map(([, name, value]) => [name, value]));
     expect(Object.fromEntries(given)).toEqual({
       'cleanup.policy': 'delete',
@@ -102,7 +102,7 @@ describe('the documented Kafka settings', () => {
   });
 
   itOnPosix('accept a provisioning document signed as the security page describes [K95]', async () => {
-    const page = await readFile(join(ROOT, 'docs/operations/kafka-security.md'), 'utf8');
+    const page = await readFile(join(ROOT, 'docs/reference/kafka-options.md'), 'utf8');
     const [section = ''] = /^## Provisioning$.*/ms.exec(page) ?? [];
     const blockOf = (language: string): string =>
       new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(section)?.[1] ?? '';

@@ -42,7 +42,7 @@ describe('the qualification evidence', () => {
   });
 });
 
-it.each(['docs/guides/kafka.md', 'docs/guides/migrating-to-kafka.md', 'src/kafka/protocol/kafka-client.loader.ts'])(
+it.each(['docs/kafka/publishing.md', 'docs/kafka/migrating.md', 'src/kafka/protocol/kafka-client.loader.ts'])(
   '%s recommends a qualified client version',
   async (file) => {
     const versions = [...(await readFile(join(ROOT, file), 'utf8')).matchAll(/@platformatic\/kafka@([\d.]*\d)/g)].map(

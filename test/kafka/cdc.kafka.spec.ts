@@ -114,7 +114,7 @@ async function publishLastEventAgain(shop: CdcShop): Promise<void> {
 
 /** Runs the commands of the guide's first example, with its variables pointing at the test's servers. */
 async function followGuide(shop: CdcShop): Promise<void> {
-  const lines = (await firstExample('docs/guides/cdc.md', 'sh')).split('\n').filter((line) => line.startsWith('npx '));
+  const lines = (await firstExample('docs/outbox/cdc.md', 'sh')).split('\n').filter((line) => line.startsWith('npx '));
   let output = '';
   for (const line of lines) {
     const command = start(CLI, {

@@ -4,7 +4,7 @@ import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { S3Server } from './support/s3-server.js';
 
-const GUIDE = 'docs/guides/claim-check.md';
+const GUIDE = 'docs/outbox/claim-check.md';
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();

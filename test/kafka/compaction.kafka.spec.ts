@@ -99,7 +99,7 @@ it('startup names the option that the destination of a compacted topic lacks', a
 });
 
 it("the guide's minimums are checked at startup and while running [L11]", async () => {
-  const guide = await readFile(new URL('../../docs/guides/compaction.md', import.meta.url), 'utf8');
+  const guide = await readFile(new URL('../../docs/kafka/compaction.md', import.meta.url), 'utf8');
   const shop = await newShop(JSON.parse(/^```json\n(.*?)^```/ms.exec(guide)?.[1] ?? '').compaction);
   await shop.createTopic(cluster, { 'cleanup.policy': 'compact,delete' });
   await expect(shop.start(cluster)).rejects.toThrow(/CLEANUP_POLICY.*COMPACTION_LAG.*DELETE_RETENTION/s);

@@ -7,17 +7,17 @@ import { waitUntil } from './support/consumer-applications.js';
 import { openTransport, writeRecords } from './support/raw-client.js';
 
 const GUIDES = [
-  { page: 'docs/guides/kafka.md', topic: { name: 'orders', partitions: 4 }, printed: 'ACKNOWLEDGED' },
+  { page: 'docs/kafka/publishing.md', topic: { name: 'orders', partitions: 4 }, printed: 'ACKNOWLEDGED' },
   {
-    page: 'docs/guides/migrating-to-kafka.md',
+    page: 'docs/kafka/migrating.md',
     topic: { name: 'orders.v1', partitions: 12 },
     printed: 'forwarded to Kafka',
   },
 ];
 
-const CONSUMER_GUIDE = 'docs/guides/kafka-consumer.md';
-const TRANSACTIONS_GUIDE = 'docs/guides/kafka-transactions.md';
-const ENGINE_GUIDE = 'docs/guides/kafka-engine.md';
+const CONSUMER_GUIDE = 'docs/kafka/consumer.md';
+const TRANSACTIONS_GUIDE = 'docs/kafka/transactions.md';
+const ENGINE_GUIDE = 'docs/kafka/engine.md';
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();

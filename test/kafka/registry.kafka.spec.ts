@@ -201,7 +201,7 @@ describe('a schema registry', () => {
   });
 
   it("registers the guide's schema with its commands [S14]", async () => {
-    const [page, dir] = ['docs/guides/schema-registry.md', await newDirectory()];
+    const [page, dir] = ['docs/outbox/schema-registry.md', await newDirectory()];
     const lines = (await firstExample(page, 'sh')).split('\n').filter((line) => line.startsWith('npx mmmq '));
     await mmmq(['contracts', 'new', 'order.placed', '--owner', 'orders', '--destination', 'orders', '--dir', dir]);
     const contractFile = join(dir, 'order.placed/contract.json');

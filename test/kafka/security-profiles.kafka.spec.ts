@@ -217,7 +217,7 @@ describe('the Kafka engine', () => {
     return engine;
   }
 
-  /** The ACLs of docs/guides/kafka-engine.md. */
+  /** The ACLs of docs/kafka/engine.md. */
   async function allowEngine(principal: string): Promise<void> {
     for (const prefix of [`${namespace}.`, `${namespace}-`]) {
       await cluster.users.allow(principal, TOPIC_PERMISSIONS, { topic: prefix, isPrefix: true });

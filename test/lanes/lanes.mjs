@@ -119,7 +119,10 @@ export function e2eSpecsOn(engine) {
 }
 
 /** The pages that specs outside the quick lane read or run. */
-const MANUAL = ['README.md', 'docs/guides/', 'docs/operations/', 'docs/reference/', 'docs/runbooks/'];
+const MANUAL = [
+  'README.md',
+  ...['events', 'jobs', 'kafka', 'operations', 'outbox', 'reference', 'runbooks'].map((name) => `docs/${name}/`),
+];
 /** The outbox, and what it is built from. */
 const OUTBOX = ['src/outbox/', 'src/contracts/', 'src/publication/'];
 
@@ -359,7 +362,7 @@ export const LANES = {
       ...OUTBOX,
       'bench/',
       'deploy/',
-      'docs/tutorial.md',
+      'docs/start/',
       'examples/',
       'src/bullmq/',
       'src/claim-check/',

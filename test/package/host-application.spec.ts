@@ -7,7 +7,7 @@ import { INSTALL_TIMEOUT_MS, NestApplication } from './nest-application.js';
 
 const NEST = ['@nestjs/common@12', '@nestjs/core@12', '@nestjs/platform-express@12', '@nestjs/swagger@12'];
 const PACKAGES = [...NEST, '@sentry/nestjs@11', 'typescript@6', '@types/node@24'];
-const GUIDE = join(REPOSITORY, 'docs/guides/from-events-and-cron.md');
+const GUIDE = join(REPOSITORY, 'docs/events/from-events-and-cron.md');
 /** What the listener's errors must lead to, whatever else the application has. */
 const OUTCOME = {
   attempts: { 'order.failed': 4, 'order.rejected': 1, 'order.deferred': 6 },

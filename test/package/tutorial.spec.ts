@@ -10,7 +10,7 @@ import { untilTrue } from '../support/until.js';
 import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
 
 const NEST = join(REPOSITORY, 'node_modules/@nestjs/cli/bin/nest.js');
-const PAGE = await readFile(join(REPOSITORY, 'docs/tutorial.md'), 'utf8');
+const PAGE = await readFile(join(REPOSITORY, 'docs/start/tutorial.md'), 'utf8');
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();

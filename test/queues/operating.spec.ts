@@ -327,7 +327,7 @@ describe('the metrics', () => {
 
     const { groups } = parse(readFileSync(join(import.meta.dirname, '../../deploy/prometheus/alerts.yaml'), 'utf8'));
     const { rules } = groups.find(({ name }) => name === 'mmmq-queues');
-    const page = readFileSync(join(import.meta.dirname, '../../docs/operations/job-queues.md'), 'utf8');
+    const page = readFileSync(join(import.meta.dirname, '../../docs/jobs/operating.md'), 'utf8');
     for (const { alert, expr } of rules) {
       expect(page).toContain(alert);
       for (const series of expr.match(/mmmq_\w+(\{.*?\})?/g)) expect(text).toContain(`\n${series} `);

@@ -50,7 +50,7 @@ async function start({ broker = {}, base = '/queues', ...options } = {}) {
 describe('the plain routes', () => {
   it("run the guide's example", async () => {
     const { url } = await start();
-    const [, script] = /```sh\n(post\(\)[^]*?)```/.exec(read('docs/guides/job-workers.md'));
+    const [, script] = /```sh\n(post\(\)[^]*?)```/.exec(read('docs/jobs/workers.md'));
     const { stdout } = await promisify(execFile)('sh', ['-ec', script.replaceAll('http://localhost:8080', url)], {
       env: { PATH: process.env.PATH },
     });

@@ -50,7 +50,7 @@ const WINDOWS: PipeSystem = {
 
 /**
  * The sockets of a data directory on Windows. Any user can list named pipes or take a free name, and Node can neither
- * set nor check a pipe's owner. So both sides prove that they know a key. See docs/internals/job-owner.md.
+ * set nor check a pipe's owner. So both sides prove that they know a key. See docs/internals/directory-owner.md.
  */
 export class NamedPipes {
   /** @param directory holds a file with the secret of each listener, named `<kind>-<process id>-<random>` */

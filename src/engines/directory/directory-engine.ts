@@ -44,7 +44,7 @@ export interface DirectoryDependencies extends ConnectionDependencies {
 
 /**
  * One node on a data directory. The node that holds the lock is the owner, and serves its `FileEngine` to the others.
- * See docs/internals/job-owner.md.
+ * See docs/internals/directory-owner.md.
  */
 export class DirectoryEngine implements Engine {
   readonly control: MirroredControl;

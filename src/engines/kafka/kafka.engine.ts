@@ -49,7 +49,7 @@ const PRESERVE_INTERVAL_MS = 600_000;
 
 /**
  * The engine port on a Kafka cluster. The nodes never talk to each other: the order of a partition decides between
- * writers, and a group decides who delivers. docs/internals/kafka-engine.md gives the reasons.
+ * writers, and a group decides who delivers. docs/internals/kafka.md gives the reasons.
  */
 export class KafkaEngine implements Engine {
   readonly isShared: boolean = true;

@@ -1,4 +1,4 @@
-// The thread that owns a shared directory, so that its process can be busy. See docs/internals/job-owner.md.
+// The thread that owns a shared directory, so that its process can be busy. See docs/internals/directory-owner.md.
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { monotonicMs } from '../../common/async/index.js';
 import {

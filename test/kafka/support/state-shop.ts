@@ -57,7 +57,7 @@ export function stateShops() {
     const column = async (text: string) => (await pool.query({ text, rowMode: 'array' })).rows.map(([value]) => value);
     /** The command of the guide. */
     const republishArguments = async (kafka: Servers) => {
-      const example = await firstExample('docs/guides/second-cluster.md', 'sh');
+      const example = await firstExample('docs/kafka/second-cluster.md', 'sh');
       const words = example.replaceAll('\\', '').trim().split(/\s+/).slice(2);
       const target = [`--kafka=${kafka.bootstrapServers.join()}`, `--cluster-id=${await clusterIdOf(kafka)}`];
       return [...words, `--database=${url}`, ...target];

@@ -37,7 +37,7 @@ export interface NoteRecord {
   readonly copy?: readonly [round: number, original: number] | undefined;
 }
 
-/** A record of `@retry`. docs/internals/retries.md describes the format. */
+/** A record of `@retry`. docs/internals/delays.md describes the format. */
 export type RetryRecord =
   NoteRecord | { readonly kind: 'end'; readonly of: SubscriptionName; readonly offsets: readonly number[] };
 

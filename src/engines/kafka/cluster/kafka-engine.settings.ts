@@ -7,7 +7,7 @@ import {
   type KafkaConnectionOptions,
 } from '../../../kafka/settings/index.js';
 
-/** The `engine` group of the Kafka options. docs/guides/kafka-engine.md describes each. */
+/** The `engine` group of the Kafka options. docs/kafka/engine.md describes each. */
 interface EngineOptions {
   readonly namespace?: string | undefined;
   readonly replicationFactor?: number | undefined;

@@ -3,7 +3,7 @@ import type { FetchedRecord, FetchResult, UnreadableBatch } from '../../../kafka
 import { BATCH_HEADER_BYTES, BATCH_LAYOUT } from '../../../kafka/protocol/index.js';
 import { fingerprintOf } from '../../../message/index.js';
 
-// docs/internals/kafka-engine.md describes the records and the void rule.
+// docs/internals/kafka.md describes the records and the void rule.
 
 export const CHECKED_TO_HEADER = 'mmmq-checked-to';
 export const CORRUPT_HEADER = 'mmmq-corrupt';

@@ -33,7 +33,7 @@ function isResident(queue: string, row: Row): boolean {
 
 /**
  * All queues, as the log and the operations in flight have left them. It holds no rule about jobs. With an index, the
- * rows in memory override those in the index. See docs/internals/job-index.md.
+ * rows in memory override those in the index. See docs/internals/job-queues.md.
  */
 export class StoreState implements RuleState {
   /** Those in memory, longest first. All with an active or suspected job are. Some may be empty. */

@@ -105,7 +105,7 @@ interface Check {
   rest: number;
 }
 
-/** The rows of a store in an SQLite file. It can be rebuilt from the log. See docs/internals/job-index.md. */
+/** The rows of a store in an SQLite file. It can be rebuilt from the log. See docs/internals/job-queues.md. */
 export class SqliteRowIndex<Checkpoint> implements RowIndex {
   damage: string | undefined;
   /** What the last write was given. */
