@@ -1,43 +1,24 @@
-import { execFile } from 'node:child_process';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { expect, it } from '@jest/globals';
 import { freePort } from '../support/free-port.js';
 import { nodeProcesses } from '../support/node-process.js';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 import { untilTrue } from '../support/until.js';
-import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
+import { compile, link } from './installed-package.js';
+import { NEST, run, TARBALL, TutorialPage } from './tutorial-page.js';
 
-const NEST = join(REPOSITORY, 'node_modules/@nestjs/cli/bin/nest.js');
-const PAGE = await readFile(join(REPOSITORY, 'docs/start/tutorial.md'), 'utf8');
+const page = new TutorialPage('docs/start/tutorial.md');
 
 const newDirectory = temporaryDirectories();
 const start = nodeProcesses();
 
-async function run(cwd: string, command: string, ...words: string[]): Promise<string> {
-  const running = promisify(execFile)(command, words, { cwd });
-  running.child.stdin?.end();
-  return (await running).stdout;
-}
-
-/** The arguments of the page's command that begins with the given words. */
-function argumentsAfter(beginning: string): string[] {
-  const line = PAGE.split('\n').find((text) => text.startsWith(`${beginning} `));
-  if (line === undefined) throw new Error(`the tutorial has no command "${beginning}"`);
-  return line.slice(beginning.length + 1).split(' ');
-}
-
-/** Follows steps 1 to 4. The packages come from the tarball and this repository, and not from a registry. */
+/** Follows steps 1 to 4. */
 async function buildShop(): Promise<string> {
-  const parent = await newDirectory();
-  const shop = join(parent, 'shop');
-  await run(parent, process.execPath, NEST, ...argumentsAfter('npx "@nestjs/cli@12"'), '--skip-install', '--skip-git');
-  await install(await pack(parent), shop);
+  const shop = await page.createApplication(await newDirectory());
   await link(shop, '@nestjs/bullmq');
-  await run(shop, process.execPath, NEST, ...argumentsAfter('npx nest'));
-  for (const [, code = '', path = ''] of PAGE.matchAll(/^```ts\n(\/\/ (\S+)\n.*?)^```$/gms))
-    await writeFile(join(shop, path), code);
+  await run(shop, process.execPath, NEST, ...page.argumentsAfter('npx nest'));
+  await page.writeFiles(shop);
   for (const file of ['app.service.ts', 'app.controller.spec.ts']) await rm(join(shop, 'src', file));
   const main = join(shop, 'src/main.ts');
   await writeFile(main, (await readFile(main, 'utf8')).replace('3000)', "3000, '127.0.0.1')"));
@@ -46,10 +27,11 @@ async function buildShop(): Promise<string> {
 }
 
 it("the tutorial's commands need no POSIX shell, and name this version's tarball", async () => {
-  const commands = [...PAGE.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, text = '']) => text.replaceAll(/".*?"/g, ''));
+  const commands = [...page.text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, text = '']) =>
+    text.replaceAll(/".*?"/g, ''),
+  );
   expect(commands.join('')).not.toMatch(/[*$&|<>'#@=\\]|export|curl/);
-  const { name, version } = JSON.parse(await readFile(join(REPOSITORY, 'package.json'), 'utf8'));
-  expect(argumentsAfter('npm install')[0]).toBe(`../mmmq/${name}-${version}.tgz`);
+  expect(page.argumentsAfter('npm install')[0]).toBe(TARBALL);
 });
 
 it('the tutorial leads from "nest new" to an event and a job in the console', async () => {
@@ -61,7 +43,7 @@ it('the tutorial leads from "nest new" to an event and a job in the console', as
   const get = (path: string) => fetch(url + path, { headers: { authorization: `Bearer ${token}` } });
   const shown = async (path: string) => (await get(`/admin/v1/${path}`)).text();
   const job = () => shown('queues/job?queue=mail&id=receipt-7');
-  const script = argumentsAfter('node -e').join(' ').slice(1, -1);
+  const script = page.argumentsAfter('node -e').join(' ').slice(1, -1);
   const place = (id: number) => run(shop, process.execPath, '-e', script.replace(/http:.*:3000(.*)7/, `${url}$1${id}`));
   const startShop = async () => {
     const program = start(join(shop, 'dist/main.js'), { cwd: shop, env: { PORT: port } });
@@ -75,11 +57,11 @@ it('the tutorial leads from "nest new" to an event and a job in the console', as
   expect(first.output.split('\n').length).toBeLessThan(25);
   await place(7);
   await first.printed(/^receipt for order 7 was sent$/m);
-  expect(PAGE).toContain(`\`\`\`text\n${first.output.match(/^.*order 7.*\n/gm)?.join('')}\`\`\``);
+  expect(page.text).toContain(`\`\`\`text\n${first.output.match(/^.*order 7.*\n/gm)?.join('')}\`\`\``);
   await untilTrue(async () => (await job()).includes('"state":"completed"'));
   await first.end();
 
-  const tool = start(cli, { cwd: shop, arguments: argumentsAfter('npx mmmq') });
+  const tool = start(cli, { cwd: shop, arguments: page.argumentsAfter('npx mmmq') });
   const [, toolUrl, toolToken] = await tool.printed(/(http:\S+)\/console\/#token=(\S+)\n/);
   const listed = await fetch(`${toolUrl}/admin/v1/queues`, { headers: { authorization: `Bearer ${toolToken}` } });
   expect(await listed.json()).toMatchObject({ items: [{ name: 'mail', counts: { completed: 1 } }] });
