@@ -1,7 +1,8 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, beforeAll } from '@jest/globals';
+import { headingsOf } from '../support/markdown.js';
 import { compile, install, link, pack, REPOSITORY } from './installed-package.js';
 
 /** What the guides tell their readers to install, apart from mmmq's peers. */
@@ -15,9 +16,22 @@ const OTHER_PACKAGES = [
   'zod',
 ];
 
-/** The first code block of a language on a page. */
-export async function firstExample(page: string, language: 'ts' | 'sh' | 'json'): Promise<string> {
+/** The text of a page. For `page#anchor`, it starts at that heading. */
+async function textAt(address: string): Promise<string> {
+  const [page = '', anchor] = address.split('#');
   const text = await readFile(join(REPOSITORY, page), 'utf8');
+  if (anchor === undefined) return text;
+  const heading = headingsOf(page).find((each) => each.anchor === anchor);
+  if (heading === undefined) throw new Error(`${page} has no heading #${anchor}`);
+  return text.split('\n').slice(heading.line).join('\n');
+}
+
+/** Pages in different folders can have the same name, and one page can have several examples. */
+const fileNameOf = (address: string): string => address.replaceAll(/\W/g, '-');
+
+/** The first code block of a language on a page, or after a heading if the page is given as `page#anchor`. */
+export async function firstExample(page: string, language: 'ts' | 'sh' | 'json'): Promise<string> {
+  const text = await textAt(page);
   const [, code] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(text) ?? [];
   if (code === undefined) throw new Error(`${page} has no ${language} example`);
   return code;
@@ -40,10 +54,10 @@ export function compiledExamples(
     for (const name of OTHER_PACKAGES) await link(app, name);
     await mkdir(join(app, 'src'));
     for (const page of pages)
-      await writeFile(join(app, 'src', `${basename(page, '.md')}.ts`), await adapt(await firstExample(page, 'ts')));
+      await writeFile(join(app, 'src', `${fileNameOf(page)}.ts`), await adapt(await firstExample(page, 'ts')));
     const problems = await compile(app);
     if (problems.length > 0) throw new Error(`the examples do not compile:\n${problems.join('\n')}`);
   });
   afterAll(() => rm(app, { recursive: true, force: true }));
-  return (page) => join(app, 'dist', `${basename(page, '.md')}.js`);
+  return (page) => join(app, 'dist', `${fileNameOf(page)}.js`);
 }

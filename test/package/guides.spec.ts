@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { readdir } from 'node:fs/promises';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from '@jest/globals';
@@ -11,69 +11,70 @@ import { temporaryDirectories } from '../support/temporary-directory.js';
 import { compiledExamples, firstExample } from './guide-examples.js';
 import { REPOSITORY } from './installed-package.js';
 
-const guide = (name: string) => `docs/guides/${name}.md`;
+/** The folders whose pages each describe a task. */
+const TASK_FOLDERS = ['docs/events', 'docs/jobs', 'docs/outbox', 'docs/kafka'];
+/** A TypeScript block that starts with an import and awaits at the top level, unlike a fragment. */
+const PROGRAM = /^```ts\nimport (?:(?!^```).)*?^(?:const [^\n]* = )?await /ms;
+
+const CONSUMER = 'docs/events/listeners.md#receive-over-http';
+const INBOX = 'docs/events/inbox.md';
+const WEB_AND_WORKERS = 'docs/events/postgres.md#run-a-web-application-and-workers';
+const OUTBOX = 'docs/outbox/outbox.md';
+/** Programs that commit an order on PostgreSQL, and print its receipt. */
+const COMMITS = ['docs/jobs/events-and-jobs.md', 'docs/jobs/transactions.md', 'docs/events/transactional.md'];
 
 /** Programs that keep running, and what each prints when it has done its job. */
 const SERVERS: [string, RegExp][] = [
-  [guide('from-bullmq'), /^job 1: mailed user 7$/m],
-  [guide('from-bullmq-5'), /^digest for team$.*^digest for team$/ms],
-  [guide('from-nestjs-bull'), /^welcomed user 7$/m],
-  [guide('from-events-and-cron'), /^(?=.*^mailing order 7$)(?=.*^mailing the digest$)/ms],
-  [guide('embedding'), /^stored order\.created at offset 0$/m],
-  [guide('dispatchers'), /^order\.created attempt 1: NACK$.*^order\.created attempt 2: ACK$/ms],
-  [guide('webhooks'), /^\/hooks received \{"id":7\}$/m],
-  [guide('microservices'), /^received order 7 from order\.created at offset 0$/m],
-  [guide('delayed-delivery'), /^reminder for cart 8$/m],
-  [guide('several-processes'), /^(?=.*^mailing order 1$)(?=.*^mailing order 2$)/ms],
-  [guide('schedules'), /^creating the status report$/m],
-  [guide('dead-letters'), /^dead letter for order\.created at offset 0: no such customer$/m],
+  ['docs/jobs/from-bullmq.md', /^job 1: mailed user 7$/m],
+  ['docs/jobs/from-older-versions.md', /^digest for team$.*^digest for team$/ms],
+  ['docs/jobs/from-older-versions.md#coming-from-nestjsbull', /^welcomed user 7$/m],
+  ['docs/events/from-events-and-cron.md', /^(?=.*^mailing order 7$)(?=.*^mailing the digest$)/ms],
+  ['docs/events/embedding.md', /^stored order\.created at offset 0$/m],
+  ['docs/events/dispatchers.md', /^order\.created attempt 1: NACK$.*^order\.created attempt 2: ACK$/ms],
+  ['docs/events/webhooks.md', /^\/hooks received \{"id":7\}$/m],
+  ['docs/events/microservices.md', /^received order 7 from order\.created at offset 0$/m],
+  ['docs/events/delayed-delivery.md', /^reminder for cart 8$/m],
+  ['docs/events/several-processes.md', /^(?=.*^mailing order 1$)(?=.*^mailing order 2$)/ms],
+  ['docs/events/schedules.md', /^creating the status report$/m],
+  ['docs/events/dead-letters.md', /^dead letter for order\.created at offset 0: no such customer$/m],
 ];
 /** Programs that end by themselves. The producer finds no broker, so it spools. */
 const PROGRAMS: [string, string][] = [
   ['README.md', 'mailing order 7'],
-  [guide('job-groups'), 'big/jan small/jan big/feb big/mar'],
-  [guide('job-timeouts'), 'the job did not finish within 500 ms (jobTimeoutMs)'],
-  [guide('job-workers'), 'resized cat.png'],
-  [guide('one-application'), 'billing order 7'],
-  [guide('queues-to-topics'), 'welcome mail for user 7, attempt 1'],
-  [guide('per-key-concurrency'), 'slow account, step 2'],
-  [guide('producer'), 'spooled order.created'],
-  [guide('testing'), 'sent receipt 7'],
-  [guide('testing-services'), 'ack, reject'],
-  [guide('typed-topics'), 'mailing order 7 to ann@example.com'],
-  [guide('disk-queue'), '{"id":1} 1'],
-  [guide('contracts'), 'read order 42'],
+  ['docs/jobs/groups.md', 'big/jan small/jan big/feb big/mar'],
+  ['docs/jobs/timeouts.md', 'the job did not finish within 500 ms (jobTimeoutMs)'],
+  ['docs/jobs/workers.md', 'resized cat.png'],
+  ['docs/events/one-application.md', 'billing order 7'],
+  ['docs/jobs/events-and-jobs.md#from-queues-to-topics', 'welcome mail for user 7, attempt 1'],
+  ['docs/events/per-key-concurrency.md', 'slow account, step 2'],
+  ['docs/events/producer.md', 'spooled order.created'],
+  ['docs/events/testing.md', 'sent receipt 7'],
+  ['docs/events/testing.md#testing-clients-of-a-broker', 'ack, reject'],
+  ['docs/events/typed-topics.md', 'mailing order 7 to ann@example.com'],
+  ['docs/events/disk-queue.md', '{"id":1} 1'],
+  ['docs/outbox/contracts.md', 'read order 42'],
 ];
 /** Shell scripts, and how many acknowledgements each prints. */
 const SCRIPTS: [string, number][] = [
-  [guide('standalone'), 1],
-  [guide('publishing'), 2],
+  ['docs/events/standalone.md', 1],
+  ['docs/reference/http-api.md#publish-over-http', 2],
 ];
 const COMPILED = [
   ...[...SERVERS, ...PROGRAMS].map(([page]) => page),
-  guide('consumer'),
-  guide('inbox'),
-  guide('postgres-engine'),
-  guide('web-and-workers'),
-  guide('outbox'),
-  guide('events-to-jobs'),
-  guide('job-transactions'),
-  guide('transactional'),
+  CONSUMER,
+  INBOX,
+  WEB_AND_WORKERS,
+  OUTBOX,
+  ...COMMITS,
 ];
-/** Its command is run by test/queues/import.spec.ts. */
-const NEEDS_REDIS = guide('import-from-redis');
 /** Run by the specs in test/kafka. */
 const NEED_KAFKA = [
-  guide('kafka-engine'),
-  guide('cdc'),
-  guide('claim-check'),
-  guide('compaction'),
-  guide('second-cluster'),
-  guide('schema-registry'),
-  guide('kafka'),
-  guide('kafka-consumer'),
-  guide('kafka-transactions'),
-  guide('migrating-to-kafka'),
+  'docs/kafka/engine.md',
+  'docs/outbox/claim-check.md',
+  'docs/kafka/publishing.md',
+  'docs/kafka/consumer.md',
+  'docs/kafka/transactions.md',
+  'docs/kafka/migrating.md',
 ];
 
 async function withFreePorts(code: string): Promise<string> {
@@ -85,10 +86,14 @@ const start = nodeProcesses();
 const programOf = compiledExamples(COMPILED, withFreePorts);
 
 describe('the first example of a page', () => {
-  it('is run for every guide', async () => {
-    const guides = (await readdir(join(REPOSITORY, 'docs/guides'))).map((name) => `docs/guides/${name}`);
-    const covered = [...COMPILED, ...SCRIPTS.map(([page]) => page), NEEDS_REDIS, ...NEED_KAFKA];
-    expect(guides.filter((page) => !covered.includes(page))).toEqual([]);
+  it('is run for every task page that has a program', () => {
+    const pages = TASK_FOLDERS.flatMap((folder) =>
+      readdirSync(join(REPOSITORY, folder)).map((name) => `${folder}/${name}`),
+    );
+    const withProgram = pages.filter((page) => PROGRAM.test(readFileSync(join(REPOSITORY, page), 'utf8')));
+    const covered = [...COMPILED, ...NEED_KAFKA].map((address) => address.split('#')[0]);
+    expect(withProgram.length).toBeGreaterThan(20);
+    expect(withProgram.filter((page) => !covered.includes(page))).toEqual([]);
   });
 
   it.each(SERVERS)('works in %s', async (page, printed) => {
@@ -110,7 +115,7 @@ describe('the first example of a page', () => {
   });
 
   it('works in the consumer guide', async () => {
-    const consumer = start(programOf(guide('consumer')), { cwd: await newDirectory(), env: { PORT: '0' } });
+    const consumer = start(programOf(CONSUMER), { cwd: await newDirectory(), env: { PORT: '0' } });
     const [, url] = await consumer.printed(/consumer listening on (\S+)\n/);
     const response = await fetch(`${url}/messages`, {
       method: 'POST',
@@ -131,21 +136,9 @@ describe('the first example of a page', () => {
     const server = await PostgresServer.start();
     try {
       const env = { DATABASE_URL: await server.createDatabase() };
-      const program = start(programOf(guide('inbox')), { cwd: await newDirectory(), env });
+      const program = start(programOf(INBOX), { cwd: await newDirectory(), env });
       expect(await program.printed(/^invoiced order 7$/m)).toHaveLength(1);
       await program.end('SIGKILL');
-    } finally {
-      await server.stop();
-    }
-  });
-
-  it('works in the guide to the PostgreSQL engine', async () => {
-    const server = await PostgresServer.start();
-    try {
-      const env = { DATABASE_URL: await server.createDatabase() };
-      const program = start(programOf(guide('postgres-engine')), { cwd: await newDirectory(), env });
-      await program.printed(/^mailing order 7$/m);
-      await program.end();
     } finally {
       await server.stop();
     }
@@ -155,8 +148,8 @@ describe('the first example of a page', () => {
     const server = await PostgresServer.start();
     try {
       const options = { cwd: await newDirectory(), env: { DATABASE_URL: await server.createDatabase() } };
-      const web = start(programOf(guide('web-and-workers')), options);
-      const worker = start(programOf(guide('web-and-workers')), { ...options, arguments: ['worker'] });
+      const web = start(programOf(WEB_AND_WORKERS), options);
+      const worker = start(programOf(WEB_AND_WORKERS), { ...options, arguments: ['worker'] });
       const [, url] = await web.printed(/^console on (\S+)\/console$/m);
       await worker.printed(/^mailing order 7$/m);
       const shown = () => fetch(`${url}/admin/v1/dispatchers/mailer`).then((response) => response.json());
@@ -168,11 +161,11 @@ describe('the first example of a page', () => {
     }
   });
 
-  it.each(['events-to-jobs', 'job-transactions', 'transactional'])('handles a commit in the guide %s', async (name) => {
+  it.each(COMMITS)('handles a commit in %s', async (page) => {
     const server = await PostgresServer.start();
     try {
       const env = { DATABASE_URL: await server.createDatabase() };
-      const program = start(programOf(guide(name)), { cwd: await newDirectory(), env });
+      const program = start(programOf(page), { cwd: await newDirectory(), env });
       await program.printed(/^receipt for order 7$/m);
       await program.end('SIGKILL');
       expect(program.output.match(/^receipt for .*/gm)).toEqual(['receipt for order 7']);
@@ -185,7 +178,7 @@ describe('the first example of a page', () => {
     const server = await PostgresServer.start();
     try {
       const env = { DATABASE_URL: await server.createDatabase() };
-      const program = start(programOf(guide('outbox')), { cwd: await newDirectory(), env });
+      const program = start(programOf(OUTBOX), { cwd: await newDirectory(), env });
       expect(await program.ended()).toEqual({ code: 0, signal: null });
       expect(program.output.split('\n')).toContain('published to orders');
     } finally {

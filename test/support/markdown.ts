@@ -16,3 +16,15 @@ export function linksOf(page: string, root = ROOT) {
     anchor,
   }));
 }
+
+/** A page's headings, each with the anchor that GitHub gives it and the index of its line. */
+export function headingsOf(page: string): { anchor: string; line: number }[] {
+  return proseOf(page)
+    .split('\n')
+    .flatMap((text, line) => {
+      const [, heading] = /^#+ (.+)$/.exec(text) ?? [];
+      if (heading === undefined) return [];
+      const words = heading.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, '');
+      return { anchor: words.replaceAll(' ', '-'), line };
+    });
+}
