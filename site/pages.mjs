@@ -5,6 +5,12 @@ export const ROOT = join(import.meta.dirname, '..');
 /** VitePress reads copies of the pages, because they import Vue, which is installed only below this folder. */
 export const STAGE = join(import.meta.dirname, '.pages');
 
+/** The manual's index, followed by the indexes that it links to. Together they list every page. */
+export const INDEXES = ['docs/README.md', 'docs/outbox.md', 'docs/kafka.md', 'docs/internals/README.md'];
+
+/** A redirect keeps a path that a release prints. Its front matter hides it from VitePress's search. */
+export const isRedirect = (file) => /^---\r?\nsearch: false\b/.test(readFileSync(join(ROOT, file), 'utf8'));
+
 const filesIn = (folder) =>
   readdirSync(join(ROOT, folder), { recursive: true }).map((file) => posix.join(folder, file.replaceAll('\\', '/')));
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { pageOf, ROOT } from './pages.mjs';
+import { INDEXES, pageOf, ROOT } from './pages.mjs';
 
 const read = (file) => readFileSync(join(ROOT, file), 'utf8');
 
@@ -10,18 +10,22 @@ function itemOf(file) {
   return { text: title.replaceAll('`', ''), link: `/${pageOf(file)}` };
 }
 
-/** One group for each heading of docs/README.md, with the pages that it is the first to link to. */
+/** The pages that a part of an index links to. A link to a heading only refers to a page that is listed elsewhere. */
+function pagesIn(text, index) {
+  const files = [...text.matchAll(/\]\(([^):#]+\.md)\)/g)].map(([, path]) => posix.join(posix.dirname(index), path));
+  return [...new Set(files)].filter((file) => !INDEXES.includes(file));
+}
+
+/** One group for each section of the manual's index that lists pages, and one for each other index. */
 export function manualSidebar() {
-  const listed = new Set(['README.md']);
-  return read('docs/README.md')
-    .split(/^#+ /m)
-    .slice(1)
-    .map((section, position) => {
-      const files = [...section.matchAll(/\]\(([^):#]+\.md)\)/g)].map(([, path]) => posix.join('docs', path));
-      // A table may name a runbook before the runbooks' own group does.
-      const own = files.filter((file) => !file.startsWith('docs/runbooks/') || section.startsWith('Runbooks'));
-      const items = own.filter((file) => !listed.has(file) && listed.add(file)).map(itemOf);
-      if (position > 0) return { text: section.split('\n')[0], collapsed: true, items };
-      return { text: 'Start', items: [{ text: 'Overview', link: '/overview' }, ...items] };
-    });
+  const [main, ...others] = INDEXES;
+  const [start, ...sections] = read(main)
+    .split(/^## /m)
+    .map((section) => ({ text: section.split('\n')[0], items: pagesIn(section, main).map(itemOf) }))
+    .filter(({ items }) => items.length > 0);
+  const indexes = others.map((index) => ({ ...itemOf(index), items: pagesIn(read(index), index).map(itemOf) }));
+  return [
+    { text: start.text, items: [{ text: 'Overview', link: '/overview' }, ...start.items] },
+    ...[...sections, ...indexes].map((group) => ({ ...group, collapsed: true })),
+  ];
 }

@@ -8,12 +8,12 @@ import { manualSidebar } from '../sidebar.mjs';
 const api = JSON.parse(readFileSync(join(STAGE, 'api.json'), 'utf8'));
 const icon = `data:image/svg+xml;base64,${readFileSync(join(ROOT, 'src/console/icon.svg'), 'base64')}`;
 
-/** Ranks the guides first. VitePress sends this function to the browser as text, so it can use no other name. */
+/** Ranks the task pages first. VitePress sends this function to the browser as text, so it can use no other name. */
 const boostDocument = (address, term) => {
   if (address.startsWith('/api/') && address.endsWith(`#${term}`)) return 1;
   if (/^\/(api|bench|examples|[A-Z]|docs\/(internals|runbooks))/.test(address)) return 0.3;
   if (/kafka|outbox|cdc/.test(address)) return 0.6;
-  return /^\/docs\/(reference|operations)\//.test(address) ? 1 : 2;
+  return /^\/docs\/(start|events|jobs)\//.test(address) ? 2 : 1;
 };
 
 export default defineConfig({

@@ -1,7 +1,9 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { describe, expect, it } from '@jest/globals';
-import { linksOf, proseOf } from '../support/markdown.js';
+import { INDEXES, isRedirect } from '../../site/pages.mjs';
+import { headingsOf, linksOf, proseOf } from '../support/markdown.js';
+import { RELEASED_PATHS } from './released-paths.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const MAX_COLUMNS = 120;
@@ -20,14 +22,12 @@ const FILES = filesBelow('.');
 const PAGES = FILES.filter((file) => file.endsWith('.md'));
 const read = (file: string) => readFileSync(join(ROOT, file), 'utf8');
 
-/** The anchors that GitHub gives the headings of a page. */
-function anchorsOf(page: string): string[] {
-  return [...proseOf(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N} _-]/gu, '')
-      .replaceAll(' ', '-'),
-  );
+const anchorsOf = (page: string) => headingsOf(page).map(({ anchor }) => anchor);
+
+/** Whether a `page` or `page#anchor` exists. */
+function exists(address: string): boolean {
+  const [page = '', anchor] = address.split('#');
+  return PAGES.includes(page) && (anchor === undefined || anchorsOf(page).includes(anchor));
 }
 
 function longLines(file: string, text: string): string[] {
@@ -52,18 +52,30 @@ describe('the documentation', () => {
     expect(links.filter(({ page, target }) => isPacked(page) && !isPacked(target))).toEqual([]);
   });
 
-  it('lists every page in its index', () => {
-    const listed = ['docs/README.md', ...linksOf('docs/README.md').map(({ target }) => target)];
-    expect(PAGES.filter((page) => page.startsWith('docs/') && !listed.includes(page))).toEqual([]);
+  it('lists every page in an index', () => {
+    const listed = [
+      'docs/README.md',
+      ...INDEXES.flatMap((index: string) => linksOf(index)).map(({ target }) => target),
+    ];
+    const manual = PAGES.filter((page) => page.startsWith('docs/') && !isRedirect(page));
+    expect(manual.filter((page) => !listed.includes(page))).toEqual([]);
   });
 
-  it('has every page that a message, comment or setting names', () => {
-    const missing = FILES.filter((file) => /^(src|config)\//.test(file)).flatMap((file) =>
-      [...read(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
-        .filter(([, page = '', anchor]) => !PAGES.includes(page) || (anchor && !anchorsOf(page).includes(anchor)))
-        .map(([name]) => `${file}: ${name}`),
+  it('has every page that a message, comment, setting or alert names', () => {
+    const missing = FILES.filter((file) => /^(src|config|deploy)\//.test(file)).flatMap((file) =>
+      [...read(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#[\w-]+)?/g)]
+        .filter(([address, page]) => !exists(address) || isRedirect(page))
+        .map(([address]) => `${file}: ${address}`),
     );
     expect(missing).toEqual([]);
+  });
+
+  it('has every page and heading that a release names', () => {
+    expect(RELEASED_PATHS.filter((address) => !exists(address))).toEqual([]);
+  });
+
+  it('does not link to a redirect', () => {
+    expect(links.filter(({ target }) => PAGES.includes(target) && isRedirect(target))).toEqual([]);
   });
 });
 

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from '@jest/globals';
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { brokenLinks } from '../../site/broken-links.mjs';
-import { pageOf, ROOT, siteFiles } from '../../site/pages.mjs';
+import { isRedirect, pageOf, ROOT, siteFiles } from '../../site/pages.mjs';
 import { findChromium } from '../console/find-chromium.mjs';
 import { temporaryDirectories } from '../support/temporary-directory.js';
 
@@ -51,15 +51,16 @@ describe('the built site', () => {
     const examples = await page.locator('.VPHome pre').allInnerTexts();
     expect(examples.map((code) => read('README.md').includes(code))).toEqual([true, true]);
     await page.getByRole('link', { name: 'Try it in ten minutes' }).click();
-    await page.waitForURL('/docs/tutorial.html');
+    await page.waitForURL('/docs/start/tutorial.html');
   });
 
-  it('has every page of the manual in its sidebar', async () => {
+  it('has every page of the manual in its sidebar, except the redirects', async () => {
     await open('/docs/');
     const links = await page.locator('.VPSidebar a').evaluateAll((all) => all.map((a) => a.getAttribute('href')));
-    const manual = siteFiles().filter((file: string) => /^docs\/(?!README).*\.md$/.test(file));
-    expect(manual.length).toBeGreaterThan(50);
-    expect(manual.filter((file: string) => !links.includes(`/${file.replace(/md$/, 'html')}`))).toEqual([]);
+    const pages: string[] = siteFiles().filter((file: string) => /^docs\/(?!README).*\.md$/.test(file));
+    const addressOf = (file: string) => `/${pageOf(file)}`.replace(/index\.md$/, '').replace(/md$/, 'html');
+    expect(pages.length).toBeGreaterThan(50);
+    expect(pages.filter((file) => !links.includes(addressOf(file)))).toEqual(pages.filter(isRedirect));
   });
 
   it('has an API page for every subpath with types', async () => {
