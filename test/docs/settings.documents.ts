@@ -19,6 +19,9 @@ const COMMENT_WIDTH = 102;
 /** Lists, and groups whose presence changes behaviour. */
 const OPTIONAL_GROUP = /(\[\]|\.postgres|\.tls|\.jwt|\.rate|\[\]\.batch|\[\]\.job|\[\]\.filter)$/;
 
+/** The reference states the units once, by the key's suffix. */
+const UNIT = / in (milliseconds|bytes)\b/;
+
 const FOLLOWS_MEMORY = ', or [less](limits.md#memory)';
 
 const SETTINGS_FILE_HEAD = `# Settings of the standalone mmmq broker, with their defaults. Every line is optional.
@@ -69,16 +72,20 @@ The [standalone broker](../events/standalone.md) reads these settings from \`${D
 directory, or from the file that \`${CONFIG_FILE_VARIABLE}\` names. A \`.env\` file in the working directory overrides
 the settings file, and the process environment overrides both. Relative paths start at the working directory.
 
-Startup fails on an unknown key, an unknown \`MMMQ_…\` variable, a wrong type or a value out of range. The error names
-the key, the value, the rule and the source. The variables that Kubernetes sets for a Service are ignored.
+A key's variable is its name in upper case, with \`_\` for each \`.\` and \`-\`: \`mmmq.broker.storage.root-dir\` is
+\`MMMQ_BROKER_STORAGE_ROOT_DIR\`. The items of a list, marked \`[]\`, and \`mmmq.secrets\` have none.
 
-An embedded broker reads neither the file nor the variables. It takes the settings in camel case as
-[module options](modules.md#options-and-types), with the same defaults and rules. Of the forms below, only \`~\` applies there.
+Startup fails on an invalid value, an unknown key or an unknown \`MMMQ_…\` variable, except for those that Kubernetes
+sets for a Service.
+
+An embedded broker takes the settings only as [module options](modules.md#options-and-types), in camel case, with the
+same defaults and rules. Of the forms below, only \`~\` applies there.
 
 ## Values
 
-- A key that ends in \`-bytes\` takes a size such as \`64MB\`, \`64MiB\` or \`64Mi\`. All units are powers of 1024.
-- A key that ends in \`-ms\` takes a duration such as \`30s\`, in \`ms\`, \`s\`, \`m\`, \`h\` or \`d\`.
+- A range such as "1 to 1000" allows only integers.
+- A key that ends in \`-bytes\` takes bytes, or a size such as \`64MB\`, \`64MiB\` or \`64Mi\`, in powers of 1024.
+- A key that ends in \`-ms\` takes milliseconds, or a duration such as \`30s\`, in \`ms\`, \`s\`, \`m\`, \`h\` or \`d\`.
 - A number may be quoted, and a list may be text with commas: \`patterns: order.*, payment.*\`.
 - \`\${NAME}\` is a variable of the environment or \`.env\`. Startup fails if it is not set.
 - \`\${NAME:default}\` has a default, and \`\${NAME:-default}\` also uses it if the variable is empty.
@@ -93,19 +100,22 @@ it and logs a warning.
 `;
 
 const REFERENCE_SECTIONS = [
-  { heading: 'Server', keys: /^server\./, notes: 'If both `SERVER_PORT` and `PORT` are set, `SERVER_PORT` wins.' },
+  {
+    heading: 'Server',
+    keys: /^server\./,
+    notes: 'The variable `PORT` sets the port too, unless `SERVER_PORT` is set.',
+  },
   {
     heading: 'Engine',
     keys: /^mmmq\.broker\.(engine$|shutdown-grace-ms$|postgres\.)/,
     notes: `The \`postgres\` group needs \`url\` and \`engine: postgres\`. With another engine than \`file\`,
 \`storage.reserve-bytes\` and \`segment.max-bytes\` must keep their defaults, and the data directory must not
-hold topics that were not [migrated](../operations/engines.md#move-a-data-directory-to-another-engine). See [PostgreSQL](../events/postgres.md).`,
+hold topics that were not [migrated](../operations/engines.md#move-a-data-directory-to-another-engine).`,
   },
   {
     heading: 'Storage',
     keys: /^mmmq\.broker\.(storage|segment)\./,
-    notes: `The reserve is the file \`.mmmq.reserve\`. It is kept with \`.mmmq.lock\` and
-\`.mmmq.synced\` in the [data directory](../events/standalone.md#the-data-directory).`,
+    notes: 'The reserve is the file `.mmmq.reserve` in the data directory.',
   },
   {
     heading: 'Publishing',
@@ -115,8 +125,7 @@ hold topics that were not [migrated](../operations/engines.md#move-a-data-direct
   {
     heading: 'Topics',
     keys: /^mmmq\.broker\.topics\./,
-    notes: `See [Limits](limits.md#topics). With many topics,
-[enlarge the thread pool](../events/standalone.md#tune-for-many-topics).`,
+    notes: 'With many topics, [enlarge the thread pool](performance.md#tuning).',
   },
   {
     heading: 'Delay',
@@ -126,13 +135,13 @@ hold topics that were not [migrated](../operations/engines.md#move-a-data-direct
   {
     heading: 'Job queues',
     keys: /^mmmq\.broker\.queues\./,
-    notes: 'The limits apply to every client of the broker. See [Job workers](../jobs/workers.md).',
+    notes: 'The limits apply to every client of the broker.',
   },
   {
     heading: 'Retention',
     keys: /^mmmq\.broker\.retention\./,
-    notes: `\`policies\` is a list, empty by default, so every message is kept. A policy needs \`patterns\` and at
-least one of \`max-age-ms\`, \`max-bytes\` and \`delivered: true\`. Each is enough to delete a segment.`,
+    notes: `Without a policy, every message is kept. A policy needs \`patterns\` and at least one of \`max-age-ms\`,
+\`max-bytes\` and \`delivered: true\`. Each is enough to delete a segment.`,
   },
   {
     heading: 'Admin port',
@@ -159,24 +168,20 @@ as a JSON or YAML list. \`jwt\` needs \`issuer\`. It also needs \`audience\` or 
   {
     heading: 'Schedules',
     keys: /^mmmq\.schedules\[\]\./,
-    notes: `\`mmmq.schedules\` is a list, empty by default. Each item needs \`name\`, \`cron\` and \`topic\`. See
-[Schedules](../events/schedules.md).`,
+    notes: 'Each [schedule](../events/schedules.md) needs `name`, `cron` and `topic`.',
   },
   {
     heading: 'Dispatchers',
     keys: /^mmmq\.dispatchers\[\]\./,
-    notes: `\`mmmq.dispatchers\` is a list, empty by default, and has no environment variables. Each item needs
-\`name\`, \`patterns\` and exactly one of \`host\`, \`url\` and \`target\`. A \`batch\` group needs
-\`max-messages\`. A dispatcher never waits for a batch to fill. See the guides to
-[dispatchers](../events/dispatchers.md) and [webhooks](../events/webhooks.md).`,
+    notes: `Each [dispatcher](../events/dispatchers.md) needs \`name\`, \`patterns\` and exactly one of \`host\`,
+\`url\` and \`target\`. A \`batch\` group needs \`max-messages\`.`,
   },
 ];
 
 const REFERENCE_KAFKA = `## Kafka
 
-\`mmmq.kafka\` describes the cluster and the destinations of [Kafka targets](../kafka/migrating.md). It is
-required for them, and for the [Kafka engine](../kafka/engine.md). It has no default and
-no environment variables. Its keys are the [Kafka options](kafka-options.md) in kebab case.
+[Kafka targets](../kafka/migrating.md) and the [Kafka engine](../kafka/engine.md) need \`mmmq.kafka\`. Its keys are the
+[Kafka options](kafka-options.md) in kebab case, and have no variables.
 `;
 
 /** Renders docs/reference/settings.md. */
@@ -189,14 +194,12 @@ export function renderSettingsReference(): string {
 }
 
 function markdownTable(rows: readonly (readonly [string, Row])[]): string {
-  const hasVariables = rows.some(([, { variables }]) => variables.length > 0);
-  const header = ['Key', ...(hasVariables ? ['Variable'] : []), 'Default', 'Must be', 'Meaning'];
+  const header = ['Key', 'Default', 'Must be', 'Meaning'];
   const body = rows.map(([path, row]) => [
     code(path),
-    ...(hasVariables ? [row.variables.map(code).join(', ')] : []),
     row.default === undefined ? 'none' : code(row.default) + (row.followsMemory ? FOLLOWS_MEMORY : ''),
-    markdownText(row.rule.description),
-    `${markdownText(row.meaning)}.`,
+    markdownText(row.rule.description.replace(/^an integer from /, '')),
+    `${markdownText(row.meaning.replace(UNIT, ''))}.`,
   ]);
   return [header, header.map(() => '---'), ...body].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
