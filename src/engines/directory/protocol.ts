@@ -144,7 +144,10 @@ function pack(value: unknown, payloads: Payload[]): unknown {
     const code = value instanceof MmmqError ? value.code : ErrorCode.IO;
     return [Tag.ERROR, code, message, pack(cause instanceof MmmqError ? cause : undefined, payloads)];
   }
-  return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, pack(field, payloads)]));
+  // The copy has its own `__proto__` if the value has one, so no assignment changes its prototype.
+  const fields: Record<string, unknown> = { ...value };
+  for (const key of Object.keys(fields)) fields[key] = pack(fields[key], payloads);
+  return fields;
 }
 
 /** The payloads in the result are views of `bytes`. */
