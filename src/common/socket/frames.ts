@@ -1,6 +1,7 @@
 import { constants } from 'node:buffer';
 import type { Readable, Writable } from 'node:stream';
 import type { Payload } from '../../core/index.js';
+import { setImmediate } from '../async/index.js';
 
 /*
  * A frame is the length of its text (4 bytes), an id (4 bytes) and the text in UTF-8. The client numbers its requests
@@ -34,6 +35,13 @@ export function writeFrame(output: Writable, id: number, text: string | Payload,
   else text.copy(frame, HEADER_BYTES);
   output.write(frame, onWritten);
   return length;
+}
+
+/** Joins the frames of this turn of the event loop into one write, so the reader wakes once for them. */
+export function corkForTurn(output: Writable): void {
+  if (output.writableCorked > 0) return;
+  output.cork();
+  setImmediate(() => output.uncork());
 }
 
 export function readFrames(input: Readable, onFrame: (id: number, text: string) => void): void {

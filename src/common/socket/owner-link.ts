@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { clearInterval, setInterval, type WaitSignal } from '../async/index.js';
 import type { Payload } from '../../core/index.js';
-import { PING, PUSHED, readFrameBytes, writeFrame } from './frames.js';
+import { corkForTurn, PING, PUSHED, readFrameBytes, writeFrame } from './frames.js';
 
 export const PING_MS = 1_000;
 /** Follows the process id of an owner that does not serve yet. An older client takes it as part of the id. */
@@ -105,6 +105,11 @@ export class OwnerLink {
     if (this.#open.size === 1) this.socket.ref();
     writeFrame(this.socket, id, request);
     return id;
+  }
+
+  /** See {@link corkForTurn}. */
+  corkForTurn(): void {
+    corkForTurn(this.socket);
   }
 
   close(): void {

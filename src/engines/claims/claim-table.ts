@@ -83,6 +83,12 @@ export class ClaimTable {
   /** @param order `fewest` spreads claims. `turns` is for tests: the first member gets all, and then the next. */
   constructor(private readonly order: 'fewest' | 'turns') {}
 
+  /** Whether the node has a claim on the topic. */
+  holds(seat: Seat, topic: string): boolean {
+    for (const { grants } of this.#groups.values()) if (grants.get(topic)?.member.seat === seat) return true;
+    return false;
+  }
+
   /** The suspects if all nodes die now. */
   get suspectsAfterCrash(): string[] {
     const held = [...this.#groups.values()].flatMap(({ name, isRole, grants }) =>

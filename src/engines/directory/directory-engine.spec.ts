@@ -115,6 +115,16 @@ describe('the owner of a directory', () => {
     expect(outcomes).toMatchObject([{ status: 'fulfilled' }, { reason: { code: ErrorCode.REFUSED } }]);
   });
 
+  it('announces the last of many messages to a node that does not deliver them', async () => {
+    const dir = await newDirectory();
+    const [owner, idle] = [await open(dir), await open(dir)];
+    for (let end = 5; end <= 25; end += 5) {
+      while (owner.t.nextOffset < end) await owner.t.append(payloads(0, 1));
+      await until(() => idle.t.nextOffset === end);
+    }
+    expect(await readTexts(idle.t)).toHaveLength(25);
+  });
+
   it('merges the events of a node that does not read', async () => {
     const dir = await newDirectory();
     const owner = await open(dir, { segmentMaxBytes: 1 << 24 });

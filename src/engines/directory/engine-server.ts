@@ -1,5 +1,5 @@
 import { clearInterval, setInterval } from '../../common/async/index.js';
-import { ErrorCode, MmmqError, QUEUES_LOG } from '../../core/index.js';
+import { ErrorCode, isInternalLog, MmmqError, QUEUES_LOG } from '../../core/index.js';
 import type { Holdings, Seat } from '../claims/index.js';
 import { CONTROL_LOG } from '../control/index.js';
 import type { FileEngine, FileTopicLog } from '../file/index.js';
@@ -164,13 +164,20 @@ export class EngineServer {
     const log = new ServedLog(file, this.#ids);
     this.#logs.set(file.topic, log);
     this.#spellings.set(file.topic.toLowerCase(), file.topic);
-    if (!isWrittenByOwner(file.topic)) file.onArrival(() => this.#announce(file));
+    if (!isWrittenByOwner(file.topic)) file.onArrival(() => this.#announceArrival(file));
     this.#announce(file);
     return log;
   }
 
   #announce(file: FileTopicLog): void {
     for (const { events } of this.#nodes) events.log(file.topic, file);
+  }
+
+  /** Waking every node for every message costs more than storing it, so only those that deliver it are told at once. */
+  #announceArrival(file: FileTopicLog): void {
+    const { topic } = file;
+    if (isInternalLog(topic)) return this.#announce(file);
+    for (const { events, seat } of this.#nodes) events.log(topic, file, !this.engine.claimTable.holds(seat, topic));
   }
 
   #log(name: string): ServedLog {

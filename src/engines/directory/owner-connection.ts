@@ -276,6 +276,7 @@ export class OwnerConnection {
   }
 
   #send(link: OwnerLink, pending: Pending): void {
+    link.corkForTurn();
     link.request(encode([pending.name, pending.args]), (response) => {
       if (response === undefined || !this.#settle(pending)) return;
       const [value, error] = decode(response) as [unknown, Error?];

@@ -97,7 +97,8 @@ export interface NodeEvents extends SeatEvents {
   share(): void;
   /** The whole state. Topics are sorted by name. */
   welcome(logs: readonly (readonly [string, Extent])[], entries: readonly ControlEntry[]): void;
-  log(name: string, extent: Extent): void;
+  /** @param canWait whether the node may learn of it a few milliseconds later */
+  log(name: string, extent: Extent, canWait?: boolean): void;
   control(key: string, entry: ControlEntry | undefined): void;
   /** The owner has closed, and has begun no call that it has not answered. */
   farewell(): void;

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import { setImmediate } from '../../common/async/index.js';
-import { PING, PUSHED, readFrameBytes, writeFrame } from '../../common/socket/index.js';
+import { setImmediate, setTimeout } from '../../common/async/index.js';
+import { corkForTurn, PING, PUSHED, readFrameBytes, writeFrame } from '../../common/socket/index.js';
 import type { ControlEntry, Payload } from '../../core/index.js';
 import type { EngineServer, Session } from './engine-server.js';
 import {
@@ -13,6 +13,9 @@ import {
   type NodeEvents,
   type PushedEvent,
 } from './protocol.js';
+
+/** The least time between two pushes of changes that can wait. */
+const PUSH_INTERVAL_MS = 20;
 
 /** Serves the node at the other end of a socket, until that closes. */
 export function serveNode(socket: Socket, server: EngineServer, settings: Admission['settings']): void {
@@ -54,6 +57,7 @@ class Outbox implements NodeEvents {
   readonly #logs = new Map<string, Extent>();
   readonly #controls = new Map<string, ControlEntry | undefined>();
   #isDue = false;
+  #isInInterval = false;
 
   constructor(private readonly socket: Socket) {
     socket.on('drain', () => this.#flush());
@@ -67,9 +71,10 @@ class Outbox implements NodeEvents {
     this.#push(['welcome', logs.map(([name, extent]) => [name, copyOf(extent)]), entries]);
   }
 
-  log(name: string, extent: Extent): void {
+  log(name: string, extent: Extent, canWait: boolean = false): void {
     this.#logs.set(name, extent);
-    this.#flushSoon();
+    if (canWait) this.#flushInIntervals();
+    else this.#flushSoon();
   }
 
   control(key: string, entry: ControlEntry | undefined): void {
@@ -95,15 +100,25 @@ class Outbox implements NodeEvents {
 
   /** The node must see the effects of its call before the response. */
   respond(id: number, response: string | Payload): void {
-    this.socket.cork();
+    corkForTurn(this.socket);
     this.#flush();
     writeFrame(this.socket, id, response);
-    this.socket.uncork();
   }
 
   #push(event: PushedEvent): void {
     this.#events.push(event);
     this.#flushSoon();
+  }
+
+  /** The first change after a quiet interval does not wait. */
+  #flushInIntervals(): void {
+    if (this.#isInInterval || this.#logs.size === 0) return;
+    this.#isInInterval = true;
+    this.#flushSoon();
+    setTimeout(() => {
+      this.#isInInterval = false;
+      this.#flushInIntervals();
+    }, PUSH_INTERVAL_MS).unref();
   }
 
   #flushSoon(): void {
