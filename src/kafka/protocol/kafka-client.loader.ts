@@ -47,7 +47,7 @@ function missing(cause: unknown): MmmqError {
     ErrorCode.PACKAGE_MISSING,
     'Kafka support requires @platformatic/kafka, which is not installed: ' +
       'run "npm install --save-exact @platformatic/kafka@1.35.0"; ' +
-      'see docs/kafka/publishing.md#supported-client-versions for other qualified versions',
+      'see docs/guides/kafka.md#supported-client-versions for other qualified versions',
     { cause },
   );
 }
