@@ -1,4 +1,4 @@
-import { Checked, Group, Optional, OptionalGroup } from './setting.decorators.js';
+import { Checked, Group, OptionalChecked, OptionalGroup } from './setting.decorators.js';
 import { SETTINGS } from './settings.table.js';
 
 export class BackoffSettings {
@@ -50,8 +50,7 @@ export class FilterSettings {
 /** The jobs that a dispatcher with the target `queue:<name>` adds. */
 export class JobSettings {
   /** Name of the jobs of a queue target; by default the topic. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].job.name')
+  @OptionalChecked('mmmq.dispatchers[].job.name')
   readonly name?: string | undefined;
 
   /** BullMQ's prefix of the queue. Default `bull`. */
@@ -79,8 +78,7 @@ export class JobSettings {
   readonly keepCompleted: number = SETTINGS['mmmq.dispatchers[].job.keep-completed'].default;
 
   /** Failed jobs that the queue keeps; by default all. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].job.keep-failed')
+  @OptionalChecked('mmmq.dispatchers[].job.keep-failed')
   readonly keepFailed?: number | undefined;
 
   /** Priority of the jobs; 0 goes first, then 1 and so on. Default 0. */
@@ -98,18 +96,15 @@ export class DispatcherSettings {
   readonly name!: string;
 
   /** The consumer's URL, with an optional path: `http://localhost:8081`. Undefined if `url` or `target` is set. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].host')
+  @OptionalChecked('mmmq.dispatchers[].host')
   readonly host?: string | undefined;
 
   /** The exact URL of every request, instead of a `host`. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].url')
+  @OptionalChecked('mmmq.dispatchers[].url')
   readonly url?: string | undefined;
 
   /** `kafka:<destination>` or `queue:<name>`. Undefined if `host` is set. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].target')
+  @OptionalChecked('mmmq.dispatchers[].target')
   readonly target?: string | undefined;
 
   /** Topic patterns, at least one: `order.**`. */
@@ -121,18 +116,15 @@ export class DispatcherSettings {
   readonly start: string = SETTINGS['mmmq.dispatchers[].start'].default;
 
   /** What is delivered in order: each topic (the default), the messages of each key in a topic, or nothing. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].order')
+  @OptionalChecked('mmmq.dispatchers[].order')
   readonly order?: 'topic' | 'key' | 'none' | undefined;
 
   /** Maximum attempts in flight over all topics. Default 128 in topic order, otherwise 16. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].concurrency')
+  @OptionalChecked('mmmq.dispatchers[].concurrency')
   readonly concurrency?: number | undefined;
 
   /** Maximum unfinished keys per topic. When so many are stuck, the topic stalls. Default 1024. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].window')
+  @OptionalChecked('mmmq.dispatchers[].window')
   readonly window?: number | undefined;
 
   /** If omitted, there is no rate limit. */
@@ -140,13 +132,11 @@ export class DispatcherSettings {
   readonly rate?: DispatcherRate | undefined;
 
   /** Time to live in milliseconds, unless a message has a shorter one. Default: none. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].ttl-ms')
+  @OptionalChecked('mmmq.dispatchers[].ttl-ms')
   readonly ttlMs?: number | undefined;
 
   /** What becomes of a message whose time to live has ended. Default `dead-letter`. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].expired')
+  @OptionalChecked('mmmq.dispatchers[].expired')
   readonly expired?: 'dead-letter' | 'drop' | undefined;
 
   /** Timeout of one attempt in milliseconds, from connect to the last byte of the response. Default 30000. */
@@ -158,51 +148,42 @@ export class DispatcherSettings {
   readonly maxResends: number = SETTINGS['mmmq.dispatchers[].max-resends'].default;
 
   /** Attempts of any outcome before a dead letter. Default: no limit. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].max-attempts')
+  @OptionalChecked('mmmq.dispatchers[].max-attempts')
   readonly maxAttempts?: number | undefined;
 
   /** Consecutive attempts during which the consumer's process ends, before a dead letter. Default 5. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].max-crashes')
+  @OptionalChecked('mmmq.dispatchers[].max-crashes')
   readonly maxCrashes?: number | undefined;
 
   /** With `status`, any 2xx response without a NACK is an ACK. Default `verdict`. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].answer')
+  @OptionalChecked('mmmq.dispatchers[].answer')
   readonly answer?: 'verdict' | 'status' | undefined;
 
   /** A request has the stored message, only its content, or a CloudEvent in one of two modes. Default `message`. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].body')
+  @OptionalChecked('mmmq.dispatchers[].body')
   readonly body?: 'message' | 'content' | 'cloudevents-binary' | 'cloudevents-structured' | undefined;
 
   /** Sent with every request. A value is text, or names a secret of the broker. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].headers')
+  @OptionalChecked('mmmq.dispatchers[].headers')
   readonly headers?: Readonly<Record<string, string | { readonly secret: string }>> | undefined;
 
   /** The names of the secrets that sign every request, as in Standard Webhooks. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].signing-secrets')
+  @OptionalChecked('mmmq.dispatchers[].signing-secrets')
   readonly signingSecrets?: readonly string[] | undefined;
 
   /**
    * With `digest`, the `webhook-id` of a signed request also depends on the stored bytes, so it differs between brokers
    * and after a restore. Default `digest` with `body: 'content'`, and otherwise `position`.
    */
-  @Optional()
-  @Checked('mmmq.dispatchers[].webhook-id')
+  @OptionalChecked('mmmq.dispatchers[].webhook-id')
   readonly webhookId?: 'position' | 'digest' | undefined;
 
   /** The name of a secret with the PEM certificates to trust, instead of the default authorities. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].ca-secret')
+  @OptionalChecked('mmmq.dispatchers[].ca-secret')
   readonly caSecret?: string | undefined;
 
   /** Whether to connect through the proxy in `HTTPS_PROXY`. Default false. */
-  @Optional()
-  @Checked('mmmq.dispatchers[].proxy')
+  @OptionalChecked('mmmq.dispatchers[].proxy')
   readonly proxy?: boolean | undefined;
 
   /** Only messages that have one of the listed values in each listed header are sent. */

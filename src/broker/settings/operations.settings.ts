@@ -1,10 +1,9 @@
-import { Checked, Group, Groups, Optional, OptionalGroup } from './setting.decorators.js';
+import { Checked, Group, Groups, OptionalChecked, OptionalGroup } from './setting.decorators.js';
 import { SETTINGS } from './settings.table.js';
 
 export class AdminSettings {
   /** The standalone broker's admin port. Undefined if it is off. An embedded broker uses its application's port. */
-  @Optional()
-  @Checked('mmmq.admin.port')
+  @OptionalChecked('mmmq.admin.port')
   readonly port?: number | undefined;
 
   /** The address of the admin port. Default 127.0.0.1. */
@@ -16,8 +15,7 @@ export class AdminSettings {
   readonly allowedHosts: readonly string[] = [];
 
   /** Origins at which a proxy serves the console, such as `http://ops.internal:8000`. Default none. */
-  @Optional()
-  @Checked('mmmq.admin.origins')
+  @OptionalChecked('mmmq.admin.origins')
   readonly origins?: readonly string[] | undefined;
 
   /** How long audit entries are kept, in milliseconds. Default 366 days. */
@@ -43,8 +41,7 @@ export class RateSettings {
   readonly perSecond!: number;
 
   /** Messages that may be published at once after a pause. Default `perSecond`. */
-  @Optional()
-  @Checked('mmmq.auth.tokens[].rate.burst')
+  @OptionalChecked('mmmq.auth.tokens[].rate.burst')
   readonly burst?: number | undefined;
 }
 
@@ -67,13 +64,11 @@ export class TokenSettings {
 
 export class JwtSettings {
   /** A file with the issuer's JSON Web Key Set. Undefined if `jwksUrl` is set. */
-  @Optional()
-  @Checked('mmmq.auth.jwt.jwks-file')
+  @OptionalChecked('mmmq.auth.jwt.jwks-file')
   readonly jwksFile?: string | undefined;
 
   /** The URL of the issuer's JSON Web Key Set. Undefined if `jwksFile` is set. */
-  @Optional()
-  @Checked('mmmq.auth.jwt.jwks-url')
+  @OptionalChecked('mmmq.auth.jwt.jwks-url')
   readonly jwksUrl?: string | undefined;
 
   /** The required `iss` claim. */
@@ -81,23 +76,19 @@ export class JwtSettings {
   readonly issuer!: string;
 
   /** The required `aud` claim. It may be omitted if `clientIds` is set. */
-  @Optional()
-  @Checked('mmmq.auth.jwt.audience')
+  @OptionalChecked('mmmq.auth.jwt.audience')
   readonly audience?: string | undefined;
 
   /** The `client_id` claim must be one of these. The access tokens of Amazon Cognito have it in place of `aud`. */
-  @Optional()
-  @Checked('mmmq.auth.jwt.client-ids')
+  @OptionalChecked('mmmq.auth.jwt.client-ids')
   readonly clientIds?: readonly string[] | undefined;
 
   /** The claims that hold scopes, such as `roles` for Microsoft Entra ID. Default `scope` and `scp`. */
-  @Optional()
-  @Checked('mmmq.auth.jwt.scope-claims')
+  @OptionalChecked('mmmq.auth.jwt.scope-claims')
   readonly scopeClaims?: readonly string[] | undefined;
 
   /** Only scopes that start with this text count, and it is removed from them. Default none. */
-  @Optional()
-  @Checked('mmmq.auth.jwt.scope-prefix')
+  @OptionalChecked('mmmq.auth.jwt.scope-prefix')
   readonly scopePrefix?: string | undefined;
 
   /** Applies to each subject separately. */

@@ -1,4 +1,4 @@
-import { Checked, Optional } from './setting.decorators.js';
+import { Checked, OptionalChecked } from './setting.decorators.js';
 import { SETTINGS } from './settings.table.js';
 
 export const NO_QUEUES_ON_KAFKA =
@@ -6,8 +6,7 @@ export const NO_QUEUES_ON_KAFKA =
 
 export class QueueSettings {
   /** Whether job queues are served over HTTP. Default: only by the standalone broker, and with `queuesPath`. */
-  @Optional()
-  @Checked('mmmq.broker.queues.serve')
+  @OptionalChecked('mmmq.broker.queues.serve')
   readonly serve?: boolean | undefined;
 
   /** Maximum size of a job's data, result or progress in bytes. Default 8 MiB. */

@@ -7,56 +7,43 @@ import { timezoneProblem } from './timezone-problems.js';
 /** The rows of the settings table for a schedule. */
 export const SCHEDULE_ROWS = {
   'mmmq.schedules[].name': {
-    default: undefined,
     rule: text('up to 64 letters, digits, ".", "_" and "-"', scheduleNameProblem),
     meaning: 'Name of the schedule, and part of the id of its messages; must be unique, ignoring case',
-    variables: [],
     example: 'daily-report',
   },
   'mmmq.schedules[].cron': {
-    default: undefined,
     rule: text('a cron expression with five fields, or six with seconds first', cronProblem),
     meaning: 'When to publish; quote an expression that starts with *',
-    variables: [],
     example: '0 9 * * MON-FRI',
   },
   'mmmq.schedules[].timezone': {
     default: 'UTC',
     rule: text('an IANA time zone, such as Europe/Berlin', timezoneProblem),
     meaning: 'Time zone of the cron expression',
-    variables: [],
   },
   'mmmq.schedules[].topic': {
-    default: undefined,
     rule: text('a topic', (topic) => messageProblem({ topic })),
     meaning: 'Topic to publish to',
-    variables: [],
     example: 'report.due',
   },
   'mmmq.schedules[].content': {
-    default: undefined,
     rule: data('a JSON value', (content) =>
       typeof content === 'symbol' ? 'must be a JSON value' : messageProblem({ content }),
     ),
     meaning: 'Content of each message; by default an empty object',
-    variables: [],
     example: { kind: 'daily' },
   },
   'mmmq.schedules[].key': {
-    default: undefined,
     rule: text('a key of 1 to 256 bytes', (key) => messageProblem({ key })),
     meaning: 'Ordering key of each message',
-    variables: [],
     example: 'reports',
     isOptIn: true,
   },
   'mmmq.schedules[].headers': {
-    default: undefined,
     rule: data('header names, each with text', (headers) =>
       messageProblem({ headers: headers as Record<string, string> }),
     ),
     meaning: 'Headers of each message',
-    variables: [],
     example: { region: 'eu' },
     isOptIn: true,
   },
@@ -64,6 +51,5 @@ export const SCHEDULE_ROWS = {
     default: 'last',
     rule: oneOf('last', 'skip'),
     meaning: 'What to publish after downtime: one message for the last missed time, or none',
-    variables: [],
   },
 } as const satisfies SettingRows;

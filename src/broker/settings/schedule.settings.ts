@@ -1,4 +1,4 @@
-import { Checked, Optional, Verbatim } from './setting.decorators.js';
+import { Checked, OptionalChecked, Verbatim } from './setting.decorators.js';
 import { SETTINGS } from './settings.table.js';
 
 /** A message that the broker publishes at the times of a cron expression. */
@@ -23,12 +23,10 @@ export class ScheduleSettings {
   @Checked('mmmq.schedules[].content')
   readonly content: unknown = {};
 
-  @Optional()
-  @Checked('mmmq.schedules[].key')
+  @OptionalChecked('mmmq.schedules[].key')
   readonly key?: string | undefined;
 
-  @Optional()
-  @Checked('mmmq.schedules[].headers')
+  @OptionalChecked('mmmq.schedules[].headers')
   readonly headers?: Readonly<Record<string, string>> | undefined;
 
   /** After downtime, `last` (the default) publishes one message for the last missed time, and `skip` none. */

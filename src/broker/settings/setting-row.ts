@@ -1,14 +1,14 @@
 import { integer, text, textList, type SettingRule } from './setting.rule.js';
 import { addressProblem, pathProblem, patternProblem } from './value-problems.js';
 
-/** One row of the settings table. `Default` is undefined if the setting has no default. */
-export interface Setting<Default> {
-  readonly default: Default;
+/** One row of the settings table. */
+export interface Setting {
+  readonly default?: string | number | boolean;
   readonly rule: SettingRule;
   /** One sentence, including the unit. */
   readonly meaning: string;
-  /** Environment variables that override the file. The first one that is set wins. */
-  readonly variables: readonly string[];
+  /** Overrides the file too, unless the variable that is named after the setting's path is set. */
+  readonly fallbackVariable?: string;
   /** Shown if there is no default. */
   readonly example?: string | number | boolean | object;
   /** Commented out in the example, because the presence of the setting changes behaviour. */
@@ -17,7 +17,7 @@ export interface Setting<Default> {
   readonly followsMemory?: boolean;
 }
 
-export type SettingRows = Record<string, Setting<string | number | boolean | undefined>>;
+export type SettingRows = Record<string, Setting>;
 
 export const MAX_TIMER_MS = 2_147_483_647;
 /** One day. Even with jitter, this is far below the timer limit. */

@@ -22,8 +22,8 @@ export function Checked(path: SettingPath): PropertyDecorator {
 }
 
 /** An optional setting. Null counts as absent. */
-export function Optional(): PropertyDecorator {
-  return Declared({ isOptional: true, read: (given) => given ?? undefined });
+export function OptionalChecked(path: SettingPath): PropertyDecorator {
+  return Declared({ problem: SETTINGS[path].rule.problem, isOptional: true, read: (given) => given ?? undefined });
 }
 
 /** Data that is not settings. Null counts as an empty object. */

@@ -10,37 +10,31 @@ import { integer, map, oneOf } from './setting.rule.js';
  * The single source for defaults, validation, environment variables, config/mmmq.yaml, .env.example and
  * docs/reference/settings.md. Keys are paths in the settings file; `[]` means each item of a list.
  */
-export const SETTINGS = {
+export const SETTINGS = withVariables({
   'server.host': {
     default: '127.0.0.1',
     rule: ADDRESS,
     meaning: 'Address to listen on; the default is local only, and 0.0.0.0 is every IPv4 address',
-    variables: ['SERVER_HOST'],
   },
   'server.port': {
     default: 8080,
     rule: integer(0, 65_535),
     meaning: 'Port to listen on; 0 picks a free port',
-    variables: ['SERVER_PORT', 'PORT'],
+    fallbackVariable: 'PORT',
   },
   'server.max-connections': {
     default: 10_000,
     rule: integer(1, 1_000_000),
     meaning: 'Maximum open client connections; further ones are closed without a response',
-    variables: ['SERVER_MAX_CONNECTIONS'],
   },
   'server.tls.cert-file': {
-    default: undefined,
     rule: PATH,
     meaning: 'PEM file with the certificate and its chain; with it, both ports serve HTTPS only',
-    variables: ['SERVER_TLS_CERT_FILE'],
     example: '/etc/mmmq/tls/tls.crt',
   },
   'server.tls.key-file': {
-    default: undefined,
     rule: PATH,
     meaning: 'PEM file with the private key, without a passphrase',
-    variables: ['SERVER_TLS_KEY_FILE'],
     example: '/etc/mmmq/tls/tls.key',
   },
   ...BROKER_ROWS,
@@ -49,26 +43,37 @@ export const SETTINGS = {
     default: 'text',
     rule: oneOf('text', 'json'),
     meaning: 'Format of the log; json writes one object per line',
-    variables: ['MMMQ_LOG_FORMAT'],
   },
   'mmmq.secrets': {
-    default: undefined,
     rule: map('names, each with env:<variable> or file:<path>', secretProblem),
     meaning: 'Secrets that dispatchers refer to by name; they are read at startup',
-    variables: [],
     example: { 'crm-token': 'env:CRM_TOKEN', 'crm-signing': 'file:/run/secrets/crm-signing' },
     isOptIn: true,
   },
   ...SCHEDULE_ROWS,
   ...DISPATCHER_ROWS,
-} as const satisfies SettingRows;
+} as const satisfies SettingRows);
+
+interface Variables {
+  /** Environment variables that override the file. The first one that is set wins. */
+  readonly variables: readonly string[];
+}
+
+/** `server.max-connections` has the variable `SERVER_MAX_CONNECTIONS`. A map or a part of a list's item has none. */
+function withVariables<Rows extends SettingRows>(rows: Rows): Rows & Record<keyof Rows, Variables> {
+  const completed = Object.entries(rows).map(([path, row]) => {
+    const hasVariable = !path.includes('[]') && row.rule.kind !== 'map';
+    const variables = hasVariable ? [path.toUpperCase().replace(/[.-]/g, '_')] : [];
+    if (row.fallbackVariable !== undefined) variables.push(row.fallbackVariable);
+    return [path, { ...row, variables }];
+  });
+  return Object.fromEntries(completed);
+}
 
 export type SettingPath = keyof typeof SETTINGS;
 
 /** The table in file order. */
-export const SETTING_ROWS: ReadonlyMap<string, Setting<string | number | boolean | undefined>> = new Map(
-  Object.entries(SETTINGS),
-);
+export const SETTING_ROWS: ReadonlyMap<string, Setting & Variables> = new Map(Object.entries(SETTINGS));
 
 /** A variable with this prefix that is not in the table is an error. */
 export const VARIABLE_PREFIX = 'MMMQ_';

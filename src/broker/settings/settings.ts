@@ -3,7 +3,7 @@ import { DispatcherSettings } from './dispatcher.settings.js';
 import { OperationsSettings } from './operations.settings.js';
 import { QueueSettings } from './queue.settings.js';
 import { ScheduleSettings } from './schedule.settings.js';
-import { Checked, Group, Groups, Optional, OptionalGroup } from './setting.decorators.js';
+import { Checked, Group, Groups, OptionalChecked, OptionalGroup } from './setting.decorators.js';
 import { SETTINGS } from './settings.table.js';
 
 /*
@@ -163,13 +163,11 @@ export class RetentionPolicy {
   readonly patterns!: readonly string[];
 
   /** The age in milliseconds after which a segment is deleted. */
-  @Optional()
-  @Checked('mmmq.broker.retention.policies[].max-age-ms')
+  @OptionalChecked('mmmq.broker.retention.policies[].max-age-ms')
   readonly maxAgeMs?: number | undefined;
 
   /** The size of each topic above which its oldest segments are deleted. */
-  @Optional()
-  @Checked('mmmq.broker.retention.policies[].max-bytes')
+  @OptionalChecked('mmmq.broker.retention.policies[].max-bytes')
   readonly maxBytes?: number | undefined;
 
   /** Whether a segment is deleted once every dispatcher has delivered it. Default false. */
@@ -249,8 +247,7 @@ export class MmmqSettings extends OperationsSettings {
   readonly broker: BrokerSettings = new BrokerSettings();
 
   /** `env:` and `file:` references, by name. */
-  @Optional()
-  @Checked('mmmq.secrets')
+  @OptionalChecked('mmmq.secrets')
   readonly secrets?: Readonly<Record<string, string>> | undefined;
 
   @Groups(ScheduleSettings)

@@ -86,7 +86,7 @@ export function loadSettings({ cwd, env }: SettingsSources): Settings {
   assertValid(accessProblems(mmmq, secrets ?? Secrets.NONE, env, origin));
   const expanded = broker.storage.rootDir;
   const rootDir = dataDirectory(cwd, String(valueAt(written, ROOT_DIR) ?? expanded), expanded);
-  const [variable] = ROOT_DIR_ROW.variables;
+  const variable = ROOT_DIR_ROW.variables[0] as string;
   if (variables.has(variable) && env[variable] === undefined) warnIfLeftBehind(resolve(cwd, fileRootDir), rootDir);
   return {
     server: serverIn(cwd, server),
