@@ -207,10 +207,11 @@ export function brokerOn(
   const delays = DelayModule.register([settings, storage, topicQueues]);
   const management = ManagementModule.register([settings, storage, topicQueues, delays, dispatchers]);
   const schedules = SchedulesModule.register([settings, storage, topicQueues]);
+  const modules = [settings, storage, topicQueues, queues, delays, dispatchers, management, schedules];
   return {
     module: BrokerModule,
     global: true,
-    imports: [settings, storage, topicQueues, queues, delays, dispatchers, management, schedules],
+    imports: modules,
     controllers: [
       ...(path === undefined ? [] : [messagesControllerAt(path, decorators)]),
       ...queueRoutes.controllers.map((controller) => mountedController(controller, { decorators })),
@@ -223,18 +224,6 @@ export function brokerOn(
       openFilesCheck,
       TransactionalPublisher,
     ],
-    exports: [
-      settings,
-      storage,
-      topicQueues,
-      queues,
-      delays,
-      dispatchers,
-      management,
-      schedules,
-      PublishBodyReader,
-      PublishService,
-      TransactionalPublisher,
-    ],
+    exports: [...modules, PublishBodyReader, PublishService, TransactionalPublisher],
   };
 }

@@ -58,11 +58,14 @@ export { entriesAt, READ_LIMITS } from './log-reads.js';
 export {
   conflictError,
   ErrorCode,
+  ignoreConflict,
   InvalidValueError,
   isConflict,
   isTrimmed,
   MmmqError,
   settingsError,
+  stoppingError,
+  trimmedError,
 } from './mmmq.error.js';
 export { OperationError } from './operation.error.js';
 export { bytesOf, type Payload } from './payload.js';
@@ -72,6 +75,7 @@ export { sha256 } from './sha256.js';
 export { shellWord } from './shell-word.js';
 export { TopicPattern } from './topic-pattern.js';
 export {
+  assertLogName,
   DEAD_LETTER_PREFIX,
   DELAY_LOG,
   deadLetterTopic,

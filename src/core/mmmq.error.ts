@@ -139,7 +139,23 @@ export function isConflict(error: unknown): boolean {
   return error instanceof MmmqError && error.code === ErrorCode.CONFLICT;
 }
 
+/** For `catch` after a conditional put, if the other writer's entry may count instead. */
+export function ignoreConflict(error: unknown): void {
+  if (!isConflict(error)) throw error;
+}
+
+/** The error of a request that arrives during the broker's shutdown. */
+export function stoppingError(): MmmqError {
+  return new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later');
+}
+
 /** The error of a conditional put whose entry has another version. */
 export function conflictError(key: string): MmmqError {
   return new MmmqError(ErrorCode.CONFLICT, `${key} was changed at the same time by another request; try again`);
+}
+
+/** The error of a read below the first offset of a log. */
+export function trimmedError(topic: string, offset: number, firstOffset: number): MmmqError {
+  const reason = `offset ${offset} of topic ${topic} was deleted; the first offset is ${firstOffset}`;
+  return new MmmqError(ErrorCode.TRIMMED, reason);
 }

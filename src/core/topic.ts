@@ -1,3 +1,5 @@
+import { InvalidValueError } from './mmmq.error.js';
+
 /** A topic is a directory name. This leaves space for suffixes added by file systems and other tools. */
 export const MAX_TOPIC_LENGTH = 200;
 
@@ -31,6 +33,12 @@ export function topicProblem(name: string): string | undefined {
 /** Whether the name is that of a log of the broker itself, such as `@audit`. No topic or pattern can contain `@`. */
 export function isInternalLog(name: string): boolean {
   return INTERNAL_LOG.test(name);
+}
+
+/** Throws unless an engine may create a log with this name: that of a topic or of an internal log. */
+export function assertLogName(name: string): void {
+  const problem = isInternalLog(name) ? undefined : topicProblem(name);
+  if (problem !== undefined) throw new InvalidValueError('topic', name, problem);
 }
 
 export function isDeadLetterTopic(topic: string): boolean {

@@ -1,6 +1,13 @@
 import { join } from 'node:path';
 import { crc32c } from '../common/checksum/index.js';
-import { ignoreMissing, OpenMode, writeFully, type File, type FileSystem } from '../common/file-system/index.js';
+import {
+  ignoreMissing,
+  OpenMode,
+  withFile,
+  writeFully,
+  type File,
+  type FileSystem,
+} from '../common/file-system/index.js';
 import { badFileName, dataFileName, isForeignTemporaryFileName, parseDataFileName } from './file-name.js';
 
 /** The files of one queue found in its directory. */
@@ -27,6 +34,10 @@ export class DataFiles {
 
   open(file: number, mode: OpenMode): Promise<File> {
     return this.fileSystem.open(this.path(file), mode);
+  }
+
+  use<T>(file: number, mode: OpenMode, work: (file: File) => Promise<T>): Promise<T> {
+    return withFile(this.fileSystem, this.path(file), mode, work);
   }
 
   async find(): Promise<FoundFiles> {
@@ -65,13 +76,10 @@ export class DataFiles {
    */
   async saveCut(file: number, bytes: Buffer): Promise<string> {
     const path = `${this.path(file)}.${crc32c(bytes).toString(16)}.cut`;
-    const copy = await this.fileSystem.open(path, OpenMode.EXISTING_OR_NEW);
-    try {
+    await withFile(this.fileSystem, path, OpenMode.EXISTING_OR_NEW, async (copy) => {
       await writeFully(copy, bytes, 0);
       await copy.sync();
-    } finally {
-      await copy.close();
-    }
+    });
     await this.syncDirectory();
     return path;
   }

@@ -1,4 +1,4 @@
-import { FileError, OpenMode, readFully, type File } from '../common/file-system/index.js';
+import { ignoreMissing, OpenMode, readFully, type File } from '../common/file-system/index.js';
 import { errorMessage } from '../core/index.js';
 import type { DataFiles, FoundFiles } from './data-files.js';
 import type { FilePosition } from './file-position.js';
@@ -58,7 +58,7 @@ export class QueueRecovery {
   private async startAt(recorded: Metadata, found: FoundFiles): Promise<QueueStart> {
     const { read, write } = recorded;
     const size = found.numbers.includes(write.file)
-      ? await this.use(write.file, OpenMode.READING, (file) => file.size())
+      ? await this.files.use(write.file, OpenMode.READING, (file) => file.size())
       : 0;
     const { count, end } = size > write.position ? await this.recoverTail(write, size) : { count: 0, end: size };
     if (size < write.position || found.highest > write.file || !hasAllBefore(found, recorded))
@@ -92,7 +92,7 @@ export class QueueRecovery {
     size: number,
   ): Promise<{ readonly count: number; readonly end: number }> {
     const entries = await this.tail.read();
-    return this.use(write.file, OpenMode.EXISTING, async (file) => {
+    return this.files.use(write.file, OpenMode.EXISTING, async (file) => {
       const verifiedEnd = entries?.covers(write) === true ? await entries.verifyAndRewrite(file, write, size) : size;
       if (verifiedEnd < size) {
         const copied = await this.copyRecords(file, { file: write.file, position: verifiedEnd }, size);
@@ -130,17 +130,8 @@ export class QueueRecovery {
     const { read, write } = metadata;
     // The counted records must survive the next power loss.
     for (const file of found.numbers)
-      if (file >= read.file) await this.use(file, OpenMode.EXISTING, (opened) => opened.sync());
+      if (file >= read.file) await this.files.use(file, OpenMode.EXISTING, (opened) => opened.sync());
     return { ...start, depth: await countRecords(this.files, read, [read.file, ...start.later], write, this.limits) };
-  }
-
-  private async use<T>(file: number, mode: OpenMode, work: (file: File) => Promise<T>): Promise<T> {
-    const opened = await this.files.open(file, mode);
-    try {
-      return await work(opened);
-    } finally {
-      await opened.close();
-    }
   }
 }
 
@@ -159,17 +150,11 @@ export async function countRecords(
   for (const number of numbers) {
     const from = number === read.file ? read.position : 0;
     if (number === write.file && from >= write.position) continue;
-    try {
-      const file = await files.open(number, OpenMode.READING);
-      try {
-        const end = number === write.file ? write.position : await file.size();
-        count += (await walkRecords(file, from, end, limits)).count;
-      } finally {
-        await file.close();
-      }
-    } catch (error) {
-      if (!(error instanceof FileError) || !error.isMissing) throw error;
-    }
+    const counting = files.use(number, OpenMode.READING, async (file) => {
+      const end = number === write.file ? write.position : await file.size();
+      count += (await walkRecords(file, from, end, limits)).count;
+    });
+    await ignoreMissing(counting);
   }
   return count;
 }

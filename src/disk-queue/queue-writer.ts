@@ -1,3 +1,4 @@
+import { ignore } from '../common/async/index.js';
 import { OpenMode, writeFully, type File } from '../common/file-system/index.js';
 import type { DataFiles } from './data-files.js';
 import type { FilePosition } from './file-position.js';
@@ -168,5 +169,3 @@ export class QueueWriter {
     this.trimmed = false;
   }
 }
-
-function ignore(): void {}

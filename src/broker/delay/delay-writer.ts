@@ -1,5 +1,5 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { ErrorCode, type IdCheck, MESSAGE_MAX_BYTES, MmmqError, type Payload } from '../../core/index.js';
+import { bytesOf, ErrorCode, type IdCheck, MESSAGE_MAX_BYTES, MmmqError, type Payload } from '../../core/index.js';
 import {
   type Message,
   PublishRefusedError,
@@ -166,9 +166,7 @@ export class DelayWriter {
 function heldOf(message: Message, { id, deliverAt }: DelayReceipt): Payload {
   const held = message.held(id, deliverAt);
   if ((message.delay?.deliverAt ?? deliverAt) === deliverAt) return held;
-  const bytes = Buffer.allocUnsafe(held.length);
-  held.copy(bytes, 0);
-  return withDeliverAt(bytes, deliverAt);
+  return withDeliverAt(bytesOf(held), deliverAt);
 }
 
 /** All topics share the log, so the id of an entry covers both. A hash keeps it within the length of an id. */

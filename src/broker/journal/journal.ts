@@ -2,14 +2,13 @@ import { setImmediate } from 'node:timers/promises';
 import type { LoggerService } from '@nestjs/common';
 import { Semaphore } from '../../common/async/index.js';
 import {
+  stoppingError,
   type AppendOptions,
   type AppendOutcome,
   entriesAt,
-  ErrorCode,
   type IdCheck,
   isTrimmed,
   type LogEntry,
-  MmmqError,
   READ_LIMITS,
   type TopicLog,
 } from '../../core/index.js';
@@ -210,7 +209,7 @@ export class Journal<State extends JournalState = JournalState> {
 
   async #readTo(state: State, end: number): Promise<void> {
     while (state.nextOffset < end) {
-      if (this.#isClosed) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later');
+      if (this.#isClosed) throw stoppingError();
       for (const entry of await this.log.read(state.nextOffset, READ_LIMITS)) {
         if (entry.payload !== undefined)
           this.#apply(state, state.decode(entry.payload, entry.offset), entry.payload.length);

@@ -124,6 +124,11 @@ export function checkedPage({ limit = DEFAULT_PAGE_LIMIT, cursor }: PageQuery): 
   readonly cursor: number | undefined;
 } {
   integer(1, MAX_PAGE_LIMIT)(limit, 'limit');
-  check(cursor === undefined || /^\d{1,15}$/.test(cursor), 'cursor', 'must be the "next" of the previous page');
-  return { limit, cursor: cursor === undefined ? undefined : Number(cursor) };
+  return { limit, cursor: cursor === undefined ? undefined : offsetOfCursor(cursor) };
+}
+
+/** @throws {OperationError} 400 */
+export function offsetOfCursor(cursor: string): number {
+  check(/^\d{1,15}$/.test(cursor), 'cursor', 'must be the "next" of the previous page');
+  return Number(cursor);
 }

@@ -1,8 +1,8 @@
-export { MessagesController, messagesControllerAt } from './messages.controller.js';
+export { messagesControllerAt } from './messages.controller.js';
 export { OpenFilesCheck } from './open-files.check.js';
 export { PublishBodyReader } from './publish-body.reader.js';
 export { publishHeadersOf } from './publish-headers.js';
-export { publishPathOf, ROUTE_PATH } from './publish-path.js';
+export { publishPathOf, routePathOf } from './publish-path.js';
 export { PublishRouteClaim } from './publish-route.claim.js';
 export { PublishService } from './publish.service.js';
 export { authResponse } from './responses.js';

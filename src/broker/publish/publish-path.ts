@@ -3,7 +3,7 @@ import { OptionRules } from '../../common/options/index.js';
 /** The default, relative to the application's global prefix. */
 export const PUBLISH_PATH = 'messages';
 
-export const ROUTE_PATH = /^(?:\/(?!\.\.?(?:\/|$))[A-Za-z0-9._~-]+)+$/;
+const ROUTE_PATH = /^(?:\/(?!\.\.?(?:\/|$))[A-Za-z0-9._~-]+)+$/;
 
 /**
  * Validates the `path` option and removes its leading slash.
@@ -11,11 +11,12 @@ export const ROUTE_PATH = /^(?:\/(?!\.\.?(?:\/|$))[A-Za-z0-9._~-]+)+$/;
  * @throws {InvalidValueError} if the path is invalid
  */
 export function publishPathOf(path: unknown, origin: string): string {
-  if (path === undefined) return PUBLISH_PATH;
+  return path === undefined ? PUBLISH_PATH : routePathOf('path', path, '/broker/messages', origin);
+}
+
+/** Like {@link publishPathOf}, for any option that is the path of a route. */
+export function routePathOf(option: string, path: unknown, example: string, origin: string): string {
   if (typeof path === 'string' && ROUTE_PATH.test(path)) return path.slice(1);
-  throw new OptionRules(origin).invalid(
-    'path',
-    path,
-    'must start with "/" and have segments of A-Z, a-z, 0-9, ".", "_", "~" and "-", as in /broker/messages',
-  );
+  const rule = `must start with "/" and have segments of A-Z, a-z, 0-9, ".", "_", "~" and "-", as in ${example}`;
+  throw new OptionRules(origin).invalid(option, path, rule);
 }

@@ -10,15 +10,7 @@ import {
 import { WaitEnd } from '../../common/async/index.js';
 import { realPathOf } from '../../common/file-system/index.js';
 import { Unlogged } from '../../common/lifecycle/index.js';
-import {
-  ENGINE,
-  type Engine,
-  ErrorCode,
-  innerEngineOf,
-  MmmqError,
-  QUEUES_LOG,
-  settingsError,
-} from '../../core/index.js';
+import { ENGINE, stoppingError, type Engine, innerEngineOf, QUEUES_LOG, settingsError } from '../../core/index.js';
 import type { Client, Location, SharedConnection } from '../../queues/connection/index.js';
 import type { QueueAccess, QueueLimits } from '../../queues/model/index.js';
 import type * as Protocol from '../../queues/protocol/index.js';
@@ -45,7 +37,7 @@ interface Joined {
 /** The broker's own job queues. Their code is loaded, and their log is created, on first use. */
 @Injectable()
 export class QueueHost implements BeforeApplicationShutdown {
-  readonly #end = new WaitEnd(new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later'));
+  readonly #end = new WaitEnd(stoppingError());
   #joined: Promise<Joined> | undefined;
   #code: Promise<ProtocolCode> | undefined;
   #isOpen = false;

@@ -21,9 +21,8 @@ import {
   useBodyClaim,
   whenAdapterSet,
 } from '../../common/http/index.js';
-import { OptionRules } from '../../common/options/index.js';
 import { settingsError } from '../../core/index.js';
-import { ROUTE_PATH } from '../publish/index.js';
+import { routePathOf } from '../publish/index.js';
 import { BROKER_SETTINGS, type BrokerSettings } from '../settings/index.js';
 import { QueueEndpoint } from './queue.endpoint.js';
 
@@ -46,13 +45,7 @@ interface Names {
  * @throws {InvalidValueError} if the path is invalid
  */
 export function queuesPathOf(path: unknown, origin: string): string | undefined {
-  if (path === undefined) return undefined;
-  if (typeof path === 'string' && ROUTE_PATH.test(path)) return path.slice(1);
-  throw new OptionRules(origin).invalid(
-    'queuesPath',
-    path,
-    'must start with "/" and have segments of A-Z, a-z, 0-9, ".", "_", "~" and "-", as in /broker/queues',
-  );
+  return path === undefined ? undefined : routePathOf('queuesPath', path, '/broker/queues', origin);
 }
 
 /** @param path undefined for a broker that does not serve its queues */

@@ -23,11 +23,10 @@ export {
   type AdminSettings,
   type AuthSettings,
   type JwtSettings,
-  type MetricsSettings,
   type RateSettings,
   type TokenSettings,
 } from './operations.settings.js';
-export { NO_QUEUES_ON_KAFKA, type QueueSettings } from './queue.settings.js';
+export { NO_QUEUES_ON_KAFKA } from './queue.settings.js';
 export type { ScheduleSettings } from './schedule.settings.js';
 export { HIDDEN } from './secret-values.js';
 export { Secrets, type Secret } from './secrets.js';
@@ -36,14 +35,7 @@ export { MAX_AGE_MS } from './setting-row.js';
 export { SETTINGS } from './settings.table.js';
 export { BROKER_SETTINGS, OPERATIONS_SETTINGS } from './settings.token.js';
 export { DispatcherSettings, JobSettings, type DispatcherBatch, type DispatcherRate } from './dispatcher.settings.js';
-export {
-  BrokerSettings,
-  type LogSettings,
-  type RetentionPolicy,
-  type RetentionSettings,
-  type Settings,
-  type TlsSettings,
-} from './settings.js';
+export { BrokerSettings, type RetentionSettings, type Settings, type TlsSettings } from './settings.js';
 export { readText } from './text-file.js';
 export { timezoneDoubt } from './timezone-problems.js';
 export { isLoopback } from './value-problems.js';

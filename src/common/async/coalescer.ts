@@ -1,3 +1,5 @@
+import { ignore } from './ignore.js';
+
 /**
  * Lets concurrent callers share one run of an operation, with one run at a time. A caller never gets the result of a
  * run that began before its call, so the result is as fresh as that of a run of its own.
@@ -35,5 +37,3 @@ export class Coalescer<Input, Output> {
     return this.last;
   }
 }
-
-function ignore(): void {}

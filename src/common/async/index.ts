@@ -31,3 +31,4 @@ export { Semaphore } from './semaphore.js';
 export { untilAborted } from './until-aborted.js';
 export { WaitEnd } from './wait-end.js';
 export { closedWhileConnecting, whenConnected } from './when-connected.js';
+export { ignore } from './ignore.js';

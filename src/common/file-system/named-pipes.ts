@@ -4,13 +4,9 @@ import { link, mkdir, open, readdir, readFile, unlink, writeFile } from 'node:fs
 import { connect, createServer, type Socket } from 'node:net';
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
-import * as timers from 'node:timers';
-import { whenConnected } from '../async/index.js';
+import { clearTimeout, ignore, setTimeout, whenConnected } from '../async/index.js';
 import { greetClient, greetServer } from './pipe-handshake.js';
 import { realPathOf } from './real-path.js';
-
-/** Captured now, because an application's tests may fake the timers later. */
-const { setTimeout, clearTimeout } = timers;
 
 const SECRET_BYTES = 32;
 
@@ -183,8 +179,4 @@ function isAlive(pid: number): boolean {
   } catch (error) {
     return (error as NodeJS.ErrnoException).code !== 'ESRCH';
   }
-}
-
-function ignore(): undefined {
-  return undefined;
 }

@@ -4,7 +4,7 @@ import { constants, existsSync } from 'node:fs';
 import { chmod, lstat, mkdir, mkdtemp, open, readdir, rename, rm, rmdir, symlink, unlink } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { whenConnected } from '../async/index.js';
+import { ignore, whenConnected } from '../async/index.js';
 import { NamedPipes, type PrivateListener, type SocketKind } from './named-pipes.js';
 
 /** The leading dot prevents a collision with a topic name. */
@@ -171,8 +171,4 @@ async function namesIn(directory: string, kind: SocketKind): Promise<string[]> {
 
 async function exists(path: string): Promise<boolean> {
   return (await lstat(path).catch(ignore)) !== undefined;
-}
-
-function ignore(): undefined {
-  return undefined;
 }

@@ -1,8 +1,5 @@
-import * as timers from 'node:timers';
+import { pause } from '../async/index.js';
 import { FileError } from './file.error.js';
-
-/** Captured now, because an application's tests may fake the timers later. */
-const { setTimeout } = timers;
 
 const IN_USE: ReadonlySet<string> = new Set(['EPERM', 'EBUSY', 'EACCES']);
 /** About 2.5 s in all. */
@@ -19,7 +16,7 @@ export async function whenNotInUse(change: () => Promise<void>): Promise<void> {
     } catch (error) {
       if (!(error instanceof FileError) || !IN_USE.has(error.errno)) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    await pause(pauseMs);
   }
   return change();
 }

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';
-import { pause } from '../async/index.js';
+import { ignore, pause } from '../async/index.js';
 import { OpenMode, type File, type FileSystem } from './file-system.port.js';
 import { isLocal } from './lock-reach.js';
 import { kernelText, mountAt, thisMachine } from './mounts.js';
@@ -106,8 +106,4 @@ async function markIn(file: File): Promise<string | undefined> {
   const bytes = Buffer.alloc(MARK_BYTES);
   const length = await readFully(file, bytes, SIGNATURE_BYTES).catch(ignore);
   return length === undefined ? undefined : bytes.toString('latin1', 0, length).trim();
-}
-
-function ignore(): undefined {
-  return undefined;
 }

@@ -12,7 +12,7 @@ type PreParsingHook = (request: FastifyRequest, reply: FastifyReply, payload: Re
 /** The subset of Fastify's route options used here. */
 interface RouteOptions {
   readonly method: string | readonly string[];
-  readonly url: string;
+  url: string;
   bodyLimit?: number;
   preParsing?: PreParsingHook | PreParsingHook[];
   preValidation?: Hook | Hook[];

@@ -1,5 +1,5 @@
-export { intoBuffer, type BodyBuffer, type ReceivedBody } from './body-buffer.js';
-export { BodyReader, JSON_TYPE, NDJSON_TYPE, tooLarge, type BodyRule, type RequestBody } from './body.reader.js';
+export { intoBuffer, type BodyBuffer } from './body-buffer.js';
+export { BodyReader, JSON_TYPE, NDJSON_TYPE, tooLarge, type BodyRule } from './body.reader.js';
 export { isBodyClaim, useBodyClaim } from './express-body.claim.js';
 export { claimFastifyRoute, type FastifyInstance } from './fastify-route.claim.js';
 export {

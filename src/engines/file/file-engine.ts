@@ -3,14 +3,13 @@ import { join, resolve } from 'node:path';
 import { Listeners, systemClock, Semaphore, type Clock } from '../../common/async/index.js';
 import { FileError, type OpenFiles } from '../../common/file-system/index.js';
 import {
+  assertLogName,
   errorMessage,
   GROUP_COMMIT_MAX_BYTES,
-  InvalidValueError,
   isInternalLog,
   JOURNAL_LOGS,
   MmmqError,
   QUEUES_LOG,
-  topicProblem,
   type Claim,
   type Engine,
   type EngineNode,
@@ -191,8 +190,7 @@ export class FileEngine implements Engine {
 
   /** Durably creates the directories of a topic. The first append creates its first segment. */
   async create(topic: string): Promise<FileTopicLog> {
-    const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
-    if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
+    assertLogName(topic);
     await this.ownership.assertOwned();
     const known = this.logs.get(topic) ?? this.creations.get(topic);
     if (known !== undefined) return known;

@@ -1,10 +1,9 @@
 import { Logger } from '@nestjs/common';
 import { Listeners } from '../../common/async/index.js';
 import {
+  assertLogName,
   errorMessage,
-  InvalidValueError,
   isInternalLog,
-  topicProblem,
   type Claim,
   type Engine,
   type EngineNode,
@@ -148,8 +147,7 @@ export class MemoryEngine implements Engine {
   }
 
   async create(topic: string): Promise<TopicLog> {
-    const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
-    if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
+    assertLogName(topic);
     await this.faults.create?.(topic);
     return this.mapOf(topic).get(topic) ?? this.withTopic(topic);
   }

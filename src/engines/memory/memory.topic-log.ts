@@ -5,6 +5,7 @@ import {
   ID_CHECK_MAX_DISTANCE,
   MmmqError,
   assertCheckpoint,
+  trimmedError,
   type AppendOutcome,
   type Checkpoint,
   type IdCheck,
@@ -162,10 +163,7 @@ export class MemoryTopicLog implements TopicLog {
   async read(offset: number, limits: ReadLimits): Promise<readonly LogEntry[]> {
     const { nextOffset } = this;
     await this.node.faults.read?.(this.topic, offset);
-    if (offset < this.firstOffset) {
-      const reason = `offset ${offset} of topic ${this.topic} was deleted; the first offset is ${this.firstOffset}`;
-      throw new MmmqError(ErrorCode.TRIMMED, reason);
-    }
+    if (offset < this.firstOffset) throw trimmedError(this.topic, offset, this.firstOffset);
     const entries: LogEntry[] = [];
     let bytes = 0;
     for (let next = offset; next < nextOffset && entries.length < limits.maxCount; next += 1) {

@@ -2,6 +2,7 @@ import { Logger } from '@nestjs/common';
 import { Listeners } from '../../common/async/index.js';
 import { SafeLogger } from '../../common/telemetry/index.js';
 import {
+  assertLogName,
   type Claim,
   type ControlStore,
   dispatcherNameProblem,
@@ -16,7 +17,6 @@ import {
   type StoredCheckpoint,
   type TopicLog,
   TopicPattern,
-  topicProblem,
 } from '../../core/index.js';
 import { PublishRefusedError } from '../../message/index.js';
 import { ChangeFeed } from './change-feed.js';
@@ -96,8 +96,7 @@ export class PostgresEngine implements Engine {
   }
 
   async create(topic: string): Promise<TopicLog> {
-    const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
-    if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
+    assertLogName(topic);
     if (!this.feed.logs.has(topic)) {
       const [row] = await this.database.query('SELECT create_topic($1)', [topic]);
       await this.feed.refresh();

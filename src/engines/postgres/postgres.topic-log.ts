@@ -1,14 +1,13 @@
 import { Listeners } from '../../common/async/index.js';
 import {
+  trimmedError,
   type AppendOutcome,
   assertCheckpoint,
   type Checkpoint,
-  ErrorCode,
   errorMessage,
   type IdCheck,
   type LogEntry,
   type LogUsage,
-  MmmqError,
   type Payload,
   type ReadLimits,
   type TopicLog,
@@ -210,8 +209,6 @@ export class PostgresTopicLog implements TopicLog {
   }
 
   private assertNotTrimmed(offset: number): void {
-    if (offset >= this.firstOffset) return;
-    const reason = `offset ${offset} of topic ${this.topic} was deleted; the first offset is ${this.firstOffset}`;
-    throw new MmmqError(ErrorCode.TRIMMED, reason);
+    if (offset < this.firstOffset) throw trimmedError(this.topic, offset, this.firstOffset);
   }
 }

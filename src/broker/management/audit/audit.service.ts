@@ -4,9 +4,9 @@ import { Semaphore, systemClock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
 import { ENGINE, type Engine, ErrorCode, errorMessage, MmmqError, type TopicLog } from '../../../core/index.js';
 import { OPERATIONS_SETTINGS, type OperationsSettings } from '../../settings/index.js';
+import { offsetOfCursor } from '../request-checks.js';
 import { LogAges } from '../retention/log-ages.js';
 import { StartupClock } from '../retention/startup-clock.js';
-import { offsetOfCursor } from '../topics/message-search.js';
 
 export type AuditedAction = Omit<AuditEntry, 'at' | 'result'>;
 

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import type { DeadLetterFilter, DeadLetterState } from '../../../admin-api/index.js';
 import { Semaphore } from '../../../common/async/index.js';
-import { deadLetterTopic, ErrorCode, MmmqError, type LogEntry, type ReadLimits } from '../../../core/index.js';
+import { deadLetterTopic, isTrimmed, type LogEntry, type ReadLimits } from '../../../core/index.js';
 import { readDeadLetter, startOfTime, type StoredDeadLetter } from '../../../message/index.js';
 import type { TopicQueue, TopicQueueService } from '../../topic-queue/index.js';
 import type { SearchSignal } from '../topics/message-matcher.js';
@@ -142,7 +142,7 @@ export async function readUnlessTrimmed(
   try {
     return await queue.read(offset, limits);
   } catch (error) {
-    if (error instanceof MmmqError && error.code === ErrorCode.TRIMMED && offset < queue.firstOffset) return [];
+    if (isTrimmed(error) && offset < queue.firstOffset) return [];
     throw error;
   }
 }

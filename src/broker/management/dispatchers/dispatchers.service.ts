@@ -17,6 +17,7 @@ import {
   isConflict,
   MmmqError,
   OperationError,
+  stoppingError,
   type Engine,
 } from '../../../core/index.js';
 import {
@@ -219,7 +220,7 @@ export class DispatchersService implements OnModuleDestroy {
   /** Follows the records before the action too, because an earlier one may have failed halfway. */
   private act<T>(name: string, action: () => Promise<T>): Promise<T> {
     return this.locks.run(name, async () => {
-      if (this.stopping.aborted) throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later');
+      if (this.stopping.aborted) throw stoppingError();
       for (let run = 1; ; run += 1) {
         await this.engine.refresh();
         await this.supervisor.sync(name);

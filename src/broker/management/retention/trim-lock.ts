@@ -1,6 +1,6 @@
 import { Inject, Injectable, type OnModuleDestroy } from '@nestjs/common';
 import { Semaphore, systemClock, WaitEnd } from '../../../common/async/index.js';
-import { ENGINE, ErrorCode, isConflict, MmmqError, type Engine } from '../../../core/index.js';
+import { ENGINE, ErrorCode, isConflict, MmmqError, stoppingError, type Engine } from '../../../core/index.js';
 import { NodeReports } from '../../dispatcher/index.js';
 
 const KEY = 'lock/trim';
@@ -76,6 +76,6 @@ export class TrimLock implements OnModuleDestroy {
       await systemClock.sleep(POLL_MS, this.stopping);
       await control.refresh();
     }
-    throw new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later');
+    throw stoppingError();
   }
 }

@@ -1,4 +1,4 @@
-import { isConflict, type ControlStore } from '../../../core/index.js';
+import { ignoreConflict, type ControlStore } from '../../../core/index.js';
 import { TASK_NODE_PREFIX as PREFIX, type DispatcherDirectory, type NodeReports } from '../../dispatcher/index.js';
 
 /** The role whose holder runs the tasks, or delegates them. */
@@ -75,10 +75,6 @@ export class TaskPlacement {
   }
 
   private async put(key: string, node: string | undefined, ifVersion: number): Promise<void> {
-    try {
-      await this.control.put(key, node, { ifVersion });
-    } catch (error) {
-      if (!isConflict(error)) throw error;
-    }
+    await this.control.put(key, node, { ifVersion }).catch(ignoreConflict);
   }
 }

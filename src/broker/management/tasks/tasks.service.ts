@@ -18,7 +18,15 @@ import type {
 } from '../../../admin-api/index.js';
 import { Semaphore, systemClock, WaitEnd, type Clock } from '../../../common/async/index.js';
 import { SafeLogger } from '../../../common/telemetry/index.js';
-import { ENGINE, ErrorCode, errorMessage, MmmqError, OperationError, type Engine } from '../../../core/index.js';
+import {
+  ENGINE,
+  ErrorCode,
+  errorMessage,
+  MmmqError,
+  OperationError,
+  stoppingError,
+  type Engine,
+} from '../../../core/index.js';
 import { DispatcherDirectory, DispatcherRegistry, NodeReports } from '../../dispatcher/index.js';
 import { TopicQueueService } from '../../topic-queue/index.js';
 import { DeadLetterLogs, DeadLettersService } from '../dead-letters/index.js';
@@ -263,8 +271,4 @@ export class TasksService implements OnModuleInit, OnApplicationBootstrap, OnMod
 
 function hash(value: unknown): string {
   return createHash('sha256').update(JSON.stringify(value)).digest('base64url').slice(0, 22);
-}
-
-function stoppingError(): MmmqError {
-  return new MmmqError(ErrorCode.CLOSED, 'the broker is stopping; retry later');
 }

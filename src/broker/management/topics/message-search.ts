@@ -1,9 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import { setImmediate } from 'node:timers/promises';
 import { DEFAULT_PAGE_LIMIT, type MessageQuery, type MessageView, type Page } from '../../../admin-api/index.js';
-import { isTrimmed, type LogEntry, OperationError } from '../../../core/index.js';
+import { type LogEntry, OperationError } from '../../../core/index.js';
 import { readStored, startOfTime } from '../../../message/index.js';
 import type { TopicQueue } from '../../topic-queue/index.js';
+import { readUnlessTrimmed } from '../dead-letters/dead-letter-log.js';
+import { offsetOfCursor } from '../request-checks.js';
 import { matcherOf, type SearchSignal } from './message-matcher.js';
 
 const MIB = 1024 * 1024;
@@ -30,7 +32,8 @@ export async function searchMessages(
   let next = await startOf(topicQueue, query);
   while (next < end && !isFull()) {
     if (signal?.aborted === true) break;
-    for (const entry of await readOrSkip(topicQueue, next, matcher ? READ.maxCount : limit - items.length)) {
+    const maxCount = matcher ? READ.maxCount : limit - items.length;
+    for (const entry of await readUnlessTrimmed(topicQueue, next, { ...READ, maxCount })) {
       if (isFull()) break;
       next = entry.offset + 1;
       left.readCount -= 1;
@@ -48,7 +51,7 @@ export async function searchMessages(
 
 /** @throws {OperationError} 404 past the end, 410 below the first offset */
 export async function messageAt(topicQueue: TopicQueue, offset: number): Promise<MessageView> {
-  const [entry] = await readOrSkip(topicQueue, offset, 1);
+  const [entry] = await readUnlessTrimmed(topicQueue, offset, { ...READ, maxCount: 1 });
   if (entry !== undefined && entry.isVoid !== true) return messageViewOf(entry);
   assertNotDeleted(topicQueue, offset, 'offset');
   throw new OperationError(404, `topic ${topicQueue.topic} has no message at offset ${offset}`, 'offset');
@@ -60,25 +63,9 @@ async function startOf(topicQueue: TopicQueue, { cursor, from, since }: MessageQ
   return Math.max(from ?? topicQueue.firstOffset, since === undefined ? 0 : await startOfTime(topicQueue, since));
 }
 
-/** @throws {OperationError} 400 */
-export function offsetOfCursor(cursor: string): number {
-  if (/^\d{1,15}$/.test(cursor)) return Number(cursor);
-  throw new OperationError(400, 'cursor must be the "next" of the previous page', 'cursor');
-}
-
 function assertNotDeleted({ topic, firstOffset }: TopicQueue, offset: number, field: string): void {
   if (offset >= firstOffset) return;
   throw new OperationError(410, `offset ${offset} was deleted; topic ${topic} now starts at ${firstOffset}`, field);
-}
-
-/** Returns nothing if retention has deleted the offset. */
-async function readOrSkip(topicQueue: TopicQueue, offset: number, maxCount: number): Promise<readonly LogEntry[]> {
-  try {
-    return await topicQueue.read(offset, { ...READ, maxCount });
-  } catch (error) {
-    if (isTrimmed(error) && offset < topicQueue.firstOffset) return [];
-    throw error;
-  }
 }
 
 function messageViewOf({ offset, payload, corruption }: LogEntry): MessageView {

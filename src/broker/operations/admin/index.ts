@@ -1,4 +1,3 @@
-export { AdminController } from './admin.controller.js';
 export { AdminEndpoint } from './admin.endpoint.js';
 export { ADMIN_PATH, AdminServices } from './admin.services.js';
 export { AdminBodyClaim } from './body.claim.js';

@@ -1,10 +1,5 @@
 import type { HttpAdapterHost } from '@nestjs/core';
-import { whenAdapterSet } from '../../../common/http/index.js';
-
-/** The subset of a Fastify instance used here. */
-interface FastifyInstance {
-  addHook(name: 'onRoute', hook: (route: { url: string }) => void): void;
-}
+import { whenAdapterSet, type FastifyInstance } from '../../../common/http/index.js';
 
 /**
  * On Fastify, turns a route's last parameter into the wildcard `*`, which also matches a path that ends in a slash.

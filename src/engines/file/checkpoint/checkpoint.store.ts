@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path';
 import {
-  FileError,
   FileStore,
+  ignoreMissing,
   OpenMode,
   readFully,
   withFile,
@@ -75,8 +75,8 @@ export class CheckpointStore extends FileStore {
     const directory = join(topicDir, CHECKPOINTS_DIRECTORY);
     const path = join(directory, fileName);
     this.reopen(path);
-    await this.fileSystem.remove(path).catch(ignoreMissing);
-    await this.fileSystem.syncDirectory(directory).catch(ignoreMissing);
+    await ignoreMissing(this.fileSystem.remove(path));
+    await ignoreMissing(this.fileSystem.syncDirectory(directory));
   }
 
   /** Overwrites and syncs the offset. If this throws, the old offset may remain. Safe to retry. */
@@ -126,10 +126,6 @@ export class CheckpointStore extends FileStore {
       throw error;
     }
   }
-}
-
-function ignoreMissing(error: unknown): void {
-  if (!(error instanceof FileError) || !error.isMissing) throw error;
 }
 
 /** @returns undefined if the content of a checkpoint file is no valid offset */

@@ -1,8 +1,3 @@
-export {
-  checkpointFileName,
-  CHECKPOINTS_DIRECTORY,
-  parseCheckpointFileName,
-  parseStateFileName,
-} from './checkpoint-name.js';
+export { CHECKPOINTS_DIRECTORY, parseCheckpointFileName, parseStateFileName } from './checkpoint-name.js';
 export { CheckpointStore, decodeCheckpoint, furthestOffset } from './checkpoint.store.js';
 export { TopicCheckpoints, type CheckpointedLog } from './topic-checkpoints.js';

@@ -1,5 +1,5 @@
 export { encodeEntries, entryBytesAt, encodeLength, encodePlaceholders } from './entry.codec.js';
-export { firstOffsetIn, isTrimmedAway, removeTrimmed, writeMarker } from './marker.js';
+export { firstOffsetIn, isTrimmedAway, removeTrimmed } from './marker.js';
 export { LogUntrustedError } from './log-untrusted.error.js';
 export { OffsetIndexReader, RECORDS_PER_READ } from './offset-index.reader.js';
 export { INDEX_RECORD_BYTES, OffsetIndexStore, readPositions, writePositions } from './offset-index.store.js';

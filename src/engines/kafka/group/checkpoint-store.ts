@@ -1,7 +1,7 @@
 import { Coalescer } from '../../../common/async/index.js';
 import {
   assertCheckpoint,
-  isConflict,
+  ignoreConflict,
   type Checkpoint,
   type StoredCheckpoint,
   type TopicLog,
@@ -171,9 +171,7 @@ export class CheckpointStore {
 
   /** After a conflict the other writer's entry counts. */
   private async putIf(key: string, value: CheckpointEntry, ifVersion: number | undefined): Promise<void> {
-    await this.control.put({ key, value, ifVersion }).catch((error: unknown) => {
-      if (!isConflict(error)) throw error;
-    });
+    await this.control.put({ key, value, ifVersion }).catch(ignoreConflict);
   }
 
   /** The checkpoints that exist, by topic. */

@@ -1,5 +1,5 @@
 import { Listeners } from '../../../common/async/index.js';
-import { ErrorCode, errorStack, isTrimmed, MmmqError, type LogEntry, type ReadLimits } from '../../../core/index.js';
+import { errorStack, isTrimmed, trimmedError, type LogEntry, type ReadLimits } from '../../../core/index.js';
 import type { FetchResult } from '../../../kafka/fetch/index.js';
 import { brokerError, KafkaCode, kafkaCodeOf } from '../../../kafka/protocol/index.js';
 import type { ClusterClient } from '../cluster/cluster-client.js';
@@ -68,7 +68,7 @@ export class LogView {
   async read(offset: number, { maxCount, maxBytes }: ReadLimits): Promise<readonly LogEntry[]> {
     // A cached entry that Kafka has lost would make the retry of its publish look like a duplicate.
     if (offset < this.nextOffset && !this.partition.isTrusted) await this.client.call(() => this.partition.confirm());
-    if (offset < this.firstOffset) throw this.trimmed(offset);
+    if (offset < this.firstOffset) throw trimmedError(this.name, offset, this.firstOffset);
     const end = Math.min(this.nextOffset, offset + Math.max(1, maxCount));
     const entries: LogEntry[] = [];
     let bytes = 0;
@@ -121,7 +121,7 @@ export class LogView {
     return this.client.call(async () => {
       const span = await this.fetch(offset, maxBytes, false);
       if (span !== undefined && span.to > offset) return span;
-      if (offset < this.firstOffset) throw this.trimmed(offset);
+      if (offset < this.firstOffset) throw trimmedError(this.name, offset, this.firstOffset);
       // A new leader shows the last acknowledged records only after its followers have fetched from it.
       throw brokerError(`read offset ${offset} of topic ${this.name}`, KafkaCode.OFFSET_NOT_AVAILABLE);
     });
@@ -153,10 +153,5 @@ export class LogView {
     this.remember(span);
     this.advance(base + fetched.logStartOffset, base + fetched.endOffset);
     return span;
-  }
-
-  private trimmed(offset: number): MmmqError {
-    const reason = `offset ${offset} of topic ${this.name} was deleted; the first offset is ${this.firstOffset}`;
-    return new MmmqError(ErrorCode.TRIMMED, reason);
   }
 }

@@ -1,13 +1,12 @@
 import { Listeners } from '../../../common/async/index.js';
 import {
+  assertLogName,
   ErrorCode,
   errorStack,
-  InvalidValueError,
-  isConflict,
+  ignoreConflict,
   isDeadLetterTopic,
   isInternalLog,
   MmmqError,
-  topicProblem,
   type ControlEntry,
   type TopicLog,
 } from '../../../core/index.js';
@@ -65,8 +64,7 @@ export class TopicCatalog {
   }
 
   async create(name: string): Promise<KafkaTopicLog> {
-    const rule = isInternalLog(name) ? undefined : topicProblem(name);
-    if (rule !== undefined) throw new InvalidValueError('topic', name, rule);
+    assertLogName(name);
     const known = this.creations.get(name) ?? this.logs.get(name);
     if (known !== undefined) return known;
     this.assertBelowLimit(name);
@@ -149,9 +147,7 @@ export class TopicCatalog {
 
   /** If another node was first, its entry counts. */
   private async putEntry(name: string, value: TopicEntry, ifVersion: number): Promise<void> {
-    await this.control.put({ key: TOPIC_PREFIX + name, value, ifVersion }).catch((error: unknown) => {
-      if (!isConflict(error)) throw error;
-    });
+    await this.control.put({ key: TOPIC_PREFIX + name, value, ifVersion }).catch(ignoreConflict);
   }
 }
 
