@@ -1,24 +1,19 @@
 import { join, sep } from 'node:path';
 import type { Command } from 'commander';
 import { backUp, DataDirectory, hasFindings } from '../engines/file/offline/index.js';
-import { type FileSystem, realPathOf } from '../common/file-system/index.js';
+import { realPathOf } from '../common/file-system/index.js';
+import type { Surroundings } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson, formatLines } from './format-lines.js';
 import { inputError } from './input.error.js';
 import { withJobs } from './job-damage.js';
-import type { Terminal } from './terminal.js';
 import { formatVerification } from './verify.command.js';
 
 interface BackupOptions {
   readonly json: boolean;
 }
 
-export function addBackupCommand(
-  program: Command,
-  fileSystem: FileSystem,
-  terminal: Terminal,
-  setExitCode: (outcome: ExitCode) => void,
-): void {
+export function addBackupCommand(program: Command, surroundings: Surroundings): void {
   program
     .command('backup')
     .description('write a consistent, verified copy of a data directory; the broker may be running')
@@ -26,13 +21,12 @@ export function addBackupCommand(
     .argument('<target>', 'a new or empty directory outside the data directory')
     .option('--json', 'print the report as one JSON document', false)
     .action(async (dir: string, target: string, options: BackupOptions) =>
-      setExitCode(await backupCommand(fileSystem, terminal, dir, target, options)),
+      surroundings.setExitCode(await backupCommand(surroundings, dir, target, options)),
     );
 }
 
 async function backupCommand(
-  fileSystem: FileSystem,
-  terminal: Terminal,
+  { fileSystem, terminal }: Surroundings,
   dir: string,
   target: string,
   options: BackupOptions,

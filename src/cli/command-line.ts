@@ -10,6 +10,7 @@ import {
   type Shell,
   type Suggest,
   suggester,
+  type Surroundings,
 } from './admin/index.js';
 import { addBackupCommand } from './backup.command.js';
 import { addCompletionCommand } from './completion.command.js';
@@ -58,7 +59,7 @@ export async function runCommandLine(
     progressOfPrinting: given.progressOfPrinting,
   };
   try {
-    await createProgram(fileSystem, terminal, shell, setExitCode)
+    await createProgram({ fileSystem, terminal, shell, setExitCode })
       .hook('preAction', (_, running) => void (suggest = suggester(running, shell)))
       .parseAsync(args, { from: 'user' });
     return exitCode;
@@ -74,12 +75,8 @@ export async function runCommandLine(
   }
 }
 
-export function createProgram(
-  fileSystem: FileSystem,
-  terminal: Terminal,
-  shell: Shell,
-  setExitCode: (outcome: ExitCode) => void,
-): Command {
+export function createProgram(surroundings: Surroundings): Command {
+  const { fileSystem, terminal, setExitCode } = surroundings;
   const program = new Command('mmmq')
     .description(
       "Look at an application's events and jobs, " +
@@ -96,7 +93,7 @@ export function createProgram(
     });
 
   program.addCommand(startCommand().copyInheritedSettings(program));
-  addConsoleCommand(program, { fileSystem, terminal, shell });
+  addConsoleCommand(program, surroundings);
 
   program
     .command('init')
@@ -111,7 +108,7 @@ export function createProgram(
     .option('--json', 'print the report as one JSON document', false)
     .option('--live', 'read without the lock while a broker is running; in-flight writes are not checked', false)
     .action(async (dir: string, options: VerifyOptions) =>
-      setExitCode(await verifyCommand(fileSystem, terminal, dir, options)),
+      setExitCode(await verifyCommand(surroundings, dir, options)),
     );
 
   program
@@ -126,7 +123,7 @@ export function createProgram(
       false,
     )
     .action(async (dir: string, options: RepairOptions) =>
-      setExitCode(await repairCommand(fileSystem, terminal, dir, options)),
+      setExitCode(await repairCommand(surroundings, dir, options)),
     );
 
   program
@@ -142,24 +139,24 @@ export function createProgram(
     )
     .option('--live', 'read without the lock while a broker is running', false)
     .action(async (dir: string, topic: string, options: DumpOptions) =>
-      setExitCode(await dumpCommand(fileSystem, terminal, dir, topic, options)),
+      setExitCode(await dumpCommand(surroundings, dir, topic, options)),
     );
 
-  addBackupCommand(program, fileSystem, terminal, setExitCode);
-  addEraseCommand(program, fileSystem, terminal, shell);
-  addMigrateCommand(program, fileSystem, terminal, shell, setExitCode);
+  addBackupCommand(program, surroundings);
+  addEraseCommand(program, surroundings);
+  addMigrateCommand(program, surroundings);
 
-  const contracts = contractsCommand(fileSystem, terminal, setExitCode);
+  const contracts = contractsCommand(surroundings);
   // Commands attached with `addCommand` do not inherit the program's settings.
   for (const command of [contracts, ...contracts.commands]) command.copyInheritedSettings(program);
   program.addCommand(contracts);
 
   addTokenCommands(program, terminal);
-  addOutboxCommands(program, terminal, shell, setExitCode);
-  addInboxCommands(program, terminal, shell, setExitCode);
+  addOutboxCommands(program, surroundings);
+  addInboxCommands(program, surroundings);
   addCompletionCommand(program, terminal);
-  addAdminCommands(program, { fileSystem, terminal, shell }, setExitCode);
-  addQueueImportCommand(program, fileSystem, terminal, shell, setExitCode);
+  addAdminCommands(program, surroundings);
+  addQueueImportCommand(program, surroundings);
   addSingleProcessOptions(program);
   addDirOptions(program);
   return program;

@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
 import { DataDirectory, readTopic } from '../engines/file/offline/index.js';
-import type { FileSystem } from '../common/file-system/index.js';
 import { shellWord } from '../core/index.js';
 import { readStored } from '../message/index.js';
+import type { Surroundings } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { jsonOnOneLine } from './format-lines.js';
 import { inputError } from './input.error.js';
@@ -20,8 +20,7 @@ export interface DumpOptions {
 const PRINT_BYTES = 64 * 1024;
 
 export async function dumpCommand(
-  fileSystem: FileSystem,
-  terminal: Terminal,
+  { fileSystem, terminal }: Surroundings,
   dir: string,
   topic: string,
   options: DumpOptions,

@@ -2,9 +2,8 @@ import type { Command } from 'commander';
 import { type FileSystem, realPathOf } from '../common/file-system/index.js';
 import { QUEUES_LOG } from '../core/index.js';
 import { DataDirectory } from '../engines/file/offline/index.js';
-import { CommandError, type Shell, tokenOf } from './admin/index.js';
+import { CommandError, tokenOf, type Surroundings } from './admin/index.js';
 import { formatLines } from './format-lines.js';
-import type { Terminal } from './terminal.js';
 
 /** An owner that is closing finishes its own erasure first. */
 const LOCK_WAIT_MS = 10_000;
@@ -14,7 +13,7 @@ interface Options {
   readonly tokenFile?: string;
 }
 
-export function addEraseCommand(program: Command, fileSystem: FileSystem, terminal: Terminal, shell: Shell): void {
+export function addEraseCommand(program: Command, { fileSystem, terminal, shell }: Surroundings): void {
   program
     .command('erase')
     .description('take the data of removed jobs off the disk now; the application may be running')

@@ -2,8 +2,14 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { MigrationReport } from '../broker/migration/index.js';
 import { NO_PROGRESS, pluralize, type Progress } from '../engines/file/offline/index.js';
-import type { FileSystem } from '../common/file-system/index.js';
-import { CommandError, type GuestTarget, postgresOf, SCHEMA_OPTION, type Shell } from './admin/index.js';
+import {
+  CommandError,
+  type GuestTarget,
+  postgresOf,
+  SCHEMA_OPTION,
+  type Shell,
+  type Surroundings,
+} from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson, formatLines } from './format-lines.js';
 import { censusLine, jobLines } from './job-damage.js';
@@ -15,13 +21,7 @@ interface MigrateOptions extends GuestTarget {
   readonly json: boolean;
 }
 
-export function addMigrateCommand(
-  program: Command,
-  fileSystem: FileSystem,
-  terminal: Terminal,
-  shell: Shell,
-  setExitCode: (outcome: ExitCode) => void,
-): void {
+export function addMigrateCommand(program: Command, { fileSystem, terminal, shell, setExitCode }: Surroundings): void {
   program
     .command('migrate')
     .description('copy the data directory of a stopped broker to another engine; run it again to resume')

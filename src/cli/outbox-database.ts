@@ -1,6 +1,7 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import { warnOfIgnoredSchema } from '../common/postgres/index.js';
 import type { OutboxDatabase, OutboxResource } from '../outbox/index.js';
+import type { Shell } from './admin/index.js';
 import type { ExitCode } from './exit-code.js';
 import { inputError } from './input.error.js';
 
@@ -52,8 +53,8 @@ export async function loadOutbox(): Promise<OutboxExports> {
   return import('../outbox/index.js');
 }
 
-export function urlOf(database: string | undefined): string {
-  const url = database ?? process.env['DATABASE_URL'];
+export function urlOf(database: string | undefined, env: Shell['env'] = process.env): string {
+  const url = database ?? env['DATABASE_URL'];
   if (url === undefined || url === '')
     throw inputError(
       'no database specified; pass --database postgresql://user:password@host:5432/database or set DATABASE_URL',

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
-import type { Shell } from './admin/index.js';
+import type { Surroundings } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { formatJson } from './format-lines.js';
 import { inputError } from './input.error.js';
@@ -44,12 +44,8 @@ interface DisposeOptions extends DatabaseTarget {
 const PAGE = 500;
 
 /** Adds `outbox migrate`, `list`, `show`, `dispose`, `republish` and `cdc`. Their code is loaded on demand. */
-export function addOutboxCommands(
-  program: Command,
-  terminal: Terminal,
-  shell: Shell,
-  setExitCode: (outcome: ExitCode) => void,
-): void {
+export function addOutboxCommands(program: Command, surroundings: Surroundings): void {
+  const { terminal, setExitCode } = surroundings;
   const outbox = program
     .command('outbox')
     .description('migrate the outbox tables, inspect and resolve deliveries, and switch between polling and CDC');
@@ -107,8 +103,8 @@ export function addOutboxCommands(
       setExitCode(await disposeCommand(terminal, eventId, disposition, options)),
     );
 
-  addRepublishCommand(outbox, { terminal, shell, setExitCode });
-  addCdcCommands(outbox, { terminal, shell, setExitCode });
+  addRepublishCommand(outbox, surroundings);
+  addCdcCommands(outbox, surroundings);
 }
 
 async function listCommand(terminal: Terminal, { limit, ...options }: ListOptions): Promise<ExitCode> {

@@ -1,8 +1,7 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { ImportReport, QueueReport } from '../bullmq/import/index.js';
-import type { FileSystem } from '../common/file-system/index.js';
-import { CommandError, type Shell, tokenOf } from './admin/index.js';
+import { CommandError, type Shell, tokenOf, type Surroundings } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { escapeControls, formatJson, formatLines } from './format-lines.js';
 import type { Terminal } from './terminal.js';
@@ -22,10 +21,7 @@ interface Options {
 /** Adds `import` to the group `queues`, which the admin commands have created. */
 export function addQueueImportCommand(
   program: Command,
-  fileSystem: FileSystem,
-  terminal: Terminal,
-  shell: Shell,
-  setExitCode: (outcome: ExitCode) => void,
+  { fileSystem, terminal, shell, setExitCode }: Surroundings,
 ): void {
   const queues = program.commands.find((command) => command.name() === 'queues') as Command;
   queues

@@ -10,12 +10,11 @@ import {
   type TopicPlan,
 } from '../engines/file/offline/index.js';
 import { systemClock } from '../common/async/index.js';
-import type { FileSystem } from '../common/file-system/index.js';
 import { QUEUES_LOG, shellWord } from '../core/index.js';
+import type { Surroundings } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { inputError } from './input.error.js';
 import { LOST_CHANGES, withJobs } from './job-damage.js';
-import type { Terminal } from './terminal.js';
 import { formatLines } from './format-lines.js';
 import { formatVerification } from './verify.command.js';
 
@@ -27,8 +26,7 @@ export interface RepairOptions {
 }
 
 export async function repairCommand(
-  fileSystem: FileSystem,
-  terminal: Terminal,
+  { fileSystem, terminal }: Surroundings,
   dir: string,
   options: RepairOptions,
 ): Promise<ExitCode> {

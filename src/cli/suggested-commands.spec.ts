@@ -12,7 +12,12 @@ const terminal = { print: async () => true, note: () => {}, progress: NO_PROGRES
 
 /** Parses a command line without running it. */
 async function parsed(words: string[]): Promise<Command> {
-  const program = createProgram(new NodeFileSystem(), terminal, new ProcessShell(), () => {});
+  const program = createProgram({
+    fileSystem: new NodeFileSystem(),
+    terminal,
+    shell: new ProcessShell(),
+    setExitCode() {},
+  });
   const command = commandOf(program, words).action(() => {});
   await program.parseAsync(words, { from: 'user' });
   return command;

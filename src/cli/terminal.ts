@@ -2,6 +2,7 @@ import { createWriteStream } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import { SingleBar } from 'cli-progress';
+import { ignore } from '../common/async/index.js';
 import { NO_PROGRESS, type Progress } from '../engines/file/offline/index.js';
 import { ErrorCode, MmmqError } from '../core/index.js';
 
@@ -121,8 +122,4 @@ class ProgressBar implements Progress {
 function standardOutput(): Output {
   const output: Output & { readonly fd: number } = process.stdout;
   return output instanceof Socket ? output : createWriteStream('', { fd: output.fd, autoClose: false });
-}
-
-function ignore(): void {
-  // Intentionally empty.
 }

@@ -8,11 +8,10 @@ import {
   type TopicReport,
   type VerificationReport,
 } from '../engines/file/offline/index.js';
-import type { FileSystem } from '../common/file-system/index.js';
 import { QUEUES_LOG, shellWord } from '../core/index.js';
+import type { Surroundings } from './admin/index.js';
 import { ExitCode } from './exit-code.js';
 import { censusLine, jobLines, type ReportWithJobs, withJobs } from './job-damage.js';
-import type { Terminal } from './terminal.js';
 import { formatJson, formatLines } from './format-lines.js';
 
 export interface VerifyOptions {
@@ -21,8 +20,7 @@ export interface VerifyOptions {
 }
 
 export async function verifyCommand(
-  fileSystem: FileSystem,
-  terminal: Terminal,
+  { fileSystem, terminal }: Surroundings,
   dir: string,
   options: VerifyOptions,
 ): Promise<ExitCode> {

@@ -1,26 +1,21 @@
 import type { Command } from 'commander';
-import type { ExitCode } from '../exit-code.js';
 import { addBrokerCommands } from './broker.commands.js';
 import { Commands } from './command-context.js';
 import { addDeadLetterCommands } from './dead-letters.commands.js';
 import { addDelayedCommands } from './delayed.commands.js';
 import { addDispatcherCommands } from './dispatchers.commands.js';
-import type { Surroundings } from './guest-target.js';
 import { addJobCommands } from './jobs.commands.js';
 import { addMessagesCommand } from './messages.command.js';
 import { addPublishCommand } from './publish.command.js';
 import { addQueueCommands } from './queues.commands.js';
 import { addScheduleCommands } from './schedules.commands.js';
+import type { Surroundings } from './shell.js';
 import { addTailCommand } from './tail.command.js';
 import { addTopicCommands } from './topics.commands.js';
 
 /** Adds the commands that call a running broker, or work on an application's data. */
-export function addAdminCommands(
-  program: Command,
-  surroundings: Surroundings,
-  setExitCode: (outcome: ExitCode) => void,
-): void {
-  const commands = new Commands(surroundings, setExitCode);
+export function addAdminCommands(program: Command, surroundings: Surroundings): void {
+  const commands = new Commands(surroundings);
   program.commandsGroup('Commands for a running broker, or with --dir or --database for an application:');
   addBrokerCommands(program, commands);
   addTopicCommands(program, commands);
@@ -30,7 +25,7 @@ export function addAdminCommands(
   addDispatcherCommands(program, commands);
   addDeadLetterCommands(program, commands);
   addJobCommands(program, commands);
-  addQueueCommands(program, new Commands(surroundings, setExitCode, 'queues'));
+  addQueueCommands(program, new Commands(surroundings, 'queues'));
   addDelayedCommands(program, commands);
   addScheduleCommands(program, commands);
 }

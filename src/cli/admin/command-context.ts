@@ -6,9 +6,9 @@ import { type Address, addressOf, type AddressOptions, ADMIN_PORT, type Port } f
 import { time } from './arguments.js';
 import { BrokerClient } from './broker.client.js';
 import { CommandError } from './command.error.js';
-import { type GuestTarget, SCHEMA_OPTION, serveTarget, type Surroundings } from './guest-target.js';
+import { type GuestTarget, SCHEMA_OPTION, serveTarget } from './guest-target.js';
 import { Output } from './output.js';
-import type { Shell } from './shell.js';
+import type { Shell, Surroundings } from './shell.js';
 import { type Suggest, suggester } from './suggestions.js';
 
 interface CommonOptions extends AddressOptions, GuestTarget {
@@ -31,7 +31,7 @@ export class Commands {
   /** @param purpose `queues` if the commands need only the job queues of an application */
   constructor(
     private readonly surroundings: Surroundings,
-    private readonly setExitCode: (outcome: ExitCode) => void,
+
     private readonly purpose: 'admin' | 'queues' = 'admin',
   ) {}
 
@@ -47,7 +47,7 @@ export class Commands {
     run: (context: Context<Options>, ...args: Arguments) => Promise<ExitCode | void>,
     portOf: (options: Partial<Options>) => Port = () => ADMIN_PORT,
   ): void {
-    const { terminal, shell } = this.surroundings;
+    const { terminal, shell, setExitCode } = this.surroundings;
     const { name, variable, defaultUrl } = portOf({});
     command
       .option('--json', 'print JSON for programs')
@@ -73,7 +73,7 @@ export class Commands {
       const output = new Output(terminal, shell, options.json === true, suggest);
       try {
         const exitCode = await run({ client, output, shell, options }, ...(command.processedArgs as Arguments));
-        this.setExitCode(exitCode ?? ExitCode.OK);
+        setExitCode(exitCode ?? ExitCode.OK);
       } finally {
         shell.bar.hide();
         await client.close();

@@ -1,10 +1,9 @@
 import type { Command } from 'commander';
 import type { DispatcherDetail, DispatcherRequest } from '../../admin-api/index.js';
-import { ExitCode } from '../exit-code.js';
 import { count, duration, listOf, positive } from './arguments.js';
 import { route } from './broker.client.js';
 import { type Commands, confirm, type Context, YES } from './command-context.js';
-import { CommandError, hasExitCode } from './command.error.js';
+import { CommandError, ifFound } from './command.error.js';
 import { type EndpointFlags, endpointSettings, withEndpointFlags, withRemovalFlags } from './dispatcher.endpoint.js';
 import { type FlowFlags, flowSettings, withFlowFlags, withFlowRemovalFlags } from './dispatcher.flow.js';
 import { counted } from './human.js';
@@ -123,10 +122,5 @@ async function remove(context: Context<{ forget?: boolean }>, name: string): Pro
 }
 
 async function find({ client }: Context, name: string): Promise<DispatcherDetail | undefined> {
-  try {
-    return await client.get<DispatcherDetail>(route`dispatchers/${name}`, { limit: 1 });
-  } catch (error) {
-    if (hasExitCode(error, ExitCode.NOT_FOUND)) return undefined;
-    throw error;
-  }
+  return ifFound(client.get(route`dispatchers/${name}`, { limit: 1 }));
 }

@@ -10,9 +10,8 @@ import type { GuestLocation } from '../../queues/connection/guest/index.js';
 import type { GuestServer, GuestServerOptions } from '../../server/guest/index.js';
 import { ExitCode } from '../exit-code.js';
 import { escapeControls } from '../format-lines.js';
-import type { Terminal } from '../terminal.js';
 import { CommandError } from './command.error.js';
-import type { Shell } from './shell.js';
+import type { Shell, Surroundings } from './shell.js';
 
 const IS_URL = /^[a-z][a-z+]+:\/\//i;
 const MAX_NOTED = 100;
@@ -23,12 +22,6 @@ export interface GuestTarget {
   /** With true, `DATABASE_URL` has the URL. */
   readonly database?: string | true | undefined;
   readonly schema?: string | undefined;
-}
-
-export interface Surroundings {
-  readonly fileSystem: FileSystem;
-  readonly terminal: Terminal;
-  readonly shell: Shell;
 }
 
 export const SCHEMA_OPTION = ['--schema <name>', `the schema in PostgreSQL (default: ${BROKER_SCHEMA})`] as const;

@@ -1,4 +1,7 @@
 import type { Clock } from '../../common/async/index.js';
+import type { FileSystem } from '../../common/file-system/index.js';
+import type { ExitCode } from '../exit-code.js';
+import type { Terminal } from '../terminal.js';
 
 /** What a command that calls a broker needs from its process, apart from the output streams. */
 export interface Shell {
@@ -28,4 +31,12 @@ export interface Bar {
   /** @param total zero if unknown */
   show(done: number, total: number, text: string): void;
   hide(): void;
+}
+
+/** What the commands use of their process. Tests replace it. */
+export interface Surroundings {
+  readonly fileSystem: FileSystem;
+  readonly terminal: Terminal;
+  readonly shell: Shell;
+  readonly setExitCode: (outcome: ExitCode) => void;
 }

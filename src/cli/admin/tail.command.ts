@@ -1,11 +1,10 @@
 import { type Command, Option } from 'commander';
 import { MAX_PAGE_LIMIT, type MessageView, type Page, type TopicView } from '../../admin-api/index.js';
 import { topicProblem } from '../../core/index.js';
-import { ExitCode } from '../exit-code.js';
 import { count, offset } from './arguments.js';
 import { route } from './broker.client.js';
 import type { Commands, Context } from './command-context.js';
-import { CommandError, hasExitCode } from './command.error.js';
+import { CommandError, ifFound } from './command.error.js';
 import { counted, instant } from './human.js';
 import { contentOf } from './messages.command.js';
 import { poll } from './poll.js';
@@ -57,7 +56,7 @@ class Tail {
   /** Fails if the broker is unavailable, because the address is then probably wrong. */
   async start(): Promise<void> {
     const { client, output, options } = this.context;
-    const view = await this.found<TopicView>(client.get(this.path));
+    const view = await ifFound<TopicView>(client.get(this.path));
     if (view === undefined) {
       output.note(`Topic ${this.topic} does not exist yet. Waiting for its first message.`);
       this.next = options.from ?? 0;
@@ -76,7 +75,7 @@ class Tail {
     const { client, output, options } = this.context;
     if (this.needsCheck || isBack) await this.moveIntoTopic(signal, isBack);
     const query = { from: this.next, limit: MAX_PAGE_LIMIT };
-    const page = await this.found<Page<MessageView>>(client.get(`${this.path}/messages`, query, signal));
+    const page = await ifFound<Page<MessageView>>(client.get(`${this.path}/messages`, query, signal));
     this.needsCheck = page === undefined;
     if (page === undefined) return POLL_MS;
     // Filtered here, because the last page of a search does not say how far it has read.
@@ -92,7 +91,7 @@ class Tail {
 
   private async moveIntoTopic(signal: AbortSignal, isBack: boolean): Promise<void> {
     const { client, output } = this.context;
-    const { first, next } = (await this.found<TopicView>(client.get(this.path, {}, signal))) ?? { first: 0, next: 0 };
+    const { first, next } = (await ifFound<TopicView>(client.get(this.path, {}, signal))) ?? { first: 0, next: 0 };
     if (this.next < first) {
       output.note(`${counted(first - this.next, 'message')} had been deleted. Continuing at offset ${first}.`);
       this.next = first;
@@ -100,14 +99,6 @@ class Tail {
       output.note(`Topic ${this.topic} now ends before offset ${this.next}. Continuing at offset ${next}.`);
       this.next = next;
     }
-  }
-
-  /** @returns undefined if the topic does not exist or the offset was deleted */
-  private found<T>(request: Promise<T>): Promise<T | undefined> {
-    return request.catch((error: unknown) => {
-      if (!hasExitCode(error, ExitCode.NOT_FOUND)) throw error;
-      return undefined;
-    });
   }
 }
 

@@ -1,6 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import { dirname, join } from 'node:path';
 import {
+  FileError,
+  ignoreMissing,
   isStray,
   OpenMode,
   readFully,
@@ -45,9 +47,7 @@ export class ContractDirectory {
   /** Like `read`, but returns no files if the directory does not exist. */
   async readIfExists(): Promise<ContractFiles> {
     const files = new Map<string, Buffer>();
-    await this.readInto(files, '', 0).catch((error: unknown) => {
-      if (!isMissing(error)) throw error;
-    });
+    await ignoreMissing(this.readInto(files, '', 0));
     return asPublished(files);
   }
 
@@ -76,8 +76,7 @@ export class ContractDirectory {
   }
 
   private async bytesOf(path: string): Promise<Buffer> {
-    const file = await this.fileSystem.open(join(this.path, path), OpenMode.READING);
-    try {
+    return withFile(this.fileSystem, join(this.path, path), OpenMode.READING, async (file) => {
       const size = await file.size();
       if (size > MAX_FILE_BYTES)
         throw inputError(`cannot read ${file.path}: it has ${size} bytes and the limit is ${MAX_FILE_BYTES}`);
@@ -87,9 +86,7 @@ export class ContractDirectory {
       if (/\.(?:json|avsc|proto)$/.test(path) && !isUtf8(content))
         throw inputError(`cannot read ${file.path}: it is not UTF-8; convert it to UTF-8`);
       return content;
-    } finally {
-      await file.close();
-    }
+    });
   }
 
   private async createDirectories(path: string): Promise<void> {
@@ -105,9 +102,5 @@ export class ContractDirectory {
 }
 
 function isMissing(error: unknown): boolean {
-  return (
-    error instanceof Error &&
-    ((error as { code?: unknown }).code === 'ENOENT' ||
-      (error.cause as { code?: unknown } | undefined)?.code === 'ENOENT')
-  );
+  return error instanceof FileError && error.isMissing;
 }

@@ -1,7 +1,5 @@
 import { Command, Option } from 'commander';
-import type { FileSystem } from '../../common/file-system/index.js';
-import type { ExitCode } from '../exit-code.js';
-import type { Terminal } from '../terminal.js';
+import type { Surroundings } from '../admin/index.js';
 import { ContractDirectory } from './contract-directory.js';
 import type { OutputOptions, RegisterOptions } from './contracts.handlers.js';
 
@@ -20,11 +18,7 @@ interface NewOptions extends DirectoryOption {
  * The `mmmq contracts` subcommands. Their handlers are loaded lazily, because they need packages that other commands do
  * not.
  */
-export function contractsCommand(
-  fileSystem: FileSystem,
-  terminal: Terminal,
-  setExitCode: (outcome: ExitCode) => void,
-): Command {
+export function contractsCommand({ fileSystem, terminal, setExitCode }: Surroundings): Command {
   const contracts = new Command('contracts').description('create and check event contract files');
   const dir = (): Option => new Option('--dir <dir>', 'the contracts directory').default('contracts');
   const directory = (options: DirectoryOption): ContractDirectory => new ContractDirectory(fileSystem, options.dir);

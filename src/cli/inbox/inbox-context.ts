@@ -5,7 +5,7 @@ import type { InboxDatabase } from '../../inbox/index.js';
 import { CommandError, type Shell } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
 import { formatJson } from '../format-lines.js';
-import { databaseCommand, type DatabaseTarget } from '../outbox-database.js';
+import { databaseCommand, urlOf, type DatabaseTarget } from '../outbox-database.js';
 import type { Terminal } from '../terminal.js';
 
 export type InboxExports = typeof import('../../inbox/index.js');
@@ -25,11 +25,7 @@ export class InboxCommandContext {
 
   /** Loads the inbox only now, because the other commands do not need it. Reports a database error in one line. */
   async run(target: DatabaseTarget, work: (url: string, inbox: InboxExports) => Promise<ExitCode>): Promise<void> {
-    const url = target.database ?? this.shell.env['DATABASE_URL'];
-    if (url === undefined || url === '')
-      throw new CommandError(
-        'no database specified; pass --database postgresql://user:password@host:5432/database or set DATABASE_URL',
-      );
+    const url = urlOf(target.database, this.shell.env);
     const inbox = await import('../../inbox/index.js');
     try {
       this.setExitCode(await work(url, inbox));

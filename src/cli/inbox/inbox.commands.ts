@@ -1,9 +1,8 @@
 import { Argument, type Command } from 'commander';
 import { HoldState } from '../../common/inbound/index.js';
-import { count, positive, type Shell } from '../admin/index.js';
+import { count, positive, type Surroundings } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
 import type { DatabaseTarget } from '../outbox-database.js';
-import type { Terminal } from '../terminal.js';
 import { InboxCommandContext } from './inbox-context.js';
 import { addReplayCommands } from './replay.commands.js';
 
@@ -23,12 +22,7 @@ interface DecideOptions extends DatabaseTarget {
 }
 
 /** Adds `mmmq inbox`. Its commands need only the database. */
-export function addInboxCommands(
-  program: Command,
-  terminal: Terminal,
-  shell: Shell,
-  setExitCode: (outcome: ExitCode) => void,
-): void {
+export function addInboxCommands(program: Command, { terminal, shell, setExitCode }: Surroundings): void {
   const parent = program
     .command('inbox')
     .description('migrate the inbox tables, decide on held Kafka partitions, and list and replay dead letters');

@@ -1,7 +1,8 @@
 import { InvalidArgumentError, type Command } from 'commander';
+import type { Surroundings } from '../admin/index.js';
 import { databaseCommand, positiveInteger } from '../outbox-database.js';
 import { CdcHandlers, type CdcOptions } from './cdc.handlers.js';
-import { DEFAULT_TIMEOUT_MS, withSession, type CommandParts } from './cdc.session.js';
+import { DEFAULT_TIMEOUT_MS, withSession } from './cdc.session.js';
 
 type OptionGroup = (command: Command) => Command;
 
@@ -34,17 +35,17 @@ const stepwise: OptionGroup = (command) =>
 const json: OptionGroup = (command) => command.option('--json', 'print the result as one JSON document', false);
 
 /** Adds `outbox cdc` and its subcommands. Their code is loaded only when one of them runs. */
-export function addCdcCommands(outbox: Command, parts: CommandParts): void {
+export function addCdcCommands(outbox: Command, surroundings: Surroundings): void {
   const cdc = outbox.command('cdc').description('publish through Debezium instead of the relay, and return');
   const add = (name: keyof CdcHandlers, description: string, ...groups: OptionGroup[]): Command => {
     const command = databaseCommand(cdc, name, description);
     for (const group of groups) group(command);
     return command.action(async () => {
       const options = command.opts<CdcOptions>();
-      const outcome = await withSession(parts, options, (context, tools) =>
-        new CdcHandlers(parts, options, context, tools)[name](command.args),
+      const outcome = await withSession(surroundings, options, (context, tools) =>
+        new CdcHandlers(surroundings, options, context, tools)[name](command.args),
       );
-      parts.setExitCode(outcome);
+      surroundings.setExitCode(outcome);
     });
   };
   const changing = [connect, kafka, waiting, audited];

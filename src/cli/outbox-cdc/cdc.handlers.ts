@@ -1,8 +1,9 @@
 import type { CdcContext, Check, Operator, Principals, SetupOptions } from '../../outbox/cdc-tools/index.js';
+import type { Surroundings } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
 import { formatJson, formatLines } from '../format-lines.js';
 import { inputError } from '../input.error.js';
-import type { CdcTools, CommandParts, SessionOptions } from './cdc.session.js';
+import type { CdcTools, SessionOptions } from './cdc.session.js';
 import { checkLines, configLines, connectorDocument, shadowLines, statusLines } from './cdc.views.js';
 
 /** The options of all subcommands. Commander sets those that a subcommand declares. */
@@ -32,7 +33,7 @@ const NOT_CHANGED = 'dry run; nothing was changed';
 /** One method per subcommand. */
 export class CdcHandlers {
   constructor(
-    private readonly parts: CommandParts,
+    private readonly surroundings: Surroundings,
     private readonly options: CdcOptions,
     private readonly context: CdcContext,
     private readonly tools: CdcTools,
@@ -41,7 +42,9 @@ export class CdcHandlers {
   async config(): Promise<ExitCode> {
     const setup = await this.tools.setupOf(this.context.database, this.setup);
     if (setup.routes.length === 1)
-      this.parts.terminal.note('mmmq: no instance has reported its topics yet; restart the application to add them');
+      this.surroundings.terminal.note(
+        'mmmq: no instance has reported its topics yet; restart the application to add them',
+      );
     return this.report(true, connectorDocument(setup), configLines(setup, this.tools));
   }
 
@@ -128,7 +131,7 @@ export class CdcHandlers {
 
   private get setup(): SetupOptions {
     const { name, connectorDatabase, set: settings } = this.options;
-    const fromEnvironment = this.parts.shell.env['CONNECTOR_DATABASE_URL'] || undefined;
+    const fromEnvironment = this.surroundings.shell.env['CONNECTOR_DATABASE_URL'] || undefined;
     return { name, connectorDatabase: connectorDatabase ?? fromEnvironment, settings };
   }
 
@@ -158,7 +161,7 @@ export class CdcHandlers {
   }
 
   private async report(isFine: boolean, value: unknown, lines: readonly string[]): Promise<ExitCode> {
-    await this.parts.terminal.print(this.options.json ? formatJson(value, 2) : formatLines(lines));
+    await this.surroundings.terminal.print(this.options.json ? formatJson(value, 2) : formatLines(lines));
     return isFine ? ExitCode.OK : ExitCode.FINDINGS;
   }
 

@@ -6,21 +6,14 @@ import { decodeFile } from '../../common/text/index.js';
 import { errorMessage, MmmqError, shellWord } from '../../core/index.js';
 import type { KafkaTopicReader } from '../../kafka/topic-reader/index.js';
 import type { CdcContext, TopicReader } from '../../outbox/cdc-tools/index.js';
-import { CommandError, type Shell } from '../admin/index.js';
+import { CommandError, type Shell, type Surroundings } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
 import { escapeControls } from '../format-lines.js';
 import { inputError } from '../input.error.js';
 import { withDatabase, type DatabaseTarget } from '../outbox-database.js';
-import type { Terminal } from '../terminal.js';
 
 export type CdcTools = typeof import('../../outbox/cdc-tools/index.js');
 type KafkaOptions = Parameters<typeof KafkaTopicReader.open>[0];
-
-export interface CommandParts {
-  readonly terminal: Terminal;
-  readonly shell: Shell;
-  readonly setExitCode: (outcome: ExitCode) => void;
-}
 
 export interface SessionOptions extends DatabaseTarget {
   readonly connect?: string | undefined;
@@ -34,7 +27,7 @@ export const DEFAULT_TIMEOUT_MS = 600_000;
 
 /** Opens the database for a command. Connect and Kafka must be specified only if the command uses them. */
 export function withSession(
-  { terminal, shell }: CommandParts,
+  { terminal, shell }: Surroundings,
   options: SessionOptions,
   work: (context: CdcContext, tools: CdcTools) => Promise<ExitCode>,
 ): Promise<ExitCode> {

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { time } from '../admin/index.js';
+import { time, type Surroundings } from '../admin/index.js';
 import { ExitCode } from '../exit-code.js';
 import { formatJson } from '../format-lines.js';
 import { databaseCommand, positiveInteger, withDatabase } from '../outbox-database.js';
 import { kafka } from './cdc.commands.js';
-import { explained, openKafka, type CommandParts, type SessionOptions } from './cdc.session.js';
+import { explained, openKafka, type SessionOptions } from './cdc.session.js';
 
 interface Options extends SessionOptions {
   readonly since: number;
@@ -16,7 +16,7 @@ interface Options extends SessionOptions {
 }
 
 /** Adds `outbox republish`. It reads topics like the CDC commands, but needs no CDC migration. */
-export function addRepublishCommand(outbox: Command, parts: CommandParts): void {
+export function addRepublishCommand(outbox: Command, surroundings: Surroundings): void {
   kafka(databaseCommand(outbox, 'republish', 'give the relay the delivered events that a Kafka cluster lacks'))
     .requiredOption('--since <time>', 'compare the events delivered since this time, or age such as 2h', (text) =>
       time(text, Date.now()),
@@ -27,10 +27,10 @@ export function addRepublishCommand(outbox: Command, parts: CommandParts): void 
     .requiredOption('--change <reference>', 'incident or change reference')
     .option('--max-age-ms <ms>', 'how long the relay retries each event', positiveInteger, 86_400_000)
     .option('--dry-run', 'count the missing events and change nothing', false)
-    .action(async (options: Options) => parts.setExitCode(await republish(parts, options)));
+    .action(async (options: Options) => surroundings.setExitCode(await republish(surroundings, options)));
 }
 
-function republish({ terminal, shell }: CommandParts, options: Options): Promise<ExitCode> {
+function republish({ terminal, shell }: Surroundings, options: Options): Promise<ExitCode> {
   const { since: sinceMs, operator, reason, change, maxAgeMs: maximumAgeMs, dryRun: isDryRun } = options;
   return withDatabase(options, (database) =>
     shell.interruptible(async (signal) => {
