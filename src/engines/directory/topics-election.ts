@@ -121,10 +121,12 @@ export class TopicsElection {
     if (host !== undefined) return host;
     await this.#sockets.request();
     const pid = (this.#locked as DataDirectoryLockedError | undefined)?.owner ?? '';
+    // A guest may be a command, which has no such option.
+    const wait = this.options.hello.access === 'guest' ? 'try again' : 'wait or raise lockWaitMs';
     return {
       reason: `is in use by ${nameOf(pid)} or an offline tool, which does not serve it`,
       remedy:
-        'if that process is busy, starting or stopping, wait or raise lockWaitMs; if it runs a version of mmmq ' +
+        `if that process is busy, starting or stopping, ${wait}; if it runs a version of mmmq ` +
         'without the option shared, stop it first; otherwise check its log',
     };
   }
