@@ -242,6 +242,27 @@ describe('the index of job queues', () => {
     expect(bytes().length).toBeLessThan(before.length / 3);
   });
 
+  it('does not let the log show an erasure as complete if its owner closes while it overwrites pages', async () => {
+    const [log, index] = await filled(2_000);
+    const store = await open(log, index);
+    const rows = store.store.state.index;
+    let closed: Promise<void> | undefined;
+    rows.erase = function* () {
+      closed = store.close();
+      // It stands for a file that is too large to be overwritten before the close.
+      for (;;) yield;
+    };
+    const { nextOffset } = log;
+    await store.store.compact();
+    await closed;
+    expect(closed).toBeDefined();
+    expect(log.firstOffset).toBeLessThan(nextOffset);
+
+    const next = await open(log, index);
+    await next.store.compact();
+    expect([log.firstOffset >= nextOffset, await waitingIn(next), next.logged]).toEqual([true, 2_000, []]);
+  });
+
   it('is as closed to other users as the data directory, or more', async () => {
     const index = new TinyIndex();
     const dir = join(dirname(index.options.directory), 'data');

@@ -210,7 +210,10 @@ export class QueueCompaction {
     for (;;) {
       if (keeper.savedOffset < oldest()) await saveIndex();
       // The last trim marks an erasure as complete, so the removed rows must leave the index file before it.
-      if (oldest() >= end) await keeper.shrink(isStopped, isEnough === undefined);
+      if (oldest() >= end) {
+        const mayTrim = await keeper.shrink(isStopped, isEnough === undefined);
+        if (!mayTrim) return;
+      }
       await texts.settled();
       const trimTo = oldest();
       if (this.#pass !== pass || keeper.isDamaged) return this.#compact(isEnough);

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { keepDirectoryOwner } from '../../../common/file-system/index.js';
 import { MEMORY_BUDGETS } from '../../../common/options/index.js';
+import { PAGE_BYTES } from './page-gaps.js';
 
 const FILE_NAME = 'index.db';
 const CACHE_KIB = Math.floor(MEMORY_BUDGETS.indexCache / 1024);
@@ -90,7 +91,7 @@ export function openIndexFile(directory: string): Database {
   try {
     // The exclusive mode comes first, so that the WAL needs no shared memory.
     database.exec('PRAGMA locking_mode = EXCLUSIVE');
-    if (isNew) database.exec('PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL');
+    if (isNew) database.exec(`PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL`);
     // With NORMAL, a power failure may lose the last transactions. That is safe, because the log has them too.
     database.exec(`PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON; PRAGMA cache_size = -${CACHE_KIB};
       PRAGMA temp_store = MEMORY; PRAGMA cell_size_check = ON; PRAGMA journal_size_limit = ${WAL_KEPT_BYTES}`);

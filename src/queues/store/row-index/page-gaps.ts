@@ -7,23 +7,28 @@ const HEADER_BYTES: Readonly<Record<number, number>> = { 2: 12, 5: 12, 10: 8, 13
 const CELL_COUNT_AT = 3;
 const FIRST_CELL_AT = 5;
 const CELL_POINTER_BYTES = 2;
-/** The second page is a pointer map, and so is each at this distance. They can begin like a tree page. */
-const POINTER_MAP_PAGES = 820;
+/** In the file's header: how much of each page's end is reserved. Apple's build of SQLite reserves some. */
+const RESERVED_BYTES_AT = 20;
+const POINTER_BYTES = 5;
 /** This page holds no data, and Windows does not let it be read. */
 const LOCK_PAGE = 2 ** 30 / PAGE_BYTES;
 /** In a larger file, an overflow page could begin like a tree page too. */
-export const MAX_CLEARED_PAGES = 2 ** 25;
+export const MAX_CLEARED_PAGES = 2 ** 25 - 1;
 const ZEROS = Buffer.alloc(PAGE_BYTES);
 
 /**
  * When SQLite moves rows between pages, it leaves copies in a page's unused middle. `secure_delete` misses them, and
  * only `VACUUM` would remove them, which blocks and needs as much space again. So this overwrites that gap.
+ * SQLite never interprets these bytes, so a crash at any point leaves a valid file.
  * @param from the index of a page after the first. The WAL must be empty, and SQLite must drop its cache afterwards.
  */
 export function clearGaps(file: number, from: number, to: number): void {
   const page = Buffer.alloc(PAGE_BYTES);
+  readSync(file, page, 0, PAGE_BYTES, 0);
+  // The second page is a pointer map, and so is each at this distance. They can begin like a tree page.
+  const mapDistance = 1 + Math.floor((PAGE_BYTES - page.readUInt8(RESERVED_BYTES_AT)) / POINTER_BYTES);
   for (let index = from; index < to; index += 1) {
-    if (index % POINTER_MAP_PAGES === 1 || index === LOCK_PAGE) continue;
+    if (index % mapDistance === 1 || index === LOCK_PAGE) continue;
     const readBytes = readSync(file, page, 0, PAGE_BYTES, index * PAGE_BYTES);
     const headerBytes = HEADER_BYTES[page[0] as number];
     if (readBytes < PAGE_BYTES || headerBytes === undefined) continue;

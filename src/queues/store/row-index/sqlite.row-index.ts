@@ -320,7 +320,10 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
     this.damage ??= 'it is closed';
     try {
       this.database.close();
-      if (this.#pages !== undefined) closeSync(this.#pages);
+      const pages = this.#pages;
+      // At a second call, the descriptor's number may belong to another file.
+      this.#pages = undefined;
+      if (pages !== undefined) closeSync(pages);
     } catch {
       // The next start checks what is left.
     }

@@ -179,11 +179,15 @@ export class StateKeeper {
     if (this.#index !== undefined) await runSteps(this.#index.check(), nextTurn, isStopped);
   }
 
-  /** @param isErasure whether no trace of a removed row may stay */
-  async shrink(isStopped: () => boolean, isErasure: boolean): Promise<void> {
+  /**
+   * @param isErasure whether no trace of a removed row may stay
+   * @returns false if it was stopped before it had overwritten those traces
+   */
+  async shrink(isStopped: () => boolean, isErasure: boolean): Promise<boolean> {
     if (this.#index !== undefined) await runSteps(this.#index.shrink(), nextTurn, isStopped);
     this.#spare?.fit(this.#index?.fileBytes ?? 0, 0);
-    if (this.#index !== undefined && isErasure) await runSteps(this.#index.erase(), nextTurn, isStopped);
+    if (this.#index === undefined || !isErasure) return true;
+    return runSteps(this.#index.erase(), nextTurn, isStopped);
   }
 
   /** Never throws. */
@@ -414,13 +418,14 @@ function keepLocks(old: StoreState, state: StoreState): void {
     }
 }
 
-/** Lets the event loop run between slices of the steps. */
-async function runSteps(steps: Iterable<void>, pause: () => Promise<void>, isStopped: () => boolean): Promise<void> {
+/** Lets the event loop run between slices of the steps. @returns false if it was stopped */
+async function runSteps(steps: Iterable<void>, pause: () => Promise<void>, isStopped: () => boolean): Promise<boolean> {
   let sliceEndMs = monotonicMs() + SLICE_MS;
   for (const _ of steps) {
-    if (isStopped()) return;
+    if (isStopped()) return false;
     if (monotonicMs() < sliceEndMs) continue;
     await pause();
     sliceEndMs = monotonicMs() + SLICE_MS;
   }
+  return true;
 }
