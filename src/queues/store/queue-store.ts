@@ -1,4 +1,4 @@
-import { backoffMs, pause, pauseInBackground, type WaitSignal } from '../../common/async/index.js';
+import { pauseInBackground, type WaitSignal } from '../../common/async/index.js';
 import { ErrorCode, MmmqError, type QueueLog, type QueueLogger } from '../../core/index.js';
 import {
   type ChangeSet,
@@ -12,7 +12,6 @@ import {
   hasEventsAfter,
   isBusy,
   isRead,
-  type Loaded,
   localJobs,
   markClosed,
   type Operation,
@@ -24,14 +23,11 @@ import {
   type QueueLimits,
   recoverFromCrash,
   type ReserveTier,
-  RunningClock,
   runSteps,
   skipLostIds,
-  type StorageRetry,
   storeEvents,
   type StoreState,
   suspectsNotice,
-  type Text,
   Transaction,
   Unfinished,
   Waiters,
@@ -42,13 +38,13 @@ import { type Call, GroupCommit, isDiskFull, type Settled } from './group-commit
 import { type Caller, LargeRemovals } from './large-removals.js';
 import { BlobCache } from './log/index.js';
 import { MemoryGuard } from './memory-guard.js';
+import { OperationContexts } from './operation-contexts.js';
 import { QueueCompaction } from './queue-compaction.js';
 import { type ErasureTiming, QueueErasure } from './queue-erasure.js';
 import type { IndexOptions } from './row-index/index.js';
 
 /** How long a closing worker waits for its jobs to be marked. */
 const MARK_WAIT_MS = 2_000;
-const READ_BACKOFF = { initialMs: 20, maxMs: 1_000 };
 /** The store's own changes never exceed a limit. */
 const NO_LIMITS: QueueLimits = { ...DEFAULT_LIMITS, maxQueues: Infinity };
 
@@ -78,13 +74,9 @@ export class QueueStore implements QueueAccess {
   readonly #memory: MemoryGuard;
   readonly #erasure: QueueErasure;
   readonly #removals: LargeRemovals;
-  readonly #stepBytes: number | undefined;
+  readonly #contexts: OperationContexts;
   /** The operations of compactions and erasures. Their changes leave nothing new to erase. */
   readonly #upkeep = new WeakSet<Transaction>();
-  /** Measures the time during which a worker could have renewed its locks. A failing or stuck disk pauses it. */
-  readonly #lockClock: RunningClock | undefined;
-  /** The same for the locks of the store's own process. */
-  readonly #ownLockClock: RunningClock | undefined;
   readonly #workers = new Waiters();
   readonly #eventReaders = new Waiters();
   readonly #receipts = new Receipts();
@@ -96,8 +88,6 @@ export class QueueStore implements QueueAccess {
   #hadSuspects = false;
   /** What the store must write after it has opened, until that is durable. */
   #recovery: ((tx: Transaction) => void) | undefined;
-  /** The number of workers' calls that wait for a read to work again. */
-  #failingReads = 0;
   #isClosed = false;
 
   private constructor(
@@ -106,11 +96,14 @@ export class QueueStore implements QueueAccess {
   ) {
     const texts = new BlobCache(log);
     this.#texts = texts;
-    this.#stepBytes = stepBytes;
-    const isPaused = (): boolean => this.#commit.isHolding || this.#failingReads > 0;
-    this.#lockClock = hasStrictLocks ? undefined : new RunningClock(() => this.state.lockCount > 0, isPaused);
-    this.#ownLockClock = isHostBlocked ? this.#lockClock?.alsoPausedBy(isHostBlocked) : this.#lockClock;
-    this.#own = this.#contextOf({ limits: NO_LIMITS });
+    this.#contexts = new OperationContexts(texts, {
+      hasStrictLocks,
+      isHostBlocked,
+      stepBytes,
+      hasLocks: () => this.state.lockCount > 0,
+      isHolding: () => this.#commit.isHolding,
+    });
+    this.#own = this.#contexts.of({ limits: NO_LIMITS });
     this.#memory = new MemoryGuard(logger, heapBytes);
     this.#commit = new GroupCommit({
       log,
@@ -178,7 +171,7 @@ export class QueueStore implements QueueAccess {
 
   client(options: ClientOptions): QueueCall {
     const { storageRetry, mayUse } = options;
-    const context = this.#contextOf(options);
+    const context = this.#contexts.of(options);
     const isWorker = storageRetry !== undefined;
     storageRetry?.signal.addEventListener('abort', () => this.#commit.retryHeld());
     return (name, queue, ...args) => {
@@ -278,8 +271,7 @@ export class QueueStore implements QueueAccess {
     this.#commit.keeper.close();
     this.#memory.close();
     await this.#texts.settled();
-    this.#lockClock?.stop();
-    this.#ownLockClock?.stop();
+    this.#contexts.stop();
     await this.log.close();
   }
 
@@ -330,50 +322,6 @@ export class QueueStore implements QueueAccess {
       return operation(tx);
     };
     return this.#run(run, 'copy');
-  }
-
-  #contextOf({ limits, storageRetry, isRemote: isRemoteClient = false }: ClientOptions): OperationContext {
-    // Strict locks have no running clock. They use the global one, so that an application's fake timers can expire
-    // them.
-    const runningMs = (isRemote: boolean): number =>
-      (isRemote ? this.#lockClock : this.#ownLockClock)?.now() ?? performance.now();
-    return {
-      limits,
-      stepBytes: this.#stepBytes,
-      locks: {
-        create: (token, durationMs, now, isRemote = isRemoteClient) => {
-          return {
-            token,
-            durationMs,
-            expiresAt: now + durationMs,
-            expiresAtRunningMs: runningMs(isRemote) + durationMs,
-            isRemote,
-          };
-        },
-        // A worker does not renew while the wall clock is set back. So a lock lasts until both clocks have passed it.
-        isValid: (lock, now) => now < lock.expiresAt || runningMs(lock.isRemote) < lock.expiresAtRunningMs,
-      },
-      load: (texts) => {
-        const loaded = this.#texts.load(texts);
-        if (storageRetry === undefined || Array.isArray(loaded)) return loaded;
-        return this.#texts.protect(this.#keepLoading(loaded, texts, storageRetry));
-      },
-    };
-  }
-
-  /** A worker's read of a job's data can fail after its take is durable. Only the read is then repeated. */
-  async #keepLoading(first: Promise<Loaded[]>, texts: readonly Text[], storageRetry: StorageRetry): Promise<Loaded[]> {
-    for (let failures = 0; ; failures += 1) {
-      try {
-        return await (failures === 0 ? first : this.#texts.load(texts));
-      } catch (error) {
-        if (storageRetry.signal.aborted) throw storageRetry.signal.reason;
-        if (failures === 0) storageRetry.onError(error as Error);
-      }
-      this.#failingReads += 1;
-      await pause(backoffMs(failures + 1, READ_BACKOFF));
-      this.#failingReads -= 1;
-    }
   }
 
   #seal(changeSet: ChangeSet): void {

@@ -99,7 +99,7 @@ export const JOB_QUEUES_MUTANTS: readonly Mutant[] = [
   mutant(
     'an index claims changes that it has not saved yet',
     'job-index/crash-sweep',
-    'store/row-index/state-keeper',
+    'store/row-index/index-writer',
     'nextGeneration === Infinity ? mark',
     'nextGeneration > -1 ? mark',
   ),

@@ -1,17 +1,32 @@
 import { closeSync, fdatasyncSync } from 'node:fs';
-import { crc32 } from 'node:zlib';
 import { errorMessage } from '../../../core/index.js';
 import {
   type IndexChange,
   type IndexTotals,
   type Listed,
   type Position,
-  RESIDENT,
   type Row,
   type RowIndex,
   textOfSetId,
 } from '../../model/index.js';
-import { fieldsOf, rowFrom } from '../log/index.js';
+import { fieldsOf } from '../log/index.js';
+import {
+  BUSY,
+  checksum,
+  endOf,
+  type Entry,
+  headOf,
+  HEADS,
+  IDLE,
+  MAX_PAGE_ROWS,
+  numberIn,
+  parse,
+  rowOf,
+  SCHEMA,
+  SQL,
+  sumOf,
+  withQueue,
+} from './entries.js';
 import { type Database, openIndexFile, openIndexPages, type Statement } from './index-file.js';
 import { clearGaps, MAX_CLEARED_PAGES, PAGE_BYTES } from './page-gaps.js';
 import { addToHead, emptyHead, type QueueHead, withHead } from './queue-head.js';
@@ -19,77 +34,13 @@ import { addToHead, emptyHead, type QueueHead, withHead } from './queue-head.js'
 /** An index of another version is rebuilt. Raise it with any change to the tables, the values or the resident rows. */
 const VERSION = 3;
 const SQLITE_FULL = 13;
-/** The set of the entries that hold a {@link QueueHead}. No queue's set is empty. */
-const HEADS = '';
-/** Their lists. A busy queue has resident jobs, and is loaded at the start. */
-const IDLE = -2;
-const BUSY = -3;
 const NOWHERE: Position = { score: 0, seq: 0 };
 /** Most scans need only a row or two, so the first page is small and each later one is larger. */
 const FIRST_PAGE_ROWS = 2;
 const PAGE_GROWTH = 4;
-const MAX_PAGE_ROWS = 256;
 /** The most pages that one write may add. It keeps `max_page_count` finite if the free space is unknown. */
 const MAX_NEW_PAGES = 2 ** 30;
 const SHRINK_STEP_PAGES = 256;
-
-/*
- * `key` and `set_id` are JSON, since SQLite's text cannot hold every string. `oldest` is the first offset of the log
- * that the row needs. `sum` is the checksum of the set and the value.
- */
-const SCHEMA = `
-  CREATE TABLE entries (id INTEGER PRIMARY KEY, set_id TEXT, key TEXT, list INTEGER, score REAL, seq REAL, oldest REAL,
-    sum INTEGER, value TEXT, lane TEXT);
-  CREATE UNIQUE INDEX by_key ON entries (set_id, key);
-  CREATE INDEX by_position ON entries (list, set_id, score, seq);
-  CREATE INDEX by_lane ON entries (set_id, lane, score, seq) WHERE lane IS NOT NULL;
-  CREATE INDEX by_age ON entries (oldest);
-  CREATE TABLE checkpoint (id INTEGER PRIMARY KEY, sum INTEGER, value TEXT)`;
-
-const READ = 'SELECT id, sum, value FROM entries';
-const READ_WITH_SET = 'SELECT set_id, sum, value FROM entries';
-const IN_LIST = 'INDEXED BY by_position WHERE list = ? AND set_id = ?';
-const ASCENDING = 'AND (score, seq, id) > (?, ?, ?) ORDER BY score, seq, id LIMIT ?';
-const DESCENDING = 'ORDER BY score DESC, seq DESC, id DESC';
-const SQL = {
-  get: `${READ} WHERE set_id = ? AND key = ?`,
-  ascend: `${READ} ${IN_LIST} ${ASCENDING}`,
-  inLane: `${READ} INDEXED BY by_lane WHERE lane = ? AND set_id = ? ${ASCENDING}`,
-  inNoLane: `${READ} ${IN_LIST} AND lane IS NULL ${ASCENDING}`,
-  descend: `${READ} ${IN_LIST} AND (score, seq, id) < (?, ?, ?) ${DESCENDING} LIMIT ?`,
-  fromStart: `${READ} ${IN_LIST} ORDER BY score, seq, id LIMIT 1 OFFSET ?`,
-  fromEnd: `${READ} ${IN_LIST} ${DESCENDING} LIMIT 1 OFFSET ?`,
-  countBefore: `SELECT count(*) AS number FROM entries ${IN_LIST} AND (score, seq) < (?, ?)`,
-  size: `SELECT count(*) AS number FROM entries ${IN_LIST}`,
-  notes: `SELECT set_id, key, sum, value FROM entries INDEXED BY by_key
-    WHERE (set_id, key) > (?, ?) AND set_id < ? AND list = 0 ORDER BY set_id, key LIMIT ${MAX_PAGE_ROWS}`,
-  resident: `${READ_WITH_SET} INDEXED BY by_position WHERE list = ${RESIDENT} AND set_id >= ? AND set_id < ?`,
-  busy: `SELECT key, sum FROM entries ${IN_LIST}`,
-  keys: `SELECT key FROM entries INDEXED BY by_key WHERE set_id = ? AND key > ? ORDER BY key LIMIT ${MAX_PAGE_ROWS}`,
-  pageEnd: `SELECT oldest AS number FROM entries WHERE oldest >= ? ORDER BY oldest LIMIT 1 OFFSET ${MAX_PAGE_ROWS}`,
-  byAge: `${READ_WITH_SET} WHERE oldest >= ? AND oldest < ? ORDER BY oldest`,
-  check: `SELECT set_id, sum, value,
-      id IS (SELECT id FROM entries INDEXED BY by_key WHERE set_id = e.set_id AND key = e.key) AND
-      EXISTS (SELECT 1 FROM entries INDEXED BY by_position
-        WHERE list = e.list AND set_id = e.set_id AND score = e.score AND seq = e.seq AND id = e.id) AND
-      (lane IS NULL OR EXISTS (SELECT 1 FROM entries INDEXED BY by_lane
-        WHERE lane = e.lane AND set_id = e.set_id AND score = e.score AND seq = e.seq AND id = e.id)) AS isFound
-    FROM entries AS e INDEXED BY by_age WHERE oldest >= ? AND oldest < ?`,
-  insert: 'INSERT INTO entries VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
-  delete: 'DELETE FROM entries WHERE set_id = ? AND key = ? RETURNING list, oldest, sum, value',
-  checkpoint: 'REPLACE INTO checkpoint VALUES (1, ?, ?)',
-} as const;
-
-interface Entry {
-  readonly id: number;
-  readonly set_id: string;
-  readonly key: string;
-  readonly list: number;
-  readonly oldest: number;
-  readonly sum: number;
-  readonly value: string;
-  readonly isFound: number;
-}
 
 /** Sums of checksums, modulo 2^32. They show an entry that is missing, surplus or outdated. */
 interface Sums {
@@ -440,42 +391,4 @@ export class SqliteRowIndex<Checkpoint> implements RowIndex {
 export function isFull(error: unknown): boolean {
   const { errcode, code } = error as { errcode?: number; code?: string };
   return errcode === SQLITE_FULL || code === 'ENOSPC' || code === 'EDQUOT';
-}
-
-function checksum(set: string, value: string): number {
-  return crc32(set + value) | 0;
-}
-
-function sumOf(entries: readonly Entry[]): number {
-  return entries.reduce((total, { sum }) => (total + sum) | 0, 0);
-}
-
-function numberIn(result: unknown): number | undefined {
-  return (result as { number: number } | undefined)?.number;
-}
-
-function parse<Value>(set: string, { sum, value }: Entry): Value {
-  if (sum !== checksum(set, value)) throw new Error('a row is corrupt');
-  return JSON.parse(value) as Value;
-}
-
-function rowOf(set: string, entry: Entry): Row {
-  const [offset, fields] = parse<[number, Parameters<typeof rowFrom>[0]]>(set, entry);
-  const row = rowFrom(fields);
-  row.offset = offset;
-  return row;
-}
-
-function withQueue(entry: Entry): [queue: string, row: Row] {
-  const row = rowOf(entry.set_id, entry);
-  return [JSON.parse(/^"(?:[^"\\]|\\.)*"/.exec(entry.set_id)?.[0] as string) as string, row];
-}
-
-function headOf(entry: Entry | undefined): QueueHead {
-  return entry === undefined ? emptyHead() : parse(HEADS, entry);
-}
-
-/** In a set's id, only a quote can follow the prefix. `#` is the next character, so it ends the range. */
-function endOf(prefix: string): string {
-  return `${prefix}#`;
 }

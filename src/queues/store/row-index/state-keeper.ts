@@ -1,9 +1,10 @@
 import { crc32 } from 'node:zlib';
 import { monotonicMs, nextTurn, pauseInBackground } from '../../../common/async/index.js';
 import { ErrorCode, errorMessage, isTrimmed, MmmqError, type QueueLogger } from '../../../core/index.js';
-import { type Change, HEAP_BYTES, HEAP_LIMIT_BYTES, type IndexChange, type StoreState } from '../../model/index.js';
-import { type ReadableLog, type ReaderMark, Replay } from '../log/index.js';
+import { type Change, HEAP_BYTES, HEAP_LIMIT_BYTES, type StoreState } from '../../model/index.js';
+import { type ReadableLog, Replay } from '../log/index.js';
 import { hasSqlite, indexFileBytes, indexFileExists, removeIndexFile } from './index-file.js';
+import { type Checkpoint, IndexWriter } from './index-writer.js';
 import { SpareFile } from './spare-file.js';
 import { isFull, SqliteRowIndex } from './sqlite.row-index.js';
 
@@ -18,13 +19,6 @@ const PRESSED_SHARE = 0.25;
 const MAX_UNSAVED_ENTRIES = 20_000;
 /** A save goes on while more rows are unsaved than would fill `startBytes` at this size. */
 const SMALL_ROW_BYTES = 256;
-const RETRY_MS = 1_000;
-/** A row can change a page or two of each tree, in the WAL and in the file. So less free space makes a step smaller. */
-const FREE_BYTES_PER_STEP_ROW = 32 * 1024;
-/** A disk counts as nearly full below this multiple of `minFreeBytes`. */
-const LOW_FREE_SHARES = 4;
-/** Not even deletions and rebuilds take this share of it. */
-const LAST_FREE_SHARE = 1 / 16;
 /** An index up to this size is checked before it is used. A larger one is checked in the background. */
 const CHECK_FIRST_BYTES = 2 * MIB;
 const SLICE_MS = 5;
@@ -60,22 +54,7 @@ export interface StateKeeperOptions {
   onDamage?(): void;
 }
 
-interface Checkpoint {
-  /** The index has all changes up to here. Null while it is first being filled. */
-  readonly complete: ReaderMark | null;
-  /** It has no change after this record. */
-  readonly lastRecord: readonly [offset: number, checksum: number];
-  readonly seq: number;
-  readonly eventMs: number;
-}
-
-/** The rows of this generation are being saved. After the last, the index is complete up to the mark. */
-interface Round {
-  readonly generation: number;
-  readonly mark: ReaderMark;
-}
-
-/** Loads the state from the index and the log, and moves rows from memory to the index. */
+/** Loads the state from the index and the log, and decides when rows move from memory to the index. */
 export class StateKeeper {
   replay: Replay;
   /** The replay that will replace it. */
@@ -83,18 +62,13 @@ export class StateKeeper {
   /** Undefined once the index has proved unusable. */
   #settings: Required<IndexOptions> | undefined;
   #index: SqliteRowIndex<Checkpoint> | undefined;
-  readonly #spare: SpareFile | undefined;
-  #round: Round | undefined;
-  /** After a save has found no room, the next waits for this time or for this many unsaved rows. */
-  #retry: { readonly atMs: number; readonly unsavedCount: number } | undefined;
-  /** A rebuilt index may take the space of the old one, however full the disk is. Its rows fit nowhere else. */
-  #replacedBytes = 0;
+  readonly #writer: IndexWriter;
   #isClosed = false;
 
   constructor(private readonly options: StateKeeperOptions) {
     this.replay = new Replay(options.log, options.logger);
     this.#settings = options.index && { ...INDEX_DEFAULTS, ...options.index };
-    this.#spare = this.#settings?.minFreeBytes ? new SpareFile(this.#settings.directory) : undefined;
+    this.#writer = new IndexWriter(this.#settings?.minFreeBytes ? new SpareFile(this.#settings.directory) : undefined);
   }
 
   get state(): StoreState {
@@ -154,11 +128,11 @@ export class StateKeeper {
   beginRound(): void {
     const { state, mark } = this.replay;
     if (this.#index !== undefined && mark !== undefined && mark.recordOffset !== this.savedOffset)
-      this.#round = newRound(state, mark);
+      this.#writer.beginRound(state, mark);
   }
 
   get isInRound(): boolean {
-    return (this.#round !== undefined || this.#index === undefined) && this.isSaveDue;
+    return (this.#writer.isInRound || this.#index === undefined) && this.isSaveDue;
   }
 
   /**
@@ -185,7 +159,7 @@ export class StateKeeper {
    */
   async shrink(isStopped: () => boolean, isErasure: boolean): Promise<boolean> {
     if (this.#index !== undefined) await runSteps(this.#index.shrink(), nextTurn, isStopped);
-    this.#spare?.fit(this.#index?.fileBytes ?? 0, 0);
+    this.#writer.spare?.fit(this.#index?.fileBytes ?? 0, 0);
     if (this.#index === undefined || !isErasure) return true;
     return runSteps(this.#index.erase(), nextTurn, isStopped);
   }
@@ -205,11 +179,10 @@ export class StateKeeper {
     const isDue =
       this.#index === undefined
         ? state.heapBytes > settings.startBytes
-        : this.#round !== undefined ||
+        : this.#writer.isInRound ||
           state.unsavedCount >= (this.#isPressed(state) ? 1 : settings.stepRows) ||
           lastRecord.offset - this.savedOffset > MAX_UNSAVED_ENTRIES;
-    const retry = this.#retry;
-    return isDue && (retry === undefined || state.unsavedCount >= retry.unsavedCount || monotonicMs() >= retry.atMs);
+    return isDue && this.#writer.mayTry(state);
   }
 
   get #heapLimitBytes(): number {
@@ -261,10 +234,10 @@ export class StateKeeper {
     if (problem !== undefined)
       logger.warn(`rebuilding the index of the job queues from their log, since ${problem}; no job is lost`);
     for (;;) {
-      this.#replacedBytes = this.#settings === undefined ? 0 : indexFileBytes(this.#settings.directory);
+      this.#writer.replacedBytes = this.#settings === undefined ? 0 : indexFileBytes(this.#settings.directory);
       this.#dropIndex(this.#settings);
       const replay = new Replay(log, logger);
-      await this.#read(replay, 0).finally(() => (this.#replacedBytes = 0));
+      await this.#read(replay, 0).finally(() => (this.#writer.replacedBytes = 0));
       const damage = replay.state.index?.damage;
       if (damage === undefined) {
         this.replay = replay;
@@ -310,53 +283,10 @@ export class StateKeeper {
     const settings = this.#settings;
     const { state, mark, lastRecord } = replay;
     if (settings === undefined || mark === undefined || lastRecord === undefined) return;
-    const { minFreeBytes, stepRows } = settings;
-    // New pages are in the WAL and in the file for a moment, so they may take only half of the space.
-    const roomLeaving = (bytes: number): number => (freeBytes - bytes) / 2;
-    const lastRoomBytes = roomLeaving(LAST_FREE_SHARE * minFreeBytes);
-    const ownBytes = Math.min(this.#replacedBytes - (this.#index?.fileBytes ?? 0), lastRoomBytes);
     const isCramped = replay === this.loading && state.heapBytes > CRAMPED_SHARE * this.#heapLimitBytes;
-    const roomBytes = isCramped ? lastRoomBytes : Math.max(roomLeaving(minFreeBytes), ownBytes);
-    const index = this.#index ?? (roomBytes > 0 ? this.#createIndex(settings, state) : undefined);
-    const count = Math.min(stepRows, Math.ceil(freeBytes / FREE_BYTES_PER_STEP_ROW));
-    const save = (maxBytes: number, only?: 'deleted' | 'stored'): boolean =>
-      index !== undefined && count > 0 && this.#write(index, replay, count, maxBytes, only);
-    const isSavedInOrder = save(roomBytes);
-    // Without room, new rows must not hold up the changes of removals and compactions, which free the disk.
-    const isSaved = isSavedInOrder || save(lastRoomBytes, 'deleted') || save(roomLeaving(minFreeBytes / 2), 'stored');
-    // On a nearly full disk, the log needs the space of the WAL. If the file cannot take its pages, a rebuild helps.
-    const isWalStuck = count > 0 && freeBytes < LOW_FREE_SHARES * minFreeBytes && index?.emptyWal() === false;
-    if (isWalStuck) index.reportDamage('the disk has no room for its last changes');
-    if (index !== undefined && isSavedInOrder) this.#spare?.fit(index.fileBytes, roomLeaving(minFreeBytes));
+    const create = (): SqliteRowIndex<Checkpoint> | undefined => this.#createIndex(settings, state);
+    const isSavedInOrder = this.#writer.step(this.#index, create, replay, { ...settings, freeBytes, isCramped });
     state.isIndexFull = !isSavedInOrder && this.#settings !== undefined;
-    this.#retry = isSaved ? undefined : { atMs: monotonicMs() + RETRY_MS, unsavedCount: state.unsavedCount + stepRows };
-  }
-
-  #write(
-    index: SqliteRowIndex<Checkpoint>,
-    replay: Replay,
-    count: number,
-    roomBytes: number,
-    only?: 'deleted' | 'stored',
-  ): boolean {
-    const { state } = replay;
-    const mark = replay.mark as ReaderMark;
-    const { offset, payload } = replay.lastRecord as NonNullable<Replay['lastRecord']>;
-    this.#round ??= newRound(state, mark);
-    const round = this.#round;
-    const write = (changes: IndexChange[], nextGeneration: number): boolean => {
-      const isRoundOver = nextGeneration > round.generation;
-      const complete = nextGeneration === Infinity ? mark : isRoundOver ? round.mark : index.checkpoint?.complete;
-      const { seq, eventMs } = state;
-      const lastRecord = [offset, crc32(payload)] as const;
-      const checkpoint = { complete: complete ?? null, lastRecord, seq, eventMs };
-      let isWritten = index.write(changes, checkpoint, roomBytes);
-      const freedBytes = isWritten || only === undefined ? 0 : (this.#spare?.release() ?? 0);
-      if (freedBytes > 0) isWritten = index.write(changes, checkpoint, Math.max(0, roomBytes) + freedBytes / 2);
-      if (isWritten && isRoundOver) this.#round = undefined;
-      return isWritten;
-    };
-    return state.save(count, write, only);
   }
 
   #createIndex(
@@ -383,8 +313,7 @@ export class StateKeeper {
   #dropIndex(settings: IndexOptions | undefined): void {
     this.#index?.close();
     this.#index = undefined;
-    this.#round = undefined;
-    this.#retry = undefined;
+    this.#writer.reset();
     try {
       if (settings !== undefined && indexFileExists(settings.directory)) removeIndexFile(settings.directory);
     } catch (error) {
@@ -399,13 +328,6 @@ export class StateKeeper {
     );
     this.#settings = undefined;
   }
-}
-
-/** Later changes belong to the next generation, so the round has an end. */
-function newRound(state: StoreState, mark: ReaderMark): Round {
-  const { generation } = state;
-  state.generation += 1;
-  return { generation, mark };
 }
 
 /** The wall clock may pass a lock during a rebuild. The lock's running time is not stored, so it is carried over. */
