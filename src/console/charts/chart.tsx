@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
+import { count } from '../format/numbers.js';
 import { clockTime } from '../format/time.js';
 import { useStore } from '../state/store.js';
 import { theme } from '../state/theme.js';
@@ -62,4 +63,9 @@ export function Chart({ title, samples, series, format }: ChartProps): VNode {
       </div>
     </Card>
   );
+}
+
+export function LagChart({ samples }: { readonly samples: readonly { at: number; lag: number }[] }): VNode {
+  const series = [{ label: 'Messages', color: 'warning', values: samples.map(({ lag }) => lag) }] as const;
+  return <Chart title="Lag" samples={samples} format={count} series={series} />;
 }

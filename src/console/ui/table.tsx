@@ -11,7 +11,7 @@ export interface Column<Row> {
   readonly isOptional?: boolean;
 }
 
-interface TableProps<Row> {
+export interface TableProps<Row> {
   readonly label: string;
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];

@@ -5,10 +5,10 @@ import { visible } from '../../format/visible.js';
 import { useRoute } from '../../state/route.js';
 import { Badge } from '../../ui/badge.js';
 import { Empty } from '../../ui/empty.js';
-import { PAGE_SIZE, Pager } from '../../ui/pager.js';
-import { type Column, Table } from '../../ui/table.js';
+import { PagedTable } from '../../ui/paged-table.js';
+import { PAGE_SIZE } from '../../ui/pager.js';
+import type { Column } from '../../ui/table.js';
 import { Time } from '../../ui/time.js';
-import { WhenLoaded } from '../../ui/when-loaded.js';
 
 const COLUMNS: readonly Column<AuditEntry>[] = [
   {
@@ -58,26 +58,20 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
 ];
 
 export function AuditLog(): VNode {
+  const loaded = useGet<Page<AuditEntry>>('audit', { cursor: useRoute().query['cursor'], limit: PAGE_SIZE });
   const empty = (
     <Empty icon="activity" title="Nothing recorded yet">
       The broker records every change made with the console, the CLI or the admin API.
     </Empty>
   );
   return (
-    <WhenLoaded loaded={useGet<Page<AuditEntry>>('audit', { cursor: useRoute().query['cursor'], limit: PAGE_SIZE })}>
-      {({ items, next }) => (
-        <>
-          <Table
-            isStacked
-            label="Audit log"
-            columns={COLUMNS}
-            rows={items}
-            keyOf={(_entry, index) => index}
-            empty={empty}
-          />
-          <Pager next={next} />
-        </>
-      )}
-    </WhenLoaded>
+    <PagedTable
+      loaded={loaded}
+      isStacked
+      label="Audit log"
+      columns={COLUMNS}
+      keyOf={(_entry, index) => index}
+      empty={empty}
+    />
   );
 }

@@ -11,11 +11,11 @@ import { Empty } from '../../ui/empty.js';
 import { FormDialog } from '../../ui/form-dialog.js';
 import { Meter } from '../../ui/meter.js';
 import { dialog } from '../../ui/modal.js';
-import { PAGE_SIZE, Pager } from '../../ui/pager.js';
-import { type Column, Table } from '../../ui/table.js';
+import { PagedTable } from '../../ui/paged-table.js';
+import { PAGE_SIZE } from '../../ui/pager.js';
+import type { Column } from '../../ui/table.js';
 import { Time } from '../../ui/time.js';
 import { toast } from '../../ui/toasts.js';
-import { WhenLoaded } from '../../ui/when-loaded.js';
 
 const KINDS: Record<JobView['kind'], string> = { redrive: 'Redrive', discard: 'Discard', replay: 'Replay' };
 
@@ -75,21 +75,13 @@ const COLUMNS: readonly Column<JobView>[] = [
 ];
 
 export function Jobs(): VNode {
+  const loaded = useGet<Page<JobView>>('jobs', { cursor: useRoute().query['cursor'], limit: PAGE_SIZE }, 1000);
   const empty = (
     <Empty icon="activity" title="No jobs yet">
       When you redrive or discard dead letters, or replay a topic, its progress appears here.
     </Empty>
   );
-  return (
-    <WhenLoaded loaded={useGet<Page<JobView>>('jobs', { cursor: useRoute().query['cursor'], limit: PAGE_SIZE }, 1000)}>
-      {({ items, next }) => (
-        <>
-          <Table isStacked label="Jobs" columns={COLUMNS} rows={items} keyOf={({ id }) => id} empty={empty} />
-          <Pager next={next} />
-        </>
-      )}
-    </WhenLoaded>
-  );
+  return <PagedTable loaded={loaded} isStacked label="Jobs" columns={COLUMNS} keyOf={({ id }) => id} empty={empty} />;
 }
 
 function CancelDialog({ job }: { readonly job: JobView }): VNode {

@@ -1,19 +1,13 @@
 import type { VNode } from 'preact';
-import { Chart } from '../../charts/chart.js';
+import { Chart, LagChart } from '../../charts/chart.js';
 import { ratesOf, useSamples } from '../../charts/series.js';
-import { count, rate } from '../../format/numbers.js';
+import { rate } from '../../format/numbers.js';
 
 export function DispatcherCharts({ name }: { readonly name: string }): VNode {
   const samples = useSamples(name);
-  const lags = samples.map(({ lag }) => lag);
   return (
     <div class="columns">
-      <Chart
-        title="Lag"
-        samples={samples}
-        format={count}
-        series={[{ label: 'Messages', color: 'warning', values: lags }]}
-      />
+      <LagChart samples={samples} />
       <Chart
         title="Outcomes"
         samples={samples}

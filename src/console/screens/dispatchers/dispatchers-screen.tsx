@@ -1,11 +1,10 @@
 import type { VNode } from 'preact';
 import { useLive } from '../../state/live.js';
-import { setQuery, useRoute } from '../../state/route.js';
+import { useRoute } from '../../state/route.js';
 import { Button } from '../../ui/button.js';
 import { Card } from '../../ui/card.js';
-import { Empty } from '../../ui/empty.js';
-import { Field } from '../../ui/fields.js';
 import { dialog } from '../../ui/modal.js';
+import { NameFilter, NoNameMatches } from '../../ui/name-filter.js';
 import { Screen } from '../../ui/screen.js';
 import { DispatchersTable } from './dispatchers-table.js';
 import { EditDialog } from './edit-dialog.js';
@@ -24,13 +23,9 @@ export function DispatchersScreen(): VNode {
   return (
     <Screen title="Dispatchers" summary="Each dispatcher pushes messages to one consumer, in order." actions={add}>
       <Card>
-        <div class="toolbar">
-          <Field label="Filter by name" value={search} onChange={(value) => setQuery({ search: value })} />
-        </div>
+        <NameFilter />
         {dispatchers.length === 0 && search !== '' ? (
-          <Empty icon="search" title="No dispatcher matches">
-            No dispatcher's name contains “{search}”.
-          </Empty>
+          <NoNameMatches noun="dispatcher" />
         ) : (
           <DispatchersTable dispatchers={dispatchers} />
         )}

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { Overview } from '../../../admin-api/index.js';
-import { Chart } from '../../charts/chart.js';
+import { Chart, LagChart } from '../../charts/chart.js';
 import { ratesOf, useSamples } from '../../charts/series.js';
 import { bytes, count, plural, rate } from '../../format/numbers.js';
 import { duration } from '../../format/time.js';
@@ -36,7 +36,6 @@ function BrokerOverview(): VNode {
   const samples = useSamples();
   // A node of an older version may respond without the age.
   const { dispatchers, oldestAgeMs = dispatchers[0]?.oldestAgeMs ?? 0 } = overview;
-  const lags = samples.map(({ lag }) => lag);
   return (
     <Screen title="Overview">
       <Problems problems={overview.problems} />
@@ -66,12 +65,7 @@ function BrokerOverview(): VNode {
             { label: 'Out', color: 'good', values: ratesOf(samples, 'delivered') },
           ]}
         />
-        <Chart
-          title="Lag"
-          samples={samples}
-          format={count}
-          series={[{ label: 'Messages', color: 'warning', values: lags }]}
-        />
+        <LagChart samples={samples} />
       </div>
       <Card
         title="Dispatchers by lag age"

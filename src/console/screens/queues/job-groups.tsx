@@ -9,10 +9,10 @@ import { Button, LinkButton } from '../../ui/button.js';
 import { Empty } from '../../ui/empty.js';
 import { Field, useFields } from '../../ui/fields.js';
 import { dialog } from '../../ui/modal.js';
-import { PAGE_SIZE, Pager } from '../../ui/pager.js';
-import { type Column, Table } from '../../ui/table.js';
+import { PagedTable } from '../../ui/paged-table.js';
+import { PAGE_SIZE } from '../../ui/pager.js';
+import type { Column } from '../../ui/table.js';
 import { toast } from '../../ui/toasts.js';
-import { WhenLoaded } from '../../ui/when-loaded.js';
 import { GroupLimitsDialog, setLimits } from './group-limits-dialog.js';
 import { limitsText } from './queue-numbers.js';
 
@@ -90,21 +90,14 @@ export function JobGroups({ queue }: { readonly queue: QueueDetail }): VNode {
         <GroupSearch key={group} group={group} />
         {group !== '' && <LinkButton href={links.groups(queue.name)}>All with settings</LinkButton>}
       </div>
-      <WhenLoaded loaded={loaded}>
-        {({ items, next }) => (
-          <>
-            <Table
-              isStacked
-              label="Groups"
-              columns={columnsOf(queue)}
-              rows={items}
-              keyOf={({ id }) => id}
-              empty={empty}
-            />
-            <Pager next={next} />
-          </>
-        )}
-      </WhenLoaded>
+      <PagedTable
+        loaded={loaded}
+        isStacked
+        label="Groups"
+        columns={columnsOf(queue)}
+        keyOf={({ id }) => id}
+        empty={empty}
+      />
       <p class="card-foot muted">
         {ofQueue && `Without limits of its own, a group runs at most ${ofQueue}. `}A paused group accepts jobs, and its
         active jobs finish.{group !== '' && ' A group needs no setup, so every id is shown, even a mistyped one.'}

@@ -1,6 +1,5 @@
 import type { VNode } from 'preact';
 import {
-  type Page,
   QUEUE_JOB_STATES,
   type QueueDetail,
   type QueueJobState,
@@ -15,10 +14,10 @@ import { links, linkWith, setQuery, useRoute, withQuery } from '../../state/rout
 import { Button, LinkButton } from '../../ui/button.js';
 import { Empty } from '../../ui/empty.js';
 import { Field, useFields } from '../../ui/fields.js';
-import { PAGE_SIZE, Pager } from '../../ui/pager.js';
-import { type Column, Table } from '../../ui/table.js';
+import { PagedTable } from '../../ui/paged-table.js';
+import { PAGE_SIZE } from '../../ui/pager.js';
+import type { Column } from '../../ui/table.js';
 import { Time } from '../../ui/time.js';
-import { WhenLoaded } from '../../ui/when-loaded.js';
 import { FilterButtons, JobButtons } from './job-actions.js';
 import { StateBadge, STATES } from './job-state.js';
 
@@ -113,21 +112,15 @@ export function JobList({ queue: { name: queue, counts } }: { readonly queue: Qu
           </div>
         )}
       </div>
-      <WhenLoaded loaded={loaded}>
-        {({ items, next }: Page<QueueJobSummary>) => (
-          <>
-            <Table
-              isStacked
-              label="Jobs"
-              columns={columnsOf(queue)}
-              rows={items}
-              keyOf={({ id }) => id}
-              empty={<NoJobs state={state} isSearch={isSearch} hasMore={next !== null} />}
-            />
-            <Pager next={next} nextLabel={isSearch ? 'Search further' : 'Next'} />
-          </>
-        )}
-      </WhenLoaded>
+      <PagedTable
+        loaded={loaded}
+        isStacked
+        label="Jobs"
+        columns={columnsOf(queue)}
+        keyOf={({ id }) => id}
+        empty={<NoJobs state={state} isSearch={isSearch} hasMore={loaded.data?.next !== null} />}
+        nextLabel={isSearch ? 'Search further' : 'Next'}
+      />
     </>
   );
 }

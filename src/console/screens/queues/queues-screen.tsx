@@ -3,10 +3,10 @@ import type { QueueList } from '../../../admin-api/index.js';
 import { statusOf } from '../../api/client.js';
 import { useGet } from '../../api/use-load.js';
 import { useLive } from '../../state/live.js';
-import { setQuery, useRoute } from '../../state/route.js';
+import { useRoute } from '../../state/route.js';
 import { Card } from '../../ui/card.js';
 import { Empty } from '../../ui/empty.js';
-import { Field } from '../../ui/fields.js';
+import { NameFilter, NoNameMatches } from '../../ui/name-filter.js';
 import { PAGE_SIZE, Pager } from '../../ui/pager.js';
 import { Screen } from '../../ui/screen.js';
 import { WhenLoaded } from '../../ui/when-loaded.js';
@@ -50,24 +50,13 @@ function Queues({ all: { total, sum, unavailable } }: { readonly all: QueueList 
 
 function FilteredQueues(): VNode {
   const { search = '', cursor } = useRoute().query;
-  const noMatch = (
-    <Empty icon="search" title="No queue matches">
-      No queue's name contains “{search}”.
-    </Empty>
-  );
   return (
     <Card>
-      <div class="toolbar">
-        <Field
-          label="Filter by name"
-          value={search}
-          onChange={(value) => setQuery({ search: value, cursor: undefined })}
-        />
-      </div>
+      <NameFilter />
       <WhenLoaded loaded={useGet<QueueList>('queues', { search, cursor, limit: PAGE_SIZE })}>
         {({ items, next }) => (
           <>
-            <QueuesTable queues={items} empty={noMatch} />
+            <QueuesTable queues={items} empty={<NoNameMatches noun="queue" />} />
             <Pager next={next} />
           </>
         )}

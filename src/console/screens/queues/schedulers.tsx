@@ -6,10 +6,10 @@ import { duration } from '../../format/time.js';
 import { visible } from '../../format/visible.js';
 import { links, useRoute } from '../../state/route.js';
 import { Empty } from '../../ui/empty.js';
-import { PAGE_SIZE, Pager } from '../../ui/pager.js';
-import { type Column, Table } from '../../ui/table.js';
+import { PagedTable } from '../../ui/paged-table.js';
+import { PAGE_SIZE } from '../../ui/pager.js';
+import type { Column } from '../../ui/table.js';
 import { Time } from '../../ui/time.js';
-import { WhenLoaded } from '../../ui/when-loaded.js';
 
 const COLUMNS: readonly Column<QueueSchedulerView>[] = [
   { title: 'Scheduler', cell: ({ id }) => <strong>{visible(id)}</strong> },
@@ -37,30 +37,22 @@ const QUEUE_COLUMN: Column<QueueSchedulerView> = {
 /** Those of one queue, or of all. */
 export function Schedulers({ queue }: { readonly queue?: string }): VNode {
   const query = { queue, cursor: useRoute().query['cursor'], limit: PAGE_SIZE };
+  const loaded = useGet<Page<QueueSchedulerView>>(
+    queue === undefined ? 'queues/all-schedulers' : 'queues/schedulers',
+    query,
+  );
   const empty = (
     <Empty icon="scheduled" title="No schedulers">
       Call queue.upsertJobScheduler() to add a job at an interval or on a cron pattern.
     </Empty>
   );
   return (
-    <WhenLoaded
-      loaded={useGet<Page<QueueSchedulerView>>(
-        queue === undefined ? 'queues/all-schedulers' : 'queues/schedulers',
-        query,
-      )}
-    >
-      {({ items, next }) => (
-        <>
-          <Table
-            label="Schedulers"
-            columns={queue === undefined ? [QUEUE_COLUMN, ...COLUMNS] : COLUMNS}
-            rows={items}
-            keyOf={(row) => `${row.queue} ${row.id}`}
-            empty={empty}
-          />
-          <Pager next={next} />
-        </>
-      )}
-    </WhenLoaded>
+    <PagedTable
+      loaded={loaded}
+      label="Schedulers"
+      columns={queue === undefined ? [QUEUE_COLUMN, ...COLUMNS] : COLUMNS}
+      keyOf={(row) => `${row.queue} ${row.id}`}
+      empty={empty}
+    />
   );
 }

@@ -3,15 +3,14 @@ import type { Page, TopicView } from '../../../admin-api/index.js';
 import { get } from '../../api/client.js';
 import { useLoad } from '../../api/use-load.js';
 import { bytes, count, rate } from '../../format/numbers.js';
-import { links, setQuery, useRoute } from '../../state/route.js';
+import { links, useRoute } from '../../state/route.js';
 import { Badge } from '../../ui/badge.js';
 import { Card } from '../../ui/card.js';
-import { Empty } from '../../ui/empty.js';
-import { Field } from '../../ui/fields.js';
-import { PAGE_SIZE, Pager } from '../../ui/pager.js';
+import { NameFilter, NoNameMatches } from '../../ui/name-filter.js';
+import { PagedTable } from '../../ui/paged-table.js';
+import { PAGE_SIZE } from '../../ui/pager.js';
 import { Screen } from '../../ui/screen.js';
-import { type Column, Table } from '../../ui/table.js';
-import { WhenLoaded } from '../../ui/when-loaded.js';
+import type { Column } from '../../ui/table.js';
 import { NoTopics, PublishButton } from '../messages/publish-button.js';
 import { policyText } from './retention-text.js';
 
@@ -71,35 +70,17 @@ export function TopicsScreen(): VNode {
   const loaded = useLoad<TopicRows>(`${search}/${cursor}`, async (signal, previous) =>
     withRates(await get('topics', { search, cursor, limit: PAGE_SIZE }, signal), previous),
   );
-  const noMatch = (
-    <Empty icon="search" title="No topic matches">
-      No topic's name contains “{search}”.
-    </Empty>
-  );
   return (
     <Screen title="Topics" summary="Each topic is an ordered log of messages." actions={<PublishButton />}>
       <Card>
-        <div class="toolbar">
-          <Field
-            label="Filter by name"
-            value={search}
-            onChange={(value) => setQuery({ search: value, cursor: undefined })}
-          />
-        </div>
-        <WhenLoaded loaded={loaded}>
-          {({ items, next }) => (
-            <>
-              <Table
-                label="Topics"
-                columns={COLUMNS}
-                rows={items}
-                keyOf={({ topic }) => topic}
-                empty={search === '' ? <NoTopics /> : noMatch}
-              />
-              <Pager next={next} />
-            </>
-          )}
-        </WhenLoaded>
+        <NameFilter />
+        <PagedTable
+          loaded={loaded}
+          label="Topics"
+          columns={COLUMNS}
+          keyOf={({ topic }) => topic}
+          empty={search === '' ? <NoTopics /> : <NoNameMatches noun="topic" />}
+        />
       </Card>
     </Screen>
   );
