@@ -17,5 +17,5 @@ export { MAX_CONTENT_DEPTH, PublishReader, readPublish, type PublishHeaders } fr
 export { StoredEvent } from './stored-event.js';
 export { readStored, type StoredMessage } from './stored-message.reader.js';
 export { endOfTime, searchBetween, startOfTime, timeAt } from './time-range.js';
-export { CLOCK_HEADER, timingOf, timingProblem, type TimingField } from './timing-rules.js';
+export { CLOCK_HEADER } from './timing-rules.js';
 export { traceContextOf, type TraceContext } from './trace-context.js';

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type ConsumerRequest, type Engine, ErrorCode, MmmqError } from '../../core/index.js';
+import { ignoreConflict, type ConsumerRequest, type Engine } from '../../core/index.js';
 import type { DispatcherSettings } from '../settings/index.js';
 
 /** Where a dispatcher's positions are stored. */
@@ -33,13 +33,9 @@ export class WebhookDigests {
     if (store === undefined) return;
     const key = `webhook-ids/${this.dispatcher}`;
     await store.refresh();
-    try {
-      if (store.control.get(key) === undefined)
-        await store.control.put(key, await this.#currentBacklog(store), { ifVersion: 0 });
-    } catch (error) {
-      // Another node was first.
-      if (!(error instanceof MmmqError) || error.code !== ErrorCode.CONFLICT) throw error;
-    }
+    // After a conflict, another node was first.
+    if (store.control.get(key) === undefined)
+      await store.control.put(key, await this.#currentBacklog(store), { ifVersion: 0 }).catch(ignoreConflict);
     const backlog = (store.control.get(key)?.value ?? []) as Backlog;
     this.#backlog = new Map(backlog.map(([topic, from, end]) => [topic, [from, end]]));
   }

@@ -4,6 +4,7 @@ import { endsWithin, Listeners, monotonicMs, pause, Semaphore } from '../../comm
 import { DataDirectoryLockedError } from '../../common/file-system/index.js';
 import {
   assertCheckpoint,
+  assertLogName,
   type Claim,
   type ControlEntry,
   type Engine,
@@ -11,14 +12,12 @@ import {
   type EngineProblem,
   ErrorCode,
   errorMessage,
-  InvalidValueError,
   isInternalLog,
   type Leadership,
   type Membership,
   MmmqError,
   type StoredCheckpoint,
   type TopicLog,
-  topicProblem,
 } from '../../core/index.js';
 import { PublishRefusedError } from '../../message/index.js';
 import { NodeClaims } from '../claims/index.js';
@@ -142,8 +141,7 @@ export class DirectoryEngine implements Engine {
   }
 
   async create(topic: string): Promise<TopicLog> {
-    const problem = isInternalLog(topic) ? undefined : topicProblem(topic);
-    if (problem !== undefined) throw new InvalidValueError('topic', topic, problem);
+    assertLogName(topic);
     await this.#node.call('create', topic).catch((error: MmmqError) => {
       // The socket keeps an error's code, but not its class.
       throw error.code === ErrorCode.REFUSED ? new PublishRefusedError(409, 'topic', error.message) : error;

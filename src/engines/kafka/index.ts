@@ -1,3 +1,3 @@
-export { kafkaEngineSettings, type KafkaEngineSettings } from './cluster/kafka-engine.settings.js';
+export { kafkaEngineSettings } from './cluster/kafka-engine.settings.js';
 export { KafkaEngine } from './kafka.engine.js';
 export { KafkaMigrationTarget } from './kafka.migration-target.js';

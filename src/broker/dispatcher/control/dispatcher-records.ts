@@ -1,5 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { conflictError, isConflict, type ControlEntry, type ControlStore } from '../../../core/index.js';
+import {
+  conflictError,
+  ignoreConflict,
+  isConflict,
+  type ControlEntry,
+  type ControlStore,
+} from '../../../core/index.js';
 import type { DispatcherDefinition } from '../../settings/index.js';
 import type { Move, Directives } from '../directives.js';
 import type { StoredSecrets } from './stored-secrets.js';
@@ -318,8 +324,4 @@ export class DispatcherRecords {
       entries.map(({ key, version }) => this.store.put(key, undefined, { ifVersion: version }).catch(ignoreConflict)),
     );
   }
-}
-
-function ignoreConflict(error: unknown): void {
-  if (!isConflict(error)) throw error;
 }
