@@ -62,10 +62,6 @@ export class EngineServer {
     if (isTakeover) this.#awaitSurvivors();
   }
 
-  get nodeCount(): number {
-    return this.#nodes.size;
-  }
-
   /** For a node in another thread or process. */
   refusalOf({ protocol, access }: Hello): Obstacle | undefined {
     const holder = `is in use by process ${process.pid}`;
