@@ -7,13 +7,13 @@ inputs:
 runs:
   using: composite
   steps:
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with:
         node-version: ${{ inputs.node }}
         cache: npm
-    - uses: actions/setup-java@v4
+    - uses: actions/setup-java@v5
       with: { distribution: temurin, java-version: 17 }
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
     - shell: bash
       run: |
         sudo apt-get update
